@@ -16,6 +16,7 @@
 #include <set>
 
 #include "sim/store/clients/workloads/workload.h"
+#include "sim/store/plan/limits.h"
 
 namespace mneme::sim {
 
@@ -27,6 +28,7 @@ class Costly final : public Workload {
  public:
   explicit Costly(const Options& options)
       : value_bytes_(longest_costly_value(options)),
+        whole_bytes_(tuning_of(options).whole_string_bytes),
         has_budgets_(options[KvOption::previous_release] == 0),
         has_real_blocks_(std::cmp_equal(options["block_bytes"], kRealTuning.block_bytes)) {}
   const char* property() const override { return "costly"; }
@@ -36,7 +38,7 @@ class Costly final : public Workload {
     Client& client = clients_.try_emplace(turn.client, fmt::format("{{costly.{}}}", turn.client)).first->second;
     if (TRY(caller.call({"EXISTS", client.key("long")})).integer == 0)
       TRY(caller.call({"SETNX", client.key("long"), std::string(value_bytes_, '\0')}));
-    switch (has_budgets_ ? turn.draw(21) : turn.draw(3)) {
+    switch (has_budgets_ ? turn.draw(24) : turn.draw(3)) {
       case 0:
       case 1: return change_long_value(turn, caller, client);
       case 2: return run_many_scripts(turn, caller, client);
@@ -57,6 +59,9 @@ class Costly final : public Workload {
       case 17: return write_in_crowd(turn, caller);
       case 18: return multiply(turn, caller, client);
       case 19: return queue_long_members(turn, caller, client);
+      case 20:
+      case 21: return visit_long_members(turn, caller, client);
+      case 22: return visit_whole_strings(turn, caller, client);
       default: return check_counters(caller, client);
     }
   }
@@ -92,6 +97,8 @@ class Costly final : public Workload {
     int64_t done = 0;         // units that were acknowledged
     int64_t possible = 0;     // those, and units with an unknown outcome
     size_t sets = 0;          // that exist for certain
+    size_t long_members = 0;  // the same
+    size_t strings = 0;       // the same
     bool has_small_keys = false;
   };
 
@@ -230,6 +237,27 @@ class Costly final : public Workload {
     return send_in_any_way(turn, caller, client, std::move(commands));
   }
 
+  // The same in one set with long members: the search for an absent member loads its neighbour.
+  Result<void> visit_long_members(Turn& turn, Caller& caller, Client& client) const {
+    const std::string key = client.key("members");
+    for (; client.long_members < kMembers / 2; ++client.long_members)
+      TRY(caller.call({"SADD", key, fmt::format("{:m<{}}", client.long_members, value_bytes_)}));
+    std::vector<Words> commands = repeated(turn, {turn.draw(2) == 0 ? "SREM" : "SMISMEMBER", key}, 4 * kMostRepeats);
+    const uint64_t each = 1 + turn.draw(8);
+    for (size_t i = 0; i < each * commands.size(); ++i)
+      commands[i / each].push_back(std::to_string(i % client.long_members));
+    return send_in_any_way(turn, caller, client, std::move(commands));
+  }
+
+  // Strings without chunks are loaded whole. These fit into the budget of a unit, but may not fit into the cache.
+  Result<void> visit_whole_strings(Turn& turn, Caller& caller, Client& client) const {
+    for (const uint64_t wanted = 1 + turn.draw(kMostRepeats); client.strings < wanted; ++client.strings)
+      TRY(caller.call({"SET", client.key(fmt::format("whole{}", client.strings)), std::string(whole_bytes_, 'w')}));
+    const std::string visit =
+        fmt::format("for n = 1, 300 do redis.call('GETBIT', KEYS[1] .. 'whole' .. n % {}, 0) end", client.strings);
+    return send_in_any_way(turn, caller, client, repeated(turn, {"EVAL", visit, "1", client.tag}));
+  }
+
   Result<void> read_slowly(Turn& turn, Caller& caller, Client& client) const {
     TRY(make_sets(caller, client, 1));
     const uint64_t operands = 1 + turn.draw(16);
@@ -349,6 +377,7 @@ class Costly final : public Workload {
   }
 
   const size_t value_bytes_;
+  const size_t whole_bytes_;  // of the longest string without chunks
   const bool has_budgets_;
   const bool has_real_blocks_;
   std::map<uint32_t, Client> clients_;
