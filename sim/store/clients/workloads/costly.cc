@@ -38,6 +38,7 @@ class Costly final : public Workload {
     Client& client = clients_.try_emplace(turn.client, fmt::format("{{costly.{}}}", turn.client)).first->second;
     if (TRY(caller.call({"EXISTS", client.key("long")})).integer == 0)
       TRY(caller.call({"SETNX", client.key("long"), std::string(value_bytes_, '\0')}));
+    if (!has_budgets_ && turn.draw(4) == 0) return read_flat_set(turn, caller, client);
     switch (has_budgets_ ? turn.draw(24) : turn.draw(3)) {
       case 0:
       case 1: return change_long_value(turn, caller, client);
@@ -256,6 +257,12 @@ class Costly final : public Workload {
     const std::string visit =
         fmt::format("for n = 1, 300 do redis.call('GETBIT', KEYS[1] .. 'whole' .. n % {}, 0) end", client.strings);
     return send_in_any_way(turn, caller, client, repeated(turn, {"EVAL", visit, "1", client.tag}));
+  }
+
+  // An earlier cluster version has no pages: a set is loaded whole, and each member is a key in the sorted files.
+  Result<void> read_flat_set(Turn& turn, Caller& caller, Client& client) const {
+    TRY(make_sets(caller, client, kLargestSet + 1 + turn.draw(kSets - kLargestSet)));
+    return send_pipeline(caller, repeated(turn, {"SISMEMBER", client.key(fmt::format("set{}", kLargestSet)), "1"}));
   }
 
   Result<void> read_slowly(Turn& turn, Caller& caller, Client& client) const {
