@@ -46,6 +46,7 @@ ReplicaManager::~ReplicaManager() { replicas_.clear(); }
 Result<void> ReplicaManager::keep_watch() {
   for (;;) {
     env_.clock.sleep_for(env_.scheduler, config_.election_timeout);
+    for (const auto& [group, replica] : replicas_.all()) announce_if_emptied(*replica);
     const auto& nodes = map_.map().nodes();
     if (std::none_of(nodes.begin(), nodes.end(), [&](const auto& node) {
           return node.first != identity_.node && liveness_.silent_for(node.first) >= config_.election_timeout;
@@ -56,6 +57,17 @@ Result<void> ReplicaManager::keep_watch() {
       if (raft.status().quiescent && !can_stay_quiescent(raft)) replica->notify_raft(&raft::Raft::wake);
     }
   }
+}
+
+// A suspect replica wakes its quiescent group, so that a leader restores it (raft/election.cc). An emptied one has lost
+// its configuration, so only the shard map knows the members to wake.
+void ReplicaManager::announce_if_emptied(replica::Replica& replica) {
+  if (!replica.raft().status().suspect || replica.raft().memberships().now().has(replica.id())) return;
+  const shard::Shard* shard = map_.map().shard(replica.group());
+  if (shard == nullptr) return;
+  for (const shard::Member& member : shard->configuration())
+    if (member.replica.node != identity_.node)
+      replica.wake_member(ReplicaId(member.replica.node, member.replica.generation));
 }
 
 // A follower may stay quiescent while its leader's node is not silent. A leader may while the nodes of a majority of

@@ -99,7 +99,8 @@ class ReplicaManager final : private replica::Host {
   Result<void> keep_replicas();  // fiber: creates and removes replicas
   Result<void> follow_map();
   Result<void> follow(GroupId group, const shard::Shard& shard);
-  Result<void> keep_watch();  // fiber: wakes quiescent replicas if the nodes of their group are silent
+  Result<void> keep_watch();  // fiber: wakes quiescent groups if nodes are silent, or a replica is emptied
+  void announce_if_emptied(replica::Replica& replica);
   bool can_stay_quiescent(const raft::Raft& raft) const;
   void record_beginning(wal::Batch& batch, GroupId group, uint32_t generation) const;
   Result<void> make(GroupId group, uint32_t generation);

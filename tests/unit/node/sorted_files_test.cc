@@ -147,3 +147,31 @@ TEST_CASE("a replica that finds a sorted file damaged while it runs is restored 
     check_keys(cluster, damaged);
   });
 }
+
+// After a change of the members, an emptied replica knows none of them. Its node has not restarted, so nothing else
+// tells the others.
+TEST_CASE("an emptied replica is restored although its group has become quiescent meanwhile", "[node]") {
+  Cluster cluster([](Config& config) {
+    with_one_shard(config);
+    config.max_memory_bytes = 40'000;
+  });
+  cluster.run([&] {
+    fill(cluster);
+    REQUIRE(cluster.outcome(1, cluster.begin(1, {"MNEME.ADD", "2", "4"})) == "done");
+    cluster.sleep(5s);
+    cluster.in_world([&] {
+      sim::DiskState& disk = cluster.machine(4).disk();
+      for (uint64_t cause = 1; cause <= 1000; ++cause) disk.make_unreadable(cause, "sorted/group-2-");
+      disk.evict();
+      disk.failures.hang = sim::DiskFailures::Hang::kReads;
+    });
+    // Node 4 must read the keys to apply these, and meets the damage only when the group is quiescent again.
+    for (int i = 0; i < kKeys; ++i)
+      REQUIRE(cluster.ask(1, {"SETNX", fmt::format("k{}", i), "lost"}).kind == Reply::Kind::kInteger);
+    cluster.sleep(3s);
+    REQUIRE(times_reached(cluster, Probe::damaged_replica_emptied) == 0);
+    cluster.in_world([&] { cluster.machine(4).disk().failures.hang = sim::DiskFailures::Hang::kNone; });
+    REQUIRE(cluster.within(30, [&] { return times_reached(cluster, Probe::damaged_replica_emptied) == 1; }));
+    CHECK(cluster.within(30, [&] { return times_reached(cluster, Probe::suspect_restored_by_leader) == 1; }));
+  });
+}
