@@ -7,6 +7,7 @@
 
 #include "core/base/store_probes.h"
 #include "sim/store/clients/transcript.h"
+#include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/model/generator.h"
 #include "sim/store/model/log_model.h"
@@ -29,7 +30,7 @@ class Collections final : public Workload {
     auto perform = [&](const Words& command) { return record(turn, caller, database, command); };
     const uint64_t choice = turn.draw(40);
     if (choice == 0 && database != 0) return flush(turn, caller);
-    if (choice >= 7 && &generator == &generators_.back() && TRY(has_field_expiry(caller)))
+    if (choice >= 7 && &generator == &generators_.back() && TRY(has_version_4(caller)))
       for (uint64_t left = turn.draw(4); left > 0; --left) TRY(perform(generator.words_of(kFieldExpiries)));
     if (choice < 7)
       return perform(generator.words_of("DEL <key>|MOVE <key> (0|11)|MOVE <own key> (0|11)|RENAME <own key> <key>"));
@@ -55,10 +56,6 @@ class Collections final : public Workload {
       "HPEXPIRE <own key> (<1..50>|<1..9>00) FIELDS 8 m<0..1> m2 m3 m4 m5 m6 m<n> m<n>|"
       "HLEN <own key>|HRANDFIELD <own key> <signed count>|HMGET <own key> m0 m2 m4 m<n>|COPY <own key> <own key> "
       "REPLACE";
-
-  static Result<bool> has_field_expiry(Caller& caller) {
-    return !is_error(TRY(caller.call({"HTTL", "absent", "FIELDS", "1", "a"}, {.error = "needs cluster version"})));
-  }
 
   Result<void> record(const Turn& turn, Caller& caller, uint8_t database, const Words& command) {
     HistoryRecorder recorder(turn.world, history_, turn.client);

@@ -12,6 +12,7 @@
 #include "core/base/store_probes.h"
 #include "core/kv/text.h"
 #include "sim/check/models/built_in.h"
+#include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/world/world.h"
 
@@ -119,10 +120,9 @@ class ListAppend final : public Workload {
     return accesses;
   }
 
-  // HTTL came with the same cluster version.
   static Result<bool> can_borrow(const Turn& turn, Caller& caller) {
     if (turn.env.tuning.loan_keys == 1) return false;
-    return !is_error(TRY(caller.call({"HTTL", "absent", "FIELDS", "1", "a"}, {.error = "needs cluster version"})));
+    return has_version_4(caller);
   }
 
   static Result<protocol::Reply> in_array(Result<protocol::Reply> reply) {
