@@ -1,12 +1,14 @@
-// Judges what the nodes' work costs their machines, by the simulator's figures and not by the store's.
+// Judges what the nodes' work costs their machines, mostly by the simulator's figures and not by the store's.
 //
 //   memory     A node with the option `memory` never has more than twice as much allocated, plus `memory_allowance`.
 //              That is about the machine for which the default of --max-memory is meant. The allowance covers what does
 //              not shrink with the budget, such as the buffers of connections. See sim/world/memory_ledger.h.
+//              Nor may costly clients outrun the flushes in many shards at once.
 //   long turn  No node computes for longer than `longest_turn` without letting its other fibers run.
 //   long wait  While a committed entry waits, its replica does not compute or load for longer than `longest_wait`. So
 //              other clients of a shard wait for one costly unit, and not for a pipeline. Not in an upgrade, where
 //              units have no budget yet.
+#include "core/service/server.h"
 #include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {
@@ -29,7 +31,9 @@ class KvCosts final : public RunPart {
                ledger_->peak(n), budget_kib_, most_bytes);
       if (const int64_t ms = world_.machine(n).cpu().longest_work() / kMillisecond; most_ms != 0 && ms > most_ms)
         report("long turn", "n{} computed for {} ms without a heartbeat; the limit is {} ms", n, ms, most_ms);
-      if (options_[KvOption::longest_wait] != 0 && options_[KvOption::previous_release] == 0) check_waits(n);
+      if (options_[KvOption::previous_release] != 0) continue;
+      if (options_[KvOption::longest_wait] != 0) check_waits(n);
+      if (options_[KvOption::costly] != 0) check_unflushed(n);
     }
   }
 
@@ -45,6 +49,17 @@ class KvCosts final : public RunPart {
     LogIndex applied;
     uint64_t work = 0;  // of its state machine, when it was first seen at that index
   };
+
+  // A single unit may write as much as the budget, so this does not judge changes that are mostly in one shard.
+  void check_unflushed(uint32_t n) {
+    if (node_on(n) == nullptr) return;
+    size_t largest = 0;
+    for (const auto& replica : replicas_of(n))
+      largest = std::max(largest, replica->machine().table().contents.runs.unflushed_bytes());
+    const size_t all = *node_on(n)->storage.cache->run_bytes();
+    if (all > budget_kib_ * limits::kKiB * 3 / 4 && all > 2 * largest)
+      report("memory", "n{} has {} bytes of changes that wait for a flush; its budget is {} KiB", n, all, budget_kib_);
+  }
 
   void check_waits(uint32_t n) {
     for (const auto& replica : replicas_of(n)) {
