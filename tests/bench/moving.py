@@ -41,8 +41,9 @@ def files(report: Report, flags: argparse.Namespace, space: Workspace) -> None:
             if turn % 2 == 0:
                 by_mset.append(pipe(port, [load]))
                 continue
-            by_import.append(run([MNEME, "import", dump, "--node", f"127.0.0.1:{port}"]))
-            by_export.append(run([MNEME, "export", os.path.join(own.path, "out.rdb"), "--node", f"127.0.0.1:{port}"]))
+            node, patience = ["--node", f"127.0.0.1:{port}"], 300 * max(flags.scale, 1)
+            by_import.append(run([MNEME, "import", dump, *node], patience))
+            by_export.append(run([MNEME, "export", os.path.join(own.path, "out.rdb"), *node], patience))
     ours, theirs = keys / statistics.median(one[1] for one in by_import), keys / statistics.median(by_mset)
     report.add(Figure("moving", "import of an RDB file", "x MSET", ours / theirs, 1.0,
                       details={"keys/s": ours, "by MSET": theirs}))

@@ -14,14 +14,14 @@ SHOWN_DETAILS = ("interval", "longest", "ours", "theirs", "peak MiB", "MiB/s", "
 
 
 def measured_commit(root: str = ROOT) -> str:
-    """Returns the hash of HEAD. Raises Problem if tracked files other than pages differ from it."""
+    """Returns the hash of HEAD. Raises Problem if tracked files other than pages and their plots differ from it."""
     def git(*words: str) -> str:
         done = subprocess.run(["git", *words], cwd=root, capture_output=True, text=True)
         if done.returncode != 0:
             raise Problem(f"git cannot name the commit: {done.stderr.strip()}")
         return done.stdout.strip()
 
-    if git("status", "--porcelain", "--untracked-files=no", "--", ".", ":!*.md"):
+    if git("status", "--porcelain", "--untracked-files=no", "--", ".", ":!*.md", ":!docs/*.svg"):
         raise Problem("the figures must be those of a commit; commit your changes first")
     return git("rev-parse", "--short=7", "HEAD")
 

@@ -11,10 +11,11 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
+import capacity
 import main
 import scale
 import tables
-from common import Figure, Problem, Report
+from common import ROOT, Figure, Problem, Report
 
 FIGURES = re.compile(r"<!-- figures: (\w+) -->.*?<!-- end of the figures: \1 -->", re.DOTALL)
 
@@ -82,6 +83,18 @@ class Sources(unittest.TestCase):
             for words in (["init", "-q"], ["add", "a.cc"]):
                 subprocess.run(["git", *words], cwd=folder, check=True)
             self.assertRaisesRegex(Problem, "commit your changes", tables.measured_commit, folder)
+
+    @unittest.skipUnless(shutil.which("git"), "needs git")
+    def test_the_plot_that_a_part_has_written_is_no_change_of_the_code(self) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            plot = Path(folder, capacity.PLOT.relative_to(ROOT))
+            plot.parent.mkdir(parents=True)
+            plot.touch()
+            for words in (["init", "-q"], ["add", "."], ["commit", "-qm", "plot", "--no-gpg-sign"]):
+                subprocess.run(["git", "-c", "user.name=test", "-c", "user.email=", *words], cwd=folder, check=True)
+            before = tables.measured_commit(folder)
+            plot.write_text("<svg/>")
+            self.assertEqual(tables.measured_commit(folder), before)
 
     def test_a_large_cluster_is_one_row(self) -> None:
         phases = [{"name": name, "virtual_s": 10, "cpu_s": 2} for name in ("start", "idle", "grow", "lose")]
