@@ -36,12 +36,12 @@ def messages_until(subscriber, is_wanted, what):
 
 def cache_at(node, key):
     """Reads the key with tracking. Returns the connection, and the subscriber that gets its invalidations."""
-    subscriber = redis.Redis(port=node.port).pubsub()
+    subscriber = redis.Redis("127.0.0.1", node.port).pubsub()
     subscriber.execute_command("CLIENT", "ID")
     target = subscriber.parse_response()
     subscriber.subscribe("__redis__:invalidate")
     subscriber.get_message(timeout=10)
-    reader = redis.Redis(port=node.port, single_connection_client=True)
+    reader = redis.Redis("127.0.0.1", node.port, single_connection_client=True)
     reader.client_tracking_on(clientid=target)
     reader.get(key)
     return reader, subscriber
@@ -57,7 +57,7 @@ def failover(binary):
     master = sentinel.master_for("main", socket_timeout=5)
     require(sentinel.discover_master("main")[1] == leader.port, "the master is not the leader")
     require(len(sentinel.discover_slaves("main")) == 2, "the other nodes are no replicas")
-    switches = redis.Redis(port=survivor.port).pubsub()
+    switches = redis.Redis("127.0.0.1", survivor.port).pubsub()
     switches.subscribe("+switch-master")
     keys = [f"key{number}" for number in range(40)]
     for key in keys[:20]:
