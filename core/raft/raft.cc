@@ -282,6 +282,13 @@ void Raft::wake(Instant now) {
   wake_up(c);
 }
 
+Message Raft::wake_request(ReplicaId member) const {
+  CHECK(state_->suspect);
+  Message request = message_to(*state_, member, MessageType::kPreVote);
+  request.term = request.term.next();
+  return request;
+}
+
 Result<LogPosition> Raft::propose(std::shared_ptr<const std::string> payload, Instant now) {
   return propose_all({&payload, 1}, now);
 }

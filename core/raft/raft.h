@@ -248,6 +248,9 @@ class Raft {
   //   - both: when the node of another member has restarted.
   // Repeat the call while the condition lasts, because a late message may make the replica quiescent again.
   void wake(Instant now);
+  // A message that ends the quiescence of a member. For a suspect replica that has lost its configuration, and so
+  // cannot ask the members itself. The caller may send it at once; this replica ignores the answer.
+  [[nodiscard]] Message wake_request(ReplicaId member) const;
 
   // These three return references to the live state, which any call above may change.
   const Status& status() const;

@@ -156,8 +156,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
     raft_changed();
     wake();
   }
-  // Ends the member's quiescence with a pre-vote request. For a suspect replica, which ignores the answer.
-  void wake_member(ReplicaId member);
+  void wake_member(ReplicaId member) { send(raft_.wake_request(member), {}); }
 
   // Proposes a batch. Settles `call` with kNotDone at once if this replica does not lead or has too much uncommitted;
   // otherwise when the outcome is known.
