@@ -4,6 +4,7 @@
 // kind must succeed, as far as the cluster has nodes for it. A refused attempt is repeated for a while,
 // because the planner may be in its way. While an operation is pending, and at the end, no key may be missing.
 
+#include "core/service/server.h"
 #include "sim/store/oracles/audit/audit.h"
 
 namespace mneme::sim {
@@ -43,7 +44,8 @@ class OperationAudit : public ClusterView {
 
   Result<void> transfer(GroupId group) {
     const shard::Shard shard = *map_.shard(group);
-    const NodeId to = any_node([&](NodeId id) { return votes(shard.group(), id) && id != shard.last_report.leader; });
+    const NodeId to = any_node(
+        [&](NodeId id) { return votes(shard.group(), id) && id != shard.last_report.leader && !stays_slow(id); });
     if (!to) return {};
     TRY(operate("TRANSFER", group, fmt::format("{}", to)));
     return expect(group, map_.shard(group)->last_report.term > shard.last_report.term);  // the planner may move it on
@@ -172,6 +174,13 @@ class OperationAudit : public ClusterView {
     return some.empty() ? NodeId() : some[player_.draw(some.size())];
   }
   bool is_up(const shard::Node& node) const { return node.state == shard::NodeState::kUp && serves(node.id); }
+  // Healing leaves a disk as slow as it was drawn, and a sick node gets no leadership. A node is sick from waits of a
+  // sixth of the election timeout on, and a sync takes up to twice its least time.
+  bool stays_slow(NodeId node) const {
+    const uint32_t n = nodes_.machine_of(node);
+    return 12 * world_.machine(n).options().disk.sync_ns >= time_of(KvOption::election_timeout) &&
+           node_on(n) != nullptr && node_on(n)->peers.sickness.own().disk_slow;
+  }
   // Whether all nodes are up. Otherwise a group may have no voter to spare.
   bool is_complete() const {
     return nodes_where([&](const auto& node) { return node.state != shard::NodeState::kRemoved && !is_up(node); })
