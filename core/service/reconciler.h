@@ -17,6 +17,7 @@
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/replica/replica_table.h"
+#include "core/service/probation.h"
 #include "core/service/router.h"
 #include "core/shard/planner.h"
 #include "core/transport/liveness.h"
@@ -34,7 +35,8 @@ class Reconciler {
         replicas_(replicas),
         map_(map),
         liveness_(liveness),
-        router_(router) {}
+        router_(router),
+        probations_(config.election_timeout) {}
 
   // Spawns the fibers.
   void start(fiber::Scope& scope);
@@ -66,6 +68,7 @@ class Reconciler {
   Result<void> keep_planning();
   void keep_raising_version();
   void raise_cluster_version();
+  void note_slow_nodes();
   std::vector<NodeId> unhealthy_nodes() const;
   void give_up(const shard::GiveUp& what);
   Result<void> keep_carrying_out();
@@ -92,6 +95,7 @@ class Reconciler {
   const Liveness& liveness_;
   Router& router_;
   std::map<GroupId, Told> told_;
+  Probations probations_;  // kept by all nodes of the meta group, because its leadership moves, too
 };
 
 }  // namespace mneme::node

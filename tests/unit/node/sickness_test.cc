@@ -1,4 +1,5 @@
 // Tests that a node with a sick disk, a starved process or a broken link does no more harm than a dead one.
+#include "core/service/probation.h"
 #include "core/shard/map.h"
 #include "core/transport/delay_meter.h"
 #include "core/transport/replacing.h"
@@ -88,6 +89,49 @@ TEST_CASE("a leader with a slow disk hands over, and neither the planner nor an 
     const Json status = cluster.status(sick);
     for (const Json& group : status["groups"]) CHECK(group["leader"] != sick);
   });
+}
+
+TEST_CASE("a node that is slow only under load does not get leaderships in each pause, but after its cure",
+          "[sickness]") {
+  Cluster cluster([](Config& config) {
+    config.balance = true;
+    config.election_timeout = 1s;
+  });
+  cluster.run([&] {
+    const uint64_t sick = start(cluster), healthy = sick % 3 + 1;
+    const auto leads = [&] {
+      const Json status = cluster.status(sick);
+      return std::ranges::any_of(status["groups"], [&](const Json& group) { return group["leader"] == sick; });
+    };
+    cluster.machine(sick).disk().failures.slowness = 1200;
+    for (int burst = 0; burst < 3; ++burst) {
+      for (const Instant end = cluster.now() + 8s; cluster.now() < end; cluster.sleep(50ms))
+        cluster.ask(healthy, {"MSET", "a", "1", "b", "1", "c", "1", "d", "1"});
+      REQUIRE(!leads());
+      CHECK(cluster.within(30, leads) == (burst == 0));
+    }
+    cluster.machine(sick).disk().failures.slowness = 1;
+    CHECK(cluster.within(300, leads));
+  });
+}
+
+TEST_CASE("a probation begins with a relapse, doubles up to a limit, and is forgotten", "[sickness]") {
+  Probations probations(1s);
+  const NodeId node(1);
+  Instant now;
+  const auto pass = [&](int seconds, bool is_slow) {
+    for (; seconds > 0; --seconds) probations.note(node, is_slow, now = now + 1s);
+  };
+  const auto probation_after = [&](int healthy_seconds) {
+    pass(healthy_seconds, false);
+    pass(10, true);
+    CHECK(!probations.has(NodeId(2), now));
+    int seconds = 0;
+    for (; probations.has(node, now); ++seconds) pass(1, false);
+    return seconds;
+  };
+  for (const int expected : {0, 60, 120, 240, 480, 960, 1920, 3600, 3600}) CHECK(probation_after(60) == expected);
+  CHECK(probation_after(61) == 0);
 }
 
 TEST_CASE("a starved leader is replaced, although it runs often enough for heartbeats", "[sickness]") {
