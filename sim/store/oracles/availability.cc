@@ -78,6 +78,7 @@ class KvAvailability final : public RunPart {
     const LastingFault* fault = nullptr;
     WorldTime begun = 0;
     uint64_t boots = 0;                                        // of the sick machine
+    bool has_started = false;                                  // its node has opened its data in that boot
     std::map<std::pair<uint32_t, GroupId>, WorldTime> served;  // when each machine last served each shard
     std::map<std::pair<uint32_t, GroupId>, std::string> failure;
     std::map<std::pair<std::string_view, uint32_t>, WorldTime> absent_at;  // see lasted()
@@ -168,8 +169,12 @@ class KvAvailability final : public RunPart {
   }
 
   Violation judge_sick(uint32_t machine) {
-    if (!cluster_.is_serving(machine) || world_.machine(machine).boots() != episode_.boots)
+    if (!cluster_.is_serving(machine) || world_.machine(machine).boots() != episode_.boots) {
+      // A start may need room, as for the files of a new member (docs/store/GUARANTEES.md).
+      if (!episode_.has_started && world_.machine(machine).disk().failures.space == 0) return {};
       return fmt::format("has ended ({})", cluster_.state(machine));
+    }
+    if (const node::Server* server = cluster_.service(machine); server && server->ready) episode_.has_started = true;
     if (lasted("stuck write", machine, has_stuck_write(machine)) > election_timeout_)
       return "lets a write wait at a replica that cannot apply it";
     const WorldTime within = kServedTimeouts * election_timeout_ + request_timeout_;
