@@ -325,10 +325,13 @@ class KvAudit : public ClusterView {
   }
 
   bool with_player(std::string property, const std::function<Result<void>(KvPlayer&)>& check) {
-    return holds(std::move(property), run_on(machine_, [&](Env& env) {
-                   KvPlayer player(env, cluster_);
-                   return check(player);
-                 }));
+    const Result<void> result = run_on(machine_, [&](Env& env) {
+      KvPlayer player(env, cluster_);
+      return check(player);
+    });
+    // A check may be the first to read a damaged file, as a split does. A wrong reply is never excused.
+    if (!result && result.error().code != ErrorCode::kCorrupt && excuses_standstill()) return false;
+    return holds(std::move(property), result);
   }
 
   // Reports an error as a violation of the property. Returns whether the run goes on.
