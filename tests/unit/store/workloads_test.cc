@@ -102,6 +102,19 @@ TEST_CASE("the model tells which commands break a WATCH, end a wait, or are undo
   CHECK((model.would_block(pop) && model.has_watched_changed()));
 }
 
+TEST_CASE("the model knows the distance between opposite places of the Earth", "[workloads]") {
+  using Kind = protocol::Reply::Kind;
+  types::Model model;
+  model.execute({"GEOADD", "places", "-1.9", "1.3", "far"});
+  const types::Words search{"GEOSEARCH", "places", "FROMLONLAT", "178.1", "-1.3", "BYRADIUS", "415", "km"};
+  CHECK(model.check(search, {.kind = Kind::kArray}).has_value());
+  model.execute({"GEOADD", "places", "178.1", "-1.3", "near"});
+  const auto allows = [&](const char* distance) {
+    return model.check({"GEODIST", "places", "near", "far", "km"}, {.kind = Kind::kBulk, .text = distance}).has_value();
+  };
+  CHECK((allows("20020.7338") && allows("20020.7340") && !allows("20020.7330")));
+}
+
 TEST_CASE("the seeds that tests/sim/same_everywhere.py compares between compilers run scripts", "[workloads]") {
   size_t operations = 0;
   for (uint64_t seed = 1; seed <= 12; ++seed) {

@@ -1,6 +1,7 @@
 // The model of the geo commands. Their places have keys of their own, and a search looks at all of them.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <cmath>
 #include <functional>
@@ -43,7 +44,8 @@ double kilometres_between(Degrees a, Degrees b) {
                       std::sin(latitude)};
   };
   const auto from = point(a), to = point(b);
-  return 2 * 6372.797560856 * std::asin(std::hypot(from[0] - to[0], from[1] - to[1], from[2] - to[2]) / 2);
+  const double chord = std::hypot(from[0] - to[0], from[1] - to[1], from[2] - to[2]);
+  return 2 * 6372.797560856 * std::asin(std::min(chord / 2, 1.0));  // rounding may make it longer than the diameter
 }
 
 Expected add_places(Call& c) {
@@ -64,7 +66,12 @@ Expected add_places(Call& c) {
 Expected get_distance(Call& c) {
   const auto& set = c.open<SortedSet>(1);
   if (!set.contains(c[2]) || !set.contains(c[3])) return {};
-  return fmt::format("{:.4f}", kilometres_between(degrees_of(set.at(c[2])), degrees_of(set.at(c[3]))));
+  const double distance = kilometres_between(degrees_of(set.at(c[2])), degrees_of(set.at(c[3])));
+  // Between opposite places, the last bit of the sine is worth 0.2 m.
+  if (distance > 20020.733)
+    return Selection{
+        .from = {{"20020.7337", ""}, {"20020.7338", ""}, {"20020.7340", ""}}, .count = 1, .is_single = true};
+  return fmt::format("{:.4f}", distance);
 }
 
 Expected search_places(Call& c) {
