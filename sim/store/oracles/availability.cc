@@ -169,11 +169,13 @@ class KvAvailability final : public RunPart {
   }
 
   Violation judge_sick(uint32_t machine) {
-    if (!cluster_.is_serving(machine) || world_.machine(machine).boots() != episode_.boots) {
-      // A start may need room, as for the files of a new member (docs/store/GUARANTEES.md).
-      if (!episode_.has_started && world_.machine(machine).disk().failures.space == 0) return {};
-      return fmt::format("has ended ({})", cluster_.state(machine));
+    // A start may need room, as for the files of a new member (docs/store/GUARANTEES.md). The next one is judged anew.
+    if (!episode_.has_started && world_.machine(machine).disk().failures.space == 0) {
+      episode_.boots = world_.machine(machine).boots();
+      if (!cluster_.is_serving(machine)) return {};
     }
+    if (!cluster_.is_serving(machine) || world_.machine(machine).boots() != episode_.boots)
+      return fmt::format("has ended ({})", cluster_.state(machine));
     if (const node::Server* server = cluster_.service(machine); server && server->ready) episode_.has_started = true;
     if (lasted("stuck write", machine, has_stuck_write(machine)) > election_timeout_)
       return "lets a write wait at a replica that cannot apply it";
