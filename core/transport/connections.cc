@@ -107,6 +107,18 @@ void Connections::keep(Link& link) {
   connect_soon(link);
 }
 
+void Connections::drop(Link& link) {
+  link.kept = false;
+  liveness_.ignore(link.node);
+  link.outbox.wake();
+}
+
+// Half the time is enough, because the two nodes have noted the last message at different moments.
+void Connections::peer_closed(Link& link) {
+  if (directory_.is_small_cluster() || env_.clock.now() < link.used_at + env_.tuning.neighbour_kept / 2) return;
+  if (link.kept && !directory_.neighbours().contains(link.node)) drop(link);
+}
+
 void Connections::connect_soon(Link& link) {
   if (!scope_ || link.running) return;
   link.running = true;
@@ -122,9 +134,7 @@ void Connections::update_links() {
   for (auto& link : links_) {
     if (!link->kept || wanted.contains(link->node) || env_.clock.now() < link->used_at + env_.tuning.neighbour_kept)
       continue;
-    link->kept = false;
-    liveness_.ignore(link->node);
-    link->outbox.wake();
+    drop(*link);
   }
 }
 
@@ -307,7 +317,8 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
   liveness_.heard(from);
   // A peer that reconnects may leave its old connection half-open. The newest old one is read to its end. Older ones
   // are closed, so their number stays bounded.
-  auto& streams = find(from)->inbound;
+  Link& link = *find(from);
+  auto& streams = link.inbound;
   while (streams.size() >= 2) {
     streams.front()->close();
     streams.erase(streams.begin());
@@ -343,7 +354,10 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
     else
       buffer.erase(0, used);
     used = 0;
-    if (TRY(env::read_more(stream, buffer, step.need)) == 0) return {};
+    Result<size_t> got = env::read_more(stream, buffer, step.need);
+    if (got.value_or(0) == 0 && is_newest()) peer_closed(link);
+    if (TRY(std::move(got)) == 0) return {};
+    keep(link);
     // Any bytes prove that the peer is alive: a long reply delays the pings behind it.
     if (is_newest()) liveness_.heard(from);
   }

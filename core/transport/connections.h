@@ -12,6 +12,9 @@
 // A message to or from a node makes it a neighbour, too. In a large cluster, a node that directory.h does not name as
 // one stops being a neighbour a minute after its last message. What is known of a node stays for the lifetime of the
 // process; its connection, and the fiber that keeps it, exist only while it is a neighbour.
+//
+// Two nodes must agree whether they are neighbours, or one takes the silence of the other for a fault. So when one
+// closes its connection, the other does the same unless it needs the link; then its next ping brings the first back.
 #pragma once
 
 #include <functional>
@@ -110,6 +113,8 @@ class Connections {
   Link* known(NodeId peer);
   Result<env::Address> address_of(const Link& link) const;
   void keep(Link& link);
+  void drop(Link& link);
+  void peer_closed(Link& link);
   void connect_soon(Link& link);
   void update_links();
   Result<void> keep_links();

@@ -84,6 +84,8 @@ class KvRun {
     if (options_[KvOption::transcripts] > 0) add(make_script_player(cluster_));
     add(make_administrators(cluster_));
     if (std::ranges::any_of(plan_.faults, lasts)) add(make_availability(faults_));
+    if (hooks_.white_box && !cluster_.is_fully_connected())
+      add(make_neighbours(cluster_, [this] { return has_trouble(); }));
     add(make_recoveries(faults_));
     if (options_[KvOption::backups] > 0) add(make_backups(cluster_, [this] { return progress_.must_progress(); }));
   }

@@ -14,6 +14,8 @@ PartPtr make_costs(KvCluster& cluster);
 PartPtr make_fairness(KvFaults& faults, KvOracle& oracle);
 PartPtr make_key_tracer(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_monitor(KvCluster& cluster);
+// `has_trouble`: whether a fault lasts, or a node is down.
+PartPtr make_neighbours(KvCluster& cluster, std::function<bool()> has_trouble);
 PartPtr make_targets(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_upgrade(KvCluster& cluster);
 

@@ -39,13 +39,23 @@ Result<std::string> ask(Env& env, uint32_t node, std::string_view line) {
   });
 }
 
+struct HealthLog : sim::Recorder {
+  void line(sim::WorldTime, uint32_t, env::Level, std::string_view area, std::string_view text) override {
+    if (area == "health") lines += fmt::format("{}\n", text);
+  }
+  std::string lines;
+};
+
 struct Seen {
+  std::string health;                 // what nodes have logged about it before the first power loss
   size_t connections = 0;             // between nodes
   std::string set, got, after_death;  // replies of node 7: to SET, to GET without node 4, to GET without nodes 4 and 1
 };
 
-Seen tell(size_t link_all_up_to) {
-  sim::World world(1, {}, nullptr);
+// `restart_at`: of node 7, which then closes links at other moments than its peers; 0: never.
+Seen tell(size_t link_all_up_to, sim::WorldTime restart_at = 0) {
+  HealthLog health;
+  sim::World world(1, {}, &health);
   Seen seen;
   world.run([&] {
     auto done = fiber::with_scope(world.scheduler(), [&](fiber::Scope& scope) {
@@ -61,9 +71,18 @@ Seen tell(size_t link_all_up_to) {
         });
         world.sleep_for(15 * kSecond);
       };
-      for (uint32_t n = 1; n <= kNodes; ++n)
+      auto start = [&](uint32_t n) {
         boot(world.machine(n), [n, link_all_up_to](Env& env) { return run_node(env, config_of(n, link_all_up_to)); });
+      };
+      for (uint32_t n = 1; n <= kNodes; ++n) start(n);
+      if (restart_at != 0) {
+        world.sleep_for(restart_at);
+        world.machine(7).crash(sim::CrashKind::kKill);
+        world.sleep_for(kSecond / 10);
+        start(7);
+      }
       world.sleep_for(100 * kSecond);
+      seen.health = health.lines;
       seen.connections = world.network().connection_count();
       say("SET k v", seen.set);
       world.machine(4).crash(sim::CrashKind::kPowerLoss);
@@ -89,6 +108,12 @@ TEST_CASE("in a large cluster a node keeps only the connections that it needs, a
   CHECK(seen.set == "+OK\r\n");
   CHECK(seen.got == "$1\r\nv\r\n");
   CHECK(seen.after_death == "$1\r\nv\r\n");
+}
+
+TEST_CASE("both ends close an unused link, so that neither counts as sick", "[node]") {
+  const Seen seen = tell(kNodes - 1, 14 * kSecond);
+  CHECK(seen.health == "");
+  CHECK(seen.connections == kNeeded);
 }
 
 TEST_CASE("in a small cluster every node is connected to all others", "[node]") {
