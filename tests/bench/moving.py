@@ -25,12 +25,12 @@ def start_source(space: Workspace) -> int:
 
 
 def files(report: Report, flags: argparse.Namespace, space: Workspace) -> None:
-    keys = int(KEYS * flags.scale)
+    keys, patience = int(KEYS * flags.scale), 300 * max(flags.scale, 1)
     load, dump = (os.path.join(space.path, name) for name in ("load", "dump.rdb"))
     write_load(load, keys)
     source = start_source(space)
     pipe(source, [load])
-    Server(0, source, 1).call("SAVE")
+    run(["redis-cli", "-p", str(source), "SHUTDOWN", "SAVE"], patience)  # leaves its memory to the node
     by_mset, by_import, by_export = [], [], []
     for turn in range(2 * flags.turns):
         with Workspace() as own:
@@ -41,7 +41,7 @@ def files(report: Report, flags: argparse.Namespace, space: Workspace) -> None:
             if turn % 2 == 0:
                 by_mset.append(pipe(port, [load]))
                 continue
-            node, patience = ["--node", f"127.0.0.1:{port}"], 300 * max(flags.scale, 1)
+            node = ["--node", f"127.0.0.1:{port}"]
             by_import.append(run([MNEME, "import", dump, *node], patience))
             by_export.append(run([MNEME, "export", os.path.join(own.path, "out.rdb"), *node], patience))
     ours, theirs = keys / statistics.median(one[1] for one in by_import), keys / statistics.median(by_mset)
