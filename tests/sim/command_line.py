@@ -11,7 +11,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 
 VIOLATED, USAGE, INCONCLUSIVE, IO, INTERRUPTED = 1, 2, 4, 74, 130
 SMALL = ["sim", "calm", "--seed", "1", "--set", "duration=2000", "operations=100", "audit=reads", "--out",
@@ -168,9 +167,12 @@ def endless_runs_end(mneme):
     """By --for, and by Ctrl-C. Returns the mistakes."""
     wrong = []
     endless = [mneme, "sim", "calm", "--set", "duration=1s", "-j1", "--json", "--for"]
-    done = run(*endless, "1s")
-    if done.returncode != 0 or not 1 <= json.loads(done.stdout)["wall_s"] < 30:
-        wrong.append(f"--for 1s: {done}")
+    for seconds in (1, 4, 16, 64):  # how long the first seed takes depends on the machine
+        done = run(*endless, f"{seconds}s")
+        if "too short for a single seed" not in done.stderr:
+            break
+    if done.returncode != 0 or not seconds <= json.loads(done.stdout)["wall_s"] < seconds + 30:
+        wrong.append(f"--for {seconds}s: {done}")
     ours, theirs = pty.openpty()
     with subprocess.Popen([*endless, "60s"], stdout=subprocess.PIPE, stderr=theirs,
                           env={**os.environ, "TERM": "xterm"}) as process:
@@ -226,16 +228,19 @@ def examples_work(mneme):
 def processes_on_one_core(mneme):
     """Returns how many processes `mneme sim` starts if it may use only one core."""
     core = min(os.sched_getaffinity(0))
+    ours, theirs = pty.openpty()
     process = subprocess.Popen([mneme, "sim", "--seeds", "1..100000", "--keep-going", "--out", "/tmp/mneme-test-cases"],
-                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                               stdout=subprocess.DEVNULL, stderr=theirs, env={**os.environ, "TERM": "xterm"},
                                preexec_fn=lambda: os.sched_setaffinity(0, {core}))
     try:
-        time.sleep(2)  # all processes start at once
+        select.select([ours], [], [], 60)  # the progress line shows that the processes have started
         with open(f"/proc/{process.pid}/task/{process.pid}/children", encoding="utf-8") as children:
             return len(children.read().split())
     finally:
         process.kill()
         process.wait(60)
+        os.close(theirs)
+        os.close(ours)
 
 
 def main():
