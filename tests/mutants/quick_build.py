@@ -5,8 +5,8 @@ usage: quick_build.py OUTPUT PATCH...     for patches that change only .cc files
 
 Only the replaced files are compiled, with -O1 and precompiled system headers. They are linked before the objects of
 build/release, and the linker takes the first definition of each function. The release build inlines functions across
-the files of a library, which would bypass the replacement. So the library is compiled once more with -fPIC, where GCC
-must assume that any function may be replaced. These objects are kept in build/mutants/quick.
+the files that it compiles together, which would bypass the replacement. So these files are compiled once more with
+-fPIC, where GCC must assume that any function may be replaced. These objects are kept in build/mutants/quick.
 """
 import hashlib
 import json
@@ -53,18 +53,19 @@ class Builder:
         lines = [shlex.split(unit["command"]) for unit in self.units if f"/mneme_{folder}.dir/" in unit["command"]]
         return [([*line[:line.index("-o")], "-w", "-g0"], RELEASE / line[-3], line[-1]) for line in lines]
 
-    def replaceable(self, folder):
-        """Returns the objects of the library in a form in which each function can be replaced."""
-        objects = []
+    def replaceable(self, name):
+        """Returns the object that contains the file `name`, in a form in which each function can be replaced."""
+        folder = Path(name).parts[1]
         for compiler, released, source in self.units_of(folder):
-            kept = QUICK / f"{folder}-{hashlib.sha256(released.read_bytes()).hexdigest()[:16]}.o"
-            if not kept.exists():
-                say(f"compiling core/{folder} for mutants")
-                run([*self.cache, *compiler, "-O2", "-fPIC", "-fsemantic-interposition", "-c", source, "-o",
-                     kept.with_suffix(".part")])
-                kept.with_suffix(".part").rename(kept)
-            objects.append(kept)
-        return objects
+            if source.endswith(f"/{name}") or f'/{name}"' in Path(source).read_text():
+                kept = QUICK / f"{folder}-{hashlib.sha256(released.read_bytes()).hexdigest()[:16]}.o"
+                if not kept.exists():
+                    say(f"compiling {name} and its neighbours for mutants")
+                    run([*self.cache, *compiler, "-O2", "-fPIC", "-fsemantic-interposition", "-c", source, "-o",
+                         kept.with_suffix(".part")])
+                    kept.with_suffix(".part").rename(kept)
+                return kept
+        raise Broken(f"{name} is no part of build/release")
 
     def build(self, texts, output):
         """`texts`: the new text of each file, by its path such as "core/raft/log.cc". May raise DoesNotCompile."""
@@ -77,8 +78,7 @@ class Builder:
                 objects.append(source.with_suffix(".o"))
                 compiler = self.units_of(Path(name).parts[1])[0][0]
                 run([*compiler, "-O1", "-c", source, "-o", objects[-1]], error=DoesNotCompile)
-            for folder in sorted({Path(name).parts[1] for name in texts}):
-                objects += self.replaceable(folder)
+            objects += sorted({self.replaceable(name) for name in texts})
             rest = self.link[1:]
             rest[rest.index("-o") + 1] = output
             run([self.link[0], "-Wl,--allow-multiple-definition", *objects, *rest])
