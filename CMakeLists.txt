@@ -35,6 +35,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   add_compile_options(--param=ggc-min-heapsize=786432)  # KiB; with less, GCC spends 7 % of its time collecting garbage
 else()
   add_compile_options(-Wno-deprecated-declarations)  # for libstdc++ 12
+  # With its heap in huge pages, Clang is up to a tenth faster. GCC maps its own pages.
+  list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864)
 endif()
 add_compile_definitions(MNEME_OWN_BUILD)  # leaves out what headers keep only for other projects
 # For CI. A newer compiler may have new warnings, which must not keep a user from building.

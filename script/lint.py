@@ -154,12 +154,12 @@ def cache_entry(path: Path, headers: set[Path]) -> Path:
 
 
 def group_of(path: Path) -> tuple[str, ...]:
-    """Files of one group can be compiled together: those of a library, and those of a unit test."""
+    """Files of one group can be compiled together: those of a library, and the unit tests."""
     if path.suffix != ".cc" or path.parts[0] == "tests" and not is_joinable_test(path):
         return path.parts
     if path.parts[:2] == ("sim", "examples"):
         return path.parts
-    return path.parent.parts[:3 if path.parts[0] == "tests" else 2]
+    return path.parent.parts[:2]
 
 
 def is_joinable_test(path: Path) -> bool:
@@ -175,7 +175,7 @@ def joined_text(paths: list[Path]) -> str:
     names = {name for file in of_tests for name in INCLUDE.findall(file.read_text(errors="replace"))}
     ordered = sorted(names, key=lambda name: (Path(name) == TEST_HEADER, name.startswith("tests/"), name))
     return "".join([*(f'#include "{name}"\n' for name in ordered),
-                    *(f"namespace {path.stem} {{\n{line}}}\n" for path, line in zip(paths, lines))])
+                    *(f"namespace {path.parent.name}_{path.stem} {{\n{line}}}\n" for path, line in zip(paths, lines))])
 
 
 def suspects_among(paths: list[Path], headers: set[Path]) -> list[Path]:

@@ -24,7 +24,7 @@ endfunction()
 # Replaces the files *_test.cc in the list `sources_name` by files NAME_N.cc that join them. A file that defines
 # something in a namespace of its choice stays alone.
 function(mneme_join_tests name sources_name)
-  set(files_per_unit 13)
+  set(files_per_unit 30)
   set(sources ${${sources_name}})
   set(waiting "")
   foreach(file ${sources})
