@@ -219,8 +219,9 @@ endif()
 
 # script/test runs tests side by side. These use real clocks or a browser, so they run alone.
 set_tests_properties(unit_contract sim_page PROPERTIES RUN_SERIAL ON)
+set_tests_properties(unit_contract PROPERTIES LABELS real)  # waits for real sockets, while other tests are built
 
-# Tests with real nodes. ctest -L real runs only these tests, and ctest -LE real all others.
+# Tests with real nodes. ctest -L real runs these tests, and ctest -LE real leaves them out.
 if(NOT MNEME_ASAN)
   add_subdirectory(real)
 endif()

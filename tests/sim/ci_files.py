@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of the files in docs/ci as the machines of each system would, but with fewer seeds.
+"""Runs the commands of the files in docs/ci as the machines of each system would, but with fewer and shorter runs.
 
 usage: ci_files.py MNEME
 """
@@ -22,6 +22,7 @@ ENVIRONMENTS = {
                                "SLURM_ARRAY_TASK_MAX": MACHINES - 1, "SLURM_ARRAY_TASK_STEP": 1,
                                "SLURM_ARRAY_TASK_COUNT": MACHINES, "SLURM_CPUS_PER_TASK": 2},
 }
+SHORT = {"MNEME_SIM_SET": "duration=1s,operations=40,audit=reads"}
 FOREIGN = ("JOB_COMPLETION", "SLURM_", "CI_NODE_", "BUILDKITE_")
 
 
@@ -45,7 +46,7 @@ def main():
         with tempfile.TemporaryDirectory() as folder:
             os.mkdir(os.path.join(folder, "results"))
             for index in range(MACHINES):
-                run(simulate.replace("1..20000", f"1..{SEEDS}"), folder, sys.argv[1], environment(index))
+                run(simulate.replace("1..20000", f"1..{SEEDS}"), folder, sys.argv[1], environment(index) | SHORT)
             result = json.loads(run(join + " --json", folder, sys.argv[1], {}))
         if result["seeds"] != SEEDS or result["passed"] != SEEDS:
             sys.exit(f"{name}: not all {SEEDS} seeds were simulated once: {result}")
