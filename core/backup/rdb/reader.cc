@@ -23,11 +23,12 @@ constexpr uint16_t kLastVersionOfRedis = 14;
 // The fields of a value, one letter each. Empty: the encoding is unknown.
 //
 //   s  a string    l  a length    8  eight bytes    t  a score as text    m  the items of a module
-//   (...)  a length, and so many times the fields within
+//   (...)  a length, and so many times the fields within    a  an array of Redis 8.8
 std::string_view shape_of(Encoding encoding, uint16_t version) {
   using enum Encoding;
   const bool is_of_valkey = version >= kv::dump::kFirstVersionOfValkey;
   if (is_of_valkey && encoding > kExpiringHashOfValkey) return {};
+  if (std::to_underlying(encoding) == kArrayOfRedis) return "a";
   switch (encoding) {
     case kString:
     case kListZiplist:
@@ -132,12 +133,27 @@ class FileReader {
     }
   }
 
+  // The number of elements; 1 and the next index, or 0; for each element its index, its kind and its value.
+  Result<void> skip_array() {
+    constexpr std::string_view kValues = "s88s";  // by their kind
+    uint64_t left = TRY(length());
+    TRY(skip("(l)"));
+    for (; left > 0; --left) {
+      TRY(length());
+      const uint64_t kind = TRY(length());
+      if (kind >= kValues.size()) return fail(ErrorCode::kCorrupt, "an array is malformed");
+      TRY(skip_field(kValues[kind]));
+    }
+    return {};
+  }
+
   Result<void> skip_field(char letter) {
     std::string head;
     switch (letter) {
       case 's': return in_.skip(TRY(begin_string(head)));
       case 'l': TRY(length()); return {};
       case 'm': return skip_module_items();
+      case 'a': return skip_array();
       case 't': {
         const uint64_t size = TRY(number(1));
         return in_.skip(size < 0xfd ? size : 0);

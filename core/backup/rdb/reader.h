@@ -10,6 +10,8 @@
 
 namespace mneme::backup::rdb {
 
+inline constexpr uint8_t kArrayOfRedis = 28;  // an encoding that RESTORE does not know
+
 struct FileKey {
   uint64_t database = 0;
   std::string name;
