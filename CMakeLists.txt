@@ -263,6 +263,7 @@ add_library(mneme_tls STATIC net/tls.cc net/tls_context.cc)
 target_link_libraries(mneme_tls PUBLIC mneme_net OpenSSL::SSL)
 mneme_use_precompiled(mneme_tls mneme_precompiled)
 mneme_library(mneme_http cmd/store/admin/http OPTIMISE -O1 DEPENDS mneme_service Boost::headers)  # Beast parses HTTP
+mneme_library(mneme_import_replica cmd/store/import/replica OPTIMISE -O1 DEPENDS mneme_kv mneme_cluster)
 
 file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/store/*/*.cc cmd/systems/*.cc)
 file(GLOB guest_readers CONFIGURE_DEPENDS cmd/systems/guest_*.cc)
@@ -278,7 +279,7 @@ add_custom_target(mneme_built_in_scenarios DEPENDS built_in_scenarios.cc)
 add_dependencies(mneme mneme_built_in_scenarios)
 mneme_embed_page(mneme cmd/store/admin/page status cmd/store/admin/overview.h kStatusPage)
 target_link_libraries(mneme PRIVATE mneme_http mneme_guest_readers mneme_scenarios mneme_tls mneme_disk ${SYSTEMD}
-                                    ${ZLIB})
+                                    ${ZLIB} mneme_import_replica)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
   find_library(ZYDIS Zydis REQUIRED)      # decodes instructions, to find RDRAND

@@ -49,7 +49,7 @@ def require(condition, sentence):
 
 
 @atexit.register
-def _clean_up():
+def clean_up():
     if os.getpid() != _clean_up_from:
         return
     for process in _processes:

@@ -4,8 +4,10 @@
     tests/real/moving.py build/release/mneme [--server PROGRAM] [TEST...]
 """
 import argparse
+import contextlib
 import gzip
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -18,6 +20,7 @@ from differential import Generator
 from harness import require, wait_until
 from migration import (YEAR_MS, Client, Redis, collections, contents, fill, import_command, pairs, require_contents,
                        run_import, start_node, stream)
+from sources import info
 
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 7 end)"
 
@@ -62,6 +65,7 @@ def exported(node, *flags):
 
 class Following:
     def __init__(self, node, url, *flags):
+        self.node, self.url, self.flags = node, url, flags
         self.log = Path(harness.temporary_directory(), "log")
         self.process = harness.start(import_command(node, url, "--follow", *flags), self.log)
         self.wait_for(lambda text: "following the source" in text)
@@ -70,7 +74,33 @@ class Following:
         def is_told():
             require(self.process.poll() is None, f"the import has ended: {self.log.read_text()}")
             return condition(self.log.read_text())
-        wait_until(is_told, 60, "the import goes on")
+        try:
+            wait_until(is_told, 120, "the import goes on")
+        except harness.Failed as failure:
+            raise harness.Failed(f"{failure}; its last words: {self.log.read_text()[-2000:]}")
+
+    def marker(self):
+        """Those of all masters, with line breaks between them."""
+        with contextlib.closing(Client(self.node.port)) as client:
+            client.call("SELECT", 15)
+            names = generators.strings_of(client.ask("KEYS", "mneme:import:*"))[1]
+            return b"\n".join(generators.strings_of(client.ask("MGET", *names))[1])
+
+    def catches_up(self, master):
+        state = info(master)
+        position = re.compile(rb"(?m)^\d+ (\d+) \d+ \d+ %s$" % state["master_replid"].encode())
+        self.wait_for(lambda _: (found := position.search(self.marker()))
+                      and int(found[1]) >= int(state["master_repl_offset"]))
+
+    def restarted(self, url=None):
+        self.process.kill()
+        return Following(self.node, url or self.url, *self.flags)
+
+    @contextlib.contextmanager
+    def paused(self):
+        self.process.send_signal(signal.SIGSTOP)
+        yield
+        self.process.send_signal(signal.SIGCONT)
 
     def finish(self):
         self.wait_for(lambda text: text.rfind("switch is safe") > text.rfind("do not switch"))
@@ -157,6 +187,7 @@ def bad_files(binary):
     for flags in (["--dry-run"], []):
         report = run_import(node, file, "--json", *flags, code=1, says="module type")
         require((report["keys"], report["expired_keys"], mneme.call("DBSIZE")) == (1, 1, 1 - len(flags)), str(report))
+    run_import(node, file, "--replace", "--skip-unknown", says="skipped 1 key")
     file.write_text("# Redis\r\nport 6380\r\nmaxmemory 1000000\r\nrequirepass s3cret\r\n")
     said = harness.run([binary, "node", "--config", file]).stderr
     require("--listen 127.0.0.1:6380 --max-memory 1000000b" in said and "s3cret" not in said, said)
@@ -192,7 +223,7 @@ def users_and_commands(binary):
     run_import(node, redis.url, says="'open' needs no password")
     file = Path(harness.temporary_directory(), "users.acl")
     file.write_text("user filed on >s3cret\r\n\r\nuser wrong on s3cret\r\n", encoding="utf-8-sig")
-    run_import(node, redis.url, "--acl-file", file, says="rule number 2")
+    run_import(node, redis.url, "--acl-file", file, code=1, says="rule number 2")
     require(mneme.ask("AUTH", "open", "x").startswith(b"-"), "a user without a password is switched off")
     mneme.call_all([["AUTH", "filed", "s3cret"], ["AUTH", "app", "s3cret"], ["SET", "b", 1]])
     require(mneme.ask("SET", "a", 1).startswith(b"-NOPERM"), "the rules have come along")
@@ -260,7 +291,8 @@ def drawn_commands(binary):
     for _ in range(10):
         drawn = (generator.command(may_spoil=False) for _ in range(400))
         redis.ask_all([words for words in drawn if words[0].lower() in writes | {b"xgroup"}])
-        wait_until(lambda: redis.call("WAIT", 1, 1000) == 1, 60, "the import acknowledges the writes")
+        following.catches_up(redis)
+        following.wait_for(lambda _: b"{t}" not in following.marker())  # no key is stale
         run_import(node, redis.url, "--verify")
     following.finish()
 
@@ -292,8 +324,10 @@ def refused_writes(binary):
     told = len(following.log.read_text())
     redis.call("GETDEL", "token")
     following.wait_for(lambda text: "do not switch" in text[told:] or text.endswith("does not answer\n"))
-    redis.call_all([["SET", "k" * 70000, 1], ["HSET", "h", "f" * 70000, 1], ["FLUSHDB"], ["SET", "after", 1]])
-    following.wait_for(lambda _: redis.call("WAIT", 1, 100) == 1)
+    redis.call_all([["SET", "k" * 70000, 1], ["HSET", "h", "f" * 70000, 1]])
+    following.wait_for(lambda text: text.count("is not copied") == 2)
+    redis.call_all([["FLUSHDB"], ["SET", "after", 1]])
+    following.catches_up(redis)
     following.process.kill()
     following = Following(node, redis.url)
     following.wait_for(lambda text: "except those of the warnings" in text)
@@ -334,7 +368,8 @@ def failover_of_the_source(binary):
     node, mneme = start_node(binary)
     following = Following(node, master.url)
     master.call("INCR", "n")
-    wait_until(lambda: master.call("WAIT", 2, 100) == 2, 60, "both have the write")
+    wait_until(lambda: master.call("WAIT", 1, 100) == 1, 60, "the replica has the write")
+    following.catches_up(master)
     master.process.kill()
     replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
     wait_until(lambda: replica.ask("INCR", "n") == b":3\r\n", 60, "the replica takes writes")
@@ -343,7 +378,7 @@ def failover_of_the_source(binary):
     require_contents(mneme, {b"m": (b"1", 0), b"n": (b"3", 0)})
 
 
-def test(binary, arguments):
+def run_tests(tests, binary, arguments):
     parser = argparse.ArgumentParser()
     parser.add_argument("--server", default=Redis.program)
     parser.add_argument("tests", nargs="*")
@@ -351,12 +386,16 @@ def test(binary, arguments):
     Redis.program = options.server
     if not shutil.which(Redis.program):
         return f"{Redis.program} is not installed"
-    for each in (rdb_files, values_beyond_a_reply, fields_that_expire, bad_files, append_only_files, users_and_commands,
-                 job_queue, drawn_commands, lost_backlog, refused_writes, following_a_cluster, failover_of_the_source):
+    for each in tests:
         if each.__name__ in options.tests or not options.tests:
             print(each.__name__, flush=True)
-            each(binary)
+            if reason := each(binary):
+                print(f"skipped: {each.__name__} {reason}", flush=True)
+            harness.clean_up()
 
+
+TESTS = (rdb_files, values_beyond_a_reply, fields_that_expire, bad_files, append_only_files, users_and_commands,
+         job_queue, drawn_commands, lost_backlog, refused_writes, following_a_cluster, failover_of_the_source)
 
 if __name__ == "__main__":
-    harness.main(test, 230)
+    harness.main(lambda binary, arguments: run_tests(TESTS, binary, arguments), 230)

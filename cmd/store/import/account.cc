@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "cmd/common/common.h"
 #include "core/base/printable.h"
 
@@ -15,6 +17,12 @@ void Account::Flaws::add(Flaw flaw) {
                    flaw.reason));
   if (count == kMostListed) warn("further such keys are only counted");
   listed.push_back(std::move(flaw));
+}
+
+void Account::Flaws::add_once(Flaw flaw) {
+  if (std::ranges::none_of(listed,
+                           [&](const Flaw& one) { return one.database == flaw.database && one.key == flaw.key; }))
+    add(std::move(flaw));
 }
 
 }  // namespace mneme::cmd::importing

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,6 +24,7 @@ struct Account {
     std::vector<Flaw> listed;  // the first kMostListed
 
     void add(Flaw flaw);
+    void add_once(Flaw flaw);  // unless its key is listed
   };
 
   std::map<uint32_t, uint64_t> keys_by_database;
@@ -31,7 +33,14 @@ struct Account {
   uint64_t expired_keys = 0;  // of a file, which are left out
   uint64_t bytes = 0;         // of names and payloads
   uint64_t writes = 0;        // commands that were replayed
-  uint64_t users = 0;
+  uint64_t refetched_keys = 0;
+  bool has_held_fields = false;
+  bool source_evicts = false;
+  std::set<std::string> users;  // that this run or those which it continues have created
+  std::set<std::string> refused_users;
+  uint64_t late_changes = 0;  // that the source has had after the switch
+  Flaws skipped{"is skipped"};
+  Flaws inexact{"may differ"};  // of a file
   Flaws refused{"is not copied"};
   Flaws refused_writes{"lacks a write"};
   uint64_t earlier_gaps = 0;  // keys and writes that were refused in the runs which this one continues

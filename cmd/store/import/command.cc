@@ -34,6 +34,7 @@ struct ImportFlags {
   bool verify = false;
   bool dry_run = false;
   bool replace = false;
+  bool skip_unknown = false;
   bool json = false;
 };
 
@@ -62,7 +63,7 @@ Result<void> check_modes(const ImportFlags& flags) {
   return {};
 }
 
-Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFlags& flags, const UserLines& users,
+Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFlags& flags, UserCopier& users,
                             Report& report) {
   const RedisUrl url = TRY(source_url(flags));
   if (flags.follow && url.database)
@@ -73,13 +74,12 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
   const auto to_source = [&](const env::Address& address) {
     return tls ? tls->connect(address) : tcp.connect(address);
   };
-  const Source source({job.scheduler, loop, to_source, job.timeout}, url);
+  Source source({job.scheduler, loop, to_source, job.timeout}, url);
   SourceState state = TRY(survey_source(source));
   report.masters = state.masters.size();
+  job.account.source_evicts =
+      std::ranges::any_of(state.masters, [](const Master& one) { return !one.eviction_policy.empty(); });
   TRY(flags.dry_run ? find_missing_commands(source, state, job.account) : job.open_target());
-  const auto copy_users = [&] {
-    return create_users(job, flags.acl_file.empty() && !flags.no_users ? list_users(source) : users);
-  };
   if (report.has_followed) {
     const auto tell = [&](std::string_view sentence) {
       show_progress("");
@@ -88,11 +88,13 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
     };
     const char* next =
         flags.verify ? "keep the clients away until the comparison has ended" : "point the clients at the cluster now";
-    TRY(follow_source(job, source, state, {copy_users, tell, [&] { tell(next); }}));
+    TRY(follow_source(job, source, state, users, {tell, [&] { tell(next); }}));
     if (flags.verify) state = TRY(survey_source(source));
   } else if (!flags.verify) {
     report.source_changes = TRY(import_keys(job, source, state));
-    if (!flags.dry_run) TRY(copy_users());
+    std::vector<env::Address> masters;
+    std::ranges::transform(state.masters, std::back_inserter(masters), &Master::address);
+    if (!flags.dry_run) TRY(users.copy(job.target, source, masters));
   }
   if (!flags.verify) return {};
   return compare_keys(
@@ -104,22 +106,25 @@ Result<void> connect_and_import(fiber::Scheduler& scheduler, net::EventLoop& loo
   TRY(check_modes(flags));
   if (flags.node.contains('@')) return fail(ErrorCode::kInvalid, "--node takes HOST:PORT; use --user and --password");
   const env::Address node = TRY(parse_address_of("--node", flags.node));
-  const UserLines users = flags.acl_file.empty() ? UserLines() : TRY(read_acl_file(flags.acl_file));
+  std::optional<UserLines> given_users;
+  if (flags.no_users) given_users.emplace();
+  if (!flags.acl_file.empty()) given_users = TRY(read_acl_file(flags.acl_file));
+  UserCopier users(report.account, std::move(given_users));
   ToolNetwork network(loop);
   const auto to_node = [&](const env::Address& address) { return connect(network, address); };
   const Duration timeout = std::chrono::milliseconds(flags.timeout_ms);
   Target target({scheduler, loop, to_node, std::min(timeout, kNodeSilence)}, node, timeout);
-  const Job job{scheduler, loop, target, report.account, timeout, flags.replace, flags.dry_run};
+  const Job job{scheduler, loop, target, report.account, timeout, flags.replace, flags.dry_run, flags.skip_unknown};
   if (flags.finish) {
     TRY(job.open_target());
-    return finish_import(target);
+    return finish_interrupted_import(job);
   }
   if (!names_files(flags.urls[0])) return work_on_server(job, loop, flags, users, report);
   const std::vector<std::string> paths = TRY(find_source_files(flags.urls[0]));
   report.files = paths.size();
   if (flags.verify) return compare_file(job, paths);
   TRY(import_files(job, paths));
-  return flags.dry_run ? Result<void>() : create_users(job, users);
+  return flags.dry_run ? Result<void>() : users.copy_given(target);
 }
 
 int exit_of_import(ErrorCode code, bool reads_files) {
@@ -143,7 +148,10 @@ int run_import(const ImportFlags& flags) {
   report.took = loop.now() - began;
   if (!flags.finish) return print_report(report, flags.json);
   fmt::print("{}\n", flags.json ? R"({"finished":true})" : "the import is finished, and its keys expire again");
-  return kOk;
+  if (report.account.gaps() == 0) return kOk;
+  (void)std::fflush(stdout);
+  return complain(kViolated,
+                  "the cluster lacks keys or writes of the source; --verify names them while the source runs");
 }
 
 }  // namespace
@@ -161,6 +169,7 @@ void mneme::cmd::add_import(CLI::App& app, Run& run) {
   command->add_flag("--finish", flags->finish, "only end an interrupted --follow, so that its keys expire again");
   command->add_flag("--verify", flags->verify, "write nothing, and compare both sides; with --follow, at its end");
   command->add_flag("--dry-run", flags->dry_run, "only tell what would not work; needs no cluster");
+  command->add_flag("--skip-unknown", flags->skip_unknown, "leave out keys of types that Mneme lacks, such as JSON");
   command->add_option("--acl-file", flags->acl_file, "take the users from this file instead of the server");
   command->add_flag("--no-users", flags->no_users, "copy no users of the server");
   command->add_option("--node", flags->node, "HOST:PORT of any node of the cluster")
@@ -181,7 +190,7 @@ void mneme::cmd::add_import(CLI::App& app, Run& run) {
   command->footer(
       "Copies all types, databases and times to live; of a Redis Cluster, from all masters. Without\n"
       "--follow, the copy may lack writes that the source gets meanwhile.\n"
-      "Exit codes: 0 done, 1 Mneme cannot hold some keys, or they differ, 2 wrong arguments, 69 a side\n"
+      "Exit codes: 0 done, 1 keys, writes or users are missing or differ, 2 wrong arguments, 69 a side\n"
       "is unavailable or refuses, or the cluster is not empty, 74 a file is damaged, 130 interrupted.\n\n"
       "Examples:\n  mneme import redis://127.0.0.1:6379\n"
       "  mneme import redis://127.0.0.1:6379/0 --node 127.0.0.1:6399 --replace");

@@ -85,6 +85,7 @@ class Comparer {
         found_ += is_missing ? 0 : 1;
         Account::Flaw flaw{page.database, keys[at].name};
         if (is_missing && theirs_ms <= job_.clock.wall().ms + kToleratedMs) continue;
+        if (is_missing && job_.skips_unknown_types && keys[at].has_unknown_type()) continue;
         if (is_missing)
           flaw.reason = "the cluster lacks it";
         else if (std::abs(ours_ms - theirs_ms) > kToleratedMs)

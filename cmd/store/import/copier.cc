@@ -104,6 +104,7 @@ Result<void> Copier::write_units(const Page& page, const std::vector<Unit>& unit
 
 // `pieces`: written so far of a large key; 0 between such keys.
 void Copier::show(size_t pieces) const {
+  if (expected_keys_ == kUncounted) return;
   log_progress(fmt::format("{} {}{} keys, {}{}", target_ != nullptr ? "copied" : "read", grouped(account_.keys),
                            expected_keys_ == 0 ? "" : " of about " + grouped(expected_keys_),
                            format_size(account_.bytes),
@@ -153,7 +154,11 @@ std::string Copier::ttl_of(const Page& page, const DumpedKey& key) const {
 }
 
 void Copier::record(const Page& page, const DumpedKey& key, const std::string& refusal) {
-  if (!refusal.empty()) return account_.refused.add({page.database, key.name, refusal});
+  if (!refusal.empty()) {
+    Account::Flaws& flaws = skips_unknown_types_ && key.has_unknown_type() ? account_.skipped : account_.refused;
+    return flaws.add_once({page.database, key.name, refusal});
+  }
+  if (expected_keys_ == kUncounted) return;
   ++account_.keys;
   ++account_.keys_by_database[page.database];
   account_.expiring_keys += key.ttl_ms ? 1 : 0;

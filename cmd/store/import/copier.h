@@ -1,17 +1,20 @@
 // Writes the keys that the source has dumped to the target.
 #pragma once
 
-#include "cmd/store/import/account.h"
-#include "cmd/store/import/page.h"
-#include "cmd/store/import/target.h"
+#include "cmd/store/import/job.h"
 
 namespace mneme::cmd::importing {
 
 class Copier {
  public:
   // Without a target, it only keeps the account. `expected_keys`: for the progress; 0: unknown.
-  Copier(Target* target, env::Clock& clock, Account& account, uint64_t expected_keys)
-      : target_(target), clock_(clock), account_(account), expected_keys_(expected_keys) {}
+  static constexpr uint64_t kUncounted = UINT64_MAX;  // as `expected_keys`: the account gets only refused keys
+  Copier(const Job& job, Target* target, uint64_t expected_keys)
+      : target_(target),
+        clock_(job.clock),
+        account_(job.account),
+        skips_unknown_types_(job.skips_unknown_types),
+        expected_keys_(expected_keys) {}
 
   // Replaces keys that exist. A refused key is no error. Suspends.
   Result<void> copy(const Page& page);
@@ -36,6 +39,7 @@ class Copier {
   Target* target_;
   env::Clock& clock_;
   Account& account_;
+  const bool skips_unknown_types_;
   const uint64_t expected_keys_;
 };
 

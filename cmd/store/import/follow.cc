@@ -14,7 +14,10 @@ namespace mneme::cmd::importing {
 
 namespace {
 
+constexpr Duration kInterval = 20ms;
 constexpr Duration kQuietSource = 1s;
+constexpr Duration kUsersInterval = 1s;
+constexpr std::string_view kFinishing = "finishing";  // in place of a marker
 constexpr Duration kWaitAfterSignal = 3s;
 constexpr std::string_view kAdviceToFinish = "some keys do not expire until `mneme import --finish` has succeeded";
 
@@ -29,37 +32,46 @@ void catch_first_signal() {
 }
 
 // The source is quiet, and all that it has sent is applied.
-const char* verdict_on(const Job& job, const std::list<Follower>& followers) {
+const char* verdict_on(const Job& job, std::list<Follower>& followers) {
   if (job.account.gaps() > 0)
     return "the cluster has all writes except those of the warnings, also of earlier runs; to switch anyway, press "
            "Ctrl-C";
-  if (std::ranges::any_of(followers, &Follower::follows_replica))
+  if (!job.account.refused_users.empty())
+    return "the cluster has all writes, but not the users of the warnings; to switch anyway, press Ctrl-C";
+  if (std::ranges::any_of(followers, [](Follower& one) { return one.watch().state().master.has_value(); }))
     return "the cluster has all writes of the source, which is a replica; if that has all of its master, press Ctrl-C";
   return "the switch is safe: the cluster has all writes; press Ctrl-C before you point the clients at it";
 }
 
 // Returns when a signal has come, and the switch is safe.
-Result<void> await_switch(const Job& job, const std::list<Follower>& followers, const FollowHooks& hooks) {
-  constexpr Duration kInterval = 20ms;
-  while (!std::ranges::all_of(followers, &Follower::is_linked)) job.clock.sleep_for(job.scheduler, kInterval);
-  TRY(hooks.after_copy());
+Result<void> await_switch(const Job& job, std::list<Follower>& followers, const FollowHooks& hooks) {
   catch_first_signal();
   hooks.tell("following the source; to switch, stop its writers");
   const Instant began = job.clock.now();
   Instant signalled_at = kNever;
-  for (bool was_safe = false;; job.clock.sleep_for(job.scheduler, kInterval)) {
+  bool was_safe = false;
+  for (std::string told;; job.clock.sleep_for(job.scheduler, kInterval)) {
     const Instant now = job.clock.now();
     Instant current_at = now;
     Instant last_write_at = began;
-    for (const Follower& follower : followers) {
-      current_at = std::min(current_at, follower.current_at().value_or(began));
-      last_write_at = std::max(last_write_at, follower.last_write_at());
+    std::string doubt;
+    for (Follower& follower : followers) {
+      current_at = std::min(current_at, follower.watch().current_at().value_or(began));
+      last_write_at = std::max(last_write_at, follower.watch().quiet_since());
+      if (doubt.empty()) doubt = follower.doubt();
     }
-    const bool is_safe = current_at >= last_write_at + kQuietSource && now < current_at + kQuietSource;
-    if (std::exchange(was_safe, is_safe) != is_safe)
-      hooks.tell(is_safe ? verdict_on(job, followers) : "do not switch: the source has new writes, or does not answer");
-    log_progress(fmt::format("lag {}; {} applied", format_seconds((now - current_at).count()),
-                             number_of(job.account.writes, "write")));
+    const bool is_safe = doubt.empty() && current_at >= last_write_at + kQuietSource &&
+                         now < current_at + kQuietSource && std::ranges::none_of(followers, &Follower::has_stale_keys);
+    const std::string verdict =
+        is_safe ? verdict_on(job, followers)
+                : "do not switch: " + (doubt.empty() ? "the source has new writes, or does not answer" : doubt);
+    // That the source has writes is no news, unless the switch was safe.
+    if (verdict != told && (is_safe || !doubt.empty() || was_safe)) hooks.tell(verdict);
+    told = verdict;
+    was_safe = is_safe;
+    if (std::ranges::all_of(followers, &Follower::is_linked))
+      log_progress(fmt::format("lag {}; {} applied", format_seconds((now - current_at).count()),
+                               number_of(job.account.writes, "write")));
     if (has_signal == 0) continue;
     signalled_at = std::min(signalled_at, now);
     if (is_safe && current_at >= signalled_at) return {};
@@ -70,40 +82,92 @@ Result<void> await_switch(const Job& job, const std::list<Follower>& followers, 
   }
 }
 
-}  // namespace
-
-// The markers first lose their positions, because writes cannot be replayed on keys that expire.
-Result<void> finish_import(Target& target, const std::function<void()>& after_last_write) {
+Result<std::vector<std::string>> find_markers(Target& target) {
   std::vector<std::string> markers;
   TRY(target.scan(kMarkerDatabase, [&](std::span<const protocol::Reply> names) -> Result<void> {
     for (const protocol::Reply& name : names)
       if (name.text.starts_with(kMarkerPrefix)) markers.push_back(name.text);
     return {};
   }));
-  for (const std::string& marker : markers) TRY(target.call(kMarkerDatabase, {"SET", marker, "finishing", "XX"}));
+  return markers;
+}
+
+// Afterwards no import can continue. Returns the names of the markers.
+Result<std::vector<std::string>> overwrite_markers(Target& target, std::string_view value) {
+  std::vector<std::string> markers = TRY(find_markers(target));
+  for (const std::string& marker : markers) TRY(target.call(kMarkerDatabase, {"SET", marker, value, "XX"}));
+  return markers;
+}
+
+std::vector<env::Address> masters_of(std::list<Follower>& followers) {
+  std::vector<env::Address> masters;
+  masters.reserve(followers.size());
+  for (Follower& follower : followers) masters.push_back(follower.watch().master().address);
+  return masters;
+}
+
+Result<void> follow_until_switch(const Job& job, const Source& source, std::list<Follower>& followers,
+                                 UserCopier& users, const FollowHooks& hooks) {
+  Target of_users = job.target.sibling();  // its fiber may be cancelled in the middle of a reply
+  TRY(of_users.open());
+  TRY(fiber::with_scope(job.scheduler, [&](fiber::Scope& scope) {
+    for (Follower& follower : followers) scope.spawn_daemon("follow", [&follower] { return follower.follow(); });
+    while (!std::ranges::all_of(followers, &Follower::is_linked)) job.clock.sleep_for(job.scheduler, kInterval);
+    scope.spawn_daemon("users", [&] {
+      for (;; job.clock.sleep_for(job.scheduler, kUsersInterval))
+        (void)users.copy(of_users, source, masters_of(followers));  // only the last copy must succeed
+    });
+    return await_switch(job, followers, hooks);
+  }));
+  // The import may have replayed the deletion of moved keys since the last sample.
+  constexpr std::string_view kAdvice = "repeat the command";
+  for (Follower& follower : followers)
+    if (const Result<void> sampled = follower.watch().sample(); !sampled)
+      return sampled.error().code == kLostTrack ? sampled : with_advice(sampled, kAdvice);
+  return with_advice(users.copy(job.target, source, masters_of(followers)), kAdvice);
+}
+
+}  // namespace
+
+// The markers first lose their positions, because writes cannot be replayed on keys that expire.
+Result<void> finish_import(const Job& job, const std::function<void()>& after_last_write) {
+  const std::vector<std::string> markers = TRY(overwrite_markers(job.target, kFinishing));
   after_last_write();
-  TRY(release_times(target));
-  for (const std::string& marker : markers) TRY(target.call(kMarkerDatabase, {"DEL", marker}));
+  TRY(release_times(job.target, job.account.has_held_fields));
+  for (const std::string& marker : markers) TRY(job.target.call(kMarkerDatabase, {"DEL", marker}));
   return {};
 }
 
-Result<void> follow_source(const Job& job, const Source& source, const SourceState& state, const FollowHooks& hooks) {
+Result<void> finish_interrupted_import(const Job& job) {
+  const std::vector<std::string> names = TRY(find_markers(job.target));
+  for (const std::string& name : names) {
+    const std::string value = TRY(job.target.call(kMarkerDatabase, {"GET", name})).text;
+    const Marker marker = Marker::decode(value);
+    job.account.earlier_gaps += marker.gaps + (marker.position.history.empty() && value != kFinishing ? 1 : 0);
+    for (const auto& [database, key] : marker.stale)
+      job.account.refused_writes.add({database, key, "the import had yet to fetch it from the source"});
+  }
+  job.account.has_held_fields = true;  // a marker may be missing
+  return finish_import(job);
+}
+
+Result<void> follow_source(const Job& job, Source& source, const SourceState& state, UserCopier& users,
+                           const FollowHooks& hooks) {
   TRY(job.target.require_loans());
   std::list<Follower> followers;
   for (const Master& master : state.masters) TRY(followers.emplace_back(job, source, master).open());
   if (!std::ranges::all_of(followers, &Follower::can_continue))
     TRY(job.require_empty({},
-                          "--follow can only continue an import whose first copy is complete, so send FLUSHALL first"));
-  TRY(fiber::with_scope(job.scheduler, [&](fiber::Scope& scope) {
-    for (Follower& follower : followers) {
-      scope.spawn_daemon("follow", [&follower] { return follower.follow(); });
-      scope.spawn_daemon("watch", [&follower] { follower.watch(); });
-    }
-    return await_switch(job, followers, hooks);
-  }));
-  for (Follower& follower : followers)
-    if (state.masters.size() > 1) TRY(with_advice(follower.find_master(), kAdviceToFinish));
-  return with_advice(finish_import(job.target, hooks.after_last_write), kAdviceToFinish);
+                          "--follow can only continue an import whose first copy is complete and whose source has "
+                          "moved no slots, so send FLUSHALL first"));
+  if (Result<void> ended = follow_until_switch(job, source, followers, users, hooks); !ended) {
+    if (ended.error().code == kLostTrack) (void)overwrite_markers(job.target, Marker().encode());
+    return ended;
+  }
+  source.move_to(masters_of(followers).front());
+  TRY(with_advice(finish_import(job, hooks.after_last_write), kAdviceToFinish));
+  for (Follower& follower : followers) job.account.late_changes += follower.watch().count_late_changes();
+  return {};
 }
 
 }  // namespace mneme::cmd::importing

@@ -6,18 +6,24 @@
 #include "cmd/common/common.h"
 #include "cmd/store/import/copier.h"
 #include "cmd/store/import/held_times.h"
-#include "core/kv/text.h"
+#include "cmd/store/import/refetcher.h"
 
 namespace mneme::cmd::importing {
 
 namespace {
 
-constexpr Duration kSampleInterval = 50ms;
 constexpr Duration kLinkPause = 200ms;
+constexpr std::string_view kAdviceAfterCopy =
+    "the copy is incomplete, so send FLUSHALL to the cluster, and begin again";
 
 // By its slots, which a master keeps in a failover.
 std::string part_name(const Master& master) {
   return master.slots.empty() ? "" : fmt::format(":{:016x}", xxh3(fmt::to_string(fmt::join(master.slots, ","))));
+}
+
+bool has_sentinels(Pipeline& server) {
+  const Result<protocol::Reply> reply = server.call({"PUBSUB", "NUMSUB", "__sentinel__:hello"});
+  return reply && reply->elements.size() == 2 && reply->elements[1].integer > 0;
 }
 
 }  // namespace
@@ -25,109 +31,139 @@ std::string part_name(const Master& master) {
 Follower::Follower(const Job& job, const Source& source, const Master& master)
     : job_(job),
       source_(source),
-      master_(master),
       target_(job.target.sibling()),
       replayer_(target_, job.account, part_name(master)),
-      last_write_at_(job.clock.now()) {}
+      watch_(job, source, master, replayer_.position()) {}
 
 Result<void> Follower::open() {
   TRY(target_.open());
   TRY(replayer_.take_over());
-  has_copied_ = can_continue();
-  return {};
+  has_keys_ = has_copied_ = can_continue();
+  return watch_.sample();
 }
 
-Result<void> Follower::find_master() {
-  const SourceState state = TRY(source_.survey(master_.peers));
-  const auto same = std::ranges::find(state.masters, master_.slots, &Master::slots);
-  if (same == state.masters.end())
-    return fail(
-        ErrorCode::kRefused,
-        "slots of the source have moved, which an import cannot follow; send FLUSHALL to the cluster, and begin again");
-  master_ = *same;
-  return {};
+std::string Follower::doubt() const {
+  if (std::string doubt = watch_.doubt(); !doubt.empty()) return doubt;
+  return is_linked_ ? "" : "the import is connecting to the source, or copying its keys";
 }
 
 Result<void> Follower::follow() {
+  return fiber::with_scope(job_.scheduler, [this](fiber::Scope& scope) {
+    scope.spawn_daemon("watch", [this] { return watch_.run(); });
+    return keep_linked();
+  });
+}
+
+Result<void> Follower::keep_linked() {
   for (;; job_.clock.sleep_for(job_.scheduler, kLinkPause)) {
-    Result<void> ended = [this]() -> Result<void> {
-      if (gives_up_at_ != kNever) TRY(find_master());
-      MasterLink link(job_.scheduler, TRY(source_.log_in(env::Address(master_.address))));
-      return fiber::with_scope(job_.scheduler, [&](fiber::Scope& scope) { return follow_link(link, scope); });
-    }();
+    Result<void> ended = link_once();
     is_linked_ = false;
-    samples_.clear();
-    if (has_begun_copy_ && !has_copied_)
-      return with_advice(ended, "the first copy is incomplete, so send FLUSHALL to the cluster, and begin again");
     if (ended.error().code != ErrorCode::kUnavailable || (has_copied_ && !can_continue())) return ended;
-    if (job_.clock.now() >= gives_up_at_)
-      return with_advice(ended, "repeat the command to continue, or end the import with --finish");
-    if (gives_up_at_ != kNever) continue;
-    gives_up_at_ = job_.clock.now() + job_.timeout;
-    show_progress("");
-    warn(ended.error().message + "; connecting again");
+    if (failed_at_ == kNever || watch_.current_at() > failed_at_) {
+      failed_at_ = job_.clock.now();
+      show_progress("");
+      warn(ended.error().message + "; connecting again");
+    } else if (job_.clock.now() >= failed_at_ + job_.timeout) {
+      return with_advice(ended, has_keys_ && !has_copied_
+                                    ? kAdviceAfterCopy
+                                    : "repeat the command to continue, or end the import with --finish");
+    }
   }
 }
 
-Result<void> Follower::follow_link(MasterLink& link, fiber::Scope& scope) {
+Result<void> Follower::link_once() {
+  if (failed_at_ != kNever) TRY(watch_.find_master());
+  if (!watch_.obstacle().empty()) return fail(ErrorCode::kUnavailable, watch_.obstacle());
+  Pipeline server = TRY(source_.log_in(watch_.master().address));
+  const ServerState state = ServerState::parse(TRY(server.info()));
+  if (state.master && !watch_.master().slots.empty())
+    return fail(ErrorCode::kUnavailable, "the source is failing over");
+  is_under_sentinel_ = is_under_sentinel_ || has_sentinels(server);  // a failover disconnects them for a moment
+  MasterLink link(job_, std::move(server), watch_.obstacle());
+  return fiber::with_scope(job_.scheduler, [&](fiber::Scope& scope) { return follow_link(link, scope, state); });
+}
+
+Result<void> Follower::follow_link(MasterLink& link, fiber::Scope& scope, const ServerState& master) {
   if (has_copied_) {
     TRY(replayer_.take_over());  // the outcome of the last batch may be unknown
     if (!can_continue()) return fail(ErrorCode::kRefused, "the cluster no longer has the position of the import");
   }
-  const Position first = TRY(link.start(scope, replayer_.position()));
-  scope.spawn_daemon("acknowledge", [this, &link] {
-    for (;; job_.clock.sleep_for(job_.scheduler, kLinkPause)) link.acknowledge(replayer_.position().offset);
-  });
-  if (!has_copied_) TRY(link.read_snapshot([&] { return copy_snapshot(link); }));
+  Position first = TRY(link.start(scope, replayer_.position(), is_under_sentinel_));
+  first.server = env::to_string(watch_.master().address);
+  if (link.has_snapshot()) {
+    if (has_copied_) TRY(check_new_copy(master));
+    const Result<void> copied = link.read_snapshot([&] { return copy_snapshot(link); });
+    if (!copied && has_keys_ && !has_copied_ && !link.is_exhausted())
+      return fail(copied.error().code == ErrorCode::kInvalid ? ErrorCode::kInvalid : ErrorCode::kRefused,
+                  fmt::format("{}; {}", copied.error().message, kAdviceAfterCopy));
+    if (!copied) return std::unexpected(copied.error());
+    failed_at_ = kNever;
+  }
   TRY(replayer_.mark(first));
-  has_copied_ = is_linked_ = true;
+  has_copied_ = is_linked_ = was_linked_ = true;
+  Refetcher refetcher(job_, target_, source_, watch_.master().address);
+  const Replayer::LiveSource live{[&] { return link.has_queued(); },
+                                  [&](const Write& write) { return refetcher.keys_of(write); }};
   for (;;) {
-    if (TRY(replayer_.replay_batch(link.in(), [&] { return link.has_queued(); }))) last_write_at_ = job_.clock.now();
-    note_progress();
+    if (link.await_bytes(kLinkPause))
+      watch_.note_progress(TRY(replayer_.replay_batch(link.in(), &live)));
+    else
+      TRY(replayer_.save());
+    TRY(refetcher.fetch(replayer_));
   }
 }
 
+// The import may have writes of the old master that the new one never got. Like any replica, it must drop them. But if
+// the source has restarted with less data, the cluster may have the only copy of the rest.
+Result<void> Follower::check_new_copy(const ServerState& master) const {
+  const Position& position = replayer_.position();
+  if (master.history == position.history)
+    return fail(ErrorCode::kRefused,
+                "the backlog of the source no longer reaches back to the import's position; raise its "
+                "repl-backlog-size, send FLUSHALL to the cluster, and begin again");
+  const bool has_failed_over = master.former_history == position.history
+                                   ? position.server != env::to_string(watch_.master().address)
+                                   : was_linked_ && !master.former_history.empty();
+  if (!has_failed_over)
+    return fail(ErrorCode::kRefused,
+                "the source does not know the import's position, as after a restart or when it has dropped its "
+                "backlog; send FLUSHALL to the cluster and begin again, or keep what the cluster has with --finish");
+  show_progress("");
+  warn("after a failover, the source cannot continue at the import's position; copying its keys again");
+  return {};
+}
+
 Result<void> Follower::copy_snapshot(MasterLink& link) {
+  has_copied_ = false;
+  replayer_.stale() = {};
   TRY(replayer_.mark({}));  // keeps a second import out
-  has_begun_copy_ = true;
-  Copier copier(&target_, job_.clock, job_.account, master_.slots.empty() ? master_.all_keys() : 0);
+  if (std::exchange(has_keys_, true)) TRY(erase_own_keys());
+  Copier copier(job_, &target_, watch_.master().slots.empty() ? job_.account.keys + watch_.master().all_keys() : 0);
   std::vector<std::string> libraries;
   TRY(job_.pass_pages([&](const TakePage& take) { return read_pages(link.in(), take, libraries); },
-                      [&](Page page) {
-                        hold_times(page);
+                      [&](Page page) -> Result<void> {
+                        TRY(hold_times(page, job_.account));
                         return copier.copy(page);
                       }));
   for (const std::string& code : libraries) load_library(target_, job_.account, code);
   return {};
 }
 
-void Follower::watch() {
-  for (;; job_.clock.sleep_for(job_.scheduler, kLinkPause)) (void)sample_offsets();  // follow() reports failures
-}
-
-Result<void> Follower::sample_offsets() {
-  const env::Address address = master_.address;
-  Pipeline master = TRY(source_.log_in(address));
-  for (; address == master_.address; job_.clock.sleep_for(job_.scheduler, kSampleInterval)) {
-    const Instant asked_at = job_.clock.now();
-    InfoFields info = TRY(master.info());
-    // Tells a client's DEL from an expiry, which is no change on a master.
-    const std::string& changes = info["rdb_changes_since_last_save"];
-    follows_replica_ = info["role"] == "slave";
-    if (std::exchange(source_changes_, changes) != changes && !follows_replica_) last_write_at_ = job_.clock.now();
-    if (!is_linked_ || info["master_replid"] != replayer_.position().history || info["master_link_status"] == "down")
-      continue;
-    samples_.emplace_back(asked_at, kv::parse_integer(info["master_repl_offset"]).value_or(INT64_MAX));
-    note_progress();
+Result<void> Follower::erase_own_keys() {
+  const std::vector<uint16_t>& slots = watch_.master().slots;
+  uint64_t erased = 0;
+  for (uint32_t database = 0; database < limits::kDatabases; ++database) {
+    if (!TRY(target_.has_keys(database))) continue;
+    TRY(target_.scan(database, [&](std::span<const protocol::Reply> names) {
+      std::vector<std::string_view> own;
+      for (const protocol::Reply& name : names)
+        if (!is_marker(database, name.text) && (slots.empty() || std::ranges::binary_search(slots, slot_of(name.text))))
+          own.push_back(name.text);
+      log_progress(fmt::format("deleted {} keys of the former copy", grouped(erased += own.size())));
+      return target_.erase(database, own);
+    }));
   }
   return {};
-}
-
-void Follower::note_progress() {
-  for (; !samples_.empty() && samples_.front().second <= replayer_.position().offset; samples_.pop_front()) {
-    current_at_ = samples_.front().first;
-    gives_up_at_ = kNever;
-  }
 }
 
 }  // namespace mneme::cmd::importing

@@ -41,30 +41,35 @@ Result<void> check_end_of_keys(ByteStream& in) {
   return fail(ErrorCode::kCorrupt, "bytes follow the end of the RDB file");
 }
 
-Result<void> check_commands(ByteStream& in, Account& account) {
+// With an account, also tries each command.
+Result<void> check_commands(ByteStream& in, Account* account) {
+  const WriteParser parser;
+  uint32_t database = 0;
   bool is_in_transaction = false;
   while (is_in_transaction || !TRY(in.peek(1)).empty()) {
-    const std::vector<std::string> words =
+    std::vector<std::string> words =
         TRY(with_advice(backup::rdb::read_command(in), "`redis-check-aof --fix` cuts a damaged end off"));
     if (words.empty()) continue;
     is_in_transaction =
         is_in_transaction ? !equals_ignoring_case(words[0], "exec") : equals_ignoring_case(words[0], "multi");
     if (equals_ignoring_case(words[0], "select"))
-      TRY(checked_database(static_cast<uint64_t>(kv::parse_integer(words.back()).value_or(-1))));
-    if (is_no_write(words[0])) continue;
-    ++account.writes;
-    if (kv::store_commands().find(words[0]) == nullptr && account.missing_commands.size() < Account::kMostListed)
-      ++account.missing_commands[printable(words[0], 64)];
+      database = TRY(checked_database(static_cast<uint64_t>(kv::parse_integer(words.back()).value_or(-1))));
+    if (account == nullptr || is_no_write(words[0])) continue;
+    ++account->writes;
+    if (kv::store_commands().find(words[0]) == nullptr && account->missing_commands.size() < Account::kMostListed)
+      ++account->missing_commands[printable(words[0], 64)];
+    Write write = parser.parse(std::move(words));
+    write.database = database;
+    note_flaws(write, *account);
   }
   return {};
 }
 
 Result<void> check_file(ByteStream& in, bool is_of_log) {
   std::vector<std::string> libraries;
-  Account unused;
-  if (!TRY(begins_with_keys(in, is_of_log))) return check_commands(in, unused);
+  if (!TRY(begins_with_keys(in, is_of_log))) return check_commands(in, nullptr);
   TRY(read_pages(in, nullptr, libraries, [&] { is_of_log = true; }));
-  return is_of_log ? check_commands(in, unused) : check_end_of_keys(in);
+  return is_of_log ? check_commands(in, nullptr) : check_end_of_keys(in);
 }
 
 class FileImport {
@@ -77,17 +82,17 @@ class FileImport {
     else
       is_log_ = true;
     if (!is_log_) return check_end_of_keys(in);
-    if (job_.is_dry_run) return check_commands(in, job_.account);
+    if (job_.is_dry_run) return check_commands(in, &job_.account);
     TRY(prepare());
     TRY(replayer_.mark({}));
     while (!TRY(in.peek(1)).empty()) {
-      TRY(replayer_.replay_batch(in, [] { return false; }));
+      TRY(replayer_.replay_batch(in, nullptr));
       log_progress("replayed " + number_of(job_.account.writes, "write"));
     }
     return {};
   }
 
-  Result<void> finish() { return is_log_ && !job_.is_dry_run ? finish_import(job_.target) : Result<void>(); }
+  Result<void> finish() { return is_log_ && !job_.is_dry_run ? finish_import(job_) : Result<void>(); }
 
   std::string outcome() const {
     if (!is_prepared_) return "nothing was written";
@@ -112,7 +117,7 @@ class FileImport {
     const auto read = [&](const TakePage& take) { return read_pages(in, take, libraries, [this] { is_log_ = true; }); };
     TRY(job_.pass_pages(read, [this](Page page) -> Result<void> {
       TRY(prepare());
-      if (is_log_) hold_times(page);
+      if (is_log_) TRY(hold_times(page, job_.account));
       job_.account.expired_keys += std::erase_if(
           page.keys, [now = job_.clock.wall()](const DumpedKey& key) { return key.ttl_ms && *key.ttl_ms <= now.ms; });
       return copier_.copy(page);
@@ -126,7 +131,7 @@ class FileImport {
   const Job& job_;
   bool is_log_;
   bool is_prepared_ = false;
-  Copier copier_{job_.is_dry_run ? nullptr : &job_.target, job_.clock, job_.account, 0};
+  Copier copier_{job_, job_.is_dry_run ? nullptr : &job_.target, 0};
   Replayer replayer_{job_.target, job_.account, ""};
 };
 

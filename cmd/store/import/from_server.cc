@@ -32,17 +32,22 @@ Result<void> choose_databases(SourceState& state, std::optional<uint32_t> wanted
 void warn_of_omissions(const Master& master) {
   const std::string name = env::to_string(master.address);
   if (master.is_stale_replica) warn(name + " is a replica that has lost its master, so its keys may be out of date");
+  if (!master.eviction_policy.empty())
+    warn(fmt::format(
+        "{} evicts keys ({}), and Mneme does not: keys without a time to live stay until its disks are full", name,
+        printable(master.eviction_policy, 64)));
 }
 
-// The keys are worth copying without them, so a failure is only a warning.
-void copy_libraries(const Source& source, const Master& master, Target& target) {
+// The keys are worth copying without them, so the import goes on after a failure.
+void copy_libraries(const Source& source, const Master& master, Target& target, Account& account) {
   if (master.function_libraries == 0) return;
   const Result<std::string> payload = source.dump_libraries(master.address);
   const auto copied =
       payload ? target.call(0, {"FUNCTION", "RESTORE", *payload, "REPLACE"}) : std::unexpected(payload.error());
-  if (!copied)
-    warn(fmt::format("the functions of {} are not copied: {}; load them with FUNCTION LOAD",
-                     env::to_string(master.address), copied.error().message));
+  if (copied) return;
+  ++account.refused_writes.count;
+  warn(fmt::format("the functions of {} are not copied: {}; load them with FUNCTION LOAD",
+                   env::to_string(master.address), copied.error().message));
 }
 
 // Of replicas and operators, not of applications.
@@ -81,9 +86,9 @@ Result<std::optional<uint64_t>> import_keys(const Job& job, const Source& source
   uint64_t expected = 0;
   for (const Master& master : state.masters) {
     expected += master.all_keys();
-    if (!job.is_dry_run) copy_libraries(source, master, job.target);
+    if (!job.is_dry_run) copy_libraries(source, master, job.target, job.account);
   }
-  Copier copier(job.is_dry_run ? nullptr : &job.target, job.clock, job.account, expected);
+  Copier copier(job, job.is_dry_run ? nullptr : &job.target, expected);
   const std::string_view advice = job.is_dry_run
                                       ? "nothing was written"
                                       : "the import is incomplete, so remove the cause and repeat it with --replace";

@@ -15,6 +15,7 @@ struct Job {
   Duration timeout;
   bool replaces = false;  // the target may have keys
   bool is_dry_run = false;
+  bool skips_unknown_types = false;
 
   Result<void> open_target() const;
   // kExists, with `advice`.

@@ -13,17 +13,23 @@ MasterLink::~MasterLink() {
   if (file_ >= 0) ::close(file_);
 }
 
-Result<Position> MasterLink::start(fiber::Scope& scope, const Position& from) {
+Result<Position> MasterLink::start(fiber::Scope& scope, const Position& from, bool is_under_sentinel) {
   Commands greeting;  // older masters refuse what they do not know
   greeting.add({"REPLCONF", "capa", "eof", "capa", "psync2"});
   greeting.add({"REPLCONF", "version", "9.0.0"});  // otherwise Valkey sends no fields that expire
-  TRY(master_.exchange(greeting));
+  // Sentinel remembers each replica for ever, unless its port is invalid. But Lettuce fails on such a port in INFO.
+  if (is_under_sentinel) greeting.add({"REPLCONF", "listening-port", "-1"});
+  TRY(master_->exchange(greeting));
   Commands psync;
   from.history.empty() ? psync.add({"PSYNC", "?", "-1"})
                        : psync.add({"PSYNC", from.history, std::to_string(from.offset + 1)});
-  TRY(master_.send(psync));
+  TRY(master_->send(psync));
   scope.spawn_daemon("receive", [this] {
-    receiving_ = receive();
+    receiving_ = fiber::with_scope(job_.scheduler, [this](fiber::Scope& inner) {
+      inner.spawn_daemon("acknowledge", [this] { return keep_alive(); });
+      return receive();
+    });
+    master_.reset();
     arrived_.notify_all();
   });
   const std::string line = TRY(next_line());
@@ -31,11 +37,9 @@ Result<Position> MasterLink::start(fiber::Scope& scope, const Position& from) {
   std::string verb;
   Position next = from;
   words >> verb >> next.history;
-  if (verb == "+CONTINUE" || (verb == "+FULLRESYNC" && from.history.empty() && words >> next.offset)) return next;
-  if (verb == "+FULLRESYNC")
-    return fail(ErrorCode::kRefused,
-                "the backlog of the source no longer reaches back to the import's position; raise its "
-                "repl-backlog-size, send FLUSHALL to the cluster, and begin again");
+  has_snapshot_ = verb == "+FULLRESYNC" && words >> next.offset;
+  is_accepted_ = has_snapshot_ || verb == "+CONTINUE";
+  if (is_accepted_) return next;
   const std::string answer = fmt::format("the source answers PSYNC with \"{}\"", printable(line.substr(1), 200));
   if (verb == "-LOADING" || verb == "-NOMASTERLINK" || verb == "-BUSY") return fail(ErrorCode::kUnavailable, answer);
   return fail(ErrorCode::kRefused,
@@ -61,15 +65,25 @@ Result<void> MasterLink::read_snapshot(const std::function<Result<void>()>& read
   return fail(ErrorCode::kCorrupt, "the source's copy does not end where it should");
 }
 
-void MasterLink::acknowledge(int64_t offset) {
+Result<void> MasterLink::keep_alive() {
   Commands ack;
-  ack.add({"REPLCONF", "ACK", std::to_string(offset)});
-  (void)master_.send(ack);  // receive() notices a broken connection
+  ack.add({"REPLCONF", "ACK", "0"});
+  for (; obstacle_.empty(); job_.clock.sleep_for(job_.scheduler, 100ms))
+    if (is_accepted_) (void)master_->send(ack);  // receive() notices a broken connection
+  return fail(ErrorCode::kUnavailable, obstacle_);
+}
+
+bool MasterLink::await_bytes(Duration most) {
+  const auto wait = [this]() -> Result<void> {
+    arrived_.wait_until([this] { return in_.has_buffered() || has_queued() || !receiving_; });
+    return {};
+  };
+  return fiber::with_deadline(job_.scheduler, job_.clock.timers(), job_.clock.now() + most, wait).has_value();
 }
 
 Result<void> MasterLink::receive() {
   for (;;) {
-    const std::string_view bytes = TRY(master_.receive_bytes());
+    const std::string_view bytes = TRY(master_->receive_bytes());
     if (!has_queued() && write_at_ > Spool::kLeastBytes && ::ftruncate(file_, 0) == 0) read_at_ = write_at_ = 0;
     TRY(write_temporary(file_, write_at_, bytes));
     write_at_ += bytes.size();
@@ -79,7 +93,8 @@ Result<void> MasterLink::receive() {
 
 Result<size_t> MasterLink::pull(std::span<char> into) {
   arrived_.wait_until([this] { return has_queued() || !receiving_; });
-  if (!has_queued()) return std::unexpected(receiving_.error());
+  is_exhausted_ = !has_queued();
+  if (is_exhausted_) return std::unexpected(receiving_.error());
   const ssize_t read =
       ::pread(file_, into.data(), std::min<uint64_t>(into.size(), write_at_ - read_at_), static_cast<off_t>(read_at_));
   if (read <= 0) return fail(ErrorCode::kIo, "a temporary file cannot be read");

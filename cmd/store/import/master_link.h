@@ -1,12 +1,16 @@
 // One connection on which the import is a replica of a master (PSYNC).
 //
-//   MasterLink link(scheduler, pipeline);
-//   link.start(scope, position);   // then read in(): an RDB file if the position had no history, and then commands
+//   MasterLink link(job, pipeline, obstacle);
+//   link.start(scope, position, false);   // then read in(): an RDB file if has_snapshot(), and then commands
 //
 // A fiber writes all that arrives to a temporary file. Otherwise the writes during the first copy would gather in the
-// master's memory, until the master drops the replica. All functions that return a Result suspend.
+// master's memory, until the master drops the replica.
+//
+// The link always acknowledges offset 0. That keeps it alive, but WAIT does not count it, and FAILOVER never picks it.
+// All functions that return a Result suspend.
 #pragma once
 
+#include "cmd/store/import/job.h"
 #include "cmd/store/import/replayer.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
@@ -15,27 +19,35 @@ namespace mneme::cmd::importing {
 
 class MasterLink {
  public:
-  MasterLink(fiber::Scheduler& scheduler, Pipeline master) : master_(std::move(master)), arrived_(scheduler) {}
+  // The connection is closed as soon as `obstacle` is not empty.
+  MasterLink(const Job& job, Pipeline master, const std::string& obstacle)
+      : job_(job), master_(std::move(master)), obstacle_(obstacle), arrived_(job.scheduler) {}
   ~MasterLink();
   MasterLink(const MasterLink&) = delete;
   MasterLink& operator=(const MasterLink&) = delete;
 
-  // Returns the position of the first command. The link outlives `scope`. kRefused: the master allows no replica, or
-  // cannot continue at `from`.
-  Result<Position> start(fiber::Scope& scope, const Position& from);
+  // Returns the position of the first command. The link outlives `scope`. kRefused: the master allows no replica.
+  Result<Position> start(fiber::Scope& scope, const Position& from, bool is_under_sentinel);
+  bool has_snapshot() const { return has_snapshot_; }  // the master could not continue at `from`
   // Calls `read` for the RDB file.
   Result<void> read_snapshot(const std::function<Result<void>()>& read);
   backup::rdb::ByteStream& in() { return in_; }  // kUnavailable: the connection has ended
   bool has_queued() const { return read_at_ < write_at_; }
-  // At least once a second. WAIT on the master counts it.
-  void acknowledge(int64_t offset);
+  bool is_exhausted() const { return is_exhausted_; }  // in() has reported the end of the connection
+  bool await_bytes(Duration most);                     // true: in() has bytes or an error. Suspends
 
  private:
   Result<void> receive();
+  Result<void> keep_alive();
   Result<size_t> pull(std::span<char> into);
   Result<std::string> next_line();
 
-  Pipeline master_;
+  const Job& job_;
+  std::optional<Pipeline> master_;
+  const std::string& obstacle_;
+  bool is_accepted_ = false;  // PSYNC has succeeded
+  bool has_snapshot_ = false;
+  bool is_exhausted_ = false;
   backup::rdb::ByteStream in_{[this](std::span<char> into) { return pull(into); }};
   int file_ = -1;
   uint64_t read_at_ = 0;

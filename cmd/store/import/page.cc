@@ -8,6 +8,20 @@
 
 namespace mneme::cmd::importing {
 
+Result<void> DumpedKey::append(std::string_view piece) {
+  if (long_payload) return long_payload->append(piece);
+  short_payload += piece;
+  if (short_payload.size() <= Spool::kLeastBytes) return {};
+  long_payload = std::make_unique<Spool>();
+  return long_payload->append(std::exchange(short_payload, {}));
+}
+
+// Not any unknown encoding, because a later release may give a new one to hashes or streams.
+bool DumpedKey::has_unknown_type() const {
+  return payload().starts_with(static_cast<char>(kv::dump::Encoding::kModule)) ||
+         payload().starts_with(static_cast<char>(backup::rdb::kArrayOfRedis));
+}
+
 Result<void> DumpedKey::check_checksum() const {
   if (!long_payload) return kv::dump::check_checksum(short_payload);
   uint64_t checksum = 0;
@@ -39,30 +53,22 @@ Result<void> read_pages(backup::rdb::ByteStream& in, const TakePage& take, std::
   constexpr size_t kBytesOfPage = 2 * limits::kMiB;
   Page page;
   size_t page_bytes = 0;
-  std::string gathered;
-  std::unique_ptr<Spool> spool;
+  DumpedKey next;
   const auto end_page = [&] {
     page_bytes = 0;
     return page.keys.empty() ? Result<void>() : take(std::exchange(page, {}));
   };
   backup::rdb::FileVisitor visitor{.library = [&](std::string code) { libraries.push_back(std::move(code)); },
                                    .commands_follow = commands_follow};
-  if (take)
-    visitor.payload = [&](std::string_view piece) -> Result<void> {
-      if (spool) return spool->append(piece);
-      gathered += piece;
-      if (gathered.size() <= Spool::kLeastBytes) return {};
-      spool = std::make_unique<Spool>();
-      return spool->append(std::exchange(gathered, {}));
-    };
+  if (take) visitor.payload = [&](std::string_view piece) { return next.append(piece); };
   visitor.key = [&](backup::rdb::FileKey key) -> Result<void> {
     const uint32_t database = TRY(checked_database(key.database));
     if (!take) return {};
     if (database != page.database) TRY(end_page());
-    if (spool) TRY(spool->finish());
+    TRY(next.finish());
     page.database = database;
-    page.keys.push_back({std::move(key.name), gathered, std::move(spool), key.expire_at_ms});
-    gathered.clear();
+    page.keys.push_back({std::move(key.name), next.short_payload, std::move(next.long_payload), key.expire_at_ms});
+    next.short_payload.clear();
     page_bytes += sizeof(DumpedKey) + page.keys.back().name.size() + page.keys.back().payload().size();
     return page_bytes >= kBytesOfPage ? end_page() : Result<void>();
   };

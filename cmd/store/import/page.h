@@ -17,6 +17,11 @@ struct DumpedKey {
   std::unique_ptr<Spool> long_payload;
   std::optional<int64_t> ttl_ms;  // see Page::read_at
 
+  // These two make the payload. kIo.
+  Result<void> append(std::string_view piece);
+  Result<void> finish() { return long_payload ? long_payload->finish() : Result<void>(); }
+
+  bool has_unknown_type() const;  // such as a module's
   std::string_view payload() const { return long_payload ? long_payload->bytes() : short_payload; }
   // As the functions of core/kv/commands/dump/payload.h, but a long payload does not gather in memory.
   Result<void> check_checksum() const;

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <sstream>
 #include <utility>
 
 #include "core/base/limits.h"
@@ -80,14 +79,7 @@ Result<Reply> Pipeline::call(std::initializer_list<std::string_view> words) {
 }
 
 Result<InfoFields> Pipeline::info(std::string_view section) {
-  const Reply reply = TRY(section.empty() ? call({"INFO"}) : call({"INFO", section}));
-  InfoFields fields;
-  std::istringstream lines(reply.text);
-  for (std::string line; std::getline(lines >> std::ws, line, '\r');) {
-    if (const size_t colon = line.find(':'); colon != std::string::npos)
-      fields[line.substr(0, colon)] = line.substr(colon + 1);
-  }
-  return fields;
+  return parse_info(TRY(section.empty() ? call({"INFO"}) : call({"INFO", section})).text);
 }
 
 std::unexpected<Error> Pipeline::refusal(std::string_view error) const {

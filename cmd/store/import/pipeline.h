@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "cmd/store/import/replica/server_state.h"
 #include "cmd/store/import/spool.h"
 #include "core/env/clock.h"
 #include "core/env/network.h"
@@ -42,8 +43,6 @@ struct Dialer {
   std::function<Result<std::unique_ptr<env::Stream>>(const env::Address&)> connect;
   Duration silence;  // after which a server counts as unavailable
 };
-
-using InfoFields = std::map<std::string, std::string>;
 
 inline bool is_error(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kError; }
 

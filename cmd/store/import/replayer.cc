@@ -3,9 +3,8 @@
 #include <fmt/format.h>
 
 #include <random>
-#include <sstream>
 
-#include "cmd/store/import/held_times.h"
+#include "cmd/store/import/page.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
 #include "core/kv/errors.h"
@@ -21,14 +20,30 @@ namespace {
 constexpr size_t kWritesOfBatch = 4096;
 constexpr uint64_t kBytesOfBatch = limits::kMiB;
 
-std::vector<std::string_view> views_of(const std::vector<std::string>& words) { return {words.begin(), words.end()}; }
+Account::Flaw flaw_of(const Write& write, std::string_view reason) {
+  const std::vector<Write::Key> keys = write.keys();
+  const auto written = std::ranges::find_if(keys, &Write::Key::is_written);
+  return {write.database,
+          written != keys.end()    ? written->key.name
+          : write.words.size() > 1 ? write.words[1]
+                                   : "",
+          fmt::format("{}: {}", printable(write.words[0], 64), reason)};
+}
 
 }  // namespace
 
-bool is_no_write(std::string_view name) {
-  constexpr std::string_view kNames[] = {"multi",    "exec",    "select",   "ping",
-                                         "replconf", "publish", "spublish", "script"};
-  return std::ranges::any_of(kNames, [&](std::string_view one) { return equals_ignoring_case(name, one); });
+std::unexpected<Error> slots_have_moved() {
+  return fail(kLostTrack,
+              "slots of the source move to another master, which an import cannot follow; when they have moved, send "
+              "FLUSHALL to the cluster, and begin again");
+}
+
+void note_flaws(const Write& write, Account& account) {
+  if (!write.refusal.empty())
+    account.refused_writes.add(flaw_of(write, write.refusal));
+  else if (write.is_ambiguous())
+    account.inexact.add_once(
+        flaw_of(write, "its ties or rounding depend on the server; a file after BGREWRITEAOF has the exact result"));
 }
 
 Replayer::Replayer(Target& target, Account& account, const std::string& part)
@@ -42,25 +57,42 @@ Replayer::Replayer(Target& target, Account& account, const std::string& part)
 Result<void> Replayer::take_over() {
   for (int attempts = 1;; ++attempts) {
     marked_ = TRY(target_.call(kMarkerDatabase, {"GET", marker_})).text;
-    position_ = {};
-    uint64_t serial = 0;
-    uint64_t gaps = 0;
-    std::istringstream(marked_) >> serial >> position_.offset >> position_.database >> gaps >> position_.history;
+    Marker marker = Marker::decode(marked_);
+    position_ = marker.position;
     if (position_.history.empty()) return {};
-    account_.earlier_gaps += gaps - std::min(gaps, account_.gaps());
+    account_.earlier_gaps += marker.gaps - std::min(marker.gaps, account_.gaps());
+    account_.has_held_fields |= marker.has_held_fields;
+    account_.users.merge(marker.users);
+    for (const KeyName& key : stale_.names()) stale_.add(key);  // a new master may lack what was fetched
+    for (const KeyName& key : marker.stale) stale_.add(key);
     Result<void> taken = mark(position_);
     if (taken || taken.error().code != ErrorCode::kBusy || attempts == 3) return taken;
   }
 }
 
-Result<bool> Replayer::replay_batch(backup::rdb::ByteStream& in, const std::function<bool()>& is_waiting) {
-  std::vector<Write> writes;
+std::string Replayer::marker_at(const Position& position) const {
+  return Marker{serial_, position, account_.gaps(), account_.has_held_fields, account_.users, stale_.names()}.encode();
+}
+
+Result<void> Replayer::save() { return marker_at(position_) == marked_ ? Result<void>() : mark(position_); }
+
+void Replayer::give_up_stale(const std::string& reason) {
+  for (const auto& [database, name] : std::exchange(stale_, {}).names())
+    account_.refused_writes.add_once({database, name, reason});
+}
+
+Result<bool> Replayer::replay_batch(backup::rdb::ByteStream& in, const LiveSource* live) {
+  live_ = live;
+  batch_.clear();
+  first_refused_ = nullptr;
+  size_t writes = 0;
+  bool is_of_client = false;
   Position end = position_;
   const uint64_t begin = in.offset();
   bool is_in_transaction = false;
   // A transaction of the source stays whole, unless it is very long.
   const auto has_room = [&](size_t batches) {
-    return writes.size() < batches * kWritesOfBatch && in.offset() - begin < batches * kBytesOfBatch;
+    return writes < batches * kWritesOfBatch && in.offset() - begin < batches * kBytesOfBatch;
   };
   do {
     std::vector<std::string> words = TRY(backup::rdb::read_command(in));
@@ -68,35 +100,39 @@ Result<bool> Replayer::replay_batch(backup::rdb::ByteStream& in, const std::func
     if (words.empty()) continue;
     is_in_transaction =
         is_in_transaction ? !equals_ignoring_case(words[0], "exec") : equals_ignoring_case(words[0], "multi");
-    TRY(add(std::move(words), end, writes));
-  } while (is_in_transaction ? has_room(8) : has_room(1) && (in.has_buffered() || is_waiting()));
-  TRY(apply(writes, end));
-  account_.writes += writes.size();
-  return std::ranges::any_of(writes,
-                             [](const Write& one) { return one.spec->name != "del" && one.spec->name != "unlink"; });
+    if (equals_ignoring_case(words[0], "select"))
+      end.database = TRY(checked_database(static_cast<uint64_t>(kv::parse_integer(words.back()).value_or(-1))));
+    if (is_no_write(words[0])) continue;
+    ++writes;
+    is_of_client |= !is_one_of(words[0], {"del", "unlink", "hdel"});
+    TRY(add(std::move(words), end));
+  } while (is_in_transaction ? has_room(8)
+                             : has_room(1) && (in.has_buffered() || (live != nullptr && live->has_more())));
+  if (stale_.is_full()) give_up_stale("too many keys wait to be fetched from the source");
+  TRY(apply(batch_, end));
+  account_.writes += writes;
+  // Later writes may have read the keys of a refused one.
+  for (const Write& write : batch_)
+    if (first_refused_ != nullptr && &write > first_refused_) (void)stale_.admit(write);
+  TRY(save());
+  stale_.advance(end.offset);
+  return is_of_client;
 }
 
-Result<void> Replayer::add(std::vector<std::string> words, Position& position, std::vector<Write>& writes) {
-  if (equals_ignoring_case(words[0], "select"))
-    position.database = TRY(checked_database(static_cast<uint64_t>(kv::parse_integer(words.back()).value_or(-1))));
-  if (is_no_write(words[0])) return {};
-  std::string error;
-  const kv::CommandSpec* spec = kv::store_commands().find(words[0]);
-  if (spec == nullptr || spec->is(kv::kContainer)) spec = kv::store_commands().check(views_of(words), error);
-  if (spec == nullptr) {
-    account_.refused_writes.add(
-        {position.database, words.size() > 1 ? words[1] : "", "Mneme lacks the command " + printable(words[0], 64)});
-    return {};
-  }
+Result<void> Replayer::add(std::vector<std::string> words, const Position& after) {
   // The streams of several masters have no common order.
-  if (is_part_ && (spec->name.starts_with("flush") || spec->name == "restore-asking"))
-    return fail(ErrorCode::kRefused,
-                "a master of the source is flushed or gets a slot, which an import cannot follow; send FLUSHALL to the "
-                "cluster, and begin again");
-  // An empty cluster may have libraries.
-  if (spec->name == "function|load" && words.size() == 3) words.insert(words.begin() + 2, "REPLACE");
-  hold_time(words);
-  writes.push_back({spec, std::move(words), position});
+  if (is_part_ && is_one_of(words[0], {"restore-asking", "cluster", "trimslots"})) return slots_have_moved();
+  if (is_part_ && is_one_of(words[0], {"flushall", "flushdb", "sflush"}))
+    return fail(kLostTrack,
+                "a master of the source is flushed, which an import cannot follow; send FLUSHALL to the cluster, and "
+                "begin again");
+  Write write = parser_.parse(std::move(words));
+  write.database = after.database;
+  write.offset = after.offset;
+  account_.has_held_fields |= write.holds_fields;
+  if (live_ != nullptr && write.spec == nullptr) write.foreign_keys = TRY(live_->find_keys(write));
+  if (live_ == nullptr || (!write.refusal.empty() && write.keys().empty())) note_flaws(write, account_);
+  if ((live_ == nullptr || stale_.admit(write)) && write.spec != nullptr) batch_.push_back(std::move(write));
   return {};
 }
 
@@ -108,22 +144,22 @@ Result<void> Replayer::apply(std::span<const Write> writes, const Position& end)
   }
   if (writes.size() == 1) return apply_alone(writes[0], end);
   const size_t half = writes.size() / 2;
-  TRY(apply(writes.first(half), writes[half - 1].after));
+  const Write& last = writes[half - 1];
+  TRY(apply(writes.first(half), {end.history, last.offset, last.database, end.server}));
   return apply(writes.subspan(half), end);
 }
 
 Result<void> Replayer::apply_alone(const Write& write, const Position& end) {
-  const uint32_t database = write.after.database;
+  const uint32_t database = write.database;
   // Each master of a cluster sends the same change, so all but the first may be refused.
   if (is_part_ && write.spec->name.starts_with("function")) {
     Commands command;
-    command.add(views_of(write.words));
+    command.add(write.views());
     TRY(target_.exchange(database, command));
     return mark(end);
   }
-  TRY(remove_marker());
-  const auto refusals =
-      target_.execute(database, 1, [&](size_t /*unit*/, Commands& out) { out.add(views_of(write.words)); });
+  TRY(commit({}, nullptr));
+  const auto refusals = target_.execute(database, 1, [&](size_t /*unit*/, Commands& out) { out.add(write.views()); });
   if (!refusals && refusals.error().code != ErrorCode::kRefused) return std::unexpected(refusals.error());
   if (const std::string& reason = refusals ? refusals->front() : refusals.error().message; !reason.empty())
     note_refusal(write, reason);
@@ -131,19 +167,20 @@ Result<void> Replayer::apply_alone(const Write& write, const Position& end) {
 }
 
 void Replayer::note_refusal(const Write& write, std::string_view reason) {
-  account_.refused_writes.add({write.after.database, write.words.size() > 1 ? write.words[1] : "",
-                               fmt::format("{}: {}", write.words[0], reason)});
+  if (!write.refusal.empty()) return;  // was foreseen
+  if (live_ == nullptr || write.keys().empty()) return account_.refused_writes.add(flaw_of(write, reason));
+  stale_.add_written(write);
+  if (first_refused_ == nullptr) first_refused_ = &write;
 }
 
 // Without `end`, removes the marker. kRefused: no effect.
 Result<void> Replayer::commit(std::span<const Write> writes, const Position* end) {
-  const uint64_t gaps = account_.gaps();
-  const std::string marked =
-      end == nullptr ? "" : fmt::format("{} {} {} {} {}", ++serial_, end->offset, end->database, gaps, end->history);
+  ++serial_;
+  const std::string marked = end == nullptr ? "" : marker_at(*end);
   TRY(target_.with_node(kMarkerDatabase, [&](Pipeline& node) { return attempt(node, writes, marked); }));
   marked_ = marked;
   position_ = end != nullptr ? *end : Position();
-  return !writes.empty() && account_.gaps() != gaps ? mark(position_) : Result<void>();
+  return {};
 }
 
 Result<void> Replayer::attempt(Pipeline& node, std::span<const Write> writes, const std::string& marked) {
@@ -160,9 +197,9 @@ Result<void> Replayer::attempt(Pipeline& node, std::span<const Write> writes, co
   };
   commands.add({"MULTI"});
   for (const Write& write : writes) {
-    select(write.after.database);
+    select(write.database);
     places.push_back(commands.count - 1);
-    commands.add(views_of(write.words));
+    commands.add(write.views());
   }
   select(kMarkerDatabase);
   marked.empty() ? commands.add({"DEL", marker_}) : commands.add({"SET", marker_, marked});

@@ -2,9 +2,9 @@
 //
 //   replayer.take_over();                  // reads the position of an earlier import, and shuts that one out
 //   replayer.mark(position);
-//   replayer.replay_batch(in, is_waiting); // again and again
+//   replayer.replay_batch(in, &live);      // again and again
 //
-// A key of the target, the marker, has the position in the source and Account::gaps(). Each batch is one transaction
+// A key of the target, the marker, has the position in the source (replica/marker.h). Each batch is one transaction
 // that watches and moves the marker. So after any failure the marker tells whether the batch was applied, and a delayed
 // copy has no effect.
 //
@@ -13,23 +13,16 @@
 #pragma once
 
 #include "cmd/store/import/account.h"
+#include "cmd/store/import/replica/marker.h"
+#include "cmd/store/import/replica/stale_keys.h"
 #include "cmd/store/import/target.h"
 #include "core/backup/rdb/byte_stream.h"
-#include "core/kv/command.h"
 
 namespace mneme::cmd::importing {
 
-inline constexpr std::string_view kMarkerPrefix = "mneme:import:";
-inline constexpr uint32_t kMarkerDatabase = limits::kDatabases - 1;
-[[nodiscard]] inline bool is_marker(uint32_t database, std::string_view key) {
-  return database == kMarkerDatabase && key.starts_with(kMarkerPrefix);
-}
-
-struct Position {
-  std::string history;  // the source's id of replication; empty: no other import can continue here
-  int64_t offset = 0;
-  uint32_t database = 0;  // that the commands have selected
-};
+// The code of errors after which the cluster may lack any keys, so no import may continue.
+inline constexpr ErrorCode kLostTrack = ErrorCode::kNotFound;
+[[nodiscard]] std::unexpected<Error> slots_have_moved();
 
 class Replayer {
  public:
@@ -38,24 +31,27 @@ class Replayer {
 
   Result<void> take_over();
   Result<void> mark(const Position& position) { return commit({}, &position); }
-  Result<void> remove_marker() { return commit({}, nullptr); }
+  Result<void> save();  // writes the marker if the account or the stale keys have changed it
   const Position& position() const { return position_; }
+  StaleKeys& stale() { return stale_; }
+  const StaleKeys& stale() const { return stale_; }
+  void give_up_stale(const std::string& reason);
 
-  // Applies the next command, and a bounded number of further ones while `is_waiting` is true. Returns whether one of
-  // them must have come from a client; a DEL may also stand for an expiry. kBusy: another import has taken over.
-  Result<bool> replay_batch(backup::rdb::ByteStream& in, const std::function<bool()>& is_waiting);
+  // A server, from which the caller fetches the stale keys. A write of a file that fails is lost.
+  struct LiveSource {
+    std::function<bool()> has_more;
+    std::function<Result<std::vector<std::string>>(const Write&)> find_keys;
+  };
+  // Applies the next command, and a bounded number of those that have arrived. Returns whether one of them must have
+  // come from a client; a deletion may also stand for an expiry. kBusy: another import has taken over.
+  Result<bool> replay_batch(backup::rdb::ByteStream& in, const LiveSource* live);
 
  private:
-  struct Write {
-    const kv::CommandSpec* spec;
-    std::vector<std::string> words;
-    Position after;
-  };
-
-  Result<void> add(std::vector<std::string> words, Position& position, std::vector<Write>& writes);
+  Result<void> add(std::vector<std::string> words, const Position& after);
   Result<void> apply(std::span<const Write> writes, const Position& end);
   Result<void> apply_alone(const Write& write, const Position& end);
   void note_refusal(const Write& write, std::string_view reason);
+  std::string marker_at(const Position& position) const;
   Result<void> commit(std::span<const Write> writes, const Position* end);
   Result<void> attempt(Pipeline& node, std::span<const Write> writes, const std::string& marked);
 
@@ -66,9 +62,15 @@ class Replayer {
   uint64_t serial_;     // begins at random, so no two values of the marker are equal
   std::string marked_;  // its value; empty: there is none
   Position position_;
+  WriteParser parser_;
+  StaleKeys stale_;
+  // Of the running replay_batch():
+  const LiveSource* live_ = nullptr;
+  std::vector<Write> batch_;
+  const Write* first_refused_ = nullptr;  // in batch_; only the cluster's reply has shown the refusal
 };
 
-// True for commands of the source that change no data, such as PING and PUBLISH.
-[[nodiscard]] bool is_no_write(std::string_view name);
+// Names a write that the cluster does not get, or whose result may differ.
+void note_flaws(const Write& write, Account& account);
 
 }  // namespace mneme::cmd::importing

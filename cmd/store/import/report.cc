@@ -20,7 +20,10 @@ void print_as_json(const Report& report) {
               {"expired_keys", account.expired_keys},
               {"bytes", account.bytes},
               {"writes", account.writes},
-              {"users", account.users},
+              {"users", account.users.size()},
+              {"refused_users", account.refused_users.size()},
+              {"refetched_keys", account.refetched_keys},
+              {"source_evicts", account.source_evicts},
               {"databases", Object::object()},
               {"masters", report.masters},
               {"source_changes", report.source_changes ? Object(*report.source_changes) : Object()},
@@ -34,6 +37,9 @@ void print_as_json(const Report& report) {
   };
   add("refused_keys", "refused", account.refused);
   add("refused_writes", "refused", account.refused_writes);
+  add("skipped_keys", "skipped", account.skipped);
+  add("inexact_keys", "inexact", account.inexact);
+  if (report.has_followed) json["late_changes"] = account.late_changes;
   if (report.has_followed) json["refused_earlier"] = account.earlier_gaps;
   if (report.is_dry_run) json["missing_commands"] = account.missing_commands;
   if (report.has_compared) {
@@ -54,12 +60,15 @@ void print_copy(const Report& report) {
   for (const auto& [database, keys] : account.keys_by_database)
     fmt::print("  database {}: {}\n", database, number_of(keys, "key"));
   if (account.writes > 0) fmt::print("  then {}\n", number_of(account.writes, "write"));
-  if (account.users > 0) fmt::print("  {}\n", number_of(account.users, "new user"));
+  if (account.refetched_keys > 0) fmt::print("  {} fetched again\n", number_of(account.refetched_keys, "key"));
+  if (!account.users.empty()) fmt::print("  {}\n", number_of(account.users.size(), "new user"));
+  if (account.skipped.count > 0) fmt::print("skipped {} of unknown types\n", number_of(account.skipped.count, "key"));
   if (account.expired_keys > 0) fmt::print("{} had expired\n", number_of(account.expired_keys, "more key"));
   for (const auto& [name, calls] : account.missing_commands)
     fmt::print("Mneme lacks the command {}, which the source has run {}\n", safe_line(name), number_of(calls, "time"));
-  if (report.is_dry_run && account.missing_commands.empty() && account.refused.count == 0)
-    fmt::print("Mneme can hold all keys, and lacks no command that the source shows\n");
+  if (report.is_dry_run && account.missing_commands.empty() && account.gaps() == 0)
+    fmt::print("Mneme can hold all {}keys, and lacks no command that the source shows\n",
+               account.skipped.count > 0 ? "other " : "");
   else if (!report.is_dry_run && !report.has_followed && report.masters > 0 && report.source_changes == 0)
     fmt::print("the source had no writes meanwhile\n");
 }
@@ -84,7 +93,7 @@ int print_report(const Report& report, bool as_json) {
     fmt::print("equal keys: {}; missing or different: {}; only in the cluster: {}\n", grouped(account.equal_keys),
                grouped(account.differing.count), grouped(account.extra_keys));
   (void)std::fflush(stdout);
-  if (report.is_dry_run) return account.refused.count == 0 && account.missing_commands.empty() ? kOk : kViolated;
+  if (report.is_dry_run) return account.gaps() == 0 && account.missing_commands.empty() ? kOk : kViolated;
   warn_of_changes(report.source_changes);
   if (account.refused.count > 0)
     return complain(kViolated, fmt::format("the copy lacks {} that the warnings name; all others are imported",
@@ -94,6 +103,14 @@ int print_report(const Report& report, bool as_json) {
                                            number_of(account.refused_writes.count, "write")));
   if (account.earlier_gaps > 0)
     return complain(kViolated, "the copy lacks keys or writes that the warnings of an earlier run name");
+  if (!account.refused_users.empty())
+    return complain(kViolated, fmt::format("the cluster lacks {} that the warnings name",
+                                           number_of(account.refused_users.size(), "user")));
+  if (account.late_changes > 0)
+    return complain(
+        kViolated,
+        fmt::format("the source had {} after the switch, which the cluster lacks; a client still writes there",
+                    number_of(account.late_changes, "change")));
   if (account.differing.count + account.extra_keys > 0)
     return complain(kViolated,
                     report.has_followed

@@ -28,6 +28,8 @@ Master describe_master(const env::Address& address, InfoFields info) {
                 .last_reset = info["run_id"] + " " + info["rdb_last_save_time"] + " " + info["rdb_saves"],
                 .function_libraries = kv::parse_integer(info["number_of_libraries"]).value_or(0),
                 .is_stale_replica = info["master_link_status"] == "down"};
+  if (info["maxmemory"] != "0" && info["maxmemory_policy"] != "noeviction")
+    master.eviction_policy = info["maxmemory_policy"];
   for (const auto& [name, value] : info) {  // db3:keys=12,expires=0
     if (!name.starts_with("db") || !value.starts_with("keys=")) continue;
     if (const std::optional<int64_t> database = kv::parse_integer(name.substr(2)))
@@ -36,7 +38,8 @@ Master describe_master(const env::Address& address, InfoFields info) {
   return master;
 }
 
-// Divides the names of keys into pages.
+}  // namespace
+
 Result<std::vector<std::span<const Reply>>> paginate(Pipeline& server, std::span<const Reply> names) {
   Commands commands;
   for (const Reply& name : names) commands.add({"MEMORY", "USAGE", name.text});
@@ -50,14 +53,15 @@ Result<std::vector<std::span<const Reply>>> paginate(Pipeline& server, std::span
   return pages;
 }
 
-// Leaves out the keys that are gone.
-Result<std::vector<DumpedKey>> dump_keys(Pipeline& server, std::span<const Reply> names) {
+Result<Dump> dump_keys(Pipeline& server, std::span<const Reply> names) {
   constexpr int64_t kNoSuchKey = -2;
   Commands commands;
+  commands.add({"INFO", "replication"});
   for (const Reply& name : names) {
     commands.add({"DUMP", name.text});
     commands.add({"PTTL", name.text});
   }
+  commands.add({"INFO", "replication"});
   Pipeline::Spools spools;
   std::vector<Reply> replies = TRY(server.exchange(commands, &spools));
   if (const auto error = std::ranges::find_if(replies, is_error); error != replies.end()) {
@@ -66,16 +70,15 @@ Result<std::vector<DumpedKey>> dump_keys(Pipeline& server, std::span<const Reply
   }
   std::vector<DumpedKey> keys;
   for (size_t i = 0; i < names.size(); ++i) {
-    Reply& payload = replies[2 * i];
-    const int64_t ttl_ms = replies[2 * i + 1].integer;
+    Reply& payload = replies[2 * i + 1];
+    const int64_t ttl_ms = replies[2 * i + 2].integer;
     if (payload.kind == Reply::Kind::kNull || ttl_ms == kNoSuchKey) continue;
-    keys.push_back({names[i].text, std::move(payload.text), std::move(spools[2 * i]),
+    keys.push_back({names[i].text, std::move(payload.text), std::move(spools[2 * i + 1]),
                     ttl_ms >= 0 ? std::optional(ttl_ms) : std::nullopt});
   }
-  return keys;
+  return Dump{std::move(keys), ServerState::parse(parse_info(replies.front().text)),
+              ServerState::parse(parse_info(replies.back().text))};
 }
-
-}  // namespace
 
 uint64_t Master::all_keys() const {
   uint64_t sum = 0;
@@ -127,6 +130,9 @@ Result<SourceState> Source::survey(std::span<const env::Address> others) const {
   InfoFields info = TRY(server.info());
   if (info.contains("mneme_version"))
     return fail(ErrorCode::kInvalid, "the source is a node of Mneme; copy it with `mneme backup` and `mneme restore`");
+  if (info.contains("sentinel_masters"))
+    return fail(ErrorCode::kInvalid,
+                "the source is a Sentinel; give the URL of its master, which SENTINEL MASTERS shows");
   if (info["loading"] == "1") return fail(ErrorCode::kUnavailable, "the source is still loading its keys");
   if (info["cluster_enabled"] == "1") return survey_cluster(server);
   return SourceState{{describe_master(url_.address, std::move(info))}};
@@ -164,8 +170,8 @@ Result<void> Source::scan(const env::Address& master, uint32_t database, const T
     cursor = reply.elements[0].text;
     const auto pages = TRY(paginate(server, reply.elements[1].elements));
     for (const std::span<const Reply> names : pages) {
-      std::vector<DumpedKey> keys = TRY(dump_keys(server, names));
-      TRY(take({database, dialer_.clock.now(), std::move(keys)}));
+      Dump dump = TRY(dump_keys(server, names));
+      TRY(take({database, dialer_.clock.now(), std::move(dump.keys)}));
     }
   } while (cursor != "0");
   return {};

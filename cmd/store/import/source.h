@@ -24,6 +24,7 @@ struct Master {
   std::string last_reset;             // differs after such a reset
   int64_t function_libraries = 0;
   bool is_stale_replica = false;    // the server of the URL is a replica that has lost its master
+  std::string eviction_policy;      // empty: it evicts no keys
   std::vector<env::Address> peers;  // all nodes of its cluster
 
   uint64_t all_keys() const;
@@ -37,6 +38,16 @@ struct SourceState {
   std::optional<uint64_t> changes_since(const SourceState& earlier) const;
 };
 
+// Divides the names of keys into pages.
+Result<std::vector<std::span<const protocol::Reply>>> paginate(Pipeline& server,
+                                                               std::span<const protocol::Reply> names);
+
+struct Dump {
+  std::vector<DumpedKey> keys;  // without those that are gone
+  ServerState before, after;    // only of replication
+};
+Result<Dump> dump_keys(Pipeline& server, std::span<const protocol::Reply> names);
+
 class Source {
  public:
   Source(Dialer dialer, RedisUrl url) : dialer_(std::move(dialer)), url_(std::move(url)) {}
@@ -47,6 +58,7 @@ class Source {
   // Gives each key that exists during the whole scan to `take`, at least once.
   Result<void> scan(const env::Address& master, uint32_t database, const TakePage& take) const;
   Result<Pipeline> log_in(const env::Address& address) const;
+  void move_to(env::Address address) { url_.address = std::move(address); }  // after a failover
   const RedisUrl& url() const { return url_; }
 
  private:

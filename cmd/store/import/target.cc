@@ -113,6 +113,15 @@ Result<std::vector<std::string>> Target::execute(uint32_t database, size_t units
   return results;
 }
 
+Result<void> Target::erase(uint32_t database, std::span<const std::string_view> keys) {
+  while (!keys.empty()) {
+    const size_t units = std::min(keys.size(), kMaxUnits);
+    TRY(execute(database, units, [&](size_t unit, Commands& out) { out.add({"DEL", keys[unit]}); }));
+    keys = keys.subspan(units);
+  }
+  return {};
+}
+
 Result<Reply> Target::call(uint32_t database, std::initializer_list<std::string_view> words) {
   Reply reply;
   TRY(retry(lanes_[0], database, [&](Pipeline& node) -> Result<void> {

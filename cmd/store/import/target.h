@@ -46,6 +46,7 @@ class Target {
   using PutUnit = std::function<void(size_t unit, Commands& out)>;
   // Executes up to kMaxUnits units, in any order. Returns for each one why its value exceeds a limit, or "".
   Result<std::vector<std::string>> execute(uint32_t database, size_t units, const PutUnit& put);
+  Result<void> erase(uint32_t database, std::span<const std::string_view> keys);
 
  private:
   // A node commits about a hundred short commands of a connection at a time, but those of all connections together.

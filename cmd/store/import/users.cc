@@ -1,6 +1,7 @@
 #include "cmd/store/import/users.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <sstream>
 
@@ -8,6 +9,8 @@
 #include "cmd/input/text_file.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
+#include "core/kv/acl/selector.h"
+#include "core/service/commands.h"
 
 namespace mneme::cmd::importing {
 
@@ -18,6 +21,11 @@ std::vector<std::string> words_of_rules(std::string_view line) {
   return {std::istream_iterator<std::string>(in), {}};
 }
 
+void warn_of_user(std::string_view name, std::string_view predicate) {
+  show_progress("");
+  warn(fmt::format("the user '{}' {}", printable(name, 200), predicate));
+}
+
 // The reply to a refused rule repeats the rule, which may be a password.
 std::string without_passwords(const std::string& error, std::span<const std::string> rules) {
   const auto refused =
@@ -25,6 +33,47 @@ std::string without_passwords(const std::string& error, std::span<const std::str
   if (refused == rules.end()) return "the cluster refuses its rules; try them with ACL SETUSER";
   if (refused->starts_with('+') || refused->starts_with('-')) return error;
   return fmt::format("the cluster refuses its rule number {}", refused - rules.begin() + 1);
+}
+
+// Commands of Mneme, by the beginning of their names, that do the work of a command of the source. A rule that denies
+// the source's command must deny them too; otherwise `+@all -set` could write with CAS.
+constexpr std::pair<std::string_view, std::string_view> kEquivalents[] = {
+    {"-set", "cas"},           {"-set", "mneme.setnum"},   {"-get", "mneme.gettyped"}, {"-get", "range"},
+    {"-keys", "range"},        {"-scan", "range"},         {"-delex", "delifeq"},      {"-restore", "mneme.restore"},
+    {"-sync", "mneme.backup"}, {"-psync", "mneme.backup"}, {"-cluster", "mneme."},     {"-failover", "mneme."},
+    {"-replicaof", "mneme."},  {"-shutdown", "mneme."}};
+
+// A rule for a command or category that Mneme lacks neither allows nor denies anything there, so it is left out.
+void add_rule(std::string_view rule, std::vector<std::string>& rules, std::string& left_out) {
+  const bool is_of_command = rule.starts_with('+') || rule.starts_with('-');
+  if (is_of_command && !acl::Selector().apply(rule, &node::commands()))
+    left_out += " " + printable(rule, 64);
+  else
+    rules.emplace_back(rule);
+  for (const auto& [denied, prefix] : kEquivalents) {
+    if (!equals_ignoring_case(rule, denied)) continue;
+    for (const kv::CommandSpec* spec : node::commands().all())
+      if (spec->name.starts_with(prefix) && !spec->is(kv::kInternal) && !spec->name.contains('|'))
+        rules.push_back("-" + std::string(spec->name));
+  }
+}
+
+// A selector, such as `(~a +get)`, becomes one word.
+std::vector<std::string> translate_rules(std::span<const std::string> words, std::string& left_out) {
+  std::vector<std::string> rules;
+  std::optional<std::vector<std::string>> selector;
+  for (std::string_view word : words) {
+    if (!selector && word.starts_with('(')) {
+      selector.emplace();
+      word.remove_prefix(1);
+    }
+    const bool ends_selector = selector && word.ends_with(')');
+    if (ends_selector) word.remove_suffix(1);
+    if (!word.empty()) add_rule(word, selector ? *selector : rules, left_out);
+    if (ends_selector) rules.push_back(fmt::format("({})", fmt::join(*std::exchange(selector, {}), " ")));
+  }
+  if (selector) rules.emplace_back("(");  // so the cluster refuses the user
+  return rules;
 }
 
 }  // namespace
@@ -44,40 +93,72 @@ Result<UserLines> read_acl_file(const std::string& path) {
   return lines;
 }
 
-UserLines list_users(const Source& source) {
-  const auto listed = [&]() -> Result<protocol::Reply> {
-    return TRY(source.log_in(source.url().address)).call({"ACL", "LIST"});
-  }();
+// Each master of a cluster has users of its own.
+Result<void> UserCopier::copy(Target& target, const Source& source, const std::vector<env::Address>& masters) {
+  if (given_) return copy_given(target);
   UserLines lines;
-  if (listed)
+  for (const env::Address& master : masters) {
+    const Result<protocol::Reply> listed = TRY(source.log_in(master)).call({"ACL", "LIST"});
+    if (!listed && listed.error().code != ErrorCode::kRefused) return std::unexpected(listed.error());
+    if (!listed) {
+      if (!listed.error().message.contains("unknown command"))  // Redis 5 has no users
+        warn(fmt::format("users are not copied: {}; give --acl-file, or --no-users", listed.error().message));
+      given_.emplace();
+      return {};
+    }
     for (const protocol::Reply& line : listed->elements) lines.push_back(line.text);
-  else if (!listed.error().message.contains("unknown command"))  // Redis 5 has no users
-    warn(fmt::format("users are not copied: {}; give --acl-file, or --no-users", listed.error().message));
-  return lines;
+  }
+  return copy_lines(target, lines);
 }
 
-Result<void> create_users(const Job& job, const UserLines& lines) {
+Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
+  std::set<std::string> present{"default"};
   for (const std::string& line : lines) {
     const std::vector<std::string> words = words_of_rules(line);
-    if (words.size() < 2 || words[1] == "default") continue;
-    const std::string name = printable(words[1], 200);
-    if (TRY(job.target.call(0, {"ACL", "GETUSER", words[1]})).kind != protocol::Reply::Kind::kNull) continue;
-    const std::span rules = std::span(words).subspan(2);
-    std::vector<std::string_view> set{"ACL", "SETUSER", words[1], "reset"};
-    set.insert(set.end(), rules.begin(), rules.end());
-    // Such a user would open a cluster that has a password.
-    const bool is_open =
-        std::ranges::any_of(rules, [](const std::string& rule) { return equals_ignoring_case(rule, "nopass"); });
-    if (is_open) set.emplace_back("off");
-    Commands command;
-    command.add(set);
-    const protocol::Reply reply = TRY(job.target.exchange(0, command)).front();
-    if (is_error(reply))
-      warn(fmt::format("the user '{}' is not copied: {}", name, without_passwords(reply.text, rules)));
-    else if (is_open)
-      warn(fmt::format("the user '{}' needs no password, so it is switched off; ACL SETUSER switches it on", name));
-    job.account.users += is_error(reply) ? 0 : 1;
+    if (words.size() < 2 || !present.insert(words[1]).second || handled_[words[1]] == line) continue;
+    TRY(set_user(target, words[1], std::span(words).subspan(2)));
+    handled_[words[1]] = line;
   }
+  if (given_) return {};
+  std::erase_if(handled_, [&](const auto& one) { return !present.contains(one.first); });
+  std::erase_if(account_.refused_users, [&](const std::string& name) { return !present.contains(name); });
+  for (const std::string& name : std::set(account_.users)) {
+    if (present.contains(name)) continue;
+    TRY(target.call(0, {"ACL", "DELUSER", name}));
+    account_.users.erase(name);
+    warn_of_user(name, "is deleted, because the source no longer has it");
+  }
+  return {};
+}
+
+Result<void> UserCopier::set_user(Target& target, const std::string& name, std::span<const std::string> source_rules) {
+  if (!account_.users.contains(name) &&
+      TRY(target.call(0, {"ACL", "GETUSER", name})).kind != protocol::Reply::Kind::kNull) {
+    warn_of_user(name, "exists in the cluster, and stays as it is there");
+    return {};
+  }
+  std::string left_out;
+  const std::vector<std::string> rules = translate_rules(source_rules, left_out);
+  std::vector<std::string_view> set{"ACL", "SETUSER", name, "reset"};
+  set.insert(set.end(), rules.begin(), rules.end());
+  // Such a user would open a cluster that has a password.
+  const bool is_open =
+      std::ranges::any_of(rules, [](const std::string& rule) { return equals_ignoring_case(rule, "nopass"); });
+  if (is_open) set.emplace_back("off");
+  Commands command;
+  command.add(set);
+  const bool is_new = account_.users.insert(name).second;
+  const protocol::Reply reply = TRY(target.exchange(0, command)).front();
+  if (is_error(reply)) {
+    if (!is_new) TRY(target.call(0, {"ACL", "DELUSER", name}));  // its former rules may allow more
+    account_.users.erase(name);
+    account_.refused_users.insert(name);
+    warn_of_user(name, "is not copied: " + without_passwords(reply.text, source_rules));
+    return {};
+  }
+  account_.refused_users.erase(name);
+  if (!left_out.empty()) warn_of_user(name, "is copied without its rules for commands that Mneme lacks:" + left_out);
+  if (is_open) warn_of_user(name, "needs no password, so it is switched off; ACL SETUSER switches it on");
   return {};
 }
 

@@ -1,4 +1,5 @@
-// Creates the users of the source in the target. A user that exists there stays as it is, and so does `default`.
+// Creates the users of the source in the target, and keeps them equal to the source's. A user that the import has not
+// created stays as it is, and so does `default`.
 #pragma once
 
 #include "cmd/store/import/job.h"
@@ -10,9 +11,23 @@ using UserLines = std::vector<std::string>;  // as in ACL LIST
 
 // kInvalid, with the number of the line but not its text.
 Result<UserLines> read_acl_file(const std::string& path);
-// Empty, after a warning, if the source does not tell.
-UserLines list_users(const Source& source);
-// A user that the cluster refuses is only a warning. Suspends.
-Result<void> create_users(const Job& job, const UserLines& lines);
+
+// A user that the cluster refuses is no error, but is in the account. The functions suspend, and may be repeated.
+class UserCopier {
+ public:
+  // `given`: replaces the users of the source.
+  UserCopier(Account& account, std::optional<UserLines> given) : account_(account), given_(std::move(given)) {}
+
+  Result<void> copy(Target& target, const Source& source, const std::vector<env::Address>& masters);
+  Result<void> copy_given(Target& target) { return copy_lines(target, given_.value_or(UserLines())); }
+
+ private:
+  Result<void> copy_lines(Target& target, const UserLines& lines);
+  Result<void> set_user(Target& target, const std::string& name, std::span<const std::string> source_rules);
+
+  Account& account_;
+  std::optional<UserLines> given_;
+  std::map<std::string, std::string> handled_;  // the last line of each user
+};
 
 }  // namespace mneme::cmd::importing

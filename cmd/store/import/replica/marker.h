@@ -1,0 +1,41 @@
+// The state of an import that replays writes, as the value of a key of the cluster. There is one for each master.
+//
+//   SERIAL OFFSET DATABASE GAPS HISTORY    as text; a marker of release cead539 ends here
+//   '\n', blob server, u8 has_held_fields, u32 n, n times blob user, and to the end: u32 database, blob stale key
+#pragma once
+
+#include <set>
+
+#include "cmd/store/import/replica/write.h"
+
+namespace mneme::cmd::importing {
+
+inline constexpr std::string_view kMarkerPrefix = "mneme:import:";
+inline constexpr uint32_t kMarkerDatabase = limits::kDatabases - 1;
+[[nodiscard]] inline bool is_marker(uint32_t database, std::string_view key) {
+  return database == kMarkerDatabase && key.starts_with(kMarkerPrefix);
+}
+
+struct Position {
+  std::string history;  // the source's id of replication; empty: no other import can continue here
+  int64_t offset = 0;
+  uint32_t database = 0;  // that the commands have selected
+  std::string server;     // HOST:PORT that has sent them
+
+  bool operator==(const Position&) const = default;
+};
+
+struct Marker {
+  uint64_t serial = 0;  // makes each value unique
+  Position position;
+  uint64_t gaps = 0;  // keys and writes that the cluster lacks for good
+  bool has_held_fields = false;
+  std::set<std::string> users;  // that the import has created
+  std::vector<KeyName> stale;
+
+  std::string encode() const;
+  static Marker decode(std::string_view value);  // a malformed value gives an empty history
+  bool operator==(const Marker&) const = default;
+};
+
+}  // namespace mneme::cmd::importing
