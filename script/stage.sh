@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# For script/test and .ci/run.
+# For script/test and .ci.
 
 # usage: stage NAME COMMAND...    runs the command, then prints how long it took
 stage() {

@@ -10,6 +10,19 @@ function(mneme_test_code target has_loops)
   endif()
 endfunction()
 
+# Takes tests out of script/test, and gives them to a part of .ci/nightly.
+function(mneme_nightly part)
+  file(STRINGS ${CMAKE_SOURCE_DIR}/.ci/nightly known REGEX "^#   ${part} ")
+  if(NOT known)
+    message(FATAL_ERROR ".ci/nightly has no part '${part}', so nothing would run ${ARGN}")
+  endif()
+  foreach(test ${ARGN})
+    if(TEST ${test})
+      set_property(TEST ${test} APPEND PROPERTY LABELS slow ${part})
+    endif()
+  endforeach()
+endfunction()
+
 # Each folder under tests/unit becomes one test program: tests/unit/raft becomes unit_raft.
 if(Catch2_VERSION VERSION_LESS 3)
   add_library(test_main STATIC unit/main.cc)
@@ -130,6 +143,7 @@ add_test(NAME same_everywhere
 # and must give the same trace hash.
 add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $<TARGET_FILE:mneme> --total 200
                                 --first 1001 --probes /dev/null --out /tmp/mneme-test-cases)
+add_test(NAME sim_default_seeds COMMAND mneme sim --seeds 1..40 --verify -j 1 --out default_cases)
 add_test(NAME coverage_thresholds COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/thresholds.py)
 # The first 1,000 seeds of a sweep must pass, and reach all mandatory probes and so many percent of the lines and
 # branches of core. See docs/internals/DETECTION.md. A run of the default scenario must take less than 64 MiB.
@@ -184,7 +198,7 @@ target_link_libraries(replacer PRIVATE mneme_harness)
 mneme_test_code(replacer FALSE)
 add_test(NAME sim_crash_points COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/crash_points.py $<TARGET_FILE:replacer>)
 add_test(NAME sim_cycle_page COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/cycle_page.py $<TARGET_FILE:odd_systems>)
-set_tests_properties(sim_cycle_page PROPERTIES LABELS slow RUN_SERIAL ON)
+set_tests_properties(sim_cycle_page PROPERTIES RUN_SERIAL ON)
 
 # The examples are built without sanitizers, so they cannot be linked with a package that has them.
 if(NOT MNEME_ASAN)
@@ -199,7 +213,6 @@ if(NOT MNEME_ASAN)
   mneme_test_code(mistakes FALSE)
   add_test(NAME cpp_mistakes COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/cpp/mistakes.py $<TARGET_FILE:mistakes>)
   add_test(NAME cpp_package COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/cpp/package.py ${CMAKE_BINARY_DIR})
-  set_tests_properties(cpp_mistakes cpp_package PROPERTIES LABELS slow)
   if(CCACHE)
     set_tests_properties(cpp_package sim_examples PROPERTIES ENVIRONMENT CMAKE_CXX_COMPILER_LAUNCHER=${CCACHE})
   endif()
@@ -214,7 +227,7 @@ if(NOT MNEME_ASAN)
   add_test(NAME guest_sequences
            COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/sequences/compare.py $<TARGET_FILE:mneme>)
   add_test(NAME guest_network COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/network.py $<TARGET_FILE:mneme>)
-  set_tests_properties(guest_network guest_sequences PROPERTIES SKIP_RETURN_CODE 77 LABELS slow)
+  set_tests_properties(guest_network guest_sequences PROPERTIES SKIP_RETURN_CODE 77)
 endif()
 
 # script/test runs tests side by side. These use real clocks or a browser, so they run alone.
@@ -274,26 +287,20 @@ add_test(NAME docs_bench_tables COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/ben
 add_test(NAME docs_commands COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/docs/commands.py $<TARGET_FILE:mneme>)
 set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200)
 
-# What only script/test --all runs, so that the other tests and their build take less than ten minutes. The slow tests
-# take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.
-foreach(test checker_mutants client_mutants core_imports guest_calls guest_machine guest_scenarios
-             released_package same_everywhere
-             sanitized_history_readers sanitized_parsers sim_alike sim_branching sim_examples sim_page
-             sim_ci_files sim_saved_cases sim_seed_parts sim_sweep unit_store
-             sim_coverage sim_stories guest_antithesis guest_containers guest_crashes guest_disks guest_verdicts
-             docs_commands)
-  if(TEST ${test})
-    set_property(TEST ${test} APPEND PROPERTY LABELS slow)
-  endif()
-endforeach()
+# These take long, or need build/clang or large packages. real/CMakeLists.txt has more of them.
+mneme_nightly(clang core_imports same_everywhere sanitized_history_readers sanitized_parsers sim_coverage sim_saved_cases)
+mneme_nightly(seeds sim_alike sim_branching sim_ci_files sim_cycle_page sim_page sim_seed_parts sim_stories sim_sweep
+              unit_store)
+mneme_nightly(mutants checker_mutants client_mutants)
+mneme_nightly(guests guest_antithesis guest_containers guest_crashes guest_disks guest_machine guest_network
+              guest_scenarios guest_sequences guest_verdicts)
+mneme_nightly(library cpp_mistakes cpp_package docs_commands sim_examples)
 # A new build folder has no record of times. The longest tests that use one core begin first, so none ends alone.
 set_tests_properties(sanitized_parsers sim_saved_cases unit_store PROPERTIES COST 500)
-set_tests_properties(unit_check unit_node unit_raft PROPERTIES COST 50)
+set_tests_properties(unit_check unit_node unit_raft sim_default_seeds PROPERTIES COST 50)
 
 # script/test builds only what the chosen tests need: build/clang and build/coverage for the label `clang`, and the
 # programs of slow tests for the label `slow`.
-set_property(TEST core_imports same_everywhere sanitized_history_readers sanitized_parsers sim_coverage sim_saved_cases
-             APPEND PROPERTY LABELS clang)
 get_directory_property(programs BUILDSYSTEM_TARGETS)
 get_directory_property(fuzz_programs DIRECTORY fuzz BUILDSYSTEM_TARGETS)
 list(REMOVE_ITEM programs alike mistakes sanitized_tests saved_cases story_systems unit_store)
