@@ -66,6 +66,6 @@ std::vector<std::string> mneme::fuzz::corpus() {
                  "SORT a BY w* ALPHA STORE b", "SETRANGE k 400000000 x", "MOVE k 1", "SWAPDB 0 1",
                  "role:slave\r\nmaster_port:1\r\nslave0:ip=a,port=1,state=online,lag=0\r\nslave1:ip=a,port=-1\r\n",
                  "id a:1@2 myself,master - 0 0 1 connected 0-1 5 [5->-id]\n",
-                 Marker{1, {"abc", 2, 3, "a:1"}, 4, true, {"app"}, {{1, "k"}}}.encode()});
+                 Marker{1, {"abc", 2, 3}, 4, true, {"app"}, {{"a", 1}}, {{1, "k"}}}.encode()});
   return inputs;
 }

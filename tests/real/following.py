@@ -140,7 +140,8 @@ def unknown_types(binary):
         run_import(node, source, "--replace", "--skip-unknown", says="skipped 2 keys")
         mneme.call("FLUSHALL")
     following = Following(node, redis.url, "--skip-unknown", "--verify")
-    redis.call_all([["RENAME", "array", "replaced"], ["VADD", "vectors", "VALUES", 2, 1, 2, "f"]])
+    redis.call_all([["COPY", "array", "replaced", "REPLACE"], ["RENAME", "array", "other"],
+                    ["VADD", "vectors", "VALUES", 2, 1, 2, "f"]])
     following.finish()
     require_contents(mneme, {b"k": (b"1", 0)})
 
@@ -229,6 +230,11 @@ def two_masters(binary):
     replica.call_all([["REPLICAOF", "NO", "ONE"], ["SET", "kept", 1]])
     master.call("SET", "lost", 1)
     following.wait_for(lambda text: "is a master now" in text and mneme.call("EXISTS", "lost"))
+    replica.call("ACL", "SETUSER", "default", "-info")
+    following = following.restarted()
+    following.wait_for(lambda text: "may be a master now" in text)
+    require("is safe" not in following.log.read_text(), "a new import remembers the replica")
+    replica.call("ACL", "SETUSER", "default", "+info")
     master.process.kill()
     following.catches_up(replica)
     following.finish()
@@ -244,6 +250,7 @@ def a_source_that_restarts_with_less(binary):
     redis.process.wait()
     harness.start(redis.process.args, following.log.with_name("redis"))
     following.ends(69, "as after a restart")
+    run_import(following.node, redis.url.replace("127.0.0.1", "localhost"), "--follow", code=69, says="a restart")
     require(mneme.call("EXISTS", "first", "unsaved") == 2, "the cluster keeps the only copy")
 
 

@@ -308,7 +308,7 @@ def lost_backlog(binary):
     wait_until(lambda: b"connected_slaves:0" in redis.call("INFO"), 20, "the source has lost its replica")
     redis.call_all([["SET", "long", "x" * 20000]] * 50)
     run_import(node, redis.url, "--follow", code=69, says="backlog")
-    run_import(node, "--finish")
+    run_import(node, "--finish", code=1, says="lacks keys")
     require_contents(mneme, {b"k": (b"1", 365)})
     run_import(node, redis.url, "--follow", code=69, says="not empty")
 

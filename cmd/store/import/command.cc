@@ -81,6 +81,8 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
       std::ranges::any_of(state.masters, [](const Master& one) { return !one.eviction_policy.empty(); });
   TRY(flags.dry_run ? find_missing_commands(source, state, job.account) : job.open_target());
   if (report.has_followed) {
+    // Otherwise a missing right would show only when the writers have stopped.
+    if (flags.verify) TRY(with_advice(TRY(source.log_in(url.address)).call({"SCAN", "0"}), "--verify needs +scan"));
     const auto tell = [&](std::string_view sentence) {
       show_progress("");
       fmt::print(flags.json ? stderr : stdout, "{}\n", sentence);

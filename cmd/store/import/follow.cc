@@ -131,7 +131,8 @@ Result<void> follow_until_switch(const Job& job, const Source& source, std::list
 
 // The markers first lose their positions, because writes cannot be replayed on keys that expire.
 Result<void> finish_import(const Job& job, const std::function<void()>& after_last_write) {
-  const std::vector<std::string> markers = TRY(overwrite_markers(job.target, kFinishing));
+  const std::string value = job.account.gaps() == 0 ? std::string(kFinishing) : Marker().encode();
+  const std::vector<std::string> markers = TRY(overwrite_markers(job.target, value));
   after_last_write();
   TRY(release_times(job.target, job.account.has_held_fields));
   for (const std::string& marker : markers) TRY(job.target.call(kMarkerDatabase, {"DEL", marker}));

@@ -33,13 +33,15 @@ Follower::Follower(const Job& job, const Source& source, const Master& master)
       source_(source),
       target_(job.target.sibling()),
       replayer_(target_, job.account, part_name(master)),
-      watch_(job, source, master, replayer_.position()) {}
+      watch_(job, source, master, replayer_.position(), replayer_.peers()) {}
 
 Result<void> Follower::open() {
   TRY(target_.open());
   TRY(replayer_.take_over());
   has_keys_ = has_copied_ = can_continue();
-  return watch_.sample();
+  TRY(watch_.sample());
+  watch_.look_for_rivals();
+  return {};
 }
 
 std::string Follower::doubt() const {
@@ -88,8 +90,9 @@ Result<void> Follower::follow_link(MasterLink& link, fiber::Scope& scope, const 
     TRY(replayer_.take_over());  // the outcome of the last batch may be unknown
     if (!can_continue()) return fail(ErrorCode::kRefused, "the cluster no longer has the position of the import");
   }
-  Position first = TRY(link.start(scope, replayer_.position(), is_under_sentinel_));
-  first.server = env::to_string(watch_.master().address);
+  const Position first = TRY(link.start(scope, replayer_.position(), is_under_sentinel_));
+  const env::Address address = watch_.master().address;
+  if (last_master_ && last_master_ != address) warn("the source's master is now " + env::to_string(address));
   if (link.has_snapshot()) {
     if (has_copied_) TRY(check_new_copy(master));
     const Result<void> copied = link.read_snapshot([&] { return copy_snapshot(link); });
@@ -100,8 +103,9 @@ Result<void> Follower::follow_link(MasterLink& link, fiber::Scope& scope, const 
     failed_at_ = kNever;
   }
   TRY(replayer_.mark(first));
-  has_copied_ = is_linked_ = was_linked_ = true;
-  Refetcher refetcher(job_, target_, source_, watch_.master().address);
+  has_copied_ = is_linked_ = true;
+  last_master_ = address;
+  Refetcher refetcher(job_, target_, source_, address);
   const Replayer::LiveSource live{[&] { return link.has_queued(); },
                                   [&](const Write& write) { return refetcher.keys_of(write); }};
   for (;;) {
@@ -115,16 +119,18 @@ Result<void> Follower::follow_link(MasterLink& link, fiber::Scope& scope, const 
 
 // The import may have writes of the old master that the new one never got. Like any replica, it must drop them. But if
 // the source has restarted with less data, the cluster may have the only copy of the rest.
-Result<void> Follower::check_new_copy(const ServerState& master) const {
+Result<void> Follower::check_new_copy(const ServerState& master) {
   const Position& position = replayer_.position();
-  if (master.history == position.history)
+  if (master.history == position.history) {
+    ++job_.account.earlier_gaps;  // for --finish
+    TRY(replayer_.save());
     return fail(ErrorCode::kRefused,
                 "the backlog of the source no longer reaches back to the import's position; raise its "
                 "repl-backlog-size, send FLUSHALL to the cluster, and begin again");
-  const bool has_failed_over = master.former_history == position.history
-                                   ? position.server != env::to_string(watch_.master().address)
-                                   : was_linked_ && !master.former_history.empty();
-  if (!has_failed_over)
+  }
+  const bool is_promoted = !master.former_history.empty() &&
+                           master.was_replica.value_or(last_master_ && last_master_ != watch_.master().address);
+  if (!is_promoted || (!last_master_ && master.former_history != position.history))
     return fail(ErrorCode::kRefused,
                 "the source does not know the import's position, as after a restart or when it has dropped its "
                 "backlog; send FLUSHALL to the cluster and begin again, or keep what the cluster has with --finish");

@@ -26,7 +26,7 @@ class Follower {
   Result<void> keep_linked();
   Result<void> link_once();
   Result<void> follow_link(MasterLink& link, fiber::Scope& scope, const ServerState& master);
-  Result<void> check_new_copy(const ServerState& master) const;
+  Result<void> check_new_copy(const ServerState& master);
   Result<void> copy_snapshot(MasterLink& link);
   Result<void> erase_own_keys();
 
@@ -35,10 +35,10 @@ class Follower {
   Target target_;
   Replayer replayer_;
   MasterWatch watch_;
-  bool has_keys_ = false;    // the target may have keys of this master
-  bool has_copied_ = false;  // and has all of them
-  bool is_linked_ = false;   // and gets its writes
-  bool was_linked_ = false;
+  bool has_keys_ = false;                    // the target may have keys of this master
+  bool has_copied_ = false;                  // and has all of them
+  bool is_linked_ = false;                   // and gets its writes
+  std::optional<env::Address> last_master_;  // with which this process was linked
   bool is_under_sentinel_ = false;
   Instant failed_at_ = kNever;  // since then the import has neither caught up nor completed a copy
 };

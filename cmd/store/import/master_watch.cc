@@ -31,13 +31,19 @@ void abort_failover(Pipeline& server) {
 
 }  // namespace
 
-MasterWatch::MasterWatch(const Job& job, const Source& source, Master master, const Position& applied)
-    : job_(job), source_(source), master_(std::move(master)), applied_(applied), quiet_since_(job.clock.now()) {}
+MasterWatch::MasterWatch(const Job& job, const Source& source, Master master, const Position& applied,
+                         std::vector<env::Address>& peers)
+    : job_(job),
+      source_(source),
+      master_(std::move(master)),
+      applied_(applied),
+      peers_(peers),
+      quiet_since_(job.clock.now()) {}
 
 Result<void> MasterWatch::run() {
   return fiber::with_scope(job_.scheduler, [this](fiber::Scope& scope) -> Result<void> {
     scope.spawn_daemon("rivals", [this] {
-      for (;; job_.clock.sleep_for(job_.scheduler, kProbeInterval)) look_for_rival();
+      for (;; job_.clock.sleep_for(job_.scheduler, kProbeInterval)) look_for_rivals();
     });
     for (;; job_.clock.sleep_for(job_.scheduler, kProbeInterval)) {
       Result<void> ended = keep_sampling();
@@ -99,7 +105,7 @@ Result<std::string> MasterWatch::find_obstacle(Pipeline& server) const {
 
 std::string MasterWatch::doubt() const {
   if (!failure_.empty()) return failure_;
-  if (rival_) return env::to_string(*rival_) + " was a replica of the source, and is a master now";
+  if (!rivals_.empty()) return rivals_.begin()->second;
   if (state_.is_failing_over || (state_.master && !master_.slots.empty())) return "the source is failing over";
   return state_.has_lost_master ? "the source is a replica that has lost its master" : obstacle_;
 }
@@ -118,7 +124,7 @@ uint64_t MasterWatch::count_late_changes() const {
 }
 
 void MasterWatch::remember(const env::Address& peer) {
-  std::erase(peers_, peer);
+  if (std::ranges::count(peers_, peer) != 0) return;
   peers_.insert(peers_.begin(), peer);
   if (peers_.size() > kMostPeers) peers_.pop_back();
 }
@@ -130,23 +136,31 @@ Result<ServerState> MasterWatch::probe(const env::Address& address) const {
 }
 
 // Sentinel promotes a replica some seconds before it tells the old master.
-void MasterWatch::look_for_rival() {
+void MasterWatch::look_for_rivals() {
+  std::erase_if(rivals_, [this](const auto& one) { return std::ranges::count(peers_, one.first) == 0; });
   for (const env::Address& peer : std::vector(peers_)) {
     const auto replica = std::ranges::find(state_.replicas, peer, &ServerState::Replica::address);
-    if (peer == master_.address || (replica != state_.replicas.end() && replica->silent_s <= 1)) continue;
-    if (const auto other = probe(peer); other && !other->master && other->former_history == state_.history) {
-      rival_ = peer;
-      return;
-    }
+    const bool is_in_step = peer == master_.address || (replica != state_.replicas.end() && replica->silent_s <= 1);
+    const Result<ServerState> other = is_in_step ? Result<ServerState>(state_) : probe(peer);
+    const std::string name = env::to_string(peer);
+    // A server of a cluster may have become the master of other slots.
+    if (other && !other->master && other->history != state_.history &&
+        (master_.slots.empty() || other->former_history == state_.history))
+      rivals_[peer] = name + " had the source's data, and is a master now, too; if that is intended, use --finish";
+    else if (!other && other.error().code == ErrorCode::kRefused)
+      rivals_[peer] = "a replica has left the source, and may be a master now, but " + other.error().message;
+    else if (other || other.error().code != ErrorCode::kTimeout)
+      rivals_.erase(peer);
   }
-  rival_.reset();
 }
 
 // An announced address may lead to another server from here, so only the ids of replication count.
 env::Address MasterWatch::find_successor() {
   const Result<ServerState> old = probe(master_.address);
   const std::string history = applied_.history.empty() ? state_.history : applied_.history;
-  if (old && !old->master && old->history == history) return master_.address;
+  if (old && !old->master &&
+      (old->history == history || (old->former_history == history && old->offset >= applied_.offset)))
+    return master_.address;
   remember(master_.address);
   if (old && old->master) remember(*old->master);
   for (const env::Address& peer : std::vector(peers_)) {

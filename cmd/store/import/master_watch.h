@@ -17,13 +17,15 @@ namespace mneme::cmd::importing {
 
 class MasterWatch {
  public:
-  // `applied`: the position of the import, which outlives the watch.
-  MasterWatch(const Job& job, const Source& source, Master master, const Position& applied);
+  // `applied`: the position of the import. It and `peers` outlive the watch.
+  MasterWatch(const Job& job, const Source& source, Master master, const Position& applied,
+              std::vector<env::Address>& peers);
 
   // These three fail with slots_have_moved(), and run() only with that.
   Result<void> sample();
   Result<void> run();
   Result<void> find_master();  // after a broken link; a failover may have changed it
+  void look_for_rivals();      // run() does so, too. Suspends
 
   const Master& master() const { return master_; }
   const ServerState& state() const { return state_; }  // as of the last sample
@@ -45,7 +47,6 @@ class MasterWatch {
   Result<std::string> find_obstacle(Pipeline& server) const;
   void remember(const env::Address& peer);
   Result<ServerState> probe(const env::Address& address) const;
-  void look_for_rival();
   env::Address find_successor();
 
   const Job& job_;
@@ -54,10 +55,10 @@ class MasterWatch {
   const Position& applied_;
   ServerState state_;
   std::optional<bool> began_on_replica_;
-  std::vector<env::Address> peers_;  // masters and replicas of this data that the watch has seen, the latest first
-  std::string failure_;              // of the last sample
+  std::vector<env::Address>& peers_;  // masters and replicas of this data that the watch has seen, the latest first
+  std::string failure_;               // of the last sample
   std::string obstacle_;
-  std::optional<env::Address> rival_;                // a former replica that is a master now
+  std::map<env::Address, std::string> rivals_;       // peers that may take writes, each with its doubt
   std::deque<std::pair<Instant, int64_t>> offsets_;  // of the master, which are not applied yet
   std::optional<Instant> current_at_;
   int64_t current_changes_ = 0;  // the master's counter when the import last had all its writes

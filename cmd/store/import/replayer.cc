@@ -62,6 +62,7 @@ Result<void> Replayer::take_over() {
     if (position_.history.empty()) return {};
     account_.earlier_gaps += marker.gaps - std::min(marker.gaps, account_.gaps());
     account_.has_held_fields |= marker.has_held_fields;
+    if (peers_.empty()) peers_ = marker.peers;
     account_.users.merge(marker.users);
     for (const KeyName& key : stale_.names()) stale_.add(key);  // a new master may lack what was fetched
     for (const KeyName& key : marker.stale) stale_.add(key);
@@ -71,7 +72,8 @@ Result<void> Replayer::take_over() {
 }
 
 std::string Replayer::marker_at(const Position& position) const {
-  return Marker{serial_, position, account_.gaps(), account_.has_held_fields, account_.users, stale_.names()}.encode();
+  return Marker{serial_, position, account_.gaps(), account_.has_held_fields, account_.users, peers_, stale_.names()}
+      .encode();
 }
 
 Result<void> Replayer::save() { return marker_at(position_) == marked_ ? Result<void>() : mark(position_); }
@@ -145,7 +147,7 @@ Result<void> Replayer::apply(std::span<const Write> writes, const Position& end)
   if (writes.size() == 1) return apply_alone(writes[0], end);
   const size_t half = writes.size() / 2;
   const Write& last = writes[half - 1];
-  TRY(apply(writes.first(half), {end.history, last.offset, last.database, end.server}));
+  TRY(apply(writes.first(half), {end.history, last.offset, last.database}));
   return apply(writes.subspan(half), end);
 }
 
@@ -212,9 +214,13 @@ Result<void> Replayer::attempt(Pipeline& node, std::span<const Write> writes, co
   if (results.size() != commands.count - 2)
     return fail(ErrorCode::kUnavailable, "the position of the import keeps changing");
   if (is_error(results.back())) return node.refusal(results.back().text);
-  for (size_t at = 0; const Write& write : writes)
-    if (const Reply& result = results[places[at++]]; is_error(result) && result.text != kv::kReplyDropped)
+  for (size_t at = 0; const Write& write : writes) {
+    const Reply& result = results[places[at++]];
+    if (is_error(result) && result.text != kv::kReplyDropped)
       note_refusal(write, result.text);
+    else if (live_ != nullptr && write.spec->name == "copy" && result.integer == 0)
+      note_refusal(write, "the cluster lacks the original");  // as with --skip-unknown
+  }
   return {};
 }
 

@@ -33,6 +33,7 @@ class Replayer {
   Result<void> mark(const Position& position) { return commit({}, &position); }
   Result<void> save();  // writes the marker if the account or the stale keys have changed it
   const Position& position() const { return position_; }
+  std::vector<env::Address>& peers() { return peers_; }  // only kept in the marker
   StaleKeys& stale() { return stale_; }
   const StaleKeys& stale() const { return stale_; }
   void give_up_stale(const std::string& reason);
@@ -62,6 +63,7 @@ class Replayer {
   uint64_t serial_;     // begins at random, so no two values of the marker are equal
   std::string marked_;  // its value; empty: there is none
   Position position_;
+  std::vector<env::Address> peers_;
   WriteParser parser_;
   StaleKeys stale_;
   // Of the running replay_batch():

@@ -37,11 +37,25 @@ std::string without_passwords(const std::string& error, std::span<const std::str
 
 // Commands of Mneme, by the beginning of their names, that do the work of a command of the source. A rule that denies
 // the source's command must deny them too; otherwise `+@all -set` could write with CAS.
-constexpr std::pair<std::string_view, std::string_view> kEquivalents[] = {
-    {"-set", "cas"},           {"-set", "mneme.setnum"},   {"-get", "mneme.gettyped"}, {"-get", "range"},
-    {"-keys", "range"},        {"-scan", "range"},         {"-delex", "delifeq"},      {"-restore", "mneme.restore"},
-    {"-sync", "mneme.backup"}, {"-psync", "mneme.backup"}, {"-cluster", "mneme."},     {"-failover", "mneme."},
-    {"-replicaof", "mneme."},  {"-shutdown", "mneme."}};
+constexpr std::pair<std::string_view, std::string_view> kEquivalents[] = {{"-set", "cas"},
+                                                                          {"-set", "mneme.setnum"},
+                                                                          {"-get", "mneme.gettyped"},
+                                                                          {"-get", "range"},
+                                                                          {"-keys", "range"},
+                                                                          {"-scan", "range"},
+                                                                          {"-delex", "delifeq"},
+                                                                          {"-del", "delifeq"},
+                                                                          {"-hdel", "hgetdel"},
+                                                                          {"-hset", "hsetex"},
+                                                                          {"-mset", "msetex"},
+                                                                          {"-@string", "range"},
+                                                                          {"-restore", "mneme.restore"},
+                                                                          {"-sync", "mneme.backup"},
+                                                                          {"-psync", "mneme.backup"},
+                                                                          {"-cluster", "mneme."},
+                                                                          {"-failover", "mneme."},
+                                                                          {"-replicaof", "mneme."},
+                                                                          {"-shutdown", "mneme."}};
 
 // A rule for a command or category that Mneme lacks neither allows nor denies anything there, so it is left out.
 void add_rule(std::string_view rule, std::vector<std::string>& rules, std::string& left_out) {
@@ -120,6 +134,12 @@ Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
     handled_[words[1]] = line;
   }
   if (given_) return {};
+  if (!std::exchange(has_listed_others_, true)) {
+    const protocol::Reply all = TRY(target.call(0, {"ACL", "USERS"}));
+    for (const protocol::Reply& name : all.elements)
+      if (!present.contains(name.text) && !account_.users.contains(name.text))
+        warn_of_user(name.text, "exists only in the cluster, and stays");
+  }
   std::erase_if(handled_, [&](const auto& one) { return !present.contains(one.first); });
   std::erase_if(account_.refused_users, [&](const std::string& name) { return !present.contains(name); });
   for (const std::string& name : std::set(account_.users)) {
@@ -134,7 +154,7 @@ Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
 Result<void> UserCopier::set_user(Target& target, const std::string& name, std::span<const std::string> source_rules) {
   if (!account_.users.contains(name) &&
       TRY(target.call(0, {"ACL", "GETUSER", name})).kind != protocol::Reply::Kind::kNull) {
-    warn_of_user(name, "exists in the cluster, and stays as it is there");
+    warn_of_user(name, "exists in the cluster, and stays as it is there; to copy it, delete it first with ACL DELUSER");
     return {};
   }
   std::string left_out;

@@ -27,6 +27,7 @@ class UserCopier {
 
   Account& account_;
   std::optional<UserLines> given_;
+  bool has_listed_others_ = false;
   std::map<std::string, std::string> handled_;  // the last line of each user
 };
 

@@ -12,10 +12,14 @@ std::string Marker::encode() const {
   std::string value =
       fmt::format("{} {} {} {} {}\n", serial, position.offset, position.database, gaps, position.history);
   Writer out(value);
-  out.blob(position.server);
   out.u8(has_held_fields ? 1 : 0);
   out.u32(users.size());
   for (const std::string& user : users) out.blob(user);
+  out.u32(peers.size());
+  for (const auto& [host, port] : peers) {
+    out.blob(host);
+    out.u16(port);
+  }
   for (const auto& [database, name] : stale) {
     out.u32(database);
     out.blob(name);
@@ -31,9 +35,10 @@ Marker Marker::decode(std::string_view value) {
       marker.gaps >> position.history;
   if (end == std::string_view::npos) return marker;
   Reader in(value.substr(end + 1));
-  position.server = in.blob();
   marker.has_held_fields = in.u8() != 0;
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) marker.users.emplace(in.blob());
+  for (uint32_t left = in.u32(); left > 0 && in.ok(); --left)
+    marker.peers.push_back({std::string(in.blob()), in.u16()});
   while (in.ok() && !in.at_end()) marker.stale.push_back({in.u32(), std::string(in.blob())});
   return in.ok() ? marker : Marker();
 }

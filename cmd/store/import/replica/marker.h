@@ -1,12 +1,16 @@
 // The state of an import that replays writes, as the value of a key of the cluster. There is one for each master.
 //
 //   SERIAL OFFSET DATABASE GAPS HISTORY    as text; a marker of release cead539 ends here
-//   '\n', blob server, u8 has_held_fields, u32 n, n times blob user, and to the end: u32 database, blob stale key
+//   '\n', u8 has_held_fields
+//   u32 n, n times blob user
+//   u32 n, n times blob host and u16 port of a peer
+//   to the end: u32 database and blob name of a stale key
 #pragma once
 
 #include <set>
 
 #include "cmd/store/import/replica/write.h"
+#include "core/env/network.h"
 
 namespace mneme::cmd::importing {
 
@@ -20,7 +24,6 @@ struct Position {
   std::string history;  // the source's id of replication; empty: no other import can continue here
   int64_t offset = 0;
   uint32_t database = 0;  // that the commands have selected
-  std::string server;     // HOST:PORT that has sent them
 
   bool operator==(const Position&) const = default;
 };
@@ -30,7 +33,8 @@ struct Marker {
   Position position;
   uint64_t gaps = 0;  // keys and writes that the cluster lacks for good
   bool has_held_fields = false;
-  std::set<std::string> users;  // that the import has created
+  std::set<std::string> users;      // that the import has created
+  std::vector<env::Address> peers;  // see MasterWatch
   std::vector<KeyName> stale;
 
   std::string encode() const;

@@ -44,6 +44,7 @@ ServerState ServerState::parse(InfoFields info) {
       .is_shutting_down = info.contains("shutdown_in_milliseconds"),
       .needs_replicas = info.contains("min_slaves_good_slaves")};
   if (info["master_replid2"].find_first_not_of('0') != std::string::npos) state.former_history = info["master_replid2"];
+  if (const auto bytes = kv::parse_integer(info["total_net_repl_input_bytes"])) state.was_replica = *bytes > 0;
   if (info["role"] == "slave") state.master = env::Address{info["master_host"], port_or_zero(info["master_port"])};
   for (size_t number = 0; info.contains("slave" + std::to_string(number)); ++number) {
     InfoFields replica = parse_pairs(info["slave" + std::to_string(number)]);

@@ -24,6 +24,7 @@ struct ServerState {
   int64_t offset = 0;
   int64_t changes = 0;                 // counts the writes of clients since the last save
   std::optional<env::Address> master;  // of a replica
+  std::optional<bool> was_replica;     // since its start; Redis 6 does not tell
   bool has_lost_master = false;
   bool is_failing_over = false;
   bool is_shutting_down = false;
