@@ -55,7 +55,8 @@ Result<void> ShardReader::visit_fields(const SavedKey& collection,
   const kv::Deadlines packed(large ? "" : kv::PackedHash::of(collection.value).deadlines, {}, nullptr);
   return visit_stored_fields(collection, [&](kv::FieldView field) -> Result<void> {
     const Result<int64_t> deadline_ms = large ? large->find_deadline(layers_, field.name) : packed.find(field.name);
-    if (!deadline_ms) return damaged(deadline_ms.error().message);
+    if (!deadline_ms && deadline_ms.error().code == ErrorCode::kInvalid) return damaged(deadline_ms.error().message);
+    if (!deadline_ms) return std::unexpected(deadline_ms.error());
     return visitor({field.name, kv::TimedValue{*deadline_ms, field.value}.encoded()});
   });
 }

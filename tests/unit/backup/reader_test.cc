@@ -50,3 +50,18 @@ TEST_CASE("a later format is not taken for damage") {
   REQUIRE_FALSE(decoded.has_value());
   CHECK(decoded.error().code == ErrorCode::kUnsupported);
 }
+
+TEST_CASE("no read that fails for lack of memory is taken for damage") {
+  Sample sample(/*has_timed_fields=*/true);
+  size_t reads = 0;
+  size_t failing = 0;
+  sample.disk.on_io = [&] { sample.disk.is_short_of_memory = ++reads == failing; };
+  REQUIRE(sample.verified().has_value());
+  for (failing = reads; failing > 0; --failing) {
+    reads = 0;
+    const auto verified = sample.verified();
+    REQUIRE_FALSE(verified.has_value());
+    INFO(verified.error().message);
+    CHECK(verified.error().code == ErrorCode::kUnavailable);
+  }
+}

@@ -7,12 +7,14 @@
 namespace mneme::backup::testing {
 
 struct Sample {
-  Sample() {
+  explicit Sample(bool has_timed_fields = false) {
     kv::testing::Driver shard(kv::testing::tiny_tuning());
+    if (has_timed_fields) shard.cluster_version = kv::kVersionWithPages;
     for (const std::string n : {"1", "2", "3", "4", "5", "6"}) {
       const std::string form = n == "1" ? "packed" : "large";
       shard.run({"SET", "string" + n, n, "EX", n});
       shard.run({"HSET", "hash" + form, n, n}, {.database = 3});
+      if (has_timed_fields) shard.run({"HEXPIRE", "hash" + form, "100", "FIELDS", "1", n}, {.database = 3});
       shard.run({"RPUSH", "list" + form, n});
       shard.run({"SADD", "set" + form, n});
       shard.run({"ZADD", "zset" + form, n, n});

@@ -43,9 +43,10 @@ class InstantDisk final : public env::Disk {
   using Contents = std::map<std::string, std::shared_ptr<std::string>>;  // by path
 
   Contents contents;
-  size_t descriptors = 0;       // open files
-  bool is_full = false;         // writes fail
-  std::function<void()> on_io;  // called before each read and write, except those that it causes itself
+  size_t descriptors = 0;           // open files
+  bool is_full = false;             // writes fail
+  bool is_short_of_memory = false;  // reads fail
+  std::function<void()> on_io;      // called before each read and write, except those that it causes itself
 
   Result<std::unique_ptr<env::File>> open(const std::string& path, env::OpenMode mode) override {
     if (mode == env::OpenMode::kCreate && !contents.emplace(path, std::make_shared<std::string>()).second)
@@ -82,6 +83,7 @@ class InstantDisk final : public env::Disk {
 
     Result<size_t> read(uint64_t offset, std::span<uint8_t> into) override {
       disk_.begin_io();
+      if (disk_.is_short_of_memory) return fail(ErrorCode::kUnavailable, "cannot allocate memory");
       if (offset >= bytes_->size()) return 0;
       return bytes_->copy(reinterpret_cast<char*>(into.data()), into.size(), offset);
     }
