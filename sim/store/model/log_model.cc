@@ -17,6 +17,12 @@ bool is_followed(std::string_view word) {
   return is_shared_key(word) || (word.starts_with('k') && word.find_first_not_of("0123456789", 1) == word.npos);
 }
 
+// For XGROUP CREATE, that of the sub-command. Null: the store rejects the words before it looks at any key.
+const kv::CommandSpec* store_row_of(kv::Args args) {
+  std::string error;
+  return kv::store_commands().check(args, error, kv::Sender::kNode);
+}
+
 std::string_view first_key(const std::vector<std::string_view>& args) {
   const auto shared = std::ranges::find_if(args, is_shared_key);
   return shared != args.end() ? *shared : args[1];
@@ -121,7 +127,7 @@ bool KvModel::is_barred(const std::vector<Command>& commands, const Times& times
   const bool stops_writes = std::ranges::any_of(barriers_, [](const auto& one) { return one.second.stops_writes; });
   return std::ranges::any_of(commands, [&](const Command& command) {
     if (command[0] == "FLUSHDB") return stops_writes || times.has_locks;
-    const kv::CommandSpec* spec = stops_writes ? kv::store_commands().find(command[0]) : nullptr;
+    const kv::CommandSpec* spec = stops_writes ? store_row_of(command) : nullptr;
     return spec != nullptr && spec->is(kv::kWrite) && !spec->is(kv::kInternal) && spec->first_key != 0;
   });
 }

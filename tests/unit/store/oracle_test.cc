@@ -124,6 +124,21 @@ TEST_CASE("the model keeps a collection by index and database, through MOVE and 
   CHECK((has(2, 0, 2) && has(3, 0, 0) && has(4, 3, 2) && has(5, 3, 0) && has(5, 0, 1)));
 }
 
+TEST_CASE("in the model, the barrier of a backup stops sub-commands that write, and no others", "[scenarios]") {
+  KvModel model;
+  auto is_executed = [&](const std::vector<std::string>& words) {
+    kv::BatchBuilder batch(kv::BatchHeader{.cluster_version = 4, .epoch = Epoch(1)});
+    batch.add({}, std::vector<std::string_view>(words.begin(), words.end()));
+    return model.apply(model.last().next(), std::move(batch).finish(), {}).at(0).executed;
+  };
+  REQUIRE(is_executed(kv::begin_command(Epoch(1), shard::SlotSet::all())));
+  CHECK(is_executed({"XGROUP", "CREATE", "model:x", "before", "0", "MKSTREAM"}));
+  REQUIRE(is_executed({"mneme.barrier", kv::encode_word(kv::BarrierChange{1, 1000, true})}));
+  CHECK_FALSE(is_executed({"XGROUP", "CREATE", "model:x", "during", "0"}));
+  CHECK_FALSE(is_executed({"XGROUP", "DESTROY", "model:x", "before"}));
+  CHECK(is_executed({"XINFO", "GROUPS", "model:x"}));
+}
+
 TEST_CASE("log time that goes back is found", "[scenarios]") {
   Story story;
   story.log_time_ms = 5000;
