@@ -10,30 +10,54 @@ namespace {
 
 Result<Bucket::Sizes> list_sorted_files(Bucket& bucket) { return bucket.list(std::string(storage::kSortedDirectory)); }
 
+constexpr char kProbeObject[] = "LOCK";
+
+std::unexpected<Error> lacks_conditions(std::string_view verb) {
+  return fail(ErrorCode::kUnsupported,
+              fmt::format("the server {} conditional writes, which keep two backups apart; if only one backup to this "
+                          "place runs at a time, give --single-writer",
+                          verb));
+}
+
 // Some servers ignore If-Match, and then two backups could remove each other's files.
+Result<void> check_rejection(Bucket& bucket, std::string_view wrong_tag) {
+  Result<void> written = bucket.put(kProbeObject, "", wrong_tag);
+  if (written) return lacks_conditions("ignores");
+  if (written.error().code == ErrorCode::kUnsupported) return lacks_conditions("refuses");
+  return written.error().code == ErrorCode::kBusy ? Result<void>() : written;
+}
+
 Result<void> check_conditions(Bucket& bucket) {
-  constexpr char kProbe[] = "LOCK";
-  TRY(bucket.put(kProbe, "", std::nullopt));
-  for (const std::string_view wrong_tag : {"", "\"0\""}) {
-    Result<void> written = bucket.put(kProbe, "", wrong_tag);
-    if (written)
-      return fail(ErrorCode::kUnsupported,
-                  "the server ignores conditional writes, which keep two backups apart; upgrade it, or back up into a "
-                  "folder and copy that");
-    if (written.error().code != ErrorCode::kBusy) return written;
-  }
-  return {};
+  TRY(bucket.put(kProbeObject, "", std::nullopt));
+  TRY(check_rejection(bucket, ""));
+  return check_rejection(bucket, "\"0\"");
+}
+
+// Ceph and Spaces send "abc", but match only abc. A proxy that compresses replies sends W/"abc".
+std::string bare_tag(std::string_view tag) {
+  std::string bare(tag.substr(tag.starts_with("W/") ? 2 : 0));
+  std::erase(bare, '"');
+  return bare;
+}
+
+// The listing of some servers lags behind their writes, so a file that it lacks is fetched.
+Result<bool> is_in_bucket(Bucket& bucket, const Bucket::Sizes& listed, const storage::FileInfo& file) {
+  if (const auto found = listed.find(name_in_folder(file)); found != listed.end()) return found->second == file.bytes;
+  Result<Bucket::Object> object = bucket.get(file.path());
+  if (!object && object.error().code == ErrorCode::kNotFound) return false;
+  return TRY(std::move(object)).bytes.size() == file.bytes;
 }
 
 }  // namespace
 
-Result<BucketWriter> BucketWriter::open(Bucket& bucket, uint64_t nonce, const Progress& progress) {
-  BucketWriter writer(bucket, nonce, progress);
-  TRY(check_conditions(bucket));
+Result<BucketWriter> BucketWriter::open(Bucket& bucket, uint64_t nonce, const Progress& progress, Writers writers) {
+  BucketWriter writer(bucket, nonce, progress, writers);
+  if (writers == Writers::kAny) TRY(check_conditions(bucket));
   Result<Bucket::Object> stored = bucket.get(kCatalogueFile);
   if (!stored && stored.error().code == ErrorCode::kNotFound) return writer;
   const auto [bytes, tag] = TRY(std::move(stored));
   writer.earlier_ = TRY(Catalogue::decode(bytes));
+  writer.earlier_hash_ = xxh3(bytes);
   writer.earlier_tag_ = tag;
   const auto kept = TRY(writer.earlier_->kept_files());
   for (const auto& [name, size] : TRY(list_sorted_files(bucket)))
@@ -60,16 +84,53 @@ Result<void> BucketWriter::add(const storage::FileInfo& file, const std::functio
   return {};
 }
 
-Result<void> BucketWriter::replace_catalogue(const std::string& bytes) {
-  Result<void> replaced = bucket_.put(kCatalogueFile, bytes, earlier_tag_);
-  if (replaced || replaced.error().code != ErrorCode::kBusy) return replaced;
-  if (TRY(bucket_.get(kCatalogueFile)).bytes == bytes) return {};  // a retry has met its first attempt
+Result<bool> BucketWriter::has_catalogue(const std::string& bytes) {
+  Result<Bucket::Object> stored = bucket_.get(kCatalogueFile);
+  if (!stored && stored.error().code == ErrorCode::kNotFound && !earlier_) return false;
+  const std::string found = TRY(std::move(stored)).bytes;
+  if (found == bytes) return true;
+  if (xxh3(found) == earlier_hash_) return false;
   return fail(ErrorCode::kBusy, "another backup to the same place has ended meanwhile, and is the newest generation");
+}
+
+Result<bool> BucketWriter::try_to_replace(const std::string& bytes, std::string_view tag) {
+  Result<void> replaced = bucket_.put(kCatalogueFile, bytes, tag);
+  // A retry may have met its first attempt.
+  if (!replaced && replaced.error().code == ErrorCode::kBusy) return has_catalogue(bytes);
+  TRY(std::move(replaced));
+  return true;
+}
+
+Result<void> BucketWriter::replace_catalogue(const std::string& bytes) {
+  if (writers_ == Writers::kSingle) {
+    TRY(has_catalogue(bytes));
+    return bucket_.put(kCatalogueFile, bytes, std::nullopt);
+  }
+  if (TRY(try_to_replace(bytes, earlier_tag_))) return {};
+  TRY(check_rejection(bucket_, "0"));
+  if (TRY(try_to_replace(bytes, bare_tag(earlier_tag_)))) return {};
+  return lacks_conditions("rejects correct");
+}
+
+// A loss in an earlier generation is only a warning; otherwise it would prevent all further backups.
+Result<void> BucketWriter::check_files(const Catalogue& catalogue, const Bucket::Sizes& listed) {
+  return catalogue.visit_generations([&](const Catalogue& one) -> Result<void> {
+    for (const storage::FileInfo& file : one.files()) {
+      if (TRY(is_in_bucket(bucket_, listed, file))) continue;
+      TRY(has_catalogue(catalogue.encode()));  // another backup may have removed the file
+      if (one.generation == catalogue.generation) return file_has_vanished(file);
+      progress_.warn(
+          fmt::format("generation {} cannot be restored: {} is missing or incomplete", one.generation, file.path()));
+      break;
+    }
+    return {};
+  });
 }
 
 Result<void> BucketWriter::commit(const Catalogue& catalogue) {
   const auto needed = TRY(catalogue.kept_files());
   const Bucket::Sizes listed = TRY(list_sorted_files(bucket_));
+  TRY(check_files(catalogue, listed));
   TRY(replace_catalogue(catalogue.encode()));
   for (const auto& [name, size] : listed) {
     const storage::FileInfo file = storage::parse_file_name(name);

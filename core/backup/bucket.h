@@ -7,6 +7,9 @@
 //   3. A backup lists the files before it replaces the catalogue, and removes the unnamed ones afterwards.
 //
 // So a removed file belongs to a dropped generation, or to a backup that can no longer succeed.
+//
+// Rule 1 needs conditional writes. A single writer reads the catalogue again instead, and then replaces it. Another
+// backup that ends between these two requests may remove files of the new generation.
 #pragma once
 
 #include <map>
@@ -28,7 +31,8 @@ class Bucket {
     std::string tag;  // differs for other bytes
   };
   virtual Result<Object> get(const std::string& name) = 0;  // kNotFound
-  // kBusy: the object lacks `expected_tag`. An empty tag expects that there is no object.
+  // kBusy: the object lacks `expected_tag`. An empty tag expects that there is no object. kUnsupported: the server
+  // refuses conditions.
   virtual Result<void> put(const std::string& name, std::string_view bytes,
                            std::optional<std::string_view> expected_tag) = 0;
   virtual Result<void> remove(const std::string& name) = 0;  // also if there is none
@@ -36,28 +40,37 @@ class Bucket {
   virtual Result<Sizes> list(const std::string& folder) = 0;  // by the names within the folder
 };
 
+enum class Writers : uint8_t { kAny, kSingle };  // that may use a place at the same time
+
 class BucketWriter final : public Destination {
  public:
-  // `nonce`: differs for each backup. Both references outlive the result. kUnsupported: the server ignores conditions.
+  // `nonce`: differs for each backup. Both references outlive the result. kUnsupported: the server has no conditions.
   // Errors of Catalogue::decode().
-  static Result<BucketWriter> open(Bucket& bucket, uint64_t nonce, const Progress& progress);
+  static Result<BucketWriter> open(Bucket& bucket, uint64_t nonce, const Progress& progress,
+                                   Writers writers = Writers::kAny);
   const std::optional<Catalogue>& earlier() const override { return earlier_; }
 
   // Compares only the size, because reading all files again would cost as much as a restore.
   bool has(storage::FileInfo& file) override;
   Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) override;
-  // kBusy: another backup has ended first.
+  // kBusy: another backup has ended first. kUnsupported: the server rejects a condition that holds.
   Result<void> commit(const Catalogue& catalogue) override;
 
  private:
-  BucketWriter(Bucket& bucket, uint64_t nonce, const Progress& progress)
-      : bucket_(bucket), nonce_(nonce), progress_(progress) {}
+  BucketWriter(Bucket& bucket, uint64_t nonce, const Progress& progress, Writers writers)
+      : bucket_(bucket), nonce_(nonce), progress_(progress), writers_(writers) {}
+  Result<void> check_files(const Catalogue& catalogue, const Bucket::Sizes& listed);
+  // True: the stored catalogue has these bytes. False: it is still the earlier one. kBusy: neither.
+  Result<bool> has_catalogue(const std::string& bytes);
+  Result<bool> try_to_replace(const std::string& bytes, std::string_view tag);  // the same
   Result<void> replace_catalogue(const std::string& bytes);
 
   Bucket& bucket_;
   const uint64_t nonce_;
   const Progress& progress_;
+  const Writers writers_;
   std::optional<Catalogue> earlier_;
+  std::optional<uint64_t> earlier_hash_;  // of its stored bytes
   std::string earlier_tag_;
   std::map<uint64_t, uint64_t> numbers_;  // of the usable files, by content_number()
 };

@@ -23,7 +23,7 @@ class Destination {
   virtual bool has(storage::FileInfo& file) = 0;
   // Calls `next_piece` until it has all bytes. kCorrupt: they do not match the file's hash.
   virtual Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) = 0;
-  // Also removes the files that the catalogue does not name.
+  // Also removes the files that the catalogue does not name. kIo, and no change: a file of the new generation is gone.
   virtual Result<void> commit(const Catalogue& catalogue) = 0;
   // After kNoSpace: removes the files of backups that have not reached commit(), if that is safe.
   virtual Result<void> remove_unfinished() { return {}; }
@@ -32,6 +32,16 @@ class Destination {
 // The same for the same file in each backup. Never 0.
 inline uint64_t content_number(const storage::FileInfo& file) {
   return fold(fold(file.identity, file.hash), file.group.value) | 1;
+}
+
+inline std::string name_in_folder(const storage::FileInfo& file) {
+  return file.path().substr(storage::kSortedDirectory.size() + 1);
+}
+
+inline std::unexpected<Error> file_has_vanished(const storage::FileInfo& file) {
+  return fail(ErrorCode::kIo, file.path() +
+                                  " has vanished during the backup, so no generation was added; stop any rule or job "
+                                  "that removes old files there, and repeat the command");
 }
 
 }  // namespace mneme::backup

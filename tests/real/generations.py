@@ -64,8 +64,41 @@ def failures_of_s3(tools, server, place):
     tools.run("backup", place, code=2, says="needs AWS_ACCESS_KEY_ID", AWS_ACCESS_KEY_ID=None)
     tools.run("backup", "s3://me:s3cret@bucket/x", code=2, says="s3://BUCKET/PREFIX")
     tools.run("backup", "s3://other/x", code=74, says="create the bucket")
+
+
+def vanishing_files(tools, server):
+    place, objects = "s3://bucket/vanishing", server.objects
+    server.on_put = server.unlisted.add
+    tools.run("backup", place, "--keep", 3)  # a listing that lags is no loss
+    server.unlisted.clear()
+    catalogue = objects["vanishing/catalogue"]
+    for damage in objects.pop, lambda key: objects.update({key: b"short"}):
+        server.on_put = lambda key: "/sorted/" in key and damage(key)
+        tools.client.call("INCR", "changes")
+        tools.run("backup", place, code=74, says="has vanished")
+        require(objects["vanishing/catalogue"] == catalogue, "a backup without its files adds no generation")
+    server.on_put = lambda key: None
+    for key in [key for key in objects if key.startswith("vanishing/sorted/")]:
+        del objects[key]
+    tools.run("backup", place, says="generation 1 cannot be restored")
+
+
+def conditions_of_other_servers(tools, server, place):
+    server.matches = lambda given, tag: given == tag.strip('"')
+    tools.run("backup", place)
+    server.matches = lambda given, tag: '"' not in given
+    tools.run("backup", place, code=78, says="ignores conditional writes")
+    server.matches = lambda given, tag: False
+    tools.run("backup", place, code=78, says="rejects correct conditional writes")
     server.obeys_conditions = False
-    tools.run("backup", place, code=78, says="conditional writes")
+    for server.refusal in None, 400, 501:
+        tools.run("backup", place, code=78, says="give --single-writer")
+        tools.run("backup", place, "--single-writer")
+    tools.run("verify", place)
+    tools.run("backup", "s3://bucket/single", MNEME_BACKUP_SINGLE_WRITER="true")
+    server.on_put = lambda key: server.objects.update({"single/catalogue": b"of another backup"})
+    tools.client.call("INCR", "changes")
+    tools.run("backup", "s3://bucket/single", "--single-writer", code=69, says="another backup")
 
 
 def test(binary, arguments):
@@ -84,6 +117,8 @@ def test(binary, arguments):
         survives_flushall(tools, each)
     tools.run("cluster", "status", says="last backup: 0 minutes ago")
     failures_of_s3(tools, server, place)
+    vanishing_files(tools, server)
+    conditions_of_other_servers(tools, server, place)
 
 
 harness.main(test, 120)

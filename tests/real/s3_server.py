@@ -1,7 +1,8 @@
 """A small S3 server on loopback with one bucket. It has short pages, and loses or refuses some requests.
 
-Amazon's own library computes the signature that each request must have.
+Amazon's own library computes the signature that each request must have. Uploads need a checksum, as under Object Lock.
 """
+import base64
 import hashlib
 import http.server
 import itertools
@@ -43,7 +44,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def listing(self, query):
         objects = self.server.objects
-        keys = sorted(key for key in objects
+        keys = sorted(key for key in objects.keys() - self.server.unlisted
                       if key.startswith(query["prefix"]) and key > query.get("continuation-token", ""))
         text = "".join(f"<Contents><Key>{escape(key)}</Key><Size>{len(objects[key])}</Size></Contents>"
                        for key in keys[:PAGE])
@@ -67,16 +68,23 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command == "DELETE":
             objects.pop(key, None)
             return 204, b""
+        if self.headers["content-md5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
+            return error(400, "InvalidRequest")
+        is_new, tag = self.headers["if-none-match"], self.headers["if-match"]
+        if (is_new or tag) and self.server.refusal:
+            return error(self.server.refusal, "NotImplemented")
         if key in objects and self.server.obeys_conditions:
-            if self.headers["if-none-match"] or self.headers["if-match"] not in (None, tag_of(objects[key])):
+            if is_new or tag and not self.server.matches(tag, tag_of(objects[key])):
                 return error(412, "PreconditionFailed")
         objects[key] = body
+        self.server.on_put(key)
         return 200, b""
 
     def do_GET(self):
         body, number = self.rfile.read(int(self.headers["content-length"] or 0)), next(self.server.numbers)
+        before = dict(self.server.objects)
         status, reply = error(503, "SlowDown") if number % 7 == 0 else self.execute(body)
-        if number % 11 == 0 or (self.command, status) == ("PUT", 200) and self.path.endswith("catalogue"):
+        if number % 11 == 0 or self.server.objects != before and self.path.endswith("catalogue"):
             return  # the reply is lost
         self.send_response(status)
         self.send_header("Content-Length", str(len(reply)))
@@ -91,6 +99,9 @@ class S3Server(http.server.HTTPServer):
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Handler)
         self.objects, self.numbers, self.obeys_conditions = {}, itertools.count(1), True
+        self.refusal = None  # the status for each request with a condition
+        self.matches = str.__eq__  # given If-Match and the object's tag
+        self.on_put, self.unlisted = lambda key: None, set()
         self.variables = {"AWS_ENDPOINT_URL_S3": f"http://127.0.0.1:{self.server_port}/", "AWS_REGION": REGION,
                           "AWS_ACCESS_KEY_ID": CREDENTIALS.access_key, "AWS_SESSION_TOKEN": CREDENTIALS.token,
                           "AWS_SECRET_ACCESS_KEY": CREDENTIALS.secret_key + "\n", "no_proxy": "127.0.0.1"}

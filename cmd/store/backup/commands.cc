@@ -23,6 +23,7 @@ struct BackupFlags : BackupToolFlags {
   backup::CopyOptions copying;
   backup::SendOptions sending;
   bool lists = false;
+  bool is_single_writer = false;
 };
 
 std::string describe_backup(const backup::Catalogue& catalogue) {
@@ -72,17 +73,19 @@ Result<std::string> list_generations(const BackupFlags& flags, const BackupTool&
   return flags.json ? json.dump() : fmt::format("{}together {}, with --keep {}", text, format_size(bytes), keep);
 }
 
-Result<backup::Taken> take_to_place(const backup::CopyOptions& options, const BackupTool& tool) {
+Result<backup::Taken> take_to_place(const BackupFlags& flags, const BackupTool& tool) {
+  const backup::CopyOptions& options = flags.copying;
   if (tool.bucket == nullptr) return backup::take(tool.env, tool.access, options, tool.progress);
   std::random_device random;
   auto writer =
-      TRY(backup::BucketWriter::open(*tool.bucket, std::uniform_int_distribution<uint64_t>()(random), tool.progress));
+      TRY(backup::BucketWriter::open(*tool.bucket, std::uniform_int_distribution<uint64_t>()(random), tool.progress,
+                                     flags.is_single_writer ? backup::Writers::kSingle : backup::Writers::kAny));
   return backup::take(tool.env, tool.access, options, tool.progress, writer);
 }
 
 Result<std::string> take_backup(const BackupFlags& flags, const BackupTool& tool) {
   const Instant began = tool.env.clock.now();
-  const auto [catalogue, files, bytes, paused] = TRY(take_to_place(flags.copying, tool));
+  const auto [catalogue, files, bytes, paused] = TRY(take_to_place(flags, tool));
   const Duration took = tool.env.clock.now() - began;
   if (flags.json)
     return backup_json(
@@ -130,6 +133,9 @@ void add_backup_and_restore(CLI::App& app, Run& run) {
   take->add_option("--keep", flags->copying.keep, "generations to keep, from now on; at first 1")
       ->check(CLI::Range(1U, backup::kMaxGenerations));
   take->add_flag("--list", flags->lists, "only show the generations");
+  take->add_flag(
+      "--single-writer", flags->is_single_writer,
+      "for an S3 server without conditional writes: you ensure that only one backup to this place runs at a time");
   add_backup_flags(*take, *flags);
   add_size(*take, "--rate", flags->copying.bytes_per_second, {.lowest = 16 * limits::kKiB, .highest = 1ULL << 40},
            "most bytes to copy in a second, such as 50mb; default: no limit")
@@ -138,7 +144,7 @@ void add_backup_and_restore(CLI::App& app, Run& run) {
       "Generations share their files, so a backup copies only new ones. S3 needs AWS_ACCESS_KEY_ID,\n"
       "AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.\n"
       "Exit codes: 0 done, 2 the folder has something else, 69 the cluster is unavailable or refuses,\n"
-      "74 the folder or bucket cannot be written or is damaged.\n\n"
+      "74 the folder or bucket cannot be written or is damaged, 78 the server needs --single-writer.\n\n"
       "Examples:\n  mneme backup nightly\n  mneme backup nightly --node 127.0.0.1:6399 --keep 7 --rate 50mb");
   add_config(*take, "MNEME_BACKUP_", Configurable::kFlagsOnly);
   take->callback([flags, &run] {

@@ -54,6 +54,7 @@ class S3Bucket final : public backup::Bucket {
                    std::optional<std::string_view> expected_tag) override {
     S3Request request{.method = "PUT", .name = name, .body = bytes};
     request.headers["content-type"] = "application/octet-stream";
+    request.add_checksum();
     if (expected_tag && expected_tag->empty())
       request.headers["if-none-match"] = "*";
     else if (expected_tag)
@@ -93,9 +94,13 @@ class S3Bucket final : public backup::Bucket {
     const long status = reply.status;
     if (status / 100 == 2) return reply;
     const std::string code = parsed_xml(reply.body).get("Error.Code", "");
-    const bool is_passing =
-        (status >= 500 && status != 501) || status == 408 || status == 409 || status == 429 || code == "RequestTimeout";
+    const bool is_passing = (status >= 500 && status != 501) || status == 408 || status == 409 || status == 429 ||
+                            code == "RequestTimeout" || code == "BadDigest";
+    const bool refuses_condition =
+        (request.headers.contains("if-match") || request.headers.contains("if-none-match")) &&
+        (status == 501 || (status == 400 && !code.ends_with("Token")));
     return fail(is_passing            ? ErrorCode::kUnavailable
+                : refuses_condition   ? ErrorCode::kUnsupported
                 : status == 412       ? ErrorCode::kBusy
                 : code == "NoSuchKey" ? ErrorCode::kNotFound
                                       : ErrorCode::kIo,

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <openssl/sha.h>
 
@@ -42,6 +44,18 @@ std::string sha256_hex(std::string_view bytes) {
   uint8_t digest[SHA256_DIGEST_LENGTH];
   ::SHA256(as_bytes(bytes).data(), bytes.size(), digest);
   return fmt::format("{:02x}", fmt::join(digest, ""));
+}
+
+// Empty if OpenSSL forbids the algorithm.
+std::string digest_in_base64(const EVP_MD* algorithm, std::string_view bytes) {
+  uint8_t digest[EVP_MAX_MD_SIZE];
+  unsigned size = 0;
+  if (::EVP_Digest(bytes.data(), bytes.size(), digest, &size, algorithm, nullptr) != 1) {
+    ::ERR_clear_error();
+    return {};
+  }
+  uint8_t text[2 * EVP_MAX_MD_SIZE];
+  return {text, text + ::EVP_EncodeBlock(text, digest, static_cast<int>(size))};
 }
 
 std::string hmac_sha256(const std::string& key, std::string_view text) {
@@ -105,6 +119,14 @@ Result<S3Place> S3Place::of(std::string_view url, const std::function<std::strin
     return fail(ErrorCode::kInvalid, "AWS_REGION must be a name such as eu-west-1");
   TRY(choose_server(place, bucket, first_of({"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"})));
   return place;
+}
+
+// Some servers refuse x-amz-checksum-*, so that is only for machines without MD5, as under FIPS.
+void S3Request::add_checksum() {
+  if (std::string md5 = digest_in_base64(::EVP_md5(), body); !md5.empty())
+    headers["content-md5"] = std::move(md5);
+  else
+    headers["x-amz-checksum-sha256"] = digest_in_base64(::EVP_sha256(), body);
 }
 
 std::string S3Request::url(const S3Place& place) const {

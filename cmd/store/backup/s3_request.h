@@ -34,6 +34,8 @@ struct S3Request {
   std::map<std::string, std::string> headers;  // in lower case
   std::string_view body;
 
+  // Of the body. A bucket with Object Lock takes no object without it.
+  void add_checksum();
   std::string url(const S3Place& place) const;
   std::vector<std::string> signed_headers(const S3Place& place, std::time_t now) const;
 };

@@ -4,8 +4,10 @@
 //   - A command fails only after such a failure, and the last repetition restores all keys, scripts and users.
 //   - An operator's mistake is refused with the advice that helps.
 //   - Backups that race for one bucket, whose requests are slow or lost, leave whole generations and lose none.
+//   - A backup whose files vanish adds no generation.
 #include <fmt/format.h>
 
+#include "core/backup/folder.h"
 #include "core/backup/reader.h"
 #include "core/backup/restore.h"
 #include "core/backup/take.h"
@@ -134,9 +136,9 @@ class BackupDrill {
     }
   }
 
-  Result<void> back_up_to_bucket() {
+  Result<void> back_up_to_bucket(backup::Writers writers = backup::Writers::kAny) {
     const backup::Progress progress;
-    backup::BucketWriter writer = TRY(backup::BucketWriter::open(bucket_, ++bucket_backups_, progress));
+    backup::BucketWriter writer = TRY(backup::BucketWriter::open(bucket_, ++bucket_backups_, progress, writers));
     const backup::Catalogue taken =
         TRY(backup::take(env_, access_, {.keep = static_cast<uint32_t>(draw(1, 3))}, progress, writer)).catalogue;
     if (ids_by_generation_.try_emplace(taken.generation, taken.id()).first->second == taken.id()) return {};
@@ -144,6 +146,7 @@ class BackupDrill {
   }
 
   Result<void> race_for_bucket() {
+    bucket_.matches_bare_tags = draw(0, 1) == 0;
     bucket_.repeats = [this] { return draw(0, 5) == 0; };
     bucket_.travel = [this]() -> Result<void> {
       env_.clock.sleep_for(env_.scheduler, 1ms * draw(0, draw(0, 12) == 0 ? 300 : 1));
@@ -162,10 +165,20 @@ class BackupDrill {
     }));
     bucket_.travel = [] { return Result<void>(); };
     if (!ids_by_generation_.empty()) TRY(verify_bucket());
-    TRY(back_up_to_bucket());
+    if (draw(0, 2) == 0) TRY(back_up_while_files_vanish());
+    TRY(back_up_to_bucket(static_cast<backup::Writers>(draw(0, 1))));
     const size_t needed = TRY(verify_bucket());
     if (TRY(bucket_.list(std::string(storage::kSortedDirectory))).size() == needed) return {};
     return corrupt("a backup leaves unused files in its bucket");
+  }
+
+  // The backup succeeds only if it needs no new file.
+  Result<void> back_up_while_files_vanish() {
+    bucket_.loses_files = true;
+    Result<void> taken = back_up_to_bucket();
+    bucket_.loses_files = false;
+    if (!ids_by_generation_.empty()) TRY(verify_bucket());
+    return fails_with(taken, ErrorCode::kIo) ? Result<void>() : taken;
   }
 
   // Returns the number of files.
@@ -176,6 +189,11 @@ class BackupDrill {
     if (catalogue.generation < ids_by_generation_.rbegin()->first) return corrupt("a bucket has lost a generation");
     TRY(backup::download(env, bucket_, catalogue, {}));
     TRY(backup::verify(folder, env_.scheduler, {}));
+    if (!catalogue.files().empty()) {
+      TRY(folder.remove(catalogue.files().back().path()));
+      if (TRY(backup::Folder::open(env)).commit(catalogue))
+        return corrupt("a folder takes a catalogue without its files");
+    }
     return TRY(catalogue.kept_files()).size();
   }
 

@@ -9,11 +9,13 @@ class MemoryBucket final : public backup::Bucket {
  public:
   std::function<Result<void>()> travel;  // may suspend; an error loses the request or its reply
   std::function<bool()> repeats;         // true: a PUT is sent again, as after a lost reply
+  bool matches_bare_tags = false;        // and no quoted ones, as Ceph does
+  bool loses_files = false;              // each new sorted file is acknowledged, and then removed
 
   Result<Object> get(const std::string& name) override {
     TRY(travel());
     if (!objects_.contains(name)) return fail(ErrorCode::kNotFound, name + " does not exist");
-    Object object{objects_.at(name), tag_of(name)};
+    Object object{objects_.at(name), tag_of(name, "\"")};
     TRY(travel());
     return object;
   }
@@ -22,8 +24,9 @@ class MemoryBucket final : public backup::Bucket {
                    std::optional<std::string_view> expected_tag) override {
     do {
       TRY(travel());
-      if (expected_tag && expected_tag != tag_of(name)) return fail(ErrorCode::kBusy, name + " has changed");
-      objects_[name] = bytes;
+      if (expected_tag && expected_tag != tag_of(name, matches_bare_tags ? "" : "\""))
+        return fail(ErrorCode::kBusy, name + " has changed");
+      if (!loses_files || !name.starts_with(storage::kSortedDirectory)) objects_[name] = bytes;
     } while (repeats());
     return travel();
   }
@@ -47,8 +50,8 @@ class MemoryBucket final : public backup::Bucket {
   }
 
  private:
-  std::string tag_of(const std::string& name) const {
-    return objects_.contains(name) ? std::to_string(xxh3(objects_.at(name))) : "";
+  std::string tag_of(const std::string& name, const char* quote) const {
+    return objects_.contains(name) ? quote + std::to_string(xxh3(objects_.at(name))) + quote : "";
   }
 
   std::map<std::string, std::string> objects_;
