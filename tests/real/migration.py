@@ -158,6 +158,41 @@ def there_and_back(binary):
     require_contents(redis, expected)
 
 
+def export_for_each_server(binary):
+    node, mneme = start_node(binary)
+    folder = harness.temporary_directory()
+
+    def export(*words, code=0, says=""):
+        done = harness.run([binary, "export", f"{folder}/dump.rdb", "--node", f"127.0.0.1:{node.port}", *words])
+        require(done.returncode == code and says in done.stderr, str(done))
+
+    def loaded():
+        redis = Redis("--dir", folder, "--sanitize-dump-payload", "yes")
+        wait_until(lambda: redis.ask("DBSIZE").startswith(b":"), 30, "the server has loaded the file")
+        return redis
+
+    mneme.call_all(stream("portable", LONG_WORDS + [bytes(122)]) + collections("disputed", [DISPUTED_WORD]))
+    export()
+    require_contents(loaded(), contents(mneme))
+    entries = [["f", DISPUTED_WORD], [DISPUTED_WORD, "v"], ["f", bytes(2097146)]]
+    for entry in entries:
+        mneme.call_all([["DEL", "s"], ["XADD", "s", "*", *entry]])
+        export(code=2, says="the stream 's' has a string of")
+    mneme.call_all([["XADD", "s", "*", *entry] for entry in entries])
+    for wrong in "valkey", "valkey-9", "redis-6.2", "other-9.1":
+        export("--for", wrong, code=2, says="--for needs")
+    for target, suffix in ("redis-8.0", b"\0\xff\xff"), ("Redis 8.10.1", b"\x7f\xff"), ("valkey:9.1", b"\x7f\xff"):
+        export("--for", target)
+        with open(f"{folder}/dump.rdb", "rb") as file:
+            require(DISPUTED_WORD + suffix in file.read(), f"{target} gets its form")
+    name, _, release = harness.run([Redis.program, "--version"]).stdout.split()[:3]
+    export("--for", f"{name}-{release[2:]}")
+    require_contents(loaded(), contents(mneme))
+    mneme.call("HSETEX", "timed", "PX", YEAR_MS, "FIELDS", 1, "f", "v")
+    export("--for", "valkey-8.1", code=2, says="the hash 'timed'")
+    export("--for", "valkey-9.0")
+
+
 def all_databases_and_large_keys(binary):
     redis = Redis()
     node, mneme = start_node(binary, "--shards", "3")
@@ -279,7 +314,7 @@ def test(binary, arguments):
     if not shutil.which(Redis.program):
         return f"{Redis.program} is not installed"
     for each in (there_and_back, all_databases_and_large_keys, refusals, passwords_and_tls, redis_cluster,
-                 interruption_and_lost_leader):
+                 interruption_and_lost_leader, export_for_each_server):
         if each.__name__ in options.tests or not options.tests:
             print(each.__name__, flush=True)
             each(binary)

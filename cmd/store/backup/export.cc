@@ -4,6 +4,7 @@
 
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <sstream>
 
 #include "cmd/common/local_path.h"
 #include "cmd/store/backup/tool.h"
@@ -21,8 +22,21 @@ namespace {
 
 struct ExportFlags : BackupToolFlags {
   std::string file;
+  std::string target;
   uint64_t generation = 0;
 };
+
+// Takes "valkey-9.1", "Redis 7.0.15" and "redis:8.8". The minor release is needed, because forms change with it.
+std::optional<backup::rdb::TargetServer> parse_target_server(std::string text) {
+  std::ranges::transform(text, text.begin(), to_lower);
+  const std::string name = text.substr(0, text.find_first_of("-: 0123456789"));
+  std::istringstream numbers(text.substr(std::min(text.find_first_not_of("-: ", name.size()), text.size())));
+  backup::rdb::TargetServer target{.is_valkey = name == "valkey"};
+  char dot = 0;
+  numbers >> target.release.first >> dot >> target.release.second;
+  if ((!target.is_valkey && name != "redis") || !numbers || dot != '.' || !target.is_from(7, 0)) return std::nullopt;
+  return target;
+}
 
 // A regular file is replaced only by a complete, durable one.
 class ExportedFile {
@@ -96,11 +110,11 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
   TRY(generation.check_complete());
   TRY(tool.fetch(generation));
   TRY(backup::verify_generation(env.disk, env.scheduler, generation, tool.progress));
-  const auto written = TRY(
-      backup::rdb::write(env, generation, refuse_marker, std::bind_front(&ExportedFile::write, &file), tool.progress));
+  const auto written = TRY(backup::rdb::write(env, generation, parse_target_server(flags.target), refuse_marker,
+                                              std::bind_front(&ExportedFile::write, &file), tool.progress));
   TRY(file.finish());
   const Duration took = env.clock.now() - began;
-  if (written.timed_hashes > 0)
+  if (written.timed_hashes > 0 && flags.target.empty())
     tool.progress.warn(
         fmt::format("Redis cannot load this file, only Valkey 9: hash fields have a time to live in {}, such as '{}'; "
                     "HPERSIST removes it",
@@ -114,13 +128,20 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
   return fmt::format("exported {} as of {} to {} in {}: {}, for {}", number_of(written.keys, "key"),
                      utc_text(generation.began.ms), safe_line(flags.file), format_seconds(took.count()),
                      format_size(written.bytes),
-                     written.timed_hashes > 0 ? "Valkey 9 or later" : "Valkey, and Redis 7.0 or later");
+                     !flags.target.empty()      ? safe_line(flags.target)
+                     : written.timed_hashes > 0 ? "Valkey 9 or later"
+                                                : "Valkey, and Redis 7.0 or later");
 }
 
 int run_export(const ExportFlags& flags) {
   if (flags.file == "-" && flags.json) return complain(kUsage, "--json needs standard output; give the name of a file");
   if (flags.file == "-" && ::isatty(STDOUT_FILENO) != 0)
     return complain(kUsage, "an RDB file is no text; redirect the output, or give the name of a file");
+  if (!flags.target.empty() && !parse_target_server(flags.target))
+    return complain(
+        kUsage,
+        fmt::format("--for needs a server and its release from 7.0 on, such as valkey-9.1 or redis-7.4, not '{}'",
+                    safe_line(flags.target)));
   if (flags.generation != 0 && flags.place.empty()) return complain(kUsage, "--generation needs --from");
   return (flags.place.empty() ? run_backup_tool : read_backup)(flags, std::bind_front(export_keys, flags));
 }
@@ -135,6 +156,9 @@ void add_export(CLI::App& app, Run& run) {
       ->check(local_path());
   command->add_option("--from", flags->place, "a backup to export: its folder, or s3://BUCKET/PREFIX")
       ->check(backup_place());
+  command->add_option("--for", flags->target,
+                      "the server that will load the file, such as valkey-9.1 or redis-7.4; needed only if no form of "
+                      "some key suits all servers");
   add_generation(*command, flags->generation);
   add_backup_flags(*command, *flags);
   command->footer(

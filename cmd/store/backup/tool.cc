@@ -140,6 +140,8 @@ int run_backup_tool(const BackupToolFlags& flags, const BackupWork& work) {
     show_progress("");
     if (!text && is_temporary && text.error().code == ErrorCode::kNoSpace)
       exit = complain(kIo, text.error().message + "; set TMPDIR to a folder with room for the data");
+    else if (!text && flags.place.empty() && text.error().code == ErrorCode::kInvalid)
+      exit = complain(kUsage, text.error().message);
     else if (!text)
       exit = report_backup_error(flags.place.empty() ? *root : flags.place, text.error());
     else if (!text->empty())

@@ -9,22 +9,27 @@
 #include <map>
 
 #include "core/kv/commands/dump/contents.h"
+#include "core/kv/commands/dump/packed.h"
 
 namespace mneme::backup::rdb {
 
 class SavedStream {
  public:
-  explicit SavedStream(int64_t wall_minus_log_ms) : to_unix_ms_(wall_minus_log_ms) {}
+  SavedStream(int64_t wall_minus_log_ms, kv::dump::SizeSuffix suffix)
+      : to_unix_ms_(wall_minus_log_ms), suffix_(suffix) {}
 
   Result<void> add(kv::FieldView field, std::string& out);  // kCorrupt
   void finish(std::string& out);
   uint64_t nodes() const { return nodes_; }
+  size_t unportable_bytes() const { return unportable_bytes_; }  // of a word that depends on the suffix; 0: none
 
  private:
   void add_entry(kv::FieldView field, std::string& out);
   void put_nodes(std::string& out);
 
   const int64_t to_unix_ms_;
+  const kv::dump::SizeSuffix suffix_;
+  size_t unportable_bytes_ = 0;
   kv::dump::Contents outline_;  // the extent and the groups
   kv::dump::Contents entries_;  // that are not written yet
   size_t entry_bytes_ = 0;      // of those

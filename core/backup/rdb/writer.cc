@@ -7,6 +7,7 @@
 #include "core/backup/rdb/format.h"
 #include "core/backup/rdb/saved_stream.h"
 #include "core/backup/reader.h"
+#include "core/base/printable.h"
 #include "core/kv/commands/dump/checksum.h"
 #include "core/kv/commands/dump/primitives.h"
 #include "core/kv/commands/libraries.h"
@@ -24,6 +25,12 @@ using kv::dump::put_length;
 using kv::dump::put_string;
 
 constexpr size_t kWrittenChunkBytes = 256 * limits::kKiB;
+constexpr size_t kShownNameBytes = 200;
+
+kv::dump::SizeSuffix size_suffix_of(const TargetServer& target) {
+  const bool is_new = target.is_valkey ? target.is_from(9, 1) : target.is_from(8, 8);
+  return is_new ? kv::dump::SizeSuffix::kShortest : kv::dump::SizeSuffix::kPadded;
+}
 
 struct FileOutput {
   void add(auto code) { bytes += static_cast<char>(code); }
@@ -37,6 +44,7 @@ struct FileOutput {
   }
 
   const Sink& sink;
+  std::optional<TargetServer> target;
   std::string bytes;
   uint64_t checksum = 0;
   int database = -1;
@@ -52,6 +60,10 @@ class KeyWriter {
     using enum kv::dump::Encoding;
     constexpr kv::dump::Encoding kOfType[] = {kString, kHash, kList, kSet, kSortedSet, kStream2};
     const bool is_timed = kv::is_timed(key_.value.kind);
+    if (is_timed && out_.target && !(out_.target->is_valkey && out_.target->is_from(9, 0)))
+      return fail(ErrorCode::kInvalid, fmt::format("fields of the hash '{}' have a time to live, which only Valkey 9 "
+                                                   "or later can load from an export; HPERSIST removes it",
+                                                   printable(key_.name, kShownNameBytes)));
     if (is_timed && out_.written.first_timed_hash.empty()) out_.written.first_timed_hash = key_.name;
     if (has_passed(key_.value.end_ms())) return {};
     ++out_.written.keys;
@@ -130,12 +142,18 @@ class KeyWriter {
 
   // Returns the number of nodes.
   Result<uint64_t> put_stream_to(FileOutput& out) {
-    SavedStream stream(summary_.wall_minus_log_ms);
+    SavedStream stream(summary_.wall_minus_log_ms, size_suffix_of(out_.target.value_or(TargetServer())));
     TRY(reader_.visit_fields(key_, [&](FieldView field) -> Result<void> {
       TRY(stream.add(field, out.bytes));
       return out.pass_on();
     }));
     stream.finish(out.bytes);
+    if (stream.unportable_bytes() != 0 && !out_.target)
+      return fail(
+          ErrorCode::kInvalid,
+          fmt::format("the stream '{}' has a string of {} bytes, which releases of Redis and Valkey store differently; "
+                      "name the server that will load the file, such as --for valkey-9.1 or --for redis-7.4",
+                      printable(key_.name, kShownNameBytes), stream.unportable_bytes()));
     return stream.nodes();
   }
 
@@ -164,9 +182,9 @@ void put_libraries(FileOutput& out, const ShardReader& reader) {
 
 }  // namespace
 
-Result<Written> write(Env& env, const Catalogue& generation, const KeyCheck& check, const Sink& sink,
-                      const Progress& progress) {
-  FileOutput out{sink};
+Result<Written> write(Env& env, const Catalogue& generation, const std::optional<TargetServer>& target,
+                      const KeyCheck& check, const Sink& sink, const Progress& progress) {
+  FileOutput out{sink, target};
   Written& written = out.written;
   for (const SavedShard& saved : generation.shards)
     for (const kv::SlotTotals& slot : saved.manifest.summary.slot_totals) written.timed_hashes += slot.totals.timed;

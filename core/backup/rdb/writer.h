@@ -3,11 +3,22 @@
 // The file has the version of Redis 7.0, unless a hash has fields that expire; then it has that of Valkey 9.
 #pragma once
 
+#include <optional>
+#include <utility>
+
 #include "core/backup/catalogue.h"
 #include "core/backup/progress.h"
 #include "core/env/env.h"
 
 namespace mneme::backup::rdb {
+
+// The server that is to load the file.
+struct TargetServer {
+  bool is_valkey = false;               // otherwise Redis
+  std::pair<int64_t, int64_t> release;  // major and minor
+
+  bool is_from(int64_t major, int64_t minor) const { return release >= std::pair(major, minor); }
+};
 
 struct Written {
   uint16_t version = 0;
@@ -21,8 +32,8 @@ struct Written {
 using Sink = std::function<Result<void>(std::string_view bytes)>;
 using KeyCheck = std::function<Result<void>(uint8_t database, std::string_view name)>;
 // The generation is in the root of Env::disk, and verified. Suspends. Errors: those of the sink, of `check` and of a
-// ShardReader.
-Result<Written> write(Env& env, const Catalogue& generation, const KeyCheck& check, const Sink& sink,
-                      const Progress& progress);
+// ShardReader. kInvalid: the target cannot load some key, or there is no target and the form of some key depends on it.
+Result<Written> write(Env& env, const Catalogue& generation, const std::optional<TargetServer>& target,
+                      const KeyCheck& check, const Sink& sink, const Progress& progress);
 
 }  // namespace mneme::backup::rdb

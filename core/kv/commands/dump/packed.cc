@@ -14,16 +14,16 @@ constexpr char kEndOfItems = '\xff';
 
 // The bytes behind an item of a listpack. For the greatest size that two or more groups can hold, Redis 7 writes one
 // more group, which is zero.
-std::string size_suffix(size_t size) {
+std::string size_suffix(size_t size, SizeSuffix form) {
   int groups = 1;
   if (size >= 0x80)
-    while ((size + 1) >> (7 * groups) != 0) ++groups;
+    while ((size + (form == SizeSuffix::kPadded ? 1 : 0)) >> (7 * groups) != 0) ++groups;
   std::string suffix;
   while (groups-- > 0) suffix += static_cast<char>((size >> (7 * groups) & 0x7f) | (suffix.empty() ? 0 : 0x80));
   return suffix;
 }
 
-// Also accepts the suffix without that group, as Redis 8.8 and Valkey 9 write it.
+// Also accepts the suffix without that group, as Redis 8.8 and Valkey 9.1 write it.
 Result<void> skip_size_suffix(ByteCursor& in, size_t size) {
   uint64_t stated = TRY(in.byte());
   for (int groups = 1; stated < size && groups < 5; ++groups) stated = stated << 7 | (TRY(in.byte()) & 0x7fU);
@@ -126,6 +126,12 @@ Result<void> PackedReader::finish() const {
   return {};
 }
 
+bool depends_on_size_suffix(std::string_view word) {
+  const size_t size = 1 + sizeof(uint32_t) + word.size();
+  return std::has_single_bit(size + 1) &&
+         size_suffix(size, SizeSuffix::kPadded) != size_suffix(size, SizeSuffix::kShortest);
+}
+
 void ListpackWriter::add(std::string_view word) {
   const size_t begin = items_.size();
   Writer out(items_);
@@ -157,7 +163,7 @@ void ListpackWriter::add(uint64_t number) {
 }
 
 void ListpackWriter::end_item(size_t begin) {
-  items_ += size_suffix(items_.size() - begin);
+  items_ += size_suffix(items_.size() - begin, suffix_);
   ++count_;
 }
 

@@ -55,8 +55,18 @@ class PackedReader {
   size_t item_bytes_ = 0;  // intset: of each item; ziplist: of the previous one
 };
 
+// Servers disagree on the size behind an item of 2^14 - 1, 2^21 - 1 or 2^28 - 1 bytes, and each reads only its own
+// form. A string of such a length has no other encoding, so no listpack with it suits all servers.
+enum class SizeSuffix : uint8_t {
+  kPadded,    // 00 ff ff
+  kShortest,  // 7f ff: from Redis 8.8 and Valkey 9.1 on
+};
+[[nodiscard]] bool depends_on_size_suffix(std::string_view word);
+
 class ListpackWriter {
  public:
+  explicit ListpackWriter(SizeSuffix suffix) : suffix_(suffix) {}
+
   void add(std::string_view word);
   void add(uint64_t number);  // in two's complement
   [[nodiscard]] std::string finish() const;
@@ -64,6 +74,7 @@ class ListpackWriter {
  private:
   void end_item(size_t begin);
 
+  SizeSuffix suffix_;
   std::string items_;
   size_t count_ = 0;
 };

@@ -205,10 +205,10 @@ std::vector<EntrySpan> nodes_of(const Contents& contents) {
   return nodes;
 }
 
-void put_node(std::string& out, const Contents& contents, EntrySpan entries) {
+void put_node(std::string& out, const Contents& contents, EntrySpan entries, SizeSuffix suffix) {
   const EntryId base = entries.front().id;
   const Args common = contents.words_of(entries.front());
-  ListpackWriter items;
+  ListpackWriter items(suffix);
   items.add(entries.size());
   items.add(0);
   items.add(common.size() / 2);
@@ -267,13 +267,13 @@ Result<void> read_stream(Input& in, Encoding encoding) {
 
 void put_stream(std::string& out, const Contents& contents) {
   put_length(out, nodes_of(contents).size());
-  put_stream_nodes(out, contents);
+  put_stream_nodes(out, contents, SizeSuffix::kPadded);
   put_stream_end(out, contents.stream);
 }
 
-size_t put_stream_nodes(std::string& out, const Contents& entries) {
+size_t put_stream_nodes(std::string& out, const Contents& entries, SizeSuffix suffix) {
   const std::vector<EntrySpan> nodes = nodes_of(entries);
-  for (const EntrySpan node : nodes) put_node(out, entries, node);
+  for (const EntrySpan node : nodes) put_node(out, entries, node, suffix);
   return nodes.size();
 }
 

@@ -15,15 +15,15 @@
 // little-endian.
 #pragma once
 
-#include "core/kv/commands/dump/primitives.h"
+#include "core/kv/commands/dump/packed.h"
 
 namespace mneme::kv::dump {
 
 Result<void> read_stream(Input& in, Encoding encoding);
-// In Encoding::kStream2.
+// In Encoding::kStream2, with SizeSuffix::kPadded.
 void put_stream(std::string& out, const Contents& contents);
 // The same in parts. The caller writes the number of nodes before them.
-size_t put_stream_nodes(std::string& out, const Contents& entries);  // returns how many
+size_t put_stream_nodes(std::string& out, const Contents& entries, SizeSuffix suffix);  // returns how many
 void put_stream_end(std::string& out, const StreamContents& stream);
 
 }  // namespace mneme::kv::dump
