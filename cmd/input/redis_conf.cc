@@ -1,13 +1,16 @@
 #include "cmd/input/redis_conf.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <iomanip>
 #include <map>
+#include <set>
 #include <sstream>
 
 #include "cmd/input/text_file.h"
+#include "cmd/input/values.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -17,9 +20,14 @@ namespace {
 struct Directive {
   std::string_view name;
   std::string_view option;  // empty: there is none with the same value
-  std::string_view remark;
+  std::string_view remark;  // if the directive is not carried over
 };
 
+constexpr std::string_view kUsersRemark = "`mneme import` copies the users";
+constexpr std::string_view kDurableRemark = "every write is durable without options";
+constexpr std::string_view kReplicasRemark = "for replicas, give --cluster";
+
+// Any of these marks a file as a redis.conf.
 constexpr Directive kDirectives[] = {
     {"bind"},
     {"port"},
@@ -32,19 +40,23 @@ constexpr Directive kDirectives[] = {
     {"timeout", "idle-timeout"},
     {"notify-keyspace-events", "notify-keyspace-events"},
     {"unixsocket", "unixsocket"},
-    {"unixsocketperm", "unixsocketperm"},
+    {"unixsocketperm", "unixsocketperm", "choose 600, 660 or 666"},
     {"tls-cert-file", "tls-cert"},
     {"tls-key-file", "tls-key"},
     {"tls-ca-cert-file", "tls-ca"},
     {"availability-zone", "rack"},
-    {"requirepass", "", "for requirepass, give --password-file"},
-    {"aclfile", "", "`mneme import` copies the users"},
-    {"user", "", "`mneme import` copies the users"},
-    {"save", "", "every write is durable without options"},
-    {"appendonly", "", "every write is durable without options"},
+    {"tls-auth-clients", "", "with TLS, --tls-client-certs demands a certificate of every client"},
+    {"include", "", "no other file was read, so join the files and try again"},
+    {"rename-command", "", "all commands keep their names; forbid them with ACL SETUSER"},
+    {"requirepass", "", "give --password-file"},
+    {"aclfile", "", kUsersRemark},
+    {"user", "", kUsersRemark},
+    {"save", "", kDurableRemark},
+    {"appendonly", "", kDurableRemark},
     {"maxmemory-policy", "", "no key is evicted"},
-    {"replicaof", "", "for replicas, give --cluster"},
-    {"cluster-enabled", "", "for replicas, give --cluster"},
+    {"replicaof", "", kReplicasRemark},
+    {"slaveof", "", kReplicasRemark},
+    {"cluster-enabled", "", kReplicasRemark},
     {"loadmodule", "", "there are no modules"},
 };
 
@@ -58,36 +70,141 @@ std::string as_shell_word(const std::string& word) {
   return quoted + "'";
 }
 
+std::string in_lower_case(std::string word) {
+  std::ranges::transform(word, word.begin(), to_lower);
+  return word;
+}
+
+// Up to a comment. Backslashes stay.
+std::vector<std::string> words_of_directive(std::string_view line) {
+  std::vector<std::string> words;
+  for (std::istringstream in{std::string(line)}; (in >> std::ws).good() && in.peek() != '#';)
+    in >> std::quoted(words.emplace_back(), in.peek() == '\'' ? '\'' : '"', '\n');
+  return words;
+}
+
+// A directive leaves the list only when an option stands for it, so none is dropped silently.
+class ConfTranslation {
+ public:
+  // As in Redis, the last line with a name counts.
+  void add(const std::string& name, std::vector<std::string> values) {
+    if (name == "bind") addresses_.insert(values.begin(), values.end());
+    left_[name] = std::move(values);
+  }
+
+  std::string sentence() && {
+    translate_ports();
+    if (const auto folder = take("dir")) add_option("data", (folder->empty() ? "." : *folder) + "/mneme-data");
+    for (const Directive& directive : kDirectives)
+      if (!directive.option.empty() && (uses_tls_ || !directive.name.starts_with("tls-"))) translate(directive);
+    if (uses_tls_) translate_client_certificates();
+    for (const Directive& directive : kDirectives)
+      if (!directive.remark.empty() && left_.erase(std::string(directive.name)) > 0)
+        omitted_.push_back(fmt::format("{} ({})", directive.name, directive.remark));
+    for (const auto& [name, values] : left_) omitted_.push_back(name);
+    return fmt::format("this is a redis.conf, not TOML; {}{}{}",
+                       options_.empty() ? "it has no equivalent options"
+                                        : fmt::format("the equivalent options are `{}`", fmt::join(options_, " ")),
+                       omitted_.empty() ? "" : "; not carried over: ", fmt::join(omitted_, ", "));
+  }
+
+ private:
+  // Nothing: the directive is absent, has several values, or has an escape.
+  std::optional<std::string> value_of(const std::string& name) const {
+    const auto found = left_.find(name);
+    if (found == left_.end() || found->second.size() != 1 || found->second[0].contains('\\')) return std::nullopt;
+    return found->second[0];
+  }
+
+  std::optional<std::string> take(const std::string& name) {
+    std::optional<std::string> value = value_of(name);
+    if (value) left_.erase(name);
+    return value;
+  }
+
+  void add_option(std::string_view option, const std::string& value) {
+    options_.push_back(fmt::format("--{} {}", option, as_shell_word(value)));
+  }
+
+  void translate_ports() {
+    const std::string plain = take("port").value_or("6379");
+    const std::string secure = take("tls-port").value_or("0");
+    uses_tls_ = secure != "0";
+    if (!uses_tls_ && plain == "0")
+      omitted_.emplace_back("port 0 (a node always listens on TCP, by default on 127.0.0.1:6399)");
+    else
+      add_option("listen", take_host() + ":" + (uses_tls_ ? secure : plain));
+    if (uses_tls_ && plain != "0")
+      omitted_.push_back(
+          fmt::format("port {} (a node has one port; --tls-mode prefer admits plain clients there)", plain));
+  }
+
+  std::string take_host() {
+    const auto bind = left_.extract("bind");
+    if (!bind || bind.mapped().empty()) {
+      omitted_.emplace_back("the default of bind (for all interfaces, listen on 0.0.0.0)");
+      return "127.0.0.1";
+    }
+    std::string host = bind.mapped().front();
+    addresses_.erase(host);
+    if (!addresses_.empty())
+      omitted_.push_back(
+          fmt::format("bind {} (a node listens on one address, or on all with 0.0.0.0)", fmt::join(addresses_, " ")));
+    if (host.starts_with('-')) host.erase(0, 1);  // the address may be absent
+    return host == "*" ? "0.0.0.0" : host == "::*" ? "[::]" : host.contains(':') ? "[" + host + "]" : host;
+  }
+
+  void translate(const Directive& directive) {
+    const std::string name(directive.name);
+    std::optional<std::string> value = value_of(name);
+    if (!value) return;
+    if (name == "unixsocketperm") {
+      constexpr std::string_view kModes[] = {"600", "660", "666", "700", "770", "777"};
+      value = without_leading_zeros(*value);
+      if (std::ranges::count(kModes, *value) == 0) return;
+    }
+    if (name == "maxmemory" && value == "0") return;  // the default budget is better, and limits only the cache
+    if (name == "maxmemory" && is_bare_number(*value)) *value += 'b';  // otherwise MiB
+    left_.erase(name);
+    if (!value->empty() && (name != "timeout" || value != "0")) add_option(directive.option, *value);
+  }
+
+  // Redis demands them by default.
+  void translate_client_certificates() {
+    const std::string demand = in_lower_case(value_of("tls-auth-clients").value_or("yes"));
+    if (demand == "yes") options_.emplace_back("--tls-client-certs");
+    if (demand == "yes" || demand == "no") take("tls-auth-clients");
+  }
+
+  std::map<std::string, std::vector<std::string>> left_;  // the values of each directive that has no option yet
+  std::set<std::string> addresses_;                       // of all lines with bind
+  bool uses_tls_ = false;
+  std::vector<std::string> options_;
+  std::vector<std::string> omitted_;
+};
+
 }  // namespace
 
 std::optional<std::string> explain_redis_conf(std::string_view text) {
-  std::map<std::string, std::string, std::less<>> values;  // the first of each known directive
+  ConfTranslation translation;
+  bool is_recognised = false;
+  size_t number = 0;
   for (const std::string_view line : lines_of(text)) {
-    std::string name;
-    std::string value;
-    std::istringstream(std::string(line)) >> name >> std::quoted(value);
-    if (name.starts_with('#')) continue;
-    if (name.contains('=') || value.starts_with('=')) return std::nullopt;  // TOML with a mistake
-    std::ranges::transform(name, name.begin(), to_lower);
-    if (std::ranges::count(kDirectives, name, &Directive::name) != 0) values[name] = value;
+    ++number;
+    const std::vector<std::string> words = words_of_directive(line);
+    if (words.empty()) continue;
+    if (words[0].contains('=') || (words.size() > 1 && words[1].starts_with('=')))
+      return std::nullopt;  // TOML with a mistake
+    const std::string name = in_lower_case(words[0]);
+    const bool is_known = std::ranges::count(kDirectives, name, &Directive::name) != 0;
+    is_recognised |= is_known;
+    // A malformed line may be the rest of a password.
+    const bool is_directive =
+        is_known || (words.size() > 1 && name.find_first_not_of("abcdefghijklmnopqrstuvwxyz-_.") == std::string::npos);
+    translation.add(is_directive ? name : fmt::format("line {}", number), {words.begin() + 1, words.end()});
   }
-  if (values.empty()) return std::nullopt;
-  const auto value_or = [&](std::string_view name, const std::string& otherwise) {
-    const auto found = values.find(name);
-    return found == values.end() || found->second.empty() || found->second == "0" ? otherwise : found->second;
-  };
-  const std::string bound = value_or("bind", "127.0.0.1");
-  const std::string host = bound == "*" ? "0.0.0.0" : bound.contains(':') ? "[" + bound + "]" : bound;
-  std::string options = "--listen " + as_shell_word(host + ":" + value_or("tls-port", value_or("port", "6379")));
-  if (values.contains("dir")) options += " --data " + as_shell_word(value_or("dir", ".") + "/mneme-data");
-  std::string remarks;
-  for (const auto& [name, option, remark] : kDirectives) {
-    std::string value = value_or(name, "");
-    if (name == "maxmemory" && !value.empty() && is_digit(value.back())) value += 'b';  // otherwise MiB
-    if (!option.empty() && !value.empty()) options += fmt::format(" --{} {}", option, as_shell_word(value));
-    if (values.contains(name) && !remarks.contains(remark)) remarks += fmt::format("; {}", remark);
-  }
-  return fmt::format("this is a redis.conf, not TOML; the equivalent options are `{}`{}", options, remarks);
+  if (!is_recognised) return std::nullopt;
+  return std::move(translation).sentence();
 }
 
 }  // namespace mneme::cmd

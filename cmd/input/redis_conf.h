@@ -7,8 +7,8 @@
 
 namespace mneme::cmd {
 
-// A sentence with the options of a node that stand for its directives. It shows no password. Nothing: `text` is no such
-// file.
+// A sentence with the options of a node that stand for its directives, and with the names of all other directives. It
+// shows no password. Nothing: `text` is no such file.
 std::optional<std::string> explain_redis_conf(std::string_view text);
 
 }  // namespace mneme::cmd

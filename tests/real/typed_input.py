@@ -7,6 +7,7 @@ that has line breaks and terminal escapes.
 
 import json
 import os
+import re
 import socket
 import subprocess
 import threading
@@ -208,9 +209,28 @@ def text_of_other_servers(binary):
         answered_with(binary, b"-\x1b[2J\xff no\r\n", "bench", "--requests", "2", "--clients", "1", *flags, "--nodes")
 
 
+def redis_conf(binary):
+    tls, local = "bind ::*\ntls-port 1\ntls-cert-file c\n", "--listen 127.0.0.1:6379"
+    secure = "--listen '[::]:1' --tls-cert c"
+    for text, options, omitted in (
+            (tls + "port 0", secure + " --tls-client-certs", ""),
+            (tls + "port 0\ntls-auth-clients Yes", secure + " --tls-client-certs", ""),
+            (tls + "tls-auth-clients no", secure, "port 6379"),
+            (tls + "port 0\ntls-auth-clients optional", secure, "tls-auth-clients"),
+            ("port 0\nunixsocket '/a b'\nunixsocketperm 0770", "--unixsocket '/a b' --unixsocketperm 770", "port 0"),
+            ("bind 10.0.0.1\nbind -127.0.0.1 ::1", local, "bind 10.0.0.1 ::1"),
+            ("include other.conf\nrename-command CONFIG s3cret", local, "the default of bind, include, rename-command"),
+            ("bind 127.0.0.1\ntls-cert-file c\nunixsocketperm 755\nHZ 5", local, "unixsocketperm, hz, tls-cert-file"),
+            ('bind 127.0.0.1\nmasterauth s3cret\ns3cret\ndir "\\x41"', local, "dir, line 3, masterauth")):
+        done = harness.run([binary, "node", "--config", saved(text)])
+        listed = re.sub(r" \(.*?\)|; see .*", "", done.stderr.partition("not carried over: ")[2].strip())
+        require(done.returncode == 2 and f"`{options}`" in done.stderr and listed == omitted
+                and "s3cret" not in done.stderr, f"{text!r}: {done.stderr}")
+
+
 def test(binary, arguments):
     for part in (password_files, passwords_of_tools, different_secrets, one_cluster_written_in_three_ways, sizes,
-                 text_of_a_node, text_of_other_servers):
+                 text_of_a_node, text_of_other_servers, redis_conf):
         if not arguments or part.__name__ in arguments:
             part(binary)
 
