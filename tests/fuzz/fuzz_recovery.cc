@@ -19,7 +19,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 }
 
 std::vector<std::string> mneme::fuzz::corpus() {
-  const Report report{.nodes = {NodeId(1)}, .shards = {{GroupId(2), {0, kSlots}}}, .warnings = {"warning"}};
+  const Report report{.nodes = {NodeId(1)},
+                      .shards = {{GroupId(2), {0, kSlots}}},
+                      .warnings = {"warning"},
+                      .dropped = {{.name = "set", .keys = {"k"}}}};
   const std::string bytes = encode_journal({.map = "map", .manifests = {{GroupId(2), "manifest"}}, .report = report});
   return {bytes.substr(0, bytes.size() - sizeof(uint64_t))};
 }

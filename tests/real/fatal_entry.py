@@ -88,7 +88,11 @@ def no_node_can_apply(binary):
     recover(binary, *directories, "--skip", "2", code=USAGE)
     preview = json.loads(recover(binary, *directories, "--skip", halt[3], "--dry-run", "--json").stdout)
     require([shard["state"] for shard in preview["shards"]] == ["skipped", "complete"], f"the dry run tells: {preview}")
-    require("acknowledged" in recover(binary, *directories, "--skip", halt[3]).stderr, "the command warns")
+    require([(each["command"], each["keys"]) for each in preview["dropped"]]
+            == [("set", ["{b}during"]), *(("copy", ["{b}", key]) for key in COPIES), ("del", COPIES)], str(preview))
+    done = recover(binary, *directories, "--skip", halt[3])
+    require("acknowledged" in done.stderr, "the command warns")
+    require("drops 42 commands" in done.stdout and "{b}during" in done.stdout, f"it shows what it drops: {done}")
     cluster.start()
     replies = Connection(cluster.nodes[1].port).ask_all([("EXISTS", "a", "{b}before", "{b}"), ("EXISTS", "{b}during")])
     require(replies == [b":3\r\n", b":0\r\n"], f"only the fatal entry is missing: {replies}")

@@ -9,6 +9,7 @@
 
 #include "cmd/common/flags.h"
 #include "cmd/store/directory_tools.h"
+#include "core/base/printable.h"
 #include "core/kv/text.h"
 #include "core/node/recover/recover.h"
 #include "disk/real_disk.h"
@@ -45,6 +46,23 @@ VerdictText verdict_text(const recover::ShardReport& shard) {
   return {"may_lack_writes", shard.last_entry_ms > 0 ? "writes since " + utc_text(shard.last_entry_ms) : "all writes"};
 }
 
+std::string entry_name_of(const recover::DroppedCommand& command) {
+  return fmt::format("{}:{}", command.group.value, command.index.value);
+}
+
+void print_dropped(std::span<const recover::DroppedCommand> dropped) {
+  constexpr size_t kShownCommands = 100;
+  constexpr size_t kShownBytesOfKeys = 60;
+  constexpr std::string_view kRow = "  {:<12} {:>6} {:>3}  {:<12} {}\n";
+  if (dropped.empty()) return;
+  fmt::print("--skip drops {}; --json lists all with their whole keys\n", number_of(dropped.size(), "command"));
+  fmt::print(kRow, "entry", "client", "db", "command", "keys");
+  for (const recover::DroppedCommand& each : dropped.first(std::min(dropped.size(), kShownCommands)))
+    fmt::print(kRow, entry_name_of(each), each.client, each.database, each.name,
+               printable(fmt::to_string(fmt::join(each.keys, " ")), kShownBytesOfKeys));
+  if (dropped.size() > kShownCommands) fmt::print("  and {} more\n", grouped(dropped.size() - kShownCommands));
+}
+
 void print_recovery_json(const recover::Report& report, bool dry_run) {
   using Object = nlohmann::ordered_json;
   Object json{{"dry_run", dry_run},
@@ -61,6 +79,16 @@ void print_recovery_json(const recover::Report& report, bool dry_run) {
                               {"node", each.node.value},
                               {"keys", each.keys},
                               {"last_entry_ms", each.last_entry_ms}});
+  json["dropped"] = Object::array();
+  for (const recover::DroppedCommand& each : report.dropped) {
+    Object keys = Object::array();
+    for (const std::string& key : each.keys) keys.push_back(printable(key));
+    json["dropped"].push_back({{"entry", entry_name_of(each)},
+                               {"client", each.client},
+                               {"database", each.database},
+                               {"command", each.name},
+                               {"keys", std::move(keys)}});
+  }
   fmt::print("{}\n", json.dump(-1, ' ', false, Object::error_handler_t::replace));
 }
 
@@ -80,6 +108,7 @@ void print_recovery(const recover::Report& report, bool dry_run) {
                verdict_text(each).missing);
     if (!each.node) unavailable.push_back(each.group.value);
   }
+  print_dropped(report.dropped);
   if (!report.is_map_complete) fmt::print("the last changes of users may be missing, too; check ACL LIST\n");
   if (!unavailable.empty())
     fmt::print("to start the unavailable shards empty, repeat this command with --accept-loss {}\n",

@@ -47,6 +47,15 @@ void put_report(Writer<std::string>& out, const Report& report) {
     out.i64(shard.last_entry_ms);
   });
   put_list(out, report.warnings, [&](const std::string& warning) { out.blob(warning); });
+  if (report.dropped.empty()) return;
+  put_list(out, report.dropped, [&](const DroppedCommand& command) {
+    out.id(command.group);
+    out.id(command.index);
+    out.u32(command.client);
+    out.u8(command.database);
+    out.blob(command.name);
+    put_list(out, command.keys, [&](const std::string& key) { out.blob(key); });
+  });
 }
 
 Report take_report(Reader& in) {
@@ -57,6 +66,11 @@ Report take_report(Reader& in) {
         {in.id<GroupId>(), {in.u16(), in.u16()}, Verdict{in.u8()}, in.id<NodeId>(), in.u64(), in.i64()});
   });
   take_list(in, [&] { report.warnings.emplace_back(in.blob()); });
+  if (in.at_end()) return report;
+  take_list(in, [&] {
+    report.dropped.push_back({in.id<GroupId>(), in.id<LogIndex>(), in.u32(), in.u8(), std::string(in.blob())});
+    take_list(in, [&] { report.dropped.back().keys.emplace_back(in.blob()); });
+  });
   return report;
 }
 

@@ -6,7 +6,8 @@
 //   magic "MNEMERCV", version u32 (1)
 //   the identity and the shard map, as texts
 //   the manifests. Each: group u64, text
-//   the report, in the order of the fields in report.h. Booleans and verdicts take one byte, slots two
+//   the report, in the order of the fields in report.h. Booleans and verdicts take one byte, slots two. The list
+//     `dropped` is absent if it is empty
 //   XXH3 of everything before
 //
 // Functions that take a disk or an Env suspend.

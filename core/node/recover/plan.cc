@@ -103,6 +103,10 @@ void note_skipping(const SurvivingReplica& replica, ShardReport& shard, Report& 
     report.warnings.push_back(fmt::format("shard {} continues from n{}, which has applied the entry of --skip",
                                           shard.group.value, replica.id.node().value));
   if (!replica.has_skipped) return;
+  std::set<EntryName> listed;  // the halves of a split have the same entries
+  for (const DroppedCommand& command : report.dropped) listed.emplace(command.group, command.index);
+  for (const DroppedCommand& command : replica.dropped)
+    if (!listed.contains({command.group, command.index})) report.dropped.push_back(command);
   if (shard.verdict == Verdict::kComplete) shard.verdict = Verdict::kSkipped;
   report.warnings.push_back(
       fmt::format("shard {} lacks the commands of the skipped entry; if a replica has ever applied it, acknowledged "

@@ -33,6 +33,18 @@ struct ShardReport {
   bool operator==(const ShardReport&) const = default;
 };
 
+// A command of a skipped entry. Its values are left out.
+struct DroppedCommand {
+  GroupId group;
+  LogIndex index;
+  uint32_t client = 0;  // counts from 1 in each entry; the log has no names of clients
+  uint8_t database = 0;
+  std::string name;
+  std::vector<std::string> keys;
+
+  bool operator==(const DroppedCommand&) const = default;
+};
+
 struct Report {
   ClusterId old_cluster;
   ClusterId cluster;                // 0 in a dry run
@@ -41,6 +53,7 @@ struct Report {
   std::vector<NodeId> nodes;        // the survivors, ascending
   std::vector<ShardReport> shards;  // by slots, without the meta group
   std::vector<std::string> warnings;
+  std::vector<DroppedCommand> dropped;  // those of an entry are adjacent, and in its order
 };
 
 }  // namespace mneme::node::recover

@@ -22,4 +22,26 @@ std::optional<raft::Entry> without_commands(const raft::Entry& entry) {
   return emptied;
 }
 
+void DropList::add(const raft::Entry& entry, bool is_skipped) {
+  if (entry.kind != raft::EntryKind::kData) return;
+  auto batch = kv::BatchReader::open(*entry.payload);
+  std::string whole;
+  if (batch && !batch->part().empty() && staged_.add(batch->part()) && staged_.is_complete()) {
+    whole = staged_.take();
+    batch = kv::BatchReader::open(whole);
+  }
+  if (!batch || !is_skipped) return;
+  uint32_t client = 0;
+  kv::CommandMeta meta;
+  for (std::vector<std::string_view> args; batch->next(meta, args);) {
+    if (client == 0 || (meta.flags & kv::kNextClient) != 0) ++client;
+    std::string error;
+    const kv::CommandSpec* spec = kv::store_commands().check(args, error, kv::Sender::kNode);
+    commands_.push_back(
+        {group_, entry.index, client, meta.database, std::string(spec != nullptr ? spec->name : "unknown")});
+    if (spec != nullptr)
+      kv::for_each_key(*spec, args, [this](std::string_view key) { commands_.back().keys.emplace_back(key); });
+  }
+}
+
 }  // namespace mneme::node::recover

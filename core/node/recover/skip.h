@@ -6,11 +6,27 @@
 
 #include <optional>
 
+#include "core/kv/staging.h"
+#include "core/node/recover/report.h"
 #include "core/raft/types.h"
 
 namespace mneme::node::recover {
 
 // The entry without its commands. Nothing: it is no batch of a client.
 std::optional<raft::Entry> without_commands(const raft::Entry& entry);
+
+// Lists the commands of skipped entries. Needs each entry of the log, because a long batch begins in earlier ones.
+class DropList {
+ public:
+  explicit DropList(GroupId group) : group_(group) {}
+
+  void add(const raft::Entry& entry, bool is_skipped);
+  const std::vector<DroppedCommand>& commands() const { return commands_; }
+
+ private:
+  GroupId group_;
+  kv::StagedBatch staged_;
+  std::vector<DroppedCommand> commands_;
+};
 
 }  // namespace mneme::node::recover

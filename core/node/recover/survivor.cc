@@ -82,11 +82,13 @@ Result<void> SurvivorReader::read_replica(const wal::GroupState& state) {
     ++passed;
   }
   bool has_skipped = false;
+  DropList dropped(state.group);
   for (const raft::Entry& entry : state.entries) {
     splits.now = {entry.index, entry.term};
     const auto emptied = skipped_.contains({state.group, entry.index}) ? without_commands(entry) : std::nullopt;
     if (emptied) remains_.found.emplace(state.group, entry.index);
     has_skipped |= emptied.has_value();
+    if (!skipped_.empty()) dropped.add(entry, emptied.has_value());
     TRY(replica::replay(*machine, emptied ? *emptied : entry, splits));
     survivor_.storage.tidy();
   }
@@ -94,11 +96,12 @@ Result<void> SurvivorReader::read_replica(const wal::GroupState& state) {
   note_map(machine->map());
   const NodeId node = survivor_.identity.node;
   const Rank rank{state.group, splits.now.term, splits.now.index};
-  replicas_[state.group] = {state.group, ReplicaId(node, state.generation), rank, !state.suspect, machine, has_skipped,
-                            passed};
+  replicas_[state.group] = {
+      state.group,       ReplicaId(node, state.generation), rank, !state.suspect, machine, has_skipped, passed,
+      dropped.commands()};
   for (replica::Splits::Split& split : splits.all)
-    replicas_[split.request.child] = {split.request.child,    ReplicaId(node), rank,  false,
-                                      std::move(split.child), has_skipped,     passed};
+    replicas_[split.request.child] = {split.request.child,    ReplicaId(node), rank,   false,
+                                      std::move(split.child), has_skipped,     passed, dropped.commands()};
   return {};
 }
 

@@ -34,6 +34,7 @@ struct SurvivingReplica {
   std::shared_ptr<kv::StateMachine> machine;
   bool has_skipped = false;  // its state lacks the commands of an entry
   size_t passed = 0;         // entries that are to be skipped, but that its checkpoint covers
+  std::vector<DroppedCommand> dropped;
 };
 
 // What the directories that were read have together.

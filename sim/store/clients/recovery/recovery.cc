@@ -144,6 +144,8 @@ class RecoveryDrill {
       if (std::ranges::count(report_.shards, shard) == 0 && shard.group <= replica.group &&
           std::ranges::none_of(report->warnings, names_shard))
         return corrupt("--skip changes shard {} without a warning", shard.group);
+      if (shard.verdict == recover::Verdict::kSkipped && report->dropped.empty())
+        return corrupt("--skip does not show what it drops of shard {}", shard.group);
     }
     return {};
   }
