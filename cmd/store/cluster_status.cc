@@ -115,9 +115,23 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
                       name_of_shard(group)));
 }
 
-// Unlike troubles, these need no action, or may pass by themselves.
+// Nodes that join do not raise the replication factor. The operator may have chosen a low one, so this is no trouble.
+void add_replication_warning(const Json& map, std::vector<std::string>& out) {
+  constexpr uint64_t kSafeCopies = 3;
+  const uint64_t copies = map["copies"];
+  uint64_t nodes = 0;
+  for (const Json& node : map["nodes"]) nodes += node["state"] == "up" && !is_placeholder(node) ? 1 : 0;
+  if (nodes <= copies || map.value("wanted_copies", copies) >= kSafeCopies) return;
+  out.push_back(
+      fmt::format("the cluster has {} nodes, but each shard has only {}; {}run `mneme cluster copies {}`", nodes,
+                  copies == 1 ? "1 replica, so a lost node loses data" : "2 replicas, so a lost node stops it",
+                  nodes < kSafeCopies ? "add a node, and " : "", kSafeCopies));
+}
+
+// Unlike troubles, these may be intended, or may pass by themselves.
 std::vector<std::string> warnings(const Survey& all) {
   std::vector<std::string> out;
+  if (!all.map.is_null()) add_replication_warning(all.map, out);
   for (const auto& [id, why] : all.unreachable)
     out.push_back(fmt::format("n{} is shown as n{} sees it, because this program cannot ask it: {}", id,
                               all.asked["node"].get<uint64_t>(), why));

@@ -15,6 +15,7 @@ import socketserver
 import threading
 
 import harness
+from admin_port import add_admin_ports, overview
 from harness import Connection, Node, require
 
 
@@ -83,7 +84,30 @@ def only_one_node_is_reachable(binary, version):
                            "a dead node is still reported")
 
 
+def a_grown_node_still_has_one_replica(binary):
+    directory = harness.temporary_directory()
+    first = Node(binary, directory)
+    address = f"127.0.0.1:{first.port}"
+    add_admin_ports([first])
+    nodes = [first.started()]
+
+    def cluster(*words):
+        return " ".join(harness.run([binary, "cluster", *words, "--node", address]).stdout.split())
+
+    require("copies" not in cluster("status"), "a single node gets no advice")
+    for advice in "data; add a node, and run `mneme cluster copies 3`", "data; run `mneme cluster copies 3`":
+        nodes.append(Node(binary, directory, len(nodes) + 1, join=address).started())
+        harness.wait_until(lambda: advice in cluster("status"), 60, f"status says: {advice}")
+    harness.wait_until(lambda: advice in str(overview(first)["warnings"]), 60, "the status page says the same")
+    cluster("copies", "3")
+    harness.wait_until(lambda: "3 replicas of each" in (text := cluster("status")) and "copies" not in text, 60,
+                       "the advice ends")
+    for node in nodes:
+        node.kill()
+
+
 def test(binary, arguments):
+    a_grown_node_still_has_one_replica(binary)
     for version in 2, harness.CLUSTER_VERSION:  # nodes ask each other for their status from version 3 on
         only_one_node_is_reachable(binary, version)
     node = Node(binary, harness.temporary_directory()).started()
