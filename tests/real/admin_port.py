@@ -73,7 +73,27 @@ def check_bad_flags(binary, taken):
         require(done.returncode == code and "--admin" in done.stderr and done.stderr.count("\n") == 1, str(done))
 
 
+def check_prefixes_are_hidden(binary):
+    node = Node(binary, harness.temporary_directory(), flags=["--shards", "4", "--together", "private-rule:"])
+    add_admin_ports([node])
+    client = Connection(node.started().port)
+
+    def counted_prefixes():
+        client.ask_all([["MULTI"], *(["SET", f"private-reset:ann@example.org:{n}", 1] for n in range(9)), ["EXEC"]])
+        return overview(node)["loans"]["prefixes"]
+
+    prefixes = wait_until(counted_prefixes, 30, "a transaction over shards is counted")
+    require(prefixes[0].keys() == {"prefix", "loans", "rule"}, f"the fields stay: {prefixes}")
+    client.ask("EVAL", "return redis.error_reply('private-error')", 0)
+    for path in ("/", "/status.json", "/metrics", "/readyz", "/livez"):
+        require(not re.search("private-|ann@", get(node.admin, path)[1]), f"{path} shows no part of a key")
+    status = harness.run([binary, "cluster", "status", "--node", f"127.0.0.1:{node.port}"]).stdout
+    require("private-reset:" in status and "private-rule:" in status, f"the operator still sees them: {status}")
+    node.kill()
+
+
 def test(binary, _):
+    check_prefixes_are_hidden(binary)
     cluster = Cluster(binary, harness.temporary_directory(), shards=4)
     first, second, third = cluster.nodes
     add_admin_ports(cluster.nodes)

@@ -39,6 +39,18 @@ void add_replica_states(const Survey& all, Json& shard) {
   }
 }
 
+// The admin port has no login. A placement rule is a prefix of keys, too.
+void hide_parts_of_keys(Json& overview) {
+  const auto hide = [](Json& text) {
+    if (text.is_string() && !text.get_ref<std::string&>().empty()) text = "(hidden)";
+  };
+  hide(overview["together"]);
+  for (Json& one : overview["loans"]["prefixes"]) {
+    hide(one["prefix"]);
+    hide(one["rule"]);
+  }
+}
+
 }  // namespace
 
 std::string overview_json(const node::Census::Findings& findings) {
@@ -55,6 +67,7 @@ std::string overview_json(const node::Census::Findings& findings) {
     for (Json& node : out["nodes"])
       if (Json vitals = relayed.vitals_of(node["id"]); !vitals.is_null()) node["vitals"] = std::move(vitals);
     for (Json& shard : out["shards"]) add_replica_states(all, shard);
+    hide_parts_of_keys(out);
   }
   return out.dump(-1, ' ', false, Json::error_handler_t::replace);
 }

@@ -8,6 +8,8 @@
 //   nodes       of each that has answered: vitals (core/service/census/census.h)
 //   shards      of each with a leader: commit, and the leader's current term and bytes
 //     replicas  of each that its node has reported: behind (log entries), suspect
+//
+// It shows no part of a key: "(hidden)" replaces the text of `together`, and of `prefix` and `rule` in `loans`.
 #pragma once
 
 #include <string>
