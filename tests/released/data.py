@@ -101,7 +101,7 @@ def opens_whole(binary, library, archive):
 def test(binary, arguments):
     reserve_addresses()
     archives = sorted(GOLDEN.glob("*/*.tar.xz"))
-    require(len(archives) >= 6, "the golden directories exist")
+    require(len(archives) >= 8, "the golden directories exist")
     for archive in archives:
         print(archive.relative_to(GOLDEN), flush=True)
         opens_whole(binary, arguments[0], archive)

@@ -29,7 +29,7 @@ FAILING = ["--set", "latency=500ms", "--set", "heal_timeout=1s", "--set", "durat
 # Whether these fields are null depends on the run.
 OPTIONAL = {"decided", "neighbour"}
 # Whether these lists are empty depends on the run.
-MAY_BE_EMPTY = {"plan", "wrong", "warnings", "sick", "probability"}
+MAY_BE_EMPTY = {"plan", "wrong", "warnings", "sick", "probability", "dropped"}
 FAULT = 'faults = ["0.3s power_losses on=n1 for=0.2s"]'
 
 
@@ -144,6 +144,9 @@ def json_of_nodes() -> Iterator[str]:
         yield from json_of(f"cluster {command.split()[0]}", "cluster", *command.split(), *node)
     yield from json_of("bench", "bench", "-h", host_of(1), "-p", str(PORT), "--requests", "20", "--clients", "1")
     yield from json_of("backup", "backup", "saved", *node)
+    yield from json_of("backup --list", "backup", "saved", "--list")
+    yield from json_of("export", "export", "dump.rdb", *node)
+    yield from json_of("import", "import", "dump.rdb", "--replace", *node)
     Connection(1).require(b"+OK", "FLUSHALL")
     yield from json_of("restore", "restore", "saved", *node)
     nodes.stop()

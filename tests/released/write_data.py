@@ -29,6 +29,10 @@ YEAR = 365 * 86400
 INQUISITIVE_SCRIPT = """
 for _ = 1, 2 do redis.call('RPUSH', KEYS[1], table.concat(redis.call('TIME'), '.'), math.random(1e9)) end
 return redis.call('RPUSH', KEYS[1], redis.call('PUBLISH', 'news', 'x'), redis.call('SPOP', KEYS[2]))"""
+HAS_DEADLINE = "return redis.call('HTTL', KEYS[1], 'FIELDS', 1, 2)[1] > 0"
+LIBRARY = """#!lua name=NAME
+redis.register_function('NAME', function(keys) for _, key in ipairs(keys) do redis.call('INCR', key) end end)"""
+RULE = "together:"
 
 
 class Writer:
@@ -65,6 +69,8 @@ class Writer:
         self.increment_in_session(prefix + b":counter")
         self.write_all_types(prefix.decode())
         self.write_scripts_and_users(prefix.decode())
+        self.write_pages_and_timed_fields(prefix.decode())
+        self.write_over_shards(prefix.decode())
 
     def run(self, *commands: list[object]) -> None:
         for reply in self.connection.ask_all(commands):
@@ -97,8 +103,30 @@ class Writer:
 
     def write_scripts_and_users(self, prefix: str) -> None:
         script = f"return '{prefix}'"
-        self.run(["SCRIPT", "LOAD", script], ["ACL", "SETUSER", prefix, "on", ">sesame", f"~{prefix}:*", "+@read"])
+        self.run(["SCRIPT", "LOAD", script], ["ACL", "SETUSER", prefix, "on", ">sesame", f"~{prefix}:*", "+@read"],
+                 ["ACL", "SETUSER", prefix, "db=0,5"])
         self.reads += [["EVALSHA_RO", hashlib.sha1(script.encode()).hexdigest(), 0], ["ACL", "GETUSER", prefix]]
+
+    def write_pages_and_timed_fields(self, prefix: str) -> None:
+        key = f"{RULE}{prefix}:"
+        for size in (3, 2000):  # packed, and in several pages
+            self.run(["HSET", f"{key}{size}", *range(2 * size)], ["HPEXPIRE", f"{key}{size}", 1, "FIELDS", 1, 0],
+                     ["HEXPIRE", f"{key}{size}", 10 * YEAR, "FIELDS", 1, 2])
+            self.read_later("HGETALL", f"{key}{size}")
+            self.reads.append(["EVAL_RO", HAS_DEADLINE, 1, f"{key}{size}"])
+        self.run(["SETRANGE", f"{key}sparse", 1 << 20, "end"], ["GEOADD", f"{key}places", 10.75, 59.91, "Oslo"],
+                 ["ZADD", f"{key}ranks", *range(4000)], ["ZREMRANGEBYRANK", f"{key}ranks", 500, 900])
+        self.read_later("GET", f"{key}sparse")
+        self.read_later("GEOHASH", f"{key}places", "Oslo")
+        self.read_later("ZRANGE", f"{key}ranks", 0, -1, "WITHSCORES")
+
+    def write_over_shards(self, prefix: str) -> None:
+        keys = [f"{prefix}:spread:{n}" for n in range(8)]
+        self.run(["FUNCTION", "LOAD", LIBRARY.replace("NAME", prefix)],
+                 ["MULTI"], *(["SET", key, 1] for key in keys), ["EXEC"], ["FCALL", prefix, len(keys), *keys])
+        for key in keys:
+            self.note(key.encode(), b"2")
+        self.reads.append(["FUNCTION", "LIST", "LIBRARYNAME", prefix, "WITHCODE"])
 
     def dialogue(self) -> list[tuple[list[object], str]]:
         self.run(*self.reads)
@@ -134,7 +162,8 @@ def back_up(binary: str, folder: str, count: int) -> None:
     """Uses a copy of the directories, because a backup takes checkpoints, after which no log is left to replay."""
     copy = shutil.copytree(folder, harness.temporary_directory(), dirs_exist_ok=True)
     nodes = Nodes(binary, copy, count)
-    nodes.tool("backup", f"{folder}/backup")
+    for _ in range(2):
+        nodes.tool("backup", f"{folder}/backup", "--keep", "2")
     nodes.stop()
 
 
@@ -142,12 +171,13 @@ def write(binary: str, arguments: list[str]) -> None:
     count, archive = int(arguments[0]), arguments[1]
     folder = harness.temporary_directory()
     reserve_addresses()
-    nodes = Nodes(binary, folder, count)
+    nodes = Nodes(binary, folder, count, {"MNEME_TOGETHER": RULE + "*:", "MNEME_RACK": "golden"})
     harness.wait_until(lambda: Connection(1).ask("ACL", "SETUSER", "first") == b"+OK\r\n", 30, "the version has risen")
     listener = Connection(1)
     listener.require(b"*3", "SUBSCRIBE", "news")
     writer = Writer()
     writer.write_all_kinds(b"first")
+    nodes.tool("backup", harness.temporary_directory())  # the shard map notes its time
     writer.force_checkpoints()
     if count > 1:
         nodes.cluster("split", "2")
