@@ -299,6 +299,13 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
   return config;
 }
 
+// If each node has all shards, more shards hold no more data. Placement rules show that the operator wants several.
+bool deserves_one_shard(const NodeFlags& flags, const node::Config& config) {
+  const bool is_founder = !config.cluster.empty() || std::ranges::count(config.founders, config.advertise) > 0;
+  return is_founder && !flags.shards && flags.together.empty() &&
+         std::max(config.cluster.size(), config.founders.size()) <= config.replication_factor;
+}
+
 // Runs the node until it ends by itself or by signals: the first one asks for an orderly end, and the second one ends
 // the node at once. Returns the exit code. Suspends.
 int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, const node::Config& config,
@@ -314,6 +321,7 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
                           flags.data, is_default ? "" : fmt::format("-h {} ", address.host), address.port,
                           flags.uses_tls() ? " --tls" : ""));
   };
+  const bool advises_one_shard = deserves_one_shard(flags, config) && lacks_identity(flags.data);
   Result<void> allowed;
   const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
     loop.on_signals({SIGTERM, SIGINT, SIGHUP}, [&](int signal) {
@@ -329,6 +337,11 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
           !config.unix_socket.empty() && ::chmod(config.unix_socket.c_str(), mode) != 0)
         env::log(env.trace, env::Level::kWarn, "node", "cannot apply --unixsocketperm to {}", config.unix_socket);
       say_address(bound);
+      if (advises_one_shard)
+        env::log(env.trace, env::Level::kNotice, "node",
+                 "a new cluster gets {} shards, which never merge; on so few nodes, --shards 1 on each founder holds "
+                 "as much and makes transactions faster",
+                 config.shards);
       scope.spawn_daemon("systemd", [&] { report_to_systemd(*config.server); });
     };
     scope.spawn_daemon("admin", [&] { return admin.run(); });
@@ -412,7 +425,7 @@ void add_node(CLI::App& app, Run& run) {
   add_config(*node, "MNEME_");
   node->footer(
       "Examples (the last two need the file from `mneme cluster secret > secret`):\n  mneme node\n"
-      "  mneme node --id 1 --data n1 --secret-file secret \\\n"
+      "  mneme node --id 1 --data n1 --secret-file secret --shards 1 \\\n"
       "    --cluster 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003\n"
       "  mneme node --listen 127.0.0.1:7004 --data n4 --secret-file secret --join 127.0.0.1:7001");
   node->callback([flags, node, &run] {

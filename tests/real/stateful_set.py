@@ -26,7 +26,7 @@ CONTAINER = SET["spec"]["template"]["spec"]["containers"][0]
 PORTS = {port["name"]: port["containerPort"] for port in CONTAINER["ports"]}
 NAMESPACE = "shop"
 SECRET = {"secret": "what only the pods of this test know", "password": "sesame"}
-FASTER = {"MNEME_ELECTION_TIMEOUT": "400", "MNEME_HEARTBEAT": "80", "MNEME_SHARDS": "4"}
+FASTER = {"MNEME_ELECTION_TIMEOUT": "400", "MNEME_HEARTBEAT": "80"}
 KEYS = [f"key{i}" for i in range(100)]
 SECONDS = 60  # of each wait
 
@@ -63,10 +63,10 @@ class Pod:
             text = text.replace(path, str(self.volume(name)))
         return re.sub(r"\$\((\w+)\)", lambda found: self.variables[found[1]], text)
 
-    def start(self):
+    def start(self, arguments=CONTAINER["args"]):
         self.host = namespace.Host(next(self.host_numbers))
         (self.volume("data") / "lost+found").mkdir(parents=True, exist_ok=True)
-        self.process = harness.start([*self.host.wrapper, self.binary, *map(self.expanded, CONTAINER["args"])],
+        self.process = harness.start([*self.host.wrapper, self.binary, *map(self.expanded, arguments)],
                                      self.root / "log", {**self.variables, **FASTER, "MNEME_SECRET": None})
         wait_until(lambda: self.passes("startupProbe"), SECONDS, f"{self.name} has started")
 
@@ -142,6 +142,18 @@ def the_budget_follows_the_control_group(binary):
         node.kill()
 
 
+def a_new_cluster_has_one_shard(binary, hosts):
+    pods = [Pod(binary, ordinal) for ordinal in range(SET["spec"]["replicas"])]
+    for pod in pods:
+        pod.start()
+    publish(hosts, pods)
+    wait_for_members(pods, [1, 2, 3])
+    require(len(pods[0].map()["shards"]) == 2, "there is one shard beside the shard map")
+    for pod in pods:
+        pod.vanish()
+    publish(hosts, [])
+
+
 def test(binary, arguments):
     if why := namespace.enter():
         return why
@@ -153,10 +165,12 @@ def test(binary, arguments):
     service = next(one for one in MANIFEST if one["metadata"]["name"] == SET["spec"]["serviceName"])
     require(service["spec"]["publishNotReadyAddresses"] and SET["spec"]["podManagementPolicy"] == "Parallel",
             "pods start and get names before any is ready, as they do here")
+    a_new_cluster_has_one_shard(binary, hosts)
 
+    # This cluster is founded with the default shards, and gets the manifest's --shards at each later start.
     pods = [Pod(binary, ordinal) for ordinal in range(SET["spec"]["replicas"])]
     for count, pod in enumerate(pods, 1):
-        pod.start()
+        pod.start([word for word in CONTAINER["args"] if not word.startswith("--shards")])
         pod.require_waiting()
         publish(hosts, pods[:count])
     cluster = wait_for_members(pods, [1, 2, 3])
@@ -173,6 +187,7 @@ def test(binary, arguments):
         pod.start()
     publish(hosts, pods)
     require(wait_for_members(pods, [2, 3, 4]) == cluster, "pod 0 has replaced node 1 in the same cluster")
+    require(len(pods[0].map()["shards"]) == 17, "the cluster keeps its shards")
 
     # Scaling up, and down as the manual describes it.
     pods.append(Pod(binary, len(pods)))
