@@ -183,6 +183,7 @@ class BackupDrill {
 
   // Returns the number of files.
   Result<size_t> verify_bucket() {
+    if (bucket_.has_reused_name()) return corrupt("two backups have uploaded a file under the same name");
     GuardedDisk folder(env_, nullptr, kDownloadDirectory);
     Env env = folder.env(env_.tuning);
     const backup::Catalogue catalogue = TRY(backup::read_catalogue(bucket_));

@@ -1,6 +1,8 @@
 // An object store for the drill of backups. Each request takes effect at one moment, between two calls of `travel`.
 #pragma once
 
+#include <set>
+
 #include "core/backup/bucket.h"
 
 namespace mneme::sim {
@@ -22,6 +24,7 @@ class MemoryBucket final : public backup::Bucket {
 
   Result<void> put(const std::string& name, std::string_view bytes,
                    std::optional<std::string_view> expected_tag) override {
+    if (name.starts_with(storage::kSortedDirectory) && !uploaded_.insert(name).second) has_reused_name_ = true;
     do {
       TRY(travel());
       if (expected_tag && expected_tag != tag_of(name, matches_bare_tags ? "" : "\""))
@@ -49,12 +52,17 @@ class MemoryBucket final : public backup::Bucket {
     }
   }
 
+  // A removal that arrives late would take the second upload.
+  bool has_reused_name() const { return has_reused_name_; }
+
  private:
   std::string tag_of(const std::string& name, const char* quote) const {
     return objects_.contains(name) ? quote + std::to_string(xxh3(objects_.at(name))) + quote : "";
   }
 
   std::map<std::string, std::string> objects_;
+  std::set<std::string> uploaded_;
+  bool has_reused_name_ = false;
 };
 
 }  // namespace mneme::sim
