@@ -133,9 +133,8 @@ void add_backup_and_restore(CLI::App& app, Run& run) {
   take->add_option("--keep", flags->copying.keep, "generations to keep, from now on; at first 1")
       ->check(CLI::Range(1U, backup::kMaxGenerations));
   take->add_flag("--list", flags->lists, "only show the generations");
-  take->add_flag(
-      "--single-writer", flags->is_single_writer,
-      "for an S3 server without conditional writes: you ensure that only one backup to this place runs at a time");
+  take->add_flag("--single-writer", flags->is_single_writer,
+                 "no other backup to this place runs, so S3 needs no conditional writes");
   add_backup_flags(*take, *flags);
   add_size(*take, "--rate", flags->copying.bytes_per_second, {.lowest = 16 * limits::kKiB, .highest = 1ULL << 40},
            "most bytes to copy in a second, such as 50mb; default: no limit")

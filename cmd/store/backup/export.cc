@@ -156,9 +156,7 @@ void add_export(CLI::App& app, Run& run) {
       ->check(local_path());
   command->add_option("--from", flags->place, "a backup to export: its folder, or s3://BUCKET/PREFIX")
       ->check(backup_place());
-  command->add_option("--for", flags->target,
-                      "the server that will load the file, such as valkey-9.1 or redis-7.4; needed only if no form of "
-                      "some key suits all servers");
+  command->add_option("--for", flags->target, "the server that will load the file, such as valkey-9.1 or redis-7.4");
   add_generation(*command, flags->generation);
   add_backup_flags(*command, *flags);
   command->footer(
