@@ -177,7 +177,7 @@ def export_for_each_server(binary):
     entries = [["f", DISPUTED_WORD], [DISPUTED_WORD, "v"], ["f", bytes(2097146)]]
     for entry in entries:
         mneme.call_all([["DEL", "s"], ["XADD", "s", "*", *entry]])
-        export(code=2, says="the stream 's' has a string of")
+        export(says="would abort on a string in the stream 's'")
     mneme.call_all([["XADD", "s", "*", *entry] for entry in entries])
     for wrong in "valkey", "valkey-9", "redis-6.2", "other-9.1":
         export("--for", wrong, code=2, says="--for needs")

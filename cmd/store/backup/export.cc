@@ -100,6 +100,12 @@ Result<void> refuse_marker(uint8_t database, std::string_view key) {
               "run `mneme import --finish`");
 }
 
+const char* readers_of(const backup::rdb::Written& written) {
+  if (written.timed_hashes > 0) return written.unportable_stream ? "Valkey 9.0" : "Valkey 9 or later";
+  return written.unportable_stream ? "Valkey before 9.1, and Redis from 7.0 but before 8.8"
+                                   : "Valkey, and Redis 7.0 or later";
+}
+
 Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool) {
   Env& env = tool.env;
   const Instant began = env.clock.now();
@@ -114,6 +120,11 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
                                               std::bind_front(&ExportedFile::write, &file), tool.progress));
   TRY(file.finish());
   const Duration took = env.clock.now() - began;
+  if (written.unportable_stream && flags.target.empty())
+    tool.progress.warn(
+        fmt::format("do not load this file into Valkey 9.1, Redis 8.8 or later, which would abort on a string in the "
+                    "stream '{}'; for these, export with --for, such as --for valkey-9.1",
+                    printable(*written.unportable_stream, 200)));
   if (written.timed_hashes > 0 && flags.target.empty())
     tool.progress.warn(
         fmt::format("Redis cannot load this file, only Valkey 9: hash fields have a time to live in {}, such as '{}'; "
@@ -127,10 +138,7 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
         .dump();
   return fmt::format("exported {} as of {} to {} in {}: {}, for {}", number_of(written.keys, "key"),
                      utc_text(generation.began.ms), safe_line(flags.file), format_seconds(took.count()),
-                     format_size(written.bytes),
-                     !flags.target.empty()      ? safe_line(flags.target)
-                     : written.timed_hashes > 0 ? "Valkey 9 or later"
-                                                : "Valkey, and Redis 7.0 or later");
+                     format_size(written.bytes), flags.target.empty() ? readers_of(written) : safe_line(flags.target));
 }
 
 int run_export(const ExportFlags& flags) {

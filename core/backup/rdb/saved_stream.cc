@@ -55,7 +55,7 @@ void SavedStream::add_entry(kv::FieldView field, std::string& out) {
 
 void SavedStream::put_nodes(std::string& out) {
   for (const std::string_view word : entries_.words)
-    if (kv::dump::depends_on_size_suffix(word)) unportable_bytes_ = word.size();
+    if (kv::dump::depends_on_size_suffix(word)) is_portable_ = false;
   nodes_ += kv::dump::put_stream_nodes(out, entries_, suffix_);
   entries_.forget_words();
   entry_bytes_ = 0;

@@ -21,7 +21,7 @@ class SavedStream {
   Result<void> add(kv::FieldView field, std::string& out);  // kCorrupt
   void finish(std::string& out);
   uint64_t nodes() const { return nodes_; }
-  size_t unportable_bytes() const { return unportable_bytes_; }  // of a word that depends on the suffix; 0: none
+  bool is_portable() const { return is_portable_; }  // no word depends on the suffix
 
  private:
   void add_entry(kv::FieldView field, std::string& out);
@@ -29,7 +29,7 @@ class SavedStream {
 
   const int64_t to_unix_ms_;
   const kv::dump::SizeSuffix suffix_;
-  size_t unportable_bytes_ = 0;
+  bool is_portable_ = true;
   kv::dump::Contents outline_;  // the extent and the groups
   kv::dump::Contents entries_;  // that are not written yet
   size_t entry_bytes_ = 0;      // of those

@@ -148,12 +148,7 @@ class KeyWriter {
       return out.pass_on();
     }));
     stream.finish(out.bytes);
-    if (stream.unportable_bytes() != 0 && !out_.target)
-      return fail(
-          ErrorCode::kInvalid,
-          fmt::format("the stream '{}' has a string of {} bytes, which releases of Redis and Valkey store differently; "
-                      "name the server that will load the file, such as --for valkey-9.1 or --for redis-7.4",
-                      printable(key_.name, kShownNameBytes), stream.unportable_bytes()));
+    if (!stream.is_portable()) out_.written.unportable_stream = key_.name;
     return stream.nodes();
   }
 
