@@ -491,7 +491,7 @@ int remove(Context& context) {
   if (context.flags.json)
     fmt::print("{}\n", Json{{"node", id}, {"replicas", held}, {"ms", ms}}.dump());
   else
-    fmt::print("n{} is removed, and its {} replicas moved to other nodes, in {} ms; stop the node if it runs\n", id,
+    fmt::print("n{} is removed, and its {} replicas moved to other nodes, in {} ms; the node stops by itself\n", id,
                held, ms);
   return kOk;
 }

@@ -24,8 +24,8 @@ std::unexpected<Error> removed(NodeId node) {
 
 Result<void> Membership::enter() { return config_.join.empty() ? found() : join(); }
 
-void Membership::watch(fiber::Scope& scope) {
-  scope.spawn("join check", [this] { return check_join(); });
+void Membership::watch(fiber::Scope& scope, bool is_new) {
+  if (!is_new) scope.spawn("join check", [this] { return check_join(); });
   scope.spawn("membership", [this] { return end_when_removed(); });
 }
 
@@ -127,8 +127,8 @@ Result<void> Membership::check_join() {
   return {};
 }
 
-// Ends a node that was removed from the cluster while it was down. The other nodes refuse it; it then asks one of them
-// whether it is still a member.
+// Ends a node that was removed from the cluster while it was down or cut off. The other nodes refuse it; it then asks
+// one of them whether it is still a member.
 Result<void> Membership::end_when_removed() {
   const shard::Node* own = map_.map().node(identity_.node);
   if (own && own->state == shard::NodeState::kRemoved) return removed(own->id);
@@ -138,6 +138,12 @@ Result<void> Membership::end_when_removed() {
       return std::unexpected(std::move(still_member).error());
     env_.clock.sleep_for(env_.scheduler, env_.tuning.member_pause);
   }
+}
+
+Result<void> Membership::wait_for_removal() {
+  for (;; map_.wait_for_change(map_.version()))
+    if (const shard::Node* own = map_.map().node(identity_.node); own && own->state == shard::NodeState::kRemoved)
+      return removed(own->id);
 }
 
 Result<void> Membership::keep_address() {

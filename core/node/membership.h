@@ -33,9 +33,11 @@ class Membership {
   // For a member that has lost its copy of the shard map: gets one from the nodes of Config::join or Config::cluster.
   // Suspends until one of them answers.
   Result<void> fetch_map();
-  // For a node that was a member when it started: spawns the fibers that end it if it was removed meanwhile, or if the
-  // configuration names another cluster.
-  void watch(fiber::Scope& scope);
+  // Spawns the fibers that end the node if its peers refuse it as removed, or if the configuration names another
+  // cluster. `is_new`: the node has entered its cluster in this process.
+  void watch(fiber::Scope& scope, bool is_new);
+  // Suspends until the shard map shows this node as removed. Returns the error with which the node must end.
+  Result<void> wait_for_removal();
   // The fiber that keeps this node's address in the shard map up to date. The replicas must be open.
   Result<void> keep_address();
   // Suspends until the map has Config::rack as the rack of this node.

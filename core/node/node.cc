@@ -22,6 +22,7 @@
 #include "core/service/sentinel/sentinel.h"
 #include "core/service/server.h"
 #include "core/service/session/client_commands.h"
+#include "core/service/session/disconnect.h"
 #include "core/service/session/replica_count.h"
 #include "core/service/sexp_session.h"
 #include "core/service/status.h"
@@ -88,6 +89,7 @@ class Node {
   Result<std::string> answer(std::string_view question);
   void hand_over();
   void note_ends();
+  Result<void> end_after_removal();
   Usage usage();
 
   Env& env_;
@@ -225,6 +227,15 @@ void Node::note_ends() {
                              });
 }
 
+// Peers send a removed node no messages and no changes of users, so its clients must move to another node.
+Result<void> Node::end_after_removal() {
+  Result<void> removed = membership_.wait_for_removal();
+  server_.health.note_stopping();
+  disconnect_clients(server_, env_.clock.now() + config_.request_timeout);
+  env_.clock.sleep_for(env_.scheduler, kLastReplies);
+  return removed;
+}
+
 Result<void> Node::run(const Listening& listening, Ending* ending) {
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) -> Result<void> {
     if (ending)
@@ -247,7 +258,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     const bool is_new = !identity_.founded();
     if (is_new) TRY(config_.founders.empty() ? membership_.enter() : discovery_.enter());
     if (!map_.map().cluster()) TRY(membership_.fetch_map());
-    if (!is_new) membership_.watch(scope);
+    membership_.watch(scope, is_new);
     TRY(check_cluster_version(config_, map_.map()));
     warn_of_late_options(env_, config_, map_.map());
     server_.memory.set_cache_limit();
@@ -275,6 +286,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("sentinel", [this] { announce_masters(server_); });
     scope.spawn("tracker", [this] { server_.tracker.run(); });
     scope.spawn("memory", [this] { return server_.memory.run(); });
+    scope.spawn("removal", [this] { return end_after_removal(); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
     if (!config_.rack.empty()) scope.spawn("rack", [this] { membership_.tell_rack(); });
     if (!config_.founders.empty()) scope.spawn("replaced nodes", [this] { discovery_.retire_replaced_nodes(); });

@@ -42,7 +42,7 @@ class Ending {
 //   kBusy         the port or the data directory is in use
 //   kInvalid      the data directory belongs to another node or cluster, or contradicts the configuration; or the
 //                 limit of open files leaves no room for a client
-//   kRefused      the cluster does not accept this node
+//   kRefused      the cluster does not accept this node, or has removed it
 //   kUnsupported  a newer build has written the files
 //   kCorrupt      a file that the node needs is damaged, missing or unreadable; the message says what to do
 //   kIo, kNoSpace the disk failed or is full; the node may be started again

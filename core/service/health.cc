@@ -62,7 +62,7 @@ bool Health::has_lost_leader(const Watch& watch) const {
 }
 
 std::optional<std::string> Health::obstacle() const {
-  if (stopping_) return "stopping: the node is handing over its shards, or has failed";
+  if (stopping_) return "stopping: the node is handing over its shards, was removed, or has failed";
   if (!identity_.founded()) return "starting: the node is waiting for others, to found or join its cluster";
   if (!started_) return "starting: the node is opening its data";
   if (const shard::Node* own = map_.map().node(identity_.node); !own || own->state == shard::NodeState::kJoining)

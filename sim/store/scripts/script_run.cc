@@ -119,6 +119,7 @@ class ScriptRun {
 
   Result<void> make_step(Text verb, ScriptNode& node, Text rest) {
     if (verb == "start") return start(node, rest);
+    if (verb == "ends") return ends(node, rest);
     if (verb == "tune") return set_limits(node.tuning, rest);
     if (verb == "within") return within(node, rest);
     if (verb == "shows") return shows(node, rest);

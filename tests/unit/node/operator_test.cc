@@ -164,9 +164,12 @@ TEST_CASE("a node can be drained step by step, and then forgotten", "[node]") {
       return true;
     }));
     CHECK(begun);
+    cluster.expects_errors = true;
     CHECK(cluster.within(10, [&] { return cluster.ask(1, {"MNEME.FORGET", "3"}).text == "OK"; }));
     CHECK(cluster.within(10, [&] { return cluster.map(2)["nodes"][2]["state"] == "removed"; }));
     CHECK_FALSE(cluster.map(2)["nodes"][2].contains("silent_ms"));
+    REQUIRE(cluster.within(10, [&] { return cluster.errors.size() == 1; }));
+    CHECK(cluster.errors[0].contains("node 3, which was removed"));
   });
 }
 
@@ -233,6 +236,7 @@ TEST_CASE("a node that has confirmed a change of nodes or copies has it in its m
     REQUIRE(cluster.ask(4, {"MNEME.DRAIN", "4"}).text == "OK");
     CHECK(cluster.map(4)["nodes"][3]["state"] == "draining");
     const uint64_t follower = cluster.shard(1, 1)["leader"] == 1 ? 2 : 1;
+    cluster.expects_errors = true;  // node 4 ends
     REQUIRE(cluster.ask(follower, {"MNEME.FORGET", "4"}).text == "OK");
     CHECK(cluster.map(follower)["nodes"][3]["state"] == "removed");
   });
