@@ -39,7 +39,7 @@ constexpr Duration kLookupPause = 500ms;
 
 class Node {
  public:
-  Node(Env& env, const Config& config, Identity& identity, MapCache& map)
+  Node(Env& env, const Config& config, Identity& identity, MapCache& map, replica::DiskReserve& reserve)
       : env_(env),
         config_(config),
         identity_(identity),
@@ -66,6 +66,7 @@ class Node {
                 .map = map,
                 .replicas = replicas_,
                 .storage = storage_,
+                .reserve = reserve,
                 .peers = peers_,
                 .router = router_,
                 .reconciler = reconciler_},
@@ -286,6 +287,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("sentinel", [this] { announce_masters(server_); });
     scope.spawn("tracker", [this] { server_.tracker.run(); });
     scope.spawn("memory", [this] { return server_.memory.run(); });
+    scope.spawn("reserve", [this] { return server_.reserve.run(); });
     scope.spawn("removal", [this] { return end_after_removal(); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
     if (!config_.rack.empty()) scope.spawn("rack", [this] { membership_.tell_rack(); });
@@ -308,11 +310,13 @@ Result<void> run_node(Env& env, const Config& config, const Listening& listening
   CHECK(std::is_sorted(config.cluster.begin(), config.cluster.end(),
                        [](const Member& a, const Member& b) { return a.id < b.id; }));
   const auto lock = TRY(env.disk.lock(""));
-  Identity identity = TRY(open_identity(env, config));
-  MapCache map(env);
-  if (identity.founded()) TRY(load_map(env, config, identity, map));
+  replica::DiskReserve reserve(env, config.segment_bytes);
+  reserve.measure();
+  Identity identity = TRY(open_identity(reserve.env(), config));
+  MapCache map(reserve.env());
+  if (identity.founded()) TRY(load_map(reserve.env(), config, identity, map));
   TRY(check_secret(config, identity, map.map()));
-  return std::make_unique<Node>(env, config, identity, map)->run(listening, ending);
+  return std::make_unique<Node>(reserve.env(), config, identity, map, reserve)->run(listening, ending);
 }
 
 }  // namespace mneme::node

@@ -17,6 +17,7 @@
 #include "core/node/replica_manager.h"
 #include "core/node/verify_log.h"
 #include "core/replica/checkpoint_store.h"
+#include "core/replica/disk_reserve.h"
 #include "core/wal/anchor.h"
 #include "core/wal/segment_file.h"
 
@@ -43,7 +44,8 @@ uint64_t id_of_checkpoint(std::string_view name) { return number_after("checkpoi
 bool is_written_by_node(std::string_view name) {
   if (name.ends_with(".tmp")) name.remove_suffix(4);
   return std::ranges::find(kSmallFiles, name) != kSmallFiles.end() || name == kLogDirectory ||
-         name == replica::kReplayFile || name == storage::kSortedDirectory || group_of_directory(name);
+         name == replica::kReserveFile || name == replica::kReplayFile || name == storage::kSortedDirectory ||
+         group_of_directory(name);
 }
 
 class DirectoryVerifier {

@@ -72,7 +72,7 @@ static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1
 }  // namespace
 
 MemoryBudget::MemoryBudget(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas,
-                           replica::Storage& storage)
+                           replica::Storage& storage, replica::DiskReserve& reserve)
     : buffers(config.max_buffered_bytes),
       intake(env),
       replies(replicas.forwards().reply_memory),
@@ -81,6 +81,7 @@ MemoryBudget::MemoryBudget(Env& env, const Config& config, const Identity& ident
       identity_(identity),
       replicas_(replicas),
       storage_(storage),
+      reserve_(reserve),
       limit_(config.max_memory_bytes),
       extra_margin_(config.process_memory ? limit_ / 16 : 0) {
   replies.set_budget(limit_, env_.tuning);
@@ -139,6 +140,7 @@ void MemoryBudget::bound_requests() {
 
 void MemoryBudget::note_disk(Alarm& full) {
   storage_.activity.syncs.review();
+  reserve_.want(working_room());
   const bool is_full = (own_flags() & kDiskFull) != 0;
   storage_.is_short_of_space = is_full;
   if (!is_full && full.clear())
@@ -219,7 +221,15 @@ void MemoryBudget::set_cache_limit() {
 }
 
 uint64_t MemoryBudget::needed_room() const {
-  return 2 * config_.segment_bytes + *storage_.cache->run_bytes() +
+  const uint64_t room = working_room() + reserve_.margin_bytes();
+  return room - std::min(room, reserve_.bytes());
+}
+
+uint64_t MemoryBudget::working_room() const {
+  uint64_t unflushed = 0;
+  for (const auto& [group, replica] : replicas_.all())
+    unflushed += replica->machine().table().contents.runs.unflushed_bytes();
+  return 2 * config_.segment_bytes + unflushed +
          std::min<uint64_t>(storage_.files.counts().bytes, 4 * env_.tuning.file_bytes);
 }
 

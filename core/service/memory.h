@@ -25,6 +25,7 @@
 #include "core/cluster/config.h"
 #include "core/cluster/identity.h"
 #include "core/kv/command.h"
+#include "core/replica/disk_reserve.h"
 #include "core/replica/replica_table.h"
 #include "core/replica/storage.h"
 #include "core/service/buffers.h"
@@ -48,7 +49,7 @@ class MemoryBudget {
  public:
   // All references outlive this object.
   MemoryBudget(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas,
-               replica::Storage& storage);
+               replica::Storage& storage, replica::DiskReserve& reserve);
 
   size_t limit() const { return limit_; }  // the budget, in bytes; 0: none
   void set_limit(size_t bytes);
@@ -58,6 +59,9 @@ class MemoryBudget {
   // Applied log entries that Raft still has.
   size_t log_bytes() const;
   // The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
+  // The node holds this room in its reserve.
+  uint64_t working_room() const;
+  // With less free space, the disk counts as full: the reserve's margin, and the working room that the reserve lacks.
   uint64_t needed_room() const;
   // kMemoryFull and kDiskFull, determined at most every 100 ms, and after each review.
   uint8_t own_flags() const;
@@ -86,6 +90,7 @@ class MemoryBudget {
   const Identity& identity_;
   replica::ReplicaTable& replicas_;
   replica::Storage& storage_;
+  replica::DiskReserve& reserve_;
   size_t limit_;
   mutable Instant measured_at_{INT64_MIN};
   mutable size_t process_ = 0;  // bytes of the process at `measured_at_`

@@ -90,6 +90,7 @@ struct Server {
   MapCache& map;  // version 0: the node has no shard map yet
   replica::ReplicaTable& replicas;
   replica::Storage& storage;
+  replica::DiskReserve& reserve;
   Peers& peers;
   Router& router;
   Reconciler& reconciler;
@@ -118,7 +119,7 @@ struct Server {
   ClientTable clients{env, config, identity, map};
   IdleClients idle_clients{env, clients, config.idle_timeout_s};
   ClientPause pause{env, replicas};
-  MemoryBudget memory{env, config, identity, replicas, storage};
+  MemoryBudget memory{env, config, identity, replicas, storage, reserve};
   Access access{env, config, map};
   Waiters waiters{env, config, identity, replicas, peers};
   Channels channels{env, config, map, replicas, storage.cache->events, peers.broadcast};

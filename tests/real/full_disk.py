@@ -1,14 +1,16 @@
 #!/usr/bin/python3
-"""Tests that a node on a nearly full disk refuses writes, serves reads and deletions, and recovers by itself.
+"""Tests that a node on a full disk refuses writes, serves reads and deletions, and recovers by itself.
 
     tests/real/full_disk.py build/release/mneme
 
 The disk is a small tmpfs in a mount namespace of the test.
 """
 
+import errno
 import itertools
 import os
 import random
+import shutil
 import subprocess
 
 import harness
@@ -18,6 +20,7 @@ from harness import Connection, Node, bulk, require
 MIB = 1 << 20
 DISK_BYTES = 64 * MIB
 VALUE_BYTES = 20_000
+FLAGS = ["--segment", "2", "--checkpoint", "4"]
 OK = b"+OK\r\n"
 
 
@@ -80,6 +83,55 @@ def filled_by_the_node(node):
     print(f"  {count * VALUE_BYTES // MIB} MiB of values fitted on {DISK_BYTES // MIB} MiB", flush=True)
 
 
+def take_last_byte(disk):
+    with open(f"{disk}/ballast", "ab", buffering=0) as ballast:
+        try:
+            while True:
+                ballast.write(bytes(MIB))
+        except OSError as error:
+            require(error.errno == errno.ENOSPC, f"the disk fills: {error}")
+
+
+def filled_to_the_last_byte(binary, node, disk, delete):
+    """The other program never gives its space back. delete(connection, count) must remove most values."""
+    count = 12 * MIB // VALUE_BYTES
+    connection = Connection(node.port)
+    for number in range(count):
+        require(connection.ask("SET", f"key:{number}", value_of(number)) == OK, "writes succeed")
+    harness.wait_until(lambda: int(node.info("storage")["disk_needed_bytes"]) <= 2 * MIB, 30, "the reserve is whole")
+
+    def is_full():
+        require(connection.ask("SAVE") == OK, "the node saves")
+        take_last_byte(disk)
+        return is_refusal(connection.ask("SET", "spare", "x"))
+
+    take_last_byte(disk)
+    harness.wait_until(is_full, 30, "writes are refused")
+    node.kill()
+    take_last_byte(disk)
+    connection = Connection(node.started().port)
+    require(connection.ask("DEL", "key:1") == b":1\r\n", "a deletion succeeds")
+    done = harness.run([binary, "backup", harness.temporary_directory(), "--node", f"127.0.0.1:{node.port}"], None)
+    require(done.returncode == 0, f"a backup succeeds on the full disk: {done.stderr}")
+
+    delete(connection, count)
+    for number in range(count // 2):
+        harness.wait_until(lambda: connection.ask("SET", f"new:{number}", value_of(number)) == OK, 30,
+                           "the space of deleted keys is used again")
+    require(node.terminate() == 0, "SIGTERM ends the node")
+    harness.require_intact(binary, node.data)
+    os.remove(f"{disk}/ballast")
+    shutil.rmtree(node.data)
+
+
+def flush_all(connection, _count):
+    require(connection.ask("FLUSHALL") == OK, "FLUSHALL succeeds")
+
+
+def delete_most(connection, count):
+    require(connection.ask("DEL", *(f"key:{n}" for n in range(count) if n % 10)).startswith(b":"), "DEL succeeds")
+
+
 def test(binary, arguments):
     if why := namespace.enter():
         return why
@@ -88,7 +140,11 @@ def test(binary, arguments):
     os.mkdir(disk)
     namespace.small_disk(disk, DISK_BYTES)
     try:
-        node = Node(binary, directory, flags=["--segment", "2", "--checkpoint", "4"]).started()
+        for delete in flush_all, delete_most:
+            node = Node(binary, disk, flags=FLAGS)
+            node.log = f"{directory}/{delete.__name__}.log"
+            filled_to_the_last_byte(binary, node.started(), disk, delete)
+        node = Node(binary, directory, flags=FLAGS).started()
         filled_by_another_program(node, disk)
         filled_by_the_node(node)
         require(node.terminate() == 0, "SIGTERM ends the node")

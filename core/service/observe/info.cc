@@ -177,6 +177,7 @@ void put_storage(const Server& server, Fields field) {
   const DiskHealth disk = disk_health(server);
   if (disk.free_bytes) field("disk_free_bytes", *disk.free_bytes);
   field("disk_needed_bytes", server.memory.needed_room());
+  field("disk_reserve_bytes", server.reserve.bytes());
   field("disk_full", disk.is_full ? 1 : 0);
   field("disk_slow", disk.slow_sync > 0s ? 1 : 0);
   const replica::SyncWatch& syncs = server.storage.activity.syncs;

@@ -31,12 +31,14 @@ inline void on_server(const shard::Map* map, const std::function<void(const Ask&
           [](Incarnation, const std::string&, const std::string&) { return NodeId(); }, [] { return uint8_t{0}; });
       Router router(env, config, identity, replicas, cache, peers.liveness, peers.forwarding, storage);
       Reconciler reconciler(env, config, identity, replicas, cache, peers.liveness, router);
+      replica::DiskReserve reserve(env, config.segment_bytes);
       Server server{.env = env,
                     .config = config,
                     .identity = identity,
                     .map = cache,
                     .replicas = replicas,
                     .storage = storage,
+                    .reserve = reserve,
                     .peers = peers,
                     .router = router,
                     .reconciler = reconciler};

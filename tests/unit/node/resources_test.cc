@@ -24,10 +24,10 @@ class FakeStream final : public env::Stream {
 
 std::string value_of(size_t bytes) { return std::string(bytes, 'v'); }
 
-// The log can still grow by one segment.
+// Half of the margin that a node wants beside its reserve.
 void leave_little_space(Cluster& cluster, uint64_t node) {
   sim::DiskState& disk = cluster.machine(node).disk();
-  cluster.in_world([&] { disk.failures.space = disk.bytes_used() + cluster.config(node).segment_bytes; });
+  cluster.in_world([&] { disk.failures.space = disk.bytes_used() + limits::kMiB; });
 }
 
 // Sessions cannot be evicted, so from then on nodes 1 to 3 are out of memory with a tiny bound.
