@@ -262,6 +262,7 @@ constexpr PlannedDrill kLogDrill{PlannedDrill::kLog, "a write-ahead log", 24};
 constexpr PlannedDrill kNodeDrill{PlannedDrill::kNode, "a lone node", 3};
 constexpr PlannedDrill kBackupDrill{PlannedDrill::kBackup, "backup and restore", 1};
 constexpr PlannedDrill kPayloadDrill{PlannedDrill::kPayloads, "RESTORE", 8};
+constexpr PlannedDrill kSpaceDrill{PlannedDrill::kSpace, "a full disk", 1};
 
 template <const PlannedDrill& kDrill>
 class AddDrill final : public KvFault<> {
@@ -302,6 +303,9 @@ constexpr FaultKind kAimedDiskKinds[] = {
         116, {"faults", "backup_drills", "", 0, 1000, 0, 0, "series of failing backups and restores of a node alone"}),
     fault_kind<AddDrill<kPayloadDrill>>(
         117, {"faults", "payload_drills", "", 0, 1000, 0, 0, "series of intact and flawed payloads for RESTORE"}),
+    fault_kind<AddDrill<kSpaceDrill>>(
+        118, {"faults", "space_drills", "", 0, 1000, 0, 1, "times that a node alone must free space on a full disk",
+              Spread::kSeldom, 0}),
 };
 
 }  // namespace

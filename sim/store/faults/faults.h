@@ -41,7 +41,7 @@ struct PlannedOperation {
 
 // See drills/drills.h.
 struct PlannedDrill {
-  enum Subject : uint8_t { kLog, kNode, kBackup, kPayloads };
+  enum Subject : uint8_t { kLog, kNode, kBackup, kPayloads, kSpace };
   Subject subject;
   std::string_view name;  // of the subject
   uint64_t rounds;

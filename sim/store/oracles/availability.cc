@@ -169,7 +169,8 @@ class KvAvailability final : public RunPart {
   }
 
   Violation judge_sick(uint32_t machine) {
-    // A start may need room, as for the files of a new member (docs/store/GUARANTEES.md). The next one is judged anew.
+    // This fault also takes the room that the reserve frees, so a start may fail. The next one is judged anew.
+    // drills/space_drill.cc judges starts that have a reserve.
     if (!episode_.has_started && world_.machine(machine).disk().failures.space == 0) {
       episode_.boots = world_.machine(machine).boots();
       if (!cluster_.is_serving(machine)) return {};
