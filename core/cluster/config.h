@@ -73,7 +73,8 @@ struct ProcessUsage {
 // Version 3 has the commands with kv::kVersion3, and users.
 // Version 4 has batches of format 3, whose units have a budget (core/kv/meter.h); paged values; staging; the
 // commands with kv::kVersion4; loans and placement rules; and the replies of Valkey 9.1.
-inline constexpr uint32_t kClusterVersion = 4;
+// Version 5 runs scripts on a full disk (kv::kOnFullDisk), and its nodes tell each other their Sentinel ports.
+inline constexpr uint32_t kClusterVersion = 5;
 
 struct Config {
   NodeId id{1};

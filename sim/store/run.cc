@@ -28,7 +28,8 @@ class KvRun {
   KvRun(const Recipe& recipe, const Options& options, Plan plan, const RunHooks& hooks, const ExternalNode& node)
       : recipe_(recipe), options_(options), hooks_(hooks), plan_(std::move(plan)) {
     factory_.run_options = &options;
-    factory_.may_borrow = options[KvOption::previous_release] == 0 && cluster_.tuning().loan_keys > 1;
+    factory_.may_borrow =
+        options[KvOption::previous_release] < kReleasesBeforeBudgets && cluster_.tuning().loan_keys > 1;
     cluster_.found = found_;
     cluster_.white_box = hooks.white_box;
     cluster_.external_node = node;

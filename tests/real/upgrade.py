@@ -1,11 +1,13 @@
 """Upgrades a cluster node by node while the simulator's clients work, takes the upgrade back, and then completes it.
 
-usage: upgrade.py MNEME [--old BINARY]
+usage: upgrade.py MNEME [--old BINARY] [--from-3]
 
 BINARY is a release of the previous cluster version. Without it, `mneme node --cluster-version` plays that release.
+With --from-3, the old release has cluster version 3.
 """
 
 import collections
+import sys
 from pathlib import Path
 
 import harness
@@ -14,7 +16,7 @@ from workloads import PATIENCE, Clients, program_beside
 
 CONFIGURATION = 78
 SECONDS = 230
-OLD_VERSION = CLUSTER_VERSION - 1
+OLD_VERSION = 3 if "--from-3" in sys.argv else CLUSTER_VERSION - 1
 HOLD = ["--cluster-version", str(OLD_VERSION)]
 # Stores what scripts can see of the release, so the replicas' digests differ unless all releases show the same.
 INQUISITIVE_SCRIPT = """
@@ -94,7 +96,8 @@ class Upgrade:
             reply = ask(node, "EVAL", INQUISITIVE_SCRIPT, 1, "seen")
             require(reply.startswith(b":"), f"node {node.id} answers the script with {reply}")
             Connection(node.port, PATIENCE).ask_all([["EVAL", INQUISITIVE_SCRIPT, 1, "seen"]] * 3)  # in one entry
-            require(ask(node, *COUNT_LISTENERS) == b":0\r\n", f"scripts through node {node.id} have the new version")
+            require(ask(node, *COUNT_LISTENERS) == b":0\r\n" or OLD_VERSION >= 4,
+                    f"scripts through node {node.id} have the new version")
             listener.close()
         grow_large_values(self.nodes[0])
         ask(self.nodes[0], "SET", "{seen}large", bytes(1 << 20))  # so each release takes checkpoints
@@ -128,7 +131,8 @@ class Upgrade:
 
 
 def test(binary, arguments):
-    require(arguments[:-1] == ["--old"] or not arguments, "usage: upgrade.py MNEME [--old BINARY]")
+    arguments = [word for word in arguments if word != "--from-3"]
+    require(arguments[:-1] == ["--old"] or not arguments, "usage: upgrade.py MNEME [--old BINARY] [--from-3]")
     new, held = Release(binary, []), Release(binary, HOLD)
     old = Release(arguments[1], []) if arguments else held
     upgrade = Upgrade(binary, old)

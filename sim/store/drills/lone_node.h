@@ -42,7 +42,7 @@ class LoneNode {
   }
 
   // The node's collections are flat until one of its next starts.
-  void begin_with_previous_version() { config_.cluster_version = node::kClusterVersion - 1; }
+  void begin_with_previous_version() { config_.cluster_version = kv::kVersionWithPages - 1; }
   bool has_previous_version() const { return config_.cluster_version < node::kClusterVersion; }
 
   // Starts the node, compares its keys with the model, and runs the client. `kinds` and the result are those of

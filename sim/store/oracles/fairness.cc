@@ -130,7 +130,9 @@ class Fairness final : public RunPart {
 
   void check_budget(const raft::Entry& entry) const {
     auto batch = kv::BatchReader::open(*entry.payload);
-    if (options_[KvOption::previous_release] != 0 || batch->header().cluster_version >= kv::kVersionWithBudgets) return;
+    if (options_[KvOption::previous_release] >= kReleasesBeforeBudgets ||
+        batch->header().cluster_version >= kv::kVersionWithBudgets)
+      return;
     kv::CommandMeta meta;
     for (std::vector<std::string_view> args; batch->next(meta, args);)
       if ((meta.flags & kv::kInTransaction) != 0)

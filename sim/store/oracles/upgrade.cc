@@ -13,7 +13,8 @@ namespace mneme::sim {
 
 namespace {
 
-static_assert(node::kClusterVersion == 4, "name the commands of the new version in this class");
+static_assert(node::kClusterVersion == 5, "name the commands of the new version in this class");
+static_assert(node::kClusterVersion - kReleasesBeforeBudgets + 1 == kv::kVersionWithBudgets);
 
 class KvUpgrade final : public RunPart {
  public:
@@ -24,15 +25,15 @@ class KvUpgrade final : public RunPart {
 
   void applied(GroupId group, const raft::Entry& entry) override {
     const uint32_t version = map_.cluster_version();
-    for (uint32_t n = 1; n <= nodes_.founders() && version >= node::kClusterVersion; ++n)
-      if (cluster_.runs_previous_release(n) && cluster_.is_serving(n))
+    for (uint32_t n = 1; n <= nodes_.founders(); ++n)
+      if (cluster_.config(n).cluster_version < version && cluster_.is_serving(n))
         report("upgrade", "the cluster version has risen while n{} runs the previous release", n);
     if (version >= node::kClusterVersion || entry.kind != raft::EntryKind::kData) return;
     auto too_early = [&](std::string_view part) {
       report("upgrade", "entry {} of group {} has {} before the cluster version has risen", entry.index, group, part);
     };
     if (auto batch = kv::BatchReader::open(*entry.payload);
-        batch && batch->header().cluster_version >= node::kClusterVersion)
+        batch && batch->header().cluster_version > std::max(version, kv::kVersionWithDatabases))
       too_early("a batch of the new version");
     for (std::string error; const auto& args : commands_of(entry)) {
       const kv::CommandSpec* spec = kv::store_commands().check(args, error, kv::Sender::kNode);
@@ -41,7 +42,8 @@ class KvUpgrade final : public RunPart {
   }
 
  private:
-  // Through all nodes in turn. Each succeeds once the cluster has version 3. Version 4 has no new command.
+  // Through all nodes in turn. Each succeeds once the cluster has version 3. Later versions are judged by their
+  // batches.
   Result<void> try_new_commands(Env& env) const {
     using namespace std::string_literals;
     const std::string payload = "\x00\x01\x76\x0a\x00\x91\x08\xce\xb2\x19\x38\x8a\xce"s;  // the string "v"
