@@ -37,7 +37,8 @@
 //
 //   A command:
 //        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it, 8 has permissions;
-//                from cluster version 4 on: 16 the earlier commands are of other clients
+//                from cluster version 4 on: 16 the earlier commands are of other clients;
+//                from cluster version 5 on: 32 a script that runs on a full disk (script_host.h)
 //        1    1  database; other than 0 only from cluster version 2 on
 //        2    2  reserved, 0
 //        4    4  number of arguments, including the name; at least 1
@@ -68,6 +69,7 @@ inline constexpr uint8_t kBatchVersion = 3;
 inline constexpr uint32_t kVersionWithDatabases = 2;  // a cluster version
 inline constexpr uint32_t kVersionWithBudgets = 4;    // the same
 inline constexpr uint32_t kVersionWithPages = 4;      // the same
+inline constexpr uint32_t kVersionWithDraining = 5;   // the same
 inline constexpr size_t kBatchHeaderBytes = 72;       // at most
 inline constexpr size_t kBatchCommandBytes = 32;      // of a command, without its arguments
 
@@ -103,7 +105,13 @@ struct BatchHeader {
   bool operator==(const BatchHeader&) const = default;
 };
 
-enum BatchFlag : uint8_t { kInTransaction = 1, kFirstOfTransaction = 2, kLastOfTransaction = 4, kNextClient = 16 };
+enum BatchFlag : uint8_t {
+  kInTransaction = 1,
+  kFirstOfTransaction = 2,
+  kLastOfTransaction = 4,
+  kNextClient = 16,
+  kOnFullDisk = 32
+};
 
 // The fields of a command beside its arguments, as in the format above.
 struct CommandMeta {

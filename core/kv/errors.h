@@ -19,6 +19,9 @@ inline constexpr std::string_view kOverflow = "ERR increment or decrement would 
 inline constexpr std::string_view kNotAFloat = "ERR value is not a valid float";
 inline constexpr std::string_view kNotFinite = "ERR increment would produce NaN or Infinity";
 inline constexpr std::string_view kOutOfMemory = "OOM command not allowed when used memory > 'maxmemory'.";
+// Begins with OOM, because clients know that prefix to mean that nothing was executed.
+inline constexpr std::string_view kDiskIsFull =
+    "OOM disk full: a node of this shard is nearly out of space; reads and deletions still work";
 inline constexpr std::string_view kStringTooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 inline constexpr std::string_view kKeyTooLong = "ERR key exceeds maximum allowed size of 65535 bytes";
 static_assert(limits::kMaxKeyBytes == 65535);

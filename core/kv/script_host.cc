@@ -77,6 +77,13 @@ void publish_in_script(Args args, bool is_sharded, RunningUnit& unit, std::strin
 
 bool lists_names(const CommandSpec& spec) { return spec.name == "keys" || spec.name == "scan"; }
 
+// For a command that runs on a full disk. Such a write returns the elements that it has taken, or their number.
+bool has_removed_data(const CommandSpec& spec, std::string_view reply) {
+  constexpr std::string_view kNothing[] = {"-", "+", "_", ":0", "$-1", "*-1", "*0", "~0"};
+  return spec.is(kWrite) && !spec.is(kMayExpire) &&
+         std::ranges::none_of(kNothing, [&](std::string_view start) { return reply.starts_with(start); });
+}
+
 // The commands of connections that scripts have too, with a row for each arity.
 constexpr CommandSpec kAlsoInScripts[] = {
     {"echo", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
@@ -93,6 +100,7 @@ constexpr CommandSpec kAlsoInScripts[] = {
 ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
     : unit_(unit),
       may_write_(may_write),
+      may_add_(!unit.is_on_full_disk),
       shows_calls_(unit.table.cache()->script_watcher != nullptr && unit.table.cache()->script_watcher->wants_words()),
       priced_before_(unit.table.meter.priced()),
       work_before_(unit.table.meter.work()) {
@@ -145,7 +153,7 @@ bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
   return unit_.obstacle.has_value();
 }
 
-// Appends no reply if a listing must be made first, or at an obstacle.
+// Appends no reply if a listing must be made first, at an obstacle, or for lack of room.
 void ScriptHost::execute(Args args, std::string& reply) {
   const CommandSpec* spec = find(args, reply);
   if (spec == nullptr) return;
@@ -154,6 +162,8 @@ void ScriptHost::execute(Args args, std::string& reply) {
   if (meets_obstacle(*spec, args)) return;
   if (unit_.cluster_version < 4 && spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
+  lacks_room_ = !may_add_ && spec->is(kDenyOom) && !spec->is(kDrains);
+  if (lacks_room_) return;
   unit_.script_calls.add(*spec, args, unit_.table.database, shows_calls_);
   if (unit_.table.is_private && lists_names(*spec)) {
     if (++listings_ <= limits::kMaxScriptListings) unit_.list_all_shards(*spec, args, reply);
@@ -163,7 +173,9 @@ void ScriptHost::execute(Args args, std::string& reply) {
   if (spec->lists()) return list(*spec, args, reply);
   if (spec->publishes() && unit_.cluster_version >= kVersionWithBudgets)
     return publish_in_script(args, spec->publishes_sharded(), unit_, reply);
+  const size_t begin = reply.size();
   unit_.execute(*spec, args, reply);
+  may_add_ = may_add_ || has_removed_data(*spec, std::string_view(reply).substr(begin));
 }
 
 // A script can store an error's text. So in an entry of an earlier cluster version, a newer command must fail exactly

@@ -4,6 +4,9 @@
 // may go on for as many commands as it has called already, with the key absent and without effects. That finds more
 // missing keys, so a script over n cold keys usually runs log n times and not n times. If
 // the runs take long all the same, the unit restarts in a lane (lane.h).
+//
+// On a full disk, a script may add data only after it has removed some, as a worker does that takes a job and notes it
+// as active. Otherwise the script is abandoned and undone.
 #pragma once
 
 #include "core/kv/acl/permissions.h"
@@ -24,6 +27,8 @@ class ScriptHost final : public script::Host {
   Permission check(Args args) override;
   bool spend(uint64_t lua_work) override;
 
+  bool lacks_room() const { return lacks_room_; }  // the script was abandoned for a full disk
+
  private:
   bool is_over_budget() const;
   bool has_run_too_long() const;
@@ -39,6 +44,8 @@ class ScriptHost final : public script::Host {
 
   RunningUnit& unit_;
   bool may_write_;
+  bool may_add_;
+  bool lacks_room_ = false;
   bool shows_calls_;
   std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
   uint64_t priced_before_;                       // of the meter, when the script began

@@ -475,6 +475,7 @@ void StateMachine::execute(Attempt& attempt, const MachineCall& call) {
   const size_t begin = call.out.size();
   unit_.begin_command(command_.meta.database, attempt.position + reply_ends_.size(), mix(call.own_id.value));
   unit_.permissions = command_.meta.permissions;
+  unit_.is_on_full_disk = (command_.meta.flags & kOnFullDisk) != 0;
   if (!spec->is(kRead))
     execute_write(*spec, attempt, call.out);
   else if (attempt.is_heard && begin <= tuning.reply_bytes)

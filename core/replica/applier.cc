@@ -17,6 +17,7 @@ bool imitates_refusal(kv::Execution execution, std::string_view reply) {
                                          "-MOVED", "-OOM",         "-TRYAGAIN",  "-UNCERTAIN"};
   if (!reply.starts_with('-') || execution == kv::Execution::kRefused) return false;
   if (execution == kv::Execution::kRepeated && reply.starts_with("-EXPIRED the reply was too long")) return false;
+  if (reply.substr(1).starts_with(kv::kDiskIsFull)) return false;  // run_script() marks an imitation itself
   return std::ranges::count(kCodes, reply.substr(0, reply.find_first_of(" \r"))) != 0 ||
          reply.starts_with("-ERR session ") || reply.starts_with("-ERR max number of clients");
 }

@@ -27,10 +27,6 @@ constexpr size_t kCollectionShare = 4;
 constexpr size_t kIntakeShare = 32;
 constexpr size_t kLeastBufferedBytes = 4 * limits::kMaxCommandBytes;
 
-// Begins with OOM, because clients know that prefix to mean that nothing was executed.
-constexpr std::string_view kDiskIsFull =
-    "OOM disk full: a node of this shard is nearly out of space; reads and deletions still work";
-
 size_t measured_target(size_t budget) { return budget - std::min(kUnmeasuredBytes, budget / 5); }
 
 // In a joint configuration, of both the old and the new voters.
@@ -44,7 +40,7 @@ bool is_majority(const shard::Shard& shard, const auto& counts) {
 }
 
 // kMemoryFull if a voter of the shard has that flag. kDiskFull if one has that, and the voters that are alive and have
-// room are no majority.
+// room are no majority. The same holds for kReserveLow.
 uint8_t flags_of_voters(const Server& server, const shard::Shard& shard) {
   const auto flags_of = [&](NodeId node) {
     return node == server.identity.node ? server.memory.own_flags() : server.peers.map_gossip.memory_flags_of(node);
@@ -55,6 +51,10 @@ uint8_t flags_of_voters(const Server& server, const shard::Shard& shard) {
   uint8_t flags = 0;
   for (const shard::Member& member : shard.configuration())
     if (member.role != shard::Role::kLearner) flags |= flags_of(member.replica.node);
+  const auto has_reserve = [&](NodeId node) {
+    return (flags_of(node) & kReserveLow) == 0 && server.peers.liveness.seems_alive(node);
+  };
+  if (!is_majority(shard, has_reserve)) return flags & (kMemoryFull | kDiskFull | kReserveLow);
   return flags & (is_majority(shard, has_room) ? kMemoryFull : kMemoryFull | kDiskFull);
 }
 
@@ -65,9 +65,10 @@ uint8_t flags_by_leader(const Server& server, const shard::Shard& shard) {
     return member.replica.node == server.identity.node || server.peers.liveness.is_neighbour(member.replica.node);
   });
   const uint8_t flags = server.peers.map_gossip.memory_flags_of(shard.last_report.leader);
-  return (flags & (hears_all ? kVoterFull : kVoterFull | kVoterDiskFull)) >> 1;
+  return (flags & (hears_all ? kVoterFull : kVoterFull | kVoterDiskFull | kVoterReserveLow)) >> 1;
 }
-static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1);
+static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1 &&
+              kVoterReserveLow == kReserveLow << 1);
 
 }  // namespace
 
@@ -173,6 +174,7 @@ uint8_t MemoryBudget::own_flags() const {
   if (const Instant now = env_.clock.now(); now >= flagged_at_ + kMeasureInterval) {
     flagged_at_ = now;
     flags_ = env_.disk.free_bytes() < needed_room() ? kDiskFull : 0;
+    if (flags_ != 0 && env_.disk.free_bytes() + reserve_.bytes() < working_room() / 2) flags_ |= kReserveLow;
     if (limit_ != 0 && session_bytes() > limit_ / 2) flags_ |= kMemoryFull;
   }
   return flags_;
@@ -274,7 +276,8 @@ uint8_t memory_flags(const Server& server) {
   return flags;
 }
 
-std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args) {
+std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args,
+                                            uint8_t* batch_flags) {
   if (!spec.is(kv::kDenyOom) || !server.ready) return std::nullopt;
   const uint8_t own = server.memory.own_flags();
   // Without writes, the review that logs the full disk and makes room would come only seconds later.
@@ -289,9 +292,14 @@ std::optional<std::string> refusal_for_room(const Server& server, const kv::Comm
   if (kv::slot_of_command(spec, args, server.map.map().rules()) == kv::kNoSlot)
     look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : server.map.map().owner_of(0));
   kv::for_each_key(spec, args, [&](std::string_view key) { look_at(server.map.map().owner_of_key(key)); });
-  if (flags == 0) return std::nullopt;
+  if (flags == 0 || (flags == kDiskFull && spec.is(kv::kDrains))) return std::nullopt;
+  if (flags == kDiskFull && spec.is(kv::kScript) && batch_flags != nullptr &&
+      server.map.map().cluster_version() >= kv::kVersionWithDraining) {
+    *batch_flags |= kv::kOnFullDisk;
+    return std::nullopt;
+  }
   server.env.trace.reached((flags & kDiskFull) != 0 ? Probe::disk_full_refused : Probe::out_of_memory_refused);
-  return std::string((flags & kDiskFull) != 0 ? kDiskIsFull : kv::kOutOfMemory);
+  return std::string((flags & kDiskFull) != 0 ? kv::kDiskIsFull : kv::kOutOfMemory);
 }
 
 }  // namespace mneme::node

@@ -11,6 +11,9 @@
 //   - while the sessions of a voter, which always stay in memory, take half of its budget.
 // Every ping tells both, so the node that receives a write knows them of all voters. Deletions are never refused.
 //
+// Only its execution shows whether a script deletes, so on a full disk a script enters the log with kv::kOnFullDisk.
+// Such scripts can add data, so they get only half of the reserve. The other half stays for plain deletions.
+//
 // Before cluster version 4 a collection is loaded as a whole, so it may take a quarter of the budget. The leader writes
 // that limit into each entry (core/kv/batch.h), so all replicas refuse the same writes.
 #pragma once
@@ -42,6 +45,8 @@ enum MemoryFlag : uint8_t {
   kDiskFull = 4,    // of the sender
   // A shard that the sender leads has no majority with room on its disks.
   kVoterDiskFull = 8,
+  kReserveLow = 16,       // the sender has less than half of its working room
+  kVoterReserveLow = 32,  // like kVoterDiskFull
 };
 
 // Owns the budget, and divides it among the cache and the memory of clients.
@@ -63,7 +68,7 @@ class MemoryBudget {
   uint64_t working_room() const;
   // With less free space, the disk counts as full: the reserve's margin, and the working room that the reserve lacks.
   uint64_t needed_room() const;
-  // kMemoryFull and kDiskFull, determined at most every 100 ms, and after each review.
+  // kMemoryFull, kDiskFull and kReserveLow, determined at most every 100 ms, and after each review.
   uint8_t own_flags() const;
 
   // Must be called once before the replicas are opened.
@@ -106,6 +111,8 @@ class MemoryBudget {
 uint8_t memory_flags(const Server& server);
 
 // The text of an error reply, if the command must be refused. Only commands with the flag kDenyOom are.
-std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args);
+// `batch_flags`: if not null, gets kv::kOnFullDisk for a script that may run with that flag.
+std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args,
+                                            uint8_t* batch_flags = nullptr);
 
 }  // namespace mneme::node

@@ -184,13 +184,16 @@ std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& sp
 
 void RespSession::add_data_command(const kv::CommandSpec& spec, Args args) {
   if (!server_.ready) return batch_.answer_error(kStarting);
-  if (const auto refusal = refusal_for_room(server_, spec, args)) return batch_.answer_error(*refusal);
+  uint8_t flags = 0;
+  if (const auto refusal = refusal_for_room(server_, spec, args, &flags)) return batch_.answer_error(*refusal);
   if (auto moved = redirect(server_, client_, spec, args)) return batch_.answer_error(*moved);
   if (const auto refusal = numbering_.refusal()) return batch_.answer_error(*refusal);
   // A session keeps one reply for each number, so a numbered command makes one attempt and does not wait.
   if (spec.is(kv::kBlocking) && !numbering_.has_number() && BlockingCommand::parse(spec, args))
     return block(spec, args);
-  batch_.add_for_shard(spec, args, numbering_.take());
+  kv::CommandMeta meta = numbering_.take();
+  meta.flags |= flags;
+  batch_.add_for_shard(spec, args, meta);
 }
 
 void RespSession::open_or_close_session(const kv::CommandSpec& spec, Args args) {

@@ -315,7 +315,7 @@ void trim_list(Args args, Store& store, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> list_commands() {
-  constexpr uint64_t kMoves = kGrow | kReturnsValues;
+  constexpr uint64_t kMoves = kDrains | kGrow | kReturnsValues;
   constexpr uint64_t kWaits = kBlocking | kNoScript;
   // clang-format off
   static constexpr CommandSpec kRows[] = {

@@ -3,6 +3,7 @@
 
 #include "core/base/text.h"
 #include "core/kv/commands/rows.h"
+#include "core/kv/errors.h"
 #include "core/kv/execute.h"
 #include "core/kv/script_host.h"
 #include "core/kv/work.h"
@@ -134,10 +135,17 @@ void run_script(const script::Invocation& invocation, script::Traits traits, boo
     return put_error(out, "ERR script not executed, because earlier scripts of the pipeline exceeded their budget");
   const RunningUnit::Savepoint savepoint = unit.savepoint();
   ScriptHost host(unit, !read_only && !traits.no_writes);
+  const size_t begin = out.size();
   const script::Ending ending = unit.table.cache()->interpreter().run(invocation, host, out);
   unit.lacks_writes = unit.must_wait();
+  // A client would take this error for a refusal, and repeat the script's writes.
+  if (const std::string_view reply = std::string_view(out).substr(begin);
+      unit.cluster_version >= kVersionWithDraining && reply.starts_with('-') &&
+      reply.substr(1).starts_with(kDiskIsFull))
+    out.insert(begin + 1, "ERR script: ");
   if (ending == script::Ending::kReturned) return;
   unit.undo_to(savepoint);
+  if (host.lacks_room()) return put_error(out, kDiskIsFull);
   ++unit.overruns;
   if (ending == script::Ending::kAbandoned)
     put_error(out, "ERR script exceeded its budget: its commands read, write or list too much; it had no effect");
@@ -153,7 +161,7 @@ std::span<const CommandSpec> script_commands() {
     {"script", -2, kLocal | kContainer | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Commands about scripts"},
     {"script|exists", -3, kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Tells which scripts all shards know", has_scripts, {.gather = Gather::kAllHave}},
     {"script|flush", -2, kWrite | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Forgets all scripts", flush_scripts, {.gather = Gather::kAllOk}},
-    {"script|load", 3, kGrow | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Makes a script known on all nodes", load_script, {.gather = Gather::kAny}},
+    {"script|load", 3, kGrow | kDrains | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Makes a script known on all nodes", load_script, {.gather = Gather::kAny}},
     {"script|show", 3, kNoScript | kLongReply | kVersion4, 0, 0, 0, "scripting", "8.0.0", "Returns the source of a loaded script", show_script},
   };
   // clang-format on

@@ -109,6 +109,7 @@ class PrivateTable final : private Lane {
     if (spec->is(kInternal)) return "+OK\r\n";  // a guard of WATCH, which its lender has checked
     running_.begin_command(meta.database, position, mix(unit.pick + position));
     running_.permissions = meta.permissions;
+    running_.is_on_full_disk = (meta.flags & kOnFullDisk) != 0;
     try {
       auto before = std::tuple(running_.savepoint(), running_.overruns, table_.database, table_.pick);
       running_.execute(*spec, args, reply);
