@@ -273,6 +273,14 @@ Result<void> complete(const NodeFlags& flags, bool listen_given, Env& env, node:
   return {};
 }
 
+Result<void> take_sentinel_address(const NodeFlags& flags, node::Config& config) {
+  if (flags.sentinel.empty()) return {};
+  config.sentinel = TRY(parse_address_of("--sentinel", flags.sentinel));
+  if (config.sentinel.port == 0 || config.sentinel == config.listen || flags.sentinel == flags.admin)
+    return impossible("--sentinel needs a port of its own, such as 26379");
+  return check_access(flags, config, config.sentinel);
+}
+
 // False also if the directory cannot be read, which open_disk() reports.
 bool lacks_identity(const std::string& data) {
   return std::ranges::all_of(std::array{"/identity", "/identity-copy"}, [&](const char* file) {
@@ -292,6 +300,7 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
   if (!flags.admin.empty() && TRY(parse_address_of("--admin", flags.admin)) == config.listen && config.listen.port != 0)
     return impossible("--admin has the address on which the node listens for clients; give it a port of its own");
   TRY(check_access(flags, config, config.listen));
+  TRY(take_sentinel_address(flags, config));
   if (!config.id && !config.cluster.empty() && lacks_identity(flags.data))
     return impossible(
         "--id is needed at the first start, while the data directory has no file identity; give the id that this node "
@@ -332,6 +341,7 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
     });
     auto listening = [&](const env::Address& bound) {
       allowed = check_access(flags, config, bound);
+      if (allowed && !flags.sentinel.empty()) allowed = check_access(flags, config, config.sentinel);
       if (!allowed) return scope.cancel();
       if (const auto mode = static_cast<mode_t>(std::stoi(flags.unix_socket_mode, nullptr, 8));
           !config.unix_socket.empty() && ::chmod(config.unix_socket.c_str(), mode) != 0)

@@ -152,6 +152,7 @@ struct Config {
   bool led_keyspace = false;
   bool appears_standalone = false;       // clients are told of one server, whatever the cluster has
   std::string master_name = "mymaster";  // for clients of Sentinel (core/service/sentinel/sentinel.h)
+  env::Address sentinel;                 // a further port, which is only a Sentinel; no host: none
   std::string unix_socket;               // a path at which clients can connect, too; empty: none
   std::string notify_keyspace_events;    // the letters of a kv::EventFilter, until CONFIG SET replaces them
 

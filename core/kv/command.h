@@ -97,6 +97,7 @@ enum CommandFlag : uint64_t {
   kStaleUsers = uint64_t{1} << 43,      // with kAdmin: does not wait until the node knows the current users
   kBeforeFounding = uint64_t{1} << 44,  // the same, but only while the node is in no cluster
   kAwaitsReplicas = uint64_t{1} << 48,  // outside of transactions, waits for the count that it asks for
+  kForSentinels = uint64_t{1} << 52,    // allowed on the Sentinel port, like the group "connection" and kForSubscribers
 };
 
 // Usual combinations of flags.

@@ -19,6 +19,7 @@
 #include "core/service/reconciler.h"
 #include "core/service/resp_session.h"
 #include "core/service/router.h"
+#include "core/service/sentinel/ports.h"
 #include "core/service/sentinel/sentinel.h"
 #include "core/service/server.h"
 #include "core/service/session/client_commands.h"
@@ -84,7 +85,7 @@ class Node {
   Result<void> run(const Listening& listening, Ending* ending);
 
  private:
-  Result<void> listen();
+  Result<std::unique_ptr<env::Listener>> listen(const env::Address& address);
   Result<void> accept(env::Listener& listener, fiber::Scope& scope);
   void serve(Connection& connection);
   Result<std::string> answer(std::string_view question);
@@ -111,7 +112,8 @@ class Node {
                                .take_wait_notice = std::bind_front(&Waiters::take_notice, &server_.waiters),
                                .respond = std::bind_front(&Node::answer, this)};
   std::unique_ptr<env::Listener> listener_;
-  std::unique_ptr<env::Listener> unix_listener_;  // may be null
+  std::unique_ptr<env::Listener> unix_listener_;      // may be null
+  std::unique_ptr<env::Listener> sentinel_listener_;  // may be null
 };
 
 Usage Node::usage() {
@@ -142,13 +144,10 @@ Usage Node::usage() {
 }
 
 // Waits for the node's own name: an orchestrator may publish it only after the process has started.
-Result<void> Node::listen() {
+Result<std::unique_ptr<env::Listener>> Node::listen(const env::Address& address) {
   for (std::string complaint;; env_.clock.sleep_for(env_.scheduler, kLookupPause)) {
-    auto listener = env_.network.listen(config_.listen);
-    if (listener || listener.error().code != ErrorCode::kUnavailable) {
-      listener_ = TRY(std::move(listener));
-      return {};
-    }
+    auto listener = env_.network.listen(address);
+    if (listener || listener.error().code != ErrorCode::kUnavailable) return listener;
     if (std::exchange(complaint, listener.error().message) != listener.error().message)
       env::log(env_.trace, env::Level::kWarn, "node", "{}; trying again until it works", complaint);
   }
@@ -157,6 +156,7 @@ Result<void> Node::listen() {
 Result<void> Node::accept(env::Listener& listener, fiber::Scope& scope) {
   for (;;) {
     auto connection = Connection::accept(server_, TRY(listener.accept()));
+    connection->client().is_on_sentinel_port = &listener == sentinel_listener_.get();
     scope.spawn("connection", [this, connection] { serve(*connection); });
   }
 }
@@ -165,6 +165,7 @@ void Node::serve(Connection& connection) {
   std::string first;
   if (!connection.read_first(first)) return;
   const auto protocol = protocol::detect(static_cast<uint8_t>(first[0]));
+  if (connection.client().is_on_sentinel_port && protocol != protocol::Protocol::kResp) return;
   switch (protocol) {
     case protocol::Protocol::kPeer:
       return peers_.serve(connection.stream(), std::move(first), services_, [&] { connection.is_peer(); });
@@ -188,6 +189,7 @@ Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
   if (question.starts_with(kClientsQuestion)) return answer_about_clients(server_, question);
   if (question.starts_with(kReplicasQuestion)) return answer_about_replicas(server_, question);
+  if (question.starts_with(kSentinelPortQuestion)) return answer_about_sentinel_port(server_);
   return server_.channels.answer(question);
 }
 
@@ -249,12 +251,14 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
       });
     TRY(server_.clients.check_descriptors());
     if (config_.monitored) scope.spawn("census", [this] { server_.census.run(server_); });
-    TRY(listen());
+    listener_ = TRY(listen(config_.listen));
+    if (!config_.sentinel.host.empty()) sentinel_listener_ = TRY(listen(config_.sentinel));
     if (!config_.unix_socket.empty()) unix_listener_ = TRY(env_.network.listen({config_.unix_socket}));
     if (listening) listening(listener_->address());
     env_.scheduler.throw_if_cancelled();
     scope.spawn("accept", [this, &scope] { return accept(*listener_, scope); });
     if (unix_listener_) scope.spawn("accept", [this, &scope] { return accept(*unix_listener_, scope); });
+    if (sentinel_listener_) scope.spawn("accept", [this, &scope] { return accept(*sentinel_listener_, scope); });
     peers_.start(scope);
     const bool is_new = !identity_.founded();
     if (is_new) TRY(config_.founders.empty() ? membership_.enter() : discovery_.enter());
@@ -285,6 +289,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("waiters", [this] { server_.waiters.run(); });
     scope.spawn("events", [this] { server_.channels.notifier.run(); });
     scope.spawn("sentinel", [this] { announce_masters(server_); });
+    if (sentinel_listener_) scope.spawn("sentinel ports", [this] { follow_sentinel_ports(server_); });
     scope.spawn("tracker", [this] { server_.tracker.run(); });
     scope.spawn("memory", [this] { return server_.memory.run(); });
     scope.spawn("reserve", [this] { return server_.reserve.run(); });

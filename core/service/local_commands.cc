@@ -18,6 +18,7 @@
 #include "core/service/observe/monitor.h"
 #include "core/service/observe/readings.h"
 #include "core/service/resp_session.h"
+#include "core/service/sentinel/sentinel.h"
 #include "core/service/status.h"
 #include "core/service/topology.h"
 
@@ -81,9 +82,9 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
   put_bulk(out, "id");
   put_integer(out, static_cast<int64_t>(client.id));
   put_bulk(out, "mode");
-  put_bulk(out, server.clustered() ? "cluster" : "standalone");
+  put_bulk(out, client.is_on_sentinel_port ? "sentinel" : server.clustered() ? "cluster" : "standalone");
   put_bulk(out, "role");
-  put_bulk(out, "master");
+  put_bulk(out, client.is_on_sentinel_port ? "sentinel" : master_in_info(server) ? "replica" : "master");
   put_bulk(out, "modules");
   put_array(out, 0);
   if (server.zone.empty()) return;
@@ -91,13 +92,7 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
   put_bulk(out, server.zone);
 }
 
-// A master without replicas, as in INFO: replication offset 0, no replicas.
-void role(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) {
-  put_array(out, 3);
-  put_bulk(out, "master");
-  put_integer(out, 0);
-  put_array(out, 0);
-}
+void role(Server& server, Client& client, Args /*args*/, std::string& out) { put_role(server, client, out); }
 
 void config_resetstat(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
   reset_stats(server);
@@ -189,8 +184,9 @@ void config_rewrite(Server& /*server*/, Client& /*client*/, Args /*args*/, std::
   put_error(out, "ERR a node does not write its configuration; edit the file of --config");
 }
 
-void info(Server& server, Client& /*client*/, Args args, std::string& out) {
-  protocol::put_verbatim(out, "txt", info_text(server, args.subspan(1)));
+void info(Server& server, Client& client, Args args, std::string& out) {
+  const auto text_of = client.is_on_sentinel_port ? sentinel_info_text : info_text;
+  protocol::put_verbatim(out, "txt", text_of(server, args.subspan(1)));
 }
 
 void memory_report(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
@@ -296,7 +292,7 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"echo", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Returns its argument", echo},
     {"function|kill", 2, kAnywhere | kNoScript, 0, 0, 0, "scripting", "7.0.0", "Finds no function, because each ends within its budget", kill_script},
     {"hello", -1, kAnywhere | kNoScript | kFast | kNoAuth | kNoMulti | kAfterEarlier, 0, 0, 0, "connection", "6.0.0", "Chooses the protocol version", hello, {.secrets_from = 2}},
-    {"info", -1, kAnywhere | kDangerous | kAfterEarlier, 0, 0, 0, "server", "1.0.0", "Describes the server", info},
+    {"info", -1, kAnywhere | kDangerous | kAfterEarlier | kForSentinels, 0, 0, 0, "server", "1.0.0", "Describes the server", info},
     {"memory|malloc-stats", 2, kAnywhere | kNoScript, 0, 0, 0, "server", "4.0.0", "Describes the memory of this node", memory_report},
     {"memory|stats", 2, kAnywhere | kNoScript, 0, 0, 0, "server", "4.0.0", "Returns the parts of this node's memory", memory_stats},
     {"mneme.status", 1, kAnywhere | kAdmin | kNoScript | kStaleUsers, 0, 0, 0, "mneme", "0.1.0", "Describes this node and its groups as JSON", status},
@@ -304,7 +300,7 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"ping", -1, kLocal | kFast | kForSubscribers, 0, 0, 0, "connection", "1.0.0", "Returns PONG or its argument", ping},
     {"readonly", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets this node answer reads itself; they stay linearizable", read_from_replicas<true>, {.subject = acl::categories({"connection"})}},
     {"readwrite", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets leaders answer reads again", read_from_replicas<false>, {.subject = acl::categories({"connection"})}},
-    {"role", 1, kAnywhere | kNoScript | kFast | kDangerous, 0, 0, 0, "server", "2.8.12", "Returns the role, which is always master", role, {.subject = acl::categories({"admin"})}},
+    {"role", 1, kAnywhere | kNoScript | kFast | kDangerous | kForSentinels, 0, 0, 0, "server", "2.8.12", "Returns the role under which Sentinel lists this node", role, {.subject = acl::categories({"admin"})}},
     {"script|kill", 2, kAnywhere | kNoScript, 0, 0, 0, "scripting", "2.6.0", "Finds no script, because each ends within its budget", kill_script},
     {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Chooses one of the 16 databases", select, {.find_databases = acl::database_at<1>, .transaction = TransactionEffect::kSelectsDatabase}},
     {"shutdown", -1, kAnywhere | kAdmin | kNoScript | kNoMulti, 0, 0, 0, "server", "1.0.0", "Refused; a node stops on SIGTERM", shut_down},

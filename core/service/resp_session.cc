@@ -14,6 +14,7 @@
 #include "core/service/blocking/waiter.h"
 #include "core/service/commands.h"
 #include "core/service/observe/monitor.h"
+#include "core/service/sentinel/ports.h"
 #include "core/service/session/replica_count.h"
 #include "core/service/session/version_gate.h"
 #include "core/service/topology.h"
@@ -172,6 +173,8 @@ std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& sp
   if (auto refusal = refusal_for_user(server_, client_, spec, args, transaction_.is_open() ? "multi" : "toplevel",
                                       transaction_.database()))
     return refusal;
+  if (client_.is_on_sentinel_port)
+    if (auto refusal = refusal_on_sentinel_port(spec)) return refusal;
   if (client_.only_listens() && !spec.is(kv::kForSubscribers))
     return fmt::format(
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "

@@ -75,6 +75,7 @@ struct Client {
   Subscriber* subscriber = nullptr;  // of each Redis client
   Tracking* tracking = nullptr;      // while CLIENT TRACKING is on
   bool is_monitor = false;
+  bool is_on_sentinel_port = false;
   uint64_t written_slots = 0;                    // for WAIT; see session/replica_count.h
   std::shared_ptr<BackupPin> backup_pin;         // of MNEME.BACKUP PIN
   std::shared_ptr<ClusterBarrier> backup_pause;  // of MNEME.BACKUP PAUSE
@@ -138,12 +139,15 @@ struct Server {
   Monitors monitors{env, clients, *storage.cache, stats, latency};
   std::string zone = config.rack;                            // that clients are told
   std::map<std::string_view, std::string> ignored_settings;  // as CONFIG SET has changed them
+  std::map<NodeId, std::string> sentinel_ports;              // HOST:PORT of other nodes; empty: the node has none
   std::optional<Instant> cross_slot_logged_at;
 };
 
 // The text of INFO for the named sections, in any case; "all" and "everything" name all. No name, or "default", leaves
 // out those with a line per command.
 std::string info_text(const Server& server, kv::Args sections);
+// The same on the port of --sentinel.
+std::string sentinel_info_text(const Server& server, kv::Args sections);
 
 // Sets the counters of INFO back to 0.
 void reset_stats(Server& server);

@@ -323,6 +323,10 @@ std::span<const Row> rows() {
        .value = Text{&Config::master_name},
        .help = "name for which clients of Sentinel ask; the same on all nodes",
        .check = check_master_name},
+      {.flag = "--sentinel",
+       .value = Text{&NodeFlags::sentinel},
+       .help = "HOST:PORT that is only a Sentinel, for clients that check roles; with\n"
+               "it, INFO and HELLO call all nodes but one replicas"},
       {.flag = "--unixsocket",
        .value = Text{&Config::unix_socket, "PATH"},
        .help = "Unix socket at which clients can connect, too, without TLS",

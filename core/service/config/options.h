@@ -37,6 +37,7 @@ struct NodeFlags {
   uint64_t id = 0;
   std::string listen = "127.0.0.1:6399";
   std::string advertise;
+  std::string sentinel;
   std::vector<std::string> cluster;
   std::vector<std::string> join;
   std::vector<std::string> founders;

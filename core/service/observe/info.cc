@@ -7,6 +7,7 @@
 #include "core/kv/commands/libraries.h"
 #include "core/service/blocking/waiter.h"
 #include "core/service/observe/readings.h"
+#include "core/service/sentinel/sentinel.h"
 #include "core/service/server.h"
 
 namespace mneme::node {
@@ -45,20 +46,22 @@ class Fields {
   std::string& out_;
 };
 
+template <bool is_sentinel>
 void put_server(const Server& server, Fields field) {
+  const std::string_view mode = is_sentinel ? "sentinel" : server.clustered() ? "cluster" : "standalone";
   field("redis_version", "7.2.4");
   field("redis_git_sha1", "00000000");
   field("server_name", "mneme");
   field("mneme_version", MNEME_VERSION);
-  field("redis_mode", server.clustered() ? "cluster" : "standalone");
-  field("server_mode", server.clustered() ? "cluster" : "standalone");
+  field("redis_mode", mode);
+  field("server_mode", mode);
   field("arch_bits", 8 * sizeof(void*));
   const uint64_t process = fold(server.identity.incarnation.value, static_cast<uint64_t>(server.started_wall_ms));
   field("run_id",
         fmt::format("{:016x}{:016x}{:08x}", server.identity.cluster.value, process, server.identity.node.value));
   if (server.config.process_usage) field("process_id", server.config.process_usage().id);
   field("availability_zone", server.zone);
-  field("tcp_port", server.config.listen.port);
+  field("tcp_port", is_sentinel ? server.config.sentinel.port : server.config.listen.port);
   field("server_time_usec", server.env.clock.wall().ms * 1000);
   field("uptime_in_seconds", (server.env.clock.now() - server.started) / 1s);
   field("uptime_in_days", (server.env.clock.now() - server.started) / 24h);
@@ -228,9 +231,24 @@ size_t groups_led(const Server& server) {
   return led;
 }
 
-// Every node accepts writes. StackExchange.Redis refuses to send them to a node that calls itself a slave.
-void put_replication(const Server& /*server*/, Fields field) {
-  field("role", "master");
+void put_sentinel(const Server& server, Fields field) {
+  const std::string master = master_summary(server);
+  field("sentinel_masters", master.empty() ? 0 : 1);
+  field("sentinel_tilt", 0);
+  if (!master.empty()) field("master0", master);
+}
+
+void put_replication(const Server& server, Fields field) {
+  const std::optional<Endpoint> master = master_in_info(server);
+  field("role", master ? "slave" : "master");
+  if (master) {
+    field("master_host", master->host);
+    field("master_port", master->port);
+    field("master_link_status", "up");
+    field("master_sync_in_progress", 0);
+    field("slave_repl_offset", 0);
+    field("slave_read_only", 0);
+  }
   field("connected_slaves", 0);
   field("master_repl_offset", 0);
 }
@@ -346,7 +364,7 @@ struct Section {
   bool is_default = true;
 };
 constexpr Section kSections[] = {
-    {"server", "Server", put_server},
+    {"server", "Server", put_server<false>},
     {"clients", "Clients", put_clients},
     {"memory", "Memory", put_memory},
     {"persistence", "Persistence", put_persistence},
@@ -361,6 +379,27 @@ constexpr Section kSections[] = {
     {"cluster", "Cluster", put_cluster},
     {"keyspace", "Keyspace", put_keyspace},
 };
+constexpr Section kSentinelSections[] = {
+    {"server", "Server", put_server<true>},
+    {"clients", "Clients", put_clients},
+    {"sentinel", "Sentinel", put_sentinel},
+};
+
+std::string text_of_sections(const Server& server, std::span<const Section> known, kv::Args sections) {
+  auto named = [&](std::string_view name) {
+    return std::ranges::any_of(sections, [&](std::string_view word) { return equals_ignoring_case(word, name); });
+  };
+  const bool all = named("all") || named("everything");
+  const bool defaults = sections.empty() || named("") || named("default");
+  std::string out;
+  for (const Section& one : known) {
+    if (!all && !(defaults && one.is_default) && !named(one.name)) continue;
+    if (!out.empty()) out += "\r\n";
+    out += fmt::format("# {}\r\n", one.title);
+    one.put(server, Fields(out));
+  }
+  return out;
+}
 
 }  // namespace
 
@@ -372,20 +411,10 @@ void reset_stats(Server& server) {
   server.storage.cache->counts.keyspace_hits = server.storage.cache->counts.keyspace_misses = 0;
 }
 
-std::string info_text(const Server& server, kv::Args sections) {
-  auto named = [&](std::string_view name) {
-    return std::ranges::any_of(sections, [&](std::string_view word) { return equals_ignoring_case(word, name); });
-  };
-  const bool all = named("all") || named("everything");
-  const bool defaults = sections.empty() || named("") || named("default");
-  std::string out;
-  for (const Section& one : kSections) {
-    if (!all && !(defaults && one.is_default) && !named(one.name)) continue;
-    if (!out.empty()) out += "\r\n";
-    out += fmt::format("# {}\r\n", one.title);
-    one.put(server, Fields(out));
-  }
-  return out;
+std::string info_text(const Server& server, kv::Args sections) { return text_of_sections(server, kSections, sections); }
+
+std::string sentinel_info_text(const Server& server, kv::Args sections) {
+  return text_of_sections(server, kSentinelSections, sections);
 }
 
 }  // namespace mneme::node

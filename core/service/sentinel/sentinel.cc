@@ -49,6 +49,13 @@ const shard::Node* current_master(const Server& server) {
   return self != nullptr && is_listed(*self) ? self : nullptr;
 }
 
+// Nothing: this node is the master.
+std::optional<Endpoint> other_master(const Server& server) {
+  const shard::Node* leader = server.ready ? first_leader(server) : nullptr;
+  if (leader == nullptr || leader->id == server.identity.node) return std::nullopt;
+  return endpoint_of(leader->client_address);
+}
+
 std::vector<const shard::Node*> nodes_but(const Server& server, NodeId left_out) {
   std::vector<const shard::Node*> nodes;
   for (const auto& [id, node] : server.map.map().nodes())
@@ -117,6 +124,17 @@ void put_sentinels(const Server& server, const shard::Node& /*master*/, std::str
     put_description(out, describe(server, *node, cluster_node_id(node->id, node->incarnation), "sentinel"), {});
 }
 
+void put_sentinel_ports(const Server& server, const shard::Node& /*master*/, std::string& out) {
+  std::vector<shard::Node> others;
+  for (const shard::Node* node : nodes_but(server, server.identity.node))
+    if (const auto port = server.sentinel_ports.find(node->id);
+        port != server.sentinel_ports.end() && endpoint_of(port->second))
+      others.emplace_back(*node).client_address = port->second;
+  put_array(out, others.size());
+  for (const shard::Node& node : others)
+    put_description(out, describe(server, node, cluster_node_id(node.id, node.incarnation), "sentinel"), {});
+}
+
 void put_quorum(const Server& server, const shard::Node& /*master*/, std::string& out) {
   const auto all = nodes_but(server, {});
   const auto usable =
@@ -150,6 +168,11 @@ void get_master_address(Server& server, Client& client, Args args, std::string& 
   args[2] == server.config.master_name ? about_master<put_address>(server, client, args, out) : put_null_array(out);
 }
 
+void list_sentinels(Server& server, Client& client, Args args, std::string& out) {
+  client.is_on_sentinel_port ? about_master<put_sentinel_ports>(server, client, args, out)
+                             : about_master<put_sentinels>(server, client, args, out);
+}
+
 void get_own_id(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
   put_bulk(out, cluster_node_id(server.identity.node, server.identity.incarnation));
 }
@@ -173,6 +196,41 @@ void publish_switch(Server& server, std::string_view from, std::string_view to) 
 }  // namespace
 
 }  // namespace sentinel
+
+std::optional<Endpoint> master_in_info(const Server& server) {
+  return server.config.sentinel.host.empty() ? std::nullopt : sentinel::other_master(server);
+}
+
+// As in INFO, all offsets are 0, and a master lists no replicas.
+void put_role(const Server& server, const Client& client, std::string& out) {
+  using namespace protocol;
+  if (client.is_on_sentinel_port) {
+    put_array(out, 2);
+    put_bulk(out, "sentinel");
+    put_array(out, 1);
+    put_bulk(out, server.config.master_name);
+  } else if (const std::optional<Endpoint> master = sentinel::other_master(server)) {
+    put_array(out, 5);
+    put_bulk(out, "slave");
+    put_bulk(out, master->host);
+    put_integer(out, master->port);
+    put_bulk(out, "connected");
+    put_integer(out, 0);
+  } else {
+    put_array(out, 3);
+    put_bulk(out, "master");
+    put_integer(out, 0);
+    put_array(out, 0);
+  }
+}
+
+std::string master_summary(const Server& server) {
+  const shard::Node* master = server.ready ? sentinel::current_master(server) : nullptr;
+  if (master == nullptr) return {};
+  const size_t others = sentinel::nodes_but(server, master->id).size();
+  return fmt::format("name={},status=ok,address={},slaves={},sentinels={}", server.config.master_name,
+                     master->client_address, others, others + 1);
+}
 
 void announce_masters(Server& server) {
   constexpr Duration kLongestWait = 1h;
@@ -200,7 +258,7 @@ std::span<const kv::CommandSpec> sentinel_commands() {
     {"sentinel|masters", 2, kAsks, 0, 0, 0, "connection", "2.8.4", "Describes that node in a list", about_master<put_masters>},
     {"sentinel|myid", 2, kAsks, 0, 0, 0, "connection", "6.2.0", "Returns this node's id", get_own_id},
     {"sentinel|replicas", 3, kAsks, 0, 0, 0, "connection", "5.0.0", "Describes the other nodes", about_master<put_replicas>},
-    {"sentinel|sentinels", 3, kAsks, 0, 0, 0, "connection", "2.8.4", "Describes all nodes but this one", about_master<put_sentinels>},
+    {"sentinel|sentinels", 3, kAsks, 0, 0, 0, "connection", "2.8.4", "Describes all nodes but this one", list_sentinels},
     {"sentinel|slaves", 3, kAsks, 0, 0, 0, "connection", "2.8.0", "Describes the other nodes", about_master<put_replicas>},
   };
   // clang-format on

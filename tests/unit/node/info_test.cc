@@ -14,14 +14,14 @@ std::string after(Cluster& cluster, uint64_t node, std::string_view name) {
   return info.substr(at + name.size(), info.find('\r', at) - at - name.size());
 }
 
-TEST_CASE("a node that leads nothing is a master", "[node]") {
+TEST_CASE("a node that leads nothing is a master, except in ROLE, which clients of Sentinel check", "[node]") {
   Cluster cluster;
   cluster.run([&] {
     REQUIRE(cluster.serves());
     REQUIRE(after(cluster, 4, "groups_led:") == "0");
     CHECK(after(cluster, 4, "\nrole:") == "master");
     CHECK(cluster.ask(4, {"HELLO"}).elements.at(11).text == "master");
-    CHECK(cluster.ask(4, {"ROLE"}).elements.at(0).text == "master");
+    CHECK(cluster.within(10, [&] { return cluster.ask(4, {"ROLE"}).elements.at(0).text == "slave"; }));
   });
 }
 
