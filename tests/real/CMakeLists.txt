@@ -37,6 +37,8 @@ mneme_real_test(admin_port admin_port.py)
 mneme_real_test(monitoring monitoring.py)
 mneme_real_test(clients clients.py)
 mneme_real_test(failover failover.py)
+mneme_real_test(sentinel sentinel.py)
+mneme_real_test(sentinel_clients sentinel.py --clients)
 mneme_real_test(expiry expiry.py)
 mneme_real_test(answers answers.py)
 mneme_real_test(syncs syncs.py)
@@ -86,7 +88,8 @@ set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mish
 list(APPEND slow torture torture_itself costly_inputs costly_rows large_values)
 list(TRANSFORM slow PREPEND real_)
 mneme_nightly(nodes ${slow})
-mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring real_package real_stateful_set)
+mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring real_package real_sentinel_clients
+              real_stateful_set)
 mneme_nightly(peers real_restless)
 
 # The same tests with newer servers. They are skipped until .ci/nightly has installed these.
