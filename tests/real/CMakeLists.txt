@@ -64,6 +64,7 @@ mneme_real_test(sick_states sick_states.py)
 mneme_real_test(damaged_files damaged_files.py)
 mneme_real_test(backup backup.py)
 mneme_real_test(upgrade upgrade.py)
+mneme_real_test(upgrade_from_3 upgrade.py --from-3)
 mneme_real_test(torture torture.py minute)
 mneme_real_test(torture_itself torture.py planted interrupted)
 mneme_real_test(package package.py)
@@ -85,7 +86,7 @@ set_tests_properties(real_packet_loss PROPERTIES COST 50)
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
          sick_node sick_states strangers syncs typed_input)
-list(APPEND slow torture torture_itself costly_inputs costly_rows large_values)
+list(APPEND slow torture torture_itself costly_inputs costly_rows large_values upgrade_from_3)
 list(TRANSFORM slow PREPEND real_)
 mneme_nightly(nodes ${slow})
 mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring real_package real_sentinel_clients
