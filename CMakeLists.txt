@@ -265,7 +265,8 @@ mneme_use_precompiled(mneme_tls mneme_precompiled)
 mneme_library(mneme_http cmd/store/admin/http OPTIMISE -O1 DEPENDS mneme_service Boost::headers)  # Beast parses HTTP
 mneme_library(mneme_import_replica cmd/store/import/replica OPTIMISE -O1 DEPENDS mneme_kv mneme_cluster)
 
-file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/store/*/*.cc cmd/systems/*.cc)
+file(GLOB cmd_sources CONFIGURE_DEPENDS cmd/*.cc cmd/store/*.cc cmd/store/*/*.cc cmd/store/import/follow/*.cc
+     cmd/systems/*.cc)
 file(GLOB guest_readers CONFIGURE_DEPENDS cmd/systems/guest_*.cc)
 list(REMOVE_ITEM cmd_sources ${guest_readers})
 add_library(mneme_guest_readers STATIC ${guest_readers})

@@ -6,7 +6,7 @@
 #include "cmd/input/credentials.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/import/compare.h"
-#include "cmd/store/import/follow.h"
+#include "cmd/store/import/follow/follow.h"
 #include "cmd/store/import/from_files.h"
 #include "cmd/store/import/from_server.h"
 #include "cmd/store/import/report.h"

@@ -5,7 +5,7 @@
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/compare.h"
 #include "cmd/store/import/copier.h"
-#include "cmd/store/import/follow.h"
+#include "cmd/store/import/follow/follow.h"
 #include "cmd/store/import/held_times.h"
 #include "cmd/store/import/replayer.h"
 #include "cmd/store/import/source_files.h"

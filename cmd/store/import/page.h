@@ -4,7 +4,7 @@
 #include <memory>
 #include <optional>
 
-#include "cmd/store/import/spool.h"
+#include "cmd/store/import/follow/spool.h"
 #include "core/backup/rdb/reader.h"
 #include "core/base/time.h"
 #include "core/kv/commands/dump/payload.h"

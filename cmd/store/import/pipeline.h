@@ -16,8 +16,8 @@
 #include <string>
 #include <vector>
 
+#include "cmd/store/import/follow/spool.h"
 #include "cmd/store/import/replica/server_state.h"
-#include "cmd/store/import/spool.h"
 #include "core/env/clock.h"
 #include "core/env/network.h"
 #include "core/fiber/fiber.h"

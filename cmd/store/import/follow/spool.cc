@@ -1,4 +1,4 @@
-#include "cmd/store/import/spool.h"
+#include "cmd/store/import/follow/spool.h"
 
 #include <fmt/format.h>
 #include <sys/mman.h>

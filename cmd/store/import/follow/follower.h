@@ -4,8 +4,8 @@
 //   follower.follow();    // in a fiber; copies all keys unless it can continue, and then replays the master's writes
 #pragma once
 
-#include "cmd/store/import/master_link.h"
-#include "cmd/store/import/master_watch.h"
+#include "cmd/store/import/follow/master_link.h"
+#include "cmd/store/import/follow/master_watch.h"
 
 namespace mneme::cmd::importing {
 

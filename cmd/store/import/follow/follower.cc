@@ -1,12 +1,12 @@
-#include "cmd/store/import/follower.h"
+#include "cmd/store/import/follow/follower.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include "cmd/common/common.h"
 #include "cmd/store/import/copier.h"
+#include "cmd/store/import/follow/refetcher.h"
 #include "cmd/store/import/held_times.h"
-#include "cmd/store/import/refetcher.h"
 
 namespace mneme::cmd::importing {
 

@@ -1,4 +1,4 @@
-#include "cmd/store/import/master_watch.h"
+#include "cmd/store/import/follow/master_watch.h"
 
 #include "cmd/common/common.h"
 #include "cmd/store/import/replayer.h"

@@ -1,4 +1,4 @@
-#include "cmd/store/import/refetcher.h"
+#include "cmd/store/import/follow/refetcher.h"
 
 #include "cmd/store/import/copier.h"
 #include "cmd/store/import/held_times.h"

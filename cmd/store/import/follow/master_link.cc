@@ -1,4 +1,4 @@
-#include "cmd/store/import/master_link.h"
+#include "cmd/store/import/follow/master_link.h"
 
 #include <fmt/format.h>
 #include <unistd.h>

@@ -1,4 +1,4 @@
-#include "cmd/store/import/follow.h"
+#include "cmd/store/import/follow/follow.h"
 
 #include <fmt/format.h>
 
@@ -6,7 +6,7 @@
 #include <list>
 
 #include "cmd/store/directory_tools.h"
-#include "cmd/store/import/follower.h"
+#include "cmd/store/import/follow/follower.h"
 #include "cmd/store/import/held_times.h"
 #include "core/base/text.h"
 
