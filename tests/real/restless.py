@@ -192,6 +192,14 @@ class Migration:
         ours, theirs = data_of(Client(self.target.nodes[0].port), range(16), held), {}
         for master in (self.master, *self.steady):
             theirs |= data_of(master, [0] if self.is_cluster else range(16))
+        # A replica of Redis repeats SORT, and orders ties in its own way. So a failover changes these two keys without
+        # a write, and the import rightly keeps what the former master has.
+        for database, key in [name for name in theirs if name[1] in (b"{t}sorted", b"{t}taken")]:
+            if ours.get((database, key)) != theirs[database, key]:
+                print(f"  {key} of database {database} is compared with the former master")
+                self.master.call("WAIT", 1, 1000 * PATIENCE)
+                self.replica.call(*["READONLY"] if self.is_cluster else ["SELECT", database])
+                theirs[database, key] = value_of(self.replica, key, 0)
         wrong = [f"{key}: {str(ours.get(key))[:400]}, not {str(theirs.get(key))[:400]}"
                  for key in {*ours, *theirs} if ours.get(key) != theirs.get(key)]
         require(theirs and not wrong, "\n".join([*wrong, self.following.log.read_text()]))

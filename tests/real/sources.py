@@ -30,12 +30,15 @@ def replica_of(master):
 
 
 class Member(Redis):
-    """A server of a Redis Cluster. It joins `others`, and fails over only when it is told to."""
+    """A server of a Redis Cluster. It joins `others`, and fails over only when it is told to.
+
+    Redis votes on the replacement of a master only once in two node timeouts, so the timeout must be short.
+    """
 
     def __init__(self, others, slots=(), master=None):
         self.bus = harness.free_ports(1)[0]
         super().__init__(*FLAGS, "--cluster-enabled", "yes", "--cluster-port", self.bus, "--cluster-node-timeout",
-                         600_000, "--cluster-allow-replica-migration", "no")
+                         10_000, "--cluster-allow-replica-migration", "no", "--cluster-replica-no-failover", "yes")
         self.name = self.call("CLUSTER", "MYID")
         if slots:
             self.call_all([["CLUSTER", "SET-CONFIG-EPOCH", 1 + len(others)], ["CLUSTER", "ADDSLOTSRANGE", *slots]])
