@@ -87,8 +87,10 @@ def led_keyspace(binary, directory):
     require(any(client(node).dbsize() == 0 for node in cluster.nodes), "a node leads no shard")
     for node in cluster.nodes:
         plain = client(node)
-        require(plain.info()["role"] == plain.role()[0] == "master", "every node is a master")
+        require(plain.info()["role"] == "master", "every node is a master")
         require(plain.info("keyspace").get("db0", {"keys": 0})["keys"] == plain.dbsize(), "INFO agrees with DBSIZE")
+    harness.wait_until(lambda: [client(node).role()[0] for node in cluster.nodes].count("master") == 1, 20,
+                       "ROLE says master on the one node that Sentinel names")
     expires = sum(client(node).info("keyspace").get("db0", {"expires": 0})["expires"] for node in cluster.nodes)
     require(expires == len(KEYS[::100]), f"INFO counts the keys with a time to live, not {expires}")
 
