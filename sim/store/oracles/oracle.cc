@@ -197,16 +197,17 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
     auto payload = entry.payload ? std::make_shared<const std::string>(*entry.payload) : nullptr;
     slot = {true, entry.kind, std::move(payload), known == 0 ? digest : known, world_time(), node, entry.term};
     if (const auto replica = replicas_[{node, group}].lock()) {
-      const kv::Locks& locks = replica->machine().table().loans.locks;
-      slot.has_locks = !locks.all().empty();
-      if (auto wrong = lock_rules_.applied(group, entry, locks)) violate(group, "locks", *wrong);
+      const kv::Table& table = replica->machine().table();
+      slot.has_locks = !table.loans.locks.all().empty();
+      if (auto wrong = commit_spec_.applied(group, entry, {table.loans, *table.shard, table.log_time_ms()}))
+        violate(group, "locks", *wrong);
     }
   }
   compare_digest(node, group, entry.index, digest);
 }
 
 void KvOracle::loan_waits(const kv::LoanId& loan, GroupId lender) {
-  if (auto wrong = lock_rules_.waits(loan, lender)) violate(lender, "locks", *wrong);
+  if (auto wrong = commit_spec_.waits(loan, lender)) violate(lender, "locks", *wrong);
 }
 
 void KvOracle::installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) {

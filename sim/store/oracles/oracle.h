@@ -4,7 +4,8 @@
 //   after every step      Raft's invariants of one replica and of all together (core/raft/invariants.h), then the
 //                         specification of Raft (raft_spec.h)
 //   at each restart       a replica is suspect only after damage, and keeps its term and vote even then
-//   at each index         all replicas have the same digest
+//   at each index         all replicas have the same digest, and follow the specification of two-phase commit
+//                         (commit_spec.h)
 //   with leases           while a replica has a lease, no other one leads in a later term, and it knows that every
 //                         entry is committed that any replica has applied. So it knows every split, too, and no slot is
 //                         served under the leases of two groups
@@ -23,7 +24,7 @@
 #include "sim/store/cluster/replicas.h"
 #include "sim/store/model/finding.h"
 #include "sim/store/model/lifetimes.h"
-#include "sim/store/oracles/lock_rules.h"
+#include "sim/store/oracles/commit_spec.h"
 
 namespace mneme::sim {
 
@@ -112,7 +113,7 @@ class KvOracle final : public KvReplicas {
   Found violated_;
   KvShape shape_;
   KvLifetimes lifetimes_;
-  LockRules lock_rules_;
+  CommitSpec commit_spec_;
   bool found_ = false;
   std::map<GroupId, Group> groups_;
   std::map<std::pair<NodeId, GroupId>, std::weak_ptr<const replica::Replica>> replicas_;  // the last of each

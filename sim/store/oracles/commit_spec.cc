@@ -1,0 +1,212 @@
+#include "sim/store/oracles/commit_spec.h"
+
+#include <algorithm>
+
+#include "core/base/hash.h"
+#include "core/kv/internal.h"
+
+namespace mneme::sim {
+
+// The commands of an entry, which must outlive this object.
+struct CommitSpec::Step {
+  Step(GroupId group, const raft::Entry& entry, const After& after) : group(group), after(after) {
+    for (const std::vector<std::string_view>& args : commands_of(entry)) {
+      if (args.size() > 1 && args[0].starts_with("mneme.")) add(args[0].substr(std::size("mneme")), args);
+      ++commands;
+    }
+  }
+
+  void add(std::string_view name, std::span<const std::string_view> args) {
+    if (name == "lend")
+      prepares.push_back({kv::decode_word<kv::Claim>(args[1]).value(), {args.begin() + 2, args.end()}});
+    if (name == "return") releases.push_back(kv::decode_word<kv::Return>(args[1]).value());
+    if (name == "resolve") resolved.push_back(kv::decode_word<kv::LoanId>(args[1]).value());
+    if (name == "barrier") barriers.push_back(kv::decode_word<kv::BarrierChange>(args[1]).value());
+    if (name == "divide") split = kv::SplitRequest::decode(args[1]).value();
+    if (name == "paid")
+      for (const std::string_view word : args.subspan(1)) paid.insert(kv::decode_word<kv::LoanId>(word).value());
+    if (name != "run") return;
+    const kv::Commit& commit = commits.emplace_back(kv::decode_word<kv::Commit>(args[1]).value());
+    paid.insert(commit.paid.begin(), commit.paid.end());
+  }
+
+  bool owns(std::string_view key) const { return after.shard.slots.contains(after.shard.rules.slot_of(key)); }
+
+  // Of `messages`, the first part that may end this lock; null: none.
+  static const kv::Repayment* release_in(const auto& messages, std::string_view key, const kv::Lock& lock) {
+    for (const auto& message : messages)
+      for (const kv::Repayment& one : message.repayments)
+        if (message.loan == lock.loan && one.key == key &&
+            (one.grant == lock.grant || (one.grant == 0 && one.changes.empty())))
+          return &one;
+    return nullptr;
+  }
+
+  struct Prepare {
+    kv::Claim claim;
+    std::set<std::string_view> keys;
+  };
+
+  GroupId group;
+  const After& after;
+  size_t commands = 0;
+  std::vector<Prepare> prepares;
+  std::vector<kv::Commit> commits;
+  std::vector<kv::Return> releases;
+  std::vector<kv::LoanId> resolved;
+  std::set<kv::LoanId> paid;
+  std::vector<kv::BarrierChange> barriers;
+  std::optional<kv::SplitRequest> split;
+  bool is_barred = false;  // throughout the entry
+};
+
+Violation CommitSpec::applied(GroupId group, const raft::Entry& entry, const After& after) {
+  Shard& shard = shards_[group];
+  has_missed_entry_ |= std::exchange(shard.applied, entry.index).next() != entry.index;
+  if (has_missed_entry_) return {};
+  Step step(group, entry, after);
+  Violation wrong = check_barriers(shard, step);
+  follow_split(shard, step);
+  if (!wrong) wrong = check_round(shard, step);
+  if (!wrong) wrong = check_commits(shard, step);
+  if (!wrong) wrong = check_unlocks(shard, step);
+  if (!wrong) wrong = check_locks(shard, step);
+  shard.locks = after.loans.locks.all();
+  shard.last_lock_id = after.loans.locks.last_grant();
+  shard.round = after.loans.round();
+  if (!wrong) wrong = check_forgetting(shard, step);
+  return wrong ? fmt::format("at index {}, group {} {}", entry.index, group, *wrong) : wrong;
+}
+
+// The child's first entry shows whether it has got this state.
+void CommitSpec::follow_split(Shard& shard, const Step& step) {
+  if (!step.split || step.after.shard.slots_epoch != step.split->epoch.next() || shards_[step.split->child].applied)
+    return;
+  Shard& child = shards_[step.split->child] = {
+      .applied = LogIndex(1), .last_lock_id = shard.last_lock_id, .barriers = shard.barriers};
+  std::erase_if(shard.locks,
+                [&](const auto& lock) { return !step.owns(lock.first) && child.locks.insert(lock).second; });
+}
+
+Violation CommitSpec::check_barriers(Shard& shard, Step& step) {
+  const int64_t now_ms = step.after.log_time_ms;
+  std::erase_if(shard.barriers, [&](const auto& one) { return one.second.until_ms <= now_ms; });
+  step.is_barred = !shard.barriers.empty() && step.barriers.empty();
+  for (const auto& [id, duration_ms, stops_writes] : step.barriers) {
+    if (duration_ms == 0)
+      shard.barriers.erase(id);
+    else
+      shard.barriers.try_emplace(id, now_ms + static_cast<int64_t>(duration_ms), stops_writes);
+  }
+  const kv::Locks& locks = step.after.loans.locks;
+  const bool stands = locks.judge({}, 0, {}, now_ms) == kv::LendVerdict::kGiveWay;
+  if (stands == shard.barriers.empty()) return stands ? "has a barrier that has ended" : "has lost a barrier";
+  const bool stops_writes =
+      std::ranges::any_of(shard.barriers, [](const auto& one) { return one.second.stops_writes; });
+  if (locks.stops_writes(now_ms) == stops_writes) return {};
+  return stops_writes ? "admits writes through a barrier" : "stops writes without a barrier for them";
+}
+
+Violation CommitSpec::check_round(const Shard& shard, const Step& step) {
+  const uint64_t round = step.after.loans.round();
+  if (round < shard.round || round > shard.round + step.resolved.size())
+    return fmt::format("goes from round {} to {} with {} RESOLVE", shard.round, round, step.resolved.size());
+  // The only command of an entry is never deferred.
+  if (step.commands == 1 && !step.resolved.empty() && step.resolved[0].round >= round &&
+      !shard.records.contains(step.resolved[0]))
+    return fmt::format("lets a participant abort a transaction that can still commit in round {}", round);
+  return {};
+}
+
+Violation CommitSpec::check_commits(Shard& shard, const Step& step) {
+  for (const auto& [loan, record] : step.after.loans.debts()) {
+    if (shard.records.contains(loan)) continue;
+    const auto run = std::ranges::find(step.commits, loan, &kv::Commit::loan);
+    if (run == step.commits.end() || loan.home != step.group) return "has a commit record without its RUN";
+    if (loan.round < shard.round || loan.round > step.after.loans.round())
+      return fmt::format("commits a transaction of round {} in round {}", loan.round, shard.round);
+    kv::Repayments foreign;
+    for (const kv::Repayment& one : run->repayments) {
+      const LockName name(one.key, one.grant);
+      if (!is_locked(name) && !shard.applied_early.contains(name))
+        return fmt::format("commits a transaction that has lost its lock on {:?}", one.key);
+      if (step.owns(one.key) || one.changes.empty()) continue;
+      foreign.push_back(one);
+      shard.records[loan].push_back(name);
+      committed_[name] = xxh3(one.changes);
+    }
+    if (*record != kv::encode_word(foreign)) return "has a commit record with other changes than its RUN";
+  }
+  for (const auto& [name, hash] : std::exchange(shard.applied_early, {}))
+    if (const auto change = committed_.extract(name); !change || change.mapped() != hash)
+      return fmt::format("has no commit record for a change of {:?} that a participant has applied", name.first);
+  return {};
+}
+
+Violation CommitSpec::check_unlocks(const Shard& shard, const Step& step) {
+  for (const auto& [key, lock] : shard.locks) {
+    const kv::Lock* now = step.after.loans.locks.find(key);
+    if (now != nullptr && now->grant == lock.grant) {
+      if (now->loan == lock.loan && now->age == lock.age && now->at_ms == lock.at_ms) continue;
+      return fmt::format("changes its lock on {:?}", key);
+    }
+    if (Step::release_in(step.commits, key, lock) != nullptr && lock.loan.round >= shard.round) continue;
+    const kv::Repayment* release = Step::release_in(step.releases, key, lock);
+    if (release == nullptr)
+      return fmt::format("has lost lock {} on {:?} without a valid RUN or RETURN", lock.grant, key);
+    const auto change = committed_.extract({key, lock.grant});
+    if (change && change.mapped() != xxh3(release->changes))
+      return fmt::format("unlocks {:?} without the change that group {} has committed", key, lock.loan.home);
+    if (!change && !release->changes.empty())
+      shards_[lock.loan.home].applied_early[{key, lock.grant}] = xxh3(release->changes);
+  }
+  return {};
+}
+
+Violation CommitSpec::check_locks(const Shard& shard, const Step& step) {
+  const kv::Locks& locks = step.after.loans.locks;
+  if (locks.last_grant() < shard.last_lock_id) return fmt::format("will give lock id {} again", shard.last_lock_id);
+  for (const auto& [key, lock] : locks.all()) {
+    if (!step.owns(key)) return fmt::format("has a lock on {:?}, a key of another shard", key);
+    if (const auto old = shard.locks.find(key); old != shard.locks.end() && old->second.grant == lock.grant) continue;
+    const auto asks = [&](const Step::Prepare& one) { return one.claim.loan == lock.loan && one.keys.contains(key); };
+    if (std::ranges::none_of(step.prepares, asks)) return fmt::format("locks {:?} without a LEND", key);
+    if (lock.grant <= shard.last_lock_id || lock.grant > locks.last_grant())
+      return fmt::format("locks {:?} with id {}, which is not unique", key, lock.grant);
+    if (step.is_barred) return fmt::format("locks {:?} while a barrier stands", key);
+  }
+  for (const Step::Prepare& prepare : step.prepares)
+    may_wait_[{prepare.claim.loan, step.group}] |= std::ranges::none_of(prepare.keys, [&](std::string_view key) {
+      const kv::Lock* lock = locks.find(key);
+      return lock != nullptr && lock->grant <= shard.last_lock_id && lock->age < prepare.claim.age;
+    });
+  return {};
+}
+
+Violation CommitSpec::check_forgetting(Shard& shard, const Step& step) const {
+  const auto is_forgotten = [&](const auto& record) { return !step.after.loans.debts().contains(record.first); };
+  for (const auto& record : shard.records) {
+    if (!is_forgotten(record)) continue;
+    if (!step.paid.contains(record.first)) return "drops a commit record without PAID";
+    for (const LockName& name : record.second)
+      if (committed_.contains(name)) return fmt::format("drops a commit record before {:?} has its change", name.first);
+  }
+  std::erase_if(shard.records, is_forgotten);
+  return {};
+}
+
+bool CommitSpec::is_locked(const LockName& name) const {
+  return std::ranges::any_of(shards_, [&](const auto& shard) {
+    const auto lock = shard.second.locks.find(name.first);
+    return lock != shard.second.locks.end() && lock->second.grant == name.second;
+  });
+}
+
+Violation CommitSpec::waits(const kv::LoanId& loan, GroupId participant) const {
+  const auto known = may_wait_.find({loan, participant});
+  if (has_missed_entry_ || known == may_wait_.end() || known->second) return {};
+  return fmt::format("a transaction of n{} keeps its locks while it waits for an older one in group {}",
+                     loan.coordinator, participant);
+}
+
+}  // namespace mneme::sim
