@@ -84,8 +84,9 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
   std::string foot;
   if (result.evidence.empty()) {
     foot = indented(story.lines_that_concern(result.details));
-    // A stack, or the output of a program, says more than the story.
-    const size_t most = is_crash(result) || what.c.recipe.system->has_guests ? 12 : 4;
+    // A stack, the output of a program, or a list under a heading says more than the story.
+    const bool has_heading = result.details.substr(0, result.details.find('\n')).ends_with(':');
+    const size_t most = has_heading || is_crash(result) || what.c.recipe.system->has_guests ? 12 : 4;
     while (count_lines(foot) > most) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
   } else if (!result.evidence.front().dependency.empty()) {
     foot = "  the cycle:\n" + result.details;

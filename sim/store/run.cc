@@ -164,6 +164,10 @@ class KvRun {
 
   void found(Finding finding) {
     if (std::exchange(cluster_.has_finding, true)) return;
+    if (const size_t end = finding.summary.find('\n'); end != std::string::npos && finding.account.empty()) {
+      finding.account = finding.summary.substr(end + 1);
+      finding.summary.resize(end);
+    }
     world_.trace().record(0, "verdict", fmt::format("{}: {}", finding.property, finding.summary));
     finding_ = std::move(finding);
     result_.found_at = world_.now();

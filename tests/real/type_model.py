@@ -36,9 +36,14 @@ def test(binary, arguments):
             command.append("without-streams")
     else:
         return "redis-server not found (apt install redis-server)"
-    with socket.create_connection(("127.0.0.1", port)) as connection:
-        code = subprocess.run(command, stdin=connection).returncode
-    harness.require(code == 0, "the model gives the server's replies")
+    address = ("127.0.0.1", port)
+    with socket.create_connection(address) as connection, socket.create_connection(address) as subscriber:
+        subscriber.sendall(b"CONFIG SET notify-keyspace-events KAn\r\nPSUBSCRIBE *\r\n")
+        with subscriber.makefile("rb") as replies:
+            harness.require(b":1\r\n" in replies, "the subscription begins")
+        code = subprocess.run(command, stdin=connection, pass_fds=[subscriber.fileno()],
+                              env={**os.environ, "SUBSCRIBER": str(subscriber.fileno())}).returncode
+    harness.require(code == 0, "the model gives the server's replies and events")
 
 
 if __name__ == "__main__":

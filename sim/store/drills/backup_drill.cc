@@ -69,7 +69,8 @@ class BackupDrill {
       TRY(node_.take_turns(client_, is_large ? 0 : draw(0, 3)));
       TRY(run_with_failures(Tool::kBackup));
     }
-    TRY(connection_.transact({{"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
+    TRY(connection_.call({"FLUSHALL"}));
+    TRY(connection_.call({"SCRIPT", "FLUSH"}));
     TRY(make_mistake(nth));
     if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
     if (is_large && node_.has_previous_version()) {  // a flat collection may have half of the budget
@@ -78,7 +79,7 @@ class BackupDrill {
     }
     TRY(restore_with_users());
     if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", "0"}));
-    return node_.mixer().audit(connection_);
+    return node_.mixer().audit(client_);
   }
 
  private:
@@ -253,7 +254,6 @@ Result<void> drill_backup(ToolMachine& machine, uint64_t rounds) {
   install(machine.disk(),
           {{kBackupDirectory, std::nullopt}, {kDownloadDirectory, std::nullopt}, {LoneNode::kDirectory, std::nullopt}});
   LoneNode node(machine);
-  if (machine.draw(0, 2) == 0) node.begin_with_previous_version();
   return node.run([&](const Mixer::Client& client) -> Result<void> {
     BackupDrill drill(machine, node, client);
     for (uint64_t nth = 1; nth <= rounds; ++nth) TRY(drill.round(nth));

@@ -1,5 +1,5 @@
-// A cluster of one node with a tiny cache, which runs in one process with its clients. A Mixer judges their
-// replies. All functions that return a Result suspend; a wrong reply is a ToolMachine::violation().
+// A cluster of one node with a tiny cache and up to four shards, which runs in one process with its clients. A Mixer
+// judges their replies. All functions that return a Result suspend; a wrong reply is a ToolMachine::violation().
 #pragma once
 
 #include <fmt/ranges.h>
@@ -7,7 +7,7 @@
 #include "core/backup/remote.h"
 #include "core/cluster/config.h"
 #include "core/node/node.h"
-#include "sim/store/clients/workloads/mixer.h"
+#include "sim/store/clients/mixer/mixer.h"
 #include "sim/store/cluster/disks/tool_machine.h"
 #include "sim/store/cluster/stored_state.h"
 #include "sim/store/oracles/parts.h"
@@ -28,6 +28,7 @@ class LoneNode {
     tuning_.scan_items = size_t{1} << machine.draw(0, 8);
     tuning_.remembered_creations = size_t{1} << machine.draw(0, 8);
     tuning_.waiting_reads = kRealTuning.waiting_reads;  // a lower value would refuse reads
+    tuning_.loan_keys = kRealTuning.loan_keys;
     tuning_.cache_bytes = size_t{64} << machine.draw(0, 10);
     tuning_.eval_script_bytes = size_t{512} << machine.draw(0, 4);
     tuning_.packed_fields = machine.draw(1, 4);
@@ -39,10 +40,14 @@ class LoneNode {
     config_.request_timeout = config_.client_silence = 60s;  // nothing here is judged by time
     config_.segment_bytes = 16 * limits::kKiB;
     config_.checkpoint_log_bytes = limits::kKiB << machine.draw(0, 2);
+    // With the older version, the node's collections are flat until one of its next starts.
+    if (const uint64_t shape = machine.draw(0, 4); shape == 0)
+      config_.cluster_version = kv::kVersionWithPages - 1;
+    else if (shape > 2)
+      config_.shards = static_cast<uint32_t>(machine.draw(2, 4));
+    mixer_ = new_mixer();
   }
 
-  // The node's collections are flat until one of its next starts.
-  void begin_with_previous_version() { config_.cluster_version = kv::kVersionWithPages - 1; }
   bool has_previous_version() const { return config_.cluster_version < node::kClusterVersion; }
 
   // Starts the node, compares its keys with the model, and runs the client. `kinds` and the result are those of
@@ -67,7 +72,7 @@ class LoneNode {
           return caller;
         };
         std::optional<Caller> caller;
-        auto begin = [&]() -> Result<void> { return compare(caller.emplace(TRY(connect()))); };
+        auto begin = [&]() -> Result<void> { return compare({env, caller.emplace(TRY(connect())), connect}); };
         // Until the node has started, and keys have expired.
         Result<void> result = begin();
         for (Duration pause = 10ms; fails_with(result, ErrorCode::kUnavailable) && pause < 30s; pause *= 2) {
@@ -98,7 +103,7 @@ class LoneNode {
 
   Result<void> take_turns(const Mixer::Client& client, uint64_t count) {
     // Each FLUSHDB moves its database to a higher space, and high spaces are stored in another form.
-    if (machine_.draw(0, 7) == 0) {
+    if (machine_.draw(0, 7) == 0 && config_.shards == 1) {
       types::Commands flushes{Words{"SELECT", types::Generator::kDatabases[1]}};
       for (size_t left = limits::kDatabases; left > 0; --left)
         flushes.insert(flushes.end(), {{"SET", "s", "0"}, {"FLUSHDB"}});
@@ -107,6 +112,7 @@ class LoneNode {
     for (; count > 0; --count) {
       TRY(mixer_.turn(client, machine_.draw(0, UINT32_MAX)));
       TRY(check_inside());
+      if (mixer_.is_lost()) TRY(begin_anew(client.caller));
     }
     return {};
   }
@@ -125,24 +131,36 @@ class LoneNode {
     return {};
   }
 
-  Result<void> compare(Caller& caller) {
+  Result<void> compare(const Mixer::Client& client) {
+    Caller& caller = client.caller;
     if (!TRY(caller.call({"INFO", "consensus"}))
              .text.contains(fmt::format("\ncluster_version:{}", config_.cluster_version)))
       return fail(ErrorCode::kUnavailable, "the node has not founded its cluster");
     TRY(caller.call({"PING"}));  // fails until the replicas are open
-    TRY(mixer_.catch_up(caller));
+    TRY(mixer_.catch_up(client));
     // After an upgrade, reads get the current replies from the shard's first entry on.
     if (mixer_.has_previous_version() && !has_previous_version()) TRY(caller.call({"DEL", "absent"}));
     mixer_.set_previous_version(has_previous_version());
     // Without the audit, the first writes meet the warming of the cache.
-    if (!mixer_.is_lost()) return machine_.draw(0, 2) == 0 ? Result<void>() : mixer_.audit(caller);
-    TRY(caller.transact({{"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
+    if (!mixer_.is_lost()) return machine_.draw(0, 2) == 0 ? Result<void>() : mixer_.audit(client);
+    return begin_anew(caller);
+  }
+
+  Result<void> begin_anew(Caller& caller) {
+    TRY(caller.call({"FLUSHALL"}));
+    TRY(caller.call({"SCRIPT", "FLUSH"}));
     mixer_ = new_mixer();
     mixer_.set_previous_version(has_previous_version());
     return {};
   }
 
-  Mixer new_mixer() { return {"{drill}", machine_.draw(0, UINT32_MAX), true}; }
+  // Without a hash tag, the keys are in several shards.
+  Mixer new_mixer() {
+    const bool is_sharded = config_.shards > 1;
+    const std::string tag = is_sharded ? fmt::format("d{}}}", machine_.draw(0, 99)) : "{drill}";
+    return {
+        machine_.world(), tuning_, tag, machine_.draw(0, UINT32_MAX), {.is_private = true, .is_sharded = is_sharded}};
+  }
 
   ToolMachine& machine_;
   Tuning tuning_;

@@ -15,7 +15,6 @@ namespace mneme::sim {
 Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
   constexpr uint64_t kCallKinds = 160;  // somewhat more than one process makes
   LoneNode node(machine);
-  if (machine.draw(0, 2) == 0) node.begin_with_previous_version();
   install(machine.disk(), {{LoneNode::kDirectory, std::nullopt}});
   for (DiskImage strays; rounds > 0; --rounds) {
     auto take_turns = [&](const Mixer::Client& client) { return node.take_turns(client, machine.draw(2, 8)); };

@@ -16,7 +16,7 @@ namespace mneme::sim {
 
 struct Finding {
   std::string property;                   // short name of the violated property, such as "durability"
-  std::string summary;                    // one sentence
+  std::string summary;                    // one sentence; any further lines become the account
   std::vector<OpRecord> operations = {};  // the ones involved
   std::string account = {};               // what the nodes were doing, a line each
   GroupId group = {};                     // in which the violation was found; 0: in none, or unknown

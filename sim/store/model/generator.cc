@@ -58,9 +58,10 @@ constexpr GrammarRule kGrammar[] = {
     {"signed count", "<-3..3>|<n>|<negative>"},
     {"index", "<signed count>", "<huge>|-9223372036854775808"},
     {"limit", "LIMIT <0..3> (<count>|<count>|-1)"},
-    {"seconds", "<1..9>00000000"},
+    {"date", "<3000..4000>000000"},
+    {"expiry", "EX <seconds>|PX <ms>|PX <ms>|(EXAT <date>|PXAT <date>500)"},
     {"fields", "FIELDS (1|2 <member>|4 <member> <member> <member>) <member>"},
-    {"field seconds", "<1..9>00000000", "0"},
+    {"field seconds", "<seconds>", "0"},
     {"bit", "<0..17>|<0..200>"},
     {"bit field", "((i|u)<1..4>|(i|u)<1..63>|(i64|u63)) (<bit>|#<0..2>)"},
     {"end", "LEFT|RIGHT"},
@@ -164,12 +165,12 @@ Set Generator::main_keys() const {
 
 const Row& Generator::draw_row(Access most, bool is_generic) {
   const Family& family = kFamilies[families_[0]];
+  const Rows of_server = server_.is_private && !server_.is_sharded ? server_rows() : Rows();
   using Tables = std::array<Rows, 4>;
   const Row* chosen = nullptr;
   uint64_t total = 0;
-  for (const Rows rows :
-       is_generic ? Tables{key_rows(), database_rows(), script_rows(), server_.is_private ? server_rows() : Rows()}
-                  : Tables{family.rows(), family.more_rows()})
+  for (const Rows rows : is_generic ? Tables{key_rows(), database_rows(), script_rows(), of_server}
+                                    : Tables{family.rows(), family.more_rows()})
     for (const Row& row : rows) {
       if (row.access > most || row.since > server_.release) continue;
       const uint64_t weight =
@@ -313,6 +314,11 @@ std::string Generator::expand_rule(std::string_view name) {
   if (name == "last") return std::to_string(counter_);
   if (name == "recent") return std::to_string(counter_ - below(1 + below(size_ + 8)));
   if (name == "long") return fmt::format("{:x<{}}", "", kLongSizes[below(std::size(kLongSizes))]);
+  if (name == "seconds")
+    return std::to_string(lifetimes.has_seconds && below(2) == 0 ? 15 + below(20) : 100'000'000 + below(800'000'000));
+  if (name == "ms" && lifetimes.has_brief && below(3) != 0)
+    return std::to_string(1 + below(Lifetimes::kLongestBriefMs));
+  if (name == "ms") return expand_rule("seconds").append(std::array{"000", "499", "500"}[below(3)]);
   if (name == "home") return std::string(home_);
   if (name == "database") return kDatabases[below(std::size(kDatabases))];
   if (name == "tag") return tag_;

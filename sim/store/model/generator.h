@@ -20,9 +20,16 @@ class Generator {
  public:
   static constexpr const char* kDatabases[] = {"0", "5"};
   struct Server {
-    bool is_private = false;  // has one shard and no other client, so commands may concern all keys
+    bool is_private = false;  // has no other client, so commands may concern all keys
+    bool is_sharded = false;  // refuses these commands in transactions and scripts
     bool is_redis = false;    // does not undo scripts
     Release release = kVersion3;
+  };
+  // Which times to live are drawn besides those of years.
+  struct Lifetimes {
+    static constexpr int64_t kLongestBriefMs = 60;
+    bool has_seconds = false;  // these outlast some turns and restarts
+    bool has_brief = false;    // these may end before the reply arrives
   };
   // A blocking command, and a write that ends its wait.
   struct Wait {
@@ -52,6 +59,8 @@ class Generator {
   const Server& server() const { return server_; }
   void set_release(Release release) { server_.release = release; }
   Set main_keys() const;  // a few forms name further ones
+
+  Lifetimes lifetimes;
 
  private:
   const Row& draw_row(Access most, bool is_generic);

@@ -237,10 +237,11 @@ types::Expected KvModel::execute(const Command& args, uint8_t database, size_t p
 }
 
 types::State KvModel::state_for(const types::Words& command, uint8_t database, LogIndex at) const {
-  types::State state{.selected = database};
+  const int64_t ms = times_[at.value];
+  types::State state{.clock = {.now = {{ms, ms}}}, .selected = database};
   for (const std::string& key : command)
     for (const auto& [number, stored] : version_at(key, at).values)
-      if (types::Stored now = stored; now.shift_times(-times_[at.value])) state.databases[number][key] = std::move(now);
+      if (types::Stored now = stored; now.expire(ms)) state.databases[number][key] = std::move(now);
   return state;
 }
 
@@ -266,9 +267,9 @@ types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database,
   for (const std::string& key : command) {
     if (!is_followed(key)) continue;
     Version next{.life = begun.value_or(life)};
-    for (const auto& [number, keys] : state.databases)
-      if (const auto found = keys.find(key); found != keys.end() && found->second.ttl_ms >= 0)
-        (next.values[number] = found->second).shift_times(times_.back());
+    for (auto& [number, keys] : state.databases)
+      if (const auto found = keys.find(key); found != keys.end() && found->second.expire(times_.back()))
+        next.values[number] = found->second;
     if (begun || next.values != version_at(key, last_).values) put(key, std::move(next));
   }
   return reply;
@@ -277,6 +278,7 @@ types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database,
 types::Expected KvModel::read(LogIndex at, uint8_t database, const Words& args) const {
   if (!types::rows_by_name().contains(args[0])) return types::Expected::error(kUnknownCommand);
   types::State state = state_for(args, database, at);
+  state.clock.now.ms.most += types::kLargestClockErrorMs;  // a read sees its replica's estimate of log time
   state.has_old_replies = at < first_current_;
   return types::execute(state, args);
 }

@@ -78,12 +78,12 @@ class KvModel {
   Lifetime lifetime(LogIndex at, std::string_view key) const;
 
  private:
-  // The values of a key by database, from `index` on. Their times to live are log times of expiry.
+  // The values of a key by database, from `index` on. Their deadlines are exact log times.
   struct Version {
     LogIndex index;
     std::map<int64_t, types::Stored> values;
     Lifetime life;  // of the value in database 0
-    int64_t expiry() const { return values.contains(0) ? values.at(0).ttl_ms : 0; }
+    int64_t expiry() const { return values.contains(0) ? values.at(0).deadline.value_or(types::Moment()).ms.most : 0; }
   };
 
   using Command = std::vector<std::string_view>;  // the name and its arguments

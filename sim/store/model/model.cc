@@ -19,15 +19,21 @@ bool is_empty_one_of(const Stored::Value& value) {
 }
 
 Result<void> verdict_on(const Words& command, const std::string& difference) {
-  constexpr size_t kShownWords = 40;
   if (difference.empty()) return {};
-  std::string text;
-  for (const std::string& word : std::span(command).first(std::min(command.size(), kShownWords)))
-    text += word.empty() ? "'' " : shown_word(word) + ' ';
-  return fail(ErrorCode::kCorrupt, text + (command.size() > kShownWords ? "... got " : "got ") + difference);
+  return fail(ErrorCode::kCorrupt, shown_words(command) + " got " + difference);
 }
 
 }  // namespace
+
+std::string shown_words(const Words& command) {
+  constexpr size_t kShownWords = 40;
+  std::string text = command[0];
+  for (const Words& inner : commands_in(command)) text += " [" + shown_words(inner) + "]";
+  if (text != command[0]) return text;
+  for (size_t at = 1; at < std::min(command.size(), kShownWords); ++at)
+    text += command[at].empty() ? " ''" : ' ' + shown_word(command[at]);
+  return text + (command.size() > kShownWords ? " ..." : "");
+}
 
 const std::map<std::string, const Row*, std::less<>>& rows_by_name() {
   static const auto kByName = [] {
@@ -51,54 +57,68 @@ bool is_forbidden(const Words& command) {
 Expected execute(State& state, const Words& command, const protocol::Reply& seen) {
   if (state.is_limited && is_forbidden(command)) return Expected::error("NOPERM");
   Call call(state, command, seen);
+  std::vector<Effect>& effects = state.effects.all;
+  const auto earlier = std::ssize(effects);
   Expected expected = rows_by_name().at(command[0])->execute(call);
-  std::erase_if(call.keys,
-                [](const auto& key) { return is_empty_one_of<Hash, List, Set, SortedSet>(key.second.value); });
-  if (call.wrong_type) return Expected::error("WRONGTYPE Operation against a key holding the wrong kind of value");
-  return expected;
-}
-
-Expected Model::reply_to(const Words& command, const protocol::Reply& seen) {
-  Expected expected = types::execute(state_, command, seen);
-  // Unlike Redis, the store ignores a key that SWAPDB has brought and that is gone again (GUARANTEES.md).
-  may_be_swapped_in_ |= !has_watched_changed_ && !watched_before_ && std::ranges::count(command, "SWAPDB") > 0;
-  has_watched_changed_ = (has_watched_changed_ && !may_be_swapped_in_) || watched_value() != watched_before_;
+  if (call.wrong_type) expected = Expected::error("WRONGTYPE Operation against a key holding the wrong kind of value");
+  if (expected.is_error("") && command[0] != "EVAL") effects.resize(earlier);
+  std::erase_if(call.keys, [&](const auto& key) {
+    if (!is_empty_one_of<Hash, List, Set, SortedSet>(key.second.value)) return false;
+    if (std::ranges::count(effects.begin() + earlier, effects.end(), key.first, &Effect::key) > 0)
+      effects.push_back({state.selected, key.first, "del"});
+    return true;
+  });
   return expected;
 }
 
 Result<void> Model::check(const Words& command, const protocol::Reply& reply) {
-  return verdict_on(command, reply_to(command, reply).difference(reply));
+  return verdict_on(command, types::execute(state_, command, reply).difference(reply));
 }
 
-void Model::expire() {
-  for (auto& [number, keys] : state_.databases)
-    for (auto key = keys.begin(); key != keys.end();)
-      key = key->second.shift_times(0, kTimeToleranceMs) ? std::next(key) : keys.erase(key);
+bool Model::set_clock(const Clock& clock) {
+  state_.clock = clock;
+  expire(clock.now.ms.least);
+  return expiring_by(clock.now.ms.most).reads.empty();
 }
 
-std::optional<Stored> Model::find(int64_t database, const std::string& key) const {
+Model::Expiring Model::expiring_by(int64_t ms) const {
+  Expiring expiring;
+  const auto add = [&](int64_t database, const Moment& deadline, Words read) {
+    expiring.reads.push_back({"SELECT", std::to_string(database)});
+    expiring.reads.push_back(std::move(read));
+    expiring.last_ms = std::max(expiring.last_ms, deadline.ms.most);
+  };
+  for (const auto& [database, keys] : state_.databases)
+    for (const auto& [key, stored] : keys) {
+      if (stored.deadline && stored.deadline->ms.least <= ms) add(database, *stored.deadline, {"EXISTS", key});
+      for (const auto& [name, deadline] : stored.field_deadlines)
+        if (deadline.ms.least <= ms) add(database, deadline, {"HEXISTS", key, name});
+    }
+  return expiring;
+}
+
+void Model::expire(int64_t ms) { types::expire(state_, ms); }
+
+void expire(State& state, int64_t ms) {
+  for (auto& [database, keys] : state.databases)
+    for (auto key = keys.begin(); key != keys.end();) {
+      const size_t fields = key->second.field_deadlines.size();
+      const bool lives = key->second.expire(ms), has_lost_fields = key->second.field_deadlines.size() < fields;
+      if (!lives || has_lost_fields)
+        state.effects.all.push_back({database, key->first, has_lost_fields ? "hexpired" : "expired", true, true});
+      key = lives ? std::next(key) : keys.erase(key);
+    }
+}
+
+const Stored* Model::find(int64_t database, const std::string& key) const {
   const auto keys = state_.databases.find(database);
-  return keys != state_.databases.end() && keys->second.contains(key) ? std::optional(keys->second.at(key))
-                                                                      : std::nullopt;
-}
-
-// In Redis, only the entries of a stream count for WATCH.
-std::optional<Stored> Model::watched_value() const {
-  std::optional<Stored> stored = find(watched_.first, watched_.second);
-  if (auto* stream = stored ? std::get_if<Stream>(&stored->value) : nullptr) *stream = {.entries = stream->entries};
-  return stored;
-}
-
-void Model::watch(const std::string& key) {
-  watched_ = {state_.selected, key};
-  watched_before_ = watched_value();
-  has_watched_changed_ = may_be_swapped_in_ = false;
+  return keys != state_.databases.end() && keys->second.contains(key) ? &keys->second.at(key) : nullptr;
 }
 
 void Model::add_reads_of(int64_t database, const std::string& key, Generator& generator, Commands& commands) const {
   commands.push_back({"SELECT", std::to_string(database)});
   commands.push_back(generator.words_of(key_rows()[0].form, key));
-  if (const auto stored = find(database, key))
+  if (const Stored* stored = find(database, key))
     commands.push_back(generator.words_of(kRowsOfType[stored->value.index()]()[0].form, key));
 }
 
@@ -116,7 +136,7 @@ Commands Model::reads_of_all(Generator& generator) const {
 
 Result<void> Model::check_scan(const std::string& key, Generator& generator, const Ask& ask) const {
   constexpr size_t kMostPages = 1000;
-  const auto stored = find(state_.selected, key);
+  const Stored* stored = find(state_.selected, key);
   if (!stored || kScanOfType[stored->value.index()].empty()) return {};
   const std::string name(kScanOfType[stored->value.index()]);
   Pairs wanted = pairs_of(stored->value);

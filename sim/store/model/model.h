@@ -2,7 +2,9 @@
 // tests/real/type_model.py compares it with redis-server. A Model has the keys of one client; for keys that clients
 // share, log_model.h executes the same commands in the order of the logs.
 //
+//   if (!model.set_clock(clock)) ...   // when the next commands run; see commands/clock.h
 //   for (const Words& command : generator.draw(kWrites)) TRY(model.check(command, ask(command)));
+//   model.take_effects();              // what WATCH, caches and subscribers must learn
 //
 // kCorrupt: a reply is wrong; the message names the command and the difference.
 #pragma once
@@ -13,6 +15,9 @@
 
 namespace mneme::sim::types {
 
+// For people: the words, shortened.
+std::string shown_words(const Words& command);
+
 class Model {
  public:
   using Ask = std::function<Result<protocol::Reply>(const Words&)>;
@@ -20,19 +25,26 @@ class Model {
   // Executes the command, and judges the store's reply.
   Result<void> check(const Words& command, const protocol::Reply& reply);
   // For a command whose reply was lost; not for one with kChooses.
-  void execute(const Words& command) { reply_to(command, {}); }
+  void execute(const Words& command) { types::execute(state_, command); }
 
   // Whether a blocking command finds nothing.
   bool would_block(const Words& command) const { return Model(*this).check(command, {}).has_value(); }
   void set_release(Release release) { state_.has_old_replies = release != kCurrent; }
   void limit_user(bool is_limited) { state_.is_limited = is_limited; }
-  // The model has no clock. This deletes the keys whose time to live is not years long; the client waits for them.
-  void expire();
+  int64_t selected() const { return state_.selected; }
+  bool has(int64_t database, const std::string& key) const { return find(database, key) != nullptr; }
+  const Effects& effects() const { return state_.effects; }
+  Effects take_effects() { return std::exchange(state_.effects, {}); }
 
-  // Notes from now on whether any command changes this key of the selected database.
-  void watch(const std::string& key);
-  bool has_watched_changed() const { return has_watched_changed_; }
-  bool is_watched_still_absent() const { return !watched_before_ && !watched_value(); }
+  // Removes what has expired. False: a deadline may have passed or not, so the next replies cannot be judged.
+  [[nodiscard]] bool set_clock(const Clock& clock);
+  // The keys and fields that may expire by `ms`.
+  struct Expiring {
+    Commands reads;  // EXISTS and HEXISTS, each after a SELECT
+    int64_t last_ms = 0;
+  };
+  Expiring expiring_by(int64_t ms) const;
+  void expire(int64_t ms);
 
   // Appends commands that select the database, and read the whole value of a key, and its time to live.
   void add_reads_of(int64_t database, const std::string& key, Generator& generator, Commands& commands) const;
@@ -41,16 +53,9 @@ class Model {
   Result<void> check_scan(const std::string& key, Generator& generator, const Ask& ask) const;
 
  private:
-  Expected reply_to(const Words& command, const protocol::Reply& seen);
-
-  std::optional<Stored> find(int64_t database, const std::string& key) const;
-  std::optional<Stored> watched_value() const;
+  const Stored* find(int64_t database, const std::string& key) const;
 
   State state_;
-  std::pair<int64_t, std::string> watched_;  // database and key
-  std::optional<Stored> watched_before_;
-  bool has_watched_changed_ = true;
-  bool may_be_swapped_in_ = false;
 };
 
 }  // namespace mneme::sim::types

@@ -92,14 +92,16 @@ TEST_CASE("a message whose publication was not executed is found", "[workloads]"
 TEST_CASE("the model tells which commands break a WATCH, end a wait, or are undone", "[workloads]") {
   types::Model model;
   const types::Words pop{"BLPOP", "l", "0"};
-  model.watch("l");
+  const auto has_changed = [&] {
+    return std::ranges::count(model.take_effects().all, 0, &types::Effect::database) > 0;
+  };
   model.execute({"EVAL", types::kRunCommandsLua, "1", "l", "greedy", "3", "RPUSH", "l", "a"});
   model.execute({"EVAL", types::kRunCommandsLua, "1", "l", "fails", "2", "SELECT", "5", "3", "RPUSH", "l", "a"});
-  CHECK((model.would_block(pop) && !model.has_watched_changed()));
+  CHECK((model.would_block(pop) && !has_changed()));
   model.execute({"EVAL", types::kRunCommandsLua, "1", "l", "returns", "2", "SELECT", "5", "3", "MOVE", "l", "0"});
   CHECK_FALSE(model.would_block(pop));
   model.execute(pop);
-  CHECK((model.would_block(pop) && model.has_watched_changed()));
+  CHECK((model.would_block(pop) && has_changed()));
 }
 
 TEST_CASE("the model knows the distance between opposite places of the Earth", "[workloads]") {

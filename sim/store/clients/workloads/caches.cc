@@ -41,21 +41,12 @@ class ClientCache {
     return {};
   }
 
-  // The node sends its messages behind the replies that are due, so all earlier ones precede the second PONG.
   Result<void> take_messages() {
-    for (int pings = 0; pings < 2; ++pings) {
-      for (auto got = TRY(listener_.call({"PING"})); texts_of(got).at(0) != "pong"; got = TRY(listener_.listen({}))) {
-        if (is_null(got.elements.at(2))) values.clear();
-        for (const std::string& key : texts_of(got.elements[2])) named_keys += values.erase(key);
-      }
+    for (const protocol::Reply& got : TRY(sim::take_messages(listener_))) {
+      if (is_null(got.elements.at(2))) values.clear();
+      for (const std::string& key : texts_of(got.elements[2])) named_keys += values.erase(key);
     }
     return {};
-  }
-
-  Result<int64_t> uptime_s() {
-    constexpr std::string_view kField = "uptime_in_seconds:";
-    const std::string info = TRY(reader_.call({"INFO", "server"})).text;
-    return std::stoll(info.substr(info.find(kField) + kField.size()));
   }
 
   std::map<std::string, int64_t> values;
@@ -85,7 +76,7 @@ class Caches final : public Workload {
     for (int looks = 0; looks < kMostLooks && !cache.values.empty(); ++looks) {
       sleep_for(turn.env, 250ms);
       const std::map<std::string, int64_t> known = acknowledged_;
-      const int64_t now_s = TRY(cache.uptime_s());
+      const int64_t now_s = TRY(uptime_s(reader));
       TRY(cache.take_messages());
       for (const auto& [key, value] : cache.values) {
         if (!known.contains(key) || known.at(key) <= value) continue;

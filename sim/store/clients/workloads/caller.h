@@ -118,4 +118,21 @@ inline std::vector<std::string> texts_of(const protocol::Reply& reply) {
   return texts;
 }
 
+// All messages that the node has for a subscriber. It sends them behind the replies that are due, so they precede the
+// second PONG.
+inline Result<std::vector<protocol::Reply>> take_messages(Caller& subscriber) {
+  std::vector<protocol::Reply> messages;
+  for (int pings = 0; pings < 2; ++pings)
+    for (auto got = TRY(subscriber.call({"PING"})); got.elements.at(0).text != "pong"; got = TRY(subscriber.listen({})))
+      messages.push_back(std::move(got));
+  return messages;
+}
+
+// By the node's own clock.
+inline Result<int64_t> uptime_s(Caller& caller) {
+  constexpr std::string_view kField = "uptime_in_seconds:";
+  const std::string info = TRY(caller.call({"INFO", "server"})).text;
+  return std::stoll(info.substr(info.find(kField) + kField.size()));
+}
+
 }  // namespace mneme::sim

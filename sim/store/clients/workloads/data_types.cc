@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/base/hash.h"
-#include "sim/store/clients/workloads/mixer.h"
+#include "sim/store/clients/mixer/mixer.h"
 #include "sim/store/clients/workloads/workload.h"
 
 namespace mneme::sim {
@@ -18,31 +18,36 @@ class DataTypes final : public Workload {
 
   Result<void> act(Turn& turn, Caller& caller) override {
     std::optional<Mixer>& keys = of_client_[turn.client];
-    if (keys) TRY(keys->catch_up(caller));
+    const Mixer::Client client{turn.env, caller, [&] { return turn.connect_anywhere(); }};
+    if (keys) TRY(keys->catch_up(client));
     if (!keys || keys->is_lost()) {
       const uint64_t seed = fold(mix(turn.key), keys ? turn.nth : 0);
-      keys.emplace((may_borrow_ && mix(seed + 1) % 3 == 0 ? "" : "{") + turn.name() + "}", seed, false);
+      const bool is_spread = may_borrow_ && mix(seed + 1) % 3 == 0;
+      keys.emplace(turn.world, turn.env.tuning, (is_spread ? "" : "{") + turn.name() + "}", seed,
+                   types::Generator::Server{.is_sharded = is_spread});
     }
-    return keys->turn({turn.env, caller, [&] { return turn.connect_anywhere(); }}, turn.bits);
+    return keys->turn(client, turn.bits);
   }
 
   Result<void> audit(Turn& turn, Machines machines) override {
     Caller caller = TRY(turn.connect_to_one_of(machines));
-    for (auto& [client, keys] : of_client_) {
-      TRY(keys->catch_up(caller));
-      if (!keys->is_lost()) TRY(keys->audit(caller));
+    const uint32_t other = machines[turn.draw(machines.size())];
+    const Mixer::Client client{turn.env, caller, [&] { return turn.connect(other); }};
+    for (auto& [number, keys] : of_client_) {
+      TRY(keys->catch_up(client));
+      if (!keys->is_lost()) TRY(keys->audit(client));
     }
-    const Result<void> further = go_on(turn, caller, machines);
+    const Result<void> further = go_on(turn, client);
     return is_corrupt(further) ? further : Result<void>();
   }
 
  private:
   // Faults make most planned operations fail, so the audit adds some on the same keys. Only their replies are judged.
-  Result<void> go_on(Turn& turn, Caller& caller, Machines machines) {
+  Result<void> go_on(Turn& turn, const Mixer::Client& client) {
     constexpr size_t kOperations = 30;
-    for (auto& [client, keys] : of_client_)
+    for (auto& [number, keys] : of_client_)
       for (size_t i = 0; i < kOperations / of_client_.size() && !keys->is_lost(); ++i)
-        TRY(keys->turn({turn.env, caller, [&] { return turn.connect_to_one_of(machines); }}, turn.draw(UINT64_MAX),
+        TRY(keys->turn(client, turn.draw(UINT64_MAX),
                        /*lets_keys_expire=*/false));
     return {};
   }

@@ -24,10 +24,16 @@ std::string from_digits(const std::string& digits) {
   return bytes;
 }
 
+void notify_of_bits(Call& c, const std::string& before) {
+  if (c.text(1) != before) c.notify(1, "setbit");
+}
+
 Expected access_bit(Call& c) {
+  const std::string before = c.text(1);
   std::string digits = digits_of(c, 1, c.number(2) + 1);
   const bool old = digits[c.number(2)] == '1';
   if (c[0] == "SETBIT") c.open<std::string>(1) = from_digits(digits.replace(c.number(2), 1, c[3]));
+  notify_of_bits(c, before);
   return old;
 }
 
@@ -69,8 +75,7 @@ Expected combine_digits(Call& c) {
                                : n == 0)
                   ? '1'
                   : '0';
-  c.store(2, from_digits(result));
-  if (result.empty() && !c.wrong_type) c.keys.erase(c[2]);
+  c.store_result(2, from_digits(result), "set");
   return result.size() / 8;
 }
 
@@ -98,12 +103,14 @@ Expected access_field(Call& c, size_t at, std::string_view overflow) {
 }
 
 Expected access_fields(Call& c) {
+  const std::string before = c.text(1);
   Array replies;
   std::string_view overflow = "WRAP";
   for (size_t at = 2; at < c.size(); ++at) {
     if (c[at] == "OVERFLOW") overflow = c[at + 1];
     if (c[at] == "GET" || c[at] == "SET" || c[at] == "INCRBY") replies.push_back(access_field(c, at, overflow));
   }
+  notify_of_bits(c, before);
   return replies;
 }
 

@@ -5,12 +5,65 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "core/base/text.h"
+
 namespace mneme::sim::types {
 
 size_t Call::after(std::string_view option) const {
   for (size_t at = 1; at < size(); ++at)
     if (words_[at] == option) return at + 1;
   return 0;
+}
+
+Stored& Call::create(size_t at) {
+  if (stored(at) == nullptr) created_.insert(words_[at]);
+  return keys[words_[at]];
+}
+
+void Call::store(size_t at, Stored::Value value, Deadline deadline) {
+  if (!wrong_type) create(at) = {std::move(value), deadline};
+}
+
+void Call::store_result(size_t at, Stored::Value value, std::string event) {
+  if (wrong_type) return;
+  if (std::visit([]<class T>(const T& result) { return result != T(); }, value)) {
+    store(at, std::move(value));
+    notify(at, std::move(event));
+  } else if (!created_.contains(words_[at])) {
+    erase(at);
+  }
+}
+
+bool Call::erase(size_t at, std::string event) {
+  if (keys.erase(words_[at]) == 0) return false;
+  notify(at, event == "expired" && state.has_old_replies ? "del" : std::move(event));
+  return true;
+}
+
+Effect& Call::notify(size_t at, std::string event) {
+  if (created_.erase(words_[at]) > 0) notify(at, "new");
+  return state.effects.all.emplace_back(Effect{state.selected, words_[at], std::move(event)});
+}
+
+void Call::receive(int64_t database, size_t at, Stored stored, std::string event) {
+  state.databases[database][words_[at]] = std::move(stored);
+  notify(at, "new").database = database;
+  notify(at, std::move(event)).database = database;
+}
+
+std::string Call::lower_name() const {
+  std::string name = words_[0];
+  for (char& letter : name) letter = to_lower(letter);
+  return name;
+}
+
+std::vector<Words> commands_in(std::span<const std::string> script) {
+  std::vector<Words> commands;
+  for (size_t at = 5; at < script.size() && script[1] == kRunCommandsLua; at += 1 + commands.back().size()) {
+    const auto words = script.subspan(at + 1, std::stoul(script[at]));
+    commands.emplace_back(words.begin(), words.end());
+  }
+  return commands;
 }
 
 bool is_between(int64_t position, int64_t size, int64_t first, int64_t last) {

@@ -4,7 +4,7 @@
 //   {kReads, 1, "LLEN <key>", [](Call& c) -> Expected { return c.open<List>(1).size(); }},
 //
 // A function gets only commands of its row's form, so it checks no syntax; scripts have the syntax errors. All rows
-// of one command have the same function.
+// of one command have the same function. A function that changes a key calls notify().
 #pragma once
 
 #include <memory>
@@ -48,15 +48,22 @@ class Call {
   // value that belongs to no key.
   template <class T>
   T& open(size_t at) {
-    if (stored(at) == nullptr) keys[words_[at]].value.emplace<T>();
+    if (stored(at) == nullptr) create(at).value.emplace<T>();
     T* found = find<T>(at);
     return found != nullptr ? *found : discarded_.emplace_back(std::make_unique<Stored>())->value.emplace<T>();
   }
   std::string text(size_t at) { return find<std::string>(at) != nullptr ? open<std::string>(at) : ""; }
   // Replaces a key of any type, unless `wrong_type` is set.
-  void store(size_t at, Stored::Value value, int64_t ttl_ms = 0) {
-    if (!wrong_type) keys[words_[at]] = {std::move(value), ttl_ms};
-  }
+  void store(size_t at, Stored::Value value, Deadline deadline = {});
+  // The same with the event of a command such as SINTERSTORE, for which an empty result deletes the key.
+  void store_result(size_t at, Stored::Value value, std::string event);
+  bool erase(size_t at, std::string event = "del");  // false: the key is missing
+
+  // Adds an event, after `new` if this command has created the key. execute() adds `del` for an emptied collection.
+  Effect& notify(size_t at, std::string event);
+  // For a value that arrives from another key. Even if it replaces one, its key counts as new.
+  void receive(int64_t database, size_t at, Stored stored, std::string event);
+  std::string lower_name() const;
 
   State& state;
   Keys& keys;                   // of the selected database
@@ -64,7 +71,10 @@ class Call {
   bool wrong_type = false;      // the reply must be WRONGTYPE, whatever the function returns
 
  private:
+  Stored& create(size_t at);
+
   const Words& words_;
+  Set created_;  // keys that lack their event `new`
   std::vector<std::unique_ptr<Stored>> discarded_;
 };
 
@@ -109,6 +119,8 @@ Rows script_rows();
 const std::map<std::string, const Row*, std::less<>>& rows_by_name();
 // Executes a command of these rows, and returns the reply that it must get. `seen`: as in Call.
 Expected execute(State& state, const Words& command, const protocol::Reply& seen = {});
+// Removes the keys and fields that have certainly expired at `ms`.
+void expire(State& state, int64_t ms);
 // Whether the limited user lacks the permission for a key of the command.
 bool is_forbidden(const Words& command);
 
@@ -118,6 +130,9 @@ inline constexpr char kRunCommandsLua[] =
     "local r, i = {}, 2 while ARGV[i] do r[#r + 1] = redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) i = i + ARGV[i] + 1 "
     "end "
     "if ARGV[1] == 'fails' then redis.call('nonsense') elseif ARGV[1] == 'greedy' then ('x'):rep(2^30) end return r";
+
+// The commands of such a script; none for any other command.
+std::vector<Words> commands_in(std::span<const std::string> script);
 
 // Whether `position` lies between two indexes into `size` elements. Negative indexes count from the end.
 bool is_between(int64_t position, int64_t size, int64_t first, int64_t last);
@@ -141,6 +156,7 @@ template <class T>
 Expected remove_members(Call& c) {
   size_t removed = 0;
   for (const std::string& member : c.from(2)) removed += c.open<T>(1).erase(member);
+  if (removed > 0) c.notify(1, c.lower_name());
   return removed;
 }
 

@@ -28,7 +28,7 @@ std::string described(const protocol::Reply& reply) {
 }  // namespace
 
 Expected::Expected() = default;
-Expected::Expected(int64_t number, int64_t tolerance) : scalar_{ReplyKind::kInteger, number}, tolerance_(tolerance) {}
+Expected::Expected(Range numbers) : scalar_{ReplyKind::kInteger, numbers.least}, most_(numbers.most) {}
 Expected::Expected(std::string text, ReplyKind kind) : scalar_{.kind = kind, .text = std::move(text)} {}
 Expected::Expected(const char* text) : Expected(std::string(text)) {}
 Expected::Expected(Array elements) : rule_(Rule::kArray), elements_(std::move(elements)) {}
@@ -60,14 +60,16 @@ void Expected::pass_through_lua() {
 bool Expected::matches_scalar(const protocol::Reply& reply) const {
   if (reply.kind != scalar_.kind) return false;
   if (reply.kind == ReplyKind::kError) return reply.text.starts_with(scalar_.text);
-  return without_sign_of_zero(reply.text) == without_sign_of_zero(scalar_.text) &&
-         reply.integer >= scalar_.integer - tolerance_ && reply.integer <= scalar_.integer + tolerance_;
+  return without_sign_of_zero(reply.text) == without_sign_of_zero(scalar_.text) && reply.integer >= scalar_.integer &&
+         reply.integer <= most_;
 }
 
 std::string Expected::difference(const protocol::Reply& reply) const {
   if (rule_ == Rule::kAnything) return {};
+  if (rule_ == Rule::kScalar && matches_scalar(reply)) return {};
   if (rule_ == Rule::kScalar)
-    return matches_scalar(reply) ? "" : described(reply) + " instead of " + described(scalar_);
+    return fmt::format("{} instead of {}{}", described(reply), described(scalar_),
+                       most_ > scalar_.integer ? fmt::format(" to {}", most_) : "");
   if (selection_.is_single) return difference_to_selection({.kind = ReplyKind::kArray, .elements = {reply}});
   const size_t size = rule_ == Rule::kArray ? elements_.size() : selection_.count * (selection_.with_values ? 2 : 1);
   if (reply.kind != ReplyKind::kArray || reply.elements.size() != size)
@@ -77,6 +79,28 @@ std::string Expected::difference(const protocol::Reply& reply) const {
     if (const std::string inner = elements_[i].difference(reply.elements[i]); !inner.empty())
       return fmt::format("element {}: {}", i + 1, inner);
   return {};
+}
+
+std::string Expected::pattern() const {
+  if (rule_ == Rule::kAnything || most_ > scalar_.integer) return "...";
+  if (rule_ == Rule::kScalar) {
+    switch (scalar_.kind) {
+      case ReplyKind::kNull: return "nil";
+      case ReplyKind::kInteger: return fmt::format(":{}", scalar_.integer);
+      case ReplyKind::kBulk: return "'" + escaped(scalar_.text, kSignsOfScripts) + "'";
+      case ReplyKind::kError: return "-" + scalar_.text + "...";
+      default: return "+" + scalar_.text;
+    }
+  }
+  if (selection_.is_single || selection_.count != selection_.from.size() || selection_.may_repeat) return "...";
+  Array all = elements_;
+  for (const auto& [name, value] : selection_.from) {
+    all.emplace_back(name);
+    if (selection_.with_values) all.emplace_back(value);
+  }
+  std::string text;
+  for (const Expected& element : all) text += (text.empty() ? "" : " ") + element.pattern();
+  return "[" + text + "]";
 }
 
 std::string Expected::difference_to_selection(const protocol::Reply& reply) const {

@@ -9,8 +9,12 @@
 #include <vector>
 
 #include "core/protocol/reply_reader.h"
+#include "sim/store/model/commands/clock.h"
 
 namespace mneme::sim::types {
+
+// Characters that have a meaning in a line of a script.
+inline constexpr std::string_view kSignsOfScripts = " \\~%&<?|'";
 
 class Expected;
 using Array = std::vector<Expected>;
@@ -28,8 +32,8 @@ struct Selection {
 class Expected {
  public:
   Expected();
-  Expected(int64_t number, int64_t tolerance);
-  Expected(std::integral auto number) : Expected(static_cast<int64_t>(number), 0) {}
+  Expected(Range numbers);
+  Expected(std::integral auto number) : Expected(Range{static_cast<int64_t>(number), static_cast<int64_t>(number)}) {}
   Expected(std::string text, protocol::Reply::Kind kind = protocol::Reply::Kind::kBulk);
   Expected(const char* text);
   Expected(Array elements);
@@ -51,6 +55,8 @@ class Expected {
 
   // Empty if the reply is right. Otherwise the first difference, such as "element 2: 'a' instead of 'b'".
   std::string difference(const protocol::Reply& reply) const;
+  // As a reply in a script (sim/store/scripts/README.md), with "..." wherever several are right.
+  std::string pattern() const;
 
  private:
   enum class Rule : uint8_t { kScalar, kArray, kSelection, kAnything };
@@ -59,7 +65,7 @@ class Expected {
 
   Rule rule_ = Rule::kScalar;
   protocol::Reply scalar_;
-  int64_t tolerance_ = 0;
+  int64_t most_ = 0;  // of an integer; scalar_ has the least
   Array elements_;
   Selection selection_;
 };

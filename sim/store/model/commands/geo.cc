@@ -51,6 +51,7 @@ double kilometres_between(Degrees a, Degrees b) {
 Expected add_places(Call& c) {
   auto& set = c.open<SortedSet>(1);
   const size_t before = set.size();
+  bool has_changed = false;
   for (size_t at = 2; at < c.size(); at += 3) {
     const Degrees place = degrees_at(c, at);
     uint64_t score = 0;
@@ -58,8 +59,9 @@ Expected add_places(Call& c) {
       score |= uint64_t{place[axis] >= middle} << number;
       return place[axis] >= middle;
     });
-    set[c[at + 2]] = static_cast<double>(score);
+    has_changed |= std::exchange(set[c[at + 2]], static_cast<double>(score)) != static_cast<double>(score);
   }
+  if (has_changed) c.notify(1, "zadd");
   return set.size() - before;
 }
 
@@ -82,7 +84,7 @@ Expected search_places(Call& c) {
            std::stod(c[c.after("BYRADIUS")]);
   });
   if (!stores) return Selection{pairs_of(found)};
-  c.store(1, found);
+  c.store_result(1, found, c.lower_name());
   return found.size();
 }
 

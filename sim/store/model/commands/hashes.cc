@@ -2,20 +2,20 @@
 #include <optional>
 #include <utility>
 
-#include "sim/store/model/commands/call.h"
+#include "sim/store/model/commands/deadlines.h"
 
 namespace mneme::sim::types {
 
 namespace {
 
 // Of the hash at position 1. For a key of another type they stay empty, because its hash is.
-std::map<std::string, int64_t>& field_ttls(Call& c) {
+std::map<std::string, Moment>& field_deadlines(Call& c) {
   c.open<Hash>(1);
-  return c.stored(1)->field_ttls_ms;
+  return c.stored(1)->field_deadlines;
 }
 
 Expected delete_fields(Call& c) {
-  for (const std::string& name : c.from(2)) field_ttls(c).erase(name);
+  for (const std::string& name : c.from(2)) field_deadlines(c).erase(name);
   return remove_members<Hash>(c);
 }
 
@@ -34,12 +34,14 @@ Expected get_fields(Call& c) {
 }
 
 Expected take_fields(Call& c) {
+  const size_t before = c.open<Hash>(1).size();
   Array values;
   for (const std::string& name : c.from(4)) {
     const auto field = c.open<Hash>(1).extract(name);
     values.push_back(field ? field.mapped() : Expected());
-    field_ttls(c).erase(name);
+    field_deadlines(c).erase(name);
   }
+  if (c.open<Hash>(1).size() < before) c.notify(1, "hdel");
   return values;
 }
 
@@ -53,66 +55,62 @@ Expected set_fields(Call& c) {
   const size_t before = hash.size();
   for (size_t at = 2; at < c.size() && (c[0] != "HSETNX" || !hash.contains(c[at])); at += 2) {
     hash[c[at]] = c[at + 1];
-    field_ttls(c).erase(c[at]);
+    field_deadlines(c).erase(c[at]);
   }
+  if (c[0] != "HSETNX" || hash.size() > before) c.notify(1, "hset");
   return c[0] == "HMSET" ? Expected::status() : hash.size() - before;
 }
 
 Expected add_to_field(Call& c) {
   std::string& value = c.open<Hash>(1).emplace(c[2], "0").first->second;
+  c.notify(1, c.lower_name());
   return c[0] == "HINCRBY" ? add_integer(value, c.number(3), "ERR hash value is not an integer")
                            : add_decimal(value, c[3]);
 }
 
 std::span<const std::string> listed_fields(const Call& c) { return c.from(c.after("FIELDS") + 1); }
 
+Deadline deadline_of_field(Call& c, const std::string& name) {
+  return field_deadlines(c).contains(name) ? field_deadlines(c).at(name) : Deadline();
+}
+
 Expected field_times_to_live(Call& c) {
-  const int64_t unit = c[0] == "HTTL" ? 1000 : 1;
   Array replies;
-  for (const std::string& name : listed_fields(c)) {
-    if (field_ttls(c).contains(name))
-      replies.emplace_back(field_ttls(c).at(name) / unit, kTimeToleranceMs / unit);
-    else
-      replies.emplace_back(c.open<Hash>(1).contains(name) ? -1 : -2);
-  }
+  for (const std::string& name : listed_fields(c))
+    replies.push_back(c.open<Hash>(1).contains(name) ? shown_deadline(c, deadline_of_field(c, name)) : -2);
   return replies;
 }
 
-// For a field that exists. Without a time it persists. Returns the reply of HEXPIRE or HPERSIST.
-int give_ttl(Call& c, const std::string& name, std::optional<int64_t> ttl_ms) {
-  const bool had_ttl = field_ttls(c).erase(name) > 0;
-  if (!ttl_ms) return had_ttl ? 1 : -1;
-  if (*ttl_ms == 0) return 2 * static_cast<int>(c.open<Hash>(1).erase(name));
-  field_ttls(c)[name] = *ttl_ms;
-  return 1;
+// Returns the reply of HEXPIRE or HPERSIST for the field, which is positive after a change.
+Range expire_field(Call& c, const std::string& name, const Deadline& wanted) {
+  if (!c.open<Hash>(1).contains(name)) return {-2, -2};
+  if (!wanted) return field_deadlines(c).erase(name) > 0 ? Range{1, 1} : Range{-1, -1};
+  Deadline deadline = c[0] == "HSETEX" ? wanted : deadline_of_field(c, name);  // there, NX and XX concern the key
+  const Range reply = c[0] == "HSETEX" ? Range{1, 1} : change_deadline(c, deadline, *wanted);
+  if (reply.most == 0) return reply;
+  field_deadlines(c)[name] = *deadline;
+  if (!has_passed(c, *wanted)) return reply;
+  field_deadlines(c).erase(name);
+  c.open<Hash>(1).erase(name);
+  return {2, 2};
 }
 
-// GT and LT come with a time that no field has, because the model cannot compare two equal ones.
+// HEXPIRE, HPERSIST, HGETEX and their relatives
 Expected expire_fields(Call& c) {
-  std::optional<int64_t> ttl_ms;
-  if (c[0] != "HPERSIST") ttl_ms = c.number(2) * (c[0] == "HEXPIRE" ? 1000 : 1);
-  Array replies;
-  for (const std::string& name : listed_fields(c)) {
-    const int64_t old_ms = field_ttls(c).contains(name) ? field_ttls(c).at(name) : INT64_MAX;
-    const bool is_refused = c.has(old_ms == INT64_MAX ? "XX" : "NX") || c.has(ttl_ms < old_ms ? "GT" : "LT");
-    replies.emplace_back(!c.open<Hash>(1).contains(name) ? -2 : is_refused ? 0 : give_ttl(c, name, ttl_ms));
-  }
-  return replies;
-}
-
-std::optional<int64_t> optional_ttl(const Call& c) {
-  if (c.has("EX")) return 1000 * c.option("EX", 0);
-  return c.has("PX") ? std::optional(c.option("PX", 0)) : std::nullopt;
-}
-
-Expected get_and_expire(Call& c) {
+  const Deadline wanted = c.name_has("EXPIRE") ? deadline_from(c, c[0], 2) : deadline_option(c);
+  const bool gets = c[0] == "HGETEX";
   const Hash& hash = c.open<Hash>(1);
-  Array values;
+  Array replies;
+  bool has_changed = false;
   for (const std::string& name : listed_fields(c)) {
-    values.push_back(hash.contains(name) ? hash.at(name) : Expected());
-    if (hash.contains(name) && c[2] != "FIELDS") give_ttl(c, name, optional_ttl(c));
+    replies.push_back(hash.contains(name) ? hash.at(name) : Expected());
+    if (gets && c[2] == "FIELDS") continue;
+    const Range reply = expire_field(c, name, wanted);
+    has_changed |= reply.most > 0;
+    if (!gets) replies.back() = reply;
   }
-  return values;
+  if (has_changed) c.notify(1, !wanted ? "hpersist" : has_passed(c, *wanted) ? "hexpired" : "hexpire");
+  return replies;
 }
 
 Expected set_and_expire(Call& c) {
@@ -121,10 +119,16 @@ Expected set_and_expire(Call& c) {
   if (c.wrong_type || c.has(hash.empty() ? "XX" : "NX")) return 0;
   for (size_t at = 0; at < pairs.size(); at += 2)
     if (c.has(hash.contains(pairs[at]) ? "FNX" : "FXX")) return 0;
+  const Deadline deadline = deadline_option(c);
+  // The store sends no `new` for a key that the same command deletes, and does not count that as a change.
+  if (deadline && has_passed(c, *deadline)) c.state.effects.are_known &= hash.contains(pairs[0]);
   for (size_t at = 0; at < pairs.size(); at += 2) {
     hash[pairs[at]] = pairs[at + 1];
-    if (!c.has("KEEPTTL")) give_ttl(c, pairs[at], optional_ttl(c));
+    if (!c.has("KEEPTTL")) expire_field(c, pairs[at], deadline);
   }
+  c.notify(1, "hset");
+  if (deadline) c.notify(1, "hexpire");
+  if (deadline && has_passed(c, *deadline)) c.notify(1, "hexpired");
   return 1;
 }
 
@@ -132,15 +136,15 @@ Expected set_and_expire(Call& c) {
 
 Rows field_expiry_rows() {
   static constexpr Row kRows[] = {
-      {kReads, 4, "H[P]TTL <key> <fields>", field_times_to_live, kCurrent},
-      {kWrites, 3, "(HEXPIRE <key> <field seconds>|HPEXPIRE <key> <seconds>000) (||NX|XX) <fields>", expire_fields,
+      {kReads, 4, "H[P](TTL|TTL|TTL|EXPIRETIME) <key> <fields>", field_times_to_live, kCurrent},
+      {kWrites, 3, "(HEXPIRE <key> <field seconds>|HPEXPIRE <key> <ms>) [<condition>] <fields>", expire_fields,
        kCurrent},
-      {kWrites, 1, "HEXPIRE <key> (50000000 GT <fields>|950000000 XX LT <fields>|0 LT <fields>)", expire_fields,
+      {kWrites, 1, "(HEXPIREAT <key> <date>|HPEXPIREAT <key> (1|<date>500)) [<condition>] <fields>", expire_fields,
        kCurrent},
       {kWrites, 2, "HPERSIST <key> <fields>", expire_fields, kCurrent},
-      {kWrites, 2, "HGETEX <key> (|PERSIST|EX <field seconds>|PX <seconds>000) <fields>", get_and_expire, kCurrent},
+      {kWrites, 2, "HGETEX <key> (|PERSIST|EX <field seconds>|<expiry>|<expiry>) <fields>", expire_fields, kCurrent},
       {kWrites, 4,
-       "HSETEX <key> (||||NX|XX) (||||FNX|FXX) (|KEEPTTL|EX <field seconds>|PX <seconds>000) FIELDS (1|2 <member> "
+       "HSETEX <key> (||||NX|XX) (||||FNX|FXX) (|KEEPTTL|EX <field seconds>|<expiry>|<expiry>) FIELDS (1|2 <member> "
        "<value>) <member> <value>",
        set_and_expire, kCurrent},
   };

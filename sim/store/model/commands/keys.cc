@@ -1,17 +1,13 @@
 // The model of the commands on keys of any type.
 #include <algorithm>
 
-#include "sim/store/model/commands/call.h"
+#include "sim/store/model/commands/deadlines.h"
 
 namespace mneme::sim::types {
 
 namespace {
 
-Expected time_to_live(Call& c) {
-  if (c.stored(1) == nullptr) return -2;
-  const int64_t ttl_ms = c.stored(1)->ttl_ms, unit = c[0] == "TTL" ? 1000 : 1;
-  return ttl_ms == 0 ? -1 : Expected(ttl_ms / unit, kTimeToleranceMs / unit);
-}
+Expected time_to_live(Call& c) { return c.stored(1) != nullptr ? shown_deadline(c, c.stored(1)->deadline) : -2; }
 
 Expected type_of_key(Call& c) {
   constexpr const char* kNames[] = {"string", "hash", "list", "set", "zset", "stream"};
@@ -24,33 +20,43 @@ Expected count_keys(Call& c) {
 
 Expected delete_keys(Call& c) {
   size_t deleted = 0;
-  for (const std::string& key : c.from(1)) deleted += c.keys.erase(key);
+  for (size_t at = 1; at < c.size(); ++at) deleted += c.erase(at) ? 1 : 0;
   return deleted;
 }
 
 Expected expire_key(Call& c) {
-  Stored* stored = c.stored(1);
-  if (stored == nullptr || c.has(stored->ttl_ms == 0 ? "XX" : "NX")) return 0;
-  if (c.number(2) <= 0) return c.keys.erase(c[1]);
-  stored->ttl_ms = c.number(2) * (c[0] == "EXPIRE" ? 1000 : 1);
-  return 1;
+  if (c.stored(1) == nullptr) return 0;
+  const Moment wanted = deadline_from(c, c[0], 2);
+  const bool differs = certainly_differ(c.stored(1)->deadline, wanted);
+  const Range reply = change_deadline(c, c.stored(1)->deadline, wanted);
+  if (reply.most == 0) return 0;
+  if (has_passed(c, wanted)) return c.erase(1, "expired");
+  c.notify(1, "expire").changes_key = differs;
+  return reply;
 }
 
-Expected persist_key(Call& c) { return c.stored(1) != nullptr && std::exchange(c.stored(1)->ttl_ms, 0) != 0; }
+Expected persist_key(Call& c) {
+  if (c.stored(1) == nullptr || !std::exchange(c.stored(1)->deadline, {})) return 0;
+  c.notify(1, "persist");
+  return 1;
+}
 
 Expected rename_key(Call& c) {
   if (c.stored(1) == nullptr) return Expected::error("ERR no such key");
   if (c.name_has("NX") && c.stored(2) != nullptr) return 0;
-  const auto old = c.keys.extract(c[1]);
-  c.keys[c[2]] = old.mapped();
+  if (c[1] != c[2]) {
+    c.receive(c.state.selected, 2, moved(c, std::move(*c.stored(1))), "rename_to");
+    c.erase(1, "rename_from");
+  }
   return c.name_has("NX") ? 1 : Expected::status();
 }
 
 Expected copy_key(Call& c) {
-  Keys& target = c.state.databases[c.option("DB", c.state.selected)];
+  const int64_t database = c.option("DB", c.state.selected);
+  const Keys& target = c.state.databases[database];
   if (c[1] == c[2] && &target == &c.keys) return Expected::error("ERR source and destination objects are the same");
   if (c.stored(1) == nullptr || (target.contains(c[2]) && !c.has("REPLACE"))) return 0;
-  target[c[2]] = *c.stored(1);
+  c.receive(database, 2, moved(c, *c.stored(1)), "copy_to");
   return 1;
 }
 
@@ -63,7 +69,7 @@ Expected sort_as_text(Call& c) {
   if (c.has("DESC")) std::ranges::reverse(elements);
   elements = limited(c, elements);
   if (!c.has("STORE")) return array_of(elements);
-  c.store(c.after("STORE"), elements);
+  c.store_result(c.after("STORE"), elements, "sortstore");
   return elements.size();
 }
 
@@ -71,15 +77,16 @@ Expected sort_as_text(Call& c) {
 
 Rows key_rows() {
   static constexpr Row kRows[] = {
-      {kReads, 4, "[P]TTL <key>", time_to_live},
-      {kWrites, 1, "EXPIRE <key> <seconds>", expire_key},
+      {kReads, 4, "[P](TTL|TTL|TTL|EXPIRETIME) <key>", time_to_live},
+      {kWrites, 1, "PEXPIRE <key> <ms>", expire_key},
       {kReads, 1, "TYPE <key>", type_of_key},
       {kReads, 1, "(EXISTS|TOUCH) {<key>}", count_keys},
       {kReads, 1, "SORT_RO <key> ALPHA [ASC|DESC] [<limit>]", sort_as_text},
       {kWrites, 2, "SORT <key> ALPHA [DESC] [<limit>] [STORE <tag>any]", sort_as_text},
       {kWrites, 1, "(DEL|UNLINK) [<key>] <tag>any", delete_keys},
       {kWrites, 1, "(EXPIRE|EXPIREAT) <key> <-1..0>", expire_key},
-      {kWrites, 2, "(EXPIRE <key> <seconds>|PEXPIRE <key> <seconds>000) [NX|XX]", expire_key},
+      {kWrites, 2, "(EXPIRE <key> <seconds>|PEXPIRE <key> <ms>) [<condition>]", expire_key},
+      {kWrites, 1, "(EXPIREAT <key> <date>|PEXPIREAT <key> <date>500) [<condition>]", expire_key},
       {kWrites, 2, "PERSIST <key>", persist_key},
       {kWrites, 2, "RENAME[NX] <own key> <key>", rename_key},
       {kWrites, 3, "COPY <own key> <key> (||DB <database>) (|REPLACE|REPLACE)", copy_key},

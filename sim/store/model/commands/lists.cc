@@ -24,6 +24,7 @@ Expected push_elements(Call& c) {
   List& list = c.open<List>(1);
   if (list.empty() && c.name_has("X")) return 0;
   for (const std::string& element : c.from(2)) push_to(list, c.name_has("LPUSH"), element);
+  c.notify(1, c.name_has("LPUSH") ? "lpush" : "rpush");
   return list.size();
 }
 
@@ -31,7 +32,9 @@ Expected pop_elements(Call& c) {
   const size_t at = key_to_pop<List>(c);
   if (at == 0) return {};
   auto pop = [&](int64_t count) {
-    return array_of(pop_from(c.open<List>(at), c.name_has("LPOP") || c.has("LEFT"), count));
+    const bool left = c.name_has("LPOP") || c.has("LEFT");
+    if (count > 0) c.notify(at, left ? "lpop" : "rpop");
+    return array_of(pop_from(c.open<List>(at), left, count));
   };
   if (c.name_has("MPOP")) return Array{c[at], pop(c.option("COUNT", 1))};
   if (c.name_has("B")) return Array{c[at], pop(1)[0]};
@@ -43,8 +46,11 @@ Expected move_element(Call& c) {
   if (source.empty()) return {};
   List& target = c.open<List>(2);
   if (c.wrong_type) return {};
-  std::string element = pop_from(source, c.name_has("MOVE") && c[3] == "LEFT", 1)[0];
-  push_to(target, !c.name_has("MOVE") || c[4] == "LEFT", element);
+  const bool from_left = c.name_has("MOVE") && c[3] == "LEFT", to_left = !c.name_has("MOVE") || c[4] == "LEFT";
+  std::string element = pop_from(source, from_left, 1)[0];
+  push_to(target, to_left, element);
+  c.notify(2, to_left ? "lpush" : "rpush");
+  c.notify(1, from_left ? "lpop" : "rpop");
   return element;
 }
 
@@ -55,6 +61,7 @@ Expected on_list_range(Call& c) {
   for (int64_t i = 0; i < std::ssize(list); ++i)
     if (is_between(i, std::ssize(list), first, last)) part.push_back(list[i]);
   if (c[0] == "LRANGE") return array_of(part);
+  if (!list.empty()) c.notify(1, "ltrim").changes_key = part != list;
   list = part;
   return Expected::status();
 }
@@ -65,6 +72,7 @@ Expected on_list_index(Call& c) {
   if (c[0] == "LINDEX") return index < list.size() ? list[index] : Expected();
   if (index >= list.size()) return Expected::error(list.empty() ? "ERR no such key" : "ERR index out of range");
   list[index] = c[3];
+  c.notify(1, "lset");
   return Expected::status();
 }
 
@@ -73,6 +81,7 @@ Expected insert_element(Call& c) {
   const auto pivot = std::ranges::find(list, c[3]);
   if (pivot == list.end()) return list.empty() ? 0 : -1;
   list.insert(c.has("AFTER") ? pivot + 1 : pivot, c[4]);
+  c.notify(1, "linsert");
   return list.size();
 }
 
@@ -84,6 +93,7 @@ Expected remove_elements(Call& c) {
   const size_t removed = std::erase_if(
       list, [&](const std::string& one) { return one == c[3] && (count == 0 || ++seen <= std::abs(count)); });
   if (count < 0) std::ranges::reverse(list);
+  if (removed > 0) c.notify(1, "lrem");
   return removed;
 }
 

@@ -1,5 +1,5 @@
 // The model of the commands about databases and scripts.
-#include "sim/store/model/commands/call.h"
+#include "sim/store/model/commands/deadlines.h"
 
 namespace mneme::sim::types {
 
@@ -8,14 +8,27 @@ namespace {
 Expected move_key(Call& c) {
   Keys& target = c.state.databases[c.number(2)];
   if (&target == &c.keys) return Expected::error("ERR source and destination objects are the same");
-  return !target.contains(c[1]) && target.insert(c.keys.extract(c[1])).inserted;
+  if (target.contains(c[1]) || c.stored(1) == nullptr) return 0;
+  c.receive(c.number(2), 1, std::move(*c.stored(1)), "move_to");
+  return c.erase(1, "move_from");
 }
 
 Expected change_databases(Call& c) {
   if (c[0] == "SELECT") c.state.selected = c.number(1);
-  if (c[0] == "SWAPDB") c.state.databases[c.number(1)].swap(c.state.databases[c.number(2)]);
-  for (auto& [number, keys] : c.state.databases)
-    if (c[0] == "FLUSHALL" || (c[0] == "FLUSHDB" && number == c.state.selected)) keys.clear();
+  const auto touch_all = [&](int64_t database) {
+    c.state.effects.has_replaced_database = true;
+    for (const auto& [key, stored] : c.state.databases[database]) c.state.effects.all.push_back({database, key});
+  };
+  if (c[0] == "SWAPDB" && c[1] != c[2]) {
+    for (const size_t at : {1, 2}) touch_all(c.number(at));
+    c.state.databases[c.number(1)].swap(c.state.databases[c.number(2)]);
+    for (const size_t at : {1, 2}) touch_all(c.number(at));
+  }
+  for (auto& [number, keys] : c.state.databases) {
+    if (c[0] != "FLUSHALL" && (c[0] != "FLUSHDB" || number != c.state.selected)) continue;
+    touch_all(number);
+    keys.clear();
+  }
   return Expected::status();
 }
 
@@ -40,17 +53,16 @@ Expected run_script(Call& c) {
   if (c[1] == "return") return {};
   if (c[1] != kRunCommandsLua) {  // DUMP and RESTORE
     if (c.stored(3) == nullptr) return {};
-    Stored copy = *c.stored(3);
-    copy.ttl_ms = c.number(5);
-    c.keys[c[4]] = std::move(copy);
+    Stored copy = moved(c, *c.stored(3));
+    copy.deadline = c.number(5) != 0 ? deadline_from(c, "PX", 5) : Deadline();
+    c.receive(c.state.selected, 4, std::move(copy), "restore");
     return Expected::status();
   }
   if (c[4] == "greedy") return Expected::error("ERR Script exceeded");
   const int64_t selected = c.state.selected;
   Array replies;
-  for (size_t at = 5; at < c.size(); at += 1 + c.number(at)) {
-    const auto words = c.from(at + 1).first(c.number(at));
-    Expected& reply = replies.emplace_back(execute(c.state, Words(words.begin(), words.end())));
+  for (const Words& command : commands_in(c.from(0))) {
+    Expected& reply = replies.emplace_back(execute(c.state, command));
     if (reply.is_error("NOPERM")) reply = Expected::error("ERR ");
     reply.pass_through_lua();
   }
@@ -84,7 +96,7 @@ Rows script_rows() {
   static constexpr Row kRows[] = {
       {kWrites, 2,
        "EVAL `local\tv=redis.call('DUMP',KEYS[1])\treturn\tv\tand\tredis.call('RESTORE',KEYS[2],ARGV[1],v,'REPLACE')` "
-       "2 <own key> <key> (0|<seconds>000)",
+       "2 <own key> <key> (0|<ms>)",
        run_script},
       {kReads, 0, "EVAL_RO", run_script},  // see Generator::draw_script()
   };

@@ -9,6 +9,7 @@ Expected add_members(Call& c) {
   Set& set = c.open<Set>(1);
   const size_t before = set.size();
   for (const std::string& member : c.from(2)) set.insert(member);
+  if (set.size() > before) c.notify(1, "sadd");
   return set.size() - before;
 }
 
@@ -24,14 +25,18 @@ Expected move_member(Call& c) {
   Set& source = c.open<Set>(1);
   if (source.empty()) return 0;
   Set& target = c.open<Set>(2);
-  if (c.wrong_type || source.erase(c[3]) == 0) return 0;
-  target.insert(c[3]);
+  if (c.wrong_type || !source.contains(c[3])) return 0;
+  if (c[1] == c[2]) return 1;
+  source.erase(c[3]);
+  c.notify(1, "srem");
+  if (target.insert(c[3]).second) c.notify(2, "sadd");
   return 1;
 }
 
 Expected pop_members(Call& c) {
   Set& set = c.open<Set>(1);
   Expected expected = random_members(c, pairs_of(set));
+  if (!set.empty() && (c.size() == 2 || c.number(2) > 0)) c.notify(1, "spop");
   if (c.size() == 2) set.erase(c.seen.text);
   for (const protocol::Reply& member : c.seen.elements) set.erase(member.text);
   return expected;
@@ -48,7 +53,7 @@ Expected combine_sets(Call& c) {
       std::erase_if(result, [&](const std::string& member) { return other.contains(member) == c.name_has("DIFF"); });
   }
   if (first == 1) return Selection{pairs_of(result)};
-  if (c.name_has("STORE")) c.store(1, result);
+  if (c.name_has("STORE")) c.store_result(1, result, c.lower_name());
   return std::min(std::ssize(result), c.bound("LIMIT"));
 }
 

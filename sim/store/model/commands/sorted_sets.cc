@@ -31,6 +31,7 @@ Expected set_scores(Call& c) {
   const bool adds = c[0] == "ZINCRBY" || c.has("INCR");
   const bool nx = c.has("NX"), xx = c.has("XX"), gt = c.has("GT"), lt = c.has("LT"), ch = c.has("CH");
   int64_t count = 0;
+  bool has_changed = false;
   for (size_t at = 2 + nx + xx + gt + lt + ch + c.has("INCR"); at < c.size(); at += 2) {
     const std::string& member = c[at + 1];
     const bool is_new = !set.contains(member);
@@ -39,6 +40,7 @@ Expected set_scores(Call& c) {
     if (std::isnan(score)) return Expected::error("ERR resulting score is not a number");
     if (!is_new && ((gt && score <= old) || (lt && score >= old))) continue;
     set[member] = score;
+    if ((is_new || score != old) && !std::exchange(has_changed, true)) c.notify(1, adds ? "zincr" : "zadd");
     if (adds) return number_text(score);
     if (is_new || (ch && score != old)) ++count;
   }
@@ -97,6 +99,7 @@ Expected remove_range(Call& c) {
   auto& set = c.open<SortedSet>(1);
   const List members = members_in_range(c, set, 2);
   for (const std::string& member : members) set.erase(member);
+  if (!members.empty()) c.notify(1, c.lower_name());
   return members.size();
 }
 
@@ -104,7 +107,7 @@ Expected store_range(Call& c) {
   const auto& set = c.open<SortedSet>(2);
   SortedSet part;
   for (const std::string& member : members_in_range(c, set, 3)) part[member] = set.at(member);
-  c.store(1, part);
+  c.store_result(1, part, c.lower_name());
   return part.size();
 }
 
@@ -113,8 +116,10 @@ Expected pop_scored(Call& c) {
   const size_t at = has_one_key ? 1 : key_to_pop<SortedSet>(c);
   if (at == 0) return {};
   auto& set = c.open<SortedSet>(at);
-  List members = in_order(set, c.name_has("MAX") || c.has("MAX"));
+  const bool takes_highest = c.name_has("MAX") || c.has("MAX");
+  List members = in_order(set, takes_highest);
   members.resize(std::min(std::ssize(members), has_one_key && c.size() == 3 ? c.number(2) : c.option("COUNT", 1)));
+  if (!members.empty()) c.notify(at, takes_highest ? "zpopmax" : "zpopmin");
   List flat;
   Array pairs;
   if (!has_one_key) flat.push_back(c[at]);
@@ -166,7 +171,7 @@ Expected combine_sorted_sets(Call& c) {
   }
   if (c.name_has("CARD")) return std::min(std::ssize(result), c.bound("LIMIT"));
   if (!c.name_has("STORE")) return scored_reply(c, result, in_order(result, false));
-  c.store(1, result);
+  c.store_result(1, result, c.lower_name());
   return result.size();
 }
 

@@ -49,6 +49,7 @@ Expected trim_stream(Call& c) {
   const size_t before = entries.size();
   while (c.has("MAXLEN") && std::ssize(entries) > c.number(at)) entries.erase(entries.begin());
   if (c.has("MINID")) entries.erase(entries.begin(), entries.lower_bound(id_of(c[at])));
+  if (entries.size() < before) c.notify(1, "xtrim");
   return before - entries.size();
 }
 
@@ -62,6 +63,7 @@ Expected add_entry(Call& c) {
   for (const std::string& word : c.from(fields)) stream.entries[id].push_back(word);
   stream.last = id;
   ++stream.added;
+  c.notify(1, "xadd");
   trim_stream(c);
   return id_text(id);
 }
@@ -74,6 +76,7 @@ Expected delete_entries(Call& c) {
     stream->last_deleted = std::max(stream->last_deleted, id_of(id));
     ++deleted;
   }
+  if (deleted > 0) c.notify(1, "xdel");
   return deleted;
 }
 
@@ -84,6 +87,7 @@ Expected set_last_id(Call& c) {
       (!c.state.has_old_replies && id_of(c[2]) < stream->last_deleted))
     return Expected::error("ERR The ID specified in XSETID is smaller");
   stream->last = id_of(c[2]);
+  c.notify(1, "xsetid").changes_key = false;
   return Expected::status();
 }
 
@@ -122,6 +126,26 @@ Stream::Group* find_group(Call& c, size_t at, const std::string& name) {
 
 Expected no_group() { return Expected::error("NOGROUP "); }
 
+// In Redis, only the entries of a stream count for WATCH.
+void notify_of_group(Call& c, size_t at, const std::string& what) {
+  c.notify(at, "xgroup-" + what).changes_key = false;
+}
+
+bool add_consumer(Call& c, size_t at, Stream::Group& group, const std::string& name) {
+  const bool is_new = group.consumers.insert(name).second;
+  if (is_new) notify_of_group(c, at, "createconsumer");
+  return is_new;
+}
+
+Range idle_ms_of(const Call& c, const Stream::Delivery& delivery) {
+  return (c.state.clock.now - delivery.at).widened(c.state.clock.wall_error_ms);
+}
+
+// Generated idle times are years apart.
+bool is_idle_for(const Call& c, const Stream::Delivery& delivery, int64_t ms) {
+  return ms == 0 || idle_ms_of(c, delivery).least >= ms;
+}
+
 Deliveries owned_by(const Stream::Group& group, const std::string& consumer) {
   Deliveries owned = group.pending;
   std::erase_if(owned, [&](const auto& one) { return one.second.consumer != consumer; });
@@ -132,16 +156,18 @@ Expected manage_group(Call& c) {
   if (c.stored(2) == nullptr && !c.has("MKSTREAM"))
     return Expected::error("ERR The XGROUP subcommand requires the key");
   auto& stream = c.open<Stream>(2);
+  if (c[1] == "DESTROY" && stream.groups.contains(c[3])) notify_of_group(c, 2, "destroy");
   if (c[1] == "DESTROY") return stream.groups.erase(c[3]);
   if (c[1] == "CREATE" && !stream.groups.try_emplace(c[3]).second) return Expected::error("BUSYGROUP ");
   Stream::Group* group = find_group(c, 2, c[3]);
   if (group == nullptr) return no_group();
-  if (c[1] == "CREATECONSUMER") return group->consumers.insert(c[4]).second;
+  if (c[1] == "CREATECONSUMER") return add_consumer(c, 2, *group, c[4]);
   if (c[1] == "DELCONSUMER") {
-    group->consumers.erase(c[4]);
+    if (group->consumers.erase(c[4]) > 0) notify_of_group(c, 2, "delconsumer");
     return std::erase_if(group->pending, [&](const auto& one) { return one.second.consumer == c[4]; });
   }
   group->last_delivered = c[4] == "$" ? stream.last : id_of(c[4]);
+  notify_of_group(c, 2, c[1] == "CREATE" ? "create" : "setid");
   return Expected::status();
 }
 
@@ -151,7 +177,7 @@ Array deliver_new(const Call& c, const Stream& stream, Stream::Group& group) {
     if (id <= group.last_delivered || std::ssize(entries) == c.bound("COUNT")) continue;
     entries.push_back(entry_reply(stream, id));
     group.last_delivered = id;
-    if (!c.has("NOACK")) group.pending[id] = {c[3]};
+    if (!c.has("NOACK")) group.pending[id] = {c[3], c.state.clock.now};
   }
   return entries;
 }
@@ -161,7 +187,7 @@ Array deliver_again(const Call& c, const Stream& stream, Stream::Group& group, S
   for (auto& [id, delivery] : group.pending) {
     if (id <= after || delivery.consumer != c[3] || std::ssize(entries) == c.bound("COUNT")) continue;
     entries.push_back(entry_reply(stream, id));
-    if (stream.entries.contains(id)) delivery = {c[3], delivery.count + 1};
+    if (stream.entries.contains(id)) delivery = {c[3], c.state.clock.now, delivery.count + 1};
   }
   return entries;
 }
@@ -176,9 +202,9 @@ Expected read_as_group(Call& c) {
     Stream::Group& group = stream.groups[c[2]];
     const std::string& after = c[at + streams];
     const Array entries = after == ">" ? deliver_new(c, stream, group) : deliver_again(c, stream, group, id_of(after));
-    if (!c.state.has_old_replies) group.consumers.insert(c[3]);
+    if (!c.state.has_old_replies) add_consumer(c, at, group, c[3]);
     if (after == ">" && entries.empty()) continue;
-    group.consumers.insert(c[3]);
+    add_consumer(c, at, group, c[3]);
     reply.emplace_back(Array{c[at], entries});
   }
   return reply.empty() ? Expected() : reply;
@@ -198,12 +224,12 @@ struct Claims {
       if (group.pending.erase(id) != 0) deleted.emplace_back(id_text(id));
       return;
     }
-    if (group.pending.contains(id) ? group.pending[id].idle_ms < c.number(4) : !c.has("FORCE")) return;
+    if (group.pending.contains(id) ? !is_idle_for(c, group.pending[id], c.number(4)) : !c.has("FORCE")) return;
     Stream::Delivery& delivery = group.pending[id];
     const int64_t idle_ms = c.option("IDLE", 0);
-    delivery = {c[3], c.option("RETRYCOUNT", delivery.count + (c.has("JUSTID") ? 0 : 1)),
-                std::abs(idle_ms) == INT64_MAX ? 0 : idle_ms};
-    group.consumers.insert(c[3]);
+    delivery = {c[3], c.state.clock.now + (std::abs(idle_ms) == INT64_MAX ? 0 : -idle_ms),
+                c.option("RETRYCOUNT", delivery.count + (c.has("JUSTID") ? 0 : 1))};
+    add_consumer(c, 1, group, c[3]);
     claimed.push_back(c.has("JUSTID") ? id_text(id) : entry_reply(stream, id));
   }
 
@@ -214,7 +240,7 @@ struct Claims {
 Expected claim_by_id(Call& c) {
   Stream::Group* group = find_group(c, 1, c[2]);
   if (group == nullptr) return no_group();
-  if (!c.state.has_old_replies) group->consumers.insert(c[3]);
+  if (!c.state.has_old_replies) add_consumer(c, 1, *group, c[3]);
   Claims claims;
   for (size_t at = 5; at < c.size() && c[at][0] <= '9'; ++at) claims.consider(c, *group, id_of(c[at]));
   if (c.has("LASTID")) group->last_delivered = std::max(group->last_delivered, id_of(c[c.after("LASTID")]));
@@ -226,7 +252,7 @@ Expected claim_by_scan(Call& c) {
   if (group == nullptr) return no_group();
   const size_t count = c.option("COUNT", 100);
   size_t attempts = 0;
-  if (!c.state.has_old_replies) group->consumers.insert(c[3]);
+  if (!c.state.has_old_replies) add_consumer(c, 1, *group, c[3]);
   Claims claims;
   for (const auto& [id, delivery] : Deliveries(group->pending)) {
     if (!is_id_between(id, c[5], "+")) continue;
@@ -256,9 +282,9 @@ Expected list_pending(Call& c) {
   const size_t at = c.has("IDLE") ? 5 : 3;
   Array reply;
   for (const auto& [id, one] : c.size() > at + 3 ? owned_by(*group, c[at + 3]) : group->pending)
-    if (is_id_between(id, c[at], c[at + 1]) && one.idle_ms >= c.option("IDLE", 0) &&
+    if (is_id_between(id, c[at], c[at + 1]) && is_idle_for(c, one, c.option("IDLE", 0)) &&
         std::ssize(reply) < c.number(at + 2))
-      reply.emplace_back(Array{id_text(id), one.consumer, Expected(one.idle_ms, kTimeToleranceMs), one.count});
+      reply.emplace_back(Array{id_text(id), one.consumer, idle_ms_of(c, one), one.count});
   return reply;
 }
 
@@ -331,9 +357,9 @@ Expected describe_stream(Call& c) {
   if (group == nullptr) return no_group();
   reply.clear();
   for (const std::string& name : group->consumers)
-    reply.emplace_back(
-        concatenated({"name", name, "pending", owned_by(*group, name).size(), "idle", Expected(0, kTimeToleranceMs)},
-                     newer_field(c, "inactive")));
+    reply.emplace_back(concatenated(
+        {"name", name, "pending", owned_by(*group, name).size(), "idle", Range().widened(kLargestClockErrorMs)},
+        newer_field(c, "inactive")));
   return reply;
 }
 

@@ -8,6 +8,8 @@
 #include <variant>
 #include <vector>
 
+#include "sim/store/model/commands/clock.h"
+
 namespace mneme::sim::types {
 
 using Words = std::vector<std::string>;
@@ -20,8 +22,8 @@ struct Stream {
   using Id = std::pair<uint64_t, uint64_t>;
   struct Delivery {
     std::string consumer;
+    Moment at;
     int64_t count = 1;
-    int64_t idle_ms = 0;
     bool operator==(const Delivery&) const = default;
   };
   struct Group {
@@ -39,34 +41,46 @@ struct Stream {
   bool operator==(const Stream&) const = default;
 };
 
-// The model has no clock. Generated times are years apart, and no run or clock fault comes near this tolerance.
-inline constexpr int64_t kTimeToleranceMs = 10'000'000'000;
-
 struct Stored {
   using Value = std::variant<std::string, Hash, List, Set, SortedSet, Stream>;
 
   Value value;
-  int64_t ttl_ms = 0;                            // 0: never expires
-  std::map<std::string, int64_t> field_ttls_ms;  // of the fields of a hash that expire
+  Deadline deadline;
+  std::map<std::string, Moment> field_deadlines;  // of the fields of a hash that expire
 
   bool operator==(const Stored&) const = default;
 
-  // Adds `ms` to all times, and removes the fields whose time is then not above `least_ms`. False: the key is gone.
-  bool shift_times(int64_t ms, int64_t least_ms = 0) {
-    for (auto& [name, field_ttl_ms] : field_ttls_ms) {
-      field_ttl_ms += ms;
-      if (field_ttl_ms <= least_ms) std::get<Hash>(value).erase(name);
-    }
-    const bool has_lost = std::erase_if(field_ttls_ms, [&](const auto& field) { return field.second <= least_ms; }) > 0;
-    return (ttl_ms == 0 || (ttl_ms += ms) > least_ms) && !(has_lost && std::get<Hash>(value).empty());
+  // Removes the fields that have certainly expired at `ms`. False: the key is gone.
+  bool expire(int64_t ms) {
+    const size_t lost = std::erase_if(field_deadlines, [&](const auto& field) {
+      return field.second.ms.most <= ms && std::get<Hash>(value).erase(field.first) > 0;
+    });
+    return !(deadline && deadline->ms.most <= ms) && !(lost > 0 && std::get<Hash>(value).empty());
   }
 };
 
 using Keys = std::map<std::string, Stored>;
 
+// What a command or the passing of time has done to a key.
+struct Effect {
+  int64_t database = 0;
+  std::string key;
+  std::string event;        // the keyspace notification; empty for FLUSHDB and SWAPDB, which cause none
+  bool changes_key = true;  // so WATCH and CLIENT TRACKING must notice
+  bool is_by_time = false;
+};
+
+struct Effects {
+  std::vector<Effect> all;  // in order
+  bool are_known = true;    // false: the model could not tell whether a command has had an effect
+  bool has_replaced_database = false;
+};
+
 // What a server has, and what it knows about the connection of a command.
 struct State {
   std::map<int64_t, Keys> databases;
+  Clock clock;
+  Effects effects;
   bool has_script = false;       // the one that SCRIPT LOAD loads
   bool may_have_script = false;  // EVAL has run it, and may forget it
   int64_t selected = 0;

@@ -1,0 +1,181 @@
+#include "sim/store/clients/mixer/counterexample.h"
+
+#include <fmt/ranges.h>
+
+#include "core/base/text.h"
+#include "sim/store/cluster/memory_shard.h"
+#include "sim/store/model/words.h"
+#include "sim/world/machine_clock.h"
+
+namespace mneme::sim {
+
+namespace {
+
+// Of a command that ends with any number of members, the words of each; otherwise 0.
+size_t words_per_member(std::string_view name) {
+  constexpr std::pair<std::string_view, size_t> kVariadic[] = {
+      {"SADD", 1},   {"SREM", 1},   {"HDEL", 1}, {"ZREM", 1}, {"LPUSH", 1}, {"RPUSH", 1},
+      {"LPUSHX", 1}, {"RPUSHX", 1}, {"HSET", 2}, {"ZADD", 2}, {"HMSET", 2}, {"GEOADD", 3}};
+  for (const auto& [command, words] : kVariadic)
+    if (command == name) return words;
+  return 0;
+}
+
+class CommandShrinker {
+ public:
+  CommandShrinker(SentCommands commands, const Replay& replay) : replay_(replay) { attempt(std::move(commands)); }
+
+  SentCommands run() && {
+    remove_commands();
+    for (size_t at = 0; at < best_.size(); ++at) unwrap_script(at);
+    remove_commands();
+    for (size_t at = 0; at < best_.size(); ++at) remove_members(at);
+    remove_commands();
+    for (int64_t SentCommand::*detail : {&SentCommand::at_ms, &SentCommand::database}) {
+      SentCommands plainer = best_;
+      for (SentCommand& command : plainer) command.*detail = 0;
+      attempt(std::move(plainer));
+    }
+    return std::move(best_);
+  }
+
+ private:
+  bool attempt(SentCommands commands) {
+    constexpr size_t kMostReplayed = 50'000;  // commands in all attempts; about a second
+    if (replayed_ > kMostReplayed) return false;
+    replayed_ += commands.size();
+    const std::optional<WrongReply> wrong = replay_(commands);
+    if (!wrong) return false;
+    commands.resize(wrong->at + 1);
+    best_ = std::move(commands);
+    return true;
+  }
+
+  // Halves, then quarters, and so on.
+  void remove_commands() {
+    for (auto length = std::ssize(best_) / 2; length > 0; length /= 2)
+      for (ptrdiff_t at = 0; at + length < std::ssize(best_);) {
+        SentCommands fewer = best_;
+        fewer.erase(fewer.begin() + at, fewer.begin() + at + length);
+        if (!attempt(std::move(fewer))) at += length;
+      }
+  }
+
+  void unwrap_script(size_t at) {
+    const types::Commands inner = types::commands_in(best_[at].words);
+    if (inner.empty()) return;
+    SentCommands unwrapped = best_;
+    auto next = unwrapped.erase(unwrapped.begin() + static_cast<ptrdiff_t>(at));
+    for (int64_t database = best_[at].database; const types::Words& words : inner) {
+      if (words[0] == "SELECT")
+        database = std::stoll(words[1]);
+      else
+        next = unwrapped.insert(next, {words, database, best_[at].at_ms}) + 1;
+    }
+    attempt(std::move(unwrapped));
+  }
+
+  void remove_members(size_t at) {
+    const auto stride = static_cast<ptrdiff_t>(words_per_member(best_[at].words[0]));
+    if (stride == 0) return;
+    const auto is_option = [](const std::string& word) { return word >= "A" && word < "a"; };
+    const ptrdiff_t first = 1 + std::ranges::count_if(best_[at].words, is_option);  // the name counts as one
+    for (ptrdiff_t next = first; at < best_.size() && std::ssize(best_[at].words) > std::max(next, first + stride);) {
+      SentCommands shorter = best_;
+      types::Words& words = shorter[at].words;
+      words.erase(words.begin() + next, words.begin() + next + stride);
+      if (!attempt(std::move(shorter))) next += stride;
+    }
+  }
+
+  const Replay& replay_;
+  SentCommands best_;
+  size_t replayed_ = 0;
+};
+
+// In a script, ~ stands for a hash tag.
+std::string with_short_keys(std::string text, std::string_view tag) {
+  for (size_t at = text.find(tag); at != text.npos; at = text.find(tag, at)) text.replace(at, tag.size(), "~");
+  return text;
+}
+
+std::string as_script(const SentCommands& commands, const std::string& last_reply) {
+  std::string lines;
+  int64_t database = 0;
+  for (int64_t ms = commands[0].at_ms; const SentCommand& command : commands) {
+    if (command.at_ms > ms) lines += fmt::format("  sleep {}\n", command.at_ms - std::exchange(ms, command.at_ms));
+    if (std::exchange(database, command.database) != command.database)
+      lines += fmt::format("  SELECT {} -> +OK\n", database);
+    lines += ' ';
+    for (const std::string& word : command.words)
+      lines += word.empty() ? " ''" : ' ' + escaped(word, types::kSignsOfScripts);
+    lines += fmt::format(" -> {}\n", &command == &commands.back() ? last_reply : "...");
+  }
+  return lines;
+}
+
+types::Set keys_in(const types::Words& words, std::string_view tag) {
+  types::Set keys;
+  for (const std::string& word : words)
+    if (word.starts_with(tag) && !word.ends_with("}script")) keys.insert(word);
+  return keys;
+}
+
+}  // namespace
+
+std::optional<WrongReply> replay_in_memory(const SentCommands& commands, const Tuning& tuning, types::Release release) {
+  MemoryShard shard(tuning, kv::ShardState::whole());
+  types::State state{.has_old_replies = release != types::kCurrent};
+  if (state.has_old_replies) shard.cluster_version = kv::kVersionWithPages - 1;
+  for (size_t at = 0; at < commands.size(); ++at) {
+    const int64_t ms = kEpochMs + commands[at].at_ms;
+    replica::Request request = client_request(commands[at].words, commands[at].database);
+    shard.apply(std::array{&request}, ms);
+    const protocol::Reply reply = reply_of_client(request);
+    state.clock = {.now = {{ms, ms}}, .wall_error_ms = 0};
+    state.selected = commands[at].database;
+    types::expire(state, ms);
+    const types::Expected expected = types::execute(state, commands[at].words, reply);
+    if (!expected.difference(reply).empty()) return WrongReply{at, expected.pattern()};
+  }
+  return {};
+}
+
+SentCommands shrink_commands(SentCommands commands, const Replay& replay) {
+  return CommandShrinker(std::move(commands), replay).run();
+}
+
+std::string explain_wrong_reply(const SentCommands& commands, std::string_view tag, const Tuning& tuning,
+                                types::Release release) {
+  for (const Tuning* limits : {&kRealTuning, &tuning}) {
+    const Replay replay = [&](const SentCommands& some) { return replay_in_memory(some, *limits, release); };
+    if (!replay(commands)) continue;
+    const SentCommands few = shrink_commands(commands, replay);
+    return fmt::format("these commands fail without any fault{}{}, as a script:\n{}",
+                       limits == &kRealTuning ? "" : ", with this run's small limits",
+                       release == types::kCurrent ? "" : ", in cluster version 3",
+                       with_short_keys(as_script(few, replay(few)->pattern), tag));
+  }
+  return history_of_keys(std::span(commands).first(commands.size() - 1), tag, keys_in(commands.back().words, tag));
+}
+
+std::string history_of_keys(std::span<const SentCommand> commands, std::string_view tag, types::Set keys) {
+  constexpr size_t kMostWrites = 10;
+  constexpr size_t kMostBytes = 90;  // of each
+  const bool wants_all = keys.empty();
+  const std::string heading = fmt::format("the last writes{}{}:\n", wants_all ? "" : " to ", fmt::join(keys, ", "));
+  std::string lines;
+  for (size_t at = commands.size(), shown = 0; at > 0 && shown < kMostWrites; --at) {
+    const auto& [words, database, at_ms, has_effect] = commands[at - 1];
+    types::Set named = keys_in(words, tag);
+    const auto is_wanted = [&](const std::string& key) { return keys.contains(key); };
+    if (!has_effect || (!wants_all && !named.empty() && std::ranges::none_of(named, is_wanted))) continue;
+    keys.merge(named);
+    lines.insert(0, fmt::format("  {:>9}  db {}  {}\n", format_seconds(at_ms * kMillisecond), database,
+                                abridged(types::shown_words(words), kMostBytes)));
+    ++shown;
+  }
+  return lines.empty() ? "" : heading + lines;
+}
+
+}  // namespace mneme::sim

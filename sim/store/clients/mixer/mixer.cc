@@ -1,0 +1,299 @@
+#include "sim/store/clients/mixer/mixer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr Caller::Expected kAnyError{.error = ""};  // the model judges errors, too
+constexpr const char* kMarkerDatabase = "14";       // which no generated command lists
+constexpr Duration kUsualTurn = 4s;                 // at most, on a node alone
+constexpr int64_t kBriefMs = types::Generator::Lifetimes::kLongestBriefMs;
+
+}  // namespace
+
+Mixer::Mixer(World& world, const Tuning& tuning, const std::string& tag, uint64_t seed, types::Generator::Server server)
+    : seed_(seed),
+      generator_(tag, seed, server),
+      judge_(world, tuning, tag, server),
+      uses_transactions_(mix(seed) % 4 != 0) {
+  set_previous_version(false);
+  generator_.lifetimes.has_seconds = has(Feature::kLivesOfSeconds);
+}
+
+bool Mixer::has(Feature feature) const {
+  return (feature < Feature::kEvents || is_alone()) && mix(fold(seed_, std::to_underlying(feature))) % 5 < 3;
+}
+
+void Mixer::set_previous_version(bool is_previous) {
+  generator_.set_release(is_previous ? types::kVersion3 : types::kCurrent);
+  judge_.set_release(generator_.server().release);
+}
+
+// --- Sending
+
+Result<void> Mixer::pipeline(Caller& caller, const types::Commands& commands) {
+  const int64_t sent_ms = judge_.now_ms();
+  TRY(caller.send(commands));
+  for (const Words& command : commands) {
+    const protocol::Reply reply = TRY(caller.receive(command[0], kAnyError));
+    judge_.ran_since(sent_ms);
+    TRY(judge_.check(command, reply));
+  }
+  return {};
+}
+
+Result<void> Mixer::write_plainly(Caller& caller, const types::Commands& commands) {
+  TRY(caller.call({"EXISTS", marker()}));  // a shard that is down then costs no keys
+  is_lost_ = true;
+  TRY(pipeline(caller, commands));
+  is_lost_ = false;
+  return {};
+}
+
+types::Commands Mixer::with_marker(types::Commands commands) const {
+  commands.push_back({"SELECT", kMarkerDatabase});
+  commands.push_back({"HSET", marker(), "done", std::to_string(transactions_)});
+  return commands;
+}
+
+Result<void> Mixer::write(Caller& caller, const types::Commands& commands, const Extras& extras) {
+  if (!uses_transactions_) return write_plainly(caller, commands);
+  ++transactions_;
+  const types::Commands queued = with_marker(commands);
+  TRY(caller.call({"SELECT", kMarkerDatabase}));
+  TRY(caller.call({"WATCH", marker()}));
+  if (!extras.before_multi.empty()) TRY(caller.call(extras.before_multi));
+  TRY(caller.queue(queued));
+  if (extras.before_exec) TRY(extras.before_exec());
+  unanswered_ = commands;
+  exec_sent_ms_ = judge_.now_ms();
+  const Result<protocol::Reply> reply = caller.call({"EXEC"}, kAnyError);
+  if (outcome_of(reply) != ClientOutcome::kUnknown) unanswered_.clear();
+  if (!reply) return error_of(reply);
+  // A cluster may refuse after a late catch_up(), or if it has forgotten which keys were created.
+  if (is_null(*reply) && !is_alone()) return fail(ErrorCode::kUnavailable, "EXEC was refused");
+  if (reply->elements.size() != queued.size())
+    return corrupt("EXEC of {} commands -> {}", queued.size(), in_one_line(caller.last_reply()));
+  judge_.ran_since(exec_sent_ms_, /*is_transaction=*/true);
+  for (size_t i = 0; i < commands.size(); ++i) TRY(judge_.check(commands[i], reply->elements[i]));
+  return {};
+}
+
+Result<void> Mixer::catch_up(const Client& client) {
+  Caller& caller = client.caller;
+  if (!unanswered_.empty() && !is_lost()) {
+    TRY(caller.call({"SELECT", kMarkerDatabase}));
+    TRY(caller.call({"HINCRBY", marker(), "changes", "1"}));
+    if (TRY(caller.call({"HGET", marker(), "done"})).text == std::to_string(transactions_)) {
+      judge_.ran_since(exec_sent_ms_, /*is_transaction=*/true);
+      for (const Words& command : unanswered_) judge_.execute(command);
+    }
+    unanswered_.clear();
+  }
+  forbidden_.reset();
+  judge_.model.limit_user(false);
+  pass_near_deadlines(client.env, kUsualTurn);
+  if (is_alone() || is_lost()) return {};
+  // The clocks of a cluster may stand still, so only the store can tell when a brief time to live is over.
+  const auto [reads, last_ms] = judge_.model.expiring_by(judge_.now_ms() + kBriefMs);
+  if (reads.empty()) return {};
+  TRY(caller.send(reads));
+  for (const Words& read : reads)
+    if (TRY(caller.receive(read[0], {})).integer != 0) return not_yet("{} has not expired", read[1]);
+  judge_.model.expire(last_ms);
+  return {};
+}
+
+void Mixer::pass_near_deadlines(Env& env, Duration near) {
+  for (; is_alone() && !is_lost(); near = kUsualTurn) {
+    const auto [reads, last_ms] = judge_.model.expiring_by(judge_.now_ms() + near / 1ms);
+    if (reads.empty()) return;
+    sleep_for(env, 1ms * (last_ms + judge_.clock_error_ms() - judge_.now_ms()));
+    judge_.model.expire(last_ms);
+  }
+}
+
+// --- A turn
+
+Result<void> Mixer::turn(const Client& client, uint64_t bits, bool lets_keys_expire) {
+  generator_.begin_turn(fold(seed_, bits));
+  pass_near_deadlines(client.env, kUsualTurn);
+  const std::vector<WitnessPtr> witnesses = TRY(call_witnesses(client));
+  // In a short series, a single command changes the key, so no other hides what that one fails to announce.
+  most_writes_ = !witnesses.empty() && generator_.below(2) == 0 ? 2 + generator_.below(5) : SIZE_MAX;
+  const bool expires = uses(Feature::kBriefLives, is_alone() ? 4 : 8) && uses_transactions_ && lets_keys_expire;
+  TRY(uses(Feature::kLimitedUser, 8) ? write_as_limited_user(client, expires) : write_somehow(client, expires));
+  if (uses(Feature::kLivesOfSeconds, 8)) pass_near_deadlines(client.env, 5 * kUsualTurn);
+  const types::Effects effects = judge_.model.take_effects();
+  for (const WitnessPtr& witness : witnesses)
+    if (effects.are_known && !is_lost()) TRY(witness->check(effects));
+  return expires && !is_alone() ? Result<void>() : read(client);
+}
+
+Result<std::vector<WitnessPtr>> Mixer::call_witnesses(const Client& client) {
+  const Witness::Scene scene{client.env, client.connect, generator_, judge_, served_keys_};
+  served_keys_.clear();
+  const int64_t began_ms = judge_.now_ms();
+  std::vector<WitnessPtr> witnesses;
+  if (uses(Feature::kCache, is_alone() ? 3 : 6) && !has_previous_version()) witnesses.push_back(TRY(cache_keys(scene)));
+  if (uses(Feature::kWatch, is_alone() ? 2 : 4)) witnesses.push_back(TRY(watch_key(scene)));
+  if (uses(Feature::kEvents, 2)) witnesses.push_back(TRY(subscribe_to_events(scene)));
+  judge_.ran_since(began_ms);
+  judge_.model.take_effects();
+  return witnesses;
+}
+
+Result<void> Mixer::read(const Client& client) {
+  pass_near_deadlines(client.env, kUsualTurn);
+  const std::string key = generator_.words_of("<key>")[0];
+  types::Commands reads = generator_.draw(types::kReads);
+  judge_.model.add_reads_of(std::stoll(select_home()[1]), key, generator_, reads);
+  TRY(pipeline(client.caller, reads));
+  if (generator_.below(4) != 0 || is_lost()) return {};
+  const int64_t began_ms = judge_.now_ms();
+  Result<void> scanned =
+      judge_.model.check_scan(key, generator_, [&](const Words& command) { return client.caller.call(command); });
+  judge_.ran_since(began_ms);
+  return is_corrupt(scanned) && is_lost() ? Result<void>() : scanned;
+}
+
+Result<void> Mixer::audit(const Client& client) {
+  pass_near_deadlines(client.env, kUsualTurn);
+  return pipeline(client.caller, judge_.model.reads_of_all(generator_));
+}
+
+// --- Ways to write
+
+types::Commands Mixer::draw_writes() {
+  types::Commands writes = generator_.draw(uses_transactions_ ? types::kBlocks : types::kChooses);
+  writes.resize(std::min(writes.size(), most_writes_));
+  if (!forbidden_) return writes;
+  std::ranges::copy_if(writes, std::back_inserter(*forbidden_), types::is_forbidden);
+  std::erase_if(writes, types::is_forbidden);
+  return writes;
+}
+
+// A forbidden command would abort the transaction, so those outside of scripts follow it.
+Result<void> Mixer::write_as_limited_user(const Client& client, bool expires) {
+  Caller limited = TRY(client.connect());
+  TRY(limited.call({"ACL", "SETUSER", "limited", "on", "nopass", "+@all", types::kLimitedKeys}));
+  TRY(limited.call({"AUTH", "limited", "any"}));
+  judge_.model.limit_user(true);
+  forbidden_.emplace();
+  TRY(write_somehow({client.env, limited, client.connect}, expires));
+  if (!forbidden_->empty() && (is_alone() || !expires)) TRY(pipeline(limited, *forbidden_));
+  forbidden_.reset();
+  judge_.model.limit_user(false);
+  return {};
+}
+
+Result<void> Mixer::write_somehow(const Client& client, bool expires) {
+  if (expires) return write_and_expire(client);
+  // Several shards refuse these commands in a transaction.
+  if (is_alone() && generator_.server().is_sharded && generator_.below(6) == 0) {
+    TRY(write(client.caller, draw_writes()));
+    const Words command = generator_.words_of("FLUSH(DB|ALL)|SWAPDB 0 5|SCRIPT (FLUSH|LOAD return)");
+    return write_plainly(client.caller, {select_home(), command});
+  }
+  if (!uses_transactions_) return write(client.caller, draw_writes());
+  if (uses(Feature::kWaiter, is_alone() ? 4 : 8)) return write_beside_waiter(client);
+  if (uses(Feature::kSession, 6) && !forbidden_) return write_twice(client);
+  if (uses(Feature::kReader, is_alone() ? 2 : 4) && !forbidden_) return write_beside_reader(client);
+  return write(client.caller, draw_writes());
+}
+
+// Whichever command fills the key, the waiter is served after its transaction.
+Result<void> Mixer::write_beside_waiter(const Client& client) {
+  const std::string key = generator_.words_of("<own key>")[0];
+  const auto [blocks, feeds] = generator_.draw_wait(key);
+  if (blocks.empty()) return write(client.caller, draw_writes());
+  TRY(write(client.caller, {select_home(), {"DEL", key}}));
+  Caller waiter = TRY(client.connect());
+  TRY(waiter.call(select_home()));
+  is_lost_ = true;
+  served_keys_.insert(blocks.begin(), blocks.end());
+  TRY(waiter.send({blocks}));
+  sleep_for(client.env, 1ms * (1 << generator_.below(7)));
+  TRY(write(client.caller, draw_writes()));
+  judge_.execute(select_home());
+  if (judge_.is_blind() || judge_.model.would_block(blocks))
+    TRY(write(client.caller, {select_home(), {"DEL", key}, feeds}));
+  const protocol::Reply reply = TRY(waiter.receive(blocks[0], kAnyError));
+  judge_.ran_since(exec_sent_ms_);
+  TRY(judge_.check(blocks, reply));
+  is_lost_ = false;
+  return {};
+}
+
+// The first reads may see the state before the transaction; the others see the state after it. Reads of different
+// shards have no order.
+Result<void> Mixer::write_beside_reader(const Client& client) {
+  Caller reader = TRY(client.connect());
+  const types::Commands reads = generator_.draw(types::kReads);
+  const int64_t began_ms = judge_.now_ms();
+  types::Model before = judge_.model;
+  TRY(write(client.caller, draw_writes(), {.before_exec = [&] { return reader.send(reads); }}));
+  for (bool is_before = true; const Words& read : reads) {
+    const protocol::Reply reply = TRY(reader.receive(read[0], kAnyError));
+    judge_.ran_since(began_ms);
+    if (!before.set_clock(judge_.clock())) return {};
+    const bool has_one_slot = generator_.tag().starts_with('{');
+    is_before = (is_before || !has_one_slot) && before.check(read, reply);
+    if (!is_before || read[0] == "SELECT") TRY(judge_.check(read, reply));
+  }
+  return {};
+}
+
+// The repetition must have no effect, and get the same replies unless those were too long to keep.
+Result<void> Mixer::write_twice(const Client& client) {
+  const Words resume{"SESSION", "RESUME", std::to_string(TRY(client.caller.call({"SESSION", "OPEN"})).integer)};
+  const Words number{"SESSION", "SEQ", "1"};
+  const types::Commands writes = draw_writes();
+  Caller first = TRY(client.connect());
+  TRY(first.call(resume));
+  TRY(write(first, writes, {.before_multi = number}));
+  Caller second = TRY(client.connect());
+  for (const Words& command : {resume, Words{"SELECT", kMarkerDatabase}, Words{"WATCH", marker()}, number})
+    TRY(second.call(command));
+  TRY(second.queue(with_marker(writes)));
+  TRY(second.call({"EXEC"}, kAnyError));
+  const bool is_long = first.last_reply().size() > client.env.tuning.kept_reply_bytes / 2;
+  return demand(is_long || second.last_reply() == first.last_reply(), "a session repeats {} as {}",
+                in_one_line(first.last_reply()), in_one_line(second.last_reply()));
+}
+
+// More keys expire than one entry removes, so the next commands meet a key that has expired and is still stored.
+Result<void> Mixer::write_and_expire(const Client& client) {
+  const std::string key = generator_.words_of("<own key>")[0];
+  const uint64_t ms = 1 + generator_.below(kBriefMs - 1);
+  generator_.lifetimes.has_brief = generator_.below(2) == 0;
+  types::Commands writes = draw_writes();
+  generator_.lifetimes.has_brief = false;
+  writes.push_back(select_home());
+  for (size_t left = generator_.below(32); left > 0; --left)
+    writes.push_back({"PSETEX", fmt::format("{}brief{}", generator_.tag(), left), std::to_string(ms), "v"});
+  const bool has_fields = key.contains("hash") && !has_previous_version() && generator_.below(4) != 0;
+  const std::string form =
+      fmt::format("{}PEXPIRE <key> {} {}", has_fields ? "H" : "", ms + 1, has_fields ? "<fields>" : "");
+  for (uint64_t left = generator_.below(5); left > 0; --left) writes.push_back(generator_.words_of(form, key));
+  TRY(write(client.caller, writes));
+  if (!is_alone()) return {};  // catch_up() waits
+  Caller watcher = TRY(client.connect());
+  TRY(watcher.call(select_home()));
+  TRY(watcher.call({"WATCH", key}));
+  const bool was_alive = TRY(watcher.call({"EXISTS", key})).integer == 1;
+  pass_near_deadlines(client.env, kUsualTurn);
+  if (generator_.below(2) == 0)
+    TRY(pipeline(client.caller,
+                 {select_home(), generator_.words_of("(STRLEN|HLEN|LLEN|SCARD|ZCARD|XLEN) (<key>|<tag>brief1)", key)}));
+  if (was_alive && !judge_.model.has(std::stoll(select_home()[1]), key) && !is_lost() && generator_.below(2) == 0)
+    TRY(demand(is_null(TRY(watcher.transact({generator_.words_of("(EXISTS|DEL) <tag>absent")}))),
+               "EXEC ignores the expiry of the watched {}", key));
+  return generator_.below(2) == 0 && !forbidden_ ? audit(client) : write(client.caller, draw_writes());
+}
+
+}  // namespace mneme::sim

@@ -1,0 +1,101 @@
+// Sends generated commands to a few keys of its own, and compares every reply with the model (model/model.h).
+//
+// A turn is a series of commands that may write, then a pipeline of reads. Both mix types, databases and scripts. Each
+// mixer has some of the features below (swarm testing), and each turn uses some of these together. So a limited
+// user may rename a hash whose fields then expire, while one connection caches that key and another watches it.
+//
+//   TRY(mixer.catch_up(client));
+//   if (!mixer.is_lost()) TRY(mixer.turn(client, bits));
+//
+// The model must know what was executed, so most mixers write in transactions with a marker:
+//
+//   WATCH marker;  MULTI;  the commands;  HSET marker done 7;  EXEC
+//
+// If the reply is lost, catch_up() changes the marker, so the transaction can no longer be executed. The field `done`
+// then tells whether it was. The other mixers write in plain pipelines, and are lost after a lost reply.
+//
+// All methods with a Client or Caller suspend, and return the errors of caller.h. The process may be killed in any.
+#pragma once
+
+#include "sim/store/clients/mixer/witnesses.h"
+
+namespace mneme::sim {
+
+class Mixer {
+ public:
+  struct Client {
+    Env& env;
+    Caller& caller;
+    std::function<Result<Caller>()> connect;  // opens a further connection; within a turn always to the same node
+  };
+
+  // See ReplyJudge for the arguments.
+  Mixer(World& world, const Tuning& tuning, const std::string& tag, uint64_t seed, types::Generator::Server server);
+
+  // Cluster version 3 has fewer commands and older replies.
+  void set_previous_version(bool is_previous);
+  bool has_previous_version() const { return generator_.server().release != types::kCurrent; }
+  // True if the state of the keys cannot be known any more.
+  bool is_lost() const { return is_lost_ || judge_.is_blind(); }
+  // Must succeed after an error, and unless alone, before each other call. kUnavailable: a key has not expired yet.
+  Result<void> catch_up(const Client& client);
+  Result<void> turn(const Client& client, uint64_t bits, bool lets_keys_expire = true);
+  // `commands` begin with a SELECT.
+  Result<void> write(Caller& caller, const types::Commands& commands) { return write(caller, commands, {}); }
+  // Reads everything.
+  Result<void> audit(const Client& client);
+
+ private:
+  enum class Feature : uint8_t {
+    kWatch,
+    kCache,
+    kLimitedUser,
+    kWaiter,  // blocks on a key
+    kReader,  // reads during the transaction
+    kBriefLives,
+    // Only on a node alone:
+    kEvents,
+    kLivesOfSeconds,
+    kSession,  // sends the transaction twice
+  };
+  struct Extras {
+    std::function<Result<void>()> before_exec;  // is called while the commands are queued
+    Words before_multi;
+  };
+
+  bool has(Feature feature) const;
+  bool uses(Feature feature, uint64_t one_in) { return has(feature) && generator_.below(one_in) == 0; }
+  bool is_alone() const { return generator_.server().is_private; }
+
+  Result<std::vector<WitnessPtr>> call_witnesses(const Client& client);
+  Result<void> write_as_limited_user(const Client& client, bool expires);
+  Result<void> write_somehow(const Client& client, bool expires);
+  Result<void> write_beside_waiter(const Client& client);
+  Result<void> write_beside_reader(const Client& client);
+  Result<void> write_twice(const Client& client);
+  Result<void> write_and_expire(const Client& client);
+  Result<void> read(const Client& client);
+
+  Result<void> write(Caller& caller, const types::Commands& commands, const Extras& extras);
+  Result<void> write_plainly(Caller& caller, const types::Commands& commands);
+  Result<void> pipeline(Caller& caller, const types::Commands& commands);
+  types::Commands with_marker(types::Commands commands) const;
+  void pass_near_deadlines(Env& env, Duration near);
+  types::Commands draw_writes();
+  Words select_home() { return generator_.words_of("SELECT <home>"); }
+  std::string marker() const { return generator_.tag() + "marker"; }
+
+  uint64_t seed_;
+  types::Generator generator_;
+  ReplyJudge judge_;
+  bool uses_transactions_;
+  size_t most_writes_ = SIZE_MAX;             // in a series of this turn
+  std::optional<types::Commands> forbidden_;  // while the user is limited: what draw_writes() has held back
+  types::Set served_keys_;                    // see Witness::Scene
+  uint64_t transactions_ = 0;
+  types::Commands unanswered_;  // of the last transaction, while its outcome is unknown
+  int64_t exec_sent_ms_ = 0;
+  bool is_lost_ = false;
+};
+
+}  // namespace mneme::sim

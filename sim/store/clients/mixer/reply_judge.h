@@ -1,0 +1,52 @@
+// Judges the replies that one client gets, with a model of its keys and the world's true time.
+//
+//   const int64_t sent_ms = judge.now_ms();
+//   ... send commands, and receive a reply ...
+//   judge.ran_since(sent_ms, is_transaction);
+//   TRY(judge.check(command, reply));       // kCorrupt; further lines of the message explain (counterexample.h)
+//
+// If a deadline falls between request and reply, two replies are possible. The judge is then blind for good, and
+// accepts all replies. Clients avoid that by waiting until near deadlines have passed.
+#pragma once
+
+#include "sim/store/clients/mixer/counterexample.h"
+#include "sim/world/world.h"
+
+namespace mneme::sim {
+
+class ReplyJudge {
+ public:
+  // `server.is_private` also promises one node with a true clock. All keys begin with `tag`. `world` outlives the
+  // judge.
+  ReplyJudge(World& world, const Tuning& tuning, std::string tag, types::Generator::Server server)
+      : world_(&world), tuning_(tuning), tag_(std::move(tag)), server_(server) {}
+
+  int64_t now_ms() const;  // since the Unix epoch
+  // By how much the store's log time may differ from that.
+  int64_t clock_error_ms() const;
+  void ran_since(int64_t sent_ms, bool is_transaction = false);
+  const types::Clock& clock() const { return clock_; }
+
+  Result<void> check(const types::Words& command, const protocol::Reply& reply);
+  // For a command that was executed, and whose reply was lost.
+  void execute(const types::Words& command);
+  bool is_blind() const { return is_blind_; }
+  void set_release(types::Release release);
+  std::string history_of(const std::string& key) const { return history_of_keys(sent_, tag_, {key}); }
+
+  types::Model model;
+
+ private:
+  Result<void> record(const types::Words& command, const protocol::Reply& reply);
+
+  World* world_;
+  Tuning tuning_;
+  std::string tag_;
+  types::Generator::Server server_;
+  types::Clock clock_;
+  uint64_t transactions_ = 0;
+  SentCommands sent_;  // all writes, and the last command
+  bool is_blind_ = false;
+};
+
+}  // namespace mneme::sim

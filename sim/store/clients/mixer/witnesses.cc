@@ -1,0 +1,178 @@
+#include "sim/store/clients/mixer/witnesses.h"
+
+#include "sim/store/model/event_ledger.h"
+#include "sim/store/model/known_faults.h"
+
+namespace mneme::sim {
+
+namespace {
+
+using types::Effect;
+
+// The removal of an expired key waits for a timer, and may need slow reads.
+constexpr Duration kLongestSweep = 30s;
+
+std::string described(const Effect& effect) {
+  return effect.event.empty() ? "a flush or SWAPDB" : "'" + effect.event + "'";
+}
+
+class KeyWatcher final : public Witness {
+ public:
+  KeyWatcher(const Scene& scene, Caller watcher) : scene_(scene), watcher_(std::move(watcher)) {}
+
+  Result<void> begin() {
+    for (uint64_t left = 1 + generator_.below(2); left > 0; --left) {
+      const Words select = generator_.words_of("SELECT (<home>|<database>)");
+      TRY(watcher_.call(select));
+      TRY(watcher_.call(generator_.words_of("WATCH [<tag>absent] <key> [<tag>absent]", key_)));
+      existed_[std::stoll(select[1])] = scene_.judge.model.has(std::stoll(select[1]), key_);
+    }
+    return {};
+  }
+
+  Result<void> check(const types::Effects& effects) override {
+    // Cluster version 3 misses a key that one unit creates and deletes. All versions miss one that SWAPDB has brought
+    // and that is gone again (GUARANTEES.md).
+    const bool misses_visits = effects.has_replaced_database || generator_.server().release != types::kCurrent;
+    const auto change = std::ranges::find_if(effects.all, [&](const Effect& one) {
+      return one.changes_key && one.key == key_ && existed_.contains(one.database) &&
+             (!misses_visits || existed_[one.database] || scene_.judge.model.has(one.database, key_));
+    });
+    if (change == effects.all.end()) return {};
+    if (generator_.below(4) == 0) TRY(watcher_.call({"WATCH", key_}));  // must not forget the change
+    // A transaction that only reads takes another path than one that writes.
+    if (is_null(TRY(watcher_.transact({generator_.words_of("(EXISTS|DEL) <tag>absent")})))) return {};
+    return corrupt("EXEC ignores a change of the watched {} by {}\n{}", key_, described(*change),
+                   scene_.judge.history_of(key_));
+  }
+
+ private:
+  const Scene scene_;
+  types::Generator& generator_ = scene_.generator;
+  Caller watcher_;
+  const std::string key_ = generator_.words_of("<key>")[0];
+  std::map<int64_t, bool> existed_;  // by watched database
+};
+
+class KeyCache final : public Witness {
+ public:
+  KeyCache(const Scene& scene, Caller reader) : scene_(scene), reader_(std::move(reader)) {}
+
+  Result<void> begin() {
+    types::Generator& generator = scene_.generator;
+    TRY(reader_.call({"PING"}));  // so the listener's id is one of this process
+    listener_.emplace(TRY(scene_.connect()));
+    const int64_t id = TRY(listener_->call({"CLIENT", "ID"})).integer;
+    TRY(listener_->call({"SUBSCRIBE", "__redis__:invalidate"}));
+    const Words on = generator.words_of(fmt::format(
+        "CLIENT TRACKING ON REDIRECT {} [NOLOOP] (||OPTIN|OPTOUT|BCAST PREFIX (<tag>|<own key> [PREFIX <tag>a]))", id));
+    // The node may have no room for a prefix.
+    if (is_error(TRY(reader_.call(on, {.error = "OOM"})))) return {};
+    std::ranges::copy_if(on, std::back_inserter(prefixes_), [&](const auto& word) { return is_key(word); });
+    if (!prefixes_.empty()) return {};
+    for (uint64_t left = 1 + generator.below(4); left > 0; --left) {
+      const bool opts_in = on.back() == "OPTIN", is_exception = on.back().starts_with("OPT") && generator.below(2) == 0;
+      if (is_exception) TRY(reader_.call({"CLIENT", "CACHING", opts_in ? "YES" : "NO"}));
+      const Words read = generator.draw_one(types::kReads);
+      TRY(reader_.call(read, {.error = ""}));
+      for (const std::string& word : read)
+        if (is_key(word) && is_exception == opts_in) read_.insert(word);
+    }
+    return {};
+  }
+
+  // Faults slow clocks down, so the node's own uptime measures the second.
+  Result<void> check(const types::Effects& effects) override {
+    const int64_t began_s = TRY(uptime_s(reader_));
+    for (Duration pause = 10ms;; pause = std::min<Duration>(4 * pause, 500ms)) {
+      const int64_t waited_s = pause == 10ms ? 0 : TRY(uptime_s(reader_)) - began_s;
+      TRY(take_invalidations());
+      const auto stale = std::ranges::find_if(effects.all, [&](const Effect& one) {
+        return one.changes_key && is_cached(one.key) && !invalidated_.contains(one.key);
+      });
+      if (has_dropped_all_ || stale == effects.all.end()) return {};
+      if (waited_s >= (stale->is_by_time ? kLongestSweep / 1s : 2))
+        return corrupt("a client still caches {} over a second after {}\n{}", stale->key, described(*stale),
+                       scene_.judge.history_of(stale->key));
+      sleep_for(scene_.env, pause);
+    }
+  }
+
+ private:
+  bool is_key(const std::string& word) const { return word.starts_with(scene_.generator.tag()); }
+  bool is_cached(const std::string& key) const {
+    return read_.contains(key) || std::ranges::any_of(prefixes_, [&](const auto& one) { return key.starts_with(one); });
+  }
+
+  Result<void> take_invalidations() {
+    for (const protocol::Reply& message : TRY(take_messages(*listener_))) {
+      has_dropped_all_ |= is_null(message.elements.at(2));
+      for (const std::string& key : texts_of(message.elements[2])) {
+        TRY(demand(is_cached(key), "{} is invalidated for a client that does not track it", key));
+        invalidated_.insert(key);
+      }
+    }
+    return {};
+  }
+
+  const Scene scene_;
+  Caller reader_;
+  std::optional<Caller> listener_;
+  Words prefixes_;
+  types::Set read_;
+  types::Set invalidated_;
+  bool has_dropped_all_ = false;
+};
+
+class EventSubscriber final : public Witness {
+ public:
+  EventSubscriber(const Scene& scene, Caller listener) : scene_(scene), listener_(std::move(listener)) {}
+
+  Result<void> begin() {
+    TRY(listener_.call({"CONFIG", "SET", "notify-keyspace-events", scene_.generator.below(2) == 0 ? "KAn" : "EAn"}));
+    return error_of(listener_.call({"PSUBSCRIBE", "__key*__:*"}));
+  }
+
+  Result<void> check(const types::Effects& effects) override {
+    types::Set unjudged{scene_.generator.tag() + "marker"};
+    if (kEventsAcrossShardsLackOrder && scene_.generator.server().is_sharded)
+      for (const Effect& effect : effects.all)
+        if (effect.is_by_time || scene_.served_keys.contains(effect.key)) unjudged.insert(effect.key);
+    types::Effects judged = effects;
+    std::erase_if(judged.all, [&](const Effect& effect) { return unjudged.contains(effect.key); });
+    EventLedger ledger(judged);
+    for (Duration pause = 10ms;; pause *= 2) {
+      for (const protocol::Reply& message : TRY(take_messages(listener_))) {
+        const Effect event = event_of(message.elements.at(2).text, message.elements.at(3).text);
+        if (unjudged.contains(event.key) || !event.key.starts_with(scene_.generator.tag())) continue;
+        if (const Violation wrong = ledger.take(event))
+          return corrupt("{}\n{}", *wrong, scene_.judge.history_of(event.key));
+      }
+      const Effect* missing = ledger.missing();
+      if (missing == nullptr) return {};
+      if (pause > kLongestSweep)
+        return corrupt("{} never gets the event '{}'\n{}", missing->key, missing->event,
+                       scene_.judge.history_of(missing->key));
+      sleep_for(scene_.env, pause);
+    }
+  }
+
+ private:
+  const Scene scene_;
+  Caller listener_;
+};
+
+template <class Kind>
+Result<WitnessPtr> begin_witness(const Witness::Scene& scene) {
+  auto witness = std::make_unique<Kind>(scene, TRY(scene.connect()));
+  TRY(witness->begin());
+  return witness;
+}
+
+}  // namespace
+
+Result<WitnessPtr> watch_key(const Witness::Scene& scene) { return begin_witness<KeyWatcher>(scene); }
+Result<WitnessPtr> cache_keys(const Witness::Scene& scene) { return begin_witness<KeyCache>(scene); }
+Result<WitnessPtr> subscribe_to_events(const Witness::Scene& scene) { return begin_witness<EventSubscriber>(scene); }
+
+}  // namespace mneme::sim
