@@ -16,6 +16,7 @@ Result<void> drill_node(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_backup(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_payloads(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_space(ToolMachine& machine, uint64_t rounds);
+Result<void> drill_commit(ToolMachine& machine, uint64_t rounds);
 
 // Adds a machine to the world, and runs the drills on it. `scope` is the world's.
 inline Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning,
@@ -27,7 +28,7 @@ inline Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& 
   world.trace().set_aside(true);
   Result<void> result;
   for (size_t nth = 0; nth < drills.size() && result; ++nth) {
-    constexpr std::array kBySubject{drill_log, drill_node, drill_backup, drill_payloads, drill_space};
+    constexpr std::array kBySubject{drill_log, drill_node, drill_backup, drill_payloads, drill_space, drill_commit};
     machine.draw_from(drills[nth].choice);
     result = kBySubject[drills[nth].subject](machine, drills[nth].rounds);
     if (!result) result.error().message.insert(0, fmt::format("in the drill of {}: ", drills[nth].name));

@@ -263,6 +263,7 @@ constexpr PlannedDrill kNodeDrill{PlannedDrill::kNode, "a lone node", 3};
 constexpr PlannedDrill kBackupDrill{PlannedDrill::kBackup, "backup and restore", 1};
 constexpr PlannedDrill kPayloadDrill{PlannedDrill::kPayloads, "RESTORE", 8};
 constexpr PlannedDrill kSpaceDrill{PlannedDrill::kSpace, "a full disk", 1};
+constexpr PlannedDrill kCommitDrill{PlannedDrill::kCommit, "two-phase commit", 1};
 
 template <const PlannedDrill& kDrill>
 class AddDrill final : public KvFault<> {
@@ -306,6 +307,8 @@ constexpr FaultKind kAimedDiskKinds[] = {
     fault_kind<AddDrill<kSpaceDrill>>(
         118, {"faults", "space_drills", "", 0, 1000, 0, 1, "times that a node alone must free space on a full disk",
               Spread::kSeldom, 0}),
+    fault_kind<AddDrill<kCommitDrill>>(119, {"faults", "commit_drills", "", 0, 1000, 0, 0,
+                                             "series of late messages and splits for two-phase commit alone"}),
 };
 
 }  // namespace

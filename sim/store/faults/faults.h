@@ -41,7 +41,7 @@ struct PlannedOperation {
 
 // See drills/drills.h.
 struct PlannedDrill {
-  enum Subject : uint8_t { kLog, kNode, kBackup, kPayloads, kSpace };
+  enum Subject : uint8_t { kLog, kNode, kBackup, kPayloads, kSpace, kCommit };
   Subject subject;
   std::string_view name;  // of the subject
   uint64_t rounds;
