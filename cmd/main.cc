@@ -7,6 +7,7 @@
 #include "cmd/systems/guest_scenario.h"
 #include "cmd/systems/kv_system.h"
 #include "cmd/systems/real_nodes.h"
+#include "cmd/systems/seed_kinds.h"
 #include "core/fiber/stack_overflow.h"
 
 int main(int argc, char** argv) {
@@ -16,7 +17,7 @@ int main(int argc, char** argv) {
   program = argv[0];
   program_is_mneme = true;
   // If messages take half a second, no group has a leader within one.
-  const Harness harness{{kv_system(), real_nodes_system()},
+  const Harness harness{{kv_system_with_kinds(), real_nodes_system()},
                         built_in_scenarios(),
                         "7 --set latency=500ms heal_timeout=1s",
                         load_guest_scenario,

@@ -143,7 +143,7 @@ add_test(NAME same_everywhere
 # and must give the same trace hash.
 add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $<TARGET_FILE:mneme> --total 200
                                 --first 1001 --probes /dev/null --out /tmp/mneme-test-cases)
-add_test(NAME sim_default_seeds COMMAND mneme sim --seeds 1..40 --verify -j 1 --out default_cases)
+add_test(NAME sim_default_seeds COMMAND mneme sim --seeds 1..50 --verify -j 1 --out default_cases)
 add_test(NAME coverage_thresholds COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/thresholds.py)
 # The first 1,000 seeds of a sweep must pass, and reach all mandatory probes and so many percent of the lines and
 # branches of core. See docs/internals/DETECTION.md. A run of the default scenario must take less than 64 MiB.
@@ -155,6 +155,7 @@ add_test(NAME mutants_mechanical COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/mu
 add_test(NAME sim_scenario_files
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/scenario_files.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_seed_parts COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/seed_parts.py $<TARGET_FILE:mneme>)
+add_test(NAME sim_seed_kinds COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/seed_kinds.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_summary COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/summary.py $<TARGET_FILE:mneme>)
 add_test(NAME script_bootstrap COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/scripts/bootstrap.py)
 add_test(NAME sim_command_line

@@ -292,6 +292,8 @@ Result<Case> load_case(const Harness& harness, const std::string& path) try {
     if (auto read = read_key(key.str(), node, c); !read)
       return fail(read.error().code, fmt::format("{}:{}", path, read.error().message));
   }
+  if (sim::Options& given = c.recipe.options; system->options->has("kind") && given.text().empty())
+    given.fix("kind", given.spec("kind").benign());  // only seeds draw their kind
   const auto options = c.recipe.options.expand(sim::Fate(c.recipe.seed));
   if (!options)
     return at_line(table["options"].node() ? table["options"].node()->source().begin.line : 1, options.error().message,

@@ -19,6 +19,7 @@
 #include "cmd/sim/failure.h"
 #include "cmd/sim/harness.h"
 #include "cmd/sim/seed_process.h"
+#include "cmd/sim/tally.h"
 #include "cmd/sim/time_travel.h"
 #include "cmd/sim/trial_pool.h"
 #include "cmd/sim/watch/crash_report.h"
@@ -227,6 +228,8 @@ void print_result(const sim::Recipe& recipe, const sim::RunResult& run) {
   const sim::RunResult result = for_display(run);
   const Colors colors = colors_for(STDOUT_FILENO);
   const std::string name = name_of(recipe.seed, recipe.branches);
+  if (const std::string kind = drawn_kind(recipe, recipe.seed); !kind.empty())
+    print_plain(stdout, "seed {} is of the kind {}\n", recipe.seed, kind);
   for (const std::string& remark : result.remarks) print_plain(stdout, "note: {}\n", safe_line(remark));
   if (result.verdict == sim::RunVerdict::kPassed) {
     for (const std::string& cue : sim::unreached_cues(recipe, run))

@@ -67,6 +67,10 @@ bool SeedReport::take(SeedOutcome outcome) {
     return !stop_;
   }
   count(outcome, tally_);
+  if (const std::string kind = outcome.branches.empty() ? drawn_kind(recipe_, outcome.seed) : ""; !kind.empty()) {
+    ++tally_.kinds[kind].seeds;
+    tally_.kinds[kind].cpu_us += outcome.cpu_us;
+  }
   if (outcome.result.verdict == sim::RunVerdict::kInconclusive) {
     add_inconclusive(outcome);
   } else if (outcome.result.verdict == sim::RunVerdict::kFailed || outcome.crashed) {

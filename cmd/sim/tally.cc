@@ -30,7 +30,22 @@ void print_details(const Tally& t, const sim::Recipe& recipe) {
   if (!never.empty()) print_plain(stdout, "{}\n", wrapped("  " + never, 2));
 }
 
+std::string kinds_in_words(const Tally& t) {
+  std::multimap<uint64_t, std::string_view, std::greater<>> by_seeds;
+  for (const auto& [name, kind] : t.kinds) by_seeds.emplace(kind.seeds, name);
+  std::string words;
+  for (const auto& [seeds, name] : by_seeds)
+    words += fmt::format("{} {} {}", words.empty() ? "kinds:" : ",", grouped(seeds), name);
+  return words;
+}
+
 }  // namespace
+
+std::string drawn_kind(const sim::Recipe& recipe, uint64_t seed) {
+  if (!recipe.options.table().has("kind") || !recipe.options.text().empty()) return {};
+  const Result<sim::Options> drawn = recipe.options.expand(sim::Fate(seed));
+  return drawn ? drawn->spec("kind").text((*drawn)["kind"]) : "";
+}
 
 std::string human_seconds(double s) {
   if (s < 120) return fmt::format("{:.1f} s", s);
@@ -98,6 +113,8 @@ nlohmann::ordered_json to_json(const Tally& t, const sim::Recipe& recipe, const 
                      {"inconclusive", t.corpus->inconclusive.size()},
                      {"cpu_s", static_cast<double>(t.corpus->cpu_us) / 1e6}};
   out["failures"] = to_json(t.failures);  // of the corpus and of seeds
+  for (const auto& [name, kind] : t.kinds)
+    out["kinds"][name] = {{"seeds", kind.seeds}, {"cpu_s", static_cast<double>(kind.cpu_us) / 1e6}};
   if (!t.remarks.empty()) out["remarks"] = t.remarks;
   if (!t.properties.empty()) out["properties"] = t.properties.to_json();
   out["sometimes"] = nlohmann::ordered_json::object();
@@ -117,6 +134,7 @@ void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uin
   print_plain(stdout, "{}{}\n  {}\n", verdicts_in_words("scenario " + recipe.scenario, counts),
               unmet_in_words(t.properties.unmet().size()), part_in_words(wanted));
   if (t.done == 0) return;
+  if (!t.kinds.empty()) print_plain(stdout, "{}\n", wrapped("  " + kinds_in_words(t), 4));
   print_plain(stdout, "  {} operations checked, {:.1f}% of unknown outcome; {} faults\n", grouped(t.operations),
               t.operations ? 100.0 * static_cast<double>(t.unknown) / static_cast<double>(t.operations) : 0.0,
               grouped(t.faults));

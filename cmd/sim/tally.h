@@ -44,8 +44,13 @@ struct Tally {
   uint64_t faults = 0;
   int64_t virtual_ns = 0;
   int64_t cpu_us = 0;
-  int64_t peak_rss_kib = 0;                    // of the seed that used most memory
-  uint64_t peak_seed = 0;                      // that seed
+  int64_t peak_rss_kib = 0;  // of the seed that used most memory
+  uint64_t peak_seed = 0;    // that seed
+  struct OfKind {
+    uint64_t seeds = 0;
+    int64_t cpu_us = 0;
+  };
+  std::map<std::string, OfKind> kinds;         // empty unless seeds draw their kind
   ProbeCounts probes{};                        // including branches
   std::map<RunId, Fingerprint> hashes;         // of the first runs
   std::map<RunId, Fingerprint> second_hashes;  // of the second runs, with --verify
@@ -74,6 +79,9 @@ struct Tally {
 
 // Adds the outcome of a seed or branch to the sums.
 void count(const SeedOutcome& outcome, Tally& t);
+
+// The value of the option `kind` that the seed draws. Empty if the system lacks that option, or if any option is set.
+std::string drawn_kind(const sim::Recipe& recipe, uint64_t seed);
 
 // Returns "12.3 s" or "4 min 05 s".
 std::string human_seconds(double s);

@@ -8,7 +8,7 @@
 #include <set>
 
 #include "cmd/common/common.h"
-#include "cmd/systems/kv_system.h"
+#include "cmd/systems/seed_kinds.h"
 #include "core/base/store_probes.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/run.h"
@@ -37,7 +37,7 @@ std::span<const Probe> logged_probes() {
 namespace guest = sim::guest;
 
 Result<void> check_options(const sim::Options& options) {
-  std::vector<std::string_view> refused{"regime"};
+  std::vector<std::string_view> refused{"regime", "kind"};
   for (const std::span<const sim::FaultKind> family : {sim::kv_rollback_kinds(), sim::kv_operation_kinds()})
     for (const sim::FaultKind& kind : family) refused.push_back(kind.count.name);
   for (const std::string_view name : refused)
@@ -122,7 +122,7 @@ Result<sim::RunResult> run(const sim::Recipe&, const sim::RunHooks&) {
 }  // namespace
 
 sim::SystemKind real_nodes_system() {
-  sim::SystemKind system = kv_system();
+  sim::SystemKind system = kv_system_with_kinds();
   system.name = "real-nodes";
   system.what = "the store, as processes of `mneme node`";
   system.run = run;

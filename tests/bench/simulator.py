@@ -33,7 +33,7 @@ def measure_reach(report, flags):
         if seeds is None:
             report.skip("sim", f"{name}: {counted['growth'][-1]['seeds']} seeds reach less")
             continue
-        cpu = statistics.median(sim(seeds)[0]["cpu_s"] for _ in range(min(flags.turns, 3)))
+        cpu = statistics.median(sim(seeds, "--set", "kind=cluster")[0]["cpu_s"] for _ in range(min(flags.turns, 3)))
         report.add(Figure("sim", name, "CPU s", cpu, target, True, details={"seeds": seeds}))
 
 

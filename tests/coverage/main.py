@@ -66,8 +66,9 @@ def portions_of(flags):
 def simulate(flags, scratch, name, seeds):
     """Leaves a profile in `scratch`. Returns the result of mneme sim, and the branches."""
     raw = scratch / str(seeds[0])
+    settings = ["kind=cluster"] * (name == "kv") + flags.set  # the other kinds are scenarios, too
     done = subprocess.run([flags.mneme, "sim", name, "--seeds", f"{seeds[0]}..{seeds[-1]}", "--jobs", "1", "--json",
-                           "--keep-going", "--out", flags.out / "cases", *(f"--set={one}" for one in flags.set)],
+                           "--keep-going", "--out", flags.out / "cases", *(f"--set={one}" for one in settings)],
                           capture_output=True, text=True, env={**os.environ, "LLVM_PROFILE_FILE": f"{raw}/%m"})
     if not done.stdout or not raw.exists():
         sys.exit(done.stderr.strip() or f"coverage: {flags.mneme} counts nothing; run script/build coverage")

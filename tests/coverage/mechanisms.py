@@ -77,7 +77,8 @@ def reached_places(profile: bytes) -> "array[int]":
 def run_seed(program: Path, switches: dict[str, list[str]], seed: int) -> Run | None:
     """Returns None, with a message, if the seed does not pass: its run has ended early."""
     without = [name for name in switches if random.Random(f"{name} {seed}").random() < 0.5]
-    flags = [f"--seed={seed}", *(f"--set={setting}" for name in without for setting in switches[name])]
+    flags = [f"--seed={seed}", "--set=kind=cluster",
+             *(f"--set={setting}" for name in without for setting in switches[name])]
     with tempfile.TemporaryDirectory() as folder:
         done = call(program, "sim", "--json", "--out", folder, *flags, profile=f"{folder}/%m.profraw")
         profiles = list(Path(folder).glob("*.profraw"))

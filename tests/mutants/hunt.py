@@ -458,6 +458,7 @@ def parse(argv):
                         help="a mutant that is not in tests/mutants")
     parser.add_argument("--seconds", type=int, default=600, metavar="CPU",
                         help="CPU seconds after which a mutant counts as missed in a range of seeds (default 600)")
+    parser.add_argument("--scenario", help="hunt in this scenario, such as kv, whichever one a mutant names")
     parser.add_argument("--black-box", action="store_true",
                         help="hunt each mutant again, and judge only what clients saw; --write implies it")
     parser.add_argument("--black-box-seconds", type=int, metavar="CPU",
@@ -548,6 +549,8 @@ def hunt_all(mutants, arguments):
 def main(argv):
     arguments = parse(argv)
     mutants = choose(arguments.ids, arguments.patch, arguments.sample)
+    for mutant in mutants:
+        mutant.scenario = arguments.scenario or mutant.scenario
     pending = pending_lines(known_mutants())
     by_id, controls = earlier_results(arguments.earlier, mutants)
     left = [mutant for mutant in mutants if mutant.id not in by_id]

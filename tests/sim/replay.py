@@ -147,7 +147,7 @@ def branches_can_leave_at_an_event(mneme):
 def stories_have_about_100_lines(mneme):
     lengths = []
     for seed in map(str, range(1, 17)):
-        done = run(mneme, "replay", seed, "--trace")
+        done = run(mneme, "replay", seed, "--trace", "--set", "kind=cluster")
         lengths.append(done.stdout.count("\n"))
         require(not re.search(r" c\d+ +process | ambush: | over: ", done.stdout), "routine lines are left out", done)
     require(60 < sum(lengths) / len(lengths) < 130, f"stories have about 100 lines, not {lengths}", done)

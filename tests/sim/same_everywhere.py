@@ -8,12 +8,11 @@ import subprocess
 import sys
 
 
-def main():
-    seeds, binaries = sys.argv[1], sys.argv[2:]
+def compare(kind, seeds, binaries):
     seen = {}
     for binary in binaries:
-        run = subprocess.run([binary, "sim", "--seeds", seeds, "--json", "--out", "/tmp/mneme-test-cases"],
-                             stdout=subprocess.PIPE, timeout=1200)
+        run = subprocess.run([binary, "sim", "--seeds", seeds, "--set", f"kind={kind}", "--json",
+                              "--out", "/tmp/mneme-test-cases"], stdout=subprocess.PIPE, timeout=1200)
         result = json.loads(run.stdout)
         print(f"{result['build']}: {result['passed']} passed, {result['failed']} failed, trace hash {result['trace_hash']}")
         if run.returncode != 0:
@@ -26,4 +25,5 @@ def main():
     return 0
 
 
-sys.exit(main())
+sys.exit(compare("cluster", sys.argv[1], sys.argv[2:])
+             or any(compare(kind, "1..4", sys.argv[2:]) for kind in ("node_drill", "commit_drill")))

@@ -70,9 +70,10 @@ class Sweep:
             self.next_seed += count
 
     def simulate(self, name, seeds):
+        kind = ["--set", "kind=cluster"] if name == "kv" else []  # the other kinds are scenarios, too
         # Its stderr, with progress and the first events that differ, goes to the terminal.
         run = subprocess.run([self.flags.mneme, "sim", name, "--seeds", seeds, "--verify", "--keep-going", "--json",
-                              "--out", os.path.join(self.flags.out, name)], stdout=subprocess.PIPE, text=True)
+                              "--out", os.path.join(self.flags.out, name), *kind], stdout=subprocess.PIPE, text=True)
         if not run.stdout:  # the reason is on stderr
             sys.exit(run.returncode or 70)
         result = json.loads(run.stdout)
@@ -80,7 +81,7 @@ class Sweep:
             print(f"FAIL {name} seed {failure['seed']}  {failure['property']}: {failure['summary']}\n"
                   f"     mneme replay {failure['case']}", flush=True)
         for seed in result["inconclusive_seeds"]:
-            print(f"INCONCLUSIVE seed {seed}:  mneme replay {seed} --scenario {name}", flush=True)
+            print(f"INCONCLUSIVE seed {seed}:  mneme replay {seed} --scenario {name}", *kind, flush=True)
         self.wrong |= run.returncode != 0
         self.sums[name].update({what: result[what] for what in SUMMED})
         self.hashes[name] ^= int(result["trace_hash"], 16)

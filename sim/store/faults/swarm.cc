@@ -179,16 +179,18 @@ void schedule_features(Options& drawn, const Options& asked, const Fate& fate) {
   }
 }
 
+OptionTable make_kv_option_table(OptionTable::Reconcile reconcile) {
+  OptionTable table({specs_of(KvOption{}), kv_limit_specs(), specs_of(WorldOption{})}, std::move(reconcile));
+  table.replace(kDuration);
+  table.replace(kWorkTime);
+  add_options(table, kv_fault_kinds());
+  table.add_former_name("delusions", "isolations_with_slow_clock");
+  table.add_former_name("exiles", "isolations_until_checkpoint");
+  return table;
+}
+
 const OptionTable& kv_option_table() {
-  static const OptionTable kTable = [] {
-    OptionTable table({specs_of(KvOption{}), kv_limit_specs(), specs_of(WorldOption{})}, reconcile);
-    table.replace(kDuration);
-    table.replace(kWorkTime);
-    add_options(table, kv_fault_kinds());
-    table.add_former_name("delusions", "isolations_with_slow_clock");
-    table.add_former_name("exiles", "isolations_until_checkpoint");
-    return table;
-  }();
+  static const OptionTable kTable = make_kv_option_table(reconcile);
   return kTable;
 }
 

@@ -10,6 +10,8 @@ namespace mneme::sim {
 
 // All options of the store, those of its faults included.
 const OptionTable& kv_option_table();
+// The same options, for a caller that adds to the reconciling of that table.
+OptionTable make_kv_option_table(OptionTable::Reconcile reconcile);
 
 class KvOptions : public Options {
  public:
