@@ -299,8 +299,11 @@ Coordinator::Ending Coordinator::commit(Unit& unit, const std::shared_ptr<OpenLo
                                   unit.first_key, meta);
   rarely_dawdle(env_, config_, 2 * id.number);
   // Fetching may have taken most of a large loan's time, and a RUN without an answer leaves the client in doubt.
-  const Duration least_wait =
+  Duration least_wait =
       unit.is_large ? replica::timeouts_for(std::array{&run}) * config_.request_timeout : config_.election_timeout;
+  // The commands of a pipeline have a short deadline for sharing their locks, which must not bound their commit.
+  if (unit.requests.size() > 1 && !(meta.flags & kv::kInTransaction))
+    least_wait = std::max(least_wait, config_.request_timeout);
   calls_.send(id.home, {&run}, std::max(unit.deadline, env_.clock.now() + least_wait));
 
   const Loan::State state = open->loan.take_commit(run);
