@@ -26,4 +26,4 @@ def compare(kind, seeds, binaries):
 
 
 sys.exit(compare("cluster", sys.argv[1], sys.argv[2:])
-             or any(compare(kind, "1..4", sys.argv[2:]) for kind in ("node_drill", "commit_drill")))
+         or any(compare(kind, "1..4", sys.argv[2:]) for kind in ("node_drill", "commit_drill")))
