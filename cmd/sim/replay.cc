@@ -228,7 +228,8 @@ void print_result(const sim::Recipe& recipe, const sim::RunResult& run) {
   const sim::RunResult result = for_display(run);
   const Colors colors = colors_for(STDOUT_FILENO);
   const std::string name = name_of(recipe.seed, recipe.branches);
-  if (const std::string kind = drawn_kind(recipe, recipe.seed); !kind.empty())
+  if (const std::string kind = drawn_kind(recipe, recipe.seed);
+      !kind.empty() && kind != recipe.options.spec("kind").text(0))
     print_plain(stdout, "seed {} is of the kind {}\n", recipe.seed, kind);
   for (const std::string& remark : result.remarks) print_plain(stdout, "note: {}\n", safe_line(remark));
   if (result.verdict == sim::RunVerdict::kPassed) {

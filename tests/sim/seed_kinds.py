@@ -12,7 +12,8 @@ import tempfile
 
 
 def run(*words):
-    return subprocess.run([sys.argv[1], *map(str, words)], capture_output=True, text=True, timeout=300, check=True).stdout
+    command = [sys.argv[1], *map(str, words)]
+    return subprocess.run(command, capture_output=True, text=True, timeout=300, check=True).stdout
 
 
 def kind_and_hash(*words):
@@ -21,8 +22,8 @@ def kind_and_hash(*words):
     return kind and kind[1], re.findall(r"trace hash (\w+)", told)[-1]
 
 
-assert kind_and_hash(7)[0] == "cluster", "the README's example shows a cluster"
-seed = next(seed for seed in range(1, 51) if kind_and_hash(seed)[0].endswith("_drill"))
+assert kind_and_hash(7) == kind_and_hash(7, "--set", "kind=cluster"), "the README's example shows a cluster"
+seed = next(seed for seed in range(1, 51) if str(kind_and_hash(seed)[0]).endswith("_drill"))
 kind, drill = kind_and_hash(seed)
 assert kind_and_hash(seed, "--trace") == (kind, drill), "a flag that observes selects nothing"
 assert kind_and_hash(seed, "--scenario", kind) == kind_and_hash(seed, "--set", f"kind={kind}") == (None, drill)
