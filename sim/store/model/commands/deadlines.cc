@@ -35,7 +35,7 @@ Range change_deadline(Call& c, Deadline& deadline, const Moment& wanted) {
     const Range gain = c.has("GT") ? later_by : Range{-later_by.most, -later_by.least};
     if (gain.most <= 0) return {0, 0};
     if (gain.least <= 0) {
-      deadline = {{std::min(deadline->ms.least, wanted.ms.least), std::max(deadline->ms.most, wanted.ms.most)}};
+      deadline = Moment{{std::min(deadline->ms.least, wanted.ms.least), std::max(deadline->ms.most, wanted.ms.most)}};
       c.state.effects.are_known = false;
       return {0, 1};
     }
