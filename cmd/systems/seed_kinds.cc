@@ -15,7 +15,7 @@ struct SeedKind {
   uint64_t seeds;  // in each round
 };
 
-// docs/internals/DETECTION.md has what each kind costs and finds.
+// docs/internals/DETECTION.md lists these shares.
 constexpr SeedKind kSeedKinds[] = {{"cluster", 18},     {"loans", 2},     {"applications", 2}, {"data_types", 1},
                                    {"sick", 2},         {"costly", 1},    {"node_drill", 13},  {"commit_drill", 4},
                                    {"backup_drill", 3}, {"log_drill", 3}, {"payload_drill", 1}};

@@ -27,7 +27,8 @@ class LoneNode {
     if (machine.draw(0, 3) == 0) tuning_.filter_bits = size_t{1024} << machine.draw(0, 3);
     tuning_.scan_items = size_t{1} << machine.draw(0, 8);
     tuning_.remembered_creations = size_t{1} << machine.draw(0, 8);
-    tuning_.waiting_reads = kRealTuning.waiting_reads;  // a lower value would refuse reads
+    tuning_.waiting_reads = kRealTuning.waiting_reads;        // a lower value would refuse reads
+    tuning_.all_unsent_bytes = kRealTuning.all_unsent_bytes;  // or disconnect a subscriber
     tuning_.loan_keys = kRealTuning.loan_keys;
     tuning_.cache_bytes = size_t{64} << machine.draw(0, 10);
     tuning_.eval_script_bytes = size_t{512} << machine.draw(0, 4);
