@@ -74,8 +74,9 @@ std::string without_syncs_of(std::string_view path) {
 }
 
 // Each node makes the mistake once, while it is busy.
-std::string after_mistake(const std::function<void(node::Server&, Machine&)>& mistake) {
-  return finding_of([&](Env& env, Machine& machine, const node::Config& config, node::Ending& ending) {
+std::string after_mistake(const std::function<void(node::Server&, Machine&)>& mistake, bool takes_checkpoints = true) {
+  return finding_of([&](Env& env, Machine& machine, node::Config config, node::Ending& ending) {
+    if (!takes_checkpoints) config.checkpoint_log_bytes = node::Config().checkpoint_log_bytes;
     return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
       scope.spawn_daemon("mistake", [&] {
         env.clock.sleep_for(env.scheduler, 2500ms);
@@ -121,7 +122,8 @@ TEST_CASE("a missing sync is found without a power loss", "[claims]") {
 }
 
 TEST_CASE("an entry or a shard map that only counts as stored is found", "[claims]") {
-  CHECK_THAT(after_mistake([](node::Server&, Machine& machine) { machine.disk().failures.lying = true; }),
+  CHECK_THAT(after_mistake([](node::Server&, Machine& machine) { machine.disk().failures.lying = true; },
+                           /*takes_checkpoints=*/false),
              Catch::Contains("counts entry"));
   std::string found;
   after_mistake([&](node::Server& node, Machine&) {
