@@ -184,6 +184,11 @@ class Migration:
     def settle(self):
         """Waits until the short times have passed, and the import has the deletions that they cause."""
         time.sleep(SHORT_MS / 1000)
+        self.following.catches_up(self.master)
+        ours = Client(self.target.nodes[0].port)
+        for database in [0] if self.is_cluster else range(16):  # KEYS hides an expired key, but only a read deletes it
+            ours.call("SELECT", database)
+            self.master.ask_all([["SELECT", database], *(["EXISTS", key] for key in ours.call("KEYS", "{t}*"))])
         data_of(self.master, [0] if self.is_cluster else range(16))
         self.following.catches_up(self.master)
         self.following.wait_for(lambda _: b"{t}" not in self.following.marker())  # no key is stale
