@@ -140,9 +140,6 @@ static_assert(4 * kMaxSexpFrameBytes < kMaxBufferedBytes);
 static_assert(4 * kMaxSnapshotTransfers + kMaxUnplacedConnections + kOwnSortedFiles < kOwnDescriptors);
 static_assert(kSegmentBytes % kSectorBytes == 0);
 
-// Expired fields of one hash that are removed together, so their pages must be in memory together.
-inline constexpr size_t kSweptFields = 64;
-
 // Of the commands that the scripts of one unit call, MONITOR shows about so much.
 inline constexpr size_t kShownScriptBytes = 256 * kKiB;
 

@@ -69,12 +69,15 @@ struct Tuning {
   // Work in one step of the storage engine.
   size_t slice_bytes = 64 * limits::kKiB;        // of a flush, merge or scan before other fibers run; about 0.1 ms
   size_t read_ahead_bytes = 128 * limits::kKiB;  // after a seek, a cursor doubles its reads up to this size
-  size_t most_merged_runs = 16;                  // of similar size; each has a read buffer; at least merge_runs are
+  size_t most_merged_runs = 16;                  // each holds a block, perhaps of 8 MiB; at least merge_runs are
   size_t unsealed_bytes = limits::kMiB;          // of changes that are sorted at once
   size_t small_run_bytes = 128 * limits::kKiB;   // smaller runs in memory are merged, because each listing makes one
   size_t tidied_records = 8192;                  // that the cache frees or evicts at once
   size_t warmed_keys = 16 * limits::kKiB;        // that warming the cache offers before it checks whether to go on
-  size_t listings_at_once = 64;             // commands about all keys that a transaction starts; each holds a snapshot
+  size_t warmed_runs = 24;             // a table with more is not warmed; only the spills of one entry leave so many
+  size_t short_visit_fields = 256;     // a visit of a large collection loads the pages of so many fields at once
+  size_t zeroed_bytes = limits::kMiB;  // of the result of BITOP, before other fibers may run
+  size_t listings_at_once = 64;        // commands about all keys that a transaction starts; each holds a snapshot
   size_t loading_bytes = 8 * limits::kMiB;  // that loaders may hold together, or a quarter of the cache if that is more
   size_t prefetch_from_keys = 4096;         // a smaller table is in the CPU's caches anyway
   size_t prefetched_keys = 64;              // at once; more would evict each other from the L1 and L2 caches
@@ -139,6 +142,9 @@ struct Tuning {
   // These decide replies or replicated state, so all nodes need the same.
   size_t swept_keys = 256;     // expired keys that an entry removes, and 2 more per command, to keep up with insertion
   size_t swept_sessions = 64;  // the same for idle sessions
+  size_t swept_fields = 64;    // of one hash that are removed together, so their pages must be in memory together
+  // If trimming removes so many fields for each that stays, copying the rest takes less than loading the inner pages.
+  size_t trimmed_per_kept = 256;
   size_t scan_items = 16 * limits::kKiB;  // that one page of a scan looks at, whatever COUNT says
   size_t scan_bytes = limits::kMiB;       // a longer page takes no further item
   size_t packed_bytes = limits::kMaxPackedBytes;
@@ -172,6 +178,8 @@ struct Tuning {
       32 * limits::kMiB;                 // that a unit may write to the keys that it borrows; it may read twice as many
   size_t loan_keys = 64 * limits::kKiB;  // that it may borrow
   size_t loan_work = 200'000'000;        // of the units of a pipeline that share a loan
+  size_t loan_units = 64;                // the number of those units
+  size_t wanted_bytes = limits::kMaxValueBytes / 4;  // of the names of the fields that a loan fetches in one round
   size_t sexp_answer_bytes = limits::kMaxSexpFrameBytes;
 };
 

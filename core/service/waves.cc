@@ -11,8 +11,6 @@ using replica::Request;
 
 namespace {
 
-constexpr size_t kUnitsOfLoan = 64;
-
 GroupId group_of(const Request& request, const shard::Map& map) {
   return request.group ? request.group : map.owner_of(request.slot);
 }
@@ -51,7 +49,7 @@ bool can_borrow(Requests unit) {
   });
 }
 
-Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order) {
+Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order, size_t loan_units) {
   Wave wave;
   bool has_one_group = true;
   bool needs_one_group = false;
@@ -61,7 +59,7 @@ Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order) {
     const Wave::Way way = way_of(unit, map);
     if (wave.size > 0 && way != wave.way) break;
     if (wave.size > 0 && way == Wave::Way::kLoan &&
-        (wave.size == kUnitsOfLoan || !may_share_loan(*requests.front()) || !may_share_loan(next)))
+        (wave.size == loan_units || !may_share_loan(*requests.front()) || !may_share_loan(next)))
       break;
     if (way == Wave::Way::kBatches) {
       has_one_group &= group_of(next, map) == group_of(*requests.front(), map);

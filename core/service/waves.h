@@ -27,8 +27,8 @@ struct Wave {
   size_t size = 0;  // the first so many requests
 };
 
-// `requests` are routed, and not empty.
-[[nodiscard]] Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order);
+// `requests` are routed, and not empty. `loan_units`: how many may share a loan.
+[[nodiscard]] Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order, size_t loan_units);
 
 // The first request, or its whole transaction.
 [[nodiscard]] Requests first_unit_of(Requests requests);

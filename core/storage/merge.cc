@@ -13,9 +13,6 @@ namespace {
 // Runs below this share of a file's size count as equally large. Otherwise a replica with few writes would have many
 // tiers of tiny runs.
 constexpr uint64_t kTinyRunShare = 128;
-// A merge holds a block of each run, which may be a value of 8 MiB. One entry can spill hundreds of runs, so the newest
-// are merged first until so few are left.
-constexpr size_t kMostRunsOfWholeMerge = 16;
 // All runs are merged when the files hold more than this, in percent of the live data. Below 200, so that the halves of
 // a split stop sharing files.
 constexpr uint64_t kMostStoredPercent = 180;
@@ -154,8 +151,8 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_ && live_bytes >= whole_live_bytes_;
   const uint64_t percent = is_short_of_space ? kMostStoredPercentIfShort : kMostStoredPercent;
   if (merges_.empty() && !is_whole && version.entry_bytes() > live_bytes * percent / 100 + tiny) {
-    const size_t most_of_whole = std::max(std::min(kMostRunsOfWholeMerge, affordable_runs), least_runs);
-    if (runs.size() > most_of_whole) return begin_merge(version, 0, most_of_whole);
+    // One entry can spill hundreds of runs, so the newest are merged first until few are left.
+    if (runs.size() > most_runs) return begin_merge(version, 0, most_runs);
     store_.reached(Probe::all_runs_merged);
     begin_merge(version, 0, runs.size());
     whole_run_id_ = merges_.back().output_id;

@@ -186,7 +186,7 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
   const size_t ones = is("and") || is("not") ? shortest.size : 0;
   for (; result.size() < longest.size; store.meter.check()) {
     const bool is_one = result.size() < ones;
-    const size_t count = std::min((is_one ? ones : longest.size) - result.size(), limits::kMiB);
+    const size_t count = std::min((is_one ? ones : longest.size) - result.size(), store.tuning->zeroed_bytes);
     result.append(count, is_one ? '\xff' : '\0');
     store.meter.spend_unpriced(work_of_copying(count));
   }

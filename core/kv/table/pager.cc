@@ -103,9 +103,8 @@ void Pager::reach_item(const LargeValue& value, FieldKey key) {
 // --- By rank
 
 // A visit with a distant end often stops early, so it reads ahead only as far as it has come.
-RankSpan Pager::read_ahead(RankSpan left, size_t visited) {
-  constexpr size_t kShortVisit = 256;
-  if (left.end - left.begin <= kShortVisit) return left;
+RankSpan Pager::read_ahead(RankSpan left, size_t visited) const {
+  if (left.end - left.begin <= tuning_.short_visit_fields) return left;
   const size_t count = std::min(left.end - left.begin, 1 + 8 * visited);
   if (left.direction == Direction::kForward) return {left.begin, left.begin + count};
   return {left.end - count, left.end, left.direction};

@@ -51,7 +51,7 @@ class Pager {
   void load_ranks(const LargeValue& value, Order order, RankSpan ranks, size_t least_height,
                   std::shared_ptr<Demand>& demand);
   const Field* find_counted(const LargeValue& value, std::string_view name, bool is_counted);
-  static RankSpan read_ahead(RankSpan left, size_t visited);
+  RankSpan read_ahead(RankSpan left, size_t visited) const;
   bool has_long_fields(const Fields& fields) const;
   bool passes_again(const LargeValue& value);
   RankSpan charge_page(const LargeValue& value, Order order, size_t rank);

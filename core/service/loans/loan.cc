@@ -116,7 +116,7 @@ void Loan::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript>
       return true;
     const bool is_first = wanted_bytes == 0;  // may name the longest member
     wanted_bytes += part.name.size() + (grants_.contains(part.key) ? part.key.size() + kBytesOfWantedPart : 0);
-    return !is_first && wanted_bytes > kMaxWantedBytes / 2;
+    return !is_first && wanted_bytes > context_.tuning.wanted_bytes;
   });
   ++gatherings_;
   wanted_ = std::move(parts);

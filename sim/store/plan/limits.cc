@@ -74,6 +74,8 @@ namespace {
   X(library_read_bytes, "bytes", 16, 512, "replies in one read of the client library")                                 \
   X(swept_keys, "", 1, 4, "expired keys that an entry removes, besides two for each command")                          \
   X(staged_bytes, "bytes", 24, 256, "part of a long batch in one entry")                                               \
+  X(loan_units, "", 1, 3, "commands of a pipeline that share a cross-shard transaction")                               \
+  X(wanted_bytes, "bytes", 256, 2048, "names of the fields that such a transaction fetches in one round")              \
   X(turn_work, "", 100, 100000, "work of units before other fibers run")                                               \
   X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
 
@@ -95,6 +97,11 @@ namespace {
   X(small_run_bytes, "bytes", 256, 32768, "runs in memory that are merged there")                                      \
   X(tidied_records, "", 4, 512, "records that are freed or evicted at once")                                           \
   X(warmed_keys, "", 1, 64, "keys that are read at once to warm the cache")                                            \
+  X(warmed_runs, "", 2, 24, "runs above which the cache is not warmed")                                                \
+  X(short_visit_fields, "", 1, 16, "fields of a collection whose pages are loaded at once")                            \
+  X(zeroed_bytes, "bytes", 8, 4096, "part of the result of BITOP that is prepared at once")                            \
+  X(swept_fields, "", 1, 8, "expired fields of a hash that are removed together")                                      \
+  X(trimmed_per_kept, "", 1, 64, "ratio of removed to kept fields from which trimming copies the rest")                \
   X(slow_work, "", 500, 4000000, "work of a unit from which it runs in the slow lane")                                 \
   X(spill_bytes, "bytes", 16, 65536, "runs in memory that an entry may add before it waits for a flush")               \
   X(prefetch_from_keys, "", 1, 256, "keys from which a table's records are prefetched")                                \
