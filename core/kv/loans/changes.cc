@@ -173,6 +173,12 @@ void append_change(uint8_t database, const KnownValue& before, const KnownValue&
     writer.blob(has_times && !is_removed ? shifted_value(after.kind, field, shift_ms, buffer) : field.value);
     writer.i64(shifted_expiry(deadline_ms, shift_ms));
   }
+  if (!is_large(after.kind) || !changes->empty() || before.expire_at_ms != after.expire_at_ms) return;
+  // The unit has restored the value, which WATCH must see. An empty edit writes nothing, so the expiry changes twice.
+  KnownValue between = after;
+  between.expire_at_ms = after.expire_at_ms == 0 ? limits::kMaxTimeMs : 0;
+  append_change(database, after, between, shift_ms, out);
+  append_change(database, between, after, shift_ms, out);
 }
 
 void apply_changes(Table& table, std::string_view key, std::string_view changes) {
