@@ -16,6 +16,7 @@ Seeds run in growing batches, each to its end, so that the lowest failing seed d
 pending.txt lists known bugs that are no mutants, with the reason.
 """
 import argparse
+import copy
 import fcntl
 import json
 import os
@@ -45,7 +46,8 @@ VIOLATED = 1
 TIMINGS = 300  # with which a plan of smallest.toml is tried
 
 AT_ONCE = 3  # mutants; a build uses one core, so others are hunted meanwhile
-FIRST_BATCH = 4
+FIRST_BATCH = 2
+LARGEST_HUNTED_BATCH = 6  # the seeds of a batch after the failing one count as CPU time
 LARGEST_BATCH = 128
 RANGE_DISTANCE = 1_000_000
 LEAST_CONTROL = 500
@@ -109,7 +111,7 @@ class Mutant:
         self.scenario = fields.get("scenario", "kv")
         self.needs = fields.get("needs", "")
         self.expected = [name.strip() for name in fields.get("expected", "").split("|") if name.strip()]
-        self.planted = self.path.parent == PATCHES
+        self.planted = PATCHES in self.path.resolve().parents
 
 
 def known_mutants():
@@ -275,7 +277,8 @@ def simulate(command, scenario, first, last, cases, flags=()):
 def hunt(mutant, command, first, budget, flags=(), way=""):
     """Runs seeds from `first` on until one fails or the budget of CPU seconds is spent."""
     cases = SCRATCH / "cases" / (mutant.id + ("-" + way.replace(" ", "-") if way else ""))
-    found = {"caught": False, "property": None, "seed": None, "seeds": 0, "cpu_s": 0.0, "inconclusive": 0}
+    found = {"caught": False, "property": None, "seed": None, "seeds": 0, "cpu_s": 0.0, "inconclusive": 0,
+             "scenario": mutant.scenario}
     begin, batch = first, FIRST_BATCH
     while found["cpu_s"] < budget:
         result = simulate(command, mutant.scenario, begin, begin + batch - 1, cases, flags)
@@ -291,7 +294,7 @@ def hunt(mutant, command, first, budget, flags=(), way=""):
         found["seeds"] = begin - first
         # The last batch exceeds the budget by a few seconds at most.
         per_seed = max(found["cpu_s"] / found["seeds"], 1e-4)
-        batch = min(batch * 2, LARGEST_BATCH, max(1, int((budget - found["cpu_s"]) / per_seed) + 1))
+        batch = min(batch * 2, LARGEST_HUNTED_BATCH, max(1, int((budget - found["cpu_s"]) / per_seed) + 1))
         what = f"{way}: " if way else ""
         show(f"{mutant.id}: {what}{found['seeds']} seeds, {found['cpu_s']:.0f} of {budget} CPU seconds")
     clear()
@@ -376,10 +379,22 @@ def smallest_by_hand(mutant, command):
     return None
 
 
+def hunt_by_default(mutant, command, arguments):
+    """Returns the result of a hunt with the seeds of `mneme sim`. None: they miss the mutant in --default-seconds."""
+    if not arguments.default_seconds:
+        return None
+    mutant, arguments = copy.copy(mutant), copy.copy(arguments)
+    mutant.scenario, arguments.seconds = "kv", arguments.default_seconds
+    found = hunt_in_ranges(mutant, command, arguments, False)
+    return found if found["caught"] and found["cpu_s"] <= arguments.seconds else None
+
+
 def examine(mutant, command, arguments):
     result = {"id": mutant.id, "mistake": mutant.mistake, "source": mutant.source, "expected": mutant.expected,
               "scenario": mutant.scenario, "needs": mutant.needs, "seconds": arguments.seconds, "black_box_seconds": arguments.black_box_seconds}
-    result.update(hunt_in_ranges(mutant, command, arguments, False))
+    found = hunt_by_default(mutant, command, arguments)
+    result.update(default_seconds=arguments.default_seconds, by_default=found is not None)
+    result.update(found or hunt_in_ranges(mutant, command, arguments, False))
     result["black_box"] = hunt_in_ranges(mutant, command, arguments, True) if arguments.black_box_seconds else None
     result["ways"] = compare_ways(mutant, command, arguments) if arguments.ways_seconds else None
     return result
@@ -418,7 +433,7 @@ def run_control(command, caught_at, first_seeds):
 
 def seeds_that_caught(result):
     modes = [result, result.get("black_box")]
-    return [(result.get("scenario", "kv"), found["seed"])
+    return [(found.get("scenario", result.get("scenario", "kv")), found["seed"])
             for mode in modes if mode for found in mode.get("ranges", []) if found["caught"]]
 
 
@@ -459,6 +474,8 @@ def parse(argv):
     parser.add_argument("--seconds", type=int, default=600, metavar="CPU",
                         help="CPU seconds after which a mutant counts as missed in a range of seeds (default 600)")
     parser.add_argument("--scenario", help="hunt in this scenario, such as kv, whichever one a mutant names")
+    parser.add_argument("--default-seconds", type=int, default=0, metavar="CPU",
+                        help="hunt with the default seeds for so long, and only then in the mutant's scenario")
     parser.add_argument("--black-box", action="store_true",
                         help="hunt each mutant again, and judge only what clients saw; --write implies it")
     parser.add_argument("--black-box-seconds", type=int, metavar="CPU",

@@ -67,21 +67,26 @@ class Builder:
                 return kept
         raise Broken(f"{name} is no part of build/release")
 
+    def compiled(self, name, text):
+        """Returns the object of the file `name` with this text. It is kept until the file's library changes."""
+        kept = QUICK / f"{self.replaceable(name).stem}-{hashlib.sha256(text.encode()).hexdigest()[:16]}.o"
+        if not kept.exists():
+            with tempfile.TemporaryDirectory(dir=QUICK) as scratch:
+                source = Path(scratch) / name
+                source.parent.mkdir(parents=True)
+                source.write_text(text)
+                compiler = self.units_of(Path(name).parts[1])[0][0]
+                run([*compiler, "-O1", "-c", source, "-o", source.with_suffix(".o")], error=DoesNotCompile)
+                source.with_suffix(".o").rename(kept)
+        return kept
+
     def build(self, texts, output):
         """`texts`: the new text of each file, by its path such as "core/raft/log.cc". May raise DoesNotCompile."""
-        with tempfile.TemporaryDirectory(dir=QUICK) as scratch:
-            objects = []
-            for name, text in texts.items():
-                source = Path(scratch) / name
-                source.parent.mkdir(parents=True, exist_ok=True)
-                source.write_text(text)
-                objects.append(source.with_suffix(".o"))
-                compiler = self.units_of(Path(name).parts[1])[0][0]
-                run([*compiler, "-O1", "-c", source, "-o", objects[-1]], error=DoesNotCompile)
-            objects += sorted({self.replaceable(name) for name in texts})
-            rest = self.link[1:]
-            rest[rest.index("-o") + 1] = output
-            run([self.link[0], "-Wl,--allow-multiple-definition", *objects, *rest])
+        objects = [self.compiled(name, text) for name, text in texts.items()]
+        objects += sorted({self.replaceable(name) for name in texts})
+        rest = self.link[1:]
+        rest[rest.index("-o") + 1] = output
+        run([self.link[0], "-Wl,--allow-multiple-definition", *objects, *rest])
 
 
 def patched(patches):

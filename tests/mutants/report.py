@@ -107,7 +107,9 @@ def command_of(results):
     box_seconds = max((result["black_box_seconds"] for result in results), default=0)
     ranges = max((len(result["ranges"]) for result in results), default=0)
     ways = max((result["ways"]["seconds"] for result in results if result.get("ways")), default=0)
+    default = max((result.get("default_seconds", 0) for result in results), default=0)
     return (f"script/mutants --write --ranges {ranges} --seconds {seconds} --black-box-seconds {box_seconds}"
+            + (f" --default-seconds {default}" if default else "")
             + (f" --ways-seconds {ways}" if ways else "")
             + ("" if any(result.get("shrunk") for result in results) else " --no-shrink"))
 
@@ -115,8 +117,12 @@ def command_of(results):
 def summary(results, control):
     """Returns the figures of docs/internals/DETECTION.md about the known bugs, with their command."""
     caught = [result for result in results if result["caught"]]
-    rows = [("mutants caught", f"{len(caught)} of {len(results)}")]
-    rows.append(("of these, in the default scenario", str(sum(result["scenario"] == "kv" for result in caught))))
+    rows = [("mutants caught in any scenario", f"{len(caught)} of {len(results)}")]
+    if seconds := max(result.get("default_seconds", 0) for result in results):
+        by_default = [result["cpu_s"] for result in caught if result.get("by_default")]
+        rows[:0] = [(f"**mutants that `mneme sim` catches in {seconds} CPU seconds**",
+                     f"**{len(by_default)} of {len(results)}**"),
+                    ("of these, in 10 CPU seconds", str(sum(spent <= 10 for spent in by_default)))]
     if caught:
         middle = statistics.median_low(result["cpu_s"] if result["caught"] else float("inf") for result in results)
         slowest = max(caught, key=lambda result: result["cpu_s"])
