@@ -99,6 +99,13 @@ foreach(file ${script_files})
     set_tests_properties("${stem}: ${name}" PROPERTIES LABELS script)
   endforeach()
 endforeach()
+# The scripts that `mneme shrink` has written for wrong replies.
+file(GLOB shrunk_scripts CONFIGURE_DEPENDS golden/scripts/*.txt)
+foreach(file ${shrunk_scripts})
+  cmake_path(GET file STEM stem)
+  add_test(NAME "golden/${stem}" COMMAND play_script ${file})
+  set_tests_properties("golden/${stem}" PROPERTIES LABELS script)
+endforeach()
 
 add_library(test_kv_system STATIC ${CMAKE_SOURCE_DIR}/cmd/systems/kv_system.cc)
 target_link_libraries(test_kv_system PUBLIC mneme_harness mneme_scenarios)

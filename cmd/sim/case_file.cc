@@ -237,11 +237,13 @@ std::string to_text(const Case& c) {
   return fmt::format("{}{}\n{}\n", out, text_of(c.recipe), kLastLine);
 }
 
-Result<void> save_case(const std::string& path, const Case& c) {
+Result<void> save_case(const std::string& path, const Case& c) { return save_text(path, to_text(c)); }
+
+Result<void> save_text(const std::string& path, std::string_view text) {
   std::error_code ignored;
   std::filesystem::create_directories(std::filesystem::path(path).parent_path(), ignored);
   std::ofstream file(path, std::ios::trunc);
-  file << to_text(c);
+  file << text;
   file.close();
   if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));
   return {};

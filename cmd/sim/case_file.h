@@ -64,7 +64,8 @@ inline void forget_result(Case& c) {
   c.property.clear();
   c.trace_hash = 0;
 }
-// Creates the directory if it is missing. kIo: the file cannot be written.
+// Both create the directory if it is missing. kIo: the file cannot be written.
 Result<void> save_case(const std::string& path, const Case& c);
+Result<void> save_text(const std::string& path, std::string_view text);
 
 }  // namespace mneme::cmd

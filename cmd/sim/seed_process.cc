@@ -100,6 +100,7 @@ std::string encode(const SeedOutcome& o) {
   w.blob(o.result.property);
   w.blob(o.result.summary);
   w.blob(o.result.details);
+  w.blob(o.result.script);
   w.blob(o.result.cause);
   w.blob(o.result.part);
   w.u64(o.result.events);
@@ -171,6 +172,7 @@ bool decode(std::string_view frame, SeedOutcome& o) {
   o.result.property = r.blob();
   o.result.summary = r.blob();
   o.result.details = r.blob();
+  o.result.script = r.blob();
   o.result.cause = r.blob();
   o.result.part = r.blob();
   o.result.events = r.u64();

@@ -76,6 +76,8 @@ void print_needed(const sim::Shrunk& shrunk, const RecordedRun& run, const sim::
   print_timed(lines);
 }
 
+std::string script_path(const SmallCase& done) { return std::filesystem::path(done.path).replace_extension("txt"); }
+
 void print_text(const SmallCase& done, const RecordedRun& run, const sim::Necessity& notes,
                 const std::optional<Decision>& decision) {
   const sim::RunResult result = for_display(run.outcome.result);
@@ -99,6 +101,7 @@ void print_text(const SmallCase& done, const RecordedRun& run, const sim::Necess
   if (decision) print_plain(stdout, "{}\n", wrapped("  " + printable(in_words(*decision)), 4));
   print_plain(stdout, "  found in {} runs, {:.1f} s of CPU time{}\n", done.runs, done.cpu_s,
               done.shrunk.complete ? "" : "; the search reached its limit, so a smaller case may exist");
+  if (!result.script.empty()) print_plain(stdout, "  script   {}\n", printable(script_path(done)));
   print_plain(stdout, "  replay   {0} replay {1} --trace\n  see      {0} explain {1} --html report.html\n", program,
               path);
 }
@@ -191,8 +194,9 @@ std::expected<SmallCase, int> save_small_case(const Case& c, const sim::Shrunk& 
   done.small.property = result.property;
   done.small.trace_hash = result.trace_hash;
   done.path = std::filesystem::path(folder) / (run_name(done.small.recipe) + "-small.case");
-  if (auto saved = save_case(done.path, done.small); !saved)
-    return std::unexpected(complain(kIo, saved.error().message));
+  Result<void> saved = save_case(done.path, done.small);
+  if (saved && !result.script.empty()) saved = save_text(script_path(done), result.script);
+  if (!saved) return std::unexpected(complain(kIo, saved.error().message));
   return done;
 }
 

@@ -161,6 +161,10 @@ namespace mneme {
   X(function_called)                 \
   X(libraries_audited)               \
   X(connection_killed)               \
+  X(waiter_order_judged)             \
+  X(feed_confirmation_judged)        \
+  X(excused_ambiguous_replies)       \
+  X(excused_unseen_entry)            \
   X(units_over_shards_judged)
 
 enum class Probe : uint16_t {  // NOLINT(performance-enum-size): named probes have higher values

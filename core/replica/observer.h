@@ -10,6 +10,7 @@
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
 #include "core/kv/loans/loan.h"
+#include "core/kv/recent_changes.h"
 #include "core/kv/shard_state.h"
 #include "core/raft/raft.h"
 #include "core/replica/raft_observer.h"
@@ -52,6 +53,8 @@ class Observer {
   virtual void digests_differ(NodeId /*node*/, GroupId /*group*/, LogIndex /*index*/) {}
   // The lender has told the loan to wait, so the loan keeps its locks meanwhile.
   virtual void loan_waits(const kv::LoanId& /*loan*/, GroupId /*lender*/) {}
+  // The feeds of CLIENT TRACKING have reported a change to the node's tracker. Null: any key may have changed.
+  virtual void change_reported(NodeId /*node*/, const kv::ChangeList::Change* /*change*/) {}
   // The state at index `applied` answered the reads of a batch from position `begin` up to `end`.
   virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/,
                            size_t /*begin*/, size_t /*end*/) {}

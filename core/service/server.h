@@ -124,7 +124,7 @@ struct Server {
   Access access{env, config, map};
   Waiters waiters{env, config, identity, replicas, peers};
   Channels channels{env, config, map, replicas, storage.cache->events, peers.broadcast};
-  Tracker tracker{env, map, replicas, *storage.cache, router, clients};
+  Tracker tracker{env, config, identity, map, replicas, *storage.cache, router, clients};
   LoanSettler loan_settler{env, config, identity, replicas, router.calls(), router.coordinator(), peers.broadcast};
 
   // For operators and monitoring.

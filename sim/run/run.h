@@ -103,6 +103,7 @@ struct RunResult {
   WorldTime faults_began = 0;           // the end of the setup, from which the times of a drawn plan count
   FileReport files = {};                // as far as Recipe::survey asks for it
   std::vector<AssertionCount> assertions = {};
+  std::string script = {};  // a test that fails in the same way without any fault; `shrink` writes it beside its case
 };
 
 struct RunHooks {

@@ -3,6 +3,7 @@
 #include "sim/check/formats.h"
 #include "sim/run/brancher.h"
 #include "sim/store/clients/client_factory.h"
+#include "sim/store/clients/mixer/counterexample.h"
 #include "sim/store/clients/parts.h"
 #include "sim/store/cluster/inspector.h"
 #include "sim/store/drills/drills.h"
@@ -55,6 +56,8 @@ class KvRun {
     if (!result_.cut) judge(log_, oracle_, nodes_, std::move(finding_), hooks_, result_);
     for (const PartPtr& part : parts_)
       if (result_.verdict == RunVerdict::kFailed) part->explain(result_);
+    if (oracle_.commit_spec().has_missed_entry()) world_.trace().note(Probe::excused_unseen_entry);
+    result_.script = script_in(result_.details);
     result_.operations = log_.records.size();
     result_.unknown = std::ranges::count(log_.records, false, &OpRecord::is_decided);
     result_.events = world_.trace().event_count();
@@ -71,6 +74,7 @@ class KvRun {
     auto add = [this](PartPtr part) { parts_.emplace_back(std::move(part))->begin(); };
     auto lasts = [](const FaultPtr& fault) { return dynamic_cast<const LastingFault*>(fault.get()) != nullptr; };
     if (hooks_.white_box && options_[KvOption::specification] != 0) add(make_claims(cluster_, oracle_));
+    if (hooks_.white_box) add(make_feed_watch(cluster_, oracle_));
     add(make_key_tracer(cluster_, oracle_));
     add(make_costs(cluster_));
     if (hooks_.white_box && options_[KvOption::costly] != 0) add(make_fairness(faults_, oracle_));

@@ -113,6 +113,7 @@ Result<void> compare_generator(uint64_t seed, bool with_streams, Release release
   Generator generator(fmt::format("{{{}}}", seed), mix(seed),
                       {.is_private = seed % 2 == 0, .is_redis = true, .release = release});
   if (!with_streams && generator.main_keys().contains(generator.tag() + "stream1")) return {};
+  generator.publishes = true;
   Model model;
   model.set_release(release);
   TRY(compare(model, {Words{"SELECT", "0"}, {"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
@@ -122,6 +123,7 @@ Result<void> compare_generator(uint64_t seed, bool with_streams, Release release
     if (turn % 4 != 3) continue;
     TRY(compare(model, model.reads_of_all(generator)));
     TRY(model.check_scan(generator.words_of("<key>")[0], generator, ask));
+    if (generator.server().is_private) TRY(model.check_scan_of_keys(generator, ask));
   }
   return check_that_model_objects(model, generator);
 }

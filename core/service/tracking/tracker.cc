@@ -5,6 +5,7 @@
 #include "core/base/chance.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/reply.h"
+#include "core/replica/observer.h"
 #include "core/service/server.h"
 
 namespace mneme::node {
@@ -38,13 +39,12 @@ void push_changed_keys(const Client& to, const Tracking& tracking) {
 
 }  // namespace
 
-Tracker::Tracker(Env& env, const MapCache& map, const replica::ReplicaTable& replicas, kv::Cache& cache, Router& router,
-                 const ClientTable& clients)
+Tracker::Tracker(Env& env, const Config& config, const Identity& identity, const MapCache& map,
+                 const replica::ReplicaTable& replicas, kv::Cache& cache, Router& router, const ClientTable& clients)
     : env_(env),
       cache_(cache),
       clients_(clients),
-      feeds_(env, map, replicas, router,
-             {std::bind_front(&Tracker::note_change, this), [this] { drop_all(/*has_changed=*/false); }}),
+      feeds_(env, map, replicas, router, listener_for(config, identity)),
       woken_(env.scheduler),
       wanted_(env.scheduler),
       polled_(env.scheduler) {
@@ -52,6 +52,15 @@ Tracker::Tracker(Env& env, const MapCache& map, const replica::ReplicaTable& rep
     has_news_ = true;
     if (!by_client_.empty()) woken_.notify_one();
   };
+}
+
+ChangeFeeds::Listener Tracker::listener_for(const Config& config, const Identity& identity) {
+  const auto take = [this, &config, &identity](const kv::ChangeList::Change* change) {
+    if (config.observer != nullptr) config.observer->change_reported(identity.node, change);
+    change != nullptr ? note_change(*change) : drop_all(/*has_changed=*/false);
+  };
+  return {.changed = [take](const kv::ChangeList::Change& change) { take(&change); },
+          .lost = [take] { take(nullptr); }};
 }
 
 // A poll may take long, so another fiber watches the time.

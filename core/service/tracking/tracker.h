@@ -58,8 +58,8 @@ class Tracker {
   static constexpr Duration kBound = 1s;
 
   // All references outlive the Tracker.
-  Tracker(Env& env, const MapCache& map, const replica::ReplicaTable& replicas, kv::Cache& cache, Router& router,
-          const ClientTable& clients);
+  Tracker(Env& env, const Config& config, const Identity& identity, const MapCache& map,
+          const replica::ReplicaTable& replicas, kv::Cache& cache, Router& router, const ClientTable& clients);
   ~Tracker() { cache_.on_recent_changes = nullptr; }
   Tracker(const Tracker&) = delete;
   Tracker& operator=(const Tracker&) = delete;
@@ -84,10 +84,12 @@ class Tracker {
   size_t keys() const { return keys_.size(); }
   size_t prefixes() const { return prefixes_.size(); }
   size_t bytes() const { return key_bytes_ + prefix_bytes_; }
+  const ChangeFeeds& feeds() const { return feeds_; }
 
  private:
   using ClientsByText = std::map<std::string, std::set<uint64_t>, std::less<>>;
 
+  ChangeFeeds::Listener listener_for(const Config& config, const Identity& identity);
   void keep_polling();
   void catch_up();
   Instant overdue_at() const;

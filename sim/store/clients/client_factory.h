@@ -18,31 +18,21 @@ class KvClientFactory {
   // `number`: of the client, from 1.
   std::unique_ptr<KvClientProcess> make(const PlannedClient& plan, uint32_t number) {
     const ClientParts parts{world_, nodes_, history_, plan, number, timeout_, found_};
-    auto client_of = [&](std::unique_ptr<Workload> unless_shared) {
-      return make_workload_client(parts, *workloads_.try_emplace(plan.style, std::move(unless_shared)).first->second);
-    };
     switch (plan.style) {
       case ClientStyle::kPlain:
       case ClientStyle::kRetrying:
-      case ClientStyle::kSession: break;
+      case ClientStyle::kSession: return make_plain(plan, number);
       case ClientStyle::kLibrary:
       case ClientStyle::kLibrarySession: return make_library_client(parts);
       case ClientStyle::kHashes: return make_hash_client(parts);
       case ClientStyle::kKeyspace: return make_keyspace_client(parts);
       case ClientStyle::kTransfers: return make_transfer_client(parts);
-      case ClientStyle::kCollections: return client_of(make_collections(history_));
-      case ClientStyle::kWorkQueue: return client_of(make_work_queue(may_borrow));
-      case ClientStyle::kBank: return client_of(make_bank(may_borrow));
-      case ClientStyle::kConsumerGroup: return client_of(make_consumer_group());
-      case ClientStyle::kSubscribers: return client_of(make_subscribers());
-      case ClientStyle::kCaches: return client_of(make_caches());
-      case ClientStyle::kFunctions: return client_of(make_functions());
-      case ClientStyle::kConnections: return client_of(make_connections());
-      case ClientStyle::kListAppend: return client_of(make_list_append());
-      case ClientStyle::kDataTypes: return client_of(make_data_types(may_borrow));
-      case ClientStyle::kCostly: return client_of(make_costly(*run_options));
+      default: break;
     }
-    return make_plain(plan, number);
+    std::vector<Workload*> workloads;
+    for (const ClientStyle feature : plan.style == ClientStyle::kGenerated ? plan.features : std::vector{plan.style})
+      workloads.push_back(workloads_.try_emplace(feature, make_workload(feature)).first->second.get());
+    return make_workload_client(parts, workloads);
   }
 
   // A client that speaks RESP itself, without the client library.
@@ -52,10 +42,24 @@ class KvClientFactory {
 
   Workloads& workloads() { return workloads_; }  // those that have a client
 
-  const Options* run_options = nullptr;  // only costly clients need them
+  const Options* run_options = nullptr;  // only costly clients and those with a model need them
   bool may_borrow = true;                // units may have keys of several shards, from the start
 
  private:
+  std::unique_ptr<Workload> make_workload(ClientStyle feature) const {
+    switch (feature) {
+      case ClientStyle::kCollections: return make_collections(history_);
+      case ClientStyle::kWorkQueue: return make_work_queue(may_borrow);
+      case ClientStyle::kBank: return make_bank(may_borrow);
+      case ClientStyle::kConsumerGroup: return make_consumer_group();
+      case ClientStyle::kSubscribers: return make_subscribers();
+      case ClientStyle::kConnections: return make_connections();
+      case ClientStyle::kListAppend: return make_list_append();
+      case ClientStyle::kCostly: return make_costly(*run_options);
+      default: return make_own_keys(feature, *run_options, may_borrow);
+    }
+  }
+
   World& world_;
   const KvNodes& nodes_;
   ClientHistory& history_;

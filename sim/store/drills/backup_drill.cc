@@ -71,6 +71,7 @@ class BackupDrill {
     }
     TRY(connection_.call({"FLUSHALL"}));
     TRY(connection_.call({"SCRIPT", "FLUSH"}));
+    if (!node_.has_previous_version()) TRY(connection_.call({"FUNCTION", "FLUSH"}));
     TRY(make_mistake(nth));
     if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
     if (is_large && node_.has_previous_version()) {  // a flat collection may have half of the budget

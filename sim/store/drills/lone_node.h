@@ -20,7 +20,8 @@ class LoneNode {
   static constexpr char kPassword[] = "drill";  // of all users
   using Client = std::function<Result<void>(const Mixer::Client&)>;
 
-  explicit LoneNode(ToolMachine& machine) : machine_(machine), tuning_(machine.tuning()) {
+  // `memory_bytes`: as --max-memory; 0: none. With a limit, run() may end with kUnavailable.
+  explicit LoneNode(ToolMachine& machine, size_t memory_bytes = 0) : machine_(machine), tuning_(machine.tuning()) {
     if (machine.draw(0, 1) == 0) tuning_ = with_small_storage(tuning_, Fate(machine.draw(0, UINT32_MAX)));
     if (machine.draw(0, 3) == 0) tuning_.file_bytes = size_t{128} << machine.draw(0, 2);  // merges of many steps
     // The format fixes the size of a filter's pages, so only a wasteful filter has several.
@@ -33,10 +34,13 @@ class LoneNode {
     tuning_.cache_bytes = size_t{64} << machine.draw(0, 10);
     tuning_.eval_script_bytes = size_t{512} << machine.draw(0, 4);
     tuning_.packed_fields = machine.draw(1, 4);
+    tuning_.loan_units = size_t{1} << machine.draw(0, 6);
+    tuning_.wanted_bytes = size_t{256} << machine.draw(0, 6);
     tuning_.swept_keys = machine.draw(1, 4);
     tuning_.least_collection_bytes = limits::kKiB;
     config_.listen = {machine.name(), 7000};
     config_.server = &server_;
+    config_.max_memory_bytes = memory_bytes;
     config_.password = kPassword;
     config_.request_timeout = config_.client_silence = 60s;  // nothing here is judged by time
     config_.segment_bytes = 16 * limits::kKiB;
@@ -69,6 +73,7 @@ class LoneNode {
         scope.spawn_daemon("lone node", [&] { return node::run_node(node_env, config_); });
         auto connect = [&]() -> Result<Caller> {
           Caller caller = TRY(Caller::open(env, machine_.world(), config_.listen, config_.request_timeout));
+          caller.may_lack_memory = config_.max_memory_bytes != 0;
           TRY(caller.call({"AUTH", kPassword}));
           return caller;
         };
@@ -159,14 +164,19 @@ class LoneNode {
   Mixer new_mixer() {
     const bool is_sharded = config_.shards > 1;
     const std::string tag = is_sharded ? fmt::format("d{}}}", machine_.draw(0, 99)) : "{drill}";
-    return {
-        machine_.world(), tuning_, tag, machine_.draw(0, UINT32_MAX), {.is_private = true, .is_sharded = is_sharded}};
+    return {machine_.world(),
+            tuning_,
+            library_,
+            tag,
+            machine_.draw(0, UINT32_MAX),
+            {.is_private = true, .is_sharded = is_sharded, .has_memory_limit = config_.max_memory_bytes != 0}};
   }
 
   ToolMachine& machine_;
   Tuning tuning_;
   node::Config config_;
   node::Server* server_ = nullptr;
+  FunctionLibrary library_{machine_.world().trace(), machine_.draw(0, UINT32_MAX)};
   Mixer mixer_ = new_mixer();
 };
 

@@ -3,6 +3,7 @@
 //
 //   - Each reply is the model's, and a restart keeps each transaction that has its reply, and none in part.
 //   - Keys that have expired are neither counted nor listed, even before they are removed.
+//   - A transaction that is refused for memory has no effect.
 //   - Files that are not the node's stay where they are.
 #include <fmt/format.h>
 
@@ -14,13 +15,15 @@ namespace mneme::sim {
 
 Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
   constexpr uint64_t kCallKinds = 160;  // somewhat more than one process makes
-  LoneNode node(machine);
+  const size_t memory_bytes = machine.draw(0, 3) == 0 ? 128 * limits::kKiB << machine.draw(0, 6) : 0;
+  LoneNode node(machine, memory_bytes);
   install(machine.disk(), {{LoneNode::kDirectory, std::nullopt}});
   for (DiskImage strays; rounds > 0; --rounds) {
     auto take_turns = [&](const Mixer::Client& client) { return node.take_turns(client, machine.draw(2, 8)); };
     Result<void> ended = node.run(take_turns, kCallKinds);
     TRY(machine.verdict());
-    if (!ended && ended.error().code != ErrorCode::kClosed) return ended;
+    const bool is_refused = fails_with(ended, ErrorCode::kUnavailable) && ended.error().message.contains("OOM ");
+    if (!ended && ended.error().code != ErrorCode::kClosed && !(is_refused && memory_bytes != 0)) return ended;
     for (const auto& [path, bytes] : strays)
       if (!machine.disk().contains(path)) return corrupt("the node has removed {}", path);
     machine.crash(machine.draw_crash());

@@ -21,12 +21,13 @@ struct Family {
   Rows (*more_rows)() = [] { return Rows(); };
 };
 
-constexpr Family kLists{"list", list_rows,
-                        "B(L|R)POP <key> 0|BLMPOP 0 1 <key> <end> [COUNT <1..3>]|BLMOVE <key> <own key> <end> <end> 0",
-                        "RPUSH <key> {<member>}"};
+constexpr Family kLists{
+    "list", list_rows,
+    "B(L|R)POP [<tag>absent] <key> 0|BLMPOP 0 1 <key> <end> [COUNT <1..3>]|BLMOVE <key> <own key> <end> <end> 0",
+    "(L|R)PUSH <key> <member>"};
 constexpr Family kSortedSets{"sorted", sorted_set_rows,
-                             "BZPOP(MIN|MAX) <key> 0|BZMPOP 0 1 <key> (MIN|MAX) [COUNT <1..3>]",
-                             "ZADD <key> {<score> <member>}", geo_rows};
+                             "BZPOP(MIN|MAX) <key> [<tag>absent] 0|BZMPOP 0 1 <key> (MIN|MAX) [COUNT <1..3>]",
+                             "(ZADD|ZINCRBY) <key> <score> <member>", geo_rows};
 constexpr Family kStreams{"stream", stream_rows, "XREAD BLOCK 0 STREAMS <key> 0", "XADD <key> <next> first <value>",
                           stream_group_rows};
 constexpr Family kStrings{"string", string_rows}, kBits{"bits", bit_rows},
@@ -62,7 +63,11 @@ constexpr GrammarRule kGrammar[] = {
     {"expiry", "EX <seconds>|PX <ms>|PX <ms>|(EXAT <date>|PXAT <date>500)"},
     {"fields", "FIELDS (1|2 <member>|4 <member> <member> <member>) <member>"},
     {"field seconds", "<seconds>", "0"},
-    {"bit", "<0..17>|<0..200>"},
+    {"channel", "news<tag>"},
+    {"sketch", "<tag>sketch(1|2)"},
+    {"elements", "{+<member> <next>}", "<dense>"},
+    {"bit", "<0..17>|<0..200>", "<far bit>"},
+    {"bit index", "<-160..160>", "<far bit>"},
     {"bit field", "((i|u)<1..4>|(i|u)<1..63>|(i64|u63)) (<bit>|#<0..2>)"},
     {"end", "LEFT|RIGHT"},
     {"operation", "UNION|INTER|DIFF"},
@@ -166,10 +171,11 @@ Set Generator::main_keys() const {
 const Row& Generator::draw_row(Access most, bool is_generic) {
   const Family& family = kFamilies[families_[0]];
   const Rows of_server = server_.is_private && !server_.is_sharded ? server_rows() : Rows();
-  using Tables = std::array<Rows, 4>;
+  using Tables = std::array<Rows, 6>;
   const Row* chosen = nullptr;
   uint64_t total = 0;
-  for (const Rows rows : is_generic ? Tables{key_rows(), database_rows(), script_rows(), of_server}
+  for (const Rows rows : is_generic ? Tables{key_rows(), database_rows(), script_rows(), sketch_rows(), of_server,
+                                             publishes ? message_rows() : Rows()}
                                     : Tables{family.rows(), family.more_rows()})
     for (const Row& row : rows) {
       if (row.access > most || row.since > server_.release) continue;
@@ -198,7 +204,7 @@ Commands Generator::draw_repeated(const Row& row) {
 Commands Generator::draw_observed(const Row& row) {
   const Words write = words_of(row.form);
   const auto key = std::ranges::find_if(write, [&](const auto& word) { return word.starts_with(tag_); });
-  if (key == write.end()) return {write};
+  if (key == write.end() || is_sketch(*key)) return {write};
   return {words_of(key_rows()[1].form, *key), write, words_of(key_rows()[0].form, *key), read_whole(*key)};
 }
 
@@ -319,6 +325,13 @@ std::string Generator::expand_rule(std::string_view name) {
   if (name == "ms" && lifetimes.has_brief && below(3) != 0)
     return std::to_string(1 + below(Lifetimes::kLongestBriefMs));
   if (name == "ms") return expand_rule("seconds").append(std::array{"000", "499", "500"}[below(3)]);
+  if (name == "far bit") return std::to_string(below(size_ < 20 ? 200 : 5000));  // beyond two steps of the bit kernels
+  if (name == "dense") {  // enough elements to end the sparse form of a sketch
+    std::string elements;
+    for (uint64_t left = server_.is_private ? 1500 + below(500) : 0; left > 0; --left)
+      elements += std::to_string(left) + ' ';
+    return elements;
+  }
   if (name == "home") return std::string(home_);
   if (name == "database") return kDatabases[below(std::size(kDatabases))];
   if (name == "tag") return tag_;

@@ -20,9 +20,10 @@ class Generator {
  public:
   static constexpr const char* kDatabases[] = {"0", "5"};
   struct Server {
-    bool is_private = false;  // has no other client, so commands may concern all keys
-    bool is_sharded = false;  // refuses these commands in transactions and scripts
-    bool is_redis = false;    // does not undo scripts
+    bool is_private = false;        // has no other client, so commands may concern all keys
+    bool is_sharded = false;        // refuses these commands in transactions and scripts
+    bool is_redis = false;          // does not undo scripts
+    bool has_memory_limit = false;  // so it may refuse any command
     Release release = kVersion3;
   };
   // Which times to live are drawn besides those of years.
@@ -31,7 +32,7 @@ class Generator {
     bool has_seconds = false;  // these outlast some turns and restarts
     bool has_brief = false;    // these may end before the reply arrives
   };
-  // A blocking command, and a write that ends its wait.
+  // A blocking command, and a write of one element that ends its wait.
   struct Wait {
     Words blocks;
     Words feeds;
@@ -61,6 +62,7 @@ class Generator {
   Set main_keys() const;  // a few forms name further ones
 
   Lifetimes lifetimes;
+  bool publishes = false;  // to <channel>
 
  private:
   const Row& draw_row(Access most, bool is_generic);

@@ -23,6 +23,27 @@ Result<void> verdict_on(const Words& command, const std::string& difference) {
   return fail(ErrorCode::kCorrupt, shown_words(command) + " got " + difference);
 }
 
+// Repeats a command such as SCAN or HSCAN until its cursor is 0.
+Result<void> check_pages(Words command, Pairs wanted, const Model::Ask& ask) {
+  constexpr size_t kMostPages = 1000;
+  std::string& cursor = command[command[0] == "SCAN" ? 1 : 2];
+  const size_t stride = command[0].starts_with('S') ? 1 : 2;
+  protocol::Reply found{.kind = protocol::Reply::Kind::kArray};
+  Set names;  // a scan may repeat them
+  for (size_t pages = 0; pages == 0 || cursor != "0"; ++pages) {
+    if (pages == kMostPages) return verdict_on(command, "no last page");
+    const protocol::Reply page = TRY(ask(command));
+    TRY(verdict_on(command, Expected(Array{Expected::anything(), Expected::anything()}).difference(page)));
+    bool is_new = false;
+    for (size_t i = 0; const protocol::Reply& element : page.elements[1].elements) {
+      if (i++ % stride == 0) is_new = names.insert(element.text).second;
+      if (is_new) found.elements.push_back(element);
+    }
+    cursor = page.elements[0].text;
+  }
+  return verdict_on(command, Expected(Selection{std::move(wanted), stride == 2}).difference(found));
+}
+
 }  // namespace
 
 std::string shown_words(const Words& command) {
@@ -38,9 +59,9 @@ std::string shown_words(const Words& command) {
 const std::map<std::string, const Row*, std::less<>>& rows_by_name() {
   static const auto kByName = [] {
     std::map<std::string, const Row*, std::less<>> all;
-    for (const Rows rows :
-         {string_rows(), bit_rows(), hash_rows(), field_expiry_rows(), list_rows(), set_rows(), sorted_set_rows(),
-          geo_rows(), stream_rows(), stream_group_rows(), key_rows(), database_rows(), server_rows(), script_rows()})
+    for (const Rows rows : {string_rows(), bit_rows(), hash_rows(), field_expiry_rows(), list_rows(), set_rows(),
+                            sorted_set_rows(), geo_rows(), stream_rows(), stream_group_rows(), key_rows(),
+                            database_rows(), server_rows(), script_rows(), sketch_rows(), message_rows()})
       for (const Row& row : rows)
         for (const std::string& name : names_in(row.form))
           CHECK(all.emplace(name, &row).first->second->execute == row.execute);
@@ -118,7 +139,9 @@ const Stored* Model::find(int64_t database, const std::string& key) const {
 void Model::add_reads_of(int64_t database, const std::string& key, Generator& generator, Commands& commands) const {
   commands.push_back({"SELECT", std::to_string(database)});
   commands.push_back(generator.words_of(key_rows()[0].form, key));
-  if (const Stored* stored = find(database, key))
+  if (is_sketch(key))
+    commands.push_back({"PFCOUNT", key});
+  else if (const Stored* stored = find(database, key))
     commands.push_back(generator.words_of(kRowsOfType[stored->value.index()]()[0].form, key));
 }
 
@@ -135,7 +158,6 @@ Commands Model::reads_of_all(Generator& generator) const {
 }
 
 Result<void> Model::check_scan(const std::string& key, Generator& generator, const Ask& ask) const {
-  constexpr size_t kMostPages = 1000;
   const Stored* stored = find(state_.selected, key);
   if (!stored || kScanOfType[stored->value.index()].empty()) return {};
   const std::string name(kScanOfType[stored->value.index()]);
@@ -143,22 +165,17 @@ Result<void> Model::check_scan(const std::string& key, Generator& generator, con
   const std::string pattern = generator.words_of("[m|m1]*")[0];
   Words command{name, key, "0", "MATCH", pattern, "COUNT", std::to_string(1 + wanted.size() / 4)};
   std::erase_if(wanted, [&](const auto& one) { return !one.first.starts_with(pattern.substr(0, pattern.size() - 1)); });
+  return check_pages(std::move(command), std::move(wanted), ask);
+}
 
-  const size_t stride = name == "SSCAN" ? 1 : 2;
-  protocol::Reply found{.kind = protocol::Reply::Kind::kArray};
-  Set names;  // a scan may repeat them
-  for (size_t pages = 0; pages == 0 || command[2] != "0"; ++pages) {
-    if (pages == kMostPages) return verdict_on(command, "no last page");
-    const protocol::Reply page = TRY(ask(command));
-    TRY(verdict_on(command, Expected(Array{Expected::anything(), Expected::anything()}).difference(page)));
-    bool is_new = false;
-    for (size_t i = 0; const protocol::Reply& element : page.elements[1].elements) {
-      if (i++ % stride == 0) is_new = names.insert(element.text).second;
-      if (is_new) found.elements.push_back(element);
-    }
-    command[2] = page.elements[0].text;
-  }
-  return verdict_on(command, Expected(Selection{std::move(wanted), stride == 2}).difference(found));
+Result<void> Model::check_scan_of_keys(Generator& generator, const Ask& ask) {
+  const Words command = generator.words_of("SCAN 0 MATCH *[1] COUNT <1..4> [TYPE (string|hash|list|set|zset|stream)]");
+  Pairs wanted;
+  for (const auto& [key, stored] : state_.databases[state_.selected])
+    if (key.ends_with(command[3].substr(1)) &&
+        (command.size() == 6 || command.back() == (is_sketch(key) ? "string" : stored.type())))
+      wanted.emplace_back(key, "");
+  return check_pages(command, std::move(wanted), ask);
 }
 
 }  // namespace mneme::sim::types

@@ -51,6 +51,8 @@ class Model {
   Commands reads_of_all(Generator& generator) const;
   // Iterates over a hash, set or sorted set with a cursor; does nothing for another key. Passes on the errors of `ask`.
   Result<void> check_scan(const std::string& key, Generator& generator, const Ask& ask) const;
+  // The same for all keys of the selected database.
+  Result<void> check_scan_of_keys(Generator& generator, const Ask& ask);
 
  private:
   const Stored* find(int64_t database, const std::string& key) const;

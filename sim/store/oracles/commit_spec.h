@@ -36,6 +36,7 @@ class CommitSpec {
   // Once for each entry, in the order of its log. If an entry is left out, nothing is judged from then on.
   Violation applied(GroupId group, const raft::Entry& entry, const After& after);
   Violation waits(const kv::LoanId& loan, GroupId participant) const;
+  bool has_missed_entry() const { return has_missed_entry_; }
 
  private:
   struct Step;

@@ -38,9 +38,11 @@ class KvGrowth {
         largest_planned, static_cast<uint64_t>(o[KvOption::value_bytes]) * (o[KvOption::large_values] > 0 ? 100 : 1));
     const auto in_ten_seconds =
         static_cast<uint64_t>(o[KvOption::operations] * 10'000 / o[WorldOption::duration] * o[KvOption::value_bytes]);
+    const uint64_t while_written =
+        std::max(kWhileWritten, kWhileWritten * static_cast<uint64_t>(o[KvOption::clients]) / 12);
     span_bytes_ =
         kSpans *
-        (std::max({static_cast<uint64_t>(o[KvOption::checkpoint]) * limits::kKiB, kWhileWritten, in_ten_seconds}) +
+        (std::max({static_cast<uint64_t>(o[KvOption::checkpoint]) * limits::kKiB, while_written, in_ten_seconds}) +
          kLargestTogether * largest);
     log_bytes_ = span_bytes_ * kLogOverhead + 4 * segment;
     if (o[WorldOption::rarely] > 0) log_bytes_ += span_bytes_ / kLeastEntryBytes / kEarlySegments * segment;
@@ -99,7 +101,7 @@ class KvGrowth {
 
  private:
   // The most that is applied while a checkpoint is written, or by a node that catches up before a checkpoint begins.
-  // With large values it is more: what clients write in ten seconds.
+  // That is for up to 12 clients. With large values it is more: what clients write in ten seconds.
   static constexpr uint64_t kWhileWritten = 128 * limits::kKiB;
   // Spans in the log when a checkpoint frees it: one was applied before the checkpoint began, one while it was written,
   // and one before an earlier checkpoint that failed because the disk was full.

@@ -199,6 +199,7 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
     if (const auto replica = replicas_[{node, group}].lock()) {
       const kv::Table& table = replica->machine().table();
       slot.has_locks = !table.loans.locks.all().empty();
+      if (after_first_apply) after_first_apply(group, entry, table);
       if (auto wrong = commit_spec_.applied(group, entry, {table.loans, *table.shard, table.log_time_ms()}))
         violate(group, "locks", *wrong);
     }
@@ -208,6 +209,11 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
 
 void KvOracle::loan_waits(const kv::LoanId& loan, GroupId lender) {
   if (auto wrong = commit_spec_.waits(loan, lender)) violate(lender, "locks", *wrong);
+}
+
+void KvOracle::change_reported(NodeId node, const kv::ChangeList::Change* change) {
+  const NotCounted not_counted;
+  if (before_change_report) before_change_report(node, change);
 }
 
 void KvOracle::installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) {

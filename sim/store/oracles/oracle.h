@@ -21,6 +21,7 @@
 #include <memory>
 #include <set>
 
+#include "core/kv/table/table.h"
 #include "sim/store/cluster/replicas.h"
 #include "sim/store/model/finding.h"
 #include "sim/store/model/lifetimes.h"
@@ -48,11 +49,15 @@ class KvOracle final : public KvReplicas {
   void frame_refused(NodeId node, NodeId peer, const Error& why) override;
   void digests_differ(NodeId node, GroupId group, LogIndex index) override;
   void loan_waits(const kv::LoanId& loan, GroupId lender) override;
+  void change_reported(NodeId node, const kv::ChangeList::Change* change) override;
   void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied, size_t begin,
                    size_t end) override;
   // Called after each step of a replica without a violation, and for each entry that a replica applies.
   std::vector<std::function<void()>> after_step;
   std::function<void(GroupId, const raft::Entry&)> after_apply;
+  // Called once for each entry, with the state after it, and for change_reported(). Both may be empty.
+  std::function<void(GroupId, const raft::Entry&, const kv::Table&)> after_first_apply;
+  std::function<void(NodeId, const kv::ChangeList::Change*)> before_change_report;
   std::function<void(uint64_t connection, const kv::Origin&)> before_sending;  // a command of a client; may be empty
   // Called for each configuration, and each entry of the meta group, that a leader has just appended. Returns a
   // sentence about a violation, if there is one.
@@ -81,6 +86,7 @@ class KvOracle final : public KvReplicas {
 
   const raft::View* last_seen(NodeId node, GroupId group) const override;
   std::vector<std::shared_ptr<const replica::Replica>> replicas_on(NodeId node) const override;
+  const CommitSpec& commit_spec() const { return commit_spec_; }
   KvShape& shape() { return shape_; }
   const KvShape& shape() const override { return shape_; }
   const AgreedLogs& logs() const override { return logs_; }

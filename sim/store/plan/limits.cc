@@ -140,6 +140,18 @@ constexpr OptionSpec kLimitSpecs[] = {
 
 std::span<const OptionSpec> kv_limit_specs() { return kLimitSpecs; }
 
+std::span<const NamedLimit> named_limits() {
+  // clang-format off
+  static constexpr NamedLimit kLimits[] = {
+#define X(name, ...) {#name, &Tuning::name},
+      MNEME_STORAGE_LIMITS(X) X(eval_script_bytes) X(forwards) X(least_collection_bytes) X(nominal_page_bytes)
+      X(reply_bytes) X(script_command_work) X(session_replies) X(subscription_bytes) X(swept_keys)
+#undef X
+  };
+  // clang-format on
+  return kLimits;
+}
+
 Tuning tuning_of(const Options& options) {
   Tuning tuning;
 #define X(name, ...) assign(tuning.name, options[#name]);

@@ -14,6 +14,12 @@
 namespace mneme::sim {
 
 std::span<const OptionSpec> kv_limit_specs();
+// The sizes that a script may set: those of the section [storage], and a few others.
+struct NamedLimit {
+  std::string_view name;
+  size_t Tuning::*member;
+};
+std::span<const NamedLimit> named_limits();
 Tuning tuning_of(const Options& options);
 // With another cache and other pages than the neighbours of that machine have, which must change no result.
 [[nodiscard]] Tuning varied_for_node(Tuning tuning, uint32_t machine);

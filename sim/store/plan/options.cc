@@ -90,11 +90,9 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   }
   if (drawn[KvOption::costly] != 0 && (drawn[KvOption::memory] < 256 || drawn[KvOption::memory] > 32'768))
     return contradiction("costly needs memory from 256 KiB to 32 MiB");
-  // Nor does the model of the data types, which also needs all commands from the start.
-  if ((drawn[KvOption::memory] != 0 || drawn[KvOption::previous_release] != 0) && drawn[KvOption::data_types] != 0) {
-    if (asked.asked(KvOption::data_types)) return contradiction("data_types needs memory = 0 and previous_release = 0");
+  // The model of the data types judges less in these runs, so they get its clients only on request.
+  if ((drawn[KvOption::memory] != 0 || drawn[KvOption::previous_release] != 0) && !asked.asked(KvOption::data_types))
     drawn.fix(KvOption::data_types, 0);
-  }
   // A slower link could hardly carry the heartbeats, or a large value would take longer than the client's timeout. The
   // value passes two links and shares them with other traffic.
   if (drawn[WorldOption::bandwidth] > 0) {

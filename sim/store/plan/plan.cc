@@ -78,32 +78,37 @@ std::vector<PlannedOp> draw_operations(const Fate& fate, const Options& options,
   return operations;
 }
 
-// `operations`: of a plain client. An operation of an application has several commands, so there are fewer of them.
-PlannedClient draw_application(const Fate& fate, const Options& options, uint32_t client, uint64_t operations) {
-  constexpr uint64_t kCommandsPerOperation = 3;
-  constexpr uint64_t kMaxOperations = 200;
-  constexpr auto kFirst = static_cast<uint64_t>(ClientStyle::kCollections);
-  constexpr auto kFirstMinor = static_cast<uint64_t>(ClientStyle::kCaches);  // from here on they share one chance
-  constexpr auto kLast = static_cast<uint64_t>(ClientStyle::kConnections);
-  const auto named = static_cast<uint64_t>(options[KvOption::application]);
-  uint64_t style = named == 0 ? fate.between(kFirst, kFirstMinor, Choice::kClient, client, 23) : kFirst + named - 1;
-  if (named == 0 && style == kFirstMinor) style = fate.between(kFirstMinor, kLast, Choice::kClient, client, 61);
-  if (named == 0 && fate.between(0, 3, Choice::kClient, client, 62) == 0)
-    style = static_cast<uint64_t>(ClientStyle::kListAppend);
-  const uint64_t count = std::min(1 + operations / kCommandsPerOperation, kMaxOperations);
-  return {.style = static_cast<ClientStyle>(style), .operations = draw_operations(fate, options, client, false, count)};
+// All clients of a seed have the same features, so that they compete for the keys that they share.
+std::vector<ClientStyle> draw_features(const Fate& fate) {
+  using enum ClientStyle;
+  // In percent of the seeds. kCaches and kFunctions are also features of the mixer that kDataTypes has.
+  constexpr std::pair<ClientStyle, uint64_t> kShares[] = {{kCollections, 40},   {kWorkQueue, 50},   {kBank, 40},
+                                                          {kConsumerGroup, 25}, {kSubscribers, 25}, {kConnections, 20},
+                                                          {kListAppend, 40},    {kDataTypes, 75}};
+  std::vector<ClientStyle> features;
+  for (const auto& [feature, percent] : kShares)
+    if (fate.between(0, 99, Choice::kClient, 0, 23, std::to_underlying(feature)) < percent) features.push_back(feature);
+  if (features.empty()) features.push_back(kDataTypes);
+  return features;
 }
 
-// All operations get the same key, from which the workload derives its data types and sizes. So these stay the same
-// while a case shrinks.
-PlannedClient draw_data_types(const Fate& fate, const Options& options, uint32_t client, uint64_t operations) {
-  constexpr uint64_t kMaxOperations = 80;
+// `operations`: of a plain client. These operations have several commands, so there are fewer of them. All get the same
+// key, from which the client derives its data types and sizes. So these stay the same while a case shrinks.
+PlannedClient draw_generated(ClientStyle style, const Fate& fate, const Options& options, uint32_t c,
+                             uint64_t operations) {
   constexpr uint64_t kLastKey = 99'999;
-  const auto key = static_cast<uint32_t>(fate.between(0, kLastKey, Choice::kClient, client, 41));
-  std::vector<PlannedOp> drawn =
-      draw_operations(fate, options, client, false, std::min(1 + operations / 4, kMaxOperations));
-  for (PlannedOp& op : drawn) op = {.nth = op.nth, .key = key, .at = op.at, .group = op.group};
-  return {.style = ClientStyle::kDataTypes, .operations = std::move(drawn)};
+  const uint64_t count = style == ClientStyle::kDataTypes ? std::min<uint64_t>(1 + operations / 4, 80)
+                                                          : std::min<uint64_t>(1 + operations / 3, 200);
+  PlannedClient client{.style = style, .operations = draw_operations(fate, options, c, false, count)};
+  const auto key = static_cast<uint32_t>(fate.between(0, kLastKey, Choice::kClient, c, 41));
+  for (PlannedOp& op : client.operations) op = {.nth = op.nth, .key = key, .at = op.at, .group = op.group};
+  if (style == ClientStyle::kGenerated) client.features = draw_features(fate);
+  return client;
+}
+
+ClientStyle style_of_application(int64_t option) {
+  if (option == 0) return ClientStyle::kGenerated;
+  return static_cast<ClientStyle>(std::to_underlying(ClientStyle::kCollections) + option - 1);
 }
 
 // Draws the client `c`, from 0, with all of its operations.
@@ -123,9 +128,11 @@ PlannedClient draw_client(const Fate& fate, const Options& options, uint32_t c) 
   if (clients - c <= options[KvOption::costly])
     return {.style = ClientStyle::kCostly,
             .operations = draw_operations(fate, options, c, false, std::min(each, kCostlyOperations))};
-  if (c > 0 && drawn(KvOption::applications, 22)) return draw_application(fate, options, c, each);
+  if (c > 0 && drawn(KvOption::applications, 22))
+    return draw_generated(style_of_application(options[KvOption::application]), fate, options, c, each);
   const bool transfers = drawn(KvOption::transferring, 6);
-  if (c > 0 && !transfers && drawn(KvOption::data_types, 40)) return draw_data_types(fate, options, c, each);
+  if (c > 0 && !transfers && drawn(KvOption::data_types, 40))
+    return draw_generated(ClientStyle::kDataTypes, fate, options, c, each);
   const bool keyspace = c > 0 && drawn(KvOption::keyspace, 8);
   const bool hashes = c > 0 && drawn(KvOption::hashes, 21);
   if (drawn(KvOption::library, 3) || transfers || keyspace || hashes) {

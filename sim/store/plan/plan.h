@@ -47,7 +47,8 @@ enum class ClientStyle : uint8_t {
   kTransfers,
   kKeyspace,
   kHashes,
-  // Those of workloads/workload.h, in the order of the option `application`:
+  // The features of kGenerated (workloads/workload.h). As a style, each is the preset with only that feature. They
+  // have the order of the option `application`.
   kCollections,
   kWorkQueue,
   kBank,
@@ -57,8 +58,9 @@ enum class ClientStyle : uint8_t {
   kFunctions,
   kConnections,
   kListAppend,
-  kDataTypes,  // also workloads, each with an option of its own
-  kCostly
+  kDataTypes,
+  kCostly,
+  kGenerated
 };
 
 struct PlannedClient {
@@ -70,6 +72,7 @@ struct PlannedClient {
   uint32_t timeout_factor = 1;  // a call may take this many times KvOption::client_timeout
   uint32_t max_requests = 1;    // client::Options::max_requests
   std::vector<PlannedOp> operations;
+  std::vector<ClientStyle> features = {};  // only of kGenerated, in rising order
   bool operator==(const PlannedClient&) const = default;
   // The end of the group that begins with this operation, both as places in `operations`.
   size_t end_of_group(size_t first) const;

@@ -16,7 +16,7 @@ constexpr std::string_view kCommands[] = {"GET",    "SET",   "DEL",     "CAS",  
 constexpr std::string_view kStyles[] = {
     "plain",     "retrying",    "session",     "library",    "library_session", "transfers",   "keyspace",
     "hashes",    "collections", "work_queue",  "bank",       "consumer_group",  "subscribers", "caches",
-    "functions", "connections", "list_append", "data_types", "costly"};
+    "functions", "connections", "list_append", "data_types", "costly",          "generated"};
 
 bool has_value(OpKind kind) {
   return kind != OpKind::kGet && kind != OpKind::kDel && kind != OpKind::kPexpire && kind != OpKind::kIncr;
@@ -98,6 +98,10 @@ Result<void> read_client(std::string_view text, std::vector<PlannedClient>& clie
   client.readonly = TRY(line.take("readonly", 0, 0, 1)) != 0;
   client.timeout_factor = static_cast<uint32_t>(TRY(line.take("timeout", 1, 1, 1000)));
   client.max_requests = static_cast<uint32_t>(TRY(line.take("requests", 1, 1, 1'000'000)));
+  client.features.clear();
+  for (auto at = std::to_underlying(ClientStyle::kCollections); at < std::to_underlying(ClientStyle::kCostly); ++at)
+    if (client.style == ClientStyle::kGenerated && TRY(line.take(kStyles[at], 0, 0, 1)) != 0)
+      client.features.push_back(static_cast<ClientStyle>(at));
   return all_taken(line);
 }
 
@@ -134,6 +138,8 @@ ClientOperation combine_writes(std::span<const ClientOperation> operations) {
 
 std::string words_of(const PlannedClient& planned, uint32_t client) {
   std::string words = fmt::format("c{} {}", client, kStyles[static_cast<size_t>(planned.style)]);
+  for (const ClientStyle feature : planned.features)
+    words += fmt::format(" {}=1", kStyles[std::to_underlying(feature)]);
   if (planned.pipelines) words += " pipelines=1";
   if (planned.transactions) words += " transactions=1";
   if (planned.readonly) words += " readonly=1";

@@ -103,26 +103,10 @@ Result<node::Config> script_config(uint32_t machine, std::string_view flags) {
 }
 
 Result<void> set_limits(Tuning& tuning, std::string_view limits) {
-  using NamedLimit = std::pair<std::string_view, size_t Tuning::*>;
-  static constexpr NamedLimit kNamed[] = {
-      {"copied_value_bytes", &Tuning::copied_value_bytes},
-      {"file_bytes", &Tuning::file_bytes},
-      {"filter_bits", &Tuning::filter_bits},
-      {"forwards", &Tuning::forwards},
-      {"least_collection_bytes", &Tuning::least_collection_bytes},
-      {"packed_bytes", &Tuning::packed_bytes},
-      {"packed_fields", &Tuning::packed_fields},
-      {"patched_string_bytes", &Tuning::patched_string_bytes},
-      {"reply_bytes", &Tuning::reply_bytes},
-      {"script_command_work", &Tuning::script_command_work},
-      {"session_replies", &Tuning::session_replies},
-      {"subscription_bytes", &Tuning::subscription_bytes},
-      {"whole_string_bytes", &Tuning::whole_string_bytes},
-  };
   for (std::string_view word : split_at(limits, " ")) {
-    const auto* limit = std::ranges::find(kNamed, take_until(word, "="), &NamedLimit::first);
-    if (limit == std::end(kNamed)) return fail(ErrorCode::kInvalid, "scripts have no such limit");
-    tuning.*limit->second = word.empty() ? kRealTuning.*limit->second : leading_number(word);
+    const auto limit = std::ranges::find(named_limits(), take_until(word, "="), &NamedLimit::name);
+    if (limit == named_limits().end()) return fail(ErrorCode::kInvalid, "scripts have no such limit");
+    tuning.*limit->member = word.empty() ? kRealTuning.*limit->member : leading_number(word);
   }
   return {};
 }

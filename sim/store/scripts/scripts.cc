@@ -7,6 +7,15 @@ namespace mneme::sim {
 
 namespace {
 
+std::vector<const Script*> scripts_in(std::string_view folder) {
+  std::vector<const Script*> some;
+  for (const Script& script : built_in_scripts())
+    if (script.file.starts_with(folder)) some.push_back(&script);
+  return some;
+}
+
+}  // namespace
+
 void add_scripts_of_file(std::string_view text, std::vector<Script>& scripts) {
   size_t line = 0;  // with which `text` begins; line 0 has the path
   std::optional<Script> prologue;
@@ -19,15 +28,6 @@ void add_scripts_of_file(std::string_view text, std::vector<Script>& scripts) {
     std::ranges::move(own.lines, std::back_inserter(script.transcript.lines));
   }
 }
-
-std::vector<const Script*> scripts_in(std::string_view folder) {
-  std::vector<const Script*> some;
-  for (const Script& script : built_in_scripts())
-    if (script.file.starts_with(folder)) some.push_back(&script);
-  return some;
-}
-
-}  // namespace
 
 std::span<const Script> built_in_scripts() {
   static const std::vector<Script> kAll = [] {

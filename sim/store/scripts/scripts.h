@@ -24,6 +24,8 @@ struct ScriptOutcome {
 };
 
 std::span<const Script> built_in_scripts();
+// `text` is a line with the file's path, followed by its content. It must outlive the scripts.
+void add_scripts_of_file(std::string_view text, std::vector<Script>& scripts);
 
 // The seed decides latencies, timers, pipelines and what a crash leaves on a disk. Call both outside any fiber.
 ScriptOutcome play_script(const Script& script, uint64_t seed);

@@ -122,7 +122,8 @@ TEST_CASE("the seeds that tests/sim/same_everywhere.py compares between compiler
   for (uint64_t seed = 1; seed <= 12; ++seed) {
     const Plan plan = make_plan(Fate(seed), KvOptions().expand(Fate(seed)).value(), {}).value();
     for (const PlannedClient& client : plan.clients)
-      if (client.style == ClientStyle::kBank) operations += client.operations.size();
+      if (std::ranges::count(client.features, ClientStyle::kBank) > 0)
+        operations += client.operations.size() / client.features.size();
   }
   CHECK(operations >= 20);
 }

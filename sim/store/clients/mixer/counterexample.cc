@@ -5,16 +5,19 @@
 #include "core/base/text.h"
 #include "sim/store/cluster/memory_shard.h"
 #include "sim/store/model/words.h"
+#include "sim/store/plan/limits.h"
 #include "sim/world/machine_clock.h"
 
 namespace mneme::sim {
 
 namespace {
 
+constexpr std::string_view kScriptHeading = "these commands fail without any fault, as a script:\n";
+
 // Of a command that ends with any number of members, the words of each; otherwise 0.
 size_t words_per_member(std::string_view name) {
   constexpr std::pair<std::string_view, size_t> kVariadic[] = {
-      {"SADD", 1},   {"SREM", 1},   {"HDEL", 1}, {"ZREM", 1}, {"LPUSH", 1}, {"RPUSH", 1},
+      {"PFADD", 1},  {"SADD", 1},   {"SREM", 1}, {"HDEL", 1}, {"ZREM", 1},  {"LPUSH", 1}, {"RPUSH", 1},
       {"LPUSHX", 1}, {"RPUSHX", 1}, {"HSET", 2}, {"ZADD", 2}, {"HMSET", 2}, {"GEOADD", 3}};
   for (const auto& [command, words] : kVariadic)
     if (command == name) return words;
@@ -43,7 +46,7 @@ class CommandShrinker {
   bool attempt(SentCommands commands) {
     constexpr size_t kMostReplayed = 50'000;  // commands in all attempts; about a second
     if (replayed_ > kMostReplayed) return false;
-    replayed_ += commands.size();
+    for (const SentCommand& command : commands) replayed_ += 1 + command.words.size() / 16;
     const std::optional<WrongReply> wrong = replay_(commands);
     if (!wrong) return false;
     commands.resize(wrong->at + 1);
@@ -128,6 +131,7 @@ std::optional<WrongReply> replay_in_memory(const SentCommands& commands, const T
   types::State state{.has_old_replies = release != types::kCurrent};
   if (state.has_old_replies) shard.cluster_version = kv::kVersionWithPages - 1;
   for (size_t at = 0; at < commands.size(); ++at) {
+    if (commands[at].words[0] == "PUBLISH") continue;  // no shard executes it
     const int64_t ms = kEpochMs + commands[at].at_ms;
     replica::Request request = client_request(commands[at].words, commands[at].database);
     shard.apply(std::array{&request}, ms);
@@ -147,16 +151,35 @@ SentCommands shrink_commands(SentCommands commands, const Replay& replay) {
 
 std::string explain_wrong_reply(const SentCommands& commands, std::string_view tag, const Tuning& tuning,
                                 types::Release release) {
-  for (const Tuning* limits : {&kRealTuning, &tuning}) {
-    const Replay replay = [&](const SentCommands& some) { return replay_in_memory(some, *limits, release); };
-    if (!replay(commands)) continue;
-    const SentCommands few = shrink_commands(commands, replay);
-    return fmt::format("these commands fail without any fault{}{}, as a script:\n{}",
-                       limits == &kRealTuning ? "" : ", with this run's small limits",
-                       release == types::kCurrent ? "" : ", in cluster version 3",
-                       with_short_keys(as_script(few, replay(few)->pattern), tag));
+  Tuning limits;
+  const Replay replay = [&](const SentCommands& some) { return replay_in_memory(some, limits, release); };
+  if (!replay(commands))
+    for (const NamedLimit& limit : named_limits()) limits.*limit.member = tuning.*limit.member;
+  if (!replay(commands))
+    return history_of_keys(std::span(commands).first(commands.size() - 1), tag, keys_in(commands.back().words, tag));
+
+  const SentCommands few = shrink_commands(commands, replay);
+  std::string needed_limits;
+  for (const auto& [name, member] : named_limits()) {
+    const size_t small = std::exchange(limits.*member, kRealTuning.*member);
+    if (const auto wrong = replay(few); wrong && wrong->at + 1 == few.size()) continue;
+    limits.*member = small;
+    needed_limits += fmt::format(" {}={}", name, small);
   }
-  return history_of_keys(std::span(commands).first(commands.size() - 1), tag, keys_in(commands.back().words, tag));
+  std::string steps = needed_limits.empty() ? "" : "  do tune 1" + needed_limits + '\n';
+  if (release != types::kCurrent && !replay_in_memory(few, limits, types::kCurrent))
+    steps += "  do start 1 --cluster-version 3\n  do await 1 LLEN a -> :0\n";
+  else if (!steps.empty())
+    steps += "  do start 1\n  do ready 1\n";
+  return std::string(kScriptHeading) + steps + with_short_keys(as_script(few, replay(few)->pattern), tag);
+}
+
+std::string script_in(std::string_view explanation) {
+  if (!explanation.starts_with(kScriptHeading)) return "";
+  explanation.remove_prefix(kScriptHeading.size());
+  std::string script = "== a wrong reply [stepwise]\n";
+  while (explanation.starts_with("  ")) script.append(take_until(explanation, "\n").substr(2)) += '\n';
+  return script;
 }
 
 std::string history_of_keys(std::span<const SentCommand> commands, std::string_view tag, types::Set keys) {

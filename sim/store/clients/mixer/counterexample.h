@@ -40,6 +40,8 @@ SentCommands shrink_commands(SentCommands commands, const Replay& replay);
 // Returns several lines. The last of `commands` has got a wrong reply. All keys begin with `tag`.
 std::string explain_wrong_reply(const SentCommands& commands, std::string_view tag, const Tuning& tuning,
                                 types::Release release);
+// The script in such an explanation, as a file for tests/golden/scripts; empty: there is none.
+std::string script_in(std::string_view explanation);
 // The last writes to these keys, and to those from which they have got their values.
 std::string history_of_keys(std::span<const SentCommand> commands, std::string_view tag, types::Set keys);
 

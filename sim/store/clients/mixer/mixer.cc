@@ -4,19 +4,25 @@
 
 #include <algorithm>
 
+#include "core/base/store_probes.h"
+#include "sim/store/clients/mixer/waiters.h"
+#include "sim/store/model/known_faults.h"
+
 namespace mneme::sim {
 
 namespace {
 
 constexpr Caller::Expected kAnyError{.error = ""};  // the model judges errors, too
-constexpr const char* kMarkerDatabase = "14";       // which no generated command lists
 constexpr Duration kUsualTurn = 4s;                 // at most, on a node alone
 constexpr int64_t kBriefMs = types::Generator::Lifetimes::kLongestBriefMs;
 
 }  // namespace
 
-Mixer::Mixer(World& world, const Tuning& tuning, const std::string& tag, uint64_t seed, types::Generator::Server server)
-    : seed_(seed),
+Mixer::Mixer(World& world, const Tuning& tuning, FunctionLibrary& library, const std::string& tag, uint64_t seed,
+             types::Generator::Server server)
+    : world_(&world),
+      library_(&library),
+      seed_(seed),
       generator_(tag, seed, server),
       judge_(world, tuning, tag, server),
       uses_transactions_(mix(seed) % 4 != 0) {
@@ -25,7 +31,7 @@ Mixer::Mixer(World& world, const Tuning& tuning, const std::string& tag, uint64_
 }
 
 bool Mixer::has(Feature feature) const {
-  return (feature < Feature::kEvents || is_alone()) && mix(fold(seed_, std::to_underlying(feature))) % 5 < 3;
+  return (feature != Feature::kLivesOfSeconds || is_alone()) && mix(fold(seed_, std::to_underlying(feature))) % 5 < 3;
 }
 
 void Mixer::set_previous_version(bool is_previous) {
@@ -37,7 +43,7 @@ void Mixer::set_previous_version(bool is_previous) {
 
 Result<void> Mixer::pipeline(Caller& caller, const types::Commands& commands) {
   const int64_t sent_ms = judge_.now_ms();
-  TRY(caller.send(commands));
+  TRY(caller.send(library_->with_functions(commands)));
   for (const Words& command : commands) {
     const protocol::Reply reply = TRY(caller.receive(command[0], kAnyError));
     judge_.ran_since(sent_ms);
@@ -55,16 +61,16 @@ Result<void> Mixer::write_plainly(Caller& caller, const types::Commands& command
 }
 
 types::Commands Mixer::with_marker(types::Commands commands) const {
-  commands.push_back({"SELECT", kMarkerDatabase});
+  commands.push_back({"SELECT", kUnmodelledDatabase});
   commands.push_back({"HSET", marker(), "done", std::to_string(transactions_)});
-  return commands;
+  return library_->with_functions(std::move(commands));
 }
 
 Result<void> Mixer::write(Caller& caller, const types::Commands& commands, const Extras& extras) {
   if (!uses_transactions_) return write_plainly(caller, commands);
   ++transactions_;
   const types::Commands queued = with_marker(commands);
-  TRY(caller.call({"SELECT", kMarkerDatabase}));
+  TRY(caller.call({"SELECT", kUnmodelledDatabase}));
   TRY(caller.call({"WATCH", marker()}));
   if (!extras.before_multi.empty()) TRY(caller.call(extras.before_multi));
   TRY(caller.queue(queued));
@@ -86,7 +92,7 @@ Result<void> Mixer::write(Caller& caller, const types::Commands& commands, const
 Result<void> Mixer::catch_up(const Client& client) {
   Caller& caller = client.caller;
   if (!unanswered_.empty() && !is_lost()) {
-    TRY(caller.call({"SELECT", kMarkerDatabase}));
+    TRY(caller.call({"SELECT", kUnmodelledDatabase}));
     TRY(caller.call({"HINCRBY", marker(), "changes", "1"}));
     if (TRY(caller.call({"HGET", marker(), "done"})).text == std::to_string(transactions_)) {
       judge_.ran_since(exec_sent_ms_, /*is_transaction=*/true);
@@ -119,13 +125,20 @@ void Mixer::pass_near_deadlines(Env& env, Duration near) {
 
 // --- A turn
 
-Result<void> Mixer::turn(const Client& client, uint64_t bits, bool lets_keys_expire) {
+Result<void> Mixer::turn(const Client& client, uint64_t bits) {
   generator_.begin_turn(fold(seed_, bits));
+  if (uses(Feature::kFunctions, 4)) TRY(library_->use(client.caller));
+  if (uses(Feature::kFunctions, 32) && is_alone()) TRY(library_->check_dump(client.caller));
   pass_near_deadlines(client.env, kUsualTurn);
-  const std::vector<WitnessPtr> witnesses = TRY(call_witnesses(client));
+  served_keys_.clear();
+  const Scene scene = scene_of(client);
+  const std::vector<WitnessPtr> witnesses = TRY(call_witnesses(scene));
+  // So that faults, splits and elections come between the witnesses' reads and the writes.
+  if (!witnesses.empty() && !scene.is_undisturbed() && generator_.below(2) == 0)
+    sleep_for(client.env, 1ms * (64 << generator_.below(6)));
   // In a short series, a single command changes the key, so no other hides what that one fails to announce.
   most_writes_ = !witnesses.empty() && generator_.below(2) == 0 ? 2 + generator_.below(5) : SIZE_MAX;
-  const bool expires = uses(Feature::kBriefLives, is_alone() ? 4 : 8) && uses_transactions_ && lets_keys_expire;
+  const bool expires = uses(Feature::kBriefLives, is_alone() ? 4 : 8) && uses_transactions_ && !client.is_at_rest;
   TRY(uses(Feature::kLimitedUser, 8) ? write_as_limited_user(client, expires) : write_somehow(client, expires));
   if (uses(Feature::kLivesOfSeconds, 8)) pass_near_deadlines(client.env, 5 * kUsualTurn);
   const types::Effects effects = judge_.model.take_effects();
@@ -134,14 +147,24 @@ Result<void> Mixer::turn(const Client& client, uint64_t bits, bool lets_keys_exp
   return expires && !is_alone() ? Result<void>() : read(client);
 }
 
-Result<std::vector<WitnessPtr>> Mixer::call_witnesses(const Client& client) {
-  const Witness::Scene scene{client.env, client.connect, generator_, judge_, served_keys_};
-  served_keys_.clear();
+Scene Mixer::scene_of(const Client& client) {
+  const auto elections = [this] { return world_->trace().times_reached(Probe::election_won); };
+  auto is_undisturbed = [=, this, is_at_rest = client.is_at_rest, before = elections()] {
+    return is_alone() || (is_at_rest && elections() == before);
+  };
+  return {client.env, world_->trace(), client.connect, generator_, judge_, served_keys_, is_undisturbed};
+}
+
+Result<std::vector<WitnessPtr>> Mixer::call_witnesses(const Scene& scene) {
   const int64_t began_ms = judge_.now_ms();
   std::vector<WitnessPtr> witnesses;
-  if (uses(Feature::kCache, is_alone() ? 3 : 6) && !has_previous_version()) witnesses.push_back(TRY(cache_keys(scene)));
+  if (uses(Feature::kCache, 3) && !has_previous_version()) witnesses.push_back(TRY(cache_keys(scene)));
   if (uses(Feature::kWatch, is_alone() ? 2 : 4)) witnesses.push_back(TRY(watch_key(scene)));
-  if (uses(Feature::kEvents, 2)) witnesses.push_back(TRY(subscribe_to_events(scene)));
+  const bool has_ordered_events = is_alone() || !(kEventsAcrossShardsLackOrder && generator_.server().is_sharded);
+  if (uses(Feature::kEvents, is_alone() ? 2 : 4) && scene.is_undisturbed() && has_ordered_events)
+    witnesses.push_back(TRY(subscribe_to_events(scene)));
+  generator_.publishes = uses(Feature::kMessages, 4);
+  if (generator_.publishes) witnesses.push_back(TRY(subscribe_to_messages(scene)));
   judge_.ran_since(began_ms);
   judge_.model.take_effects();
   return witnesses;
@@ -155,13 +178,15 @@ Result<void> Mixer::read(const Client& client) {
   TRY(pipeline(client.caller, reads));
   if (generator_.below(4) != 0 || is_lost()) return {};
   const int64_t began_ms = judge_.now_ms();
-  Result<void> scanned =
-      judge_.model.check_scan(key, generator_, [&](const Words& command) { return client.caller.call(command); });
+  const auto ask = [&](const Words& command) { return client.caller.call(command); };
+  Result<void> scanned = is_alone() && generator_.below(2) == 0 ? judge_.model.check_scan_of_keys(generator_, ask)
+                                                                : judge_.model.check_scan(key, generator_, ask);
   judge_.ran_since(began_ms);
   return is_corrupt(scanned) && is_lost() ? Result<void>() : scanned;
 }
 
 Result<void> Mixer::audit(const Client& client) {
+  TRY(library_->check(client.caller));
   pass_near_deadlines(client.env, kUsualTurn);
   return pipeline(client.caller, judge_.model.reads_of_all(generator_));
 }
@@ -180,11 +205,11 @@ types::Commands Mixer::draw_writes() {
 // A forbidden command would abort the transaction, so those outside of scripts follow it.
 Result<void> Mixer::write_as_limited_user(const Client& client, bool expires) {
   Caller limited = TRY(client.connect());
-  TRY(limited.call({"ACL", "SETUSER", "limited", "on", "nopass", "+@all", types::kLimitedKeys}));
+  TRY(limited.call({"ACL", "SETUSER", "limited", "on", "nopass", "+@all", "&*", types::kLimitedKeys}));
   TRY(limited.call({"AUTH", "limited", "any"}));
   judge_.model.limit_user(true);
   forbidden_.emplace();
-  TRY(write_somehow({client.env, limited, client.connect}, expires));
+  TRY(write_somehow({client.env, limited, client.connect, client.is_at_rest}, expires));
   if (!forbidden_->empty() && (is_alone() || !expires)) TRY(pipeline(limited, *forbidden_));
   forbidden_.reset();
   judge_.model.limit_user(false);
@@ -200,31 +225,21 @@ Result<void> Mixer::write_somehow(const Client& client, bool expires) {
     return write_plainly(client.caller, {select_home(), command});
   }
   if (!uses_transactions_) return write(client.caller, draw_writes());
-  if (uses(Feature::kWaiter, is_alone() ? 4 : 8)) return write_beside_waiter(client);
+  if (uses(Feature::kWaiter, is_alone() ? 4 : 8)) return write_beside_waiters(client);
   if (uses(Feature::kSession, 6) && !forbidden_) return write_twice(client);
   if (uses(Feature::kReader, is_alone() ? 2 : 4) && !forbidden_) return write_beside_reader(client);
   return write(client.caller, draw_writes());
 }
 
-// Whichever command fills the key, the waiter is served after its transaction.
-Result<void> Mixer::write_beside_waiter(const Client& client) {
+Result<void> Mixer::write_beside_waiters(const Client& client) {
   const std::string key = generator_.words_of("<own key>")[0];
-  const auto [blocks, feeds] = generator_.draw_wait(key);
-  if (blocks.empty()) return write(client.caller, draw_writes());
-  TRY(write(client.caller, {select_home(), {"DEL", key}}));
-  Caller waiter = TRY(client.connect());
-  TRY(waiter.call(select_home()));
+  if (generator_.draw_wait(key).blocks.empty()) return write(client.caller, draw_writes());
+  const Transact transact = [&](const types::Commands& commands) { return write(client.caller, commands); };
+  TRY(transact({select_home(), {"DEL", key}}));
+  const Scene scene = scene_of(client);
   is_lost_ = true;
-  served_keys_.insert(blocks.begin(), blocks.end());
-  TRY(waiter.send({blocks}));
-  sleep_for(client.env, 1ms * (1 << generator_.below(7)));
-  TRY(write(client.caller, draw_writes()));
-  judge_.execute(select_home());
-  if (judge_.is_blind() || judge_.model.would_block(blocks))
-    TRY(write(client.caller, {select_home(), {"DEL", key}, feeds}));
-  const protocol::Reply reply = TRY(waiter.receive(blocks[0], kAnyError));
-  judge_.ran_since(exec_sent_ms_);
-  TRY(judge_.check(blocks, reply));
+  TRY(scene.is_undisturbed() && generator_.below(2) == 0 ? wait_in_queue(scene, transact, key)
+                                                         : wait_beside_writes(scene, transact, key, draw_writes()));
   is_lost_ = false;
   return {};
 }
@@ -236,7 +251,8 @@ Result<void> Mixer::write_beside_reader(const Client& client) {
   const types::Commands reads = generator_.draw(types::kReads);
   const int64_t began_ms = judge_.now_ms();
   types::Model before = judge_.model;
-  TRY(write(client.caller, draw_writes(), {.before_exec = [&] { return reader.send(reads); }}));
+  TRY(write(client.caller, draw_writes(),
+            {.before_exec = [&] { return reader.send(library_->with_functions(reads)); }}));
   for (bool is_before = true; const Words& read : reads) {
     const protocol::Reply reply = TRY(reader.receive(read[0], kAnyError));
     judge_.ran_since(began_ms);
@@ -248,22 +264,25 @@ Result<void> Mixer::write_beside_reader(const Client& client) {
   return {};
 }
 
-// The repetition must have no effect, and get the same replies unless those were too long to keep.
+// The repetition must have no effect, and get the same replies unless those were too long to keep. It sends no
+// message again, so PUBLISH counts no subscriber.
 Result<void> Mixer::write_twice(const Client& client) {
   const Words resume{"SESSION", "RESUME", std::to_string(TRY(client.caller.call({"SESSION", "OPEN"})).integer)};
   const Words number{"SESSION", "SEQ", "1"};
   const types::Commands writes = draw_writes();
   Caller first = TRY(client.connect());
+  first.may_lose_session = !is_alone();  // to other clients
   TRY(first.call(resume));
   TRY(write(first, writes, {.before_multi = number}));
   Caller second = TRY(client.connect());
-  for (const Words& command : {resume, Words{"SELECT", kMarkerDatabase}, Words{"WATCH", marker()}, number})
+  second.may_lose_session = first.may_lose_session;
+  for (const Words& command : {resume, Words{"SELECT", kUnmodelledDatabase}, Words{"WATCH", marker()}, number})
     TRY(second.call(command));
   TRY(second.queue(with_marker(writes)));
   TRY(second.call({"EXEC"}, kAnyError));
   const bool is_long = first.last_reply().size() > client.env.tuning.kept_reply_bytes / 2;
-  return demand(is_long || second.last_reply() == first.last_reply(), "a session repeats {} as {}",
-                in_one_line(first.last_reply()), in_one_line(second.last_reply()));
+  return demand(is_long || generator_.publishes || second.last_reply() == first.last_reply(),
+                "a session repeats {} as {}", in_one_line(first.last_reply()), in_one_line(second.last_reply()));
 }
 
 // More keys expire than one entry removes, so the next commands meet a key that has expired and is still stored.

@@ -17,6 +17,7 @@
 // All methods with a Client or Caller suspend, and return the errors of caller.h. The process may be killed in any.
 #pragma once
 
+#include "sim/store/clients/mixer/function_library.h"
 #include "sim/store/clients/mixer/witnesses.h"
 
 namespace mneme::sim {
@@ -26,11 +27,26 @@ class Mixer {
   struct Client {
     Env& env;
     Caller& caller;
-    std::function<Result<Caller>()> connect;  // opens a further connection; within a turn always to the same node
+    OpenCaller connect;       // opens a further connection; within a turn always to the same node
+    bool is_at_rest = false;  // the faults of a cluster have ended
+  };
+  enum class Feature : uint8_t {
+    kWatch,
+    kCache,
+    kMessages,
+    kFunctions,
+    kLimitedUser,
+    kWaiter,   // blocks on a key
+    kReader,   // reads during the transaction
+    kSession,  // sends the transaction twice
+    kBriefLives,
+    kEvents,          // only alone or at rest
+    kLivesOfSeconds,  // only alone
   };
 
-  // See ReplyJudge for the arguments.
-  Mixer(World& world, const Tuning& tuning, const std::string& tag, uint64_t seed, types::Generator::Server server);
+  // `library` outlives the mixer. See ReplyJudge for the other arguments.
+  Mixer(World& world, const Tuning& tuning, FunctionLibrary& library, const std::string& tag, uint64_t seed,
+        types::Generator::Server server);
 
   // Cluster version 3 has fewer commands and older replies.
   void set_previous_version(bool is_previous);
@@ -39,38 +55,31 @@ class Mixer {
   bool is_lost() const { return is_lost_ || judge_.is_blind(); }
   // Must succeed after an error, and unless alone, before each other call. kUnavailable: a key has not expired yet.
   Result<void> catch_up(const Client& client);
-  Result<void> turn(const Client& client, uint64_t bits, bool lets_keys_expire = true);
+  Result<void> turn(const Client& client, uint64_t bits);
   // `commands` begin with a SELECT.
   Result<void> write(Caller& caller, const types::Commands& commands) { return write(caller, commands, {}); }
   // Reads everything.
   Result<void> audit(const Client& client);
 
+  std::optional<Feature> preferred;  // is used in every turn
+
  private:
-  enum class Feature : uint8_t {
-    kWatch,
-    kCache,
-    kLimitedUser,
-    kWaiter,  // blocks on a key
-    kReader,  // reads during the transaction
-    kBriefLives,
-    // Only on a node alone:
-    kEvents,
-    kLivesOfSeconds,
-    kSession,  // sends the transaction twice
-  };
   struct Extras {
     std::function<Result<void>()> before_exec;  // is called while the commands are queued
     Words before_multi;
   };
 
   bool has(Feature feature) const;
-  bool uses(Feature feature, uint64_t one_in) { return has(feature) && generator_.below(one_in) == 0; }
+  bool uses(Feature feature, uint64_t one_in) {
+    return feature == preferred || (has(feature) && generator_.below(one_in) == 0);
+  }
   bool is_alone() const { return generator_.server().is_private; }
 
-  Result<std::vector<WitnessPtr>> call_witnesses(const Client& client);
+  Scene scene_of(const Client& client);
+  Result<std::vector<WitnessPtr>> call_witnesses(const Scene& scene);
   Result<void> write_as_limited_user(const Client& client, bool expires);
   Result<void> write_somehow(const Client& client, bool expires);
-  Result<void> write_beside_waiter(const Client& client);
+  Result<void> write_beside_waiters(const Client& client);
   Result<void> write_beside_reader(const Client& client);
   Result<void> write_twice(const Client& client);
   Result<void> write_and_expire(const Client& client);
@@ -85,13 +94,15 @@ class Mixer {
   Words select_home() { return generator_.words_of("SELECT <home>"); }
   std::string marker() const { return generator_.tag() + "marker"; }
 
+  World* world_;
+  FunctionLibrary* library_;
   uint64_t seed_;
   types::Generator generator_;
   ReplyJudge judge_;
   bool uses_transactions_;
   size_t most_writes_ = SIZE_MAX;             // in a series of this turn
   std::optional<types::Commands> forbidden_;  // while the user is limited: what draw_writes() has held back
-  types::Set served_keys_;                    // see Witness::Scene
+  types::Set served_keys_;                    // see Scene
   uint64_t transactions_ = 0;
   types::Commands unanswered_;  // of the last transaction, while its outcome is unknown
   int64_t exec_sent_ms_ = 0;

@@ -1,5 +1,6 @@
 #include "sim/store/clients/mixer/reply_judge.h"
 
+#include "core/base/store_probes.h"
 #include "core/kv/entry_clock.h"
 #include "sim/world/machine.h"
 
@@ -11,6 +12,11 @@ constexpr int64_t kRoundingMs = 2;        // of log time, at each start of a nod
 constexpr int64_t kBetweenShardsMs = 20;  // a transaction takes the clocks of two shards for equal within this
 
 types::Access access_of(const types::Words& command) { return types::rows_by_name().at(command[0])->access; }
+
+bool has_refusal_for_memory(const protocol::Reply& reply) {
+  return (reply.kind == protocol::Reply::Kind::kError && reply.text.contains("OOM ")) ||
+         std::ranges::any_of(reply.elements, has_refusal_for_memory);
+}
 
 }  // namespace
 
@@ -33,7 +39,8 @@ void ReplyJudge::ran_since(int64_t sent_ms, bool is_transaction) {
   clock_ = {.now = {types::Range{sent_ms, now_ms()}.widened(error_ms), is_transaction ? ++transactions_ : 0},
             .wall_error_ms = error_ms + kv::kMaxWallDeviationMs,
             .move_error_ms = server_.is_sharded ? now_ms() - sent_ms + kBetweenShardsMs : 0};
-  is_blind_ |= !model.set_clock(clock_);
+  if (!model.set_clock(clock_) && !std::exchange(is_blind_, true))
+    world_->trace().note(Probe::excused_ambiguous_replies);
 }
 
 Result<void> ReplyJudge::record(const types::Words& command, const protocol::Reply& reply) {
@@ -46,6 +53,7 @@ Result<void> ReplyJudge::record(const types::Words& command, const protocol::Rep
 }
 
 Result<void> ReplyJudge::check(const types::Words& command, const protocol::Reply& reply) {
+  is_blind_ |= server_.has_memory_limit && has_refusal_for_memory(reply);
   if (is_blind_) return {};
   Result<void> verdict = record(command, reply);
   if (!verdict && command[0] != "SELECT")
@@ -54,7 +62,8 @@ Result<void> ReplyJudge::check(const types::Words& command, const protocol::Repl
 }
 
 void ReplyJudge::execute(const types::Words& command) {
-  is_blind_ |= access_of(command) == types::kChooses;
+  is_blind_ |=
+      access_of(command) == types::kChooses || std::ranges::count(command, "~") > 0 || server_.has_memory_limit;
   if (!is_blind_) (void)record(command, {});
 }
 

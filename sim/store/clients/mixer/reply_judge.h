@@ -6,7 +6,8 @@
 //   TRY(judge.check(command, reply));       // kCorrupt; further lines of the message explain (counterexample.h)
 //
 // If a deadline falls between request and reply, two replies are possible. The judge is then blind for good, and
-// accepts all replies. Clients avoid that by waiting until near deadlines have passed.
+// accepts all replies. Clients avoid that by waiting until near deadlines have passed. A refusal for memory within
+// a transaction or script also makes the judge blind.
 #pragma once
 
 #include "sim/store/clients/mixer/counterexample.h"

@@ -1,5 +1,8 @@
 #include "sim/store/clients/mixer/witnesses.h"
 
+#include <fmt/ranges.h>
+
+#include "core/base/store_probes.h"
 #include "sim/store/model/event_ledger.h"
 #include "sim/store/model/known_faults.h"
 
@@ -47,12 +50,19 @@ class KeyWatcher final : public Witness {
   }
 
  private:
-  const Scene scene_;
+  const Scene& scene_;
   types::Generator& generator_ = scene_.generator;
   Caller watcher_;
   const std::string key_ = generator_.words_of("<key>")[0];
   std::map<int64_t, bool> existed_;  // by watched database
 };
+
+// Subscribes `listener` to invalidations, and returns a form of the command that sends them there.
+Result<std::string> redirect_to(Caller& listener) {
+  const int64_t id = TRY(listener.call({"CLIENT", "ID"})).integer;
+  TRY(listener.call({"SUBSCRIBE", "__redis__:invalidate"}));
+  return fmt::format("CLIENT TRACKING ON REDIRECT {} [NOLOOP] ", id);
+}
 
 class KeyCache final : public Witness {
  public:
@@ -62,16 +72,16 @@ class KeyCache final : public Witness {
     types::Generator& generator = scene_.generator;
     TRY(reader_.call({"PING"}));  // so the listener's id is one of this process
     listener_.emplace(TRY(scene_.connect()));
-    const int64_t id = TRY(listener_->call({"CLIENT", "ID"})).integer;
-    TRY(listener_->call({"SUBSCRIBE", "__redis__:invalidate"}));
-    const Words on = generator.words_of(fmt::format(
-        "CLIENT TRACKING ON REDIRECT {} [NOLOOP] (||OPTIN|OPTOUT|BCAST PREFIX (<tag>|<own key> [PREFIX <tag>a]))", id));
+    on_ = generator.words_of(TRY(redirect_to(*listener_)) +
+                             "(||OPTIN|OPTOUT|BCAST PREFIX (<tag>|<own key> [PREFIX <tag>a]))");
     // The node may have no room for a prefix.
-    if (is_error(TRY(reader_.call(on, {.error = "OOM"})))) return {};
-    std::ranges::copy_if(on, std::back_inserter(prefixes_), [&](const auto& word) { return is_key(word); });
+    is_on_ = !is_error(TRY(reader_.call(on_, {.error = "OOM"})));
+    if (!is_on_) return {};
+    std::ranges::copy_if(on_, std::back_inserter(prefixes_), [&](const auto& word) { return is_key(word); });
     if (!prefixes_.empty()) return {};
     for (uint64_t left = 1 + generator.below(4); left > 0; --left) {
-      const bool opts_in = on.back() == "OPTIN", is_exception = on.back().starts_with("OPT") && generator.below(2) == 0;
+      const bool opts_in = on_.back() == "OPTIN",
+                 is_exception = on_.back().starts_with("OPT") && generator.below(2) == 0;
       if (is_exception) TRY(reader_.call({"CLIENT", "CACHING", opts_in ? "YES" : "NO"}));
       const Words read = generator.draw_one(types::kReads);
       TRY(reader_.call(read, {.error = ""}));
@@ -90,7 +100,7 @@ class KeyCache final : public Witness {
       const auto stale = std::ranges::find_if(effects.all, [&](const Effect& one) {
         return one.changes_key && is_cached(one.key) && !invalidated_.contains(one.key);
       });
-      if (has_dropped_all_ || stale == effects.all.end()) return {};
+      if (has_dropped_all_ || stale == effects.all.end()) return is_on_ ? check_own_write() : Result<void>();
       if (waited_s >= (stale->is_by_time ? kLongestSweep / 1s : 2))
         return corrupt("a client still caches {} over a second after {}\n{}", stale->key, described(*stale),
                        scene_.judge.history_of(stale->key));
@@ -104,20 +114,47 @@ class KeyCache final : public Witness {
     return read_.contains(key) || std::ranges::any_of(prefixes_, [&](const auto& one) { return key.starts_with(one); });
   }
 
+  Result<void> check_own_write() {
+    const std::string key = scene_.generator.tag() + "also";
+    const bool skips_own_writes = std::ranges::count(on_, "NOLOOP") > 0;
+    if (prefixes_.empty()) read_.insert(key);
+    if (!is_cached(key) || scene_.generator.below(2) == 0) return {};
+    if (kBroadcastOfOwnWriteIsLate && !prefixes_.empty() && !scene_.generator.server().is_private) return {};
+    TRY(reader_.call({"SELECT", kUnmodelledDatabase}));
+    TRY(take_invalidations());
+    has_dropped_all_ = false;
+    invalidated_.clear();
+    if (on_.back() == "OPTIN") TRY(reader_.call({"CLIENT", "CACHING", "YES"}));
+    TRY(reader_.call({"GET", key}));
+    const Words write = scene_.generator.words_of("INCR <key>|EVAL `redis.call('INCR',KEYS[1])` 1 <key>", key);
+    TRY(scene_.generator.below(2) == 0 ? reader_.call(write) : reader_.transact({write}));
+    TRY(take_invalidations());
+    if (!skips_own_writes)
+      return demand(has_dropped_all_ || invalidated_.contains(key), "a client still caches {} after its own {}", key,
+                    write[0]);
+    // A full table invalidates any key, and a node of a cluster may be late with an earlier write.
+    const bool is_exact =
+        scene_.generator.server().is_private && scene_.env.tuning.tracked_bytes == kRealTuning.tracked_bytes;
+    return demand(!is_exact || !invalidated_.contains(key), "a client with NOLOOP hears of its own {}", write[0]);
+  }
+
   Result<void> take_invalidations() {
     for (const protocol::Reply& message : TRY(take_messages(*listener_))) {
       has_dropped_all_ |= is_null(message.elements.at(2));
       for (const std::string& key : texts_of(message.elements[2])) {
         TRY(demand(is_cached(key), "{} is invalidated for a client that does not track it", key));
         invalidated_.insert(key);
+        scene_.trace.note(Probe::cached_key_invalidated);
       }
     }
     return {};
   }
 
-  const Scene scene_;
+  const Scene& scene_;
   Caller reader_;
   std::optional<Caller> listener_;
+  Words on_;  // CLIENT TRACKING ON
+  bool is_on_ = false;
   Words prefixes_;
   types::Set read_;
   types::Set invalidated_;
@@ -130,11 +167,19 @@ class EventSubscriber final : public Witness {
 
   Result<void> begin() {
     TRY(listener_.call({"CONFIG", "SET", "notify-keyspace-events", scene_.generator.below(2) == 0 ? "KAn" : "EAn"}));
+    // Until all nodes have the setting, and the events of earlier turns have passed.
+    if (!scene_.generator.server().is_private) sleep_for(scene_.env, 1s);
     return error_of(listener_.call({"PSUBSCRIBE", "__key*__:*"}));
   }
 
   Result<void> check(const types::Effects& effects) override {
-    types::Set unjudged{scene_.generator.tag() + "marker"};
+    Result<void> verdict = compare(effects);
+    return is_corrupt(verdict) && !scene_.is_undisturbed() ? Result<void>() : verdict;
+  }
+
+ private:
+  Result<void> compare(const types::Effects& effects) {
+    types::Set unjudged;
     if (kEventsAcrossShardsLackOrder && scene_.generator.server().is_sharded)
       for (const Effect& effect : effects.all)
         if (effect.is_by_time || scene_.served_keys.contains(effect.key)) unjudged.insert(effect.key);
@@ -144,6 +189,7 @@ class EventSubscriber final : public Witness {
     for (Duration pause = 10ms;; pause *= 2) {
       for (const protocol::Reply& message : TRY(take_messages(listener_))) {
         const Effect event = event_of(message.elements.at(2).text, message.elements.at(3).text);
+        if (std::to_string(event.database) == kUnmodelledDatabase) continue;
         if (unjudged.contains(event.key) || !event.key.starts_with(scene_.generator.tag())) continue;
         if (const Violation wrong = ledger.take(event))
           return corrupt("{}\n{}", *wrong, scene_.judge.history_of(event.key));
@@ -157,13 +203,44 @@ class EventSubscriber final : public Witness {
     }
   }
 
- private:
-  const Scene scene_;
+  const Scene& scene_;
   Caller listener_;
 };
 
+class MessageSubscriber final : public Witness {
+ public:
+  MessageSubscriber(const Scene& scene, Caller listener) : scene_(scene), listener_(std::move(listener)) {}
+
+  Result<void> begin() { return error_of(listener_.call(scene_.generator.words_of("[P]SUBSCRIBE <channel>"))); }
+
+  Result<void> check(const types::Effects& effects) override {
+    size_t received = 0;
+    auto next = effects.messages.begin();
+    for (Duration pause = 10ms;; pause *= 4) {
+      for (const protocol::Reply& message : TRY(take_messages(listener_))) {
+        const std::string& text = message.elements.back().text;
+        if (leading_number(text) <= last_of_earlier_turns_) continue;
+        next = std::find(next, effects.messages.end(), text);
+        if (next == effects.messages.end())
+          return corrupt("message {} is repeated, late or was never published; these were: {}", text,
+                         fmt::join(effects.messages, ", "));
+        ++next;
+        ++received;
+      }
+      if (received == effects.messages.size() || !scene_.is_undisturbed()) return {};
+      if (pause > 5s) return corrupt("a subscriber gets only {} of {} messages", received, effects.messages.size());
+      sleep_for(scene_.env, pause);
+    }
+  }
+
+ private:
+  const Scene& scene_;
+  Caller listener_;
+  const uint64_t last_of_earlier_turns_ = leading_number(scene_.generator.words_of("<last>")[0]);
+};
+
 template <class Kind>
-Result<WitnessPtr> begin_witness(const Witness::Scene& scene) {
+Result<WitnessPtr> begin_witness(const Scene& scene) {
   auto witness = std::make_unique<Kind>(scene, TRY(scene.connect()));
   TRY(witness->begin());
   return witness;
@@ -171,8 +248,28 @@ Result<WitnessPtr> begin_witness(const Witness::Scene& scene) {
 
 }  // namespace
 
-Result<WitnessPtr> watch_key(const Witness::Scene& scene) { return begin_witness<KeyWatcher>(scene); }
-Result<WitnessPtr> cache_keys(const Witness::Scene& scene) { return begin_witness<KeyCache>(scene); }
-Result<WitnessPtr> subscribe_to_events(const Witness::Scene& scene) { return begin_witness<EventSubscriber>(scene); }
+Result<WitnessPtr> watch_key(const Scene& scene) { return begin_witness<KeyWatcher>(scene); }
+Result<WitnessPtr> cache_keys(const Scene& scene) { return begin_witness<KeyCache>(scene); }
+Result<WitnessPtr> subscribe_to_events(const Scene& scene) { return begin_witness<EventSubscriber>(scene); }
+Result<WitnessPtr> subscribe_to_messages(const Scene& scene) { return begin_witness<MessageSubscriber>(scene); }
+
+Result<void> demand_invalidation_by_name(Env& env, const OpenCaller& connect, Caller& writer, uint64_t mode) {
+  Caller reader = TRY(connect());
+  Caller listener = TRY(connect());
+  const std::string key = fmt::format("cached{}", reader.id());  // in any shard
+  const Words on = types::Generator("", mode, {}).words_of(TRY(redirect_to(listener)) + "(|OPTIN|BCAST PREFIX cached)");
+  if (const protocol::Reply reply = TRY(reader.call(on, {.error = ""})); is_error(reply))
+    return reply.text.contains("needs cluster version") ? Result<void>() : not_yet("{}", reply.text);
+  if (on.back() == "OPTIN") TRY(reader.call({"CLIENT", "CACHING", "YES"}));
+  TRY(reader.call({"GET", key}));
+  TRY(writer.call({"SELECT", kUnmodelledDatabase}));
+  TRY(writer.call({"INCR", key}));
+  for (Duration pause = 30ms; pause < 2s; pause *= 2) {
+    sleep_for(env, pause);
+    for (const protocol::Reply& message : TRY(take_messages(listener)))
+      if (std::ranges::count(texts_of(message), key) > 0) return {};
+  }
+  return not_yet("a node does not invalidate {} by its name", key);
+}
 
 }  // namespace mneme::sim

@@ -1,5 +1,5 @@
-// A witness is a further connection that must learn what a Mixer's writes do: by WATCH, by CLIENT TRACKING, or by
-// keyspace notifications. The model says what there is to learn.
+// A witness is a further connection that must learn what a Mixer's writes do: by WATCH, by CLIENT TRACKING, or by a
+// subscription. The model says what there is to learn.
 //
 //   const WitnessPtr witness = TRY(watch_key(scene));
 //   ... the writes ...
@@ -13,27 +13,42 @@
 
 namespace mneme::sim {
 
+// For keys that the model does not have. No generated command selects this database.
+inline constexpr const char* kUnmodelledDatabase = "14";
+
+using OpenCaller = std::function<Result<Caller>()>;
+
+// What the connections of one turn share. Outlives them.
+struct Scene {
+  Env& env;
+  RunTrace& trace;
+  const OpenCaller& connect;  // always to the same node
+  types::Generator& generator;
+  ReplyJudge& judge;
+  types::Set& served_keys;  // that a waiting client has used in this turn
+  // True if the turn has had no fault and no change of a leader, so no message or event may be lost.
+  std::function<bool()> is_undisturbed;
+};
+
 class Witness {
  public:
-  // All references outlive the witness.
-  struct Scene {
-    Env& env;
-    const std::function<Result<Caller>()>& connect;  // always to the same node
-    types::Generator& generator;
-    const ReplyJudge& judge;
-    const types::Set& served_keys;  // that a waiting client has used in this turn
-  };
-
   virtual ~Witness() = default;
   virtual Result<void> check(const types::Effects& effects) = 0;
 };
 using WitnessPtr = std::unique_ptr<Witness>;
 
 // EXEC must abort if the key has changed.
-Result<WitnessPtr> watch_key(const Witness::Scene& scene);
-// Each cached key that changes must be invalidated within a second, and no key that the client has not asked for.
-Result<WitnessPtr> cache_keys(const Witness::Scene& scene);
-// Each key must get exactly the model's events, in order. Only for a node alone, because a cluster may lose some.
-Result<WitnessPtr> subscribe_to_events(const Witness::Scene& scene);
+Result<WitnessPtr> watch_key(const Scene& scene);
+// Each cached key that changes must be invalidated within a second, and no key that the client has not asked for. The
+// client must hear of its own write together with the reply.
+Result<WitnessPtr> cache_keys(const Scene& scene);
+// If the turn is undisturbed, each key must get exactly the model's events, in order.
+Result<WitnessPtr> subscribe_to_events(const Scene& scene);
+// Only the messages of executed commands may arrive, once and in order. If the turn is undisturbed, all must.
+Result<WitnessPtr> subscribe_to_messages(const Scene& scene);
+
+// A node that tells its clients all the time to drop everything would satisfy cache_keys(). So this demands a message
+// with the name of a key that `writer` changes. kUnavailable: none has come. `mode` selects the options of tracking.
+Result<void> demand_invalidation_by_name(Env& env, const OpenCaller& connect, Caller& writer, uint64_t mode);
 
 }  // namespace mneme::sim

@@ -66,8 +66,9 @@ class Caller {
     auto told = [&] { return in_one_line(fmt::format("{} -> {}", request, bytes ? *bytes : bytes.error().message)); };
     log_.returns(request, bytes);
     if (is_corrupt(bytes)) return fail(ErrorCode::kCorrupt, told());
-    if (!bytes || bytes->starts_with("-UNCERTAIN")) return fail(ErrorCode::kTimeout, told());
-    if (is_temporary_error(*bytes) || is_refusal_for_disk(*bytes)) return fail(ErrorCode::kUnavailable, told());
+    if (!bytes || bytes->starts_with("-UNCERTAIN") || (may_lose_session && bytes->starts_with("-EXPIRED")))
+      return fail(ErrorCode::kTimeout, told());
+    if (is_temporary_error(*bytes) || is_refusal_for_space(*bytes)) return fail(ErrorCode::kUnavailable, told());
     Result<protocol::Reply> parsed = protocol::parse_reply(*bytes);
     if (!parsed) return corrupt("{} -> {}", request, parsed.error().message);
     protocol::Reply reply = std::move(*parsed);
@@ -86,9 +87,13 @@ class Caller {
   uint64_t sent() const { return connection_.sent(); }           // commands so far
   const std::string& last_reply() const { return last_reply_; }  // in RESP2; empty if the last call got none
 
+  bool may_lack_memory = false;   // so OOM is no violation
+  bool may_lose_session = false;  // so EXPIRED is none, but leaves the outcome unknown
+
  private:
-  static bool is_refusal_for_disk(std::string_view reply) {
-    return (reply.starts_with("-OOM") || reply.starts_with("-EXECABORT")) && reply.contains("OOM disk full");
+  bool is_refusal_for_space(std::string_view reply) const {
+    return (reply.starts_with("-OOM") || reply.starts_with("-EXECABORT")) &&
+           reply.contains(may_lack_memory ? "OOM " : "OOM disk full");
   }
 
   Caller(World& world, RespConnection connection)

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <deque>
+
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "sim/store/clients/client_process.h"
@@ -11,11 +13,14 @@ namespace mneme::sim {
 
 namespace {
 
+// Performs one workload's share of a client's operations.
+//
 // Of a planned operation only the time counts; its other fields seed the workload's draws. About half of the operations
 // go to Workload::attend(), unless a few such calls are under way, and the others to Workload::act().
-class WorkloadClient final : public KvClientProcess {
+class WorkloadLane final : public KvClientProcess {
  public:
-  WorkloadClient(const ClientParts& parts, Workload& workload) : KvClientProcess(parts), workload_(workload) {}
+  WorkloadLane(const ClientParts& parts, Workload& workload, size_t lane, size_t lanes)
+      : KvClientProcess(parts), workload_(workload), lane_(lane), lanes_(lanes) {}
 
   // Returns only when no operation is blocked any more.
   Result<void> run(Env& env) override {
@@ -26,6 +31,7 @@ class WorkloadClient final : public KvClientProcess {
       for_each_operation(env, [&](const PlannedOp& op) {
         const uint64_t bits = fold(fold(fold(mix(own_.number), op.nth), op.key), static_cast<uint64_t>(op.kind));
         Turn turn{env, own_.world, own_.nodes, own_.timeout, own_.number, op.nth, bits, op.key};
+        if (turn.draw(lanes_) != lane_) return;
         if (turn.draw(2) == 0 && attending < kMaxAttending && workload_.attends()) {
           ++attending;
           scope.spawn("attend", [this, &attending, turn]() mutable {
@@ -48,6 +54,27 @@ class WorkloadClient final : public KvClientProcess {
 
  private:
   Workload& workload_;
+  const size_t lane_;
+  const size_t lanes_;
+};
+
+// Each workload has a fiber of its own, so a slow one does not make the operations of the others overdue.
+class GeneratedClient final : public KvClientProcess {
+ public:
+  GeneratedClient(const ClientParts& parts, std::span<Workload* const> workloads) : KvClientProcess(parts) {
+    for (Workload* workload : workloads) lanes_.emplace_back(parts, *workload, lanes_.size(), workloads.size());
+  }
+
+  Result<void> run(Env& env) override {
+    return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+      for (WorkloadLane& lane : lanes_) scope.spawn("workload", [&] { return lane.run(env); });
+    });
+  }
+
+  bool finished() const override { return std::ranges::all_of(lanes_, &WorkloadLane::finished); }
+
+ private:
+  std::deque<WorkloadLane> lanes_;
 };
 
 }  // namespace
@@ -96,8 +123,8 @@ Result<void> call_greedy_script(const Turn& turn, Caller& caller, const Words& c
   return {};
 }
 
-std::unique_ptr<KvClientProcess> make_workload_client(const ClientParts& parts, Workload& workload) {
-  return std::make_unique<WorkloadClient>(parts, workload);
+std::unique_ptr<KvClientProcess> make_workload_client(const ClientParts& parts, std::span<Workload* const> workloads) {
+  return std::make_unique<GeneratedClient>(parts, workloads);
 }
 
 }  // namespace mneme::sim

@@ -1,4 +1,7 @@
-// A workload imitates one kind of application, such as a work queue, and judges the replies that its clients get.
+// The parts of the generated workload. A seed draws which of them its clients run side by side (plan/plan.cc).
+//
+// The main part is own_keys.cc, where a model predicts every reply; a new feature belongs there. In the other parts,
+// clients compete for shared keys, as in a work queue, and invariants judge their replies.
 //
 // A run has one object for each workload, which all its clients share and which outlives their processes:
 //
@@ -72,10 +75,8 @@ std::unique_ptr<Workload> make_work_queue(bool may_borrow);
 std::unique_ptr<Workload> make_bank(bool may_borrow);
 std::unique_ptr<Workload> make_consumer_group();
 std::unique_ptr<Workload> make_subscribers();
-std::unique_ptr<Workload> make_caches();
-std::unique_ptr<Workload> make_functions();
 std::unique_ptr<Workload> make_connections();
-std::unique_ptr<Workload> make_data_types(bool may_borrow);
+std::unique_ptr<Workload> make_own_keys(ClientStyle style, const Options& options, bool may_borrow);
 std::unique_ptr<Workload> make_list_append();
 std::unique_ptr<Workload> make_costly(const Options& options);
 uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no client sends costly commands

@@ -120,8 +120,8 @@ Rows bit_rows() {
   static constexpr Row kRows[] = {
       {kReads, 2, "GETRANGE <key> 0 -1", get_part},
       {kReads, 2, "GETBIT <key> <bit>", access_bit},
-      {kReads, 4, "BITCOUNT <key> (|<index> <index> [BYTE]|<-160..160> <-160..160> BIT)", count_ones},
-      {kReads, 6, "BITPOS <key> <0..1> ([<index>]|<index> <index> [BYTE]|<-160..160> <-160..160> BIT)", first_digit},
+      {kReads, 4, "BITCOUNT <key> (|<index> <index> [BYTE]|<bit index> <bit index> BIT)", count_ones},
+      {kReads, 6, "BITPOS <key> <0..1> ([<index>]|<index> <index> [BYTE]|<bit index> <bit index> BIT)", first_digit},
       {kReads, 1, "BITFIELD_RO <key> {GET <bit field>}", access_fields},
       {kWrites, 4, "SETBIT <key> <bit> <0..1>", access_bit},
       {kWrites, 4, "BITOP (AND|OR|XOR) <key> {<key>}|BITOP NOT <key> <key>", combine_digits},

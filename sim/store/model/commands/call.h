@@ -114,6 +114,10 @@ Rows key_rows();  // for every type; the first row reads the time to live, and t
 Rows database_rows();
 Rows server_rows();  // about all keys, so only for the sole client of a server with one shard
 Rows script_rows();
+Rows sketch_rows();
+Rows message_rows();
+
+inline bool is_sketch(std::string_view key) { return key.contains("sketch"); }  // see sketches.cc
 
 // The first row of each command, by name.
 const std::map<std::string, const Row*, std::less<>>& rows_by_name();

@@ -9,10 +9,7 @@ namespace {
 
 Expected time_to_live(Call& c) { return c.stored(1) != nullptr ? shown_deadline(c, c.stored(1)->deadline) : -2; }
 
-Expected type_of_key(Call& c) {
-  constexpr const char* kNames[] = {"string", "hash", "list", "set", "zset", "stream"};
-  return Expected::status(c.stored(1) != nullptr ? kNames[c.stored(1)->value.index()] : "none");
-}
+Expected type_of_key(Call& c) { return Expected::status(c.stored(1) != nullptr ? c.stored(1)->type() : "none"); }
 
 Expected count_keys(Call& c) {
   return std::ranges::count_if(c.from(1), [&](const std::string& key) { return c.keys.contains(key); });

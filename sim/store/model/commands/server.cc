@@ -1,4 +1,4 @@
-// The model of the commands about databases and scripts.
+// The model of the commands about databases, scripts and messages.
 #include "sim/store/model/commands/deadlines.h"
 
 namespace mneme::sim::types {
@@ -70,7 +70,17 @@ Expected run_script(Call& c) {
   return c[4] == "fails" ? Expected::error("ERR Unknown ") : replies;  // the rest depends on the version
 }
 
+Expected publish(Call& c) {
+  c.state.effects.messages.push_back(c[2]);
+  return Range{0, INT32_MAX};
+}
+
 }  // namespace
+
+Rows message_rows() {
+  static constexpr Row kRows[] = {{kWrites, 8, "PUBLISH <channel> <next>", publish}};
+  return kRows;
+}
 
 Rows database_rows() {
   static constexpr Row kRows[] = {

@@ -1,4 +1,4 @@
-// The model of streams and their consumer groups. Scripts have generated ids, approximate trimming, the estimates
+// The model of streams and their consumer groups. Scripts have generated ids, the estimates
 // entries-read and lag, and exact times.
 #include <algorithm>
 
@@ -44,11 +44,15 @@ Array entries_between(const Stream* stream, const std::string& first, const std:
 Expected trim_stream(Call& c) {
   auto* stream = c.find<Stream>(1);
   if (stream == nullptr) return 0;
-  const size_t at = std::max({c.after("MAXLEN"), c.after("MINID"), c.after("=")});
+  const size_t at = std::max({c.after("MAXLEN"), c.after("MINID"), c.after("="), c.after("~")});
   auto& entries = stream->entries;
   const size_t before = entries.size();
-  while (c.has("MAXLEN") && std::ssize(entries) > c.number(at)) entries.erase(entries.begin());
-  if (c.has("MINID")) entries.erase(entries.begin(), entries.lower_bound(id_of(c[at])));
+  // With ~, the store may stop early.
+  int64_t most = c.has("~") ? std::min(c.seen.integer, c.bound("LIMIT")) : INT64_MAX;
+  for (; at != 0 && most > 0 && !entries.empty(); --most) {
+    if (c.has("MAXLEN") ? std::ssize(entries) <= c.number(at) : entries.begin()->first >= id_of(c[at])) break;
+    entries.erase(entries.begin());
+  }
   if (entries.size() < before) c.notify(1, "xtrim");
   return before - entries.size();
 }
@@ -377,6 +381,7 @@ Rows stream_rows() {
       {kWrites, 5, "XADD <key> [NOMKSTREAM] [<trimming>] (<next>|<last>-*|<last>-<sequence>) first <value>", add_entry},
       {kWrites, 4, "XDEL <key> {<id>}", delete_entries},
       {kWrites, 1, "XTRIM <key> <trimming>", trim_stream},
+      {kChooses, 2, "XTRIM <key> (MAXLEN ~ <n>|MINID ~ <id>) [LIMIT <0..9>]", trim_stream},
       {kWrites, 1, "XSETID <key> <id>", set_last_id},
   };
   return kRows;

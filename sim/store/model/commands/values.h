@@ -1,6 +1,7 @@
 // The state of the model: each data type as the plainest container that can hold it.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <set>
@@ -49,6 +50,7 @@ struct Stored {
   std::map<std::string, Moment> field_deadlines;  // of the fields of a hash that expire
 
   bool operator==(const Stored&) const = default;
+  const char* type() const { return std::array{"string", "hash", "list", "set", "zset", "stream"}[value.index()]; }
 
   // Removes the fields that have certainly expired at `ms`. False: the key is gone.
   bool expire(int64_t ms) {
@@ -72,6 +74,7 @@ struct Effect {
 
 struct Effects {
   std::vector<Effect> all;  // in order
+  Words messages;           // that were published
   bool are_known = true;    // false: the model could not tell whether a command has had an effect
   bool has_replaced_database = false;
 };

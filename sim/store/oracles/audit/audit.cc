@@ -336,8 +336,10 @@ class KvAudit : public ClusterView {
 
   // Reports an error as a violation of the property. Returns whether the run goes on.
   bool holds(std::string property, const Result<void>& result) {
-    if (!result) cluster_.found({std::move(property), result.error().message, {}, progress_.account()});
-    return !cluster_.has_finding;
+    if (result) return !cluster_.has_finding;
+    const std::string& message = result.error().message;
+    cluster_.found({std::move(property), message, {}, message.contains('\n') ? "" : progress_.account()});
+    return false;
   }
 
   const Auditor& run_;

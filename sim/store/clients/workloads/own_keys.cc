@@ -1,0 +1,111 @@
+// Each client has a Mixer, and takes new keys when that is lost. The keys of some mixers have no hash tag, so their
+// transactions, scripts and commands on several keys span shards.
+//
+// The model needs cluster version 4 from the start. In an upgrade from an older version, clients only use a library.
+#include <fmt/format.h>
+
+#include "core/base/hash.h"
+#include "core/base/store_probes.h"
+#include "sim/store/clients/mixer/mixer.h"
+#include "sim/store/clients/workloads/workload.h"
+
+namespace mneme::sim {
+
+namespace {
+
+class OwnKeys final : public Workload {
+ public:
+  OwnKeys(ClientStyle style, const Options& options, bool may_borrow)
+      : style_(style),
+        may_borrow_(may_borrow),
+        has_memory_limit_(options[KvOption::memory] != 0),
+        has_model_(options[KvOption::previous_release] < kReleasesBeforeBudgets) {}
+
+  const char* property() const override {
+    return style_ == ClientStyle::kCaches ? "caches" : style_ == ClientStyle::kFunctions ? "functions" : "data types";
+  }
+  bool attends() const override { return false; }
+
+  Result<void> act(Turn& turn, Caller& caller) override {
+    Owner& owner = owners_.try_emplace(turn.client, turn).first->second;
+    const Mixer::Client client = client_of(turn, caller, [&] { return turn.connect_anywhere(); });
+    if (!has_model_) return owner.library.use(caller);
+    if (owner.mixer) TRY(owner.mixer->catch_up(client));
+    if (!owner.mixer || owner.mixer->is_lost()) take_new_keys(turn, owner);
+    return owner.mixer->turn(client, turn.bits);
+  }
+
+  Result<void> audit(Turn& turn, Machines machines) override {
+    Caller caller = TRY(turn.connect_to_one_of(machines));
+    const uint32_t other = machines[turn.draw(machines.size())];
+    Mixer::Client client = client_of(turn, caller, [&] { return turn.connect(other); });
+    client.is_at_rest = true;
+    for (auto& [number, owner] : owners_) {
+      Result<void> caught_up = owner.mixer ? owner.mixer->catch_up(client) : Result<void>();
+      if (!caught_up && has_memory_limit_ && caller.last_reply().starts_with("-OOM")) continue;
+      if (!caught_up) return caught_up;
+      TRY(owner.mixer && !owner.mixer->is_lost() ? owner.mixer->audit(client) : owner.library.check(caller));
+    }
+    if (has_memory_limit_) return {};  // the nodes may refuse writes
+    if (has_model_ && !std::exchange(has_gone_on_, true)) TRY(go_on(turn, client));
+    for (auto& [number, owner] : owners_) TRY(owner.library.check_dump(caller));
+    // The same in each attempt; otherwise a mode that works would hide one that does not.
+    const uint64_t mode = turn.world.fate().draw(Choice::kClient, turn.client, 31);
+    for (const uint32_t machine : machines)
+      TRY(demand_invalidation_by_name(
+          turn.env, [&] { return turn.connect(machine); }, caller, mode));
+    turn.world.trace().note(Probe::caches_audited);
+    return {};
+  }
+
+ private:
+  struct Owner {
+    explicit Owner(const Turn& turn) : library(turn.world.trace(), fold(mix(turn.client), turn.key)) {}
+
+    FunctionLibrary library;
+    std::optional<Mixer> mixer;
+  };
+
+  Mixer::Client client_of(const Turn& turn, Caller& caller, const OpenCaller& connect) const {
+    caller.may_lack_memory = has_memory_limit_;
+    return {turn.env, caller, [this, connect] {
+              Result<Caller> further = connect();
+              if (further) further->may_lack_memory = has_memory_limit_;
+              return further;
+            }};
+  }
+
+  void take_new_keys(const Turn& turn, Owner& owner) {
+    const uint64_t seed = fold(mix(turn.key), owner.mixer ? turn.nth : 0);
+    const bool is_spread = may_borrow_ && mix(seed + 1) % 3 == 0;
+    Mixer& mixer = owner.mixer.emplace(
+        turn.world, turn.env.tuning, owner.library, (is_spread ? "" : "{") + turn.name() + "}", seed,
+        types::Generator::Server{.is_sharded = is_spread, .has_memory_limit = has_memory_limit_});
+    if (style_ == ClientStyle::kCaches) mixer.preferred = Mixer::Feature::kCache;
+    if (style_ == ClientStyle::kFunctions) mixer.preferred = Mixer::Feature::kFunctions;
+  }
+
+  // Some promises hold only without faults, so the audit adds a few turns on the same keys.
+  Result<void> go_on(Turn& turn, const Mixer::Client& client) {
+    constexpr size_t kTurns = 16;
+    for (auto& [number, owner] : owners_)
+      for (size_t i = 0; i < kTurns / owners_.size() && !owner.mixer->is_lost(); ++i)
+        TRY(owner.mixer->turn(client, turn.draw(UINT64_MAX)));
+    return {};
+  }
+
+  const ClientStyle style_;
+  const bool may_borrow_;
+  const bool has_memory_limit_;
+  const bool has_model_;
+  bool has_gone_on_ = false;
+  std::map<uint32_t, Owner> owners_;  // by client
+};
+
+}  // namespace
+
+std::unique_ptr<Workload> make_own_keys(ClientStyle style, const Options& options, bool may_borrow) {
+  return std::make_unique<OwnKeys>(style, options, may_borrow);
+}
+
+}  // namespace mneme::sim
