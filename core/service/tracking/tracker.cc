@@ -162,6 +162,7 @@ void Tracker::before_request(Client& client, const replica::Request& request) {
 // A client must not find its old value in its cache after its own write, so that does not wait for the feeds.
 void Tracker::after_requests(Client& client, std::span<replica::Request* const> requests) {
   Tracking& tracking = *client.tracking;
+  has_news_ |= feeds_.has_no_lag();  // a replica that does not record its changes announces none
   catch_up();
   for (const replica::Request* request : feeds_.has_no_lag() ? requests.first(0) : requests) {
     if (!request->spec->is(kv::kWrite) || request->spec->is(kv::kInternal) || tracking.mode.skips_own_writes) continue;
