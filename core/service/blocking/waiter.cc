@@ -182,12 +182,16 @@ bool Waiter::unblock(Unblock how) {
   return true;
 }
 
-// Keeps the places, and so the client's rank in their queues, unless a split has divided the keys of one.
+// Keeps the places unless a split has divided the keys of one. The new places then inherit the client's rank.
 void Waiter::make_places() {
   if (std::exchange(map_version_, server_.map.version()) == server_.map.version() && !places_.empty()) return;
   std::map<GroupId, std::vector<AwaitedKey>> by_shard;
   for (const AwaitedKey& awaited : keys_) by_shard[server_.map.map().owner_of_key(awaited.key)].push_back(awaited);
   if (by_shard.size() == places_.size()) return;
+  std::map<std::string, uint64_t> arrivals;
+  for (const Place& place : places_)
+    for (const AwaitedKey& awaited : place.request.keys) arrivals[awaited.key] = place.request.arrival;
+  const bool was_blocked = is_blocked();
   drop_places();
   for (auto& [group, keys] : by_shard) {
     const uint16_t slot = server_.map.map().rules().slot_of(keys.front().key);
@@ -198,6 +202,9 @@ void Waiter::make_places() {
                                    .keys = std::move(keys)},
                        .slot = slot,
                        .renew_at = now()});
+    WaitRequest& request = places_.back().request;
+    request.arrival = arrivals[request.keys.front().key];
+    request.is_blocked = was_blocked;
   }
 }
 
