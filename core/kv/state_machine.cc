@@ -542,7 +542,9 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
     bool has_ended = true;
     try {
       (*read)(args, reading, out);
-      table_.meter.spend_unpriced(work_of_command(args.size()) + work_of_reading(out.size() - begin));
+      // Each turn repeats the reads that wait for a lock. If they used up its work, the replica would never rest.
+      if (!reading.is_locked)
+        table_.meter.spend_unpriced(work_of_command(args.size()) + work_of_reading(out.size() - begin));
     } catch (const Meter::Stop&) {
       has_ended = false;
       out.resize(begin);
