@@ -20,7 +20,7 @@ struct SeedKind {
 constexpr SeedKind kSeedKinds[] = {
     {"cluster", 5},   {"applications", 7, true}, {"loans", 2, true},  {"sessions", 1, true}, {"small_memory", 1, true},
     {"backups", 1},   {"large_values", 1},       {"transactions", 1}, {"joined", 1},         {"sick", 3},
-    {"costly", 2},    {"recoveries", 1},         {"node_drill", 13},  {"commit_drill", 2},   {"backup_drill", 3},
+    {"costly", 3},    {"recoveries", 1},         {"node_drill", 12},  {"commit_drill", 2},   {"backup_drill", 3},
     {"log_drill", 4}, {"payload_drill", 1},      {"space_drill", 1},
 };
 

@@ -75,6 +75,7 @@ class KvRun {
     auto lasts = [](const FaultPtr& fault) { return dynamic_cast<const LastingFault*>(fault.get()) != nullptr; };
     if (hooks_.white_box && options_[KvOption::specification] != 0) add(make_claims(cluster_, oracle_));
     if (hooks_.white_box) add(make_feed_watch(cluster_, oracle_));
+    if (hooks_.white_box) add(make_forward_watch(cluster_, oracle_));
     add(make_key_tracer(cluster_, oracle_));
     add(make_costs(cluster_));
     if (hooks_.white_box && options_[KvOption::costly] != 0) add(make_fairness(faults_, oracle_));

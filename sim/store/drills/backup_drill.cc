@@ -97,7 +97,7 @@ class BackupDrill {
     if (tool == Tool::kBackup)
       TRY(backup::take(env, access, {}, progress));
     else
-      TRY(backup::restore(env, access, {size_t{1} << draw(0, 10), size_t{1} << draw(8, 16)}, progress));
+      TRY(backup::restore(env, access, {size_t{1} << draw(0, 10), size_t{1} << draw(4, draw(6, 16))}, progress));
     return {};
   }
 

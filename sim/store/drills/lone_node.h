@@ -20,7 +20,7 @@ class LoneNode {
   static constexpr char kPassword[] = "drill";  // of all users
   using Client = std::function<Result<void>(const Mixer::Client&)>;
 
-  // `memory_bytes`: as --max-memory; 0: none. With a limit, run() may end with kUnavailable.
+  // `memory_bytes`: as --max-memory; 0: none.
   explicit LoneNode(ToolMachine& machine, size_t memory_bytes = 0) : machine_(machine), tuning_(machine.tuning()) {
     if (machine.draw(0, 1) == 0) tuning_ = with_small_storage(tuning_, Fate(machine.draw(0, UINT32_MAX)));
     if (machine.draw(0, 3) == 0) tuning_.file_bytes = size_t{128} << machine.draw(0, 2);  // merges of many steps
@@ -30,12 +30,15 @@ class LoneNode {
     tuning_.remembered_creations = size_t{1} << machine.draw(0, 8);
     tuning_.waiting_reads = kRealTuning.waiting_reads;        // a lower value would refuse reads
     tuning_.all_unsent_bytes = kRealTuning.all_unsent_bytes;  // or disconnect a subscriber
+    tuning_.unsent_bytes = kRealTuning.unsent_bytes;
     tuning_.loan_keys = kRealTuning.loan_keys;
     tuning_.cache_bytes = size_t{64} << machine.draw(0, 10);
     tuning_.eval_script_bytes = size_t{512} << machine.draw(0, 4);
     tuning_.packed_fields = machine.draw(1, 4);
     tuning_.loan_units = size_t{1} << machine.draw(0, 6);
     tuning_.wanted_bytes = size_t{256} << machine.draw(0, 6);
+    if (machine.draw(0, 2) == 0) tuning_.tracked_bytes = size_t{256} << machine.draw(0, 2);
+    if (machine.draw(0, 3) == 0) tuning_.recent_change_bytes = size_t{256} << machine.draw(0, 4);
     tuning_.swept_keys = machine.draw(1, 4);
     tuning_.least_collection_bytes = limits::kKiB;
     config_.listen = {machine.name(), 7000};
@@ -43,6 +46,7 @@ class LoneNode {
     config_.max_memory_bytes = memory_bytes;
     config_.password = kPassword;
     config_.request_timeout = config_.client_silence = 60s;  // nothing here is judged by time
+    config_.election_timeout = 10s;  // so that what is renewed at this interval hides no lost wake-up
     config_.segment_bytes = 16 * limits::kKiB;
     config_.checkpoint_log_bytes = limits::kKiB << machine.draw(0, 2);
     // With the older version, the node's collections are flat until one of its next starts.
@@ -64,6 +68,13 @@ class LoneNode {
       auto stall = [&, choice = machine_.draw(0, UINT32_MAX), left = 16](const DiskCall& call) mutable {
         if (call.verb == DiskCall::Verb::kRead && mix(call.kind + choice) % 8 == 0 && left-- > 0)
           sleep_for(own, 1ms * machine_.draw(1, 500));
+        // No client waits for these fibers, so whole turns may overtake them.
+        const std::string_view fiber = own.scheduler.current().name();
+        if (call.verb == DiskCall::Verb::kRead &&
+            (fiber == "warming" ? choice % 4 != 0 : fiber == "compactions" && choice % 4 == 0))
+          sleep_for(own, 1ms * (1 << machine_.draw(3, 9)));
+        if (call.verb == DiskCall::Verb::kRead && fiber == "loader" && choice % 3 == 0)
+          sleep_for(own, 1ms * machine_.draw(0, 8));  // as long as a commit
         return Result<void>();
       };
       GuardedDisk directory(own, stall, kDirectory);
@@ -105,6 +116,20 @@ class LoneNode {
     return {.node = config_.listen, .connect = log_in, .reply_timeout = config_.request_timeout};
   }
 
+  // Does nothing on a node with one shard. The split goes on beside the next turns.
+  Result<void> begin_split(Caller& caller) {
+    if (config_.shards == 1) return {};
+    ++splits_;
+    return error_of(caller.call({"MNEME.SPLIT", std::to_string(machine_.draw(2, 1 + config_.shards))}, {.error = ""}));
+  }
+
+  // Whether the node may refuse a client in this way: for its memory, or a transaction with WATCH once for each split.
+  bool excuses(const Error& error) {
+    if (error.code != ErrorCode::kUnavailable) return false;
+    return error.message == Mixer::kRefusal ? splits_-- > 0
+                                            : config_.max_memory_bytes != 0 && error.message.contains("OOM ");
+  }
+
   Mixer& mixer() { return mixer_; }
 
   Result<void> take_turns(const Mixer::Client& client, uint64_t count) {
@@ -115,6 +140,8 @@ class LoneNode {
         flushes.insert(flushes.end(), {{"SET", "s", "0"}, {"FLUSHDB"}});
       TRY(mixer_.write(client.caller, flushes));
     }
+    // Keys that no turn uses give files, merges and backups more than one step.
+    if (machine_.draw(0, 2) == 0) TRY(mixer_.write_idle_keys(client.caller));
     for (; count > 0; --count) {
       TRY(mixer_.turn(client, machine_.draw(0, UINT32_MAX)));
       TRY(check_inside());
@@ -123,7 +150,6 @@ class LoneNode {
     return {};
   }
 
- private:
   // A wrong sum, a stale record or an entry that has come back may never reach a reply.
   Result<void> check_inside() const {
     if (server_ == nullptr) return {};
@@ -137,6 +163,7 @@ class LoneNode {
     return {};
   }
 
+ private:
   Result<void> compare(const Mixer::Client& client) {
     Caller& caller = client.caller;
     if (!TRY(caller.call({"INFO", "consensus"}))
@@ -176,6 +203,7 @@ class LoneNode {
   Tuning tuning_;
   node::Config config_;
   node::Server* server_ = nullptr;
+  int splits_ = 0;  // that have excused no refusal yet
   FunctionLibrary library_{machine_.world().trace(), machine_.draw(0, UINT32_MAX)};
   Mixer mixer_ = new_mixer();
 };

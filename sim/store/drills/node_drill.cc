@@ -14,16 +14,24 @@
 namespace mneme::sim {
 
 Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
-  constexpr uint64_t kCallKinds = 160;  // somewhat more than one process makes
+  constexpr uint64_t kCallKinds = 160;         // somewhat more than one process makes
+  constexpr uint64_t kMostEvents = 1'000'000;  // of one process; a few thousand are usual
   const size_t memory_bytes = machine.draw(0, 3) == 0 ? 128 * limits::kKiB << machine.draw(0, 6) : 0;
   LoneNode node(machine, memory_bytes);
   install(machine.disk(), {{LoneNode::kDirectory, std::nullopt}});
   for (DiskImage strays; rounds > 0; --rounds) {
-    auto take_turns = [&](const Mixer::Client& client) { return node.take_turns(client, machine.draw(2, 8)); };
+    auto take_turns = [&](const Mixer::Client& client) -> Result<void> {
+      if (machine.draw(0, 3) == 0) TRY(node.begin_split(client.caller));
+      TRY(node.take_turns(client, machine.draw(2, 8)));
+      if (machine.draw(0, 1) == 0) sleep_for(client.env, 1s);  // until stalled fibers have gone on
+      return node.check_inside();
+    };
+    const uint64_t events_before = machine.world().trace().event_count();
     Result<void> ended = node.run(take_turns, kCallKinds);
     TRY(machine.verdict());
-    const bool is_refused = fails_with(ended, ErrorCode::kUnavailable) && ended.error().message.contains("OOM ");
-    if (!ended && ended.error().code != ErrorCode::kClosed && !(is_refused && memory_bytes != 0)) return ended;
+    const uint64_t events = machine.world().trace().event_count() - events_before;
+    TRY(demand(events < kMostEvents, "the node spins: a few turns of its client take {} events", events));
+    if (!ended && ended.error().code != ErrorCode::kClosed && !node.excuses(ended.error())) return ended;
     for (const auto& [path, bytes] : strays)
       if (!machine.disk().contains(path)) return corrupt("the node has removed {}", path);
     machine.crash(machine.draw_crash());

@@ -21,10 +21,10 @@ struct Family {
   Rows (*more_rows)() = [] { return Rows(); };
 };
 
-constexpr Family kLists{
-    "list", list_rows,
-    "B(L|R)POP [<tag>absent] <key> 0|BLMPOP 0 1 <key> <end> [COUNT <1..3>]|BLMOVE <key> <own key> <end> <end> 0",
-    "(L|R)PUSH <key> <member>"};
+constexpr Family kLists{"list", list_rows,
+                        "B(L|R)POP [<tag>absent] <key> 0|BLMPOP 0 1 <key> <end> [COUNT <1..3>]|"
+                        "BLMOVE <key> (<own key>|<tag>short) <end> <end> 0",
+                        "(L|R)PUSH <key> <member>"};
 constexpr Family kSortedSets{"sorted", sorted_set_rows,
                              "BZPOP(MIN|MAX) <key> [<tag>absent] 0|BZMPOP 0 1 <key> (MIN|MAX) [COUNT <1..3>]",
                              "(ZADD|ZINCRBY) <key> <score> <member>", geo_rows};
@@ -157,6 +157,7 @@ uint64_t Generator::below(uint64_t count) {
 
 void Generator::begin_turn(uint64_t seed) {
   bits_ = seed;
+  prefers_generic_ = below(8) == 0;
   std::ranges::sort(families_);
   std::swap(families_[0], families_[below(families_.size())]);
 }
@@ -205,6 +206,11 @@ Commands Generator::draw_observed(const Row& row) {
   const Words write = words_of(row.form);
   const auto key = std::ranges::find_if(write, [&](const auto& word) { return word.starts_with(tag_); });
   if (key == write.end() || is_sketch(*key)) return {write};
+  if (write[0].starts_with('H') && !row.form.contains("FIELDS") && !row.form.contains("<fields>") &&
+      server_.release == kCurrent && below(2) == 0) {  // the same for its first field
+    const Words expire{"HPEXPIRE", *key, expand_rule("ms"), "FIELDS", "1", write[2]};
+    return {write, expire, write, {"HPTTL", *key, "FIELDS", "1", write[2]}};
+  }
   return {words_of(key_rows()[1].form, *key), write, words_of(key_rows()[0].form, *key), read_whole(*key)};
 }
 
@@ -230,7 +236,7 @@ Commands Generator::draw(Access most) {
   Commands commands{words_of("SELECT (<home>|<home>|<database>)")};
   bool has_overrun = false;  // the store then refuses the other scripts of the pipeline
   for (size_t bytes = 0; commands.size() < enough_commands;) {
-    const Row& row = draw_row(most, below(6) == 0);
+    const Row& row = draw_row(most, (below(6) == 0) != prefers_generic_);
     const uint64_t way = below(row.access == kReads ? 24 : 8);
     for (Words& command : way == 0                          ? Commands{draw_script(most)}
                           : way > 2 || row.access == kReads ? Commands{words_of(row.form)}

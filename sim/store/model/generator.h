@@ -79,6 +79,7 @@ class Generator {
   std::vector<size_t> families_;  // places in the table of families; the first is that of this turn
   uint64_t size_;                 // about so many members are in use
   uint64_t counter_;              // rises with each <next>; for ids of streams, and for unique elements
+  bool prefers_generic_ = false;  // in this turn: commands about any key, the server or scripts
   std::string_view fixed_key_;
   Server server_;
   std::string_view home_ = kDatabases[0];  // has most of the keys

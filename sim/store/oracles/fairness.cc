@@ -17,7 +17,7 @@ namespace {
 class Fairness final : public RunPart {
  public:
   Fairness(KvFaults& faults, KvOracle& oracle) : RunPart(faults.cluster()), faults_(faults) {
-    oracle.before_sending = std::bind_front(&Fairness::sending, this);
+    oracle.before_sending.emplace_back(std::bind_front(&Fairness::sending, this));
   }
 
   void sample() override {

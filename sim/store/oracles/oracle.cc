@@ -18,7 +18,7 @@ void KvOracle::violate(GroupId group, std::string property, std::string summary)
 void KvOracle::sending(uint64_t stream, uint64_t nth, const kv::Origin& origin, size_t position) {
   const NotCounted not_counted;
   if (!violated_) return;
-  if (before_sending) before_sending(stream, origin);
+  for (const auto& observe : before_sending) observe(stream, origin);
   logs_.admitted[{stream, nth}].emplace_back(origin, position);
 }
 
@@ -218,6 +218,7 @@ void KvOracle::change_reported(NodeId node, const kv::ChangeList::Change* change
 
 void KvOracle::installed(NodeId node, GroupId group, LogIndex index, uint64_t digest) {
   compare_digest(node, group, index, digest, " after a snapshot");
+  if (after_snapshot) after_snapshot(node, group);
 }
 
 void KvOracle::shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) {

@@ -58,7 +58,8 @@ class KvOracle final : public KvReplicas {
   // Called once for each entry, with the state after it, and for change_reported(). Both may be empty.
   std::function<void(GroupId, const raft::Entry&, const kv::Table&)> after_first_apply;
   std::function<void(NodeId, const kv::ChangeList::Change*)> before_change_report;
-  std::function<void(uint64_t connection, const kv::Origin&)> before_sending;  // a command of a client; may be empty
+  std::vector<std::function<void(uint64_t connection, const kv::Origin&)>> before_sending;  // a command of a client
+  std::function<void(NodeId, GroupId)> after_snapshot;                                      // may be empty
   // Called for each configuration, and each entry of the meta group, that a leader has just appended. Returns a
   // sentence about a violation, if there is one.
   std::function<Violation(NodeId leader, const raft::Entry&)> judge_proposal;

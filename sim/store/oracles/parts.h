@@ -13,6 +13,7 @@ PartPtr make_claims(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_costs(KvCluster& cluster);
 PartPtr make_fairness(KvFaults& faults, KvOracle& oracle);
 PartPtr make_feed_watch(KvCluster& cluster, KvOracle& oracle);
+PartPtr make_forward_watch(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_key_tracer(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_monitor(KvCluster& cluster);
 // `has_trouble`: whether a fault lasts, or a node is down.

@@ -1,6 +1,7 @@
 // The model's clock and events, and the explanation of a wrong reply.
 #include "sim/store/clients/mixer/counterexample.h"
 #include "sim/store/model/event_ledger.h"
+#include "sim/store/oracles/feed_spec.h"
 #include "tests/test.h"
 
 using namespace mneme;
@@ -61,6 +62,21 @@ TEST_CASE("a replay in memory blames no command of a correct store", "[model]") 
     INFO(told);
     CHECK_FALSE(told.contains("without any fault"));
   }
+}
+
+TEST_CASE("feeds may be confirmed only when they have reported each earlier change, or a loss", "[model]") {
+  using Change = kv::ChangeList::Change;
+  const auto may_confirm = [](int64_t time, std::initializer_list<const Change*> reports) {
+    FeedSpec spec;
+    spec.changed(GroupId(2), LogIndex(7), "a", Instant(100));
+    for (const Change* change : reports) spec.reported(change);
+    return !spec.confirmed(Instant(time));
+  };
+  const Change right{LogIndex(7), 0, "a"}, earlier{LogIndex(6), 0, "a"}, other{LogIndex(7), 0, "b"};
+  CHECK(may_confirm(100, {}));
+  CHECK(may_confirm(101, {&right}));
+  CHECK(may_confirm(101, {nullptr}));
+  CHECK_FALSE(may_confirm(101, {&earlier, &other}));
 }
 
 TEST_CASE("shrinking takes commands out of scripts, and members out of commands", "[model]") {

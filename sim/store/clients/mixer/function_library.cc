@@ -90,8 +90,8 @@ Result<int64_t> FunctionLibrary::judged(int64_t edition) const {
 }
 
 Result<int64_t> FunctionLibrary::called_edition(Caller& caller) {
-  const protocol::Reply reply =
-      TRY(caller.call({"FCALL", name_, "1", fmt::format("place{}", below(64))}, {.error = ""}));
+  const protocol::Reply reply = TRY(caller.call(
+      {caller.may_lack_memory ? "FCALL_RO" : "FCALL", name_, "1", fmt::format("place{}", below(64))}, {.error = ""}));
   if (!is_error(reply)) {
     trace_->note(Probe::function_called);
     return judged(reply.integer);

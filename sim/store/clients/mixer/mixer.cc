@@ -44,6 +44,7 @@ void Mixer::set_previous_version(bool is_previous) {
 Result<void> Mixer::pipeline(Caller& caller, const types::Commands& commands) {
   const int64_t sent_ms = judge_.now_ms();
   TRY(caller.send(library_->with_functions(commands)));
+  for (const WitnessPtr& witness : witnesses_) TRY(witness->meanwhile());
   for (const Words& command : commands) {
     const protocol::Reply reply = TRY(caller.receive(command[0], kAnyError));
     judge_.ran_since(sent_ms);
@@ -74,19 +75,31 @@ Result<void> Mixer::write(Caller& caller, const types::Commands& commands, const
   TRY(caller.call({"WATCH", marker()}));
   if (!extras.before_multi.empty()) TRY(caller.call(extras.before_multi));
   TRY(caller.queue(queued));
-  if (extras.before_exec) TRY(extras.before_exec());
+  const bool is_overtaken = extras.beside_exec && generator_.below(2) == 0;
+  if (is_overtaken) TRY(extras.beside_exec());
   unanswered_ = commands;
   exec_sent_ms_ = judge_.now_ms();
-  const Result<protocol::Reply> reply = caller.call({"EXEC"}, kAnyError);
+  TRY(caller.send({Words{"EXEC"}}));
+  if (extras.beside_exec && !is_overtaken) TRY(extras.beside_exec());
+  for (const WitnessPtr& witness : witnesses_) TRY(witness->meanwhile());
+  const Result<protocol::Reply> reply = caller.receive("EXEC", kAnyError);
   if (outcome_of(reply) != ClientOutcome::kUnknown) unanswered_.clear();
   if (!reply) return error_of(reply);
-  // A cluster may refuse after a late catch_up(), or if it has forgotten which keys were created.
-  if (is_null(*reply) && !is_alone()) return fail(ErrorCode::kUnavailable, "EXEC was refused");
+  // A cluster may refuse after a late catch_up(), or if it has forgotten which keys were created. A lone node
+  // may refuse only after a split, which its drill judges.
+  if (is_null(*reply)) return fail(ErrorCode::kUnavailable, kRefusal);
   if (reply->elements.size() != queued.size())
     return corrupt("EXEC of {} commands -> {}", queued.size(), in_one_line(caller.last_reply()));
   judge_.ran_since(exec_sent_ms_, /*is_transaction=*/true);
   for (size_t i = 0; i < commands.size(); ++i) TRY(judge_.check(commands[i], reply->elements[i]));
   return {};
+}
+
+Result<void> Mixer::write_idle_keys(Caller& caller) {
+  types::Commands writes{generator_.words_of("SELECT <database>")};
+  for (uint64_t left = generator_.below(24); left > 0; --left)
+    writes.push_back(generator_.words_of("SET <tag>idle<0..23> <value>|(DEL|INCR) <tag>idle<0..23>"));
+  return write(caller, writes);
 }
 
 Result<void> Mixer::catch_up(const Client& client) {
@@ -133,6 +146,8 @@ Result<void> Mixer::turn(const Client& client, uint64_t bits) {
   served_keys_.clear();
   const Scene scene = scene_of(client);
   const std::vector<WitnessPtr> witnesses = TRY(call_witnesses(scene));
+  witnesses_ = witnesses;
+  const fiber::Finally forget(client.env.scheduler, [this] { witnesses_ = {}; });
   // So that faults, splits and elections come between the witnesses' reads and the writes.
   if (!witnesses.empty() && !scene.is_undisturbed() && generator_.below(2) == 0)
     sleep_for(client.env, 1ms * (64 << generator_.below(6)));
@@ -141,6 +156,7 @@ Result<void> Mixer::turn(const Client& client, uint64_t bits) {
   const bool expires = uses(Feature::kBriefLives, is_alone() ? 4 : 8) && uses_transactions_ && !client.is_at_rest;
   TRY(uses(Feature::kLimitedUser, 8) ? write_as_limited_user(client, expires) : write_somehow(client, expires));
   if (uses(Feature::kLivesOfSeconds, 8)) pass_near_deadlines(client.env, 5 * kUsualTurn);
+  witnesses_ = {};
   const types::Effects effects = judge_.model.take_effects();
   for (const WitnessPtr& witness : witnesses)
     if (effects.are_known && !is_lost()) TRY(witness->check(effects));
@@ -163,6 +179,7 @@ Result<std::vector<WitnessPtr>> Mixer::call_witnesses(const Scene& scene) {
   const bool has_ordered_events = is_alone() || !(kEventsAcrossShardsLackOrder && generator_.server().is_sharded);
   if (uses(Feature::kEvents, is_alone() ? 2 : 4) && scene.is_undisturbed() && has_ordered_events)
     witnesses.push_back(TRY(subscribe_to_events(scene)));
+  if (uses(Feature::kLimitedUser, 8) && scene.is_undisturbed()) witnesses.push_back(TRY(revoke_user(scene)));
   generator_.publishes = uses(Feature::kMessages, 4);
   if (generator_.publishes) witnesses.push_back(TRY(subscribe_to_messages(scene)));
   judge_.ran_since(began_ms);
@@ -219,12 +236,13 @@ Result<void> Mixer::write_as_limited_user(const Client& client, bool expires) {
 Result<void> Mixer::write_somehow(const Client& client, bool expires) {
   if (expires) return write_and_expire(client);
   // Several shards refuse these commands in a transaction.
-  if (is_alone() && generator_.server().is_sharded && generator_.below(6) == 0) {
-    TRY(write(client.caller, draw_writes()));
+  if (is_alone() && generator_.below(generator_.server().is_sharded ? 6 : 16) == 0) {
+    if (generator_.below(2) == 0) TRY(write(client.caller, draw_writes()));
     const Words command = generator_.words_of("FLUSH(DB|ALL)|SWAPDB 0 5|SCRIPT (FLUSH|LOAD return)");
     return write_plainly(client.caller, {select_home(), command});
   }
-  if (!uses_transactions_) return write(client.caller, draw_writes());
+  if (!uses_transactions_)
+    return uses(Feature::kSession, 3) && !forbidden_ ? write_numbered(client) : write(client.caller, draw_writes());
   if (uses(Feature::kWaiter, is_alone() ? 4 : 8)) return write_beside_waiters(client);
   if (uses(Feature::kSession, 6) && !forbidden_) return write_twice(client);
   if (uses(Feature::kReader, is_alone() ? 2 : 4) && !forbidden_) return write_beside_reader(client);
@@ -235,7 +253,8 @@ Result<void> Mixer::write_beside_waiters(const Client& client) {
   const std::string key = generator_.words_of("<own key>")[0];
   if (generator_.draw_wait(key).blocks.empty()) return write(client.caller, draw_writes());
   const Transact transact = [&](const types::Commands& commands) { return write(client.caller, commands); };
-  TRY(transact({select_home(), {"DEL", key}}));
+  // A BLMOVE to the string fails, and leaves its element to the next waiter.
+  TRY(transact({select_home(), {"DEL", key}, generator_.words_of("SET <tag>short m0")}));
   const Scene scene = scene_of(client);
   is_lost_ = true;
   TRY(scene.is_undisturbed() && generator_.below(2) == 0 ? wait_in_queue(scene, transact, key)
@@ -245,14 +264,28 @@ Result<void> Mixer::write_beside_waiters(const Client& client) {
 }
 
 // The first reads may see the state before the transaction; the others see the state after it. Reads of different
-// shards have no order.
+// shards have no order. If the reads are a transaction, all see the same state.
 Result<void> Mixer::write_beside_reader(const Client& client) {
   Caller reader = TRY(client.connect());
-  const types::Commands reads = generator_.draw(types::kReads);
+  types::Commands reads = generator_.draw(types::kReads);
+  // These keys are seldom in memory, so the reader waits in the middle of its reads, and the writer does not.
+  reads.insert(reads.begin() + (std::ssize(reads) + 1) / 2, generator_.words_of("EXISTS {{<tag>idle<0..23>}}"));
   const int64_t began_ms = judge_.now_ms();
   types::Model before = judge_.model;
-  TRY(write(client.caller, draw_writes(),
-            {.before_exec = [&] { return reader.send(library_->with_functions(reads)); }}));
+  const bool is_transaction = generator_.below(2) == 0;
+  types::Commands sent = library_->with_functions(reads);
+  if (is_transaction) TRY(reader.queue(std::exchange(sent, {Words{"EXEC"}})));
+  TRY(write(client.caller, draw_writes(), {.beside_exec = [&] { return reader.send(sent); }}));
+  if (is_transaction) {
+    const std::vector<protocol::Reply> replies = TRY(reader.receive("EXEC", kAnyError)).elements;
+    TRY(demand(replies.size() == reads.size(), "EXEC of {} reads -> {}", reads.size(),
+               in_one_line(reader.last_reply())));
+    judge_.ran_since(began_ms);
+    const auto is_before = [&](const Words& read, const auto& reply) { return before.check(read, reply).has_value(); };
+    if (!before.set_clock(judge_.clock()) || std::ranges::equal(reads, replies, is_before)) return {};
+    for (size_t at = 0; at < reads.size(); ++at) TRY(judge_.check(reads[at], replies[at]));
+    return {};
+  }
   for (bool is_before = true; const Words& read : reads) {
     const protocol::Reply reply = TRY(reader.receive(read[0], kAnyError));
     judge_.ran_since(began_ms);
@@ -283,6 +316,29 @@ Result<void> Mixer::write_twice(const Client& client) {
   const bool is_long = first.last_reply().size() > client.env.tuning.kept_reply_bytes / 2;
   return demand(is_long || generator_.publishes || second.last_reply() == first.last_reply(),
                 "a session repeats {} as {}", in_one_line(first.last_reply()), in_one_line(second.last_reply()));
+}
+
+// The same for single commands.
+Result<void> Mixer::write_numbered(const Client& client) {
+  Caller caller = TRY(client.connect());
+  caller.may_lose_session = !is_alone();
+  TRY(caller.call({"SESSION", "RESUME", std::to_string(TRY(caller.call({"SESSION", "OPEN"})).integer)}));
+  is_lost_ = true;
+  for (uint64_t sequence = 0; const Words& command : draw_writes()) {
+    const bool is_numbered = command[0] != "PUBLISH" && types::rows_by_name().at(command[0])->access != types::kReads;
+    const Words number{"SESSION", "SEQ", std::to_string(++sequence)};
+    if (is_numbered) TRY(caller.call(number));
+    TRY(pipeline(caller, {command}));
+    if (!is_numbered || generator_.below(2) == 0) continue;
+    const std::string first = caller.last_reply();
+    TRY(caller.call(number));
+    TRY(caller.call(library_->with_functions({command})[0], kAnyError));
+    TRY(demand(caller.last_reply() == first || first.size() > client.env.tuning.kept_reply_bytes / 2,
+               "a session repeats {} -> {} as {}", types::shown_words(command), in_one_line(first),
+               in_one_line(caller.last_reply())));
+  }
+  is_lost_ = false;
+  return {};
 }
 
 // More keys expire than one entry removes, so the next commands meet a key that has expired and is still stored.

@@ -38,11 +38,13 @@ class Mixer {
     kLimitedUser,
     kWaiter,   // blocks on a key
     kReader,   // reads during the transaction
-    kSession,  // sends the transaction twice
+    kSession,  // sends each transaction or command twice
     kBriefLives,
     kEvents,          // only alone or at rest
     kLivesOfSeconds,  // only alone
   };
+
+  static constexpr const char* kRefusal = "EXEC was refused";  // the message of such an error
 
   // `library` outlives the mixer. See ReplyJudge for the other arguments.
   Mixer(World& world, const Tuning& tuning, FunctionLibrary& library, const std::string& tag, uint64_t seed,
@@ -58,6 +60,7 @@ class Mixer {
   Result<void> turn(const Client& client, uint64_t bits);
   // `commands` begin with a SELECT.
   Result<void> write(Caller& caller, const types::Commands& commands) { return write(caller, commands, {}); }
+  Result<void> write_idle_keys(Caller& caller);
   // Reads everything.
   Result<void> audit(const Client& client);
 
@@ -65,7 +68,7 @@ class Mixer {
 
  private:
   struct Extras {
-    std::function<Result<void>()> before_exec;  // is called while the commands are queued
+    std::function<Result<void>()> beside_exec;  // is called shortly before or after EXEC is sent
     Words before_multi;
   };
 
@@ -82,6 +85,7 @@ class Mixer {
   Result<void> write_beside_waiters(const Client& client);
   Result<void> write_beside_reader(const Client& client);
   Result<void> write_twice(const Client& client);
+  Result<void> write_numbered(const Client& client);
   Result<void> write_and_expire(const Client& client);
   Result<void> read(const Client& client);
 
@@ -103,6 +107,7 @@ class Mixer {
   size_t most_writes_ = SIZE_MAX;             // in a series of this turn
   std::optional<types::Commands> forbidden_;  // while the user is limited: what draw_writes() has held back
   types::Set served_keys_;                    // see Scene
+  std::span<const WitnessPtr> witnesses_;     // of the running turn
   uint64_t transactions_ = 0;
   types::Commands unanswered_;  // of the last transaction, while its outcome is unknown
   int64_t exec_sent_ms_ = 0;

@@ -9,6 +9,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr Duration kTimeToArrive = 600ms;  // of a waiter at the leader, also after a slow read
+constexpr Duration kLongestPop = 6s;       // on a node alone, whose waiters may renew their places only later
 
 class BlockedClient {
  public:
@@ -27,7 +28,10 @@ class BlockedClient {
     const Words command = scene_.generator.words_of(fmt::format("|CLIENT KILL ID {0}|CLIENT UNBLOCK {0} [ERROR]", id_));
     if (command.empty()) return {};
     Caller other = TRY(scene_.connect());
-    if (TRY(other.call(command)).integer == 0) return not_yet("the waiter has not begun to wait");
+    for (Duration pause = 10ms; TRY(other.call(command)).integer == 0; pause *= 2) {  // an attempt may be under way
+      if (pause > kLongestPop) return not_yet("{} finds no waiter", shown_command(command));
+      sleep_for(scene_.env, pause);
+    }
     if (command[1] == "KILL") return {};
     const protocol::Reply reply = TRY(caller_.receive(wait_.blocks[0], {.error = "UNBLOCKED"}));
     return demand(command.back() == "ERROR" ? is_error(reply) : is_null(reply), "after {}, the waiter gets {}",
@@ -90,9 +94,11 @@ Result<void> wait_in_queue(const Scene& scene, const Transact& transact, const s
   const int64_t sent_ms = scene.judge.now_ms();
   for (size_t place = 1; BlockedClient & waiter : waiters) {
     TRY(waiter.feed(transact));
+    const Instant due_at = scene.env.clock.now();
     Result<void> served = waiter.take_reply(sent_ms);
-    if (fails_with(served, ErrorCode::kTimeout) && TRY(waiter.is_blocked()) && scene.is_undisturbed())
-      return corrupt("waiter {} of {} on {} does not get the element that is due to it", place, waiters.size(), key);
+    const bool is_late = served && scene.generator.server().is_private && scene.env.clock.now() > due_at + kLongestPop;
+    if (is_late || (fails_with(served, ErrorCode::kTimeout) && TRY(waiter.is_blocked()) && scene.is_undisturbed()))
+      return corrupt("waiter {} of {} on {} waits although an element is due to it", place, waiters.size(), key);
     if (!served) return served;
     ++place;
   }

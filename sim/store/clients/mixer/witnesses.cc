@@ -91,8 +91,17 @@ class KeyCache final : public Witness {
     return {};
   }
 
+  // A node holds invalidations back while their client waits for replies.
+  Result<void> meanwhile() override {
+    if (scene_.generator.below(2) == 0) return {};
+    const std::string& key = *read_.insert(scene_.generator.tag() + "absent").first;
+    unanswered_ += 2;
+    return reader_.send({Words{"GET", key}, Words{"DEL", key}});
+  }
+
   // Faults slow clocks down, so the node's own uptime measures the second.
   Result<void> check(const types::Effects& effects) override {
+    for (; unanswered_ > 0; --unanswered_) TRY(reader_.receive("GET or DEL", {}));
     const int64_t began_s = TRY(uptime_s(reader_));
     for (Duration pause = 10ms;; pause = std::min<Duration>(4 * pause, 500ms)) {
       const int64_t waited_s = pause == 10ms ? 0 : TRY(uptime_s(reader_)) - began_s;
@@ -155,6 +164,7 @@ class KeyCache final : public Witness {
   std::optional<Caller> listener_;
   Words on_;  // CLIENT TRACKING ON
   bool is_on_ = false;
+  int unanswered_ = 0;  // commands of the reader
   Words prefixes_;
   types::Set read_;
   types::Set invalidated_;
@@ -239,6 +249,41 @@ class MessageSubscriber final : public Witness {
   const uint64_t last_of_earlier_turns_ = leading_number(scene_.generator.words_of("<last>")[0]);
 };
 
+class RevokedUser final : public Witness {
+ public:
+  RevokedUser(const Scene& scene, Caller user) : scene_(scene), user_(std::move(user)) {}
+
+  Result<void> begin() {
+    TRY(user_.call({"ACL", "SETUSER", "revoked", "on", "nopass", "+@all", "~*", "&*"}));
+    TRY(user_.call({"AUTH", "revoked", "any"}));
+    TRY(user_.call({"SELECT", kUnmodelledDatabase}));
+    if (first_[0] == "MULTI") return user_.queue({read_});
+    return first_[0] == "BLPOP" ? user_.send({first_}) : error_of(user_.call(first_));
+  }
+
+  Result<void> check(const types::Effects& /*effects*/) override {
+    constexpr const char* kSecret = "secret";
+    const Words revoke = scene_.generator.words_of(
+        "ACL (DELUSER revoked|SETUSER revoked reset|SETUSER revoked resetkeys resetchannels)");
+    Caller admin = TRY(scene_.connect());
+    TRY(admin.call(revoke));
+    TRY(admin.call({"SELECT", kUnmodelledDatabase}));
+    for (const char* verb : {"PUBLISH", "SPUBLISH", "RPUSH"}) TRY(admin.call({verb, name_, kSecret}));
+    sleep_for(scene_.env, 100ms);
+    (void)user_.call(first_[0] == "MULTI" ? Words{"EXEC"} : read_, {.error = ""});  // may be disconnected
+    TRY(demand(!user_.last_reply().contains(kSecret), "a client in {} still gets data after {}", first_[0],
+               shown_command(revoke)));
+    return error_of(admin.call({"DEL", name_}));
+  }
+
+ private:
+  const Scene& scene_;
+  Caller user_;
+  const std::string name_ = fmt::format("revoked{}", user_.id());  // of a key and of a channel
+  const Words first_ = scene_.generator.words_of("(|P|S)SUBSCRIBE <key>|(BLPOP <key> 0|MULTI|LLEN <key>)", name_);
+  const Words read_{"LINDEX", name_, "0"};
+};
+
 template <class Kind>
 Result<WitnessPtr> begin_witness(const Scene& scene) {
   auto witness = std::make_unique<Kind>(scene, TRY(scene.connect()));
@@ -251,6 +296,7 @@ Result<WitnessPtr> begin_witness(const Scene& scene) {
 Result<WitnessPtr> watch_key(const Scene& scene) { return begin_witness<KeyWatcher>(scene); }
 Result<WitnessPtr> cache_keys(const Scene& scene) { return begin_witness<KeyCache>(scene); }
 Result<WitnessPtr> subscribe_to_events(const Scene& scene) { return begin_witness<EventSubscriber>(scene); }
+Result<WitnessPtr> revoke_user(const Scene& scene) { return begin_witness<RevokedUser>(scene); }
 Result<WitnessPtr> subscribe_to_messages(const Scene& scene) { return begin_witness<MessageSubscriber>(scene); }
 
 Result<void> demand_invalidation_by_name(Env& env, const OpenCaller& connect, Caller& writer, uint64_t mode) {

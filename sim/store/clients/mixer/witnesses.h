@@ -33,6 +33,7 @@ struct Scene {
 class Witness {
  public:
   virtual ~Witness() = default;
+  virtual Result<void> meanwhile() { return {}; }  // is called while writes are under way
   virtual Result<void> check(const types::Effects& effects) = 0;
 };
 using WitnessPtr = std::unique_ptr<Witness>;
@@ -46,6 +47,10 @@ Result<WitnessPtr> cache_keys(const Scene& scene);
 Result<WitnessPtr> subscribe_to_events(const Scene& scene);
 // Only the messages of executed commands may arrive, once and in order. If the turn is undisturbed, all must.
 Result<WitnessPtr> subscribe_to_messages(const Scene& scene);
+
+// A user loses all rights while its connection is subscribed, blocked, in a transaction or idle. The connection must
+// get no further data. Only if the turn is undisturbed.
+Result<WitnessPtr> revoke_user(const Scene& scene);
 
 // A node that tells its clients all the time to drop everything would satisfy cache_keys(). So this demands a message
 // with the name of a key that `writer` changes. kUnavailable: none has come. `mode` selects the options of tracking.

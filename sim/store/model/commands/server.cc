@@ -50,7 +50,7 @@ Expected manage_scripts(Call& c) {
 
 Expected run_script(Call& c) {
   c.state.may_have_script |= c[1] == "return";
-  if (c[1] == "return") return {};
+  if (c[1].starts_with("return")) return {};
   if (c[1] != kRunCommandsLua) {  // DUMP and RESTORE
     if (c.stored(3) == nullptr) return {};
     Stored copy = moved(c, *c.stored(3));
@@ -92,12 +92,12 @@ Rows database_rows() {
 
 Rows server_rows() {
   static constexpr Row kRows[] = {
-      {kReads, 1, "SCRIPT EXISTS 63143b6f8007b98c53ca2149822777b3566f9241", manage_scripts},
+      {kReads, 3, "SCRIPT EXISTS 63143b6f8007b98c53ca2149822777b3566f9241", manage_scripts},
       {kReads, 10, "DBSIZE|KEYS *|RANDOMKEY", list_keys},
       {kWrites, 2, "FLUSH(DB|DB|ALL)", change_databases},
       {kWrites, 3, "SWAPDB <database> <database>", change_databases},
-      {kWrites, 2, "SCRIPT (FLUSH|LOAD return)", manage_scripts},
-      {kWrites, 1, "EVAL return 0", run_script},
+      {kWrites, 3, "SCRIPT (FLUSH|LOAD return|LOAD return)", manage_scripts},
+      {kWrites, 4, "EVAL return[--<next><long>] 0", run_script},  // each evicts others
   };
   return kRows;
 }
