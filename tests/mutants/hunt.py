@@ -111,7 +111,7 @@ class Mutant:
         self.scenario = fields.get("scenario", "kv")
         self.needs = fields.get("needs", "")
         self.expected = [name.strip() for name in fields.get("expected", "").split("|") if name.strip()]
-        self.planted = PATCHES in self.path.resolve().parents
+        self.planted = self.path.parent == PATCHES
 
 
 def known_mutants():
