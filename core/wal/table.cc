@@ -243,6 +243,7 @@ void Table::apply_repair(const Record& record) {
   group.suspect = record.suspect;
   group.checkpoint = record.checkpoint;
   group.checkpoint_id = record.checkpoint_id;
+  group.covered = std::min(group.covered, record.checkpoint.index);  // lost frames may have emptied a split child
   if (record.last.index > group.last.index) {
     restart(group, record.last);
   } else {

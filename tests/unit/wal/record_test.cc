@@ -208,6 +208,21 @@ TEST_CASE("salvage() finds the origin of a split child behind a damaged cut, and
   CHECK(table.groups().at(child).entries.size() == 1);
 }
 
+TEST_CASE("a split child that a repair has emptied needs the segment with its first entry", "[wal]") {
+  const GroupId child(3);
+  Bytes split, repair;
+  encode_state(split, {.type = RecordType::kSplitOff,
+                       .group = child,
+                       .checkpoint = {LogIndex(1), Term(1)},
+                       .origin = {GroupId(2), {LogIndex(9), Term(1)}}});
+  encode_state(repair, {.type = RecordType::kSummary, .group = child});
+  Table table;
+  REQUIRE(table.apply(split, 1).has_value());
+  REQUIRE(table.groups().at(child).covered == LogIndex(1));
+  REQUIRE(table.apply_summary(repair, Table::SummaryRole::kRepair).has_value());
+  CHECK(table.groups().at(child).covered == LogIndex(0));
+}
+
 TEST_CASE("a salvaged checkpoint keeps no entry that lost frames may have replaced", "[wal]") {
   const GroupId group(2);
   // Entry 7 of term 1 was in a freed segment, and entry 8 of term 1 is before the cut.
