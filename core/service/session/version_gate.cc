@@ -39,17 +39,25 @@ std::string unconfirmed(uint32_t version) {
 
 }  // namespace
 
-std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
-                                               uint8_t database, Instant deadline) {
-  // In the first moments of a new cluster, a transaction would have no budget. A read over several shards could last
-  // until loans begin, and see half of one.
-  const bool reads_shards = spec.is(kv::kRead) && server.ready && server.data_shards() > 1 &&
-                            route_of(spec, args, server.map.map().rules()).spread == Spread::kSlots;
-  while ((reads_shards || spec.traits.transaction == kv::TransactionEffect::kExecutes) && is_about_to_rise(server)) {
-    if (server.env.clock.now() >= deadline && reads_shards) return unconfirmed(kv::kVersionWithLoans);
-    if (server.env.clock.now() >= deadline) break;
+std::optional<std::string> await_loans(Server& server, Instant deadline) {
+  if (!server.ready) return std::string(kStarting);
+  while (is_about_to_rise(server)) {
+    if (server.env.clock.now() >= deadline) return unconfirmed(kv::kVersionWithLoans);
     server.map.wait_for_change(server.map.version(), deadline);
   }
+  return std::nullopt;
+}
+
+std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
+                                               uint8_t database, Instant deadline) {
+  // In the first moments of a new cluster, a command such as RENAME would get CROSSSLOT, and a transaction would have
+  // no budget. A read over several shards could last until loans begin, and see half of one.
+  if (!spec.is(kv::kLocal) && !args.empty() && server.ready && server.data_shards() > 1) {
+    const Spread spread = route_of(spec, args, server.map.map().rules()).spread;
+    if (spread == Spread::kAtomicOverSlots || (spread == Spread::kSlots && spec.is(kv::kRead)))
+      if (auto refusal = await_loans(server, deadline)) return refusal;
+  }
+  if (spec.traits.transaction == kv::TransactionEffect::kExecutes) await_loans(server, deadline);
   const uint32_t of_database = database != 0 && !spec.is(kv::kLocal) ? 2 : 1;
   const uint32_t needed = std::max(kv::needed_version(spec, args), of_database);
   if (needed == 1) return std::nullopt;

@@ -14,5 +14,8 @@ namespace mneme::node {
 // Returns the text of an error if the command must be refused. May suspend until `deadline`.
 std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline);
+// For keys of several slots in a transaction. Waits while a new cluster is about to allow them, and returns the text of
+// an error if `deadline` passes.
+std::optional<std::string> await_loans(Server& server, Instant deadline);
 
 }  // namespace mneme::node
