@@ -71,7 +71,7 @@ class LoneNode {
         // No client waits for these fibers, so whole turns may overtake them.
         const std::string_view fiber = own.scheduler.current().name();
         if (call.verb == DiskCall::Verb::kRead &&
-            (fiber == "warming" ? choice % 4 != 0 : fiber == "compactions" && choice % 4 == 0))
+            (fiber == "warming" ? choice % 4 != 0 : fiber == "compactions" && choice % 4 == 0 && left-- > 0))
           sleep_for(own, 1ms * (1 << machine_.draw(3, 9)));
         if (call.verb == DiskCall::Verb::kRead && fiber == "loader" && choice % 3 == 0)
           sleep_for(own, 1ms * machine_.draw(0, 8));  // as long as a commit
@@ -140,9 +140,10 @@ class LoneNode {
         flushes.insert(flushes.end(), {{"SET", "s", "0"}, {"FLUSHDB"}});
       TRY(mixer_.write(client.caller, flushes));
     }
-    // Keys that no turn uses give files, merges and backups more than one step.
-    if (machine_.draw(0, 2) == 0) TRY(mixer_.write_idle_keys(client.caller));
     for (; count > 0; --count) {
+      // Keys that are seldom used give files, merges and backups more than one step.
+      if (machine_.draw(0, 5) == 0) TRY(mixer_.write_idle_keys(client.caller));
+      mixer_.may_delay_waiters = has_split_or_lock();
       TRY(mixer_.turn(client, machine_.draw(0, UINT32_MAX)));
       TRY(check_inside());
       if (mixer_.is_lost()) TRY(begin_anew(client.caller));
@@ -164,6 +165,15 @@ class LoneNode {
   }
 
  private:
+  bool has_split_or_lock() const {
+    if (server_ == nullptr) return false;
+    bool has_one = false;
+    for (const auto& [group, shard] : server_->map.map().shards()) has_one |= shard.operation.has_value();
+    for (const auto& [group, replica] : server_->replicas.all())
+      has_one |= !replica->machine().table().loans.locks.is_idle();
+    return has_one;
+  }
+
   Result<void> compare(const Mixer::Client& client) {
     Caller& caller = client.caller;
     if (!TRY(caller.call({"INFO", "consensus"}))

@@ -96,7 +96,7 @@ Result<void> Mixer::write(Caller& caller, const types::Commands& commands, const
 }
 
 Result<void> Mixer::write_idle_keys(Caller& caller) {
-  types::Commands writes{generator_.words_of("SELECT <database>")};
+  types::Commands writes{generator_.words_of("SELECT (<home>|<database>)")};
   for (uint64_t left = generator_.below(24); left > 0; --left)
     writes.push_back(generator_.words_of("SET <tag>idle<0..23> <value>|(DEL|INCR) <tag>idle<0..23>"));
   return write(caller, writes);
@@ -257,8 +257,9 @@ Result<void> Mixer::write_beside_waiters(const Client& client) {
   TRY(transact({select_home(), {"DEL", key}, generator_.words_of("SET <tag>short m0")}));
   const Scene scene = scene_of(client);
   is_lost_ = true;
-  TRY(scene.is_undisturbed() && generator_.below(2) == 0 ? wait_in_queue(scene, transact, key)
-                                                         : wait_beside_writes(scene, transact, key, draw_writes()));
+  TRY(scene.is_undisturbed() && !may_delay_waiters && generator_.below(2) == 0
+          ? wait_in_queue(scene, transact, key)
+          : wait_beside_writes(scene, transact, key, draw_writes()));
   is_lost_ = false;
   return {};
 }
@@ -268,8 +269,9 @@ Result<void> Mixer::write_beside_waiters(const Client& client) {
 Result<void> Mixer::write_beside_reader(const Client& client) {
   Caller reader = TRY(client.connect());
   types::Commands reads = generator_.draw(types::kReads);
+  if (generator_.below(2) == 0) reads = {select_home(), generator_.read_whole({}), generator_.read_whole({})};
   // These keys are seldom in memory, so the reader waits in the middle of its reads, and the writer does not.
-  reads.insert(reads.begin() + (std::ssize(reads) + 1) / 2, generator_.words_of("EXISTS {{<tag>idle<0..23>}}"));
+  reads.insert(reads.begin() + (std::ssize(reads) + 1) / 2, generator_.words_of("MGET <tag>any {{<tag>idle<0..23>}}"));
   const int64_t began_ms = judge_.now_ms();
   types::Model before = judge_.model;
   const bool is_transaction = generator_.below(2) == 0;

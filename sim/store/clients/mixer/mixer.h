@@ -65,6 +65,7 @@ class Mixer {
   Result<void> audit(const Client& client);
 
   std::optional<Feature> preferred;  // is used in every turn
+  bool may_delay_waiters = false;    // a split, barrier or abandoned lock may hold any waiter up
 
  private:
   struct Extras {

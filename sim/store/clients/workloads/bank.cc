@@ -49,6 +49,12 @@ class Bank final : public Workload {
     const uint64_t choice = turn.draw(32);
     if (choice < 4) return error_of(balances(caller, reading(transfer.bank)));
     if (choice < 8) return error_of(balances(caller, {"EVAL_RO", kBalancesLua, "1", transfer.bank}));
+    if (choice >= 26) {
+      std::vector<Words> reads;
+      for (const uint64_t account : {transfer.from, transfer.to, third_account(transfer)})
+        reads.push_back({"GET", transfer.bank + std::to_string(account)});
+      return check_total(TRY(caller.transact(reads)), transfer.bank);
+    }
     TRY(load_script(caller));
     if (choice == 8) return call_greedy_script(turn, caller, by_script(transfer, "greedy"));
     const Words command = by_script(transfer, "random");

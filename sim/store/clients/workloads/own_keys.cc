@@ -37,6 +37,9 @@ class OwnKeys final : public Workload {
 
   Result<void> audit(Turn& turn, Machines machines) override {
     Caller caller = TRY(turn.connect_to_one_of(machines));
+    // A node that is lost before its upgrade holds the version back.
+    if (!has_model_ && !caller.call({"FUNCTION", "LIST"}) && caller.last_reply().contains("needs cluster version"))
+      return {};
     const uint32_t other = machines[turn.draw(machines.size())];
     Mixer::Client client = client_of(turn, caller, [&] { return turn.connect(other); });
     client.is_at_rest = true;
