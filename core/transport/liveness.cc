@@ -9,6 +9,7 @@ namespace mneme::node {
 void Liveness::watch(NodeId node) {
   Neighbour& neighbour = neighbours_[node];
   neighbour.heard_at = env_.clock.now();
+  neighbour.ever_heard = false;  // a former neighbour may have died since
   neighbour.watched = true;
 }
 

@@ -2,6 +2,7 @@
 #include "core/service/probation.h"
 #include "core/shard/map.h"
 #include "core/transport/delay_meter.h"
+#include "core/transport/liveness.h"
 #include "core/transport/replacing.h"
 #include "tests/unit/node/cluster.h"
 
@@ -40,6 +41,23 @@ Duration time_to_serve(Cluster& cluster, uint64_t node) {
   REQUIRE(cluster.within(20, [&] { return cluster.ask(node, {"SET", "k", "w"}).text == "OK"; }));
   CHECK(cluster.ask(node, {"GET", "k"}).text == "w");
   return cluster.now() - begun;
+}
+
+TEST_CASE("a node that becomes a neighbour again counts as heard only when it sends something", "[sickness]") {
+  Cluster cluster(one_monitored_shard);
+  cluster.run([&] {
+    const Config config;
+    const NodeId peer(2);
+    Liveness liveness(cluster.env(), config);
+    liveness.watch(peer);
+    liveness.heard(peer);
+    liveness.ignore(peer);
+    cluster.sleep(2 * config.election_timeout);
+    liveness.watch(peer);
+    CHECK(!liveness.is_heard(peer));
+    liveness.heard(peer);
+    CHECK(liveness.is_heard(peer));
+  });
 }
 
 TEST_CASE("a leader whose syncs hang hands over, and is not ready until it has caught up", "[sickness]") {
