@@ -286,10 +286,10 @@ Result<void> Table::salvage(ByteView records, bool summary) {
         removed_[record.group] = record.generation;
     }
   }
-  if (summary) {
-    cached_ = nullptr;
-    std::erase_if(groups_, [&](const auto& group) { return !present.contains(group.first); });
-  }
+  // If the beginning of a replica is lost, its later records would bring back the one that was removed before it.
+  cached_ = nullptr;
+  std::erase_if(groups_, [&](const auto& group) { return removed(group.first) >= group.second.generation; });
+  if (summary) std::erase_if(groups_, [&](const auto& group) { return !present.contains(group.first); });
   return {};
 }
 

@@ -208,6 +208,17 @@ TEST_CASE("salvage() finds the origin of a split child behind a damaged cut, and
   CHECK(table.groups().at(child).entries.size() == 1);
 }
 
+TEST_CASE("salvage() does not bring back a removed replica if the beginning of the next one is lost", "[wal]") {
+  const GroupId group(2);
+  Bytes removal, vote;
+  encode_state(removal, {.type = RecordType::kRemoved, .group = group, .generation = 1, .has_generation = true});
+  encode_state(vote, {.type = RecordType::kHardState, .group = group, .hard_state = {.term = Term(5)}});
+  Table table;
+  REQUIRE(table.apply(removal, 1).has_value());
+  REQUIRE(table.salvage(vote, false).has_value());
+  CHECK(!table.groups().contains(group));
+}
+
 TEST_CASE("a split child that a repair has emptied needs the segment with its first entry", "[wal]") {
   const GroupId child(3);
   Bytes split, repair;
