@@ -88,16 +88,21 @@ struct Coordinator::Unit {
 
 // The loan is open while a fiber has a pointer to this object.
 struct Coordinator::OpenLoan {
-  OpenLoan(std::set<uint64_t>& all, const Loan::Context& context, const kv::LoanId& id, kv::Age age)
-      : all(all), loan(context, id, age) {
+  OpenLoan(fiber::Scheduler& scheduler, std::set<uint64_t>& all, const Loan::Context& context, const kv::LoanId& id,
+           kv::Age age)
+      : all(all), loan(context, id, age), closed(std::make_shared<fiber::Condition>(scheduler)) {
     all.insert(id.number);
   }
-  ~OpenLoan() { all.erase(loan.id().number); }
+  ~OpenLoan() {
+    all.erase(loan.id().number);
+    closed->notify_all();
+  }
   OpenLoan(const OpenLoan&) = delete;
   OpenLoan& operator=(const OpenLoan&) = delete;
 
   std::set<uint64_t>& all;
   Loan loan;
+  std::shared_ptr<fiber::Condition> closed;
   std::unique_ptr<KeyQueues::Place> large_turn;  // may be null
 };
 
@@ -150,12 +155,15 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) 
        ++counts.restarts) {
     std::shared_ptr<OpenLoan> open = open_loan(unit);
     const kv::LoanId id = open->loan.id();
+    const std::shared_ptr<fiber::Condition> closed = open->closed;
     const Ending ending = attempt(unit, std::exchange(open, nullptr));
     if (ending == Ending::kSettled || ending == Ending::kRefused) return ending == Ending::kSettled;
     // Without locks, so a shard that has no majority blocks no keys of others meanwhile.
     const Loan::Obstacle obstacle = std::exchange(unit.obstacle, {});
     if (obstacle.group && !calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys, unit.deadline)) break;
     if (ending == Ending::kRestartLater && !backoff.sleep(env_, unit.deadline)) break;
+    // Otherwise the next attempt could meet the locks of this one, and leave its own for the attempt after it.
+    closed->wait_until(env_.clock.timers(), unit.deadline, [&] { return !is_open(id); });
   }
   unit.settle(Outcome::kNotDone, "its keys could not be borrowed in time");
   return true;
@@ -176,7 +184,7 @@ std::shared_ptr<Coordinator::OpenLoan> Coordinator::open_loan(Unit& unit) {
   const auto round = news_.rounds.find(home);
   const kv::LoanId id{home, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
   const Loan::Context context{env_.tuning, env_.trace, news_, unit.is_large ? most_fetched_bytes() : large_bytes()};
-  auto open = std::make_shared<OpenLoan>(open_, context, id, unit.age);
+  auto open = std::make_shared<OpenLoan>(env_.scheduler, open_, context, id, unit.age);
   open->large_turn = std::move(turn);
   return open;
 }

@@ -1,5 +1,6 @@
 // Tests transactions over several slots: a cluster with one data shard executes them. A larger one borrows their keys,
 // or before cluster version 4 refuses each of them as a whole.
+#include "core/base/store_sites.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -138,6 +139,18 @@ TEST_CASE("EXEC is refused if memory has run out since its commands were queued"
           "EXECABORT Transaction discarded because of: OOM command not allowed when used memory > 'maxmemory'.");
     CHECK(cluster.ask(1, {"CONFIG", "SET", "maxmemory", "0"}).text == "OK");
     CHECK(cluster.ask(1, {"EXISTS", "k"}).integer == 0);
+  });
+}
+
+TEST_CASE("a command over shards does not keep meeting the locks of its own earlier attempts", "[node]") {
+  Cluster cluster([](Config& config) { config.request_timeout = 5s; });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    cluster.in_world([&] { cluster.machine(4).forced_sites().push_back(Site::kSlowLoan); });
+    for (int round = 0; round < 10; ++round) {
+      REQUIRE(cluster.ask(4, {"SUNIONSTORE", "a", "b", "c"}).kind == Reply::Kind::kInteger);
+      REQUIRE(cluster.ask(4, {"SUNIONSTORE", "d", "a", "b", "c"}).kind == Reply::Kind::kInteger);
+    }
   });
 }
 
