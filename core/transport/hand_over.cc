@@ -64,7 +64,9 @@ ReplicaId HandOver::transferee(const replica::Replica& replica) const {
   for (const ReplicaId voter : raft.memberships().now().voters) {
     if (!sickness_.reaches(voter.node()) || unfitness(voter) >= own) continue;
     if (!raft.can_take_over(voter, env_.tuning.caught_up_entries)) continue;
-    if (!best || unfitness(voter) < unfitness(best)) best = voter;
+    if (best && unfitness(voter) > unfitness(best)) continue;
+    // A voter with a shorter log may need a snapshot, which a sick disk cannot deliver.
+    if (!best || unfitness(voter) < unfitness(best) || raft.match_index(voter) > raft.match_index(best)) best = voter;
   }
   return best;
 }
