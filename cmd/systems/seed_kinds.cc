@@ -66,7 +66,7 @@ Result<void> overlay(sim::Options& options, const sim::Options& over, std::strin
 }
 
 Result<sim::Options> options_of(const SeedKind& kind, const sim::Fate& fate) {
-  const sim::Options own = TRY(options_of(kind.name));
+  sim::Options own = TRY(options_of(kind.name));
   if (!kind.is_mixed) return own;
   const auto one_of = [&](std::span<const std::string_view> scenarios) {
     return options_of(scenarios[fate.between(0, scenarios.size() - 1, sim::Choice::kSwarm, xxh3(scenarios[0]))]);

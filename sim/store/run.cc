@@ -106,6 +106,7 @@ class KvRun {
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
     oracle_.max_sessions = cluster_.tuning().max_sessions;
     oracle_.world_time = [this] { return world_.now(); };
+    oracle_.deferred_units = [this] { return world_.trace().times_reached(Probe::units_deferred); };
     oracle_.after_apply = [this](GroupId group, const raft::Entry& entry) {
       for (const PartPtr& part : parts_) part->applied(group, entry);
     };

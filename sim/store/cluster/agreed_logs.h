@@ -52,6 +52,7 @@ struct AgreedLogs {
     NodeId node = {};     // of that replica
     Term term = {};
     bool has_locks = false;  // the shard, after the entry
+    size_t deferred = 0;     // so many of its last units were beyond the entry's budget
   };
 
   LogEnds ends() const {

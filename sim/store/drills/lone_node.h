@@ -174,12 +174,21 @@ class LoneNode {
     return has_one;
   }
 
+  // Two interruptions at the same entry of a replay halt a replica for a while. An election follows.
+  void wait_for_halts(Env& env) const {
+    const auto is_halted = [](const auto& one) { return one.second->halt() != nullptr; };
+    while (server_ != nullptr && std::ranges::any_of(server_->replicas.all(), is_halted))
+      sleep_for(env, config_.election_timeout);
+  }
+
   Result<void> compare(const Mixer::Client& client) {
     Caller& caller = client.caller;
+    wait_for_halts(client.env);
     if (!TRY(caller.call({"INFO", "consensus"}))
              .text.contains(fmt::format("\ncluster_version:{}", config_.cluster_version)))
       return fail(ErrorCode::kUnavailable, "the node has not founded its cluster");
     TRY(caller.call({"PING"}));  // fails until the replicas are open
+    wait_for_halts(client.env);
     TRY(mixer_.catch_up(client));
     // After an upgrade, reads get the current replies from the shard's first entry on.
     if (mixer_.has_previous_version() && !has_previous_version()) TRY(caller.call({"DEL", "absent"}));

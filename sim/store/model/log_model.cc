@@ -49,6 +49,21 @@ Lifetime KvModel::lifetime(LogIndex at, std::string_view key) const {
   return version.expiry() > times_[at.value] ? version.life : Lifetime();
 }
 
+namespace {
+
+bool ends_unit(const kv::CommandMeta& meta) {
+  return !(meta.flags & kv::kInTransaction) || (meta.flags & kv::kLastOfTransaction);
+}
+
+size_t count_units(kv::BatchReader reader) {
+  size_t units = 0;
+  kv::CommandMeta meta;
+  for (std::vector<std::string_view> args; reader.next(meta, args);) units += ends_unit(meta) ? 1 : 0;
+  return units;
+}
+
+}  // namespace
+
 const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_view payload, const Times& times) {
   CHECK(index == last_.next());
   answers_.clear();
@@ -72,13 +87,14 @@ const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_v
   kv::CommandMeta meta;
   std::vector<Command> unit(1);
   std::vector<uint8_t> databases;
-  while (reader->next(meta, unit.back())) {
+  for (size_t units_left = count_units(*reader); reader->next(meta, unit.back());) {
     databases.push_back(meta.database);
     if (meta.flags & kv::kNextClient) defers_client_ = false;
-    if ((meta.flags & kv::kInTransaction) && !(meta.flags & kv::kLastOfTransaction)) {
+    if (!ends_unit(meta)) {
       unit.emplace_back();
       continue;
     }
+    if (units_left-- <= times.deferred) defers_client_ = true;
     apply_unit(unit, databases, meta, times);
     databases.clear();
     unit.assign(1, {});

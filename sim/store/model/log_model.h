@@ -46,6 +46,7 @@ class KvModel {
     WorldTime applied = 0;          // by the first replica that applied the entry
     std::vector<WorldTime> called;  // by position: when the client called the command; 0 or missing: not known
     bool has_locks = false;         // the shard has lent keys, which the model does not follow
+    size_t deferred = 0;            // the last units, for their cost, which the model does not compute
   };
   // A key with a time to live that expired or was found. `at`: when its expiry was applied, or when the client called
   // the command that found it.

@@ -133,8 +133,10 @@ class LogJudge {
           return Finding{"time to live", *wrong};
       }
       const kv::Origin origin = reader->header().origin;
-      KvModel::Times times{
-          .applied = entry.at, .called = std::vector<WorldTime>(reader->commands()), .has_locks = entry.has_locks};
+      KvModel::Times times{.applied = entry.at,
+                           .called = std::vector<WorldTime>(reader->commands()),
+                           .has_locks = entry.has_locks,
+                           .deferred = entry.deferred};
       for (size_t position = 0; position < times.called.size(); ++position)
         if (auto found = asked_.find(command_id(origin, position)); found != asked_.end())
           times.called[position] = records_[found->second].called;

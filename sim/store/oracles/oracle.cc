@@ -184,6 +184,8 @@ void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64
 
 void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, uint64_t digest) {
   const NotCounted not_counted;
+  // No other replica runs between the first deferred unit and the end of its entry.
+  const uint64_t deferred = deferred_units() - std::exchange(seen_deferred_, deferred_units());
   const raft::Entry entry = logs_.joined(group, logged);
   if (auto wrong = shape_.applied(group, entry)) violate(group, "shape", *wrong);
   if (!violated_) return;
@@ -196,6 +198,7 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
     // A copy, so that the node's memory is free when the node drops the entry.
     auto payload = entry.payload ? std::make_shared<const std::string>(*entry.payload) : nullptr;
     slot = {true, entry.kind, std::move(payload), known == 0 ? digest : known, world_time(), node, entry.term};
+    slot.deferred = deferred;
     if (const auto replica = replicas_[{node, group}].lock()) {
       const kv::Table& table = replica->machine().table();
       slot.has_locks = !table.loans.locks.all().empty();

@@ -75,6 +75,8 @@ class KvOracle final : public KvReplicas {
 
   // Returns the world's time, by which times to live are judged. Set before the first node starts.
   std::function<WorldTime()> world_time = [] { return WorldTime(0); };
+  // Returns how many units all replicas have deferred for the budgets of their entries.
+  std::function<uint64_t()> deferred_units = [] { return uint64_t{0}; };
   KvLifetimes& lifetimes() { return lifetimes_; }
 
   void stopped(NodeId node) override;
@@ -121,6 +123,7 @@ class KvOracle final : public KvReplicas {
   KvShape shape_;
   KvLifetimes lifetimes_;
   CommitSpec commit_spec_;
+  uint64_t seen_deferred_ = 0;  // deferred_units() after the last entry of any replica
   bool found_ = false;
   std::map<GroupId, Group> groups_;
   std::map<std::pair<NodeId, GroupId>, std::weak_ptr<const replica::Replica>> replicas_;  // the last of each

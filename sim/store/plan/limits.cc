@@ -167,7 +167,8 @@ Tuning tuning_of(const Options& options) {
        {&Tuning::script_work, &Tuning::unsent_bytes, &Tuning::all_unsent_bytes, &Tuning::batch_reply_bytes,
         &Tuning::loading_bytes, &Tuning::unsealed_bytes, &Tuning::turn_work, &Tuning::slow_work, &Tuning::spill_bytes,
         &Tuning::compiled_script_bytes, &Tuning::peer_queue_bytes, &Tuning::forward_piece_bytes,
-        &Tuning::long_request_bytes, &Tuning::backlog_bytes, &Tuning::kept_reply_bytes, &Tuning::whole_string_bytes})
+        &Tuning::long_request_bytes, &Tuning::backlog_bytes, &Tuning::kept_reply_bytes, &Tuning::whole_string_bytes,
+        &Tuning::read_ahead_bytes})
     tuning.*limit = std::min(tuning.*limit, Tuning().*limit / static_cast<size_t>(options[KvOption::scale]));
   // The model of the logs cannot follow the keys of plain clients through a loan. Their transactions meet a limit
   // instead, once a split has divided their keys.
