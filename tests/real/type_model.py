@@ -38,7 +38,7 @@ def test(binary, arguments):
         return "redis-server not found (apt install redis-server)"
     address = ("127.0.0.1", port)
     with socket.create_connection(address) as connection, socket.create_connection(address) as subscriber:
-        subscriber.sendall(b"CONFIG SET notify-keyspace-events KAn\r\nPSUBSCRIBE *\r\n")
+        subscriber.sendall(b"CONFIG SET notify-keyspace-events KAn\r\nPSUBSCRIBE __key*\r\n")
         with subscriber.makefile("rb") as replies:
             harness.require(b":1\r\n" in replies, "the subscription begins")
         code = subprocess.run(command, stdin=connection, pass_fds=[subscriber.fileno()],

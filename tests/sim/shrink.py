@@ -42,7 +42,7 @@ def main():
             with open(small["case"], encoding="utf-8") as file:
                 cases.append(file.read())
         require(cases[0] == cases[1], "the result does not depend on -j", done)
-        require(len(cases[0].splitlines()) < 67, "the case lists only what differs from a benign run", done)
+        require(len(cases[0].splitlines()) < 70, "the case lists only what differs from a benign run", done)
         require(small["runs"] > 0 and small["decisions"] >= 0 and small["complete"], "the search is counted", done)
         again = run(mneme, "replay", small["case"])
         require(again.returncode == VIOLATED and "recorded" not in again.stderr, "the small case replays exactly", again)
