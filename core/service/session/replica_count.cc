@@ -38,7 +38,7 @@ std::vector<const shard::Shard*> written_shards(const shard::Map& map, uint64_t 
   const auto is_written = [&](shard::SlotRange range) {
     const uint64_t bits =
         UINT64_MAX << range.begin / kSlotsPerBit & UINT64_MAX >> (63 - (range.end - 1U) / kSlotsPerBit);
-    return (bits & std::max<uint64_t>(written_slots, 1)) != 0;
+    return written_slots == 0 ? range.begin == 0 : (bits & written_slots) != 0;
   };
   std::vector<const shard::Shard*> shards;
   for (const auto& [group, shard] : map.shards())
