@@ -82,7 +82,8 @@ void KvDamage::damage(uint32_t n, const std::string& path) {
   } else {
     disk.damaged = true;
   }
-  // A young node may have lost all its files.
+  // A young node may have lost all its files. The only founder of a cluster that has not begun just starts again.
+  if (n == 1 && nodes_.founders() == 1 && !replicas_.shape().map().cluster()) return;
   const DiskState& files = world_.machine(n).disk();
   auto exists = [&](const char* name) { return files.contains(name); };
   if (std::ranges::none_of(std::array{"identity", "identity-copy", "map"}, exists) && files.contents("wal").files == 0)

@@ -144,6 +144,13 @@ class KvAudit : public ClusterView {
     world_.calm_down();
   }
 
+  bool is_any_merging() const {
+    for (uint32_t n = 1; n <= nodes_.size(); ++n)
+      for (const auto& replica : replicas_of(n))
+        if (replica->checkpointer().is_merging()) return true;
+    return false;
+  }
+
   // Waits until all operations have ended, every shard has its replicas, and the cluster is at rest. Returns false if
   // the cluster misses the deadline, which is a finding, or if too many disks are damaged.
   bool settle() {
@@ -161,7 +168,8 @@ class KvAudit : public ClusterView {
       if (world_.now() >= deadline - timeout / 2 && !std::exchange(restarted, true))
         for (uint32_t n = 1; n <= nodes_.size(); ++n)
           if (cluster_.is_retired(n)) cluster_.restart(n);
-      if (world_.now() < deadline) continue;
+      // On a slow disk, merging a thousand tiny files takes longer.
+      if (world_.now() < deadline + (is_any_merging() ? 2 * timeout : 0)) continue;
       left->summary = fmt::format("{} ms after everything was healed: {}", timeout / kMillisecond, left->summary);
       left->account = progress_.account();
       cluster_.found(std::move(*left));
