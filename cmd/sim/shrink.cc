@@ -133,6 +133,11 @@ int run_shrink(const ShrinkFlags& flags, const Harness& harness) {
                   {"cpu_s", done->cpu_s}});
     return interrupted ? kInterrupted : kViolated;
   }
+  if (run->outcome.result.verdict == sim::RunVerdict::kPassed)
+    return complain(
+        kViolated,
+        printable(done->path) +
+            " fails only in some of its runs; look for a use of freed or uninitialised memory with a sanitizer");
   pool.begin("leaving out each fault and operation", end);
   const sim::Necessity notes = sim::find_necessity(sim::Draft(shrunk.recipe), run->outcome.result, std::ref(pool));
   show_progress("");

@@ -154,7 +154,8 @@ class LoneNode {
   // A wrong sum, a stale record or an entry that has come back may never reach a reply.
   Result<void> check_inside() const {
     if (server_ == nullptr) return {};
-    if (const auto wrong = recount(*server_, /*is_at_rest=*/false).finding) return corrupt("{}", wrong->summary);
+    if (const auto wrong = recount(*server_, /*is_at_rest=*/false).finding)
+      return corrupt("{}\n{}", wrong->summary, mixer_.last_writes());
     Machine& machine = *machine_.world().find_machine(machine_.name());
     for (const auto& [group, replica] : server_->replicas.all()) {
       if (replica->machine().waiting()) continue;

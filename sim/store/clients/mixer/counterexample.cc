@@ -103,18 +103,20 @@ std::string with_short_keys(std::string text, std::string_view tag) {
 }
 
 std::string as_script(const SentCommands& commands, const std::string& last_reply) {
-  std::string lines;
+  // No time passes in a transaction, so a time to live is exact.
+  const bool is_atomic = commands.back().words[0].ends_with("TTL") && commands[0].at_ms == commands.back().at_ms;
+  std::string lines = is_atomic ? "  MULTI -> +OK\n" : "";
   int64_t database = 0;
   for (int64_t ms = commands[0].at_ms; const SentCommand& command : commands) {
     if (command.at_ms > ms) lines += fmt::format("  sleep {}\n", command.at_ms - std::exchange(ms, command.at_ms));
     if (std::exchange(database, command.database) != command.database)
-      lines += fmt::format("  SELECT {} -> +OK\n", database);
+      lines += fmt::format("  SELECT {} -> {}\n", database, is_atomic ? "..." : "+OK");
     lines += ' ';
     for (const std::string& word : command.words)
       lines += word.empty() ? " ''" : ' ' + escaped(word, types::kSignsOfScripts);
-    lines += fmt::format(" -> {}\n", &command == &commands.back() ? last_reply : "...");
+    lines += fmt::format(" -> {}\n", &command == &commands.back() && !is_atomic ? last_reply : "...");
   }
-  return lines;
+  return is_atomic ? fmt::format("{}  EXEC -> [...{}]\n", lines, last_reply) : lines;
 }
 
 types::Set keys_in(const types::Words& words, std::string_view tag) {

@@ -55,6 +55,7 @@ class Mixer {
   bool has_previous_version() const { return generator_.server().release != types::kCurrent; }
   // True if the state of the keys cannot be known any more.
   bool is_lost() const { return is_lost_ || judge_.is_blind(); }
+  std::string last_writes() const { return judge_.last_writes(); }  // several lines, for a failure
   // Must succeed after an error, and unless alone, before each other call. kUnavailable: a key has not expired yet.
   Result<void> catch_up(const Client& client);
   Result<void> turn(const Client& client, uint64_t bits);

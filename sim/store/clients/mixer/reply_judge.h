@@ -34,6 +34,7 @@ class ReplyJudge {
   bool is_blind() const { return is_blind_; }
   void set_release(types::Release release);
   std::string history_of(const std::string& key) const { return history_of_keys(sent_, tag_, {key}); }
+  std::string last_writes() const { return history_of_keys(sent_, tag_, {}); }
 
   types::Model model;
 
