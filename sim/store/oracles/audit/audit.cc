@@ -156,6 +156,7 @@ class KvAudit : public ClusterView {
   bool settle() {
     const WorldTime timeout = (options_[WorldOption::heal_timeout] + 3 * options_[KvOption::lost_after]) * kMillisecond;
     bool restarted = false;
+    bool was_merging = false;  // just before the deadline
     for (const WorldTime deadline = world_.now() + timeout; !cluster_.has_finding;
          world_.sleep_for(97 * kMillisecond)) {
       if (!progress_.must_progress()) {
@@ -169,7 +170,8 @@ class KvAudit : public ClusterView {
         for (uint32_t n = 1; n <= nodes_.size(); ++n)
           if (cluster_.is_retired(n)) cluster_.restart(n);
       // On a slow disk, merging a thousand tiny files takes longer.
-      if (world_.now() < deadline + (is_any_merging() ? 2 * timeout : 0)) continue;
+      if (world_.now() < deadline) was_merging = is_any_merging();
+      if (world_.now() < deadline + (was_merging ? 2 * timeout : 0)) continue;
       left->summary = fmt::format("{} ms after everything was healed: {}", timeout / kMillisecond, left->summary);
       left->account = progress_.account();
       cluster_.found(std::move(*left));
