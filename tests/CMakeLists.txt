@@ -144,7 +144,7 @@ add_test(NAME core_imports
 # Builds of different compilers and optimisation levels must give the same trace hashes for the same seeds. One of
 # them has the sanitizers.
 add_test(NAME same_everywhere
-         COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/same_everywhere.py 1..12 ${CMAKE_SOURCE_DIR}/build/release/mneme
+         COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/same_everywhere.py 1..20 ${CMAKE_SOURCE_DIR}/build/release/mneme
                  ${CMAKE_SOURCE_DIR}/build/clang/mneme ${CMAKE_SOURCE_DIR}/build/coverage/mneme)
 # Runs seeds of all scenarios. Each seed runs again in a process with another memory layout and a poisoning allocator,
 # and must give the same trace hash.

@@ -97,9 +97,9 @@ TEST_CASE("a command that the model does not know fails the run, if the model fo
   for (const char* key : {"k7", "model:list"}) {
     Story story;
     story.executed(1);
-    story.append({"PFADD", "another key"}, {});
+    story.append({"DUMP", "another key"}, {});
     CHECK(story.property() == "");
-    story.append({"PFADD", key}, {});
+    story.append({"DUMP", key}, {});
     CHECK(story.property() == "model");
   }
 }

@@ -119,7 +119,7 @@ TEST_CASE("the model knows the distance between opposite places of the Earth", "
 
 TEST_CASE("the seeds that tests/sim/same_everywhere.py compares between compilers run scripts", "[workloads]") {
   size_t operations = 0;
-  for (uint64_t seed = 1; seed <= 12; ++seed) {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
     const Plan plan = make_plan(Fate(seed), KvOptions().expand(Fate(seed)).value(), {}).value();
     for (const PlannedClient& client : plan.clients)
       if (std::ranges::count(client.features, ClientStyle::kBank) > 0)

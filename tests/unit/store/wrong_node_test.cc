@@ -21,11 +21,15 @@ constexpr uint32_t kMachines[] = {1};
 constexpr const char* kEmptyBank = "*3\r\n$-1\r\n$-1\r\n$-1\r\n";
 
 void answer(env::Stream& stream, const Replies& replies) {
+  std::string nulls;  // one for each command since MULTI; the reply of EXEC unless `replies` has one
   for (std::string buffer; env::read_more(stream, buffer).value_or(0) > 0;)
     while (const auto length = protocol::reply_length(buffer)) {  // a request has the form of a reply
-      const auto reply = replies.find(protocol::parse_reply(buffer.substr(0, *length))->elements[0].text);
+      const std::string name = protocol::parse_reply(buffer.substr(0, *length))->elements[0].text;
       buffer.erase(0, *length);
-      if (!stream.write(as_bytes(reply == replies.end() ? "+OK\r\n" : reply->second))) return;
+      const std::string usual = name == "EXEC" ? fmt::format("*{}\r\n{}", nulls.size() / 5, nulls) : "+OK\r\n";
+      if (!stream.write(as_bytes(replies.contains(name) ? replies.at(name) : usual))) return;
+      nulls += "$-1\r\n";
+      if (name == "MULTI") nulls.clear();
     }
 }
 
@@ -71,6 +75,7 @@ TEST_CASE("a wrong total, an ignored WATCH, a forgotten script and a greedy one 
 
   Replies replies{{"MGET", kEmptyBank}, {"EVAL_RO", kEmptyBank}, {"EXEC", "*2\r\n:0\r\n+OK\r\n"}};
   CHECK(first_error(replies, attend).contains("ignores a write"));
+  replies.erase("EXEC");
   CHECK(first_error(replies, act).contains("without an error"));
   replies["EVALSHA"] = "-NOSCRIPT No matching script.\r\n";
   CHECK(first_error(replies, act).contains("no fault explains EVALSHA"));
