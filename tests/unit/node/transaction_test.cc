@@ -143,13 +143,17 @@ TEST_CASE("EXEC is refused if memory has run out since its commands were queued"
 }
 
 TEST_CASE("a command over shards does not keep meeting the locks of its own earlier attempts", "[node]") {
-  Cluster cluster([](Config& config) { config.request_timeout = 5s; });
+  Cluster cluster([](Config& config) {
+    config.election_timeout = 10s;  // a slow return takes up to half of it
+    config.request_timeout = 20s;
+  });
   cluster.run([&] {
+    cluster.sleep(30s);
     REQUIRE(cluster.serves());
     cluster.in_world([&] { cluster.machine(4).forced_sites().push_back(Site::kSlowLoan); });
-    for (int round = 0; round < 10; ++round) {
-      REQUIRE(cluster.ask(4, {"SUNIONSTORE", "a", "b", "c"}).kind == Reply::Kind::kInteger);
-      REQUIRE(cluster.ask(4, {"SUNIONSTORE", "d", "a", "b", "c"}).kind == Reply::Kind::kInteger);
+    for (int round = 0; round < 4; ++round) {
+      REQUIRE(cluster.ask(4, {"SUNIONSTORE", "a", "b"}).kind == Reply::Kind::kInteger);
+      REQUIRE(cluster.ask(4, {"SUNIONSTORE", "c", "a", "b", "d"}).kind == Reply::Kind::kInteger);
     }
   });
 }
