@@ -65,8 +65,7 @@ guest::Command command_of(const node::Config& config, std::string_view io) {
       std::max(config.lost_after, 5 * config.election_timeout) / 1ms, mib(config.segment_bytes),
       mib(config.checkpoint_log_bytes), fmt::join(probes, ","));
   if (!members.empty()) line += fmt::format(" --cluster {}", fmt::join(members, ","));
-  if (config.cluster_version < node::kClusterVersion)
-    line += fmt::format(" --cluster-version {}", config.cluster_version);
+  if (config.cluster_version < kClusterVersion) line += fmt::format(" --cluster-version {}", config.cluster_version);
   if (!config.balance) line += " --no-balance";
   // `mneme node` refuses a lease that ends before the next heartbeat.
   if (config.lease / 1ms * (1'000'000 - config.drift_ppm) / 1000 > config.heartbeat_interval / 1us)

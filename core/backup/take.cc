@@ -114,7 +114,7 @@ Result<void> Copier::commit(Catalogue& catalogue) {
 
 // The backup is complete anyway, so a failure is only a warning.
 void Copier::tell_cluster(Instant begun) {
-  if (!has_seen_loans_ && cluster_.map().cluster_version() < shard::kVersionWithNoteBackup) return;
+  if (!has_seen_loans_ && !cluster_.map().rules().backup_times) return;
   if (const auto told = cluster_.call({"MNEME.BACKUP", "DONE", fmt::to_string((env_.clock.now() - begun) / 1ms)});
       !told)
     progress_.warn("the backup is complete, but the cluster does not know that: " + told.error().message);
@@ -154,7 +154,7 @@ Result<void> Copier::blame(uint16_t slot, NodeId node, Result<void> result) {
 
 // Copies all shards, or in a cluster that cannot pause the next one.
 Result<void> Copier::advance() {
-  const bool can_pause = has_seen_loans_ || cluster_.map().cluster_version() >= kv::kVersionWithLoans;
+  const bool can_pause = has_seen_loans_ || cluster_.map().rules().cross_shard_transactions;
   if (can_pause && !taken_.catalogue.shards.empty()) {  // the cluster was upgraded meanwhile
     taken_.catalogue.shards.clear();
     missing_ = shard::SlotSet::all();

@@ -8,6 +8,7 @@
 
 #include "core/base/ids.h"
 #include "core/base/limits.h"
+#include "core/base/rules.h"
 #include "core/base/time.h"
 #include "core/env/network.h"
 #include "core/shard/slot_rules.h"
@@ -64,17 +65,6 @@ struct ProcessUsage {
   size_t resident_bytes = 0;
   size_t peak_resident_bytes = 0;
 };
-
-// The highest cluster version that this release supports. A release that adds commands or formats which all replicas
-// must know raises it, and uses them only when the shard map has that version. The leader of the meta group raises the
-// map's version when all nodes support a higher one, so a cluster is upgraded node by node.
-//
-// Version 2 has the commands with kv::kVersion2, databases other than 0, and the frames from kForwardInTerm on.
-// Version 3 has the commands with kv::kVersion3, and users.
-// Version 4 has batches of format 3, whose units have a budget (core/kv/meter.h); paged values; staging; the
-// commands with kv::kVersion4; loans and placement rules; and the replies of Valkey 9.1.
-// Version 5 runs scripts on a full disk (kv::kOnFullDisk), and its nodes tell each other their Sentinel ports.
-inline constexpr uint32_t kClusterVersion = 5;
 
 struct Config {
   NodeId id{1};

@@ -69,7 +69,7 @@ bool may_follow(const CommandMeta* before, const CommandMeta& meta) {
 
 BatchBuilder::BatchBuilder(const BatchHeader& header) {
   Writer out(payload_);
-  const uint8_t version = header.cluster_version >= kVersionWithBudgets ? kBatchVersion : 2;
+  const uint8_t version = header.rules().unit_budgets ? kBatchVersion : 2;
   const bool has_audience = version >= 3 && !header.audience.empty();
   out.u8(version);
   out.u8((has_audience ? kHasAudience : 0) | (version >= 3 && header.limits.is_cached ? kIsCached : 0));
@@ -178,14 +178,14 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
     reader.header_.limits.is_cached = (flags & kIsCached) != 0;
   }
   if (flags & kHasAudience) reader.header_.audience = in.blob();
-  const bool has_right_format = (version >= 3) == (reader.header_.cluster_version >= kVersionWithBudgets);
+  const bool has_right_format = (version >= 3) == (reader.header_.rules().unit_budgets);
   if (!in.ok() || reserved != 0 || !has_right_format || (version == 1 && reader.header_.limits.collection_kib != 0))
     return fail(ErrorCode::kCorrupt, "log entry's batch header is damaged");
 
   ((flags & kIsPart) != 0 ? reader.part_ : reader.rest_) = as_text(in.raw(in.remaining()));
   std::string_view rest = reader.rest_;
   CommandMeta before;
-  const int known_flags = kKnownFlags | (reader.header_.cluster_version >= kVersionWithDraining ? kOnFullDisk : 0);
+  const int known_flags = kKnownFlags | (reader.header_.rules().scripts_on_full_disk ? kOnFullDisk : 0);
   for (uint32_t i = 0; i < reader.commands_; ++i) {
     size_t size = command_size(rest);
     if (size == 0) return fail(ErrorCode::kCorrupt, fmt::format("log entry's command {} is damaged", i));

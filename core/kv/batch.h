@@ -61,17 +61,16 @@
 #include "core/base/bytes.h"
 #include "core/base/error.h"
 #include "core/base/ids.h"
+#include "core/base/rules.h"
 #include "core/kv/text.h"
 
 namespace mneme::kv {
 
 inline constexpr uint8_t kBatchVersion = 3;
-inline constexpr uint32_t kVersionWithDatabases = 2;  // a cluster version
-inline constexpr uint32_t kVersionWithBudgets = 4;    // the same
-inline constexpr uint32_t kVersionWithPages = 4;      // the same
-inline constexpr uint32_t kVersionWithDraining = 5;   // the same
-inline constexpr size_t kBatchHeaderBytes = 72;       // at most
-inline constexpr size_t kBatchCommandBytes = 32;      // of a command, without its arguments
+// The lowest cluster version that a new batch names.
+inline constexpr uint32_t kLeastVersionInBatch = first_version_with(&Rules::databases);
+inline constexpr size_t kBatchHeaderBytes = 72;   // at most
+inline constexpr size_t kBatchCommandBytes = 32;  // of a command, without its arguments
 
 // Identifies the call that waits for a batch's replies. All fields are 0 in batches that no client waits for.
 struct Origin {
@@ -85,7 +84,7 @@ struct Origin {
 // The limits that a leader stamps on an entry, so that all replicas refuse the same commands. 0: no limit.
 struct EntryLimits {
   uint32_t collection_kib = 0;
-  uint32_t unit_kilowork = 0;  // from here on: only from kVersionWithBudgets on
+  uint32_t unit_kilowork = 0;  // from here on: only with Rules::unit_budgets
   uint32_t unit_kib = 0;
   bool is_cached = false;  // see StateMachine::has_cached()
 
@@ -94,14 +93,15 @@ struct EntryLimits {
 
 // The header fields, as in the format above.
 struct BatchHeader {
-  uint32_t cluster_version = kVersionWithDatabases;
+  uint32_t cluster_version = kLeastVersionInBatch;
   Epoch epoch;
   int64_t log_time_ms = 0;
   int64_t wall_time_ms = 0;
   Origin origin;
   EntryLimits limits;
-  std::string_view audience;  // only from kVersionWithBudgets on; a view, like the arguments
+  std::string_view audience;  // only with Rules::unit_budgets; a view, like the arguments
 
+  const Rules& rules() const { return rules_of(cluster_version); }
   bool operator==(const BatchHeader&) const = default;
 };
 

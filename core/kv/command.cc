@@ -191,7 +191,7 @@ bool has_short_reply(const CommandSpec& spec, Args args) {
 }
 
 uint32_t needed_version(const CommandSpec& spec, Args args) {
-  const uint32_t of_command = spec.is(kVersion4) ? 4 : spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
+  const uint32_t of_command = version_of_command(spec);
   return spec.traits.find_version == nullptr ? of_command : std::max(of_command, spec.traits.find_version(args));
 }
 

@@ -249,6 +249,10 @@ uint32_t version_4_if(Args args) {
 
 // The lowest cluster version in which a client may send the command.
 [[nodiscard]] uint32_t needed_version(const CommandSpec& spec, Args args);
+// The same without regard to its options.
+[[nodiscard]] inline uint32_t version_of_command(const CommandSpec& spec) {
+  return spec.is(kVersion4) ? 4 : spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
+}
 
 // True if the reply has no stored values, so the size of the command bounds it.
 [[nodiscard]] bool has_short_reply(const CommandSpec& spec, Args args);

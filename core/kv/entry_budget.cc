@@ -6,7 +6,7 @@ namespace mneme::kv {
 
 EntryBudget::EntryBudget(const BatchHeader& header, const Table& table)
     : table_(&table), loading_before_entry_(table.loading_work), loading_before_unit_(table.loading_work) {
-  if (header.cluster_version < kVersionWithBudgets) return;
+  if (!header.rules().unit_budgets) return;
   const EntryLimits& stamped = header.limits;
   if (stamped.unit_kib != 0) unit_.bytes = stamped.unit_kib * limits::kKiB;
   if (stamped.unit_kilowork != 0) unit_.work = uint64_t{stamped.unit_kilowork} * 1000;

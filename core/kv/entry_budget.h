@@ -8,7 +8,7 @@
 // The budget is used up after Tuning::entry_work. It also is once the units have used several long values that take an
 // eighth of the memory: the cache may not hold them all, and then each further unit loads one of them again. That would
 // cut every pipeline over two large collections into pieces, so it is all of the memory if the leader had the values in
-// its cache. All replicas decide alike. Entries before kVersionWithBudgets have no limits.
+// its cache. All replicas decide alike. Entries without Rules::unit_budgets have no limits.
 //
 // Followers skip reads, so reads cannot be deferred. Instead all reads of an entry, with their loading, share the
 // budget of one unit.

@@ -37,6 +37,7 @@ inline constexpr std::string_view kDeferred = "TRYAGAIN not executed, because ea
 inline constexpr std::string_view kOverBudget = "ERR command exceeded the limit of ";
 inline constexpr std::string_view kPatternTooSlow = "ERR pattern exceeds 256 steps for each byte; use a shorter one";
 inline constexpr std::string_view kNotInTransaction = "ERR Command not allowed inside a transaction";
+inline constexpr std::string_view kNotFromScript = "ERR This Redis command is not allowed from script";
 inline constexpr std::string_view kCrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
 inline constexpr std::string_view kNotServed = "CLUSTERDOWN Hash slot not served";
 

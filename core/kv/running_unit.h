@@ -27,6 +27,7 @@ class RunningUnit {
   RunningUnit(Table& table, ScriptTable& scripts, std::shared_ptr<Demand>& demand)
       : table(table), scripts(scripts), demand_(demand) {}
 
+  const Rules& rules() const { return *table.rules; }
   void begin_entry() { overruns = committed_overruns_ = 0; }
   // `position`: in the batch. `pick`: a random number that is the same in each attempt and on all replicas.
   void begin_command(uint8_t database, size_t position, uint64_t pick);
@@ -36,8 +37,8 @@ class RunningUnit {
   std::vector<Publication> take_publications() { return std::exchange(publications_, {}); }
   // True if the unit may end with Obstacle::Cause::kForeign.
   bool may_borrow() const;
-  // The log time in microseconds that TIME shows to the current script. From kVersionWithBudgets on, each script that
-  // asks gets a later one than all before it.
+  // The log time in microseconds that TIME shows to the current script. With Rules::distinct_script_times, each script
+  // that asks gets a later one than all before it.
   int64_t script_time_us();
 
   // If true, the replies since the first missing piece are wrong, or absent.
@@ -58,7 +59,6 @@ class RunningUnit {
 
   Table& table;
   ScriptTable& scripts;
-  uint32_t cluster_version = 0;      // of the entry
   std::string_view audience;         // of the entry; see audience.h
   std::string_view permissions;      // of the current command; see CommandMeta
   bool is_on_full_disk = false;      // the current command has the flag kOnFullDisk

@@ -3,6 +3,7 @@
 #include "core/base/text.h"
 #include "core/kv/audience.h"
 #include "core/kv/commands/databases.h"
+#include "core/kv/commands/old_script_errors.h"
 #include "core/kv/commands/streams/read_arguments.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/work.h"
@@ -14,36 +15,14 @@ using namespace protocol;
 
 namespace {
 
-constexpr std::string_view kNotFromScript = "ERR This Redis command is not allowed from script";
-constexpr std::string_view kUnknownInScript = "ERR Unknown Redis command called from script";
-constexpr std::string_view kWrongArityInScript = "ERR Wrong number of args calling Redis command from script";
-
 // Commands of connections. Their replies would differ between replicas, or they have no meaning in a script.
 constexpr std::string_view kOfConnections[] = {
     "auth",  "client",     "cluster",   "command",      "config",      "discard",      "exec", "function",
     "hello", "info",       "multi",     "psubscribe",   "pubsub",      "punsubscribe", "quit", "reset",
     "role",  "ssubscribe", "subscribe", "sunsubscribe", "unsubscribe", "unwatch",      "wait", "watch"};
-constexpr std::string_view kOfConnectionsInVersion3[] = {"acl", "latency", "slowlog"};
-constexpr std::string_view kOfConnectionsInVersion4[] = {"bgrewriteaof", "bgsave", "commandlog", "lastsave",
-                                                         "monitor",      "save",   "sentinel",   "waitaof"};
-
-// The error with which cluster version 3 refuses a command that version 4 treats otherwise; empty: there is none.
-std::string_view error_of_version_3(Args args) {
-  const auto is_any = [&](std::initializer_list<std::string_view> names) {
-    return std::ranges::any_of(names, [&](std::string_view name) { return equals_ignoring_case(args[0], name); });
-  };
-  const CommandSpec* spec = store_commands().find(args[0]);
-  if (spec != nullptr && spec->group == "geo")
-    return "ERR there are no geo commands; compute geohashes in the client, and keep them in a sorted set";
-  if (is_any({"fcall", "fcall_ro"})) return "ERR there are no functions; use EVAL, or SCRIPT LOAD and EVALSHA";
-  if (is_any({"waitaof"}))
-    return "ERR waiting for replicas is not supported: every acknowledged write is already durable on a majority";
-  if (is_any({"function"})) return kNotFromScript;
-  if (is_any({"zrank", "zrevrank"}) && args.size() > 3) return kWrongArityInScript;
-  const bool shows_script = is_any({"script"}) && args.size() > 1 && equals_ignoring_case(args[1], "show");
-  const bool is_new = shows_script || is_any({"psync", "sync", "replconf"}) || (spec != nullptr && spec->is(kVersion4));
-  return is_new ? kUnknownInScript : std::string_view();
-}
+constexpr std::string_view kOfConnectionsWithUsers[] = {"acl", "latency", "slowlog"};
+constexpr std::string_view kOfConnectionsInValkey[] = {"bgrewriteaof", "bgsave", "commandlog", "lastsave",
+                                                       "monitor",      "save",   "sentinel",   "waitaof"};
 
 void time_in_script(Args /*args*/, RunningUnit& unit, std::string& out) {
   const int64_t us = unit.script_time_us() + unit.table.wall_minus_log_ms() * 1000;
@@ -120,8 +99,7 @@ bool ScriptHost::is_over_budget() const {
 
 bool ScriptHost::has_run_too_long() const {
   const Table& table = unit_.table;
-  return unit_.cluster_version >= kVersionWithBudgets &&
-         table.meter.work() - work_before_ > table.tuning->script_total_work;
+  return unit_.rules().unit_budgets && table.meter.work() - work_before_ > table.tuning->script_total_work;
 }
 
 bool ScriptHost::spend(uint64_t lua_work) {
@@ -160,7 +138,7 @@ void ScriptHost::execute(Args args, std::string& reply) {
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
   if (meets_obstacle(*spec, args)) return;
-  if (unit_.cluster_version < 4 && spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
+  if (!unit_.rules().valkey_scripts && spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
   lacks_room_ = !may_add_ && spec->is(kDenyOom) && !spec->is(kDrains);
   if (lacks_room_) return;
@@ -171,37 +149,32 @@ void ScriptHost::execute(Args args, std::string& reply) {
   }
   if (spec->traits.gather == Gather::kCursor) return scan(args, reply);
   if (spec->lists()) return list(*spec, args, reply);
-  if (spec->publishes() && unit_.cluster_version >= kVersionWithBudgets)
+  if (spec->publishes() && unit_.rules().scripts_count_receivers)
     return publish_in_script(args, spec->publishes_sharded(), unit_, reply);
   const size_t begin = reply.size();
   unit_.execute(*spec, args, reply);
   may_add_ = may_add_ || has_removed_data(*spec, std::string_view(reply).substr(begin));
 }
 
-// A script can store an error's text. So in an entry of an earlier cluster version, a newer command must fail exactly
-// as on the replicas that do not know it.
 const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
   const auto refuse = [&](std::string_view text) {
     put_error(error, text);
     return nullptr;
   };
-  if (unit_.cluster_version < 3)
-    if (const CommandSpec* named = store_commands().find(args[0]); named != nullptr && named->is(kVersion3))
-      return refuse(kUnknownInScript);
-  if (unit_.cluster_version < 4)
-    if (const std::string_view old = error_of_version_3(args); !old.empty()) return refuse(old);
+  const Rules& rules = unit_.rules();
+  if (!rules.valkey_scripts)
+    if (const std::string_view old = old_script_error(args, rules); !old.empty()) return refuse(old);
   std::string why;
-  const protocol::CommandBounds bounds =
-      unit_.table.writes_pages ? protocol::kLargestCommand : protocol::CommandBounds();
+  const protocol::CommandBounds bounds = rules.long_values ? protocol::kLargestCommand : protocol::CommandBounds();
   if (const CommandSpec* spec = store_commands().check(args, why, Sender::kClient, bounds)) return spec;
   bool has_wrong_arity = why.starts_with("-ERR wrong number");
   for (const CommandSpec& row : kAlsoInScripts) {
-    if (!equals_ignoring_case(args[0], row.name) || (row.is(kVersion4) && unit_.cluster_version < 4)) continue;
+    if (!equals_ignoring_case(args[0], row.name) || !rules.has_commands_of(version_of_command(row))) continue;
     if (row.arity == std::ssize(args)) return &row;
     has_wrong_arity = true;
   }
   if (is_of_connections(args[0])) return refuse(kNotFromScript);
-  const bool is_old = unit_.cluster_version < 4;
+  const bool is_old = !unit_.rules().valkey_scripts;
   if (has_wrong_arity)
     return refuse(is_old ? kWrongArityInScript : "ERR Wrong number of args calling command from script");
   if (why.starts_with("-ERR unknown"))
@@ -213,8 +186,8 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
 bool ScriptHost::is_of_connections(std::string_view name) const {
   const auto is = [&](std::string_view known) { return equals_ignoring_case(name, known); };
   return std::ranges::any_of(kOfConnections, is) ||
-         (unit_.cluster_version >= 3 && std::ranges::any_of(kOfConnectionsInVersion3, is)) ||
-         (unit_.cluster_version >= 4 && std::ranges::any_of(kOfConnectionsInVersion4, is));
+         (unit_.rules().users && std::ranges::any_of(kOfConnectionsWithUsers, is)) ||
+         (unit_.rules().valkey_scripts && std::ranges::any_of(kOfConnectionsInValkey, is));
 }
 
 std::optional<acl::Denial> ScriptHost::denial_of(const CommandSpec& spec, Args args) {
@@ -226,7 +199,7 @@ std::optional<acl::Denial> ScriptHost::denial_of(const CommandSpec& spec, Args a
 }
 
 ScriptHost::Permission ScriptHost::check(Args args) {
-  if (unit_.cluster_version < shard::kVersionWithUsers) return Permission::kGranted;
+  if (!unit_.rules().users) return Permission::kGranted;
   std::string ignored;
   const CommandSpec* spec = find(args, ignored);
   if (spec == nullptr && !is_of_connections(args[0])) return Permission::kInvalidCommand;
@@ -237,12 +210,12 @@ ScriptHost::Permission ScriptHost::check(Args args) {
 }
 
 std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) const {
-  const bool makes_one_attempt = spec.is(kBlocking) && unit_.cluster_version >= 4;
+  const bool makes_one_attempt = spec.is(kBlocking) && unit_.rules().valkey_scripts;
   if ((spec.is(kNoScript) && !makes_one_attempt) || spec.is(kMeta) || spec.is(kLocal)) return kNotFromScript;
   if (!may_write_ && spec.is(kWrite)) return "ERR Write commands are not allowed from read-only scripts.";
   if (unit_.table.shard->slots.size() == kSlots) return {};
   bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;
-  if (unit_.cluster_version >= kVersionWithLoans)
+  if (unit_.rules().cross_shard_transactions)
     return is_served || lists_names(spec)
                ? ""
                : "ERR Script attempted to access a non local key in a cluster node; of the commands about all "

@@ -159,14 +159,11 @@ Result<void> StateMachine::apply(LogIndex index, std::string_view payload, Reply
                  .keys_to_sweep = table_.tuning->swept_keys + 2 * reader.commands(),
                  .budget = EntryBudget(reader.header(), table_)};
     table_.begin_entry(index, reader.header().log_time_ms);
-    table_.writes_pages = reader.header().cluster_version >= kVersionWithPages;
-    table_.may_have_pages |= table_.writes_pages;
-    table_.collection_limit = table_.writes_pages ? 0 : reader.header().limits.collection_kib * limits::kKiB;
-    table_.databases = reader.header().cluster_version >= kVersionWithDatabases ? limits::kDatabases : 1;
+    table_.rules = &reader.header().rules();
+    table_.may_have_pages |= table_.rules->paged_values;
+    table_.collection_limit = table_.rules->paged_values ? 0 : reader.header().limits.collection_kib * limits::kKiB;
     if (!table_.loans.locks.is_idle()) table_.loans.locks.expire(log_time_ms());
     unit_.begin_entry();
-    table_.notes_passing_keys = reader.header().cluster_version >= kVersionWithBudgets;
-    unit_.cluster_version = reader.header().cluster_version;
   }
   unit_.audience = reader.header().audience;
   if (waits_for(Wait::kTurn) || waits_for(Wait::kSpill)) waiting_ = nullptr;
@@ -307,7 +304,7 @@ size_t StateMachine::apply_unit(BatchReader& reader, size_t position, ReplySink&
     return refuse(kDeferred);
   }
   const Admission admission(table_, reader, meta, command_.args);
-  auto [refusal, obstacle] = all_slots_ ? Admission::Verdict() : admission.check_slots(unit_.cluster_version);
+  auto [refusal, obstacle] = all_slots_ ? Admission::Verdict() : admission.check_slots();
   // A unit that crosses slots now may have been executed before the shard was split, so look in the session first.
   if (!refusal.empty() && !(meta.session && refusal == kCrossSlot)) return refuse(refusal);
   if (refusal.empty() && !obstacle && !table_.loans.locks.is_idle()) obstacle = admission.check_locks();
@@ -535,6 +532,7 @@ StateMachine::Read StateMachine::read(const CommandSpec& spec, Args args, const 
     }
   }
   table_.database = options.database;
+  table_.rules = &rules_for_reads(options.cluster_version);
   if (const auto* read = std::get_if<ReadFunction>(&spec.execute)) {
     Reading reading{.store = table_, .now_ms = std::max(options.now_ms, log_time_ms()), .pick = options.pick};
     const size_t begin = out.size();

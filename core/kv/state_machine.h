@@ -133,7 +133,8 @@ class StateMachine {
     uint8_t database = 0;
     Lookups* lookups = nullptr;  // if not null, those of the command are added
     bool heeds_locks = true;
-    uint64_t last_grant = UINT64_MAX;  // see lock_before()
+    uint64_t last_grant = UINT64_MAX;            // see lock_before()
+    uint32_t cluster_version = kClusterVersion;  // of the batch
   };
   enum class Read : uint8_t {
     kDone,

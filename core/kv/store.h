@@ -77,8 +77,8 @@ class Store : public UnitContext {
   // Writes into a string, which keeps its expiry, and is made or padded with zeros if necessary. The patches ascend,
   // and end within max_string_bytes().
   virtual void patch(std::string_view key, std::span<const StringPatch> patches) = 0;
-  size_t max_string_bytes() const { return keeps_old_rules() ? limits::kMaxValueBytes : limits::kMaxStringBytes; }
-  size_t max_member_bytes() const { return keeps_old_rules() ? limits::kMaxKeyBytes : limits::kMaxValueBytes; }
+  size_t max_string_bytes() const { return rules->long_values ? limits::kMaxStringBytes : limits::kMaxValueBytes; }
+  size_t max_member_bytes() const { return rules->long_values ? limits::kMaxValueBytes : limits::kMaxKeyBytes; }
   // The next three do nothing if the key, or `from`, does not exist. `to` is another key, and is replaced.
   virtual void set_expiry(std::string_view key, int64_t expire_at_ms) = 0;
   virtual void copy(std::string_view from, std::string_view to, uint8_t to_database) = 0;
@@ -137,7 +137,7 @@ class Store : public UnitContext {
   void expire_now(std::string_view key) {
     if (!erase(key)) return;
     ++expired.keys;
-    has_old_replies() ? notify(EventClass::kGeneric, "del", key) : notify(EventClass::kExpired, "expired", key);
+    rules->valkey_replies ? notify(EventClass::kExpired, "expired", key) : notify(EventClass::kGeneric, "del", key);
   }
   bool erase_and_notify(std::string_view key) {
     const bool existed = erase(key);
@@ -160,8 +160,7 @@ class Store : public UnitContext {
   const ScriptTable* scripts = nullptr;
   const ShardState* shard = nullptr;
   uint8_t database = 0;
-  uint64_t pick = 0;                      // random number of the command, the same on all replicas
-  size_t databases = limits::kDatabases;  // 1 while an entry of an earlier release is applied
+  uint64_t pick = 0;  // random number of the command, the same on all replicas
 };
 
 }  // namespace mneme::kv

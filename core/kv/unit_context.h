@@ -5,6 +5,7 @@
 
 #include <cstdint>
 
+#include "core/base/rules.h"
 #include "core/kv/entry_clock.h"
 #include "core/kv/events.h"
 #include "core/kv/meter.h"
@@ -15,26 +16,19 @@
 namespace mneme::kv {
 
 struct UnitContext {
-  EntryClock clock;  // commands only read it
+  EntryClock clock;                    // commands only read it
+  const Rules* rules = &kNewestRules;  // of the current entry or read
   Meter meter;
   shard::SlotRules slot_rules;   // of the shard
   EventQueue* events = nullptr;  // null: nobody wants the events of this entry
   RecentChanges recent_changes;
   // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
   uint64_t collection_limit = 0;
-  // Whether WATCH sees a key that one unit creates and deletes. Entries of older cluster versions replay as they ran.
-  bool notes_passing_keys = false;
-  // Whether the entry may make paged values. Otherwise a replica of an earlier release may have to read the files.
-  bool writes_pages = false;
   // The table has only copies of borrowed keys, so any other key is a miss (loans/private_run.h).
   bool is_private = false;
   bool may_have_pages = false;  // see Summary
   uint64_t loading_work = 0;    // of all that was read from files on demand (work.h); differs between replicas
 
-  // An entry of an earlier cluster version is applied, so limits and prices must be as they were.
-  bool keeps_old_rules() const { return clock.in_entry() && !writes_pages; }
-  // The replies are those of Redis 7.0, and not of Valkey 9.1. For reads, until the shard has applied a current entry.
-  bool has_old_replies() const { return clock.in_entry() ? !writes_pages : !may_have_pages; }
   uint64_t work() const { return meter.total() + loading_work; }
   // For each round of a long loop that must not throw. In a lane it may pause.
   void spend_on_step() {

@@ -102,7 +102,7 @@ Result<void> check_cluster_version(const Config& config, const shard::Map& map) 
 shard::FoundCluster founding_command(const Config& config, const Identity& identity) {
   shard::FoundCluster command{
       .cluster = identity.cluster,
-      .cluster_version = config.together.empty() ? kFoundingVersion : shard::SlotRules::kClusterVersion,
+      .cluster_version = config.together.empty() ? kFoundingVersion : first_version_with(&Rules::placement_rules),
       .shards = config.shards,
       .rules = config.together};
   for (auto& [node, incarnation] : identity.members) {
@@ -123,11 +123,11 @@ void warn_of_late_options(Env& env, const Config& config, const shard::Map& map)
              "--shards 1 has no effect: the cluster has {} shards, which never merge; for one shard, start a new "
              "cluster with empty directories",
              data_shards);
-  if (!config.together.empty() && config.together != map.rules())
+  if (!config.together.empty() && config.together != map.slot_rules())
     env::log(env.trace, env::Level::kWarn, "node",
              "--together has no effect: the cluster was founded with {}; for other rules, restore a backup into a new "
              "cluster",
-             map.rules().empty() ? "no rules" : map.rules().text());
+             map.slot_rules().empty() ? "no rules" : map.slot_rules().text());
 }
 
 Result<void> load_map(Env& env, const Config& config, const Identity& identity, MapCache& map) {

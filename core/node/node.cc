@@ -268,8 +268,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     warn_of_late_options(env_, config_, map_.map());
     server_.memory.set_cache_limit();
     TRY(manager_.open(is_new));
-    const bool may_have_pages =
-        identity_.data_format == kDataFormat || map_.map().cluster_version() >= kv::kVersionWithPages;
+    const bool may_have_pages = identity_.data_format == kDataFormat || map_.map().rules().paged_values;
     const uint32_t format = may_have_pages ? kDataFormat : kFirstFormatWithManifests;
     if (std::exchange(identity_.data_format, format) != format) TRY(save_identity(env_.disk, identity_));
     peers_.rollback_watch.open([&log = manager_.log_writer().log()] {

@@ -13,7 +13,7 @@ void rescue_halted_replicas(Server& server) {
       question.id(replica->halt()->index);
     }
     if (questions.empty()) return;
-    if (server.map.map().cluster_version() < kv::kVersionWithBudgets) continue;
+    if (!server.map.map().rules().rescue_by_snapshot) continue;
     for (const std::string& question : questions) server.peers.broadcast.ask(question);
   }
 }

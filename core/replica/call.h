@@ -70,10 +70,11 @@ class Call {
     this->key_a = key_a;
     this->key_b = key_b;
   }
+  const Rules& rules() const { return rules_of(cluster_version); }
   std::string encoded() const {
     return encode(
         requests,
-        {.cluster_version = std::max(cluster_version, kv::kVersionWithDatabases), .epoch = epoch, .origin = origin});
+        {.cluster_version = std::max(cluster_version, kv::kLeastVersionInBatch), .epoch = epoch, .origin = origin});
   }
 
   const GroupId group;

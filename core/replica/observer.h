@@ -56,8 +56,8 @@ class Observer {
   // The feeds of CLIENT TRACKING have reported a change to the node's tracker. Null: any key may have changed.
   virtual void change_reported(NodeId /*node*/, const kv::ChangeList::Change* /*change*/) {}
   // The state at index `applied` answered the reads of a batch from position `begin` up to `end`.
-  virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, LogIndex /*applied*/,
-                           size_t /*begin*/, size_t /*end*/) {}
+  virtual void read_served(NodeId /*node*/, GroupId /*group*/, const kv::Origin& /*origin*/, const Rules& /*rules*/,
+                           LogIndex /*applied*/, size_t /*begin*/, size_t /*end*/) {}
 };
 
 }  // namespace mneme::replica

@@ -14,7 +14,6 @@ using replica::Request;
 
 namespace {
 
-constexpr uint32_t kVersionWithJoinedBatches = 4;  // earlier nodes cannot answer at once
 constexpr size_t kUsualShards = 16;
 constexpr Duration kLatestJoin = 40ms;  // upper bound of the pause that Site::kLateJoin draws
 
@@ -51,7 +50,7 @@ struct Joiner::Batch {
 bool Joiner::fits(size_t commands, size_t bytes) const {
   bytes += kv::kBatchHeaderBytes;
   return commands <= env_.tuning.batch_commands && bytes <= env_.tuning.long_request_bytes &&
-         !kv::needs_staging(bytes, kVersionWithJoinedBatches, env_.tuning);
+         !kv::needs_staging(bytes, map_.map().rules(), env_.tuning);
 }
 
 std::shared_ptr<Joiner::Batch> Joiner::open(GroupId group, std::span<Request* const> requests) {
@@ -102,7 +101,7 @@ void Joiner::settled(Batch& batch) {
 Joiner::Member::Member(Joiner& joiner, std::span<Request* const> requests, bool joins_reads)
     : joiner_(joiner), settled_(joiner.env_.scheduler) {
   const shard::Map& map = joiner.map_.map();
-  if (map.cluster_version() < kVersionWithJoinedBatches) {
+  if (!map.rules().shared_batches) {
     rest_.assign(requests.begin(), requests.end());
     return;
   }

@@ -248,7 +248,7 @@ void cluster_myid(Server& server, Client& /*client*/, Args /*args*/, std::string
 }
 
 void cluster_keyslot(Server& server, Client& /*client*/, Args args, std::string& out) {
-  put_integer(out, server.map.map().rules().slot_of(args[2]));
+  put_integer(out, server.map.map().slot_rules().slot_of(args[2]));
 }
 
 template <bool readonly>

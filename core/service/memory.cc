@@ -289,12 +289,12 @@ std::optional<std::string> refusal_for_room(const Server& server, const kv::Comm
     if (const shard::Shard* shard = server.map.map().shard(group))
       flags |= flags_of_voters(server, *shard) | flags_by_leader(server, *shard);
   };
-  if (kv::slot_of_command(spec, args, server.map.map().rules()) == kv::kNoSlot)
+  if (kv::slot_of_command(spec, args, server.map.map().slot_rules()) == kv::kNoSlot)
     look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : server.map.map().owner_of(0));
   kv::for_each_key(spec, args, [&](std::string_view key) { look_at(server.map.map().owner_of_key(key)); });
   if (flags == 0 || (flags == kDiskFull && spec.is(kv::kDrains))) return std::nullopt;
   if (flags == kDiskFull && spec.is(kv::kScript) && batch_flags != nullptr &&
-      server.map.map().cluster_version() >= kv::kVersionWithDraining) {
+      server.map.map().rules().scripts_on_full_disk) {
     *batch_flags |= kv::kOnFullDisk;
     return std::nullopt;
   }

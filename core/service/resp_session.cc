@@ -32,7 +32,7 @@ namespace {
 std::optional<std::string> redirect(const Server& server, const Client& client, const kv::CommandSpec& spec,
                                     Args args) {
   if (!client.redirected || !server.shards()) return std::nullopt;
-  const uint16_t slot = kv::slot_of_command(spec, args, server.map.map().rules());
+  const uint16_t slot = kv::slot_of_command(spec, args, server.map.map().slot_rules());
   const shard::Shard* shard = slot == kv::kNoSlot ? nullptr : server.map.map().shard(server.map.map().owner_of(slot));
   if (!shard) return std::nullopt;
   const replica::Replica* here = server.replicas.find(shard->group());
@@ -125,7 +125,8 @@ void RespSession::dispatch(Args args) {
   std::string error;
   const kv::CommandSpec* spec = node::commands().check(args, error, kv::Sender::kClient, input_.bounds());
   if (!spec) return transaction_.answer_malformed(args[0], error);
-  if (spec->is(kv::kNoOpBeforeVersion4) && server_.map.map().cluster_version() < 4) spec = &no_op_for(*spec);
+  if (spec->is(kv::kNoOpBeforeVersion4) && !server_.map.map().rules().has_commands_of(kv::version_of_command(*spec)))
+    spec = &no_op_for(*spec);
   server_.pause.is_on() && is_paused(*spec, args) ? dispatch_after_pause(*spec, args) : dispatch_checked(*spec, args);
 }
 
@@ -180,7 +181,7 @@ std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& sp
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
         "context",
         spec.name);
-  if (server_.map.map().cluster_version() >= kClusterVersion) return std::nullopt;
+  if (server_.map.map().rules().is_newest()) return std::nullopt;
   const uint8_t database = transaction_.database();
   return refusal_for_version(server_, spec, args, database, client_.last_active + server_.config.request_timeout);
 }

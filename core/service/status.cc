@@ -247,7 +247,7 @@ std::string map_json(const Server& server) {
                                 {"wanted_copies", map->wanted_replicas()},
                                 {"balance", server.config.balance},
                                 {"last_backup_ms", map->last_backup_ms()},
-                                {"together", json_bytes(map->rules().text())},
+                                {"together", json_bytes(map->slot_rules().text())},
                                 {"nodes", std::move(nodes)},
                                 {"shards", std::move(shards)}}));
 }

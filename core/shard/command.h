@@ -151,10 +151,6 @@ struct ChangeUsers {
   bool operator==(const ChangeUsers&) const = default;
 };
 
-// The cluster versions of the next two commands.
-inline constexpr uint32_t kVersionWithSetRack = 4;
-inline constexpr uint32_t kVersionWithNoteBackup = 4;
-
 // All founders must make the same first map, so they tell their racks afterwards.
 struct SetRack {
   NodeId node;

@@ -67,8 +67,7 @@ Result<Map> Map::successor(ClusterId cluster, const std::vector<Node>& nodes, co
     map.next_ids_.group = std::max(map.next_ids_.group, shard.group().next());
   }
   map.replication_factor_ = static_cast<uint16_t>(std::min<size_t>(replication_factor_, map.nodes_up()));
-  constexpr uint32_t kVersionWithWantedReplicas = 4;
-  if (cluster_version_ >= kVersionWithWantedReplicas && map.replication_factor_ < wanted_replicas())
+  if (rules().wanted_replicas && map.replication_factor_ < wanted_replicas())
     map.factor_before_recovery_ = static_cast<uint16_t>(wanted_replicas());
   if (auto wrong = map.check()) return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapName, *wrong));
   return map;

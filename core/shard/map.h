@@ -39,6 +39,7 @@
 
 #include "core/base/error.h"
 #include "core/base/ids.h"
+#include "core/base/rules.h"
 #include "core/shard/command.h"
 #include "core/shard/table.h"
 #include "core/shard/types.h"
@@ -76,6 +77,7 @@ class Map {
 
   ClusterId cluster() const { return cluster_; }  // 0: not founded yet
   uint32_t cluster_version() const { return cluster_version_; }
+  const Rules& rules() const { return rules_of(cluster_version_); }
   // Rises with every change, except changes of only Report::bytes, writes_per_second and number.
   uint64_t version() const { return version_; }
   // The command that created this map. Call it only if no other command was applied since.
@@ -93,7 +95,7 @@ class Map {
   // The shard that has the slot; 0 before the founding. Takes constant time.
   GroupId owner_of(uint16_t slot) const { return owners_->empty() ? GroupId() : (*owners_)[slot]; }
   GroupId owner_of_key(std::string_view key) const { return owner_of(rules_.slot_of(key)); }
-  const SlotRules& rules() const { return rules_; }
+  const SlotRules& slot_rules() const { return rules_; }
   const NextIds& next_ids() const { return next_ids_; }
   const Users& users() const { return *users_; }
   // The Unix time at which the last complete backup began; 0: none is known.

@@ -27,7 +27,6 @@ class SlotRules {
   static constexpr size_t kMostRules = 32;  // each is tried on each key
   static constexpr size_t kLongestRule = 128;
   static constexpr size_t kLongestText = kMostRules * (kLongestRule + 1);
-  static constexpr uint32_t kClusterVersion = 4;  // with which a cluster that has rules begins
 
   // `text`: rules with commas between them; may be empty. kInvalid, with a sentence for operators.
   static Result<SlotRules> parse(std::string_view text);

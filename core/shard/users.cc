@@ -23,8 +23,8 @@ const StoredUser* Users::find(std::string_view name) const {
 }
 
 Result<Answer> Map::on(const ChangeUsers& command) {
-  if (cluster_version_ < kVersionWithUsers)
-    return fail(ErrorCode::kRefused, fmt::format("users need cluster version {}", kVersionWithUsers));
+  if (!rules().users)
+    return fail(ErrorCode::kRefused, fmt::format("users need cluster version {}", first_version_with(&Rules::users)));
   if (command.revision != users_->revision)
     return fail(ErrorCode::kRefused, "the users were changed at the same time; try again");
   Users next{users_->revision + 1, users_->all};

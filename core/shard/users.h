@@ -11,8 +11,6 @@
 
 namespace mneme::shard {
 
-inline constexpr uint32_t kVersionWithUsers = 3;  // a cluster version
-
 struct StoredUser {
   std::string name;
   std::string rules;     // as ACL LIST shows them, so passwords are hashed

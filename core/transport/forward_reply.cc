@@ -59,7 +59,7 @@ void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& ca
   size_t left = 0;
   for_each_content_part(call, [&](std::string_view part) { left += part.size(); });
   outbox.reserve(left + (left / piece_bytes + 1) * kBytesAroundPiece);
-  const uint8_t flags = call.was_costly && call.cluster_version >= kv::kVersionWithBudgets ? kWasCostly : 0;
+  const uint8_t flags = call.was_costly && call.rules().unit_budgets ? kWasCostly : 0;
   std::string piece;
   piece.reserve(std::min(left, piece_bytes));
   for_each_content_part(call, [&](std::string_view part) {

@@ -80,7 +80,7 @@ void MapGossip::ping(Connections::Link& link) {
     writer.u8(memory_flags_());
     writer.u32(config_.cluster_version);
     rollback_watch_.put(link.node, writer);
-    const bool reports = map_.map().cluster_version() >= kVersionWithSymptoms;
+    const bool reports = map_.map().rules().symptoms_in_pings;
     if (const uint64_t users = map_.map().users().revision; users != 0 || reports) writer.u64(users);
     if (reports) sickness_.put_report(link.node, writer);
   });

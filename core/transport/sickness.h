@@ -26,8 +26,6 @@
 
 namespace mneme::node {
 
-inline constexpr uint32_t kVersionWithSymptoms = 4;
-
 // No function suspends.
 class Sickness {
  public:
@@ -49,7 +47,7 @@ class Sickness {
   // Call once in each heartbeat interval. `late`: by how much the timer for this call was late. False: it was so late
   // that the process may have been paused, so silence and pending calls prove nothing now.
   bool review(Duration late);
-  // Appends the end of a ping to the node. Only from kVersionWithSymptoms on.
+  // Appends the end of a ping to the node. Only with Rules::symptoms_in_pings.
   void put_report(NodeId to, Writer<std::string>& writer) const;
   // Reads the rest of a ping, which may be empty.
   void take_report(NodeId from, Reader& ping);

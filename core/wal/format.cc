@@ -38,7 +38,7 @@ void encode_copy(const SegmentHeader& h, uint16_t copy, uint8_t* sector) {
   store_le(sector + 64, h.previous_hash);
   store_le(sector + 72, h.void_segment);
   store_le(sector + 80, h.void_offset);
-  store_le(sector + 88, kClusterVersion);
+  store_le(sector + 88, kStoredClusterVersion);
   store_le(sector + 92, uint32_t{0});
   store_le(sector + kSegmentHashAt, xxh3(ByteView(sector, kSegmentHashAt), seed(h.segment, copy * kSector)));
 }
@@ -59,7 +59,7 @@ uint64_t encode_frame_header(const FrameHeader& h, uint32_t magic, uint8_t* to) 
   store_le(to + 64, h.payload_hash);
   store_le(to + 72, h.state_hash);
   store_le(to + 80, h.flags);
-  store_le(to + 84, kClusterVersion);
+  store_le(to + 84, kStoredClusterVersion);
   store_le(to + 88, h.log_id);
   store_le(to + 96, uint64_t{0});
   uint64_t hash = xxh3(ByteView(to, kFrameHashAt), seed(h.segment, h.offset));

@@ -136,7 +136,7 @@ namespace mneme::wal {
 
 inline constexpr size_t kSector = limits::kSectorBytes;
 inline constexpr uint16_t kFormatVersion = 1;
-inline constexpr uint32_t kClusterVersion = 1;
+inline constexpr uint32_t kStoredClusterVersion = 1;
 inline constexpr size_t kSegmentHeaderBytes = 2 * kSector;
 inline constexpr size_t kFrameHeaderBytes = 112;
 inline constexpr uint8_t kFill = 0xa5;        // fills unused bytes, so that no sector is all zero

@@ -87,7 +87,7 @@ class TwoReplicas {
   void execute(std::vector<Words> commands, bool as_transaction) {
     std::erase_if(commands, [](const Words& words) { return spec_of(words) == nullptr; });
     // Nodes learn of a new cluster version at different times, so entries of both versions may alternate.
-    resident_.cluster_version = kVersionWithDatabases;
+    resident_.cluster_version = kLeastVersionInBatch;
     for (const Words& words : commands)
       resident_.cluster_version = std::max(resident_.cluster_version, needed_version(*spec_of(words), views(words)));
     Batch batch = resident_.batch();

@@ -46,7 +46,7 @@ void check_reply(const std::string& reply) {
 // On a shard that has lent a short hash and a long list.
 void check_command(Choice choice, std::string_view word) {
   Driver shard;
-  shard.cluster_version = kVersionWithLoans;
+  shard.cluster_version = first_version_with(&Rules::cross_shard_transactions);
   shard.run({"HSET", "hash", "f", "v"});
   Words push{"RPUSH", "list"};
   push.resize(200, std::string(80, 'x'));

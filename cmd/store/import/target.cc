@@ -50,8 +50,8 @@ Result<void> Target::read_map() {
 Result<void> Target::require_loans() {
   for (const Instant deadline = dialer_.clock.now() + std::min<Duration>(retry_timeout_, 5s); !has_loans();) {
     if (dialer_.clock.now() >= deadline)
-      return fail(ErrorCode::kRefused,
-                  fmt::format("this needs cluster version {}; upgrade all nodes first", kv::kVersionWithLoans));
+      return fail(ErrorCode::kRefused, fmt::format("this needs cluster version {}; upgrade all nodes first",
+                                                   first_version_with(&Rules::cross_shard_transactions)));
     dialer_.clock.sleep_for(dialer_.scheduler, 50ms);
     TRY(read_map());
   }

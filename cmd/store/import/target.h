@@ -28,7 +28,7 @@ class Target {
   // Another Target for the same nodes, which is not open yet. Each serves one fiber.
   Target sibling() const { return {dialer_, nodes_.front(), retry_timeout_}; }
   const shard::Map& map() const { return map_; }  // as of open()
-  bool has_loans() const { return map_.cluster_version() >= kv::kVersionWithLoans; }
+  bool has_loans() const { return map_.rules().cross_shard_transactions; }
   Result<void> require_loans();  // waits briefly, because a new cluster begins with a lower version
 
   // These three are for commands that may be repeated. exchange() returns the error replies that are final.

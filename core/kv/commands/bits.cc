@@ -104,7 +104,7 @@ bool has_only_start(Args args) { return args.size() == 3; }
 
 // Redis 7.0 looks at the key first. `words`: the range.
 Result<void> check_bit_range(Args words, const Store& store, bool is_unit_first) {
-  if (store.has_old_replies()) return {};
+  if (!store.rules->valkey_replies) return {};
   if (words.size() > 3) return rejected(kSyntaxError);
   for (size_t at = 0; at < words.size(); ++at) {
     if (at == (is_unit_first ? 1 : 2) && words.size() == 3) TRY(parse_unit(words[2]));
@@ -116,7 +116,7 @@ Result<void> check_bit_range(Args words, const Store& store, bool is_unit_first)
 Result<void> count_bits(Args args, Reading& reading, std::string& out) {
   TRY(check_bit_range(args.subspan(2), reading.store, /*is_unit_first=*/false));
   const std::optional<StringValue> value = TRY(bitmap_of(reading, args[1]));
-  if (value && has_only_start(args) && reading.store.keeps_old_rules()) return rejected(kSyntaxError);
+  if (value && has_only_start(args) && !reading.store.rules->valkey_options) return rejected(kSyntaxError);
   put_integer(out, value ? TRY(count_ones(*value, args.subspan(2), reading.store.meter)) : 0);
   return {};
 }

@@ -41,7 +41,7 @@ bool is_short_name(std::string_view name, std::string& out) {
 }
 
 bool exceeds_reply(const Store& store, const CollectionView& view) {
-  return !store.keeps_old_rules() && view.bytes > store.tuning->reply_bytes && view.size() == view.ranks() &&
+  return store.rules->unit_budgets && view.bytes > store.tuning->reply_bytes && view.size() == view.ranks() &&
          view.bytes > store.tuning->reply_bytes + view.size() * (bytes_of_element(0) - kLeastFieldBytes);
 }
 
@@ -143,7 +143,7 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
   const auto view = collection_of(reading, args[1], form.type, out);
   if (!view) return;
   ScanOptions options;
-  if (form.put_value != nullptr && !reading.store.keeps_old_rules())
+  if (form.put_value != nullptr && reading.store.rules->unit_budgets)
     options.names_option = form.type == Type::kHash ? "novalues" : "noscores";
   if (view->ranks() > 0) {  // Redis does not look at the options for a missing key
     if (const auto wrong = parse_scan_options(args.subspan(3), options)) return put_error(out, *wrong);

@@ -106,7 +106,7 @@ void copy(Args args, Store& store, std::string& out) {
     if (equals_ignoring_case(args[i], "replace")) {
       replace = true;
     } else if (equals_ignoring_case(args[i], "db") && i + 1 < args.size()) {
-      database = parse_database(args[++i], out, store.databases);
+      database = parse_database(args[++i], out, store.rules->databases ? limits::kDatabases : 1);
       if (!database) return;
     } else {
       return put_error(out, kSyntaxError);

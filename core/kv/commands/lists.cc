@@ -109,7 +109,7 @@ struct ListSearch {
 void find_in_list(Args args, Reading& reading, std::string& out) {
   ListSearch search;
   if (const auto wrong = search.parse(args.subspan(3))) return put_error(out, *wrong);
-  if (search.rank == INT64_MIN && !reading.store.has_old_replies())
+  if (search.rank == INT64_MIN && reading.store.rules->valkey_replies)
     return put_error(out, "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807");
   const auto list = collection_of(reading, args[1], Type::kList, out);
   if (!list) return;

@@ -28,7 +28,7 @@ const ScriptTable::Scripts::value_type* find_script(const ScriptTable& scripts, 
 }
 
 script::Dialect dialect_of(const RunningUnit& unit) {
-  return unit.cluster_version >= kVersionWithBudgets ? script::Dialect::kValkey : script::Dialect::kRedis70;
+  return unit.rules().valkey_scripts ? script::Dialect::kValkey : script::Dialect::kRedis70;
 }
 
 std::optional<script::Traits> compile_script(std::string_view sha, std::string_view source, RunningUnit& unit,
@@ -140,8 +140,7 @@ void run_script(const script::Invocation& invocation, script::Traits traits, boo
   unit.lacks_writes = unit.must_wait();
   // A client would take this error for a refusal, and repeat the script's writes.
   if (const std::string_view reply = std::string_view(out).substr(begin);
-      unit.cluster_version >= kVersionWithDraining && reply.starts_with('-') &&
-      reply.substr(1).starts_with(kDiskIsFull))
+      unit.rules().scripts_on_full_disk && reply.starts_with('-') && reply.substr(1).starts_with(kDiskIsFull))
     out.insert(begin + 1, "ERR script: ");
   if (ending == script::Ending::kReturned) return;
   unit.undo_to(savepoint);

@@ -170,7 +170,7 @@ void set(Args args, Store& store, std::string& out) {
     return put_ok(out);
   }
   Options o;
-  if (!parse_options(args.subspan(3), true, o, !store.keeps_old_rules())) return put_error(out, kSyntaxError);
+  if (!parse_options(args.subspan(3), true, o, store.rules->valkey_options)) return put_error(out, kSyntaxError);
   int64_t deadline = 0;
   if (o.expiry != Options::Expiry::kNone) {
     auto ms = positive_deadline(o.time, o.unit(), o.absolute(), store, args[0], out);
@@ -226,7 +226,7 @@ void get_and_delete(Args args, Store& store, std::string& out) {
 void get_and_expire(Args args, Store& store, std::string& out) {
   Options o;
   if (!parse_options(args.subspan(2), false, o)) return put_error(out, kSyntaxError);
-  if (o.expiry != Options::Expiry::kNone && !store.has_old_replies() &&
+  if (o.expiry != Options::Expiry::kNone && store.rules->valkey_replies &&
       !positive_deadline(o.time, o.unit(), o.absolute(), store, args[0], out))
     return;
   auto value = find_counted(store, args[1]);

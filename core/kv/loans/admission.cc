@@ -35,12 +35,12 @@ SlotUse Admission::slots() const {
 
 // A transaction is refused as a whole if one of its commands must be. A shard does not refuse invalid commands here,
 // because the state machine replies with the error that belongs to each.
-Admission::Verdict Admission::check_slots(uint32_t cluster_version) const {
+Admission::Verdict Admission::check_slots() const {
   const bool is_single = !(meta_.flags & kInTransaction);
   bool all_served = true;
   bool has_lookups_here = true;
   bool may_cross = true;
-  bool can_borrow = cluster_version >= kVersionWithLoans;
+  bool can_borrow = store_.rules->cross_shard_transactions;
   visit([&](const CommandSpec* spec, Args args) {
     all_served = all_served && (spec != nullptr ? serves(store_, *spec, args) : store_.shard->begun());
     if (spec != nullptr && spec->traits.find_lookup != nullptr)

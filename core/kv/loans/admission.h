@@ -1,8 +1,8 @@
 // Decides, before a unit of a log entry runs, whether the shard has all of its named keys and none is locked.
 //
 //   const Admission admission(store, reader, meta, args);
-//   admission.check_slots(cluster_version);   // unless the shard has all slots
-//   admission.check_locks();                  // if that has found nothing
+//   admission.check_slots();   // unless the shard has all slots
+//   admission.check_locks();   // if that has found nothing
 #pragma once
 
 #include "core/kv/batch.h"
@@ -32,7 +32,7 @@ class Admission {
     std::string_view refusal;  // an error text
     std::optional<Obstacle> obstacle;
   };
-  Verdict check_slots(uint32_t cluster_version) const;
+  Verdict check_slots() const;
   // If one of the unit's keys is locked, reserves all of them. Otherwise ends their reservations.
   std::optional<Obstacle> check_locks() const;
   SlotUse slots() const;

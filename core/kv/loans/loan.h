@@ -30,8 +30,6 @@
 
 namespace mneme::kv {
 
-inline constexpr uint32_t kVersionWithLoans = 4;  // a cluster version
-
 struct LoanId {
   GroupId home;
   uint64_t round = 0;  // of the home, as the coordinator knew it before the first LEND

@@ -21,7 +21,7 @@ class PrivateTable final : private Lane {
   PrivateTable(const std::shared_ptr<Cache>& cache, const Borrowed& borrowed, const Pauses* pauses)
       : table_(cache), borrowed_(borrowed), pauses_(pauses) {
     table_.shard = &no_slots_;
-    table_.is_private = table_.writes_pages = table_.may_have_pages = true;
+    table_.is_private = true;
     table_.clock = EntryClock(0, LogIndex(), 0, borrowed.clock.wall_minus_log_ms);
     table_.begin_entry(LogIndex(1), borrowed.clock.log_time_ms);
     for (const auto& [name, value] : borrowed.values) {
@@ -36,7 +36,7 @@ class PrivateTable final : private Lane {
   void run(const PrivateUnit& unit, PrivateResult& result) {
     result.events.filter = table_.cache()->events.filter;
     table_.events = result.events.filter.is_on() ? &result.events : nullptr;
-    running_.cluster_version = unit.cluster_version;
+    table_.rules = &rules_of(unit.cluster_version);
     running_.audience = unit.audience;
     running_.last_script_time_us = borrowed_.clock.script_time_us - 1;
     running_.list_all_shards = [&](const CommandSpec& spec, Args args, std::string& reply) {

@@ -39,7 +39,7 @@ void StringWriter::patch(const HashedKey& key, std::span<const StringPatch> patc
   contents_.note_large_string(end);
   if (value.kind != Kind::kLargeString) {
     const size_t size = std::max(value.bytes.size(), end);
-    if (!context_.writes_pages || size <= tuning_.patched_string_bytes) {
+    if (!context_.rules->paged_values || size <= tuning_.patched_string_bytes) {
       std::string bytes;
       bytes.reserve(size);
       bytes.append(value.bytes).resize(size);

@@ -38,7 +38,7 @@ class StringWriter {
   bool expire_in_chunks(const HashedKey& key, Record& record, int64_t expire_at_ms);
 
  private:
-  bool may_chunk(Kind kind) const { return context_.writes_pages && kind == Kind::kString; }
+  bool may_chunk(Kind kind) const { return context_.rules->paged_values && kind == Kind::kString; }
   void write_chunks(const HashedKey& key, Record* old, const Value& value);
   void patch_chunk(const HashedKey& key, StringPatch patch);
 

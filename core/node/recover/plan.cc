@@ -171,7 +171,8 @@ Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::
     plan.report.shards.push_back(shard);
     plan.machines.push_back(std::move(machine));
   }
-  for (const GroupId group : accepted_losses) TRY(accept_loss(plan, group, survivors.begin()->second, map.rules()));
+  for (const GroupId group : accepted_losses)
+    TRY(accept_loss(plan, group, survivors.begin()->second, map.slot_rules()));
   note_torn_transactions(plan);
   return plan;
 }

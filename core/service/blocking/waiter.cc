@@ -33,7 +33,7 @@ Waiter::Waiter(Server& server, Client& client, Request& request, const BlockingC
       client_(client),
       request_(request),
       command_(command),
-      route_(route_of(*request.spec, request.args(), server.map.map().rules())),
+      route_(route_of(*request.spec, request.args(), server.map.map().slot_rules())),
       deadline_(now() + command.timeout),
       time_out_at_(deadline_),
       woken_(server.env.scheduler) {
@@ -97,7 +97,7 @@ bool Waiter::step() {
   if (unblocked_ == Unblock::kError) return finish_with_error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
   if (unblocked_ || client_.killed) return finish_with_null();
   if (route_.spread != Spread::kSlot && server_.data_shards() > 1 &&
-      server_.map.map().cluster_version() < kv::kVersionWithLoans)
+      !server_.map.map().rules().cross_shard_transactions)
     return finish_with_error(kv::kCrossSlot);
   if (has_turn_) return attempt();
   make_places();
@@ -194,7 +194,7 @@ void Waiter::make_places() {
   const bool was_blocked = is_blocked();
   drop_places();
   for (auto& [group, keys] : by_shard) {
-    const uint16_t slot = server_.map.map().rules().slot_of(keys.front().key);
+    const uint16_t slot = server_.map.map().slot_rules().slot_of(keys.front().key);
     places_.push_back({.request = {.waiter = server_.waiters.add(*this),
                                    .database = request_.meta.database,
                                    .source = command_.source,

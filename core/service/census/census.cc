@@ -25,7 +25,7 @@ Census::Findings Census::take(Server& server) {
   if (server.ready) {
     findings.map = map_json(server);
     findings.obstacles = server.reconciler.plan().obstacles;
-    findings.asked_peers = server.map.map().cluster_version() >= kSinceClusterVersion;
+    findings.asked_peers = server.map.map().rules().census;
   }
   if (findings.asked_peers)
     for (std::string& answer : server.peers.broadcast.ask({&kQuestion, 1}))

@@ -26,8 +26,7 @@ struct Server;
 
 class Census {
  public:
-  static constexpr char kQuestion = 'C';  // for Broadcast; the answer is the report
-  static constexpr uint32_t kSinceClusterVersion = 3;
+  static constexpr char kQuestion = 'C';                   // for Broadcast; the answer is the report
   static constexpr size_t kMaxStatusBytes = limits::kMiB;  // because Raft's messages wait behind a report
 
   struct Findings {

@@ -170,7 +170,7 @@ std::span<const Row> rows() {
        .help = "placement rule of a new cluster, such as 'bull:*:': keys with the same\n"
                "such prefix share a slot, which makes their transactions faster.\n"
                "May be repeated; give the same rules to each founder",
-       .setting = {"together", [](const Server& server) { return std::string(server.map.map().rules().text()); }}},
+       .setting = {"together", [](const Server& server) { return std::string(server.map.map().slot_rules().text()); }}},
       {.flag = "--copies",
        .value = Number<uint32_t>{&NodeFlags::copies, 1, limits::kMaxReplicas - 1},
        .help = "replicas of each shard of a new cluster; default: 3, or the number of\n"

@@ -19,7 +19,7 @@ Request about_keys_of(const Request& part, std::initializer_list<std::string_vie
 
 }  // namespace
 
-SteadyRead::SteadyRead(Request& whole, const shard::Map& map) : scatter_(whole, map.rules(), &map) {}
+SteadyRead::SteadyRead(Request& whole, const shard::Map& map) : scatter_(whole, map.slot_rules(), &map) {}
 
 void SteadyRead::first_round(std::vector<Request*>& requests) {
   for (Request& part : scatter_.parts()) {

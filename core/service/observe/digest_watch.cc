@@ -31,7 +31,7 @@ void DigestWatch::report_mismatch(GroupId group, const DigestMismatch& mismatch)
 void DigestWatch::run() {
   for (;;) {
     env_.clock.sleep_for(env_.scheduler, kIntervalTimeouts * config_.election_timeout);
-    if (map_.map().cluster_version() >= kSinceClusterVersion) compare_all();
+    if (map_.map().rules().digest_comparison) compare_all();
   }
 }
 

@@ -25,7 +25,6 @@ namespace mneme::node {
 class DigestWatch {
  public:
   static constexpr char kQuestion = 'D';
-  static constexpr uint32_t kSinceClusterVersion = 4;
   static constexpr int kIntervalTimeouts = 5;  // election timeouts between two rounds
 
   // All references outlive the DigestWatch.

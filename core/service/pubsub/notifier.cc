@@ -24,7 +24,7 @@ Notifier::Notifier(Env& env, const Config& config, MapCache& map, kv::EventQueue
 void Notifier::run() {
   for (Instant next_period = env_.clock.now();;) {
     has_work_.wait_until([&] { return events_.can_take() || repeats_filter(); });
-    while (map_.map().cluster_version() < 2) map_.wait_for_change(map_.version(), env_.clock.now() + kFilterPeriod);
+    while (!map_.map().rules().broadcasts) map_.wait_for_change(map_.version(), env_.clock.now() + kFilterPeriod);
     if (has_work_.wait_until(env_.clock.timers(), next_period, [&] { return events_.can_take(); })) publish_some();
     if (env_.clock.now() < next_period) continue;
     if (repeats_filter()) exchange_filters();

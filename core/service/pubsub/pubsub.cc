@@ -100,8 +100,8 @@ std::vector<uint64_t> PubSub::count_subscribers(Topic topic, kv::Args names) {
   return subscribers;
 }
 
-Result<Subscriber::Names> PubSub::list(Topic topic, std::string_view pattern, uint32_t cluster_version) {
-  const Question kind = cluster_version >= kv::kVersionWithBudgets ? Question::kCheckedList : Question::kList;
+Result<Subscriber::Names> PubSub::list(Topic topic, std::string_view pattern, const Rules& rules) {
+  const Question kind = rules.bounded_channel_lists ? Question::kCheckedList : Question::kList;
   Subscriber::Names names;
   for (const std::string& answer : ask_all(question_about(kind, topic).append(pattern))) {
     Reader reader(answer);

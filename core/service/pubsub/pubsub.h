@@ -36,7 +36,7 @@ class PubSub {
   std::vector<uint64_t> count_subscribers(Topic topic, kv::Args names);
   // kTooLarge, with an error for the client: a node has more than limits::kMaxCommandBytes of such names, or the
   // pattern is too slow. Before cluster version 4 the list is incomplete then.
-  Result<Subscriber::Names> list(Topic topic, std::string_view pattern, uint32_t cluster_version);
+  Result<Subscriber::Names> list(Topic topic, std::string_view pattern, const Rules& rules);
 
  private:
   std::vector<std::string> ask_all(std::string_view question);

@@ -100,7 +100,7 @@ std::string Survey::ask(std::string_view question, size_t whole_bytes) {
 }
 
 std::string Survey::before(Requests requests) {
-  if (map_.map().cluster_version() < kv::kVersionWithBudgets) return {};
+  if (!map_.map().rules().scripts_count_receivers) return {};
   const size_t most_bytes = subscriptions_.tuning().audience_bytes;
   std::optional<size_t> whole_bytes;  // nothing: no script may publish
   std::set<std::string_view> channels;
@@ -151,7 +151,7 @@ Survey::Habit Survey::habit_of(const Request& script) {
   std::string_view source = word;
   const bool is_sha = script.spec->is(kv::kNamesScript);
   if (is_sha) {
-    const uint16_t slot = kv::slot_of_command(*script.spec, script.args(), map_.map().rules());
+    const uint16_t slot = kv::slot_of_command(*script.spec, script.args(), map_.map().slot_rules());
     const replica::Replica* here = replicas_.find(map_.map().owner_of(slot == kv::kNoSlot ? 0 : slot));
     if (here == nullptr) return Habit::kUntried;
     const auto& scripts = here->machine().scripts().all();

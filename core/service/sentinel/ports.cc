@@ -13,8 +13,7 @@ std::optional<std::string> refusal_on_sentinel_port(const kv::CommandSpec& spec)
 }
 
 void follow_sentinel_ports(Server& server) {
-  constexpr uint32_t kVersionWithQuestion = 5;
-  while (server.map.map().cluster_version() < kVersionWithQuestion) server.map.wait_for_change(server.map.version());
+  while (!server.map.map().rules().sentinel_ports) server.map.wait_for_change(server.map.version());
   for (;; server.env.clock.sleep_for(server.env.scheduler, server.env.tuning.member_pause)) {
     for (const std::string& answer : server.peers.broadcast.ask({&kSentinelPortQuestion, 1})) {
       Reader reader(answer);

@@ -82,7 +82,7 @@ Affected apply_here(Server& server, ClientAction action, const ClientFilter& fil
 // `words`: the filters. Suspends. Nodes that do not answer are left out.
 Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAction action, Args words) {
   const ClientFilter filter = TRY(ClientFilter::parse(server, words));
-  const bool can_ask = server.map.map().cluster_version() >= 4;
+  const bool can_ask = server.map.map().rules().clients_of_all_nodes;
   if (filter.covers_all_nodes == true && !can_ask && server.map.map().nodes().size() > 1)
     return kv::rejected("ERR the clients of other nodes need cluster version 4; upgrade all nodes");
   const size_t most_bytes = server.env.tuning.reply_bytes;
@@ -161,7 +161,7 @@ void client_pause(Server& server, Client& /*client*/, Args args, std::string& ou
                               : holds_writes   ? ClientAction::kPauseWrites
                                                : ClientAction::kPause;
   pause_here(server, action, static_cast<uint64_t>(*ms));
-  if (server.config.appears_standalone && server.map.map().cluster_version() >= 4) {
+  if (server.config.appears_standalone && server.map.map().rules().clients_of_all_nodes) {
     std::string question{kClientsQuestion, static_cast<char>(action)};
     Writer(question).i64(*ms);
     server.peers.broadcast.ask(question);

@@ -44,7 +44,7 @@ size_t bytes_of_elements(const Server& server, const kv::CommandSpec& spec, kv::
   const size_t values = std::min(spec.traits.most_values(args), server.env.tuning.batch_reply_bytes);
   const size_t most = values * (server.storage.cache->longest.entry + kBytesAroundValue);
   if (most <= server.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
-  const uint16_t slot = kv::slot_of_command(spec, args, server.map.map().rules());
+  const uint16_t slot = kv::slot_of_command(spec, args, server.map.map().slot_rules());
   if (slot == kv::kNoSlot || server.replicas.find(server.map.map().owner_of(slot)) == nullptr) return most;
   return server.env.tuning.batch_reply_bytes / kScriptsPerBatch +
          bytes_of_keys(server, spec, args, database, values, most);

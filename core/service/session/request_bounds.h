@@ -20,7 +20,7 @@ inline RequestBounds request_bounds(const Server& server) {
   constexpr size_t kSmallBudget = 128 * limits::kMiB;
   const Tuning& tuning = server.env.tuning;
   const size_t budget = std::clamp(server.storage.budgets.smallest(), kSmallBudget, kAmpleBudget);
-  const size_t spare = server.map.map().cluster_version() >= kv::kVersionWithPages ? budget - kSmallBudget : 0;
+  const size_t spare = server.map.map().rules().long_values ? budget - kSmallBudget : 0;
   const auto between = [spare](size_t least, size_t most) {
     return least + (most - least) * spare / (kAmpleBudget - kSmallBudget);
   };

@@ -21,7 +21,8 @@ struct Execution {
   bool read = false;
 
   // Reads only.
-  size_t begin = 0;  // the positions in the batch that were answered
+  uint32_t cluster_version = 0;  // of the batch
+  size_t begin = 0;              // the positions in the batch that were answered
   size_t end = 0;
   bool leads = false;
   bool committed_in_term = false;

@@ -53,7 +53,7 @@ class KvCluster final : public FaultHost {
   // Restarts the node of a founder on another port, which the node advertises.
   void change_address(uint32_t machine);
   // From its next start on, the machine's node does not play the previous release any more.
-  void install_release(uint32_t machine) { servers_[machine - 1].installed_version = node::kClusterVersion; }
+  void install_release(uint32_t machine) { servers_[machine - 1].installed_version = kClusterVersion; }
   // Crashes the machine and keeps it down until let_go().
   void hold_down(uint32_t machine);
   void let_go(uint32_t machine);
@@ -71,7 +71,7 @@ class KvCluster final : public FaultHost {
   std::vector<uint32_t> serving() const;  // all such machines
   // Whether the machine's last process was started with the previous cluster version.
   bool runs_previous_release(uint32_t machine) const {
-    return servers_[machine - 1].config.cluster_version < node::kClusterVersion;
+    return servers_[machine - 1].config.cluster_version < kClusterVersion;
   }
   // The counters of the machine's node; nothing: it does not run.
   std::optional<node::Usage> usage(uint32_t n) const {
@@ -124,8 +124,8 @@ class KvCluster final : public FaultHost {
     uint64_t disk_errors = 0;        // DiskState::errors() when the process started
     std::function<node::Usage()> usage;
     node::Server* service = nullptr;
-    std::string last_end;                                // why its node last ended by itself
-    uint32_t installed_version = node::kClusterVersion;  // the cluster version of its next process
+    std::string last_end;                          // why its node last ended by itself
+    uint32_t installed_version = kClusterVersion;  // the cluster version of its next process
   };
   void make_config(uint32_t machine);
   void boot_later(uint32_t n, WorldTime delay) {

@@ -19,7 +19,8 @@ std::string MemoryShard::apply(std::span<replica::Request* const> requests, int6
 
 void MemoryShard::read(replica::Request& request, int64_t wall_ms) {
   using Read = kv::StateMachine::Read;
-  const kv::StateMachine::ReadOptions options{.now_ms = wall_ms + log_ahead_ms, .database = request.meta.database};
+  const kv::StateMachine::ReadOptions options{
+      .now_ms = wall_ms + log_ahead_ms, .database = request.meta.database, .cluster_version = cluster_version};
   for (std::shared_ptr<kv::Demand> demand;; run_jobs(*demand)) {
     std::string reply;
     const Read read = machine_->read(*request.spec, request.args(), options, demand, reply);

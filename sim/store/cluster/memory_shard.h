@@ -22,7 +22,7 @@ class MemoryShard : kv::ReplySink {
   std::unique_ptr<kv::StateMachine> take_child() { return std::move(child_); }
   kv::StateMachine& machine() { return *machine_; }
 
-  uint32_t cluster_version = node::kClusterVersion;
+  uint32_t cluster_version = kClusterVersion;
   int64_t log_ahead_ms = 0;  // of the wall clock
 
  private:

@@ -180,7 +180,7 @@ class CommitDrill {
   // Nothing: the transaction must begin again.
   Result<std::optional<kv::PrivateResult>> prepare(node::Loan& loan, const Requests& requests) {
     using Answer = node::Loan::Answer;
-    kv::PrivateUnit unit{.cluster_version = node::kClusterVersion};
+    kv::PrivateUnit unit{.cluster_version = kClusterVersion};
     for (const Request& request : requests) {
       unit.commands.push_back({request.spec, request.args(), request.meta});
       if (request.spec->is(kv::kScript)) loan.borrowed().scripts[script::sha1_hex(request.words[1])] = request.words[1];

@@ -51,18 +51,18 @@ class LoneNode {
     config_.checkpoint_log_bytes = limits::kKiB << machine.draw(0, 2);
     // With the older version, the node's collections are flat until one of its next starts.
     if (const uint64_t shape = machine.draw(0, 4); shape == 0)
-      config_.cluster_version = kv::kVersionWithPages - 1;
+      config_.cluster_version = first_version_with(&Rules::paged_values) - 1;
     else if (shape > 2)
       config_.shards = static_cast<uint32_t>(machine.draw(2, 4));
     mixer_ = new_mixer();
   }
 
-  bool has_previous_version() const { return config_.cluster_version < node::kClusterVersion; }
+  bool has_previous_version() const { return config_.cluster_version < kClusterVersion; }
 
   // Starts the node, compares its keys with the model, and runs the client. `kinds` and the result are those of
   // ToolMachine::run().
   Result<void> run(const Client& client, uint64_t kinds = 0) {
-    if (machine_.draw(0, 3) == 0) config_.cluster_version = node::kClusterVersion;
+    if (machine_.draw(0, 3) == 0) config_.cluster_version = kClusterVersion;
     auto program = [&](Env& own) {
       // Some kinds of read stall, so that clients and flushes overtake the fiber that makes them.
       auto stall = [&, choice = machine_.draw(0, UINT32_MAX), left = 16](const DiskCall& call) mutable {

@@ -73,7 +73,6 @@ const std::vector<KvModel::Answer>& KvModel::apply(LogIndex index, std::string_v
   CHECK(reader.has_value());
   last_ = index;
   is_old_entry_ = reader->header().cluster_version < 4;
-  if (!is_old_entry_) first_current_ = std::min(first_current_, index);
   times_.push_back(std::max(times_.back(), reader->header().log_time_ms));
   for (auto due = deadlines_.begin(); due != deadlines_.end() && due->first <= times_.back();
        due = deadlines_.erase(due))
@@ -224,7 +223,6 @@ void KvModel::split(GroupId id, const kv::ShardState& state) {
   child.shard_ = state;
   child.times_ = {times_.back(), times_.back()};
   child.last_ = LogIndex(1);
-  if (first_current_ <= last_) child.first_current_ = {};
   child.wall_ahead_ = wall_ahead_;
   child.forgotten_ = forgotten_;
   child.sessions_ = sessions_;
@@ -291,11 +289,11 @@ types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database,
   return reply;
 }
 
-types::Expected KvModel::read(LogIndex at, uint8_t database, const Words& args) const {
+types::Expected KvModel::read(LogIndex at, uint8_t database, const Words& args, uint32_t cluster_version) const {
   if (!types::rows_by_name().contains(args[0])) return types::Expected::error(kUnknownCommand);
   types::State state = state_for(args, database, at);
   state.clock.now.ms.most += types::kLargestClockErrorMs;  // a read sees its replica's estimate of log time
-  state.has_old_replies = at < first_current_;
+  state.has_old_replies = cluster_version < 4;
   return types::execute(state, args);
 }
 

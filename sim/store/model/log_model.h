@@ -74,7 +74,8 @@ class KvModel {
   std::vector<std::pair<GroupId, KvModel>> take_children() { return std::exchange(children_, {}); }
 
   // The reply that a read command must get at that index.
-  types::Expected read(LogIndex at, uint8_t database, const Words& args) const;
+  types::Expected read(LogIndex at, uint8_t database, const Words& args,
+                       uint32_t cluster_version = kClusterVersion) const;
   // The command that gave the key the time to live that it has at that index, as far as it is known.
   Lifetime lifetime(LogIndex at, std::string_view key) const;
 
@@ -107,10 +108,9 @@ class KvModel {
   types::Expected execute_on_keys(types::Words command, uint8_t database, size_t position, const Times& times);
 
   LogIndex last_;
-  bool is_old_entry_ = false;           // the one that is applied has a cluster version below 4
-  LogIndex first_current_{UINT64_MAX};  // from this entry on, reads get the current replies
-  std::vector<int64_t> times_{0};       // by index: log time after the entry
-  int64_t wall_ahead_ = 0;              // the wall clock's lead over log time, in milliseconds
+  bool is_old_entry_ = false;      // the one that is applied has a cluster version below 4
+  std::vector<int64_t> times_{0};  // by index: log time after the entry
+  int64_t wall_ahead_ = 0;         // the wall clock's lead over log time, in milliseconds
   std::map<std::string, std::vector<Version>, std::less<>> keys_;
   struct Session {
     int64_t used_ms = 0;                       // log time of the last use

@@ -178,8 +178,9 @@ class LogJudge {
     if (auto logged = repeated_.find(record); logged != repeated_.end()) all = logged->second;
     for (const Execution& read : logs_.reads_of(op)) {
       const KvModel& model = models_[read.group];
-      all.push_back(
-          {read.group, {read.index, true, op.sent_order, record}, model.read(read.index, op.database, op.args)});
+      all.push_back({read.group,
+                     {read.index, true, op.sent_order, record},
+                     model.read(read.index, op.database, op.args, read.cluster_version)});
       const Violation wrong =
           lifetimes_.found(read.group, op.args[1], model.lifetime(read.index, op.args[1]), op.called);
       if (wrong && !expiry_) expiry_ = Finding{"time to live", *wrong, {op}};

@@ -229,12 +229,18 @@ void KvOracle::shard_changed(NodeId node, GroupId group, LogIndex applied, const
   if (auto wrong = shape_.shown(node, group, applied, shard)) violate(group, "shape", *wrong);
 }
 
-void KvOracle::read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied, size_t begin,
-                           size_t end) {
+void KvOracle::read_served(NodeId node, GroupId group, const kv::Origin& origin, const Rules& rules, LogIndex applied,
+                           size_t begin, size_t end) {
   const NotCounted not_counted;
   if (!violated_) return;
-  Execution& read = logs_.reads[origin].emplace_back(Execution{
-      .at = world_time(), .node = node, .group = group, .index = applied, .read = true, .begin = begin, .end = end});
+  Execution& read = logs_.reads[origin].emplace_back(Execution{.at = world_time(),
+                                                               .node = node,
+                                                               .group = group,
+                                                               .index = applied,
+                                                               .read = true,
+                                                               .cluster_version = rules.version,
+                                                               .begin = begin,
+                                                               .end = end});
   const auto replica = replicas_[{node, group}].lock();
   if (!replica) return;
   const raft::View view = raft::view_of(replica->raft());

@@ -50,8 +50,8 @@ class KvOracle final : public KvReplicas {
   void digests_differ(NodeId node, GroupId group, LogIndex index) override;
   void loan_waits(const kv::LoanId& loan, GroupId lender) override;
   void change_reported(NodeId node, const kv::ChangeList::Change* change) override;
-  void read_served(NodeId node, GroupId group, const kv::Origin& origin, LogIndex applied, size_t begin,
-                   size_t end) override;
+  void read_served(NodeId node, GroupId group, const kv::Origin& origin, const Rules& rules, LogIndex applied,
+                   size_t begin, size_t end) override;
   // Called after each step of a replica without a violation, and for each entry that a replica applies.
   std::vector<std::function<void()>> after_step;
   std::function<void(GroupId, const raft::Entry&)> after_apply;

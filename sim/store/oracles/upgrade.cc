@@ -13,8 +13,8 @@ namespace mneme::sim {
 
 namespace {
 
-static_assert(node::kClusterVersion == 5, "name the commands of the new version in this class");
-static_assert(node::kClusterVersion - kReleasesBeforeBudgets + 1 == kv::kVersionWithBudgets);
+static_assert(kClusterVersion == 5, "name the commands of the new version in this class");
+static_assert(kClusterVersion - kReleasesBeforeBudgets + 1 == first_version_with(&Rules::unit_budgets));
 
 class KvUpgrade final : public RunPart {
  public:
@@ -28,12 +28,12 @@ class KvUpgrade final : public RunPart {
     for (uint32_t n = 1; n <= nodes_.founders(); ++n)
       if (cluster_.config(n).cluster_version < version && cluster_.is_serving(n))
         report("upgrade", "the cluster version has risen while n{} runs the previous release", n);
-    if (version >= node::kClusterVersion || entry.kind != raft::EntryKind::kData) return;
+    if (version >= kClusterVersion || entry.kind != raft::EntryKind::kData) return;
     auto too_early = [&](std::string_view part) {
       report("upgrade", "entry {} of group {} has {} before the cluster version has risen", entry.index, group, part);
     };
     if (auto batch = kv::BatchReader::open(*entry.payload);
-        batch && batch->header().cluster_version > std::max(version, kv::kVersionWithDatabases))
+        batch && batch->header().cluster_version > std::max(version, kv::kLeastVersionInBatch))
       too_early("a batch of the new version");
     for (std::string error; const auto& args : commands_of(entry)) {
       const kv::CommandSpec* spec = kv::store_commands().check(args, error, kv::Sender::kNode);

@@ -9,7 +9,7 @@ namespace mneme::backup::testing {
 struct Sample {
   explicit Sample(bool has_timed_fields = false) {
     kv::testing::Driver shard(kv::testing::tiny_tuning());
-    if (has_timed_fields) shard.cluster_version = kv::kVersionWithPages;
+    if (has_timed_fields) shard.cluster_version = first_version_with(&Rules::paged_values);
     for (const std::string n : {"1", "2", "3", "4", "5", "6"}) {
       const std::string form = n == "1" ? "packed" : "large";
       shard.run({"SET", "string" + n, n, "EX", n});

@@ -177,7 +177,7 @@ TEST_CASE("a replica with its pages in files removes the same fields in each ent
 TEST_CASE("an entry of the earlier cluster version keeps the deadlines of a hash that it enlarges or copies") {
   Timed run;
   run({"HSETEX", "h", "PX", "5000", "FIELDS", "1", "a", "1"});
-  run.d.cluster_version = kVersionWithDatabases;
+  run.d.cluster_version = kLeastVersionInBatch;
   for (int i = 0; i < 200; ++i) run.d.run({"HSET", "h", fmt::format("f{}", i), "v"});
   run({"COPY", "h", "{h}copy"});
   for (const char* key : {"h", "{h}copy"}) CHECK(run({"HPTTL", key, "FIELDS", "2", "a", "f0"}) == integers({5000, -1}));

@@ -25,6 +25,9 @@ namespace mneme::kv::testing {
 
 using Words = std::vector<std::string>;
 
+inline constexpr uint32_t kVersionWithBudgets = first_version_with(&Rules::unit_budgets);
+inline constexpr uint32_t kVersionWithPages = first_version_with(&Rules::paged_values);
+
 inline std::vector<std::string_view> views(const Words& words) { return {words.begin(), words.end()}; }
 
 using storage::testing::SplitMix;
@@ -112,7 +115,7 @@ struct Collected final : ReplySink {
 // Builds the payload of a log entry: Batch(now).add({"SET", "k", "v"}).finish().
 struct Batch {
   explicit Batch(int64_t log_time_ms = 0, Epoch epoch = Epoch(1), int64_t wall_time_ms = 0,
-                 uint32_t cluster_version = kVersionWithDatabases)
+                 uint32_t cluster_version = kLeastVersionInBatch)
       : builder(BatchHeader{.cluster_version = cluster_version,
                             .epoch = epoch,
                             .log_time_ms = log_time_ms,
@@ -180,7 +183,8 @@ class Driver {
     if (!spec->is(kRead)) return "not a read";
     for (std::shared_ptr<Demand> demand;; run_jobs(*demand, *machine_)) {
       out.clear();
-      const StateMachine::Read result = machine_->read(*spec, args, {.now_ms = now_ms, .pick = pick}, demand, out);
+      const StateMachine::Read result = machine_->read(
+          *spec, args, {.now_ms = now_ms, .pick = pick, .cluster_version = cluster_version}, demand, out);
       due = result == StateMachine::Read::kExpiryDue;
       if (result != StateMachine::Read::kWaiting) return out;
     }
@@ -219,11 +223,11 @@ class Driver {
            machine_->sessions().sweep_pending(log_time_ms);
   }
 
-  int64_t now = 1'000'000'000'000;                   // log time of the next entries, in milliseconds
-  int64_t wall_ahead = 0;                            // the leader's wall clock minus log time
-  uint32_t cluster_version = kVersionWithDatabases;  // of the next entries
-  uint64_t pick = 0;                                 // random number of the next reads
-  bool due = false;                                  // the last read() has ended with kExpiryDue
+  int64_t now = 1'000'000'000'000;                  // log time of the next entries, in milliseconds
+  int64_t wall_ahead = 0;                           // the leader's wall clock minus log time
+  uint32_t cluster_version = kLeastVersionInBatch;  // of the next entries
+  uint64_t pick = 0;                                // random number of the next reads
+  bool due = false;                                 // the last read() has ended with kExpiryDue
 
  private:
   std::unique_ptr<StateMachine> machine_;

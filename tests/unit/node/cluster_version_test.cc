@@ -21,13 +21,13 @@ void stop(Cluster& cluster, uint64_t node) {
 }  // namespace
 
 TEST_CASE("the cluster version rises with the last upgraded node, and an older release then ends", "[node]") {
-  constexpr uint32_t kNext = node::kClusterVersion + 1;
+  constexpr uint32_t kNext = kClusterVersion + 1;
   Cluster cluster;
   cluster.run([&] {
     REQUIRE(cluster.serves());
     for (uint64_t node = 1; node <= Cluster::kNodes; ++node) {
       cluster.sleep(5s);
-      CHECK(shows_version(cluster, 1, node::kClusterVersion));
+      CHECK(shows_version(cluster, 1, kClusterVersion));
       stop(cluster, node);
       cluster.config(node).cluster_version = kNext;
       cluster.in_world([&] { cluster.boot(node); });
@@ -37,7 +37,7 @@ TEST_CASE("the cluster version rises with the last upgraded node, and an older r
       REQUIRE(cluster.within(10, [&] { return shows_version(cluster, node, kNext); }));
 
     stop(cluster, 4);
-    cluster.config(4).cluster_version = node::kClusterVersion;
+    cluster.config(4).cluster_version = kClusterVersion;
     std::optional<Result<void>> ended;
     cluster.in_world([&] {
       cluster.run_on(4, [&](Env& env) -> Result<void> {
@@ -76,7 +76,7 @@ TEST_CASE("the first command of a new cluster may be one of version 2", "[node]"
 }
 
 TEST_CASE("a new cluster reaches its version although a founder is lost before that", "[node]") {
-  const uint32_t of_others = node::kClusterVersion + GENERATE(0U, 1U);
+  const uint32_t of_others = kClusterVersion + GENERATE(0U, 1U);
   Cluster cluster([&](Config& config) {
     if (config.id == NodeId(1) || config.id == NodeId(2)) config.cluster_version = of_others;
   });
@@ -85,6 +85,6 @@ TEST_CASE("a new cluster reaches its version although a founder is lost before t
     REQUIRE(shows_version(cluster, 1, 1));
     for (const uint64_t node : {3, 2, 1}) stop(cluster, node);  // so no node remembers a ping of node 3
     for (const uint64_t node : {1, 2}) cluster.in_world([&] { cluster.boot(node); });
-    CHECK(cluster.within(20, [&] { return shows_version(cluster, 1, node::kClusterVersion); }));
+    CHECK(cluster.within(20, [&] { return shows_version(cluster, 1, kClusterVersion); }));
   });
 }

@@ -143,7 +143,8 @@ class LoanScript : Probes {
   void add_shard(std::unique_ptr<kv::StateMachine> machine) {
     const GroupId group(shards_.size() + 1);
     owners_[machine->shard().slots.nth(0)] = group;
-    shards_.emplace(group, std::move(machine)).first->second.cluster_version = kv::kVersionWithLoans;
+    shards_.emplace(group, std::move(machine)).first->second.cluster_version =
+        first_version_with(&Rules::cross_shard_transactions);
   }
 
   void split(Driver& parent, uint16_t at) {
@@ -259,7 +260,7 @@ class LoanScript : Probes {
 
   void run_unit(const std::string& name) {
     Loan& loan = units_.at(name).loan;
-    kv::PrivateUnit unit{.cluster_version = kv::kVersionWithLoans};
+    kv::PrivateUnit unit{.cluster_version = first_version_with(&Rules::cross_shard_transactions)};
     for (const Request& request : units_.at(name).commands) unit.commands.push_back({request.spec, request.args()});
     kv::PrivateResult result = kv::run_privately(kv::testing::new_engine(), unit, loan.borrowed());
     if (!result.wanted.empty()) {

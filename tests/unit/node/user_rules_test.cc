@@ -56,8 +56,8 @@ TEST_CASE("the limits of a user hold over several changes, and a backtracking pa
 
 TEST_CASE("the shard map takes users up to its limit, and carries them in both encodings", "[users]") {
   shard::Map map;
-  REQUIRE(map.apply(
-      shard::FoundCluster{ClusterId(1), shard::kVersionWithUsers, 1, 1, {{NodeId(1), Incarnation(1), "a:1", "a:1"}}}));
+  REQUIRE(map.apply(shard::FoundCluster{
+      ClusterId(1), first_version_with(&Rules::users), 1, 1, {{NodeId(1), Incarnation(1), "a:1", "a:1"}}}));
   const shard::Map before = map;
   shard::ChangeUsers change;
   for (size_t i = 0; i < limits::kMaxUsers; ++i) change.edits.push_back({std::to_string(i), "on"});

@@ -78,7 +78,7 @@ TEST_CASE("a log in memory that is never trimmed is found", "[scenarios]") {
 TEST_CASE("a staged batch counts once, although its last part comes as the whole batch", "[scenarios]") {
   const std::string value(300'000, 'v');  // three quarters of the bound
   const std::string_view words[] = {"SET", "k", value};
-  kv::BatchBuilder builder({.cluster_version = kv::kVersionWithPages});
+  kv::BatchBuilder builder({.cluster_version = first_version_with(&Rules::paged_values)});
   builder.add({}, words);
   const auto whole = std::make_shared<const std::string>(std::move(builder).finish());
   auto parts = kv::staged_entries(*whole, 10'000);

@@ -145,6 +145,16 @@ TEST_CASE("the store computes slots by its placement rules", "[tidy]") {
     }
 }
 
+TEST_CASE("only Rules knows what a cluster version changes", "[tidy]") {
+  const std::regex comparison(
+      R"((cluster_version(_|\(\))?|rules(\(\))?(\.|->)version) ([<>]=?|[=!]=) ([1-9]|[\w:]*kVersion|first_version))");
+  for (const char* top : {"core", "cmd/store"})
+    for (const fs::path& path : sources(top)) {
+      INFO(path.string() << " needs a field in core/base/rules.h");
+      CHECK_FALSE(std::regex_search(text_of(path), comparison));
+    }
+}
+
 TEST_CASE("no folder is a heap of files", "[tidy]") {
   constexpr int kMostFiles = 23;
   std::map<fs::path, int> files;  // by folder

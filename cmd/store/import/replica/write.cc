@@ -143,9 +143,8 @@ std::string WriteParser::rehearse(const Write& write) const {
   const std::vector<std::string_view> args = write.views();
   const auto is_short = [](std::string_view word) { return word.size() <= limits::kMaxKeyBytes; };
   if (is_plain(write) && std::ranges::all_of(args, is_short)) return {};
-  const kv::PrivateUnit unit{.commands = {{write.spec, args, {}}},
-                             .cluster_version = node::kClusterVersion,
-                             .budget = {.bytes = limits::kMiB}};
+  const kv::PrivateUnit unit{
+      .commands = {{write.spec, args, {}}}, .cluster_version = kClusterVersion, .budget = {.bytes = limits::kMiB}};
   const kv::PrivateResult result = kv::run_privately(cache_, unit, {});
   while (cache_->tidy()) continue;
   if (result.is_slow || result.is_over_budget || !result.replies[0].starts_with('-')) return {};

@@ -14,7 +14,7 @@ constexpr uint64_t kOldRestoredBytes = 16 * limits::kMiB;  // Tuning::restored_b
 // The size in the head counts more for each element than a payload takes.
 bool is_too_long_to_dump(Reading& reading, std::string_view key, const Head& head) {
   if (head.size <= reading.store.tuning->reply_bytes) return false;
-  if (is_string(head.kind) || reading.store.keeps_old_rules()) return true;
+  if (is_string(head.kind) || !reading.store.rules->long_values) return true;
   return exceeds_reply(reading.store, reading.collection(key, type_of(head.kind)).value_or(CollectionView()));
 }
 
@@ -70,7 +70,7 @@ Result<std::optional<int64_t>> parse_restored_expiry(std::string_view text, bool
 
 Budget budget_of(Store& store) {
   const uint64_t limit = store.tuning->restored_bytes;
-  if (store.keeps_old_rules())
+  if (!store.rules->long_values)
     return {.limit = std::min(limit, kOldRestoredBytes),
             .member_bytes = store.max_member_bytes(),
             .meter = &store.meter,

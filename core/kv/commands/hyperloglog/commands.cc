@@ -67,7 +67,7 @@ Result<int64_t> noted_estimate(const StringValue& value, Meter& meter) {
 
 Result<void> count_elements(Args args, Reading& reading, std::string& out) {
   // A second lookup would change the price in old logs.
-  const bool may_note = args.size() == 2 && !reading.store.keeps_old_rules();
+  const bool may_note = args.size() == 2 && reading.store.rules->unit_budgets;
   const std::optional<StringValue> one = may_note ? reading.string(args[1]) : std::nullopt;
   if (one && one->note != nullptr)
     put_integer(out, TRY(noted_estimate(*one, reading.store.meter)));

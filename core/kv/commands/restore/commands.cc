@@ -72,8 +72,8 @@ bool put_restored_fields(Table& table, std::string_view key, Kind kind, Args fie
   const std::optional<CollectionView> old = table.collection(key, type);
   if (!old)
     table.erase(key);
-  else if (!table.writes_pages && old->bytes >= kRestoredExcess * table.collection_limit && !old->find(fields[0]) &&
-           !may_grow(table, *old, out))
+  else if (!table.rules->paged_values && old->bytes >= kRestoredExcess * table.collection_limit &&
+           !old->find(fields[0]) && !may_grow(table, *old, out))
     return false;
   const int64_t to_log_ms = -table.restore_mark.wall_minus_log_ms;
   for (std::string buffer; !fields.empty(); fields = fields.subspan(2)) {
@@ -102,8 +102,8 @@ void put_restored_key(Args args, RunningUnit& unit, std::string& out) {
   const std::string_view key = args[3];
   const int64_t kind_number = parse_integer(args[4]).value_or(-1);
   const int64_t unix_ms = parse_integer(args[5]).value_or(-1);
-  if (kind_number < 0 || kind_number > static_cast<int64_t>(table.writes_pages ? kLastKind : Kind::kLargeStream) ||
-      unix_ms < 0)
+  if (kind_number < 0 ||
+      kind_number > static_cast<int64_t>(table.rules->paged_values ? kLastKind : Kind::kLargeStream) || unix_ms < 0)
     return protocol::put_error(out, kNotAnInteger);
   const auto kind = static_cast<Kind>(kind_number);
   const Args content = args.subspan(6);

@@ -79,7 +79,7 @@ class Combination {
       meter_.spend_unpriced(with_scores_ ? kWorkOfMember : kWorkOfVisit);
       meter_.check();
       put_bulk(out, member.name);
-      if (with_scores_) put_double(out, ScoreText(member.score, reading.store.has_old_replies()));
+      if (with_scores_) put_double(out, ScoreText(member.score, !reading.store.rules->valkey_replies));
       if (too_long(out, bound)) return;
     }
   }

@@ -29,7 +29,7 @@ struct ScorePrinter {
 }  // namespace
 
 const ScoreForm& score_form(const Store& store) {
-  return store.has_old_replies() ? ScorePrinter<true>::kForm : ScorePrinter<false>::kForm;
+  return !store.rules->valkey_replies ? ScorePrinter<true>::kForm : ScorePrinter<false>::kForm;
 }
 
 bool may_hold_member(const Store& store, const CollectionView& view, std::string_view name, std::string& out) {

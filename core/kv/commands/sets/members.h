@@ -13,7 +13,7 @@ struct ScoredMember {
   double score = 0;
 };
 
-// How replies show scores. Each function exists for both values of Store::has_old_replies().
+// How replies show scores. Each function exists for both values of Rules::valkey_replies.
 struct ScoreForm {
   void (*put_score)(std::string& out, std::string_view stored);
   void (*put_score_as_string)(std::string& out, std::string_view stored);

@@ -170,7 +170,7 @@ Result<void> set_last_id(Args args, Store& store, std::string& out) {
   }
   WritableStream stream = TRY(WritableStream::open(store, args[1]));
   if (!stream.exists()) return rejected("ERR no such key");
-  if (!store.has_old_replies() && id < stream.extent().max_deleted_id)
+  if (store.rules->valkey_replies && id < stream.extent().max_deleted_id)
     return rejected("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
   if (stream.entry_ranks(ids_after(id)).size() > 0)
     return rejected("ERR The ID specified in XSETID is smaller than the target stream top item");

@@ -64,7 +64,7 @@ Result<void> describe_groups(Args args, Reading& reading, std::string& out) {
     put_bulk(under(out, "name"), group.name);
     put_number(under(out, "consumers"), stream.consumers(group).size());
     put_number(under(out, "pending"), stream.pending_ranks(group).size());
-    put_progress(out, group, extent, reading.store.has_old_replies());
+    put_progress(out, group, extent, !reading.store.rules->valkey_replies);
   }
   return {};
 }
@@ -74,7 +74,7 @@ Result<void> describe_consumers(Args args, Reading& reading, std::string& out) {
   const std::optional<Group> group = stream.group(args[3]);
   if (!group) return no_such_group(args[2], args[3]);
   const std::vector<Consumer> consumers = stream.consumers(*group);
-  const bool has_old_form = reading.store.has_old_replies();
+  const bool has_old_form = !reading.store.rules->valkey_replies;
   put_array(out, consumers.size());
   for (const Consumer& consumer : consumers) {
     put_map(out, has_old_form ? 3 : 4);
@@ -160,7 +160,7 @@ Result<void> describe_stream(Args args, Reading& reading, std::string& out) {
     return FullDescription{stream,
                            count,
                            reading.store.wall_minus_log_ms(),
-                           reading.store.has_old_replies(),
+                           !reading.store.rules->valkey_replies,
                            out,
                            ReplyBound(reading, out)}
         .put_stream();

@@ -247,7 +247,7 @@ Result<Consumer> WritableStream::meet_consumer(const Group& group, std::string_v
   if (!met) {
     met = TRY(add_consumer(group, name, now_ms, is_active ? std::optional(now_ms) : std::nullopt));
     store_.notify(EventClass::kStream, "xgroup-createconsumer", key_);
-  } else if (met->seen_ms != now_ms || (is_active && met->active_ms != now_ms && !store_.has_old_replies())) {
+  } else if (met->seen_ms != now_ms || (is_active && met->active_ms != now_ms && store_.rules->valkey_replies)) {
     met->seen_ms = now_ms;
     if (is_active) met->active_ms = now_ms;
     put_consumer(group, *met);
@@ -257,7 +257,7 @@ Result<Consumer> WritableStream::meet_consumer(const Group& group, std::string_v
 
 void WritableStream::put_consumer(const Group& group, const Consumer& consumer) {
   std::string value = encoded(consumer.serial, consumer.seen_ms);
-  if (!store_.has_old_replies())
+  if (store_.rules->valkey_replies)
     append_part(value, consumer.active_ms ? std::max<int64_t>(*consumer.active_ms, 0) + 2 : int64_t{1});
   set(encoded(Section::kConsumers, group.serial, consumer.name), value);
 }

@@ -131,7 +131,7 @@ types::Set keys_in(const types::Words& words, std::string_view tag) {
 std::optional<WrongReply> replay_in_memory(const SentCommands& commands, const Tuning& tuning, types::Release release) {
   MemoryShard shard(tuning, kv::ShardState::whole());
   types::State state{.has_old_replies = release != types::kCurrent};
-  if (state.has_old_replies) shard.cluster_version = kv::kVersionWithPages - 1;
+  if (state.has_old_replies) shard.cluster_version = first_version_with(&Rules::paged_values) - 1;
   for (size_t at = 0; at < commands.size(); ++at) {
     if (commands[at].words[0] == "PUBLISH") continue;  // no shard executes it
     const int64_t ms = kEpochMs + commands[at].at_ms;

@@ -324,7 +324,7 @@ class KvMonitor final : public RunPart {
   }
 
   Result<void> check_census(Env& env, node::Server& server) const {
-    const bool asks_all = cluster_.is_fully_connected() && server.map.map().cluster_version() == node::kClusterVersion;
+    const bool asks_all = cluster_.is_fully_connected() && server.map.map().cluster_version() == kClusterVersion;
     const size_t expected = asks_all ? cluster_.serving().size() : 1;
     const auto promise = server.census.request();
     if (server.census.request() != promise) return corrupt("two requests do not share one census");

@@ -72,7 +72,7 @@ class KvRest : public ClusterView {
     auto serves_or_has_left = [&](const auto& node) {
       return node.second.state == shard::NodeState::kRemoved || (is_alive(node.first) && serves(node.first));
     };
-    if (map_.cluster_version() < node::kClusterVersion && std::ranges::all_of(map_.nodes(), serves_or_has_left))
+    if (map_.cluster_version() < kClusterVersion && std::ranges::all_of(map_.nodes(), serves_or_has_left))
       return fmt::format("the cluster stays at version {}, although all nodes support a higher one",
                          map_.cluster_version());
     size_t up = 0;
@@ -189,9 +189,7 @@ class KvRest : public ClusterView {
     const size_t peers = map_.nodes().size() - 1;
     // One fiber waits for the cluster version to rise, which a node that was lost before its upgrade prevents. A second
     // one waits for that to tell the map the node's rack.
-    const size_t raising = map_.cluster_version() >= node::kClusterVersion ? 0
-                           : cluster_.config(n).rack.empty()               ? 1
-                                                                           : 2;
+    const size_t raising = map_.cluster_version() >= kClusterVersion ? 0 : cluster_.config(n).rack.empty() ? 1 : 2;
     return first_beyond(
         n, " at rest",
         {{"clients", usage->clients},

@@ -1,0 +1,87 @@
+// What each cluster version changes, with a named field for each behaviour. No other code compares a version with a
+// number; tests/unit/tidy checks that.
+//
+//   if (store.rules->paged_values) ...         // in apply: by the version in the log entry, so an old log replays as
+//   it ran if (map.slot_rules().shared_batches) ...        // elsewhere: by the version in the node's shard map
+//
+// The leader of the meta group raises the map's version when all nodes support a higher one, so a cluster is upgraded
+// node by node. Whatever changes a result of apply, a file that peers exchange or a message needs a field here. A new
+// command or option only names its version in its row (core/kv/command.h).
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+
+namespace mneme {
+
+inline constexpr uint32_t kClusterVersion = 5;  // the highest that this release supports
+
+struct Rules {
+  uint32_t version = 0;
+
+  bool databases = version >= 2;         // others than 0
+  bool forwards_in_term = version >= 2;  // a forwarded write names its term, so a failover leaves no doubt
+  bool broadcasts = version >= 2;        // core/transport/broadcast.h
+
+  bool users = version >= 3;
+  bool census = version >= 3;  // nodes ask each other for their status
+
+  // Version 4: the results of apply.
+  bool unit_budgets = version >= 4;  // batches of format 3, and the prices and bounds of core/kv/meter.h
+  bool paged_values = version >= 4;  // otherwise a large collection is flat, and must fit into the memory
+  bool long_values = version >= 4;   // the present limits of strings, members and requests
+  bool staged_batches = version >= 4;
+  bool cross_shard_transactions = version >= 4;
+  bool valkey_replies = version >= 4;  // otherwise those of Redis 7.0
+  bool valkey_options = version >= 4;  // such as SET IFEQ
+  bool valkey_scripts = version >= 4;  // the Lua library, and which commands a script may call
+  bool distinct_script_times = version >= 4;
+  bool scripts_count_receivers = version >= 4;    // in the reply of PUBLISH
+  bool watch_sees_transient_keys = version >= 4;  // that one unit creates and deletes
+  bool scan_in_transactions = version >= 4;
+  // Version 4: the shard map.
+  bool placement_rules = version >= 4;
+  bool changeable_racks = version >= 4;
+  bool backup_times = version >= 4;
+  bool wanted_replicas = version >= 4;
+  // Version 4: messages between nodes.
+  bool shared_batches = version >= 4;  // with the commands of several clients
+  bool symptoms_in_pings = version >= 4;
+  bool digest_comparison = version >= 4;
+  bool rescue_by_snapshot = version >= 4;  // of a replica that is halted before a fatal entry
+  bool bounded_channel_lists = version >= 4;
+  bool clients_of_all_nodes = version >= 4;  // for CLIENT LIST, KILL and PAUSE
+
+  bool scripts_on_full_disk = version >= 5;
+  bool sentinel_ports = version >= 5;  // nodes tell each other theirs
+
+  // `needed`: as a row of the command table names it.
+  constexpr bool has_commands_of(uint32_t needed) const { return version >= needed; }
+  constexpr bool is_newest() const { return version >= kClusterVersion; }
+};
+
+inline constexpr auto kRulesByVersion = [] {
+  std::array<Rules, kClusterVersion + 1> all;
+  for (uint32_t version = 0; version < all.size(); ++version) all[version] = {version};
+  return all;
+}();
+
+// Version 0 stands for a missing map, and for the entries of releases that wrote no version.
+constexpr const Rules& rules_of(uint32_t version) { return kRulesByVersion[std::min(version, kClusterVersion)]; }
+inline constexpr const Rules& kNewestRules = rules_of(kClusterVersion);
+
+// For error messages and tests: first_version_with(&Rules::users).
+constexpr uint32_t first_version_with(bool Rules::*behaviour) {
+  uint32_t version = 0;
+  while (!(kRulesByVersion.at(version).*behaviour)) ++version;
+  return version;
+}
+
+inline constexpr Rules kNewestRulesWithOldReplies{.version = kClusterVersion, .valkey_replies = false};
+// A read outside the log changes nothing and is never replayed, so only the form of its reply follows the version.
+constexpr const Rules& rules_for_reads(uint32_t version) {
+  return rules_of(version).valkey_replies ? kNewestRules : kNewestRulesWithOldReplies;
+}
+
+}  // namespace mneme
