@@ -4,9 +4,10 @@
 
 #include "core/env/env.h"
 #include "core/kv/commands/restore/stored_form.h"
-#include "core/kv/stored/checkpoint.h"
+#include "core/kv/machine/checkpoint.h"
 #include "core/kv/stored/listing.h"
 #include "core/kv/stored/value_reader.h"
+#include "core/kv/stored/verify.h"
 #include "core/kv/table/deadlines.h"
 
 namespace mneme::backup {

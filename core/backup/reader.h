@@ -11,8 +11,8 @@
 
 #include "core/backup/catalogue.h"
 #include "core/backup/progress.h"
-#include "core/kv/collection_view.h"
 #include "core/kv/script_table.h"
+#include "core/kv/table/collection_view.h"
 
 namespace mneme::backup {
 

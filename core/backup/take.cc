@@ -10,7 +10,7 @@
 
 #include "core/backup/folder.h"
 #include "core/base/store_probes.h"
-#include "core/kv/loans/loan.h"
+#include "core/kv/locks/two_phase_commit.h"
 #include "core/protocol/request.h"
 
 namespace mneme::backup {

@@ -4,10 +4,8 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
-#include "core/kv/refusals.h"
-#include "core/kv/state_machine.h"
+#include "core/kv/unsupported_commands.h"
 #include "core/protocol/size_errors.h"
 
 namespace mneme::kv {
@@ -88,37 +86,6 @@ std::span<const CommandSpec> container_commands() {
       {"session", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.1.0", "Commands that make retries safe"},
   };
   return kRows;
-}
-
-std::span<const CommandSpec> data_commands() {
-  static const std::vector<CommandSpec> kRows = [] {
-    std::vector<CommandSpec> rows;
-    for (const auto some : {
-             bit_commands(),          database_commands(),
-             dump_commands(),         hash_commands(),
-             field_expiry_commands(), hyperloglog_commands(),
-             key_commands(),          keyspace_commands(),
-             lcs_commands(),          list_commands(),
-             object_commands(),       restore_commands(),
-             script_commands(),       set_algebra_commands(),
-             set_commands(),          sort_commands(),
-             sorted_range_commands(), sorted_set_commands(),
-             stream_entry_commands(), stream_group_commands(),
-             stream_info_commands(),  stream_pending_commands(),
-             stream_read_commands(),  string_commands(),
-             watch_commands(),        geo_commands(),
-             function_commands(),     position_commands(),
-         })
-      rows.insert(rows.end(), some.begin(), some.end());
-    return rows;
-  }();
-  return kRows;
-}
-
-const CommandTable& store_commands() {
-  static const CommandTable table(
-      {container_commands(), data_commands(), unit_commands(), loan_commands(), StateMachine::commands()});
-  return table;
 }
 
 const CommandSpec* CommandTable::find(std::string_view name) const {

@@ -28,8 +28,8 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/acl/categories.h"
-#include "core/kv/acl/needs.h"
+#include "core/kv/acl_categories.h"
+#include "core/kv/acl_needs.h"
 #include "core/kv/text.h"
 #include "core/protocol/size_errors.h"
 #include "core/shard/slot_rules.h"

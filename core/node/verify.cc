@@ -9,8 +9,9 @@
 
 #include "core/base/hash.h"
 #include "core/cluster/map_cache.h"
-#include "core/kv/stored/checkpoint.h"
-#include "core/kv/stored/old_checkpoint.h"
+#include "core/kv/machine/checkpoint.h"
+#include "core/kv/machine/old_checkpoint.h"
+#include "core/kv/stored/verify.h"
 #include "core/node/data_format.h"
 #include "core/node/inspect.h"
 #include "core/node/recover/journal.h"

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "core/env/env.h"
-#include "core/kv/prefetcher.h"
-#include "core/kv/state_machine.h"
+#include "core/kv/machine/prefetcher.h"
+#include "core/kv/machine/state_machine.h"
 #include "core/raft/types.h"
 #include "core/replica/key_listener.h"
 #include "core/replica/pending_calls.h"

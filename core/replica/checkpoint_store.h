@@ -22,7 +22,7 @@
 #include <vector>
 
 #include "core/env/env.h"
-#include "core/kv/stored/checkpoint.h"
+#include "core/kv/machine/checkpoint.h"
 #include "core/raft/types.h"
 #include "core/replica/storage.h"
 

@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <map>
 
-#include "core/kv/state_machine.h"
+#include "core/kv/machine/state_machine.h"
 
 namespace mneme::replica {
 

@@ -1,4 +1,4 @@
-// Runs the jobs of Demands (core/kv/stored/demand.h) for all replicas of a node: loads keys from files, and executes
+// Runs the jobs of Demands (core/kv/table/demand.h) for all replicas of a node: loads keys from files, and executes
 // the commands about all keys.
 //
 // Jobs run in fibers that exist only while there is work, so that reads from the disk overlap. Commands about all keys
@@ -14,7 +14,7 @@
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
-#include "core/kv/state_machine.h"
+#include "core/kv/machine/state_machine.h"
 
 namespace mneme::replica {
 

@@ -9,9 +9,9 @@
 
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
-#include "core/kv/loans/loan.h"
-#include "core/kv/recent_changes.h"
+#include "core/kv/locks/two_phase_commit.h"
 #include "core/kv/shard_state.h"
+#include "core/kv/table/recent_changes.h"
 #include "core/raft/raft.h"
 #include "core/replica/raft_observer.h"
 

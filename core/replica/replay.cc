@@ -1,6 +1,6 @@
 #include "core/replica/replay.h"
 
-#include "core/kv/stored/checkpoint.h"
+#include "core/kv/machine/checkpoint.h"
 
 namespace mneme::replica {
 

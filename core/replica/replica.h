@@ -35,7 +35,7 @@
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
-#include "core/kv/state_machine.h"
+#include "core/kv/machine/state_machine.h"
 #include "core/raft/raft.h"
 #include "core/replica/applier.h"
 #include "core/replica/call.h"

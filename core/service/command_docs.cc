@@ -2,7 +2,7 @@
 #include <bit>
 #include <map>
 
-#include "core/kv/acl/categories.h"
+#include "core/kv/acl_categories.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"

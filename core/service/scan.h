@@ -10,8 +10,8 @@
 //   scan.answer(out);
 //
 // A scan visits the shards in the order of their slots, and the keys of each shard by scan position. No node keeps any
-// state of a scan: the cursor (core/kv/scan_cursor.h) has a slot and a position. It stands for the slots from that one
-// on that one shard owns without a gap.
+// state of a scan: the cursor (core/kv/stored/scan_cursor.h) has a slot and a position. It stands for the slots from
+// that one on that one shard owns without a gap.
 //
 // Splits only shorten such a range, and a shard refuses requests that were routed before its last split. So the scan
 // has returned the keys at lower positions in all slots of the range, whichever node gets the cursor. The slots that a
@@ -28,7 +28,7 @@
 #include "core/base/error.h"
 #include "core/base/tuning.h"
 #include "core/kv/command.h"
-#include "core/kv/scan_cursor.h"
+#include "core/kv/stored/scan_cursor.h"
 #include "core/service/scatter.h"
 #include "core/shard/map.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/kv/loans/obstacle.h"
+#include "core/kv/executor/obstacle.h"
 
 namespace mneme::node {
 

@@ -4,9 +4,9 @@
 // The first byte of an input chooses a command, or the shard's state as checkpoints have it. The rest is the word.
 #include <array>
 
-#include "core/kv/loans/changes.h"
-#include "core/kv/loans/messages.h"
-#include "core/kv/loans/state.h"
+#include "core/kv/locks/commit_state.h"
+#include "core/kv/transactions/changes.h"
+#include "core/kv/transactions/messages.h"
 #include "core/protocol/reply_reader.h"
 #include "tests/fuzz/target.h"
 #include "tests/unit/kv/support.h"

@@ -10,7 +10,7 @@
 
 #include "cmd/store/import/pipeline.h"
 #include "core/base/limits.h"
-#include "core/kv/loans/loan.h"
+#include "core/kv/locks/two_phase_commit.h"
 #include "core/shard/map.h"
 
 namespace mneme::cmd::importing {

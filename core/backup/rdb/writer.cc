@@ -10,10 +10,10 @@
 #include "core/base/printable.h"
 #include "core/kv/commands/dump/checksum.h"
 #include "core/kv/commands/dump/primitives.h"
-#include "core/kv/commands/libraries.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/score.h"
-#include "core/kv/table/field.h"
+#include "core/kv/commands/scripting/libraries.h"
+#include "core/kv/pages/field.h"
 
 namespace mneme::backup::rdb {
 

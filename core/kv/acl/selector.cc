@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/kv/refusals.h"
+#include "core/kv/unsupported_commands.h"
 
 namespace mneme::acl {
 

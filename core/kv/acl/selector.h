@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/kv/acl/categories.h"
-#include "core/kv/acl/needs.h"
+#include "core/kv/acl_categories.h"
+#include "core/kv/acl_needs.h"
 #include "core/kv/command.h"
 
 namespace mneme::acl {

@@ -3,7 +3,7 @@
 #include <bit>
 #include <map>
 
-#include "core/kv/commands/bit_kernels.h"
+#include "core/kv/bit_kernels.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/work.h"

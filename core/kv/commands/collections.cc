@@ -6,7 +6,7 @@
 
 #include "core/base/hash.h"
 #include "core/kv/scan_options.h"
-#include "core/kv/table/totals.h"
+#include "core/kv/stored/totals.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv {

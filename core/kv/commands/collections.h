@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "core/kv/errors.h"
-#include "core/kv/execute.h"
+#include "core/kv/table/reading.h"
 #include "core/protocol/reply.h"
 
 namespace mneme::kv {

@@ -1,7 +1,7 @@
 // For the commands that name a database.
 #pragma once
 
-#include "core/kv/execute.h"
+#include "core/kv/table/reading.h"
 
 namespace mneme::kv {
 

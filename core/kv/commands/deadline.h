@@ -7,8 +7,8 @@
 #include <string_view>
 
 #include "core/base/text.h"
-#include "core/kv/execute.h"
-#include "core/kv/store.h"
+#include "core/kv/table/reading.h"
+#include "core/kv/table/store.h"
 #include "core/protocol/reply.h"
 
 namespace mneme::kv {

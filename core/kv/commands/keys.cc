@@ -6,7 +6,7 @@
 #include "core/kv/commands/deadline.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
-#include "core/kv/execute.h"
+#include "core/kv/table/reading.h"
 
 namespace mneme::kv {
 

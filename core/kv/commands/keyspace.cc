@@ -2,10 +2,10 @@
 #include "core/base/hash.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
-#include "core/kv/execute.h"
-#include "core/kv/scan_cursor.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/stored/listing.h"
+#include "core/kv/stored/scan_cursor.h"
+#include "core/kv/table/reading.h"
 
 namespace mneme::kv {
 

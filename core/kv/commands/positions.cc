@@ -2,7 +2,7 @@
 // them.
 //
 //   mneme.index 0 slot         the index of the last applied entry
-//   mneme.changes index slot   the encoded ChangeList of the later entries (core/kv/recent_changes.h)
+//   mneme.changes index slot   the encoded ChangeList of the later entries (core/kv/table/recent_changes.h)
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
 

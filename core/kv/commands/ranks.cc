@@ -1,6 +1,6 @@
 #include "core/kv/commands/ranks.h"
 
-#include "core/kv/blocking.h"
+#include "core/kv/commands/blocking.h"
 
 namespace mneme::kv {
 

@@ -11,7 +11,7 @@
 
 #include "core/base/error.h"
 #include "core/kv/errors.h"
-#include "core/kv/execute.h"
+#include "core/kv/table/reading.h"
 
 namespace mneme::kv {
 

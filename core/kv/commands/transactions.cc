@@ -9,8 +9,8 @@
 #include "core/kv/commands/transactions.h"
 
 #include "core/kv/commands/rows.h"
-#include "core/kv/execute.h"
-#include "core/kv/running_unit.h"
+#include "core/kv/executor/running_unit.h"
+#include "core/kv/table/reading.h"
 
 namespace mneme::kv {
 

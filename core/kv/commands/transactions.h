@@ -1,7 +1,7 @@
 // The tokens of WATCH; see transactions.cc.
 #pragma once
 
-#include "core/kv/store.h"
+#include "core/kv/table/store.h"
 
 namespace mneme::kv {
 

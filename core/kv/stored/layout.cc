@@ -3,8 +3,8 @@
 #include <bit>
 
 #include "core/base/limits.h"
-#include "core/kv/table/deadlines.h"
-#include "core/kv/table/totals.h"
+#include "core/kv/stored/deadline_format.h"
+#include "core/kv/stored/totals.h"
 
 namespace mneme::kv {
 

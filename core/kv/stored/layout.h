@@ -7,7 +7,7 @@
 //   head     'k' space, key                              kind u8, expiry varint, version varint, the bytes of the Value
 //   script   'l' SHA-1 in hexadecimal                    ScriptTable::encode(); also the entries of libraries
 //   map      'm'                                         shard::Map::encode()
-//   loans    'o' part u32                                a part of LoanState::encoded() (core/kv/loans/state.h)
+//   loans    'o' part u32                                a part of LoanState::encoded() (core/kv/locks/commit_state.h)
 //   scan     'p' space, scan position u32, key           kind u8, expiry varint
 //   session  's' id u64                                  SessionTable::encode()
 //   expiry   'x' expiry u64, space, key                  empty; or the end as a varint, if it differs
@@ -32,7 +32,7 @@
 #include <string_view>
 
 #include "core/kv/spaces.h"
-#include "core/kv/table/totals.h"
+#include "core/kv/stored/totals.h"
 #include "core/kv/value.h"
 #include "core/shard/slot_set.h"
 #include "core/storage/memory_run.h"

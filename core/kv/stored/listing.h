@@ -25,7 +25,7 @@ struct Listing {
   Ownership ownership;
   Space space = 0;          // of the database that is listed
   int64_t log_time_ms = 0;  // keys that have expired by then are not listed
-  int64_t now_ms = 0;       // see Reading (core/kv/execute.h), as for the next two
+  int64_t now_ms = 0;       // see Reading (core/kv/table/reading.h), as for the next two
   uint64_t pick = 0;
   bool expiry_due = false;
   int64_t first_expiry_ms = 0;  // no key expires earlier

@@ -38,9 +38,9 @@
 //             4  number of values that RENAME has moved. Each: generation u64, database u8, present slot u16
 //   the rest is optional, and in varints:
 //                number of scripts; the spaces of the 16 databases (core/kv/spaces.h); index of the last SWAPDB
-//                number of creations (core/kv/table/watch_history.h). Each: its index minus the one before, hash u32
+//                number of creations (core/kv/stored/watch_history.h). Each: its index minus the one before, hash u32
 //   only if a backup was restored into the shard:
-//            25  the mark (core/kv/table/restore_mark.h): attempt, backup, wall clock minus log time; 1 if open u8
+//            25  the mark (core/kv/stored/restore_mark.h): attempt, backup, wall clock minus log time; 1 if open u8
 //
 // Versions 1 to 4 begin with the same block, and have the whole state in further blocks (old_checkpoint.h). So each
 // release sees which version a checkpoint has.

@@ -1,4 +1,4 @@
-// How the pages of a large value's trees (core/kv/table/field_tree.h) are stored. Numbers are varints unless noted.
+// How the pages of a large value's trees (core/kv/pages/field_tree.h) are stored. Numbers are varints unless noted.
 //
 // A page is a list of elements. It is stored in parts (core/storage/parts.h), and each part is a sequence of changes of
 // that list. The first part fills the page, and each later one has what has changed between two saves:
@@ -25,8 +25,8 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/collection_view.h"
-#include "core/kv/table/totals.h"
+#include "core/kv/stored/field_key.h"
+#include "core/kv/stored/totals.h"
 
 namespace mneme::kv {
 

@@ -9,9 +9,9 @@
 #include "core/base/ids.h"
 #include "core/kv/shard_state.h"
 #include "core/kv/spaces.h"
-#include "core/kv/table/restore_mark.h"
-#include "core/kv/table/totals.h"
-#include "core/kv/table/watch_history.h"
+#include "core/kv/stored/restore_mark.h"
+#include "core/kv/stored/totals.h"
+#include "core/kv/stored/watch_history.h"
 
 namespace mneme::kv {
 

@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "core/kv/table/deadlines.h"
-#include "core/kv/table/field.h"
+#include "core/kv/stored/deadline_format.h"
+#include "core/kv/stored/field_key.h"
 
 namespace mneme::kv {
 

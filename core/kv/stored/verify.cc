@@ -1,12 +1,14 @@
 // verify_entries() of checkpoint.h. Each kind of entry is reduced to a sum of hashes, and the heads say which sums the
 // other kinds must have; pages are read from their heads. So it needs little memory however large the shard is.
+#include "core/kv/stored/verify.h"
+
 #include <fmt/format.h>
 
 #include <map>
 
-#include "core/kv/stored/checkpoint.h"
 #include "core/kv/stored/listing.h"
 #include "core/kv/stored/value_reader.h"
+#include "core/kv/table/keyspaces.h"
 
 namespace mneme::kv {
 

@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "core/base/bytes.h"
+#include "core/kv/pages/page_saver.h"
 #include "core/kv/stored/layout.h"
-#include "core/kv/table/page_saver.h"
 
 namespace mneme::kv {
 

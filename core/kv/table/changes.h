@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "core/base/recount.h"
+#include "core/kv/pages/fields.h"
 #include "core/kv/spaces.h"
-#include "core/kv/table/fields.h"
 #include "core/kv/table/record.h"
 #include "core/storage/memory_run.h"
 

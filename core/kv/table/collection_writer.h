@@ -7,7 +7,7 @@
 // A node that has not yet heard of version 4 still sends entries of version 3, which may copy any value. Deadlines and
 // long members fit only into pages, so they make a value paged in such an entry, too.
 //
-// All functions may throw or suspend like those of Store (core/kv/store.h), and write nothing after a miss.
+// All functions may throw or suspend like those of Store (core/kv/table/store.h), and write nothing after a miss.
 #pragma once
 
 #include <functional>
@@ -15,7 +15,7 @@
 #include <string_view>
 #include <utility>
 
-#include "core/kv/collection_view.h"
+#include "core/kv/table/collection_view.h"
 #include "core/kv/table/journal.h"
 #include "core/kv/table/pager.h"
 #include "core/kv/table/residency.h"

@@ -8,10 +8,10 @@
 #include <set>
 #include <vector>
 
+#include "core/kv/stored/restore_mark.h"
+#include "core/kv/stored/watch_history.h"
 #include "core/kv/table/contents.h"
-#include "core/kv/table/restore_mark.h"
-#include "core/kv/table/watch_history.h"
-#include "core/kv/unit_context.h"
+#include "core/kv/table/unit_context.h"
 
 namespace mneme::kv {
 

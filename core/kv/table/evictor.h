@@ -7,7 +7,7 @@
 
 #include "core/base/recount.h"
 #include "core/kv/table/contents.h"
-#include "core/kv/unit_context.h"
+#include "core/kv/table/unit_context.h"
 
 namespace mneme::kv {
 

@@ -13,10 +13,10 @@
 #include <list>
 #include <string_view>
 
+#include "core/kv/pages/fields.h"
 #include "core/kv/table/contents.h"
 #include "core/kv/table/database_journal.h"
-#include "core/kv/table/fields.h"
-#include "core/kv/unit_context.h"
+#include "core/kv/table/unit_context.h"
 
 namespace mneme::kv {
 

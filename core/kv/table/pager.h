@@ -10,7 +10,7 @@
 // memory, so they may be evicted. A unit that passes a value again therefore pays for loading it again.
 #pragma once
 
-#include "core/kv/table/prefetch.h"
+#include "core/kv/pages/prefetch.h"
 #include "core/kv/table/residency.h"
 #include "core/kv/work.h"
 

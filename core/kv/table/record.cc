@@ -5,7 +5,7 @@
 
 #include "core/base/check.h"
 #include "core/base/limits.h"
-#include "core/kv/table/fields.h"
+#include "core/kv/pages/fields.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv {

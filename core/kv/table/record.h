@@ -10,10 +10,10 @@
 #include <string_view>
 
 #include "core/base/recount.h"
-#include "core/kv/entry_clock.h"
-#include "core/kv/table/heap.h"
-#include "core/kv/table/prefetch.h"
-#include "core/kv/table/totals.h"
+#include "core/kv/pages/heap.h"
+#include "core/kv/pages/prefetch.h"
+#include "core/kv/stored/totals.h"
+#include "core/kv/table/entry_clock.h"
 #include "core/kv/value.h"
 
 namespace mneme::kv {

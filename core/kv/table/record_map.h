@@ -39,7 +39,7 @@ class RecordMap {
   template <class Fn>
   size_t erase_if(Heap& heap, size_t part, Fn erases);
 
-  // A lookup is a chain of cache misses, which can overlap for many keys (core/kv/prefetcher.h).
+  // A lookup is a chain of cache misses, which can overlap for many keys (core/kv/machine/prefetcher.h).
   void prefetch_bucket(uint64_t hash) const {
     if (const Part& part = part_of(hash); part.buckets != nullptr) prefetch_line(&part.buckets[part.home(hash)]);
   }

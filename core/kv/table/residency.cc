@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/kv/stored/demand.h"
 #include "core/kv/stored/layout.h"
+#include "core/kv/table/demand.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv {

@@ -1,7 +1,7 @@
 // Finds the records that a unit needs, notes those that are only in files, and takes them in when they are loaded.
 //
 //   residency.look_up(key, need);                 // null, and has_missed(): the unit must be undone
-//   residency.take_misses();                      // jobs for a Demand (core/kv/stored/demand.h), which calls:
+//   residency.take_misses();                      // jobs for a Demand (core/kv/table/demand.h), which calls:
 //   residency.offer(key, value, version, need);
 //
 // A key without a record counts as absent only if all keys of its slot are in memory, or if the filters of the files
@@ -15,10 +15,10 @@
 #include <utility>
 #include <vector>
 
+#include "core/kv/pages/fields.h"
 #include "core/kv/table/contents.h"
-#include "core/kv/table/fields.h"
 #include "core/kv/table/journal.h"
-#include "core/kv/unit_context.h"
+#include "core/kv/table/unit_context.h"
 
 namespace mneme::kv {
 

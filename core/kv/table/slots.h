@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "core/base/hash.h"
+#include "core/kv/stored/totals.h"
 #include "core/kv/table/record_map.h"
-#include "core/kv/table/totals.h"
 
 namespace mneme::kv {
 

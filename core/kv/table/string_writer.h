@@ -1,14 +1,14 @@
-// Writes the strings of a table, and decides their form: whole in the record, or large (core/kv/string_value.h).
+// Writes the strings of a table, and decides their form: whole in the record, or large (core/kv/table/string_value.h).
 //
 // The two forms have different digests. So only a write changes the form, by rules that all replicas share.
 //
-// All functions may throw or suspend like those of Store (core/kv/store.h), and write nothing after a miss.
+// All functions may throw or suspend like those of Store (core/kv/table/store.h), and write nothing after a miss.
 #pragma once
 
 #include <span>
 
-#include "core/kv/string_value.h"
 #include "core/kv/table/collection_writer.h"
+#include "core/kv/table/string_value.h"
 
 namespace mneme::kv {
 

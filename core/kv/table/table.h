@@ -28,7 +28,6 @@
 
 #include <memory>
 
-#include "core/kv/store.h"
 #include "core/kv/stored/summary.h"
 #include "core/kv/table/cache.h"
 #include "core/kv/table/collection_writer.h"
@@ -37,6 +36,7 @@
 #include "core/kv/table/evictor.h"
 #include "core/kv/table/journal.h"
 #include "core/kv/table/residency.h"
+#include "core/kv/table/store.h"
 #include "core/kv/table/string_writer.h"
 #include "core/kv/value_set.h"
 

@@ -7,8 +7,8 @@
 #include "core/base/store_sites.h"
 #include "core/cluster/config.h"
 #include "core/cluster/incarnation.h"
+#include "core/kv/machine/checkpoint.h"
 #include "core/kv/session_id.h"
-#include "core/kv/stored/checkpoint.h"
 #include "core/raft/configuration.h"
 
 namespace mneme::node::recover {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "core/cluster/identity.h"
-#include "core/kv/state_machine.h"
+#include "core/kv/machine/state_machine.h"
 #include "core/node/recover/recover.h"
 #include "core/replica/storage.h"
 

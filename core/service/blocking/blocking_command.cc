@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/limits.h"
-#include "core/kv/blocking.h"
+#include "core/kv/commands/blocking.h"
 #include "core/kv/commands/streams/read_arguments.h"
 
 namespace mneme::node {

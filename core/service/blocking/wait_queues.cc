@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/kv/table/totals.h"
+#include "core/kv/stored/totals.h"
 #include "core/service/elements.h"
 
 namespace mneme::node {

@@ -1,4 +1,5 @@
-// Executes the units of this node's clients that need keys of several shards. core/kv/loans/loan.h has the protocol.
+// Executes the units of this node's clients that need keys of several shards. core/kv/locks/two_phase_commit.h has the
+// protocol.
 //
 //   coordinator.start(scope);
 //   coordinator.execute(unit, deadline);   // suspends; then each request of the unit has its outcome and reply

@@ -1,4 +1,4 @@
-// One attempt of a unit to borrow its keys and to commit: the coordinator's part in core/kv/loans/loan.h.
+// One attempt of a unit to borrow its keys and to commit: the coordinator's part in core/kv/locks/two_phase_commit.h.
 //
 // Pure: it makes requests and judges their replies. The caller sends them, and has all timeouts (coordinator.h).
 //
@@ -18,7 +18,7 @@
 #include <map>
 #include <optional>
 
-#include "core/kv/loans/private_run.h"
+#include "core/kv/transactions/private_run.h"
 #include "core/service/loans/returning.h"
 
 namespace mneme::node {

@@ -13,8 +13,8 @@
 #include <functional>
 #include <map>
 
-#include "core/kv/loans/messages.h"
-#include "core/kv/loans/state.h"
+#include "core/kv/locks/commit_state.h"
+#include "core/kv/transactions/messages.h"
 #include "core/replica/request.h"
 
 namespace mneme::node {

@@ -1,4 +1,4 @@
-// Completes the loans whose coordinators have not: the part of the shards' leaders in core/kv/loans/loan.h.
+// Completes the loans whose coordinators have not: the part of the shards' leaders in core/kv/locks/two_phase_commit.h.
 //
 // Four times in an election timeout, it looks at the shards that this node leads. For what has stayed since the last
 // look:

@@ -1,4 +1,4 @@
-// Sends the commands of loans (core/kv/loans/messages.h) to the leaders of several shards at once.
+// Sends the commands of loans (core/kv/transactions/messages.h) to the leaders of several shards at once.
 #pragma once
 
 #include <string>

@@ -1,6 +1,6 @@
 #include "core/service/loans/steady_read.h"
 
-#include "core/kv/loans/obstacle.h"
+#include "core/kv/executor/obstacle.h"
 #include "core/service/loans/shard_calls.h"
 
 namespace mneme::node {

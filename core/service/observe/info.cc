@@ -4,7 +4,7 @@
 #include <set>
 
 #include "core/base/hash.h"
-#include "core/kv/commands/libraries.h"
+#include "core/kv/commands/scripting/libraries.h"
 #include "core/service/blocking/waiter.h"
 #include "core/service/observe/readings.h"
 #include "core/service/sentinel/sentinel.h"

@@ -1,7 +1,7 @@
 #include "core/service/session/client_pause.h"
 
-#include "core/kv/acl/categories.h"
-#include "core/kv/commands/libraries.h"
+#include "core/kv/acl_categories.h"
+#include "core/kv/commands/scripting/libraries.h"
 #include "core/replica/replica.h"
 #include "core/script/shebang.h"
 

@@ -1,7 +1,7 @@
 // Follows the keys that change in all shards, for the Tracker.
 //
 // For each shard it keeps the log index up to which it has reported, and asks a replica for the later changes
-// (core/kv/recent_changes.h). poll() does so with linearizable reads. A reply therefore *confirms* the shard: all
+// (core/kv/table/recent_changes.h). poll() does so with linearizable reads. A reply therefore *confirms* the shard: all
 // writes that were acknowledged before the poll began have been reported, whichever leader has committed them.
 // follow_replicas() asks the replicas of this node directly, which is quicker, but confirms nothing.
 #pragma once
@@ -11,7 +11,7 @@
 #include <optional>
 
 #include "core/cluster/map_cache.h"
-#include "core/kv/recent_changes.h"
+#include "core/kv/table/recent_changes.h"
 #include "core/replica/replica_table.h"
 #include "core/service/router.h"
 

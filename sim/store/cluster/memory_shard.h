@@ -2,7 +2,7 @@
 #pragma once
 
 #include "core/cluster/config.h"
-#include "core/kv/state_machine.h"
+#include "core/kv/machine/state_machine.h"
 #include "core/protocol/reply_reader.h"
 #include "core/replica/request.h"
 

@@ -2,7 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "core/kv/stored/checkpoint.h"
+#include "core/kv/machine/checkpoint.h"
+#include "core/kv/stored/verify.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {

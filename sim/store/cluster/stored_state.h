@@ -6,7 +6,7 @@
 
 #include <memory>
 
-#include "core/kv/state_machine.h"
+#include "core/kv/machine/state_machine.h"
 #include "core/kv/stored/listing.h"
 #include "sim/world/machine.h"
 

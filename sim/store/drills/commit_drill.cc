@@ -1,6 +1,6 @@
-// The drill of two-phase commit (core/kv/loans/loan.h), without Raft, disks or nodes. A few coordinators run generated
-// transactions on the same few keys, beside plain commands. Messages are late or lost, coordinators die at any step,
-// participants suspect them without a reason, and shards split, restart and raise barriers.
+// The drill of two-phase commit (core/kv/locks/two_phase_commit.h), without Raft, disks or nodes. A few coordinators
+// run generated transactions on the same few keys, beside plain commands. Messages are late or lost, coordinators die
+// at any step, participants suspect them without a reason, and shards split, restart and raise barriers.
 //
 //   - Each entry follows the specification (commit_shards.h).
 //   - Each reply is the model's, with each transaction at the moment of its commit record.

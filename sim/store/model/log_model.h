@@ -25,7 +25,7 @@
 // forgets the least recently used session to make room, ties by id.
 #pragma once
 
-#include "core/kv/loans/messages.h"
+#include "core/kv/transactions/messages.h"
 #include "sim/store/model/commands/call.h"
 #include "sim/store/model/lifetimes.h"
 #include "sim/store/model/shape.h"

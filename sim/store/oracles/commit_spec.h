@@ -1,5 +1,5 @@
-// The specification of two-phase commit and barriers (core/kv/loans/loan.h), checked after each log entry of a shard.
-// The property is "locks". A wrong step fails the run at once, also if no client ever sees its result.
+// The specification of two-phase commit and barriers (core/kv/locks/two_phase_commit.h), checked after each log entry
+// of a shard. The property is "locks". A wrong step fails the run at once, also if no client ever sees its result.
 //
 // An entry may refuse or defer any of its commands. So most rules say which commands can justify a change of state:
 //
@@ -18,8 +18,8 @@
 #include <map>
 #include <set>
 
-#include "core/kv/loans/messages.h"
-#include "core/kv/loans/state.h"
+#include "core/kv/locks/commit_state.h"
+#include "core/kv/transactions/messages.h"
 #include "sim/store/model/shape.h"
 
 namespace mneme::sim {

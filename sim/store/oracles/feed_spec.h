@@ -8,7 +8,7 @@
 
 #include <map>
 
-#include "core/kv/recent_changes.h"
+#include "core/kv/table/recent_changes.h"
 #include "sim/store/model/finding.h"
 
 namespace mneme::sim {

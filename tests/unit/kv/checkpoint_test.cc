@@ -1,5 +1,5 @@
 // Tests checkpoints: manifests with their sorted files, and the checkpoints of versions 1 to 4.
-#include "core/kv/stored/checkpoint.h"
+#include "core/kv/machine/checkpoint.h"
 
 #include <cstdlib>
 #include <fstream>

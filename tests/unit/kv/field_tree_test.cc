@@ -1,6 +1,6 @@
-#include "core/kv/table/field_tree.h"
+#include "core/kv/pages/field_tree.h"
 
-#include "core/kv/table/item_sorter.h"
+#include "core/kv/pages/item_sorter.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 

@@ -1,8 +1,8 @@
-// Tests who gets a key next (core/kv/loans/locks.h), and the rounds of a home (state.h).
+// Tests who gets a key next (core/kv/locks/locks.h), and the rounds of a home (state.h).
 #include <array>
 
 #include "core/base/hash.h"
-#include "core/kv/loans/state.h"
+#include "core/kv/locks/commit_state.h"
 #include "tests/test.h"
 
 using namespace mneme;

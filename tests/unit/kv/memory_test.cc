@@ -1,5 +1,5 @@
 // Tests that tables and state machines free the memory of large values, commands and replies.
-#include "core/kv/prefetcher.h"
+#include "core/kv/machine/prefetcher.h"
 #include "tests/test.h"
 #include "tests/unit/kv/heap.h"
 #include "tests/unit/kv/support.h"

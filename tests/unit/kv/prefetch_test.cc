@@ -1,4 +1,4 @@
-#include "core/kv/prefetcher.h"
+#include "core/kv/machine/prefetcher.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 

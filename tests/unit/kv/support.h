@@ -17,8 +17,9 @@
 #include <vector>
 
 #include "core/base/hash.h"
-#include "core/kv/state_machine.h"
-#include "core/kv/stored/checkpoint.h"
+#include "core/kv/machine/checkpoint.h"
+#include "core/kv/machine/state_machine.h"
+#include "core/kv/stored/verify.h"
 #include "tests/unit/storage/support.h"
 
 namespace mneme::kv::testing {

@@ -7,6 +7,7 @@
 #include <map>
 
 #include "core/base/store_probes.h"
+#include "core/kv/stored/verify.h"
 #include "tests/unit/replica/support.h"
 
 using namespace mneme;

@@ -3,8 +3,8 @@
 #include "cmd/store/import/replica/hold.h"
 #include "core/base/printable.h"
 #include "core/cluster/config.h"
-#include "core/kv/loans/private_run.h"
 #include "core/kv/table/cache.h"
+#include "core/kv/transactions/private_run.h"
 
 namespace mneme::cmd::importing {
 

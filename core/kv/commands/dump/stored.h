@@ -2,7 +2,7 @@
 #pragma once
 
 #include "core/kv/commands/dump/contents.h"
-#include "core/kv/execute.h"
+#include "core/kv/table/reading.h"
 
 namespace mneme::kv::dump {
 

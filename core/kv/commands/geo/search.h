@@ -5,9 +5,9 @@
 #include <string_view>
 #include <vector>
 
-#include "core/kv/collection_view.h"
 #include "core/kv/commands/geo/sphere.h"
 #include "core/kv/commands/replying.h"
+#include "core/kv/table/collection_view.h"
 
 namespace mneme::kv::geo {
 

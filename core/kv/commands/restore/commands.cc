@@ -15,7 +15,7 @@
 #include "core/kv/commands/collections.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/rows.h"
-#include "core/kv/running_unit.h"
+#include "core/kv/executor/running_unit.h"
 
 namespace mneme::kv {
 

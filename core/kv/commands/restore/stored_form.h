@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/kv/collection_view.h"
+#include "core/kv/table/collection_view.h"
 
 namespace mneme::kv {
 

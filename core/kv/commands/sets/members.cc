@@ -1,6 +1,6 @@
 #include "core/kv/commands/sets/members.h"
 
-#include "core/kv/table/totals.h"
+#include "core/kv/stored/totals.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv {

@@ -15,7 +15,7 @@
 #include "core/kv/commands/ranks.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/streams/id.h"
-#include "core/kv/execute.h"
+#include "core/kv/table/reading.h"
 
 namespace mneme::kv::streams {
 

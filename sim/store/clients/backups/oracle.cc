@@ -6,7 +6,7 @@
 
 #include "core/backup/reader.h"
 #include "core/kv/commands/restore/stored_form.h"
-#include "core/kv/table/field.h"
+#include "core/kv/pages/field.h"
 #include "core/kv/text.h"
 #include "sim/store/model/words.h"
 

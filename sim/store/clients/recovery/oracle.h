@@ -11,7 +11,7 @@
 #include <set>
 #include <vector>
 
-#include "core/kv/state_machine.h"
+#include "core/kv/machine/state_machine.h"
 #include "core/node/recover/report.h"
 #include "core/raft/invariants.h"
 #include "sim/store/clients/backups/oracle.h"

@@ -1,0 +1,30 @@
+#include "core/kv/acl_needs.h"
+
+#include "core/kv/command.h"
+
+namespace mneme::acl {
+
+KeyNeeds key_needs(const kv::CommandSpec& spec, kv::Args args) {
+  if (spec.traits.find_needs != nullptr) return spec.traits.find_needs(args);
+  return spec.traits.needs.value_or(spec.is(kv::kWrite) ? kReadsAndWrites : kOnlyReads);
+}
+
+kv::Args needed_channels(const kv::CommandSpec& spec, kv::Args args) {
+  if (spec.traits.channels == kv::ChannelUse::kNone) return {};
+  return spec.publishes() ? args.subspan(1, 1) : args.subspan(1);
+}
+
+Databases named_database(std::string_view word) {
+  const auto number = static_cast<uint64_t>(kv::parse_integer(word).value_or(-1));
+  return number < limits::kDatabases ? Databases{1} << number : 0;
+}
+
+Databases needed_databases(const kv::CommandSpec& spec, kv::Args args, uint8_t selected) {
+  if (spec.traits.find_databases != nullptr) return spec.traits.find_databases(args, selected);
+  if (spec.is(kv::kAdmin))  // backup and restore
+    return spec.is(kv::kReturnsAnyValue) || spec.is(kv::kWrite) ? all_databases(args, selected) : 0;
+  if (spec.group == "pubsub" || spec.is(kv::kMeta) || (spec.group == "scripting" && !spec.is(kv::kScript))) return 0;
+  return spec.first_key != 0 || !spec.is(kv::kLocal) ? Databases{1} << selected : 0;
+}
+
+}  // namespace mneme::acl

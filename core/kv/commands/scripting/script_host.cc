@@ -1,0 +1,255 @@
+#include "core/kv/commands/scripting/script_host.h"
+
+#include "core/base/text.h"
+#include "core/kv/audience.h"
+#include "core/kv/commands/databases.h"
+#include "core/kv/commands/scripting/old_script_errors.h"
+#include "core/kv/commands/streams/read_arguments.h"
+#include "core/kv/scan_options.h"
+#include "core/kv/work.h"
+#include "core/shard/users.h"
+
+namespace mneme::kv {
+
+using namespace protocol;
+
+namespace {
+
+// Commands of connections. Their replies would differ between replicas, or they have no meaning in a script.
+constexpr std::string_view kOfConnections[] = {
+    "auth",  "client",     "cluster",   "command",      "config",      "discard",      "exec", "function",
+    "hello", "info",       "multi",     "psubscribe",   "pubsub",      "punsubscribe", "quit", "reset",
+    "role",  "ssubscribe", "subscribe", "sunsubscribe", "unsubscribe", "unwatch",      "wait", "watch"};
+constexpr std::string_view kOfConnectionsWithUsers[] = {"acl", "latency", "slowlog"};
+constexpr std::string_view kOfConnectionsInValkey[] = {"bgrewriteaof", "bgsave", "commandlog", "lastsave",
+                                                       "monitor",      "save",   "sentinel",   "waitaof"};
+
+void time_in_script(Args /*args*/, RunningUnit& unit, std::string& out) {
+  const int64_t us = unit.script_time_us() + unit.table.wall_minus_log_ms() * 1000;
+  put_array(out, 2);
+  put_bulk(out, std::to_string(us / 1'000'000));
+  put_bulk(out, std::to_string(us % 1'000'000));
+}
+
+void select_in_script(Args args, RunningUnit& unit, std::string& out) {
+  const std::optional<uint8_t> database = parse_database(args[1], out);
+  if (!database) return;
+  unit.table.database = *database;
+  put_ok(out);
+}
+
+void echo_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
+  args.size() == 1 ? put_simple(out, "PONG") : put_bulk(out, args[1]);
+}
+
+// No replica has the effects of a script before it has ended.
+void wait_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
+  out += args.size() == 3 ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
+}
+
+void publish_in_script(Args args, bool is_sharded, RunningUnit& unit, std::string& out) {
+  unit.publish({std::string(args[1]), std::string(args[2]), is_sharded});
+  uint64_t work = 0;
+  put_integer(out, static_cast<int64_t>(receivers_in(unit.audience, args[1], is_sharded, work)));
+  unit.table.meter.spend(work);
+}
+
+bool lists_names(const CommandSpec& spec) { return spec.name == "keys" || spec.name == "scan"; }
+
+// For a command that runs on a full disk. Such a write returns the elements that it has taken, or their number.
+bool has_removed_data(const CommandSpec& spec, std::string_view reply) {
+  constexpr std::string_view kNothing[] = {"-", "+", "_", ":0", "$-1", "*-1", "*0", "~0"};
+  return spec.is(kWrite) && !spec.is(kMayExpire) &&
+         std::ranges::none_of(kNothing, [&](std::string_view start) { return reply.starts_with(start); });
+}
+
+// The commands of connections that scripts have too, with a row for each arity.
+constexpr CommandSpec kAlsoInScripts[] = {
+    {"echo", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
+    {"ping", 1, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
+    {"ping", 2, kFast, 0, 0, 0, "connection", "", "", echo_in_script},
+    {"select", 2, kFast, 0, 0, 0, "connection", "", "", select_in_script, {.find_databases = acl::database_at<1>}},
+    {"time", 1, kFast, 0, 0, 0, "server", "", "", time_in_script},
+    {"wait", 3, kVersion4, 0, 0, 0, "generic", "", "", wait_in_script},
+    {"waitaof", 4, kVersion4, 0, 0, 0, "generic", "", "", wait_in_script},
+};
+
+}  // namespace
+
+ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
+    : unit_(unit),
+      may_write_(may_write),
+      may_add_(!unit.is_on_full_disk),
+      shows_calls_(unit.table.cache()->script_watcher != nullptr && unit.table.cache()->script_watcher->wants_words()),
+      priced_before_(unit.table.meter.priced()),
+      work_before_(unit.table.meter.work()) {
+  unit.table.footprint = &footprint_;
+  // There, each further attempt costs round trips.
+  if (unit.table.is_private) calls_after_miss_ = 256;
+  // Unreadable permissions allow nothing.
+  if (!unit.permissions.empty()) permissions_ = acl::Permissions::parse(unit.permissions).value_or(acl::Permissions());
+}
+
+// Flat collections must all be in memory at once. They may take three quarters of it.
+bool ScriptHost::is_over_budget() const {
+  const Table& table = unit_.table;
+  return table.meter.priced() - priced_before_ > table.tuning->script_command_work ||
+         (table.collection_limit != 0 && footprint_.bytes() > 3 * table.collection_limit) || has_run_too_long();
+}
+
+bool ScriptHost::has_run_too_long() const {
+  const Table& table = unit_.table;
+  return unit_.rules().unit_budgets && table.meter.work() - work_before_ > table.tuning->script_total_work;
+}
+
+bool ScriptHost::spend(uint64_t lua_work) {
+  unit_.table.meter.spend_unpriced(kWorkOfLuaUnit * lua_work);
+  unit_.table.meter.check();
+  return !has_run_too_long();
+}
+
+bool ScriptHost::call(Args args, std::string& reply) {
+  const size_t begin = reply.size();
+  unit_.table.pick = mix(unit_.table.pick + 1);
+  execute(args, reply);
+  if (reply.size() == begin) return false;
+  // The command has built a long reply and discarded it.
+  if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong))
+    unit_.table.meter.spend(0, 2 * unit_.table.tuning->reply_bytes);
+  if (is_over_budget()) return false;
+  calls_after_miss_ = unit_.must_wait() ? calls_after_miss_ - 1 : calls_after_miss_ + 1;
+  return calls_after_miss_ > 0;
+}
+
+bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
+  const Table& table = unit_.table;
+  const auto serves = [&](std::string_view key) { return table.serves(key); };
+  if (unit_.may_borrow() && (lists_names(spec) || !has_all_keys(spec, args, serves)))
+    unit_.obstacle.emplace();
+  else if (!table.loans.locks.is_idle())
+    unit_.obstacle = lock_before(table, spec, args);
+  return unit_.obstacle.has_value();
+}
+
+// Appends no reply if a listing must be made first, at an obstacle, or for lack of room.
+void ScriptHost::execute(Args args, std::string& reply) {
+  const CommandSpec* spec = find(args, reply);
+  if (spec == nullptr) return;
+  if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
+  if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
+  if (meets_obstacle(*spec, args)) return;
+  if (!unit_.rules().valkey_scripts && spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
+    return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
+  lacks_room_ = !may_add_ && spec->is(kDenyOom) && !spec->is(kDrains);
+  if (lacks_room_) return;
+  unit_.script_calls.add(*spec, args, unit_.table.database, shows_calls_);
+  if (unit_.table.is_private && lists_names(*spec)) {
+    if (++listings_ <= limits::kMaxScriptListings) unit_.list_all_shards(*spec, args, reply);
+    return;
+  }
+  if (spec->traits.gather == Gather::kCursor) return scan(args, reply);
+  if (spec->lists()) return list(*spec, args, reply);
+  if (spec->publishes() && unit_.rules().scripts_count_receivers)
+    return publish_in_script(args, spec->publishes_sharded(), unit_, reply);
+  const size_t begin = reply.size();
+  unit_.execute(*spec, args, reply);
+  may_add_ = may_add_ || has_removed_data(*spec, std::string_view(reply).substr(begin));
+}
+
+const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
+  const auto refuse = [&](std::string_view text) {
+    put_error(error, text);
+    return nullptr;
+  };
+  const Rules& rules = unit_.rules();
+  if (!rules.valkey_scripts)
+    if (const std::string_view old = old_script_error(args, rules); !old.empty()) return refuse(old);
+  std::string why;
+  const protocol::CommandBounds bounds = rules.long_values ? protocol::kLargestCommand : protocol::CommandBounds();
+  if (const CommandSpec* spec = store_commands().check(args, why, Sender::kClient, bounds)) return spec;
+  bool has_wrong_arity = why.starts_with("-ERR wrong number");
+  for (const CommandSpec& row : kAlsoInScripts) {
+    if (!equals_ignoring_case(args[0], row.name) || !rules.has_commands_of(version_of_command(row))) continue;
+    if (row.arity == std::ssize(args)) return &row;
+    has_wrong_arity = true;
+  }
+  if (is_of_connections(args[0])) return refuse(kNotFromScript);
+  const bool is_old = !unit_.rules().valkey_scripts;
+  if (has_wrong_arity)
+    return refuse(is_old ? kWrongArityInScript : "ERR Wrong number of args calling command from script");
+  if (why.starts_with("-ERR unknown"))
+    return refuse(is_old ? kUnknownInScript : "ERR Unknown command called from script");
+  error += why;
+  return nullptr;
+}
+
+bool ScriptHost::is_of_connections(std::string_view name) const {
+  const auto is = [&](std::string_view known) { return equals_ignoring_case(name, known); };
+  return std::ranges::any_of(kOfConnections, is) ||
+         (unit_.rules().users && std::ranges::any_of(kOfConnectionsWithUsers, is)) ||
+         (unit_.rules().valkey_scripts && std::ranges::any_of(kOfConnectionsInValkey, is));
+}
+
+std::optional<acl::Denial> ScriptHost::denial_of(const CommandSpec& spec, Args args) {
+  if (!permissions_) return std::nullopt;
+  uint64_t work = unit_.permissions.size();
+  std::optional<acl::Denial> denial = permissions_->check(spec, args, unit_.table.database, &work);
+  unit_.table.meter.spend(work);
+  return denial;
+}
+
+ScriptHost::Permission ScriptHost::check(Args args) {
+  if (!unit_.rules().users) return Permission::kGranted;
+  std::string ignored;
+  const CommandSpec* spec = find(args, ignored);
+  if (spec == nullptr && !is_of_connections(args[0])) return Permission::kInvalidCommand;
+  // A shard does not have the rows of connections, so it cannot tell which rules match them.
+  const bool is_granted = spec != nullptr ? !denial_of(*spec, args) : !permissions_;
+  if (is_over_budget()) return Permission::kAbandon;
+  return is_granted ? Permission::kGranted : Permission::kDenied;
+}
+
+std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) const {
+  const bool makes_one_attempt = spec.is(kBlocking) && unit_.rules().valkey_scripts;
+  if ((spec.is(kNoScript) && !makes_one_attempt) || spec.is(kMeta) || spec.is(kLocal)) return kNotFromScript;
+  if (!may_write_ && spec.is(kWrite)) return "ERR Write commands are not allowed from read-only scripts.";
+  if (unit_.table.shard->slots.size() == kSlots) return {};
+  bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;
+  if (unit_.rules().cross_shard_transactions)
+    return is_served || lists_names(spec)
+               ? ""
+               : "ERR Script attempted to access a non local key in a cluster node; of the commands about all "
+                 "keys, only KEYS and SCAN work without --shards 1";
+  for_each_key(spec, args, [&](std::string_view key) { is_served = is_served && unit_.table.serves(key); });
+  if (is_served) return {};
+  // Not CROSSSLOT, which would say that nothing was executed.
+  return "ERR Script attempted to access a non local key in a cluster node; use hash tags, or a cluster with --shards "
+         "1";
+}
+
+void ScriptHost::list(const CommandSpec& spec, Args args, std::string& reply) {
+  if (++listings_ > limits::kMaxScriptListings) return;
+  const size_t begin = reply.size();
+  unit_.execute(spec, args, reply);
+  unit_.table.meter.spend(work_of_keeping(reply.size() - begin));
+}
+
+// The shard has all slots, so the cursor is a scan position. COUNT is only a hint, and few calls are allowed, so each
+// page is large, but still fits into unpack().
+void ScriptHost::scan(Args args, std::string& reply) {
+  const std::optional<uint64_t> cursor = parse_cursor(args[1]);
+  if (!cursor || *cursor >= kScanPositions) return put_error(reply, "ERR invalid cursor");
+  const CommandSpec& page = *store_commands().find("mneme.page");
+  const std::string position = std::to_string(*cursor);
+  const std::string end = std::to_string(kSlots);
+  std::vector<std::string_view> words{page.name, position, "0", end};
+  words.insert(words.end(), args.begin() + 2, args.end());
+  words.insert(words.end(), {"count", "4096"});
+  const size_t begin = reply.size();
+  list(page, words, reply);
+  constexpr std::string_view kLastPage = "*2\r\n_\r\n";
+  if (std::string_view(reply).substr(begin).starts_with(kLastPage))
+    reply.replace(begin, kLastPage.size(), "*2\r\n$1\r\n0\r\n");
+}
+
+}  // namespace mneme::kv

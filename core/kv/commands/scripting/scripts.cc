@@ -1,0 +1,170 @@
+// The commands that run and keep Lua scripts. core/script has the interpreter.
+#include "core/kv/commands/scripting/scripts.h"
+
+#include "core/base/text.h"
+#include "core/kv/commands/rows.h"
+#include "core/kv/commands/scripting/script_host.h"
+#include "core/kv/errors.h"
+#include "core/kv/table/reading.h"
+#include "core/kv/work.h"
+#include "core/script/vm/costs.h"
+
+namespace mneme::kv {
+
+using namespace protocol;
+
+namespace {
+
+constexpr std::string_view kUnknownScript = "NOSCRIPT No matching script. Please use EVAL.";
+constexpr size_t kShaDigits = 40;
+
+// `sha` may have any case. Null: the shard does not know the script.
+const ScriptTable::Scripts::value_type* find_script(const ScriptTable& scripts, std::string_view sha) {
+  if (sha.size() != kShaDigits || !ScriptTable::is_script(sha)) return nullptr;
+  char lower[kShaDigits];
+  std::ranges::transform(sha, lower, [](char c) { return to_lower(c); });
+  const auto found = scripts.all().find(std::string_view(lower, kShaDigits));
+  return found != scripts.all().end() ? &*found : nullptr;
+}
+
+script::Dialect dialect_of(const RunningUnit& unit) {
+  return unit.rules().valkey_scripts ? script::Dialect::kValkey : script::Dialect::kRedis70;
+}
+
+std::optional<script::Traits> compile_script(std::string_view sha, std::string_view source, RunningUnit& unit,
+                                             std::string& out) {
+  const auto traits = unit.table.cache()->interpreter().compile(sha, source, out, dialect_of(unit));
+  pay_for_compilation(sha, traits.has_value(), unit);
+  return traits;
+}
+
+template <bool read_only>
+void eval_source(Args args, RunningUnit& unit, std::string& out) {
+  const std::string sha = script::sha1_hex(args[1]);
+  script::Invocation invocation{.sha = sha, .source = args[1], .seed = unit.table.pick, .dialect = dialect_of(unit)};
+  if (!parse_invocation(args, invocation, out)) return;
+  const auto traits = compile_script(sha, args[1], unit, out);
+  if (!traits) return;
+  unit.scripts.remember(sha, args[1], unit.table.tuning->eval_script_bytes);
+  run_script(invocation, *traits, read_only, unit, out);
+}
+
+template <bool read_only>
+void eval_known(Args args, RunningUnit& unit, std::string& out) {
+  script::Invocation invocation{.seed = unit.table.pick, .dialect = dialect_of(unit)};
+  if (args[1].size() == kShaDigits && !parse_invocation(args, invocation, out)) return;
+  const auto* known = find_script(unit.scripts, args[1]);
+  if (known == nullptr && unit.may_borrow() && args[1].size() == kShaDigits)
+    unit.obstacle.emplace();  // may be elsewhere
+  if (known == nullptr) return put_error(out, kUnknownScript);
+  invocation.sha = known->first;
+  invocation.source = *known->second.source;
+  if (const auto traits = compile_script(invocation.sha, invocation.source, unit, out))
+    run_script(invocation, *traits, read_only, unit, out);
+}
+
+void load_script(Args args, RunningUnit& unit, std::string& out) {
+  const std::string sha = script::sha1_hex(args[2]);
+  if (!compile_script(sha, args[2], unit, out)) return;
+  if (unit.scripts.load(sha, args[2], unit.table.tuning->loaded_script_bytes)) return put_bulk(out, sha);
+  put_error(out, fmt::format("ERR loaded scripts exceed {} bytes; remove them with SCRIPT FLUSH",
+                             unit.table.tuning->loaded_script_bytes));
+}
+
+void has_scripts(Args args, RunningUnit& unit, std::string& out) {
+  put_array(out, args.size() - 2);
+  for (const std::string_view sha : args.subspan(2))
+    put_integer(out, find_script(unit.scripts, sha) != nullptr ? 1 : 0);
+}
+
+void show_script(Args args, RunningUnit& unit, std::string& out) {
+  const auto* known = find_script(unit.scripts, args[2]);
+  known != nullptr ? put_bulk(out, *known->second.source) : put_error(out, "NOSCRIPT No matching script.");
+}
+
+void flush_scripts(Args args, RunningUnit& unit, std::string& out) {
+  if (args.size() > 3 ||
+      (args.size() == 3 && !equals_ignoring_case(args[2], "sync") && !equals_ignoring_case(args[2], "async")))
+    return put_error(out, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+  unit.scripts.clear();
+  unit.table.cache()->interpreter().forget_compiled();
+  put_ok(out);
+}
+
+constexpr uint64_t kRunsScript = kScript | kNumKeys | kNoScript;
+
+}  // namespace
+
+bool parse_invocation(Args args, script::Invocation& invocation, std::string& out) {
+  const std::optional<int64_t> keys = parse_integer(args[2]);
+  if (!keys) {
+    put_error(out, kNotAnInteger);
+  } else if (*keys > std::ssize(args) - 3) {
+    put_error(out, "ERR Number of keys can't be greater than number of args");
+  } else if (*keys < 0) {
+    put_error(out, "ERR Number of keys can't be negative");
+  } else {
+    invocation.keys = args.subspan(3, static_cast<size_t>(*keys));
+    invocation.arguments = args.subspan(3 + invocation.keys.size());
+    return true;
+  }
+  return false;
+}
+
+// Whether a script must be compiled depends on the node's cache. So a unit pays once for each of its scripts, and again
+// when they are more than a cache holds.
+void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& unit) {
+  const script::Compilation costs = unit.table.cache()->interpreter().last_compilation();
+  Meter& meter = unit.table.meter;
+  const uint64_t id = hash_of_key(sha);
+  if (!has_succeeded || !unit.compiled.contains(id)) {
+    meter.charge(kWorkOfLuaUnit * costs.work);
+    if (unit.compiled.bytes() + costs.image_bytes > script::kMaxCompiledBytes) unit.compiled.clear();
+    unit.compiled.add(id, costs.image_bytes);
+  }
+  meter.spend_unpriced(work_of_starting_script(costs.image_bytes));
+  if (!costs.was_cached) meter.spend_aside(kWorkOfLuaUnit * costs.work);
+}
+
+void run_script(const script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
+                std::string& out) {
+  if (read_only && traits.has_shebang && !traits.no_writes)
+    return put_error(out, "ERR Can not execute a script with write flag using *_ro command.");
+  // Otherwise a pipeline of endless scripts would stop the node for minutes.
+  if (unit.overruns >= limits::kMaxScriptOverruns)
+    return put_error(out, "ERR script not executed, because earlier scripts of the pipeline exceeded their budget");
+  const RunningUnit::Savepoint savepoint = unit.savepoint();
+  ScriptHost host(unit, !read_only && !traits.no_writes);
+  const size_t begin = out.size();
+  const script::Ending ending = unit.table.cache()->interpreter().run(invocation, host, out);
+  unit.lacks_writes = unit.must_wait();
+  // A client would take this error for a refusal, and repeat the script's writes.
+  if (const std::string_view reply = std::string_view(out).substr(begin);
+      unit.rules().scripts_on_full_disk && reply.starts_with('-') && reply.substr(1).starts_with(kDiskIsFull))
+    out.insert(begin + 1, "ERR script: ");
+  if (ending == script::Ending::kReturned) return;
+  unit.undo_to(savepoint);
+  if (host.lacks_room()) return put_error(out, kDiskIsFull);
+  ++unit.overruns;
+  if (ending == script::Ending::kAbandoned)
+    put_error(out, "ERR script exceeded its budget: its commands read, write or list too much; it had no effect");
+}
+
+std::span<const CommandSpec> script_commands() {
+  // clang-format off
+  static constexpr CommandSpec kRows[] = {
+    {"eval", -3, kRunsScript | kGrow | kVersion2, 2, 2, 1, "scripting", "2.6.0", "Runs a Lua script", eval_source<false>},
+    {"eval_ro", -3, kRunsScript | kVersion2, 2, 2, 1, "scripting", "7.0.0", "Runs a Lua script that only reads", eval_source<true>},
+    {"evalsha", -3, kRunsScript | kGrow | kNamesScript | kVersion2, 2, 2, 1, "scripting", "2.6.0", "Runs a known script", eval_known<false>},
+    {"evalsha_ro", -3, kRunsScript | kNamesScript | kVersion2, 2, 2, 1, "scripting", "7.0.0", "Runs a known script that only reads", eval_known<true>},
+    {"script", -2, kLocal | kContainer | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Commands about scripts"},
+    {"script|exists", -3, kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Tells which scripts all shards know", has_scripts, {.gather = Gather::kAllHave}},
+    {"script|flush", -2, kWrite | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Forgets all scripts", flush_scripts, {.gather = Gather::kAllOk}},
+    {"script|load", 3, kGrow | kDrains | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Makes a script known on all nodes", load_script, {.gather = Gather::kAny}},
+    {"script|show", 3, kNoScript | kLongReply | kVersion4, 0, 0, 0, "scripting", "8.0.0", "Returns the source of a loaded script", show_script},
+  };
+  // clang-format on
+  return kRows;
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,19 @@
+// What EVAL and FCALL have in common.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "core/kv/executor/running_unit.h"
+#include "core/script/interpreter.h"
+
+namespace mneme::kv {
+
+// Fills in the keys and the arguments. False, and an error reply: the number of keys is wrong.
+bool parse_invocation(Args args, script::Invocation& invocation, std::string& out);
+// Tells the meter of the interpreter's last compilation. May suspend.
+void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& unit);
+void run_script(const script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
+                std::string& out);
+
+}  // namespace mneme::kv

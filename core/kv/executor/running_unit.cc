@@ -1,0 +1,112 @@
+#include "core/kv/executor/running_unit.h"
+
+#include <algorithm>
+
+#include "core/kv/table/reading.h"
+#include "core/kv/work.h"
+
+namespace mneme::kv {
+
+void RunningUnit::begin_command(uint8_t database, size_t position, uint64_t pick) {
+  table.database = database;
+  table.pick = pick;
+  position_ = position;
+  next_listing_ = position * limits::kMaxScriptListings;
+  has_script_time_ = false;
+}
+
+void RunningUnit::execute(const CommandSpec& spec, Args args, std::string& out) {
+  const size_t begin = out.size();
+  table.meter.check();
+  run(spec, args, out);
+  table.meter.spend_unpriced(work_of_command(args.size()) + work_of_reading(out.size() - begin));
+  table.journal.end_command();
+}
+
+void RunningUnit::run(const CommandSpec& spec, Args args, std::string& out) {
+  if (const auto* write = std::get_if<WriteFunction>(&spec.execute)) return (*write)(args, table, out);
+  if (const auto* function = std::get_if<UnitFunction>(&spec.execute)) return (*function)(args, *this, out);
+  if (spec.lists()) return list(spec, args, out);
+  Reading reading{.store = table, .now_ms = table.log_time_ms(), .pick = table.pick};
+  std::get<ReadFunction>(spec.execute)(args, reading, out);
+}
+
+// Each attempt of the unit makes the same writes before this command, so the reply of an earlier attempt is right.
+void RunningUnit::list(const CommandSpec& spec, Args args, std::string& out) {
+  const size_t position = next_listing_++;
+  if (!demand_) demand_ = std::make_shared<Demand>(table.cache());
+  Meter& meter = table.meter;
+  meter.spend_unpriced(kWorkOfListing + meter.written());  // its snapshot has a copy of the unit's changes
+  meter.borrow(meter.written());
+  // Its snapshot would also copy the unsaved pages of earlier units, which are saved when a lane begins.
+  if (spec.is(kReturnsAnyValue) && meter.lane() == nullptr && table.contents.runs.changes.has_pages())
+    meter.spend_aside(table.tuning->slow_work);
+  meter.check();
+  while (!demand_->listed.contains(position)) {
+    if (table.residency.has_missed() || lacks_writes || demand_->wanted() >= table.tuning->listings_at_once) return;
+    auto command = Demand::ListCommand::of(table, spec, args, position, table.log_time_ms(), table.pick);
+    command.listing.most_work = meter.allowed().work;
+    demand_->want(std::move(command));
+    if (meter.lane() == nullptr) return;
+    meter.lane()->wait_for(demand_);
+  }
+  const Demand::Listed& listed = demand_->listed.at(position);
+  meter.spend_unpriced(listed.work);
+  meter.check();
+  out += listed.reply;
+  if (meter.lane() != nullptr) demand_->listed.erase(position);  // there is no further attempt
+}
+
+void RunningUnit::publish(Publication publication) {
+  const size_t bytes = publication.channel.size() + publication.message.size();
+  table.meter.spend(work_of_keeping(bytes));
+  table.meter.hold(bytes_of_writing(bytes));
+  publications_.push_back(std::move(publication));
+}
+
+bool RunningUnit::may_borrow() const {
+  return rules().cross_shard_transactions && !table.is_private && table.shard->slots.size() < kSlots;
+}
+
+int64_t RunningUnit::script_time_us() {
+  const int64_t now_us = table.log_time_ms() * 1000;
+  if (!rules().distinct_script_times) return now_us;
+  if (!std::exchange(has_script_time_, true))
+    script_time_us_ = std::max({now_us, last_script_time_us + 1, script_time_us_ + 1});
+  return script_time_us_;
+}
+
+void RunningUnit::commit(ReplySink& sink) {
+  if (sink.wants_changes() && table.journal.for_each_written([&](uint64_t hash) { sink.changed(hash); }))
+    sink.changed_all();
+  table.journal.commit();
+  scripts.commit();
+  last_script_time_us = std::max(last_script_time_us, std::exchange(script_time_us_, 0));
+  if (Lane* lane = table.meter.lane()) lane->throw_if_cancelled();  // the sink may have another machine by now
+  for (const Publication& publication : std::exchange(publications_, {})) sink.published(publication);
+  if (ScriptWatcher* watcher = table.cache()->script_watcher; watcher != nullptr && !script_calls.counts.empty())
+    watcher->called(script_calls, sink.counts_lookups(), sink.connection_of(position_));
+  if (!script_calls.counts.empty()) script_calls.clear();
+  committed_overruns_ = overruns;
+  compiled.clear();
+  is_aborted = false;
+}
+
+void RunningUnit::undo_to(Savepoint savepoint) {
+  table.journal.undo(savepoint.steps);
+  publications_.resize(savepoint.publications);
+  if (table.events != nullptr) table.events->undo(savepoint.events);
+}
+
+void RunningUnit::undo() {
+  undo_to({});
+  scripts.undo();
+  script_calls.clear();
+  script_time_us_ = 0;
+  overruns = committed_overruns_;
+  compiled.clear();
+  is_aborted = lacks_writes = false;
+  obstacle.reset();
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,208 @@
+#include "core/kv/locks/locks.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/base/hash.h"
+
+namespace mneme::kv {
+
+namespace {
+
+constexpr size_t kMaxBarriers = 64;
+
+void encode_lock(std::string_view key, const Lock& lock, std::string& out) {
+  Writer writer(out);
+  writer.blob(key);
+  lock.loan.encode(out);
+  writer.u64(lock.age);
+  writer.u64(lock.grant);
+  writer.i64(lock.at_ms);
+}
+
+uint64_t hash_of_lock(std::string_view key, const Lock& lock) {
+  return fold(fold(fold(xxh3(key, lock.loan.number), lock.age), lock.grant), static_cast<uint64_t>(lock.at_ms));
+}
+
+uint64_t hash_of_reservation(std::string_view key, Age age, int64_t until_ms) {
+  return fold(xxh3(key, age), static_cast<uint64_t>(until_ms));
+}
+
+}  // namespace
+
+const Lock* Locks::find(std::string_view key) const {
+  const auto found = locks_.find(key);
+  return found != locks_.end() ? &found->second : nullptr;
+}
+
+bool Locks::has_lent_to(const LoanId& loan) const {
+  return std::ranges::any_of(locks_, [&](const auto& one) { return one.second.loan == loan; });
+}
+
+const Lock* Locks::oldest() const {
+  const auto found = std::ranges::min_element(locks_, {}, [](const auto& one) { return one.second.grant; });
+  return found != locks_.end() ? &found->second : nullptr;
+}
+
+// --- Loans
+
+LendVerdict Locks::judge(const LoanId& loan, Age age, Keys keys, int64_t now_ms) const {
+  if (std::ranges::any_of(barriers_, [&](const auto& one) { return one.second.until_ms > now_ms; }))
+    return LendVerdict::kGiveWay;
+  LendVerdict verdict = LendVerdict::kTake;
+  bool is_reserved_for_command = false;
+  for (const std::string_view key : keys) {
+    const Lock* lock = find(key);
+    if (lock != nullptr && lock->loan == loan) continue;
+    if (lock != nullptr && lock->age <= age) return LendVerdict::kGiveWay;
+    if (lock != nullptr) verdict = LendVerdict::kWait;
+    for (auto next = reservations_.lower_bound({std::string(key), 0});
+         next != reservations_.end() && next->first.first == key && next->first.second < age; ++next) {
+      if (lock == nullptr && next->second <= now_ms) continue;
+      if (next->first.second != kAgeOfPlainCommand) return LendVerdict::kGiveWay;
+      is_reserved_for_command = true;
+    }
+  }
+  if (!is_reserved_for_command) return verdict;
+  // The command may also need a key that this loan has locked.
+  return has_lent_to(loan) ? verdict : LendVerdict::kWait;
+}
+
+LendVerdict Locks::lend(const LoanId& loan, Age age, Keys keys, int64_t now_ms) {
+  newest_age_ = std::max(newest_age_, age);
+  const LendVerdict verdict = judge(loan, age, keys, now_ms);
+  if (verdict == LendVerdict::kTake) ++last_grant_;
+  for (const std::string_view key : keys) {
+    if (verdict != LendVerdict::kTake) {
+      reserve(key, age, now_ms);
+    } else if (find(key) == nullptr) {
+      end_reservation(key, age);
+      add_lock(key, {loan, age, last_grant_, now_ms});
+    }
+  }
+  return verdict;
+}
+
+void Locks::add_lock(std::string_view key, const Lock& lock) {
+  if (locks_.emplace(key, lock).second) sum_ += hash_of_lock(key, lock);
+}
+
+void Locks::unlock(std::string_view key, int64_t now_ms) {
+  const auto lock = locks_.find(key);
+  sum_ -= hash_of_lock(key, lock->second);
+  for (auto next = reservations_.lower_bound({lock->first, 0}); next != reservations_.end() && next->first.first == key;
+       ++next)
+    set_reservation(key, next->first.second, now_ms + kReservedMs);
+  locks_.erase(lock);
+}
+
+// --- Reservations
+
+void Locks::set_reservation(std::string_view key, Age age, int64_t until_ms) {
+  const auto [reservation, is_new] = reservations_.try_emplace({std::string(key), age}, until_ms);
+  if (!is_new) sum_ -= hash_of_reservation(key, age, std::exchange(reservation->second, until_ms));
+  sum_ += hash_of_reservation(key, age, until_ms);
+}
+
+Locks::Reservations::iterator Locks::erase_reservation(Reservations::iterator reservation) {
+  sum_ -= hash_of_reservation(reservation->first.first, reservation->first.second, reservation->second);
+  return reservations_.erase(reservation);
+}
+
+void Locks::reserve(std::string_view key, Age age, int64_t now_ms) { set_reservation(key, age, now_ms + kReservedMs); }
+
+void Locks::end_reservation(std::string_view key, Age age) {
+  if (reservations_.empty()) return;
+  if (const auto found = reservations_.find({std::string(key), age}); found != reservations_.end())
+    erase_reservation(found);
+}
+
+// A unit that still waits renews its reservation, so those of a lock that lasts do not gather.
+void Locks::expire(int64_t now_ms) {
+  constexpr int64_t kAbandonedMs = 10 * kReservedMs;
+  std::erase_if(barriers_, [&](const auto& one) { return one.second.until_ms <= now_ms; });
+  for (auto next = reservations_.begin(); next != reservations_.end();) {
+    const bool is_over = next->second <= now_ms && (next->second + kAbandonedMs <= now_ms || !find(next->first.first));
+    next = is_over ? erase_reservation(next) : std::next(next);
+  }
+}
+
+// --- Barriers
+
+int64_t Locks::raise_barrier(uint64_t id, Barrier barrier) {
+  if (barriers_.size() >= kMaxBarriers && !barriers_.contains(id)) return 0;
+  return barriers_.try_emplace(id, barrier).first->second.until_ms;
+}
+
+int64_t Locks::lift_barrier(uint64_t id) {
+  const auto lifted = barriers_.extract(id);
+  return lifted ? lifted.mapped().until_ms : 0;
+}
+
+bool Locks::stops_writes(int64_t now_ms) const {
+  return std::ranges::any_of(barriers_,
+                             [&](const auto& one) { return one.second.stops_writes && one.second.until_ms > now_ms; });
+}
+
+// --- The state as a whole
+
+void Locks::split(uint16_t at, const shard::SlotRules& rules, Locks& to) {
+  to.barriers_ = barriers_;
+  to.last_grant_ = last_grant_;
+  to.newest_age_ = newest_age_;
+  for (auto next = reservations_.begin(); next != reservations_.end();)
+    next = rules.slot_of(next->first.first) >= at ? erase_reservation(next) : std::next(next);
+  std::erase_if(locks_, [&](const auto& one) {
+    if (rules.slot_of(one.first) < at) return false;
+    sum_ -= hash_of_lock(one.first, one.second);
+    to.add_lock(one.first, one.second);
+    return true;
+  });
+}
+
+uint64_t Locks::digest() const {
+  uint64_t digest = newest_age_ != 0 ? fold(fold(sum_, last_grant_), newest_age_) : sum_;
+  for (const auto& [id, barrier] : barriers_)
+    digest = fold(fold(digest, id), 2 * static_cast<uint64_t>(barrier.until_ms) + (barrier.stops_writes ? 1 : 0));
+  return digest;
+}
+
+void Locks::encode(std::string& out) const {
+  Writer writer(out);
+  writer.u64(last_grant_);
+  writer.u64(newest_age_);
+  writer.u32(static_cast<uint32_t>(locks_.size()));
+  for (const auto& [key, lock] : locks_) encode_lock(key, lock, out);
+  writer.u32(static_cast<uint32_t>(reservations_.size()));
+  for (const auto& [place, until_ms] : reservations_) {
+    writer.blob(place.first);
+    writer.u64(place.second);
+    writer.i64(until_ms);
+  }
+  writer.u32(static_cast<uint32_t>(barriers_.size()));
+  for (const auto& [id, barrier] : barriers_) {
+    writer.u64(id);
+    writer.i64(barrier.until_ms);
+    writer.u8(barrier.stops_writes ? 1 : 0);
+  }
+}
+
+void Locks::decode(Reader& in) {
+  last_grant_ = in.u64();
+  newest_age_ = in.u64();
+  for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
+    const std::string_view key = in.blob();
+    add_lock(key, {LoanId::decode(in), in.u64(), in.u64(), in.i64()});
+  }
+  for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
+    const std::string_view key = in.blob();
+    const Age age = in.u64();
+    set_reservation(key, age, in.i64());
+  }
+  for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
+    const uint64_t id = in.u64();
+    barriers_[id] = {in.i64(), in.u8() != 0};
+  }
+}
+
+}  // namespace mneme::kv

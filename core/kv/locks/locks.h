@@ -1,0 +1,84 @@
+// The locked keys of a shard, and who is next for each. Replicated state; see loan.h.
+//
+// A lock is on a name, in all databases. While it lasts, the key's time stands still (EntryClock::log_time_of()).
+//
+// Reservations prevent starvation. A unit that is refused reserves its keys, and younger loans then cannot lock these.
+// A reservation ends when its unit gets the key, or kReservedMs after the key became free.
+//
+// A barrier refuses all LENDs for a stated time, so the shard soon has no locks. Only barriers time out.
+#pragma once
+
+#include <map>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "core/kv/locks/two_phase_commit.h"
+#include "core/shard/slot_rules.h"
+
+namespace mneme::kv {
+
+struct Lock {
+  LoanId loan;
+  Age age = 0;
+  uint64_t grant = 0;  // numbers the LENDs of a shard; a split child continues the count
+  int64_t at_ms = 0;   // log time of that LEND
+};
+
+struct Barrier {
+  int64_t until_ms = 0;  // log time
+  bool stops_writes = false;
+};
+
+// What a loan must do about some keys. The values are part of the reply to LEND.
+enum class LendVerdict : uint8_t { kTake, kWait, kGiveWay };
+
+class Locks {
+ public:
+  static constexpr int64_t kReservedMs = 100;
+  using Keys = std::span<const std::string_view>;
+
+  const std::map<std::string, Lock, std::less<>>& all() const { return locks_; }
+  bool is_idle() const { return locks_.empty() && reservations_.empty() && barriers_.empty(); }
+  const Lock* find(std::string_view key) const;  // null: the key is free
+  const Lock* oldest() const;                    // by grant; null: there is none
+  bool has_lent_to(const LoanId& loan) const;
+  uint64_t last_grant() const { return last_grant_; }
+  Age newest_age() const { return newest_age_; }  // that a LEND has had
+
+  LendVerdict judge(const LoanId& loan, Age age, Keys keys, int64_t now_ms) const;
+  // Locks all keys, or reserves all. Keys that the loan has already keep their grant.
+  LendVerdict lend(const LoanId& loan, Age age, Keys keys, int64_t now_ms);
+  void unlock(std::string_view key, int64_t now_ms);  // the key is locked
+  void reserve(std::string_view key, Age age, int64_t now_ms);
+  void end_reservation(std::string_view key, Age age);
+
+  // Returns the barrier's end, which a repetition does not move. 0: the shard has too many barriers.
+  int64_t raise_barrier(uint64_t id, Barrier barrier);
+  int64_t lift_barrier(uint64_t id);  // returns its end; 0: it has expired
+  bool stops_writes(int64_t now_ms) const;
+
+  void expire(int64_t now_ms);  // reservations and barriers; for each entry
+  // Moves the keys with slots from `at` on to `to`, which is new.
+  void split(uint16_t at, const shard::SlotRules& rules, Locks& to);
+
+  uint64_t digest() const;  // 0 if the shard has never had a loan or a barrier
+  void encode(std::string& out) const;
+  void decode(Reader& in);  // into a new object; check in.ok() afterwards
+
+ private:
+  using Reservations = std::map<std::pair<std::string, Age>, int64_t>;  // with the log time of the end
+
+  void add_lock(std::string_view key, const Lock& lock);
+  void set_reservation(std::string_view key, Age age, int64_t until_ms);
+  Reservations::iterator erase_reservation(Reservations::iterator reservation);
+
+  std::map<std::string, Lock, std::less<>> locks_;
+  Reservations reservations_;
+  std::map<uint64_t, Barrier> barriers_;
+  uint64_t last_grant_ = 0;
+  Age newest_age_ = 0;
+  uint64_t sum_ = 0;  // of the hashes of all locks and reservations
+};
+
+}  // namespace mneme::kv

@@ -1,0 +1,63 @@
+#include "core/kv/machine/prefetcher.h"
+
+#include "core/base/text.h"
+#include "core/kv/command.h"
+
+namespace mneme::kv {
+
+namespace {
+
+// Capacity of args_ between turns.
+constexpr size_t kKeptPrefetchArgs = 1024;
+
+}  // namespace
+
+void Prefetcher::add_key(const Table& table, const HashedKey& key) {
+  const Slot* slot = table.contents.keys.find_slot(key.space, key.slot);
+  if (slot == nullptr) return;
+  prefetch_line(slot);
+  prefetch_line(&slot->totals.expiry_sum);
+  keys_.push_back({slot, key.hash});
+}
+
+// Assumes that the second word of a short command is its only key, except in a script. If it is not, one prefetch is
+// wasted.
+bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
+  constexpr size_t kMostWordsOfShortCommand = 5;
+  if (args.size() < 2 || table.totals().keys < table.tuning->prefetch_from_keys) return true;
+  const Space space = table.contents.keys.spaces[database];
+  std::string ignored;
+  if (args.size() <= kMostWordsOfShortCommand && !equals_ignoring_case(args[0], "evalsha"))
+    add_key(table, HashedKey(args[1], space, table.slot_rules));
+  else if (const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode))
+    for_each_key(*spec, args, [&](std::string_view key) {
+      if (keys_.size() < 4 * table.tuning->prefetched_keys) add_key(table, HashedKey(key, space, table.slot_rules));
+    });
+  return keys_.size() < table.tuning->prefetched_keys;
+}
+
+bool Prefetcher::add(const Table& table, std::string_view payload) {
+  if (table.totals().keys < table.tuning->prefetch_from_keys) return true;
+  auto reader = BatchReader::open(payload);
+  if (!reader) return true;
+  if (is_long(table, *reader, payload)) return false;
+  while (reader->next(meta_, args_)) add(table, args_, meta_.database);
+  return keys_.size() < table.tuning->prefetched_keys;
+}
+
+size_t Prefetcher::fetch_next(const Table& table, BatchReader commands) {
+  if (table.totals().keys < table.tuning->prefetch_from_keys) return table.tuning->prefetched_keys;
+  size_t count = 0;
+  for (bool room = true; room && commands.next(meta_, args_); ++count) room = add(table, args_, meta_.database);
+  finish();
+  return count;
+}
+
+void Prefetcher::finish() {
+  for (const Key& key : keys_) key.slot->records.prefetch_bucket(key.hash);
+  for (const Key& key : keys_) key.slot->records.prefetch_record(key.hash);
+  keys_.clear();
+  reuse(args_, kKeptPrefetchArgs);
+}
+
+}  // namespace mneme::kv

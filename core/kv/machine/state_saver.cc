@@ -1,0 +1,106 @@
+// The functions of the state machine that put its sessions, scripts and its shard map into runs, and restore it from a
+// checkpoint.
+#include <fmt/format.h>
+
+#include "core/base/check.h"
+#include "core/kv/machine/state_machine.h"
+#include "core/kv/stored/layout.h"
+
+namespace mneme::kv {
+
+void StateMachine::save_loans(bool has_other_runs) {
+  const uint64_t digest = table_.loans.digest();
+  if (std::exchange(saved_loans_.digest, digest) == digest && !has_other_runs) return;
+  const std::string state = digest != 0 ? table_.loans.encoded() : std::string();
+  const size_t part_bytes = table_.tuning->staged_bytes;
+  const auto parts = static_cast<uint32_t>((state.size() + part_bytes - 1) / part_bytes);
+  for (uint32_t part = 0; part < std::max(parts, saved_loans_.parts); ++part) {
+    const uint32_t big_endian = std::byteswap(part);
+    const std::string_view number(reinterpret_cast<const char*>(&big_endian), sizeof big_endian);
+    if (part < parts)
+      table_.contents.entries().add({kLoanEntries, number},
+                                    {std::string_view(state).substr(part * part_bytes, part_bytes)});
+    else
+      table_.contents.entries().add({kLoanEntries, number}, {}, storage::EntryKind::kTombstone);
+  }
+  saved_loans_.parts = parts;
+}
+
+Result<void> StateMachine::restore_loans(std::string_view encoded, uint32_t parts) {
+  if (!table_.loans.decode(encoded)) return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its locks are not valid");
+  saved_loans_ = {table_.loans.digest(), parts};
+  return {};
+}
+
+Frozen StateMachine::freeze(Summary& summary) {
+  CHECK(!progress_);
+  save_loans(saved_lineage_ != table_.committed().runs.lineage());
+  std::set<uint64_t> changed = sessions_.take_changed();
+  std::set<std::string> changed_scripts = scripts_.take_changed();
+  // FLUSHALL has dropped all runs, or a split has given this machine those of another.
+  if (std::exchange(saved_lineage_, table_.committed().runs.lineage()) != table_.committed().runs.lineage()) {
+    for (const auto& [id, session] : sessions_.all()) changed.insert(id);
+    for (const auto& [sha, script] : scripts_.all()) changed_scripts.insert(sha);
+    map_changed_ = true;
+  }
+  for (const uint64_t id : changed) {
+    if (const auto session = sessions_.all().find(id); session != sessions_.all().end())
+      table_.contents.entries().add({session_key(id)}, {SessionTable::encode(session->second)});
+    else
+      table_.contents.entries().add({session_key(id)}, {}, storage::EntryKind::kTombstone);
+  }
+  for (const std::string& sha : changed_scripts) {
+    if (const auto script = scripts_.all().find(sha); script != scripts_.all().end())
+      table_.contents.entries().add({kScriptEntries, sha}, {ScriptTable::encode(script->second)});
+    else
+      table_.contents.entries().add({kScriptEntries, sha}, {}, storage::EntryKind::kTombstone);
+  }
+  if (std::exchange(map_changed_, false) && map_.cluster()) {
+    std::string map;
+    map_.encode(map);
+    table_.contents.entries().add({kMapEntry}, {map});
+    saved_map_bytes_ = map.size();
+  }
+  summary = {.index = applied_,
+             .sessions = sessions_.size(),
+             .digest = digest(),
+             .configuration = configuration_,
+             .shard = shard_,
+             .forgotten = sessions_.forgotten(),
+             .map_bytes = saved_map_bytes_,
+             .scripts = scripts_.all().size(),
+             .script_time_us = unit_.last_script_time_us};
+  Frozen frozen = table_.freeze(summary);
+  summary.entry_bytes += sessions_.bytes_used() + scripts_.bytes() + saved_map_bytes_;
+  return frozen;
+}
+
+void StateMachine::restore(const std::shared_ptr<const Summary>& summary,
+                           std::shared_ptr<const storage::Version> files) {
+  applied_ = summary->index;
+  set_shard(summary->shard);
+  set_configuration(summary->configuration);
+  unit_.last_script_time_us = summary->script_time_us;
+  sessions_.restore_forgotten(summary->forgotten);
+  table_.restore(summary, std::move(files));
+}
+
+Result<void> StateMachine::restore_map(std::string_view encoded) {
+  auto map = shard::Map::decode(encoded);
+  if (!map) return fail(map.error().code, fmt::format("checkpoint's shard map: {}", map.error().message));
+  if (!map->cluster()) return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its shard map has no cluster id");
+  map_ = std::move(*map);
+  map_digest_.reset();
+  map_changed_ = true;
+  saved_map_bytes_ = encoded.size();
+  return {};
+}
+
+void StateMachine::mark_saved() {
+  scripts_.take_changed();
+  sessions_.take_changed();
+  map_changed_ = false;
+  saved_lineage_ = table_.committed().runs.lineage();
+}
+
+}  // namespace mneme::kv

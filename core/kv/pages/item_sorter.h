@@ -1,0 +1,48 @@
+// Puts any number of items into the order of a FieldTree. No call takes long, so the caller can pause between them.
+//
+//   for (...) sorter.add(item);
+//   while (const auto item = sorter.take()) ...
+//
+// Inserting into a large tree misses the CPU's caches on each level. The sorter orders a few thousand items at a time
+// and merges these runs, which give their memory back as the tree grows.
+#pragma once
+
+#include <deque>
+#include <optional>
+#include <vector>
+
+#include "core/kv/pages/field_tree.h"
+
+namespace mneme::kv {
+
+class ItemSorter {
+ public:
+  using Item = FieldTree::Item;
+
+  explicit ItemSorter(size_t run_items) : run_items_(run_items) {}
+  ItemSorter(ItemSorter&&) noexcept = default;
+
+  void add(Item item);  // never after take()
+  // Removes the least item. Nothing: none is left.
+  std::optional<Item> take();
+
+ private:
+  // The first item of a run.
+  struct Head {
+    uint64_t number;  // of an empty run, the highest
+    size_t run;
+  };
+
+  void end_run();
+  Head head_of(size_t run) const;
+  void play(size_t node);
+
+  const size_t run_items_;
+  std::vector<Item> unsorted_;
+  std::deque<std::deque<Item>> runs_;
+  // From the first take() on, a tournament. Node i has the lesser of the nodes 2i and 2i + 1; the second half are
+  // leaves.
+  std::vector<Head> heads_;
+};
+
+}  // namespace mneme::kv

@@ -1,0 +1,64 @@
+// The place of a table in its log: the current entry, the version of that entry's writes, and log time (store.h).
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <cstdlib>
+#include <string_view>
+
+#include "core/base/ids.h"
+#include "core/base/limits.h"
+#include "core/kv/locks/locks.h"
+
+namespace mneme::kv {
+
+inline constexpr int64_t kMaxWallDeviationMs = 250;
+
+class EntryClock {
+ public:
+  const Locks* locks = nullptr;  // of the table; may be null
+
+  EntryClock() = default;
+  // The clock after the entry at `index`.
+  EntryClock(uint64_t version_base, LogIndex index, int64_t log_time_ms, int64_t wall_minus_log_ms)
+      : version_base_(version_base),
+        version_(version_base + index.value),
+        log_time_ms_(log_time_ms),
+        wall_minus_log_ms_(wall_minus_log_ms) {}
+  // A split child continues the versions of its parent. The current entry has index 1 in the child's log.
+  EntryClock of_split_child() const { return {version_ - 1, LogIndex(1), log_time_ms_, wall_minus_log_ms_}; }
+
+  // Moves log time forward, never back.
+  void begin_entry(LogIndex index, int64_t log_time_ms) {
+    log_time_ms_ = std::max(log_time_ms_, log_time_ms);
+    version_ = version_base_ + index.value;
+    in_entry_ = true;
+  }
+  void end_entry() { in_entry_ = false; }
+  // A leader's wall clock showed `wall_ms` (greater than 0) at the current log time. Small deviations are ignored.
+  void note_wall(int64_t wall_ms) {
+    const int64_t ahead = std::clamp<int64_t>(wall_ms, 0, limits::kMaxTimeMs) - log_time_ms_;
+    if (std::abs(ahead - wall_minus_log_ms_) > kMaxWallDeviationMs) wall_minus_log_ms_ = ahead;
+  }
+
+  bool in_entry() const { return in_entry_; }
+  LogIndex index() const { return LogIndex(version_ - version_base_); }  // of the current or last entry
+  uint64_t version() const { return version_; }                          // of that entry
+  uint64_t version_base() const { return version_base_; }                // version minus log index
+  int64_t log_time_ms() const { return log_time_ms_; }
+  // The time by which the key and its fields expire: that of its lock (loans/locks.h), or else log time.
+  int64_t log_time_of(std::string_view key) const {
+    const Lock* lock = locks != nullptr && !locks->all().empty() ? locks->find(key) : nullptr;
+    return lock != nullptr ? lock->at_ms : log_time_ms_;
+  }
+  int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
+
+ private:
+  uint64_t version_base_ = 0;
+  uint64_t version_ = 0;
+  int64_t log_time_ms_ = 0;
+  int64_t wall_minus_log_ms_ = 0;
+  bool in_entry_ = false;
+};
+
+}  // namespace mneme::kv

@@ -1,0 +1,64 @@
+// The keys that the last entries of a shard have changed, for nodes whose clients cache (core/service/tracking).
+//
+// This is no replicated state. A replica records only while somebody asks: the first call of after() turns recording
+// on, and it ends when a change has to be dropped that nobody has asked for.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/ids.h"
+#include "core/kv/table/entry_clock.h"
+
+namespace mneme::kv {
+
+// The changes of the entries between two indexes. Encoded, little-endian: last u64, slots u32, is complete u8; then for
+// each change: index u64, writer u64, is of all keys u8, the key with a u32 length.
+struct ChangeList {
+  struct Change {
+    LogIndex index;
+    uint64_t writer = 0;             // CommandMeta::writer() of the unit
+    std::optional<std::string> key;  // nothing: a whole database was replaced
+  };
+
+  LogIndex last;
+  uint32_t slots = 0;        // that the shard has at `last`
+  bool is_complete = false;  // false: `changes` is empty, and any key may have changed
+  std::vector<Change> changes;
+
+  [[nodiscard]] std::string encode() const;
+  static std::optional<ChangeList> decode(std::string_view bytes);
+};
+
+class RecentChanges {
+ public:
+  static constexpr int64_t kKeptMs = 5000;  // of log time
+
+  bool is_on() const { return complete_after_.has_value(); }
+  // For a committed write of the current entry. Does nothing unless is_on(), which it may end.
+  void add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes);
+  // The changes of the entries after `index`, up to the last one that has ended. Leaves `slots` to the caller.
+  ChangeList after(LogIndex index, const EntryClock& clock);
+  size_t bytes() const { return bytes_; }
+
+  uint64_t writer = 0;  // of the running unit
+
+ private:
+  struct Kept {
+    ChangeList::Change change;
+    int64_t at_ms = 0;
+
+    size_t bytes() const { return sizeof(Kept) + (change.key ? change.key->size() : 0); }
+  };
+
+  std::optional<LogIndex> complete_after_;  // `kept_` has all changes of later entries; nothing: off
+  LogIndex asked_up_to_;
+  std::optional<std::deque<Kept>> kept_;  // oldest first; an empty deque would take memory in each of many shards
+  size_t bytes_ = 0;
+};
+
+}  // namespace mneme::kv

@@ -1,0 +1,39 @@
+// The conditions under which a unit runs: its entry, its meter, and the queue for its events.
+//
+// Commands see them as a part of Store. The parts of a table (table/table.h) get only this struct, which has no keys.
+#pragma once
+
+#include <cstdint>
+
+#include "core/base/rules.h"
+#include "core/kv/events.h"
+#include "core/kv/meter.h"
+#include "core/kv/table/entry_clock.h"
+#include "core/kv/table/recent_changes.h"
+#include "core/kv/work.h"
+#include "core/shard/slot_rules.h"
+
+namespace mneme::kv {
+
+struct UnitContext {
+  EntryClock clock;                    // commands only read it
+  const Rules* rules = &kNewestRules;  // of the current entry or read
+  Meter meter;
+  shard::SlotRules slot_rules;   // of the shard
+  EventQueue* events = nullptr;  // null: nobody wants the events of this entry
+  RecentChanges recent_changes;
+  // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
+  uint64_t collection_limit = 0;
+  // The table has only copies of borrowed keys, so any other key is a miss (loans/private_run.h).
+  bool is_private = false;
+  bool may_have_pages = false;  // see Summary
+  uint64_t loading_work = 0;    // of all that was read from files on demand (work.h); differs between replicas
+
+  uint64_t work() const { return meter.total() + loading_work; }
+  // For each round of a long loop that must not throw. In a lane it may pause.
+  void spend_on_step() {
+    if (meter.lane() != nullptr) meter.spend_aside(kWorkOfStep);
+  }
+};
+
+}  // namespace mneme::kv

@@ -1,0 +1,96 @@
+#include "core/kv/transactions/excerpts.h"
+
+#include <algorithm>
+
+#include "core/kv/commands/transactions.h"
+#include "core/kv/table/pager.h"
+#include "core/kv/work.h"
+
+namespace mneme::kv {
+
+namespace {
+
+class WindowReader {
+ public:
+  WindowReader(Store& store, const LargeValue& value, uint64_t margin_bytes, int64_t& bytes_left, Excerpt& excerpt)
+      : store_(store), value_(value), margin_bytes_(margin_bytes), bytes_left_(bytes_left), excerpt_(excerpt) {}
+
+  // Queues and ranges are mostly used at their ends.
+  void read_first() {
+    const Type type = value_.fields->type();
+    const auto size = static_cast<int64_t>(value_.fields->size());
+    if (value_.fields->sums().bytes <= 4 * margin_bytes_) {
+      for (const Order order : {Order::kByName, Order::kByValue}) read(order, 0, 2 * size);
+    } else if (type != Type::kHash && type != Type::kSet) {
+      for (const int64_t end : {int64_t{0}, size}) read(order_of_ranks(type), end, end);
+    }
+  }
+
+  void read_wanted(const WantedPart& wanted) {
+    constexpr int64_t kFar = int64_t{1} << 48;  // beyond all ranks, and sums of a few do not overflow
+    if (value_.fields->tree(wanted.order).size() == 0) return;
+    const auto place = value_.pager->lower_bound(value_, wanted.order, {wanted.number, wanted.name});
+    const int64_t begin = static_cast<int64_t>(place) + std::clamp(wanted.offset, -kFar, kFar);
+    read(wanted.order, begin, begin + static_cast<int64_t>(std::min<uint64_t>(wanted.count, kFar)));
+  }
+
+ private:
+  // With at least one more field on each side, which proves that nothing lies between.
+  void read(Order order, int64_t begin, int64_t end) {
+    const ElementSums& sums = value_.fields->tree(order).root.link.sums;
+    if (sums.count == 0) return;
+    const auto margin =
+        static_cast<int64_t>(std::clamp<uint64_t>(margin_bytes_ / (sums.bytes / sums.count), 1, sums.count));
+    const auto rank = [&](int64_t any) {
+      return static_cast<size_t>(std::clamp<int64_t>(any, 0, static_cast<int64_t>(sums.count)));
+    };
+    const RankSpan ranks{rank(begin - margin), rank(end + margin)};
+    Writer fields(excerpt_.windows.emplace_back(Window{order, ranks.begin}).fields);
+    value_.pager->visit(value_, order, ranks, Viewed::kInPassing, [&](FieldTree::Item item) {
+      fields.blob(item.field->name());
+      fields.blob(item.field->value());
+      bytes_left_ -= static_cast<int64_t>(item.field->bytes());
+      store_.meter.spend(kWorkOfVisit + work_of_reading(item.field->bytes()));
+      store_.meter.check();
+      return bytes_left_ >= 0;
+    });
+  }
+
+  Store& store_;
+  const LargeValue value_;
+  const uint64_t margin_bytes_;
+  int64_t& bytes_left_;
+  Excerpt& excerpt_;
+};
+
+}  // namespace
+
+Excerpt read_excerpt(Store& store, const WantedPart& wanted, uint64_t margin_bytes, int64_t& bytes_left) {
+  using Extent = WantedPart::Extent;
+  const std::string& key = wanted.key;
+  store.database = wanted.database;
+  Excerpt excerpt{.grant = store.loans.locks.find(key)->grant,
+                  .has_changed = !wanted.token.empty() && has_changed_since(store, key, wanted.token)};
+  const std::optional<Head> head = store.head(key);
+  if (!head) return excerpt;
+  excerpt.exists = true;
+  excerpt.kind = head->kind;
+  excerpt.expire_at_ms = head->expire_at_ms;
+  // Many commands replace or delete a string without reading it.
+  if (is_whole_string(head->kind) && head->size > 8 * margin_bytes && wanted.extent != Extent::kString) {
+    excerpt.withheld_size = head->size;
+    return excerpt;
+  }
+  const std::optional<StringValue> value = store.string(key);
+  if (!value) return excerpt;  // after a miss
+  excerpt.bytes = value->bytes;
+  bytes_left -= std::ssize(excerpt.bytes);
+  if (!is_large(head->kind)) return excerpt;
+  const LargeValue large = store.collection(key, type_of(head->kind)).value_or(CollectionView()).large();
+  if (large.fields == nullptr) return excerpt;  // after a miss
+  WindowReader windows(store, large, margin_bytes, bytes_left, excerpt);
+  wanted.extent == Extent::kWindow ? windows.read_wanted(wanted) : windows.read_first();
+  return excerpt;
+}
+
+}  // namespace mneme::kv

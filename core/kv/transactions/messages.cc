@@ -1,0 +1,122 @@
+#include "core/kv/transactions/messages.h"
+
+#include <tuple>
+#include <type_traits>
+
+namespace mneme::kv {
+
+namespace {
+
+// The fields of each struct, in the order of their encoding. `Self` may be const.
+template <class Self>
+auto members_of(Self& m) {
+  using T = std::remove_const_t<Self>;
+  // clang-format off
+  if constexpr (std::is_same_v<T, LoanId>) return std::tie(m.home.value, m.round, m.coordinator.value, m.number);
+  if constexpr (std::is_same_v<T, Claim>) return std::tie(m.loan, m.age);
+  if constexpr (std::is_same_v<T, LendReply>) return std::tie(m.verdict, m.newest_age, m.round, m.log_time_ms, m.wall_minus_log_ms, m.script_time_us);
+  if constexpr (std::is_same_v<T, Await>) return std::tie(m.claim, m.grant, m.keeps_locks);
+  if constexpr (std::is_same_v<T, WantedPart>) return std::tie(m.database, m.key, m.extent, m.token, m.order, m.number, m.name, m.offset, m.count);
+  if constexpr (std::is_same_v<T, WantedScript>) return std::tie(m.name, m.is_function, m.needs_source);
+  if constexpr (std::is_same_v<T, Fetch>) return std::tie(m.loan, m.margin_bytes, m.most_bytes, m.parts, m.scripts);
+  if constexpr (std::is_same_v<T, Window>) return std::tie(m.order, m.first_rank, m.fields);
+  if constexpr (std::is_same_v<T, Excerpt>) return std::tie(m.grant, m.has_changed, m.exists, m.kind, m.expire_at_ms, m.bytes, m.withheld_size, m.windows);
+  if constexpr (std::is_same_v<T, ScriptEntry>) return std::tie(m.name, m.value);
+  if constexpr (std::is_same_v<T, FetchReply>) return std::tie(m.excerpts, m.scripts);
+  if constexpr (std::is_same_v<T, Repayment>) return std::tie(m.key, m.grant, m.changes);
+  if constexpr (std::is_same_v<T, Commit>) return std::tie(m.loan, m.repayments, m.paid, m.scripts, m.replies);
+  if constexpr (std::is_same_v<T, CommitReply>) return std::tie(m.loan, m.round, m.is_returned);
+  if constexpr (std::is_same_v<T, Return>) return std::tie(m.loan, m.reserving, m.repayments);
+  if constexpr (std::is_same_v<T, BarrierChange>) return std::tie(m.id, m.duration_ms, m.stops_writes);
+  if constexpr (std::is_same_v<T, BarrierReply>) return std::tie(m.until_ms, m.slots, m.oldest_grant);
+  // clang-format on
+}
+
+// The highest value of each type that takes one byte.
+constexpr uint8_t highest_of(bool) { return 1; }
+constexpr uint8_t highest_of(uint8_t /*database*/) { return limits::kDatabases - 1; }
+constexpr uint8_t highest_of(Kind) { return static_cast<uint8_t>(kLastKind); }
+constexpr uint8_t highest_of(Order) { return static_cast<uint8_t>(Order::kByValue); }
+constexpr uint8_t highest_of(LendVerdict) { return static_cast<uint8_t>(LendVerdict::kGiveWay); }
+constexpr uint8_t highest_of(WantedPart::Extent) { return static_cast<uint8_t>(WantedPart::Extent::kWindow); }
+
+template <class T>
+concept Text = std::is_convertible_v<T, std::string_view>;
+template <class T>
+concept List = requires(T list) {
+  list.emplace_back();
+};
+
+template <class T>
+void put_member(const T& member, Writer<std::string>& out) {
+  if constexpr (sizeof(T) == 1) {
+    out.u8(static_cast<uint8_t>(member));
+  } else if constexpr (std::is_integral_v<T>) {
+    out.u64(static_cast<uint64_t>(member));
+  } else if constexpr (Text<T>) {
+    out.blob(member);
+  } else if constexpr (List<T>) {
+    out.u32(static_cast<uint32_t>(member.size()));
+    for (const auto& element : member) put_member(element, out);
+  } else {
+    std::apply([&](const auto&... all) { (put_member(all, out), ...); }, members_of(member));
+  }
+}
+
+template <class T>
+bool take_member(T& member, Reader& in) {
+  if constexpr (sizeof(T) == 1) {
+    const uint8_t byte = in.u8();
+    if (byte > highest_of(member)) return false;
+    member = static_cast<T>(byte);
+  } else if constexpr (std::is_integral_v<T>) {
+    member = static_cast<T>(in.u64());
+  } else if constexpr (Text<T>) {
+    member = in.blob();
+  } else if constexpr (List<T>) {
+    for (uint32_t left = in.u32(); left > 0; --left)
+      if (!take_member(member.emplace_back(), in)) return false;
+  } else {
+    return std::apply([&](auto&... all) { return (take_member(all, in) && ...); }, members_of(member));
+  }
+  return in.ok();
+}
+
+}  // namespace
+
+template <class Message>
+std::string encode_word(const Message& message) {
+  std::string bytes;
+  Writer out(bytes);
+  put_member(message, out);
+  return bytes;
+}
+
+template <class Message>
+std::optional<Message> decode_word(std::string_view bytes) {
+  Reader in(bytes);
+  Message message;
+  if (!take_member(message, in) || !in.at_end()) return std::nullopt;
+  return message;
+}
+
+// NOLINTBEGIN(bugprone-macro-parentheses): the argument is a type
+#define MNEME_WORD(Message)                         \
+  template std::string encode_word(const Message&); \
+  template std::optional<Message> decode_word(std::string_view)
+// NOLINTEND(bugprone-macro-parentheses)
+MNEME_WORD(LoanId);
+MNEME_WORD(Claim);
+MNEME_WORD(LendReply);
+MNEME_WORD(Await);
+MNEME_WORD(Fetch);
+MNEME_WORD(FetchReply);
+MNEME_WORD(Repayments);
+MNEME_WORD(Commit);
+MNEME_WORD(CommitReply);
+MNEME_WORD(Return);
+MNEME_WORD(BarrierChange);
+MNEME_WORD(BarrierReply);
+#undef MNEME_WORD
+
+}  // namespace mneme::kv

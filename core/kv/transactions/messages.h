@@ -1,0 +1,163 @@
+// The internal commands of loans (loan.h), and their replies. Each struct is one word of a command, or one bulk string
+// of a reply, with its fields in their order: integers little-endian, strings and lists with a u32 length in front.
+//
+//   command                             reply
+//   mneme.lend Claim key ...            LendReply
+//   mneme.await Await key ...           OK, when the keys could be lent and the grant has ended; a read
+//   mneme.fetch Fetch                   FetchReply; a read of keys that the loan has locked
+//   mneme.run Commit [first key]        CommitReply. With a session, another reply means that the unit was not run
+//   mneme.return Return first key       OK
+//   mneme.resolve LoanId                1 if the loan has a debt; 0: its keys may be unlocked as they are
+//   mneme.paid LoanId ...               OK
+//   mneme.barrier BarrierChange         BarrierReply
+//
+// A shard that lacks one of the keys, or one of the locks that FETCH needs, replies with an error and changes nothing.
+// The string views of a decoded struct point into its bytes. decode() returns nothing if those are malformed.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/kv/locks/locks.h"
+#include "core/kv/pages/field.h"
+
+namespace mneme::kv {
+
+struct Claim {
+  LoanId loan;
+  Age age = 0;
+};
+
+struct LendReply {
+  LendVerdict verdict = LendVerdict::kTake;
+  Age newest_age = 0;
+  uint64_t round = 0;
+  int64_t log_time_ms = 0;
+  int64_t wall_minus_log_ms = 0;
+  int64_t script_time_us = 0;  // RunningUnit::script_time_us()
+};
+
+struct Await {
+  Claim claim;
+  uint64_t grant = 0;        // of a lock that a plain command has met; 0: a barrier, or nothing
+  bool keeps_locks = false;  // the loan does meanwhile, so it also ends the wait if it must give way
+};
+
+// --- Fetching
+
+// A part of a key's value.
+struct WantedPart {
+  enum class Extent : uint8_t {
+    kFirst,   // a short value whole; of a long one the head, and the fields at its ends
+    kString,  // a string whole, however long it is
+    kWindow,  // the ranks [offset, offset + count) of one tree, counted from the place of (number, name)
+  };
+
+  uint8_t database = 0;
+  std::string key;
+  Extent extent = Extent::kFirst;
+  std::string token;  // of WATCH; may be empty
+  Order order = Order::kByName;
+  uint64_t number = 0;
+  std::string name;
+  int64_t offset = 0;
+  uint64_t count = 0;
+};
+
+// An entry of the shard's ScriptTable: a script by its SHA-1, or a function with its library.
+struct WantedScript {
+  std::string name;
+  bool is_function = false;
+  bool needs_source = true;
+};
+
+struct Fetch {
+  LoanId loan;
+  uint64_t margin_bytes = 0;  // of the fields on each side of a window
+  uint64_t most_bytes = 0;    // of the reply; beyond that it is the error kOverBudget
+  std::vector<WantedPart> parts;
+  std::vector<WantedScript> scripts;
+};
+
+// Consecutive fields of one tree.
+struct Window {
+  Order order = Order::kByName;
+  uint64_t first_rank = 0;
+  std::string fields;  // name and value of each, as blobs
+};
+
+// The answer to a WantedPart. Its times are the lender's.
+struct Excerpt {
+  uint64_t grant = 0;
+  bool has_changed = false;  // since the token
+  bool exists = false;
+  Kind kind = Kind::kString;
+  int64_t expire_at_ms = 0;
+  std::string bytes;           // of the Value
+  uint64_t withheld_size = 0;  // of a long string whose bytes were not sent
+  std::vector<Window> windows;
+};
+
+struct ScriptEntry {
+  std::string name;
+  std::string value;  // empty unless WantedScript::needs_source
+};
+
+struct FetchReply {
+  std::vector<Excerpt> excerpts;     // one for each wanted part
+  std::vector<ScriptEntry> scripts;  // those that the shard has
+};
+
+// --- Committing and returning
+
+// One key on its way back to its lender.
+struct Repayment {
+  std::string_view key;
+  uint64_t grant = 0;        // 0: any lock of the loan; only without changes
+  std::string_view changes;  // see changes.h; empty: none
+};
+using Repayments = std::vector<Repayment>;
+
+struct Commit {
+  LoanId loan;
+  Repayments repayments;
+  std::vector<LoanId> paid;          // as in PAID
+  std::vector<ScriptEntry> scripts;  // that the home should know from now on, as after EVAL
+  std::string_view replies;          // for the session, as KeptReplies has them
+};
+
+struct CommitReply {
+  LoanId loan;
+  uint64_t round = 0;       // of the home; the loan has committed if this is its own
+  std::string is_returned;  // a byte for each Repayment: 1 if the key is the home's, so RUN has returned it
+};
+
+struct Return {
+  LoanId loan;
+  Age reserving = 0;  // the unit will ask for the keys again; 0: it will not
+  Repayments repayments;
+};
+
+// --- Barriers
+
+struct BarrierChange {
+  uint64_t id = 0;
+  uint64_t duration_ms = 0;  // 0: lifts the barrier
+  bool stops_writes = false;
+};
+
+struct BarrierReply {
+  int64_t until_ms = 0;       // 0: the barrier does not stand
+  uint64_t slots = 0;         // the number that the shard has
+  uint64_t oldest_grant = 0;  // 0: the shard has no locks
+};
+
+// For all structs above but the parts of others, and for Repayments and LoanId.
+template <class Message>
+[[nodiscard]] std::string encode_word(const Message& message);
+template <class Message>
+[[nodiscard]] std::optional<Message> decode_word(std::string_view bytes);
+
+}  // namespace mneme::kv

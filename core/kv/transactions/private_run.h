@@ -1,0 +1,80 @@
+// Runs a unit on the coordinator of its loan (loan.h), in a table that has only copies of the borrowed keys.
+//
+//   PrivateResult result = run_privately(cache, unit, borrowed);
+//   if (result.is_slow) ...           // run again with Pauses
+//   if (result.wanted_listing) ...    // send it to all shards, add the reply to the unit, and run again
+//   if (!result.wanted.empty()) ...   // borrow or fetch these, and run again
+//
+// The result depends only on the arguments, so names that a script computes from TIME or random numbers stay the same
+// from one run to the next. A run has no effect, and suspends only in its Pauses.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/kv/machine/reply_sink.h"
+#include "core/kv/script_calls.h"
+#include "core/kv/transactions/value_copy.h"
+
+namespace mneme::kv {
+
+// A script's call of KEYS or SCAN.
+struct ListingCall {
+  uint8_t database = 0;
+  std::vector<std::string> words;
+
+  auto operator<=>(const ListingCall&) const = default;
+};
+
+struct PrivateUnit {
+  struct Command {
+    const CommandSpec* spec = nullptr;
+    Args args;
+    CommandMeta meta;
+  };
+
+  std::vector<Command> commands;
+  std::string_view audience;
+  uint32_t cluster_version = 0;
+  uint64_t pick = 0;  // random
+  Meter::Budget budget;
+  std::map<ListingCall, std::string> listings;  // with their replies, from before the loan
+};
+
+// What a loan has gathered so far.
+struct Borrowed {
+  using Name = std::pair<std::string, uint8_t>;  // key and database
+
+  std::map<Name, BorrowedValue> values;
+  std::map<std::string, std::string> scripts;  // entries of a ScriptTable
+  LendReply clock;                             // has the times that the unit sees
+};
+
+struct PrivateResult {
+  std::vector<WantedPart> wanted;             // if there are any, the rest is void
+  std::optional<ListingCall> wanted_listing;  // the same
+  bool is_over_budget = false;                // the same
+  bool is_slow = false;                       // the same; the run has taken Tuning::slow_work without Pauses
+  uint64_t work = 0;                          // since the last pause
+
+  std::vector<std::string> replies;            // one for each command
+  std::map<std::string, std::string> changes;  // by key; see changes.h
+  std::vector<Publication> publications;
+  EventQueue events;
+  ScriptCalls script_calls;
+  Lookups lookups;
+};
+
+// As those of a Lane (core/kv/lane.h). Only one unit of a node may be suspended at a time.
+struct Pauses {
+  std::function<void(uint64_t work)> pause;  // gets the work since the last one
+  std::function<void()> throw_if_cancelled;
+};
+
+[[nodiscard]] PrivateResult run_privately(const std::shared_ptr<Cache>& cache, const PrivateUnit& unit,
+                                          const Borrowed& borrowed, const Pauses* pauses = nullptr);
+
+}  // namespace mneme::kv

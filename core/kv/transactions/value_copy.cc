@@ -1,0 +1,181 @@
+#include "core/kv/transactions/value_copy.h"
+
+#include "core/kv/commands/restore/stored_form.h"
+#include "core/kv/table/deadlines.h"
+
+namespace mneme::kv {
+
+namespace {
+
+bool is_valid_head(const Excerpt& excerpt) {
+  const Value value{excerpt.kind, excerpt.bytes, excerpt.expire_at_ms};
+  if (value.expire_at_ms < 0) return false;
+  if (!is_large(value.kind)) return !is_timed(value.kind) || PackedHash::is_valid(value);
+  const size_t size = is_timed(value.kind)    ? sizeof(CollectionHead)
+                      : is_string(value.kind) ? CollectionHead::kStringBytes
+                                              : CollectionHead::kBytes;
+  return value.bytes.size() == size && CollectionHead::decode(value.bytes).sums.count > 0;
+}
+
+// The value of an item of Deadlines ends with its time.
+std::string shifted_deadline(FieldView item, int64_t by_ms) {
+  const DeadlineItems shifted(item.name, shifted_expiry(DeadlineItems::time_of(item.value), by_ms));
+  return std::string((item.value.size() > sizeof(int64_t) ? shifted.by_name() : shifted.by_time()).value);
+}
+
+// The leaves and gaps of a tree, from left to right.
+class SparseTreeBuilder {
+ public:
+  explicit SparseTreeBuilder(Heap& heap) : heap_(heap) {}
+
+  void add_gap(uint64_t count) {
+    OwnedFieldKey bound = OwnedFieldKey::of(last_key_);
+    if (!pages_.empty()) bound.name += '\0';  // the least key above the last one
+    add_page({.state = TreePage::State::kGap, .link = {.sums = {.count = count}}}, bound.view());
+  }
+  void add_field(FieldKey key, FieldView field) {
+    if (pages_.empty() || pages_.back().is_gap() || pages_.back().items.size() >= heap_.tree_node_items)
+      add_page({}, key);
+    Field* const made = Field::make(heap_, field.name, field.value);
+    pages_.back().items.push_back({key.number, made});
+    pages_.back().link.sums += made->sums();
+    heap_.resized(0, TreePage::kItemBytes);
+    last_key_ = key;
+  }
+  TreePage finish(ElementSums sums) && {
+    ElementSums unknown = sums;
+    for (const TreePage& page : pages_) unknown -= page.link.sums;
+    if (const auto gap = std::ranges::find_if(pages_, &TreePage::is_gap); gap != pages_.end())
+      gap->link.sums += unknown;
+    if (pages_.size() == 1) return std::move(pages_.front());
+    TreePage root{.items = std::move(bounds_), .inner = std::make_unique<TreePage::Inner>(), .link = {.height = 1}};
+    root.link.sums = sums;
+    root.count_bounds();
+    for (const TreePage& page : pages_) root.inner->counts.push_back(page.count());
+    heap_.resized(0, pages_.size() * TreePage::kChildBytes);
+    root.inner->children = std::move(pages_);
+    return root;
+  }
+
+ private:
+  void add_page(TreePage page, FieldKey bound) {
+    bounds_.push_back(pages_.empty() ? TreePage::Item() : TreePage::make_bound(heap_, bound));
+    pages_.push_back(std::move(page));
+  }
+
+  Heap& heap_;
+  std::vector<TreePage> pages_;
+  std::vector<TreePage::Item> bounds_;
+  FieldKey last_key_;
+};
+
+}  // namespace
+
+std::string BorrowedValue::shifted_field(Order order, FieldView field) const {
+  const Type type = type_of(head_.kind);
+  if (type == Type::kHash && order == Order::kByValue) return shifted_deadline(field, shift_ms_);
+  std::string buffer;
+  return std::string(type == Type::kStream ? shifted_value(head_.kind, field, shift_ms_, buffer) : field.value);
+}
+
+void BorrowedValue::shift_head() {
+  head_.expire_at_ms = shifted_expiry(head_.expire_at_ms, shift_ms_);
+  const auto shifted = [this](Order order, std::string_view packed) {
+    std::string bytes;
+    for (storage::Entry entry; take_entry(packed, entry);)
+      storage::append_entry(bytes, {entry.key, shifted_field(order, {entry.key, entry.value})});
+    return bytes;
+  };
+  if (head_.kind == Kind::kPackedStream) {
+    head_.bytes = shifted(Order::kByName, head_.bytes);
+  } else if (head_.kind == Kind::kPackedTimedHash) {
+    const PackedHash parts = PackedHash::of({head_.kind, head_.bytes});
+    const size_t fields = CollectionView(Type::kHash, parts.fields).size();
+    head_.bytes = PackedHash{parts.fields, shifted(Order::kByValue, parts.deadlines)}.joined(fields);
+  } else if (head_.kind == Kind::kLargeTimedHash) {
+    CollectionHead head = CollectionHead::decode(head_.bytes);
+    head.times = {shifted_expiry(head.times.first_ms, shift_ms_), shifted_expiry(head.times.last_ms, shift_ms_)};
+    head_.bytes = head.encoded();
+  }
+}
+
+bool BorrowedValue::add(Excerpt excerpt) {
+  if ((grant() != 0 && excerpt.grant != grant()) || (excerpt.exists && !is_valid_head(excerpt))) return false;
+  const std::vector<Window> windows = std::move(excerpt.windows);
+  has_changed_ |= excerpt.has_changed;
+  if (grant() == 0 || head_.withheld_size != 0) {
+    head_ = std::move(excerpt);
+    shift_head();
+  }
+  for (const Window& window : windows) {
+    Reader in(window.fields);
+    for (uint64_t rank = window.first_rank; !in.at_end(); ++rank) {
+      const FieldView field{in.blob(), in.blob()};
+      if (!in.ok()) return false;
+      KnownFields& known = known_[static_cast<size_t>(window.order)];
+      if (!known.contains(rank)) known[rank] = {std::string(field.name), shifted_field(window.order, field)};
+    }
+  }
+  return true;
+}
+
+void BorrowedValue::build(FieldTree& tree, Order order, ElementSums sums, Heap& heap) const {
+  if (sums.count == 0) return;
+  SparseTreeBuilder builder(heap);
+  uint64_t next = 0;
+  for (const auto& [rank, field] : known_[static_cast<size_t>(order)]) {
+    if (rank >= sums.count) break;
+    if (rank > next) builder.add_gap(rank - next);
+    const FieldView view{field.first, field.second};
+    builder.add_field(key_of(type_of(head_.kind), order, view), view);
+    next = rank + 1;
+  }
+  if (next < sums.count) builder.add_gap(sums.count - next);
+  tree.root = std::move(builder).finish(sums);
+}
+
+void BorrowedValue::install(Table& table, const HashedKey& key) const {
+  if (!head_.exists) return table.journal.erase(key, nullptr);
+  const uint64_t withheld = head_.withheld_size;
+  if (!is_large(head_.kind) && withheld == 0)
+    return table.journal.write(key, nullptr, {head_.kind, head_.bytes, head_.expire_at_ms});
+  // A withheld string appears as a large one that is a single gap.
+  const Kind kind = withheld != 0 ? Kind::kLargeString : head_.kind;
+  CollectionHead head =
+      withheld != 0 ? CollectionHead{.sums = {1, withheld}, .length = withheld} : CollectionHead::decode(head_.bytes);
+  Heap& heap = table.cache()->heap();
+  auto fields = std::make_unique<Fields>(heap, type_of(kind));
+  head.generation = fields->generation = Generation::paged(++table.journal.generations.last, key.slot);
+  fields->space = key.space;
+  fields->may_have_gaps = true;
+  build(fields->tree(Order::kByName), Order::kByName, head.sums, heap);
+  build(fields->tree(Order::kByValue), Order::kByValue, kind == Kind::kLargeSortedSet ? head.sums : head.deadlines,
+        heap);
+  table.journal.write(key, nullptr, {kind, head.encoded(), head_.expire_at_ms}, fields.release());
+}
+
+bool BorrowedValue::is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const {
+  constexpr uint64_t kLeastFields = 2;  // the neighbours
+  const CollectionHead head = CollectionHead::decode(head_.bytes);
+  const ElementSums sums = order == Order::kByName || head_.kind == Kind::kLargeSortedSet ? head.sums : head.deadlines;
+  return windows > 1 &&
+         windows * std::max(window_bytes, kLeastFields * sums.bytes / std::max<uint64_t>(sums.count, 1)) >= sums.bytes;
+}
+
+WantedPart BorrowedValue::wanted_for(const Miss& miss, uint8_t database) const {
+  if (head_.withheld_size != 0 || !miss.pages) return {database, miss.key, WantedPart::Extent::kString};
+  const WantedPages& pages = *miss.pages;
+  uint64_t number = pages.key.number;
+  const bool is_time = type_of(head_.kind) == Type::kHash && pages.order == Order::kByValue && number >> 63 == 0;
+  if (is_time) number = static_cast<uint64_t>(shifted_expiry(static_cast<int64_t>(number), -shift_ms_));
+  return {.database = database,
+          .key = miss.key,
+          .extent = WantedPart::Extent::kWindow,
+          .order = pages.order,
+          .number = number,
+          .name = pages.key.name,
+          .offset = static_cast<int64_t>(pages.ranks.begin) - static_cast<int64_t>(pages.rank_of_key),
+          .count = pages.ranks.end - pages.ranks.begin};
+}
+
+}  // namespace mneme::kv

@@ -1,0 +1,50 @@
+// What the coordinator of a loan has fetched of one key in one database.
+//
+//   BorrowedValue value(shift_ms);
+//   value.add(excerpt);          // at least one
+//   value.install(table, key);   // for each attempt of the unit
+//
+// In the table, a large value has gaps where no window has reached. So the unit misses there as at a page that is only
+// in files, and costs as much in a queue of millions as in a short one.
+#pragma once
+
+#include <array>
+#include <map>
+
+#include "core/kv/table/table.h"
+#include "core/kv/transactions/messages.h"
+
+namespace mneme::kv {
+
+class BorrowedValue {
+ public:
+  // `shift_ms`: the unit's log time minus the lender's.
+  explicit BorrowedValue(int64_t shift_ms) : shift_ms_(shift_ms) {}
+
+  // False: the excerpt is malformed, or of another grant than the earlier ones.
+  [[nodiscard]] bool add(Excerpt excerpt);
+  uint64_t grant() const { return head_.grant; }
+  bool has_changed() const { return has_changed_; }  // since its token of WATCH
+  int64_t shift_ms() const { return shift_ms_; }
+
+  // Writes the value, or an absent record, in the table's running unit.
+  void install(Table& table, const HashedKey& key) const;
+  // What the lender must send for this miss.
+  WantedPart wanted_for(const Miss& miss, uint8_t database) const;
+  // True if so many windows around single fields would have about as many fields as the whole tree.
+  bool is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const;
+
+ private:
+  using KnownFields = std::map<uint64_t, std::pair<std::string, std::string>>;  // by rank
+
+  void shift_head();
+  std::string shifted_field(Order order, FieldView field) const;
+  void build(FieldTree& tree, Order order, ElementSums sums, Heap& heap) const;
+
+  int64_t shift_ms_;
+  bool has_changed_ = false;
+  Excerpt head_;  // without windows; all times are the unit's
+  std::array<KnownFields, 2> known_;
+};
+
+}  // namespace mneme::kv
