@@ -9,6 +9,7 @@
 #include "core/kv/stored/value_reader.h"
 #include "core/kv/stored/verify.h"
 #include "core/kv/table/deadlines.h"
+#include "core/kv/table/table.h"
 
 namespace mneme::backup {
 
@@ -27,7 +28,7 @@ std::unexpected<Error> ShardReader::damaged(std::string_view what) const {
 }
 
 Result<void> ShardReader::open() {
-  kv::StateMachine machine(std::make_shared<kv::Cache>(kRealTuning, &files_));
+  kv::StateMachine machine(kv::Resources(std::make_shared<kv::Cache>(kRealTuning, &files_)));
   TRY(kv::load(machine, saved_.manifest, files_));
   layers_.files = machine.table().files();
   scripts_ = machine.scripts().all();

@@ -54,6 +54,7 @@ struct Rules {
   bool clients_of_all_nodes = version >= 4;  // for CLIENT LIST, KILL and PAUSE
 
   bool scripts_on_full_disk = version >= 5;
+  bool typed_refusals = version >= 5;  // between nodes and in sessions; see core/kv/refusal_sentences.h
   bool sentinel_ports = version >= 5;  // nodes tell each other theirs
 
   // `needed`: as a row of the command table names it.

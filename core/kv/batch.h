@@ -165,6 +165,7 @@ class BatchReader {
 
   std::string_view part() const { return part_; }  // empty: the payload is no part
 
+  bool at_end() const { return rest_.empty(); }
   // Reads the next command; false after the last one. To look ahead, copy the reader and read from the copy.
   bool next(CommandMeta& meta, std::vector<std::string_view>& args);
 

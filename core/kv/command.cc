@@ -60,6 +60,7 @@ struct SubcommandName {
 };
 
 bool right_arity(const CommandSpec& spec, Args args) {
+  if (std::holds_alternative<std::monostate>(spec.execute)) return false;  // a container without its sub-command
   auto count = static_cast<int64_t>(args.size());
   return spec.arity >= 0 ? count == spec.arity : count >= -spec.arity;
 }
@@ -138,7 +139,7 @@ const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sen
       return nullptr;
     }
   }
-  if (std::holds_alternative<std::monostate>(spec->execute) || !right_arity(*spec, args)) {
+  if (!right_arity(*spec, args)) {
     put_arity_error(error, spec->name);
     return nullptr;
   }
@@ -149,6 +150,22 @@ const CommandSpec* CommandTable::check(Args args, std::string& error, Sender sen
   if (excess.empty()) return spec;
   protocol::put_error(error, excess);
   return nullptr;
+}
+
+CommandFlaw CommandTable::flaw_of(Args args, const protocol::CommandBounds& bounds) const {
+  const auto of_missing = [](std::string_view name) {
+    return refusal_of(name).empty() ? CommandFlaw::kUnknownName : CommandFlaw::kOther;
+  };
+  if (args.empty() || args.size() > bounds.args) return CommandFlaw::kOther;
+  if (args[0].contains('|')) return CommandFlaw::kUnknownName;
+  const CommandSpec* spec = find(args[0]);
+  if (spec == nullptr || spec->is(kInternal)) return of_missing(args[0]);
+  if (args.size() > 1 && spec->is(kContainer)) {
+    const SubcommandName name(spec->name, args[1]);
+    spec = find(name.view());
+    if (spec == nullptr) return of_missing(name.view());
+  }
+  return right_arity(*spec, args) ? CommandFlaw::kOther : CommandFlaw::kWrongArity;
 }
 
 bool has_short_reply(const CommandSpec& spec, Args args) {

@@ -122,18 +122,17 @@ enum class Gather : uint8_t {
 };
 
 class RunningUnit;
-class StateMachine;
 class Store;
 struct Listing;
 struct MachineCall;
 struct Reading;
 
 // The function that executes a command. Each appends one canonical reply (core/protocol/reply.h).
-using ReadFunction = void (*)(Args args, Reading& reading, std::string& out);        // execute.h
-using ListFunction = void (*)(Args args, Listing& listing, std::string& out);        // stored/listing.h
-using WriteFunction = void (*)(Args args, Store& store, std::string& out);           // execute.h
-using MachineFunction = void (StateMachine::*)(Args args, const MachineCall& call);  // state_machine.h
-using UnitFunction = void (*)(Args args, RunningUnit& unit, std::string& out);       // running_unit.h
+using ReadFunction = void (*)(Args args, Reading& reading, std::string& out);            // reading.h
+using ListFunction = void (*)(Args args, Listing& listing, std::string& out);            // stored/listing.h
+using WriteFunction = void (*)(Args args, Store& store, std::string& out);               // reading.h
+using MachineFunction = void (*)(Args args, const MachineCall& call, std::string& out);  // group_commands.h
+using UnitFunction = void (*)(Args args, RunningUnit& unit, std::string& out);           // running_unit.h
 using LocalFunction = void (*)(node::Server& server, node::Client& client, Args args, std::string& out);
 using SessionFunction = void (node::RespSession::*)(Args args);  // changes how the connection treats later commands
 
@@ -204,6 +203,9 @@ struct CommandSpec {
 // The sender of a command. Internal commands are unknown to clients.
 enum class Sender : uint8_t { kClient, kNode };
 
+// Why CommandTable::check() has failed.
+enum class CommandFlaw : uint8_t { kUnknownName, kWrongArity, kOther };
+
 // Finds commands by name. There are two tables: store_commands() below, and node::commands() with those of connections
 // too (core/service/commands.h).
 class CommandTable {
@@ -224,6 +226,8 @@ class CommandTable {
   // `bounds` are for commands with keys, and their bound on one argument is for commands on strings.
   [[nodiscard]] const CommandSpec* check(Args args, std::string& error, Sender sender = Sender::kClient,
                                          const protocol::CommandBounds& bounds = protocol::kLargestCommand) const;
+  // For `args` that have failed check() as a client's.
+  [[nodiscard]] CommandFlaw flaw_of(Args args, const protocol::CommandBounds& bounds = protocol::kLargestCommand) const;
 
  private:
   // A hash table with open addressing. It stores indices of `commands_` plus one; 0 is an empty place.
@@ -239,6 +243,8 @@ class CommandTable {
 [[nodiscard]] std::span<const CommandSpec> data_commands();
 // PUBLISH and SPUBLISH as parts of a transaction or script. Connections have rows of their own for them.
 [[nodiscard]] std::span<const CommandSpec> unit_commands();
+// The commands about sessions, shards and the shard map (machine/group_commands.h).
+[[nodiscard]] std::span<const CommandSpec> group_commands();
 // For CommandTraits::find_version: options from cluster version 4 on.
 template <bool (*has_new_option)(Args)>
 uint32_t version_4_if(Args args) {

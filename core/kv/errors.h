@@ -31,17 +31,11 @@ inline constexpr std::string_view kReplyDropped = "ERR replies exceed maximum al
 constexpr bool drops_reply(size_t earlier_bytes, size_t bytes, size_t allowed) {
   return earlier_bytes > 2 * allowed && bytes > limits::kKiB;
 }
-// The reply to each command of a unit that its entry leaves to a later one. The client's node sends them again.
-inline constexpr std::string_view kDeferred = "TRYAGAIN not executed, because earlier commands of the batch took long";
-// How the error begins that each command of a unit gets if the unit has exceeded its budget (meter.h).
-inline constexpr std::string_view kOverBudget = "ERR command exceeded the limit of ";
 inline constexpr std::string_view kPatternTooSlow = "ERR pattern exceeds 256 steps for each byte; use a shorter one";
 inline constexpr std::string_view kNotInTransaction = "ERR Command not allowed inside a transaction";
 inline constexpr std::string_view kNotFromScript = "ERR This Redis command is not allowed from script";
 inline constexpr std::string_view kCrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
 inline constexpr std::string_view kNotServed = "CLUSTERDOWN Hash slot not served";
-
-inline std::string unknown_session(SessionId id) { return fmt::format("EXPIRED session {} is unknown", id.value); }
 
 inline void put_arity_error(std::string& out, std::string_view command) {
   ((out += "-ERR wrong number of arguments for '") += command) += "' command\r\n";

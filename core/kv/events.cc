@@ -1,5 +1,7 @@
 #include "core/kv/events.h"
 
+#include "core/base/bytes.h"
+
 namespace mneme::kv {
 
 std::optional<EventFilter> EventFilter::parse(std::string_view letters) {
@@ -14,33 +16,31 @@ std::optional<EventFilter> EventFilter::parse(std::string_view letters) {
   return filter;
 }
 
-void EventQueue::add(EventClass type, std::string_view name, std::string_view key, uint8_t database) {
-  if (!filter.wants(type)) return;
+void UnitEvents::add(EventClass type, std::string_view name, std::string_view key, uint8_t database) {
+  if (!filter_->wants(type)) return;
   if (bytes_ >= max_bytes_) {
     ++dropped_;
     return;
   }
-  events_.push_back({name, std::string(key), database, filter.by_key(), filter.by_event()});
+  events_.push_back({name, std::string(key), database, filter_->by_key(), filter_->by_event()});
   bytes_ += events_.back().bytes();
 }
 
-void EventQueue::retract(std::string_view name, std::string_view key) {
-  if (savepoint() > 0 && events_.back().name == name && events_.back().key == key) undo(savepoint() - 1);
+void UnitEvents::retract(std::string_view name, std::string_view key) {
+  if (size() > 0 && events_.back().name == name && events_.back().key == key) undo(size() - 1);
 }
 
-void EventQueue::undo(size_t savepoint) {
-  for (; events_.size() > committed_ + savepoint; events_.pop_back()) bytes_ -= events_.back().bytes();
+void UnitEvents::undo(size_t kept) {
+  constexpr size_t kKeptCapacity = 16;
+  for (; events_.size() > kept; events_.pop_back()) bytes_ -= events_.back().bytes();
+  if (kept > 0) return;
+  reuse(events_, kKeptCapacity);
+  bytes_ = dropped_ = 0;
 }
 
-void EventQueue::commit() {
-  committed_ = events_.size();
-  if (can_take() && on_commit) on_commit();
-}
-
-void EventQueue::commit_from(EventQueue& other) {
-  dropped_ += other.take_dropped();
-  while (other.can_take()) {
-    Event event = other.take();
+void EventQueue::commit_from(UnitEvents& unit) {
+  dropped_ += unit.dropped_;
+  for (Event& event : unit.events_) {
     if (bytes_ >= max_bytes_) {
       ++dropped_;
       continue;
@@ -48,13 +48,13 @@ void EventQueue::commit_from(EventQueue& other) {
     bytes_ += event.bytes();
     events_.push_back(std::move(event));
   }
-  commit();
+  unit.undo(0);
+  if (can_take() && on_commit) on_commit();
 }
 
 Event EventQueue::take() {
   Event event = std::move(events_.front());
   events_.pop_front();
-  --committed_;
   bytes_ -= event.bytes();
   return event;
 }

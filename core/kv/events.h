@@ -1,8 +1,8 @@
 // Keyspace notifications: which events are wanted, and those that wait to be published.
 //
-// A node has one queue; only a unit in a lane, which other units overtake, has its own. Commands add to it with
-// Store::notify(), and core/service/pubsub/notifier.h empties it. Events are no replicated state: only a leader
-// collects them, so nothing here may influence a reply, the work of a script or a digest.
+// Commands add to the UnitEvents of their unit with Store::notify(). After its commit these move into the node's
+// EventQueue, which core/service/pubsub/notifier.h empties. Events are no replicated state: only a leader collects
+// them, so nothing here may influence a reply, the work of a script or a digest.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "core/base/recount.h"
 
@@ -58,33 +59,48 @@ struct Event {
   size_t bytes() const { return sizeof(Event) + key.size(); }
 };
 
+class UnitEvents {
+ public:
+  // `filter` outlives the calls of add(). Events beyond `max_bytes` are dropped.
+  void listen(const EventFilter& filter, size_t max_bytes) {
+    filter_ = &filter;
+    max_bytes_ = max_bytes;
+  }
+
+  void add(EventClass type, std::string_view name, std::string_view key, uint8_t database);
+  void retract(std::string_view name, std::string_view key);  // if that is the last event
+  size_t size() const { return events_.size(); }
+  void undo(size_t kept);  // all but the first `kept`
+
+ private:
+  friend class EventQueue;
+
+  const EventFilter* filter_ = nullptr;
+  size_t max_bytes_ = 0;
+  std::vector<Event> events_;
+  size_t bytes_ = 0;
+  uint64_t dropped_ = 0;
+};
+
 class EventQueue {
  public:
-  explicit EventQueue(size_t max_bytes) : max_bytes_(max_bytes) {}  // further events are dropped
+  // Events beyond `max_bytes` are dropped. The queue keeps its size in `bytes`, which is 0 and outlives it.
+  EventQueue(size_t max_bytes, size_t& bytes) : max_bytes_(max_bytes), bytes_(bytes) {}
 
   EventFilter filter;
   std::function<void()> on_commit;  // there are events to take; must not suspend
 
-  // For the running unit.
-  void add(EventClass type, std::string_view name, std::string_view key, uint8_t database);
-  void retract(std::string_view name, std::string_view key);  // if that is the unit's last event
-  size_t savepoint() const { return events_.size() - committed_; }
-  void undo(size_t savepoint);
-  void commit();
-  void commit_from(EventQueue& other);  // takes all its committed events
-
-  bool can_take() const { return committed_ > 0; }
+  void commit_from(UnitEvents& unit);  // takes all its events
+  bool can_take() const { return !events_.empty(); }
   Event take();
   uint64_t take_dropped() { return std::exchange(dropped_, 0); }
-  size_t bytes() const { return bytes_; }
 
  private:
   friend Recount;
 
   std::deque<Event> events_;
-  size_t committed_ = 0;  // the first of events_
   size_t max_bytes_;
-  size_t bytes_ = 0;
+  size_t& bytes_;
   uint64_t dropped_ = 0;
 };
 

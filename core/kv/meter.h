@@ -28,6 +28,7 @@
 
 #include "core/kv/lane.h"
 #include "core/kv/page_account.h"
+#include "core/kv/refusal.h"
 #include "core/kv/value_set.h"
 
 namespace mneme::kv {
@@ -140,6 +141,11 @@ class Meter {
   Limit exceeded() const {
     if (has_too_many_bytes_) return Limit::kBytes;
     return work() > allowed_work_ ? Limit::kWork : Limit::kNone;
+  }
+  // If a limit is exceeded().
+  Refusal overrun() const {
+    return has_too_many_bytes_ ? Refusal{Refusal::kOverMemory, terms_.budget.bytes}
+                               : Refusal{Refusal::kOverWork, allowed_work_};
   }
   bool has_budget() const { return terms_.budget.base_work != kNoLimit; }
   Budget allowed() const { return {allowed_work_, terms_.budget.bytes}; }  // so far

@@ -39,13 +39,4 @@ struct ScriptCalls {
   }
 };
 
-class ScriptWatcher {
- public:
-  virtual ~ScriptWatcher() = default;
-  virtual bool wants_words() const = 0;
-  // On each replica, when the unit is committed. `is_counted`: on the one that counts its lookups. Must not suspend.
-  // `connection`: see ReplySink.
-  virtual void called(const ScriptCalls& calls, bool is_counted, uint64_t connection) = 0;
-};
-
 }  // namespace mneme::kv

@@ -25,6 +25,8 @@ class ScriptTable {
   };
   using Scripts = std::map<std::string, Script, std::less<>>;
 
+  int64_t last_time_us = 0;  // that TIME has shown to a script of a committed unit; not part of digest()
+
   const Scripts& all() const { return scripts_; }
   uint64_t digest() const { return digest_; }
   size_t bytes() const { return loaded_bytes_ + evaluated_bytes_; }

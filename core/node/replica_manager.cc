@@ -7,6 +7,7 @@
 #include "core/base/store_probes.h"
 #include "core/base/store_sites.h"
 #include "core/base/tuning.h"
+#include "core/kv/table/table.h"
 #include "core/node/data_directory.h"
 #include "core/node/data_format.h"
 

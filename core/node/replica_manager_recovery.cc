@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "core/base/store_probes.h"
+#include "core/kv/table/table.h"
 #include "core/node/replica_manager.h"
 
 namespace mneme::node {

@@ -12,6 +12,7 @@
 #include "core/kv/machine/checkpoint.h"
 #include "core/kv/machine/old_checkpoint.h"
 #include "core/kv/stored/verify.h"
+#include "core/kv/table/table.h"
 #include "core/node/data_format.h"
 #include "core/node/inspect.h"
 #include "core/node/recover/journal.h"
@@ -171,7 +172,7 @@ Result<void> DirectoryVerifier::check_checkpoint(const std::string& path, const 
   if (!are_intact(manifest)) return {};
 
   listener_.progress(fmt::format("checking the {} keys of {}", summary.keys, path));
-  kv::StateMachine machine(std::make_shared<kv::Cache>(env_.tuning, &files_));
+  kv::StateMachine machine(kv::Resources(std::make_shared<kv::Cache>(env_.tuning, &files_)));
   if (manifest.version < kv::kManifestVersion) {
     TRY(check_old_checkpoint(*file, machine));
   } else {

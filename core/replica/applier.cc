@@ -8,19 +8,10 @@
 #include "core/base/limits.h"
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
+#include "core/kv/refusal_sentences.h"
 #include "core/replica/unit_budget.h"
 
 namespace mneme::replica {
-
-bool imitates_refusal(kv::Execution execution, std::string_view reply) {
-  constexpr std::string_view kCodes[] = {"-ASK",   "-CLUSTERDOWN", "-CROSSSLOT", "-EXPIRED",  "-LOADING",
-                                         "-MOVED", "-OOM",         "-TRYAGAIN",  "-UNCERTAIN"};
-  if (!reply.starts_with('-') || execution == kv::Execution::kRefused) return false;
-  if (execution == kv::Execution::kRepeated && reply.starts_with("-EXPIRED the reply was too long")) return false;
-  if (reply.substr(1).starts_with(kv::kDiskIsFull)) return false;  // run_script() marks an imitation itself
-  return std::ranges::count(kCodes, reply.substr(0, reply.find_first_of(" \r"))) != 0 ||
-         reply.starts_with("-ERR session ") || reply.starts_with("-ERR max number of clients");
-}
 
 Result<void> apply_entry(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink, kv::Lane* lane) {
   switch (entry.kind) {
@@ -61,7 +52,7 @@ void Applier::find_call(const raft::Entry& entry) {
 }
 
 Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
-  if (!machine_->waiting()) work_before_entry_ = machine_->table().work();
+  if (!machine_->waiting()) work_before_entry_ = machine_->work();
   find_call(entry);  // it may have gone while the entry waited
   TRY(apply_entry(*machine_, entry, *this, lane));
   if (machine_->waiting()) {
@@ -70,9 +61,10 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   }
   const bool new_term = std::exchange(term_, entry.term) < entry.term;
   ++entries_;
-  if (wants_changes()) keys_->entry_applied();
+  if (machine_->store().recent_changes.bytes() > 0 && announcer_.on_recent_changes) announcer_.on_recent_changes();
+  if (wants_changed_keys()) keys_->entry_applied();
   if (Call* call = std::exchange(replying_, nullptr)) {
-    call->was_costly = is_costly(machine_->table().work() - work_before_entry_, env_.tuning);
+    call->was_costly = is_costly(machine_->work() - work_before_entry_, env_.tuning);
     call->settle(Outcome::kDone);
   }
   // Entries of other terms took the places of these proposals in the log, so they were not executed and never will be.
@@ -123,26 +115,30 @@ void Applier::stale(const kv::BatchHeader& header, size_t commands) {
   if (Call* call = std::exchange(replying_, nullptr)) call->settle(Outcome::kNotDone, kSlotsChanged);
 }
 
-void Applier::published(const kv::Publication& publication) {
+void Applier::announce(kv::Effects& effects, std::optional<size_t> position) {
+  for (const uint64_t key_hash : effects.changed_keys) keys_->changed(key_hash);
+  if (effects.has_changed_all) keys_->changed_all();
+  for (kv::Publication& publication : effects.messages) keep_message(publication);
+  announcer_.announce(effects, leads, replying_ && position ? replying_->requests[*position]->connection : 0);
+}
+
+void Applier::keep_message(kv::Publication& publication) {
   if (!replying_ || published_bytes_ > env_.tuning.published_bytes) return;
-  published_bytes_ += sizeof(Published) + publication.channel.size() + publication.message.size();
+  published_bytes_ += sizeof(kv::Publication) + publication.channel.size() + publication.message.size();
   if (published_bytes_ > env_.tuning.published_bytes)
     return env::log(env_.trace, env::Level::kWarn, "replica",
                     "dropped messages: the scripts of one batch published more than {} bytes",
                     env_.tuning.published_bytes);
-  published_.push_back({std::string(publication.channel), std::string(publication.message), publication.is_sharded});
+  published_.push_back(std::move(publication));
 }
 
-uint64_t Applier::connection_of(size_t position) const {
-  return replying_ ? replying_->requests[position]->connection : 0;
-}
-
-void Applier::reply(size_t position, kv::Execution outcome, std::string_view reply) {
+void Applier::reply(size_t position, kv::Execution /*outcome*/, std::string_view reply) {
   if (!replying_) return;
   Request& request = *replying_->requests[position];
   ReplyMemory& memory = forwards_.reply_memory;
   request.held = {};
   request.text.clear();
+  request.refusal.reason = kv::Refusal::kNone;
   // A read changes nothing, so an error may replace its oversized reply. The reply of a write must be delivered while
   // the node has room, but scripts can make up replies of any size.
   if (reply_bytes_ > env_.tuning.reply_bytes && request.spec->is(kv::kRead)) {
@@ -153,14 +149,27 @@ void Applier::reply(size_t position, kv::Execution outcome, std::string_view rep
     memory.refuse(*request.spec, request.text);
   } else {
     request.text = reply;
-    if (request.spec->is(kv::kScript) && imitates_refusal(outcome, reply)) request.text.insert(1, "ERR script: ");
+    if (request.spec->is(kv::kScript)) kv::mark_script_error(request.text, replying_->rules());
     request.held = memory.hold(reply.size());
   }
   reply_bytes_ += request.text.size();
-  if (published_.empty()) return;
-  std::vector<Published> messages = std::exchange(published_, {});
+  if (!published_.empty()) attach_messages(request);
+}
+
+void Applier::refused(size_t position, kv::Execution /*outcome*/, const kv::Refusal& refusal) {
+  if (!replying_) return;
+  Request& request = *replying_->requests[position];
+  request.held = {};
+  request.refuse(refusal);
+  reply_bytes_ += request.text.size();
+  if (!published_.empty()) attach_messages(request);
+}
+
+void Applier::attach_messages(Request& request) {
+  ReplyMemory& memory = forwards_.reply_memory;
+  std::vector<kv::Publication> messages = std::exchange(published_, {});
   size_t bytes = 0;
-  for (const Published& one : messages) bytes += sizeof one + one.channel.size() + one.message.size();
+  for (const kv::Publication& one : messages) bytes += sizeof one + one.channel.size() + one.message.size();
   if (!memory.has_room_for_messages(bytes, published_bytes_ - bytes))
     return env::log(env_.trace, env::Level::kWarn, "replica", "dropped messages: replies take {} bytes on this node",
                     memory.bytes());

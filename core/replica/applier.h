@@ -13,15 +13,12 @@
 #include "core/kv/machine/prefetcher.h"
 #include "core/kv/machine/state_machine.h"
 #include "core/raft/types.h"
+#include "core/replica/announcer.h"
 #include "core/replica/key_listener.h"
 #include "core/replica/pending_calls.h"
 #include "core/replica/pending_forwards.h"
 
 namespace mneme::replica {
-
-// True if an executed script has ended with an error by which nodes say that a command was not executed. Clients would
-// repeat the script's writes.
-[[nodiscard]] bool imitates_refusal(kv::Execution execution, std::string_view reply);
 
 // The error of a batch whose shard has been split or moved since the batch was routed.
 inline constexpr std::string_view kSlotsChanged = "the shard's slots have changed";
@@ -36,12 +33,13 @@ class Applier final : private kv::ReplySink {
   using OnSplit = std::function<void(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child)>;
 
   Applier(Env& env, GroupId group, std::shared_ptr<kv::StateMachine> machine, PendingCalls& calls,
-          PendingForwards& forwards, KeyListener* keys, OnSplit on_split)
+          PendingForwards& forwards, Announcer& announcer, KeyListener* keys, OnSplit on_split)
       : env_(env),
         group_(group),
         machine_(std::move(machine)),
         calls_(calls),
         forwards_(forwards),
+        announcer_(announcer),
         keys_(keys),
         on_split_(std::move(on_split)) {}
 
@@ -73,23 +71,25 @@ class Applier final : private kv::ReplySink {
  private:
   void begin(const kv::BatchHeader& header, size_t commands) override;  // kv::ReplySink
   bool listens() const override { return replying_ != nullptr; }
-  bool counts_lookups() const override { return leads; }
-  uint64_t connection_of(size_t position) const override;
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
-  void published(const kv::Publication& publication) override;
-  bool wants_changes() const override { return keys_ != nullptr && keys_->has_waiters(); }
-  void changed(uint64_t key_hash) override { keys_->changed(key_hash); }
-  void changed_all() override { keys_->changed_all(); }
+  void refused(size_t position, kv::Execution outcome, const kv::Refusal& refusal) override;
+  kv::WantedEffects wanted_effects() const override { return announcer_.wanted(leads); }
+  bool wants_changed_keys() const override { return keys_ != nullptr && keys_->has_waiters(); }
+  void announce(kv::Effects& effects, std::optional<size_t> position) override;
   void stale(const kv::BatchHeader& header, size_t commands) override;
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) override {
     on_split_(request, std::move(child));
   }
+
+  void keep_message(kv::Publication& publication);
+  void attach_messages(Request& request);
 
   Env& env_;
   GroupId group_;
   std::shared_ptr<kv::StateMachine> machine_;
   PendingCalls& calls_;
   PendingForwards& forwards_;
+  Announcer& announcer_;
   KeyListener* keys_;  // may be null
   OnSplit on_split_;
   kv::Prefetcher prefetcher_;
@@ -97,12 +97,12 @@ class Applier final : private kv::ReplySink {
   Term committed_term_;  // the latest that review_forwards() has seen
   Instant settle_forwards_at_ = kNever;
   uint64_t entries_ = 0;
-  uint64_t work_before_entry_ = 0;         // of the table
-  Call* replying_ = nullptr;               // gets the replies of the entry that is being applied
-  std::optional<kv::Origin> interrupted_;  // of the forwarded call that was replying_ when the entry began to wait
-  size_t reply_bytes_ = 0;                 // of these replies so far
-  std::vector<Published> published_;       // by the unit whose replies come next
-  size_t published_bytes_ = 0;             // by the entry so far
+  uint64_t work_before_entry_ = 0;          // of the table
+  Call* replying_ = nullptr;                // gets the replies of the entry that is being applied
+  std::optional<kv::Origin> interrupted_;   // of the forwarded call that was replying_ when the entry began to wait
+  size_t reply_bytes_ = 0;                  // of these replies so far
+  std::vector<kv::Publication> published_;  // by the unit whose replies come next
+  size_t published_bytes_ = 0;              // by the entry so far
 };
 
 }  // namespace mneme::replica

@@ -94,7 +94,7 @@ class Call {
   NodeId leader;            // with kNotDone: the group's leader, as the refusing node knows it; 0: not known
   bool was_costly = false;  // the router then pauses before its client goes on
   // Of reads: none waits for files, the slow lane or an entry, or for much work or long replies before it. Such a read
-  // gets the error kv::kDeferred instead.
+  // is deferred instead (kv::Refusal).
   bool answers_at_once = false;
   std::function<void()> on_settled;  // may be empty; must neither suspend nor destroy the call
   uint64_t key_a = 0;                // chosen by the Register

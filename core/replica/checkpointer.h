@@ -48,7 +48,7 @@ class Checkpointer {
   uint64_t id() const { return id_; }  // of the newest complete checkpoint; 0: none
   LogIndex index() const { return id_ == 0 ? LogIndex() : start_.index; }
   bool is_merging() const { return compactor_.is_merging(); }
-  uint64_t compaction_debt_bytes() const { return compactor_.debt_bytes(*applier_.machine().table().files()); }
+  uint64_t compaction_debt_bytes() const;
   bool taking() const { return taking_; }
   bool is_due() const;
   // The content of checkpoint id(); its summary is null if there is none.

@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "core/kv/table/table.h"
+
 namespace mneme::replica {
 
 // Estimates log time from the last entry that has a wall time or, without one, from the state.
 LogClock GroupTime::after_start(Env& env, const kv::StateMachine& machine, const std::vector<raft::Entry>& entries) {
-  int64_t log_ms = machine.table().log_time_ms();
-  int64_t wall_ms = machine.table().log_time_ms() + machine.table().wall_minus_log_ms();
+  int64_t log_ms = machine.store().log_time_ms();
+  int64_t wall_ms = machine.store().log_time_ms() + machine.store().wall_minus_log_ms();
   for (auto entry = entries.rbegin(); entry != entries.rend(); ++entry) {
     if (entry->kind != raft::EntryKind::kData) continue;
     if (auto batch = kv::BatchReader::open(*entry->payload); batch && batch->header().wall_time_ms > 0) {
@@ -40,7 +42,7 @@ int64_t GroupTime::now() {
   const Instant now = env_.clock.now();
   if (raft_.status().role == raft::Role::kLeader && led_term_ != raft_.status().term) {
     led_term_ = raft_.status().term;
-    int64_t latest = applier_.machine().table().log_time_ms();
+    int64_t latest = applier_.machine().store().log_time_ms();
     // The log of a new leader may have entries that are not applied yet.
     for (LogIndex index = raft_.log().last(); index >= raft_.log().first() && index > applier_.machine().applied();
          index = index.prev()) {
@@ -69,7 +71,7 @@ std::string GroupTime::stamp(std::string payload) {
 bool GroupTime::wall_has_moved() {
   const kv::StateMachine& machine = applier_.machine();
   return machine.table().totals().has_expiries() &&
-         std::abs(wall_ms() - now() - machine.table().wall_minus_log_ms()) > kv::kMaxWallDeviationMs;
+         std::abs(wall_ms() - now() - machine.store().wall_minus_log_ms()) > kv::kMaxWallDeviationMs;
 }
 
 }  // namespace mneme::replica

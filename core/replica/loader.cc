@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/tuning.h"
+#include "core/kv/table/demand.h"
 
 namespace mneme::replica {
 
@@ -11,6 +12,15 @@ constexpr Duration kPauseAfterFailedJob = 100ms;
 
 size_t loading_bytes(const kv::Cache& cache) { return std::max(cache.limit / 4, cache.tuning().loading_bytes); }
 }  // namespace
+
+struct Loader::Task {
+  std::weak_ptr<kv::Demand> demand;
+  std::shared_ptr<kv::StateMachine> machine;
+  kv::Demand::Job job;
+  std::function<void()> done;
+};
+
+Loader::~Loader() = default;
 
 Loader::Loader(Env& env, std::function<void()> loaded)
     : env_(env),

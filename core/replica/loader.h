@@ -5,8 +5,8 @@
 // have fibers of their own, because they may take minutes and must not delay the loading of keys.
 #pragma once
 
-#include <deque>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <vector>
@@ -15,6 +15,7 @@
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
 #include "core/kv/machine/state_machine.h"
+#include "core/storage/pace.h"
 
 namespace mneme::replica {
 
@@ -22,6 +23,7 @@ class Loader {
  public:
   // `loaded` is called after each job.
   Loader(Env& env, std::function<void()> loaded);
+  ~Loader();
 
   // Jobs run in fibers of `scope`, and none before this call. If files contradict each other, the scope fails.
   void start(fiber::Scope& scope);
@@ -33,17 +35,12 @@ class Loader {
   bool has_large_job() const { return has_large_job_; }
 
  private:
-  struct Task {
-    std::weak_ptr<kv::Demand> demand;
-    std::shared_ptr<kv::StateMachine> machine;
-    kv::Demand::Job job;
-    std::function<void()> done;
-  };
+  struct Task;
   struct Queue {
     size_t most_fibers = 0;
     size_t fibers = 0;
     bool has_new_fiber = false;  // which has not run yet
-    std::deque<Task> tasks;
+    std::list<Task> tasks;
   };
 
   void add_fiber(Queue& queue);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/kv/table/demand.h"
+
 namespace mneme::replica {
 
 void LookAhead::advance(const raft::EntryLog& log, const std::shared_ptr<kv::StateMachine>& machine,
@@ -16,7 +18,7 @@ void LookAhead::advance(const raft::EntryLog& log, const std::shared_ptr<kv::Sta
   for (; next_ <= last && pinned_keys_ < most; next_ = next_.next()) {
     const raft::Entry& entry = log.at(next_);
     std::shared_ptr<kv::Demand> demand =
-        entry.kind == raft::EntryKind::kData ? machine->look_ahead(*entry.payload) : nullptr;
+        entry.kind == raft::EntryKind::kData ? kv::demand_of_entry(machine->table(), *entry.payload) : nullptr;
     if (!demand) continue;
     pinned_keys_ += demand->pinned_keys();
     loader_.load(demand, machine, loaded);

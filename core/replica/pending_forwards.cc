@@ -26,6 +26,8 @@ bool PendingForwards::answered(uint64_t request, Outcome outcome, std::span<Repl
     // These replace what the replica here has set, if it has applied a part of the entry.
     for (size_t i = 0; i < replies.size(); ++i) {
       call.requests[i]->text.swap(replies[i].text);
+      call.requests[i]->refusal.reason = kv::Refusal::kNone;
+      if (replies[i].refusal) call.requests[i]->refuse(replies[i].refusal);
       call.requests[i]->published = std::move(replies[i].published);
       call.requests[i]->held = std::move(replies[i].held);
     }

@@ -21,8 +21,9 @@ class PendingForwards final : private Call::Register {
   // What the node that was asked returns for one request.
   struct Reply {
     std::string text;
-    std::vector<Published> published;
+    std::vector<kv::Publication> published;
     ReplyMemory::Share held;
+    kv::Refusal refusal;  // takes the place of `text`
   };
 
   ReplyMemory reply_memory;  // of the node; both sources of an outcome put their replies there

@@ -1,6 +1,7 @@
 #include "core/replica/replay.h"
 
 #include "core/kv/machine/checkpoint.h"
+#include "core/kv/table/demand.h"
 
 namespace mneme::replica {
 

@@ -36,6 +36,7 @@
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
 #include "core/kv/machine/state_machine.h"
+#include "core/kv/machine/state_reader.h"
 #include "core/raft/raft.h"
 #include "core/replica/applier.h"
 #include "core/replica/call.h"
@@ -171,10 +172,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   std::optional<std::string> peek(kv::Args args, uint8_t database);
   bool can_peek() const { return leads() && !machine().is_busy(); }
   // The keys that the applied entries after `index` have changed. See kv::RecentChanges.
-  kv::ChangeList changes_after(LogIndex index) {
-    kv::Table& table = applier_.machine().table();
-    return table.recent_changes.after(index, table.clock);
-  }
+  kv::ChangeList changes_after(LogIndex index);
 
   // Offers a snapshot whose files are durable and loaded. It replaces the state if Raft accepts `message`.
   void snapshot_received(raft::Message message, std::shared_ptr<CheckpointStore::Keep> checkpoint,
@@ -281,7 +279,7 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   void serve_reads();
   // Settles the call. False: it waits for keys from files, an entry that moves log time, the lane or another turn.
   bool serve(Call& call, kv::Lane* lane = nullptr);
-  kv::StateMachine::Read answer_reads(Call& call, kv::Lane* lane);
+  kv::ReadResult answer_reads(Call& call, kv::Lane* lane);
   void answer_at_once(Call& call);
   void read_in_lane(Call& call);
   bool wait_for_lock(Call& call);

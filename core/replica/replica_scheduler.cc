@@ -5,6 +5,7 @@
 #include "core/base/alarm.h"
 #include "core/base/store_probes.h"
 #include "core/base/tuning.h"
+#include "core/kv/table/demand.h"
 #include "core/replica/replica.h"
 
 namespace mneme::replica {

@@ -7,18 +7,6 @@
 
 namespace mneme::replica {
 
-void Published::encode(std::string& out) const {
-  Writer writer(out);
-  writer.u8(is_sharded ? 1 : 0);
-  writer.blob(channel);
-  writer.blob(message);
-}
-
-Published Published::decode(Reader& reader) {
-  const bool is_sharded = reader.u8() != 0;
-  return {std::string(reader.blob()), std::string(reader.blob()), is_sharded};
-}
-
 Request::Request(const std::vector<std::string>& words)
     : spec(kv::store_commands().find(words.at(0))), words(words.begin(), words.end()) {
   CHECK(spec != nullptr);
@@ -38,14 +26,11 @@ void Request::keep_args() {
   own_bytes_ = std::move(kept);
 }
 
-bool Request::is_deferred() const {
-  return outcome == Outcome::kDone && text.starts_with('-') &&
-         std::string_view(text).substr(1).starts_with(kv::kDeferred);
-}
-
-void Request::defer() {
-  std::string error = "-" + std::string(kv::kDeferred) + "\r\n";
+void Request::refuse(const kv::Refusal& why) {
+  std::string error;
+  kv::put_refusal(error, why);
   text.swap(error);  // an assignment could keep the memory of a long reply
+  refusal = why;
 }
 
 bool writes(std::span<Request* const> requests) {

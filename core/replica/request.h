@@ -16,25 +16,17 @@
 #include "core/base/ids.h"
 #include "core/kv/batch.h"
 #include "core/kv/command.h"
+#include "core/kv/effects.h"
+#include "core/kv/refusal.h"
 #include "core/replica/reply_memory.h"
 
 namespace mneme::replica {
 
 enum class Outcome : uint8_t {
   kPending,
-  kDone,     // executed and durable
+  kDone,     // answered by its shard: executed and durable, or refused (Request::refusal)
   kNotDone,  // certainly not executed, now or later; the caller may try again
   kUnknown,  // possibly executed, or still to be executed
-};
-
-// A message of PUBLISH or SPUBLISH. Between nodes: 1 if sharded u8, then channel and message, each with a u32 length.
-struct Published {
-  std::string channel;
-  std::string message;
-  bool is_sharded = false;
-
-  void encode(std::string& out) const;
-  static Published decode(Reader& reader);  // check reader.ok() afterwards
 };
 
 struct Request {
@@ -50,11 +42,13 @@ struct Request {
   void settle(Outcome how, std::string_view what) {
     outcome = how;
     text = what;
+    refusal.reason = kv::Refusal::kNone;
   }
   bool succeeded() const { return outcome == Outcome::kDone && !text.starts_with('-'); }
-  // The reply is kv::kDeferred: the shard has left the request to a later batch.
-  bool is_deferred() const;
-  void defer();
+  // Makes the refusal the reply. The caller sets the outcome.
+  void refuse(const kv::Refusal& why);
+  bool is_deferred() const { return refusal.is(kv::Refusal::kDeferred); }
+  void defer() { refuse({kv::Refusal::kDeferred}); }
 
   const kv::CommandSpec* spec = nullptr;
   boost::container::small_vector<std::string_view, 4> words;  // most commands need no allocation
@@ -70,9 +64,10 @@ struct Request {
   bool may_borrow = false;         // its unit may need keys of other shards
 
   Outcome outcome = Outcome::kPending;
-  std::string text;  // kDone: the canonical reply; kNotDone, kUnknown: the reason, for the client
+  std::string text;     // kDone: the canonical reply; kNotDone, kUnknown: the reason, for the client
+  kv::Refusal refusal;  // kDone: the shard has answered with this instead of a reply; `text` has its error
   // kDone: the messages that the client's node must send. The first request of a transaction has all of them.
-  std::vector<Published> published;
+  std::vector<kv::Publication> published;
   ReplyMemory::Share held;  // for `text` and `published`
 
   // For Config::observer: the connection, and the number of the command on it, from 1. 0: not a client's command.

@@ -1,6 +1,7 @@
 #include "core/replica/slow_lane.h"
 
 #include "core/base/store_probes.h"
+#include "core/kv/table/demand.h"
 
 namespace mneme::replica {
 

@@ -7,8 +7,10 @@
 #include <memory>
 
 #include "core/env/env.h"
+#include "core/kv/executor/resources.h"
 #include "core/kv/table/cache.h"
 #include "core/replica/activity.h"
+#include "core/replica/announcer.h"
 #include "core/replica/budgets.h"
 #include "core/replica/disk_watch.h"
 #include "core/replica/flush_queue.h"
@@ -25,6 +27,7 @@ class Storage {
       : disk(env),
         files(disk, env.scheduler, env.tuning, std::move(options)),
         cache(std::make_shared<kv::Cache>(env.tuning, &files, &env.trace)),
+        announcer(env.tuning.event_bytes, cache->event_bytes),
         loader(env, [this] { tidy_after_load(); }),
         slow_lane(env, loader, [this] { tidy(); }),
         activity(env),
@@ -68,6 +71,8 @@ class Storage {
   DiskWatch disk;  // for the log and all files of replicas
   storage::FileStore files;
   const std::shared_ptr<kv::Cache> cache;
+  const kv::Resources resources{cache};
+  Announcer announcer;
   Loader loader;
   SlowLane slow_lane;
   Activity activity;

@@ -4,6 +4,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/base/store_sites.h"
+#include "core/kv/table/table.h"
 
 namespace mneme::node {
 

@@ -195,14 +195,13 @@ void memory_report(Server& server, Client& /*client*/, Args /*args*/, std::strin
 
 void memory_stats(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
   const Readings readings = take_readings(server);
-  const std::pair<std::string_view, uint64_t> parts[] = {
-      {"total.allocated", server.memory.bytes()},
-      {"replication.backlog", server.memory.log_bytes()},
-      {"clients.slaves", peer_queue_bytes(server)},
-      {"clients.normal", server.memory.buffers.bytes()},
-      {"lua.caches", server.storage.cache->interpreter().cached_bytes()},
-      {"keys.count", readings.keys},
-      {"dataset.bytes", server.replicas.bytes_used()}};
+  const std::pair<std::string_view, uint64_t> parts[] = {{"total.allocated", server.memory.bytes()},
+                                                         {"replication.backlog", server.memory.log_bytes()},
+                                                         {"clients.slaves", peer_queue_bytes(server)},
+                                                         {"clients.normal", server.memory.buffers.bytes()},
+                                                         {"lua.caches", server.storage.resources.lua->cached_bytes()},
+                                                         {"keys.count", readings.keys},
+                                                         {"dataset.bytes", server.replicas.bytes_used()}};
   put_map(out, std::size(parts));
   for (const auto& [name, bytes] : parts) {
     put_bulk(out, name);
@@ -311,7 +310,7 @@ std::span<const kv::CommandSpec> connection_commands() {
 }
 
 const kv::CommandTable& commands() {
-  static const kv::CommandTable table({kv::data_commands(), kv::StateMachine::commands(), kv::container_commands(),
+  static const kv::CommandTable table({kv::data_commands(), kv::group_commands(), kv::container_commands(),
                                        kv::loan_commands(), connection_commands(), command_commands(),
                                        operator_commands(), client_commands(), pubsub_commands(), latency_commands(),
                                        backup_commands(), acl_commands(), sentinel_commands(), tracking_commands(),

@@ -7,6 +7,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
+#include "core/kv/table/table.h"
 #include "core/replica/unit_budget.h"
 #include "core/service/server.h"
 

@@ -49,6 +49,7 @@
 
 #include "core/base/text.h"
 #include "core/kv/errors.h"
+#include "core/kv/table/table.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/request.h"
 #include "core/service/commands.h"

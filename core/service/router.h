@@ -110,7 +110,7 @@ class Router {
   Next attempt_wave(Work& work, const std::vector<replica::Request*>& unfinished, bool is_first, Instant& deadline);
   Next attempt_batches(Work& work, const std::vector<replica::Request*>& requests, bool is_first, Instant& deadline);
   Next attempt_steady_reads(Work& work, Requests reads, bool is_first, Instant deadline);
-  Next overcome(Work& work, Requests unit, const kv::Obstacle& obstacle, Instant deadline);
+  Next overcome(Work& work, Requests unit, kv::Refusal obstacle, Instant deadline);
   Next borrow(Requests unit, Instant deadline);
   static Next after_loan(Requests unit);
   Joiner::Member::Summary attempt_first(const std::vector<replica::Request*>& requests, Reads reads, Instant deadline);

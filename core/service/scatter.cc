@@ -180,9 +180,9 @@ void Scatter::finish(uint64_t pick, size_t reply_bytes) {
   std::vector<Outcome> outcomes;
   std::vector<std::string_view> texts;
   for (const Part& part : parts_) {
-    // A part with the reply CLUSTERDOWN was not executed. The whole command must not get this reply, because other
+    // A part at the wrong shard was not executed. The whole command must not get its CLUSTERDOWN, because other
     // parts may have been executed.
-    const bool refused = part.outcome == Outcome::kDone && part.text.starts_with("-CLUSTERDOWN");
+    const bool refused = part.refusal.is(kv::Refusal::kWrongShard);
     outcomes.push_back(refused ? Outcome::kNotDone : part.outcome);
     texts.push_back(part.text);
   }
@@ -192,13 +192,10 @@ void Scatter::finish(uint64_t pick, size_t reply_bytes) {
     return whole_.settle(outcome, texts[static_cast<size_t>(failed - outcomes.begin())]);
   }
   // Each shard has its own sessions. EXPIRED would tell the client that nothing was executed.
-  auto session_refuses = [](std::string_view text) {
-    return text.starts_with("-EXPIRED") || text.starts_with("-ERR session");
-  };
-  if (const auto refusal = std::ranges::find_if(texts, session_refuses);
-      refusal != texts.end() && !whole_.spec->is(kv::kRead) && !std::ranges::all_of(texts, session_refuses))
-    return whole_.settle(Outcome::kUnknown,
-                         fmt::format("only some parts were executed: {}", refusal->substr(1, refusal->find('\r') - 1)));
+  const auto session_refuses = [](const Part& part) { return part.refusal.is_of_session(); };
+  if (const auto refused = std::ranges::find_if(parts_, session_refuses);
+      refused != parts_.end() && !whole_.spec->is(kv::kRead) && !std::ranges::all_of(parts_, session_refuses))
+    return whole_.settle(Outcome::kUnknown, "only some parts were executed: " + kv::sentence_of(refused->refusal));
   size_t bytes = 0;
   for (const std::string_view text : texts) bytes += text.size();
   std::string reply;
@@ -211,7 +208,7 @@ void Scatter::finish(uint64_t pick, size_t reply_bytes) {
     protocol::put_error(reply, kv::kReplyTooLong);
   }
   if (reply.capacity() > 2 * reply.size()) reply.shrink_to_fit();
-  whole_.outcome = Outcome::kDone;
+  whole_.settle(Outcome::kDone, {});
   whole_.text = std::move(reply);
   for (Part& part : parts_) {
     if (part.text.size() > replica::ReplyMemory::kShortBytes) reuse(part.text, 0);

@@ -123,8 +123,8 @@ struct Server {
   MemoryBudget memory{env, config, identity, replicas, storage, reserve};
   Access access{env, config, map};
   Waiters waiters{env, config, identity, replicas, peers};
-  Channels channels{env, config, map, replicas, storage.cache->events, peers.broadcast};
-  Tracker tracker{env, config, identity, map, replicas, *storage.cache, router, clients};
+  Channels channels{env, config, map, replicas, storage.announcer.events, peers.broadcast};
+  Tracker tracker{env, config, identity, map, replicas, storage.announcer, router, clients};
   LoanSettler loan_settler{env, config, identity, replicas, router.calls(), router.coordinator(), peers.broadcast};
 
   // For operators and monitoring.
@@ -136,7 +136,7 @@ struct Server {
   Census census{env.scheduler};
   DigestWatch digest_watch{env, config, identity, map, replicas, peers.broadcast};
   Saves saves{env, replicas};
-  Monitors monitors{env, clients, *storage.cache, stats, latency};
+  Monitors monitors{env, clients, storage.announcer, stats, latency};
   std::string zone = config.rack;                            // that clients are told
   std::map<std::string_view, std::string> ignored_settings;  // as CONFIG SET has changed them
   std::map<NodeId, std::string> sentinel_ports;              // HOST:PORT of other nodes; empty: the node has none

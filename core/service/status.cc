@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/cluster/address.h"
+#include "core/kv/table/table.h"
 #include "core/raft/text.h"
 #include "core/service/observe/readings.h"
 #include "core/service/reconciler.h"
@@ -95,8 +96,8 @@ Json group_json(const replica::Replica& replica, Instant now) {
                           {"commit", raft.status().commit.value},
                           {"applied", machine.applied().value}});
   if (machine.table().restore_mark.is_open) out["restoring"] = true;
-  if (const kv::Lock* oldest = machine.table().loans.locks.oldest())
-    out["locks"] = json_object({{"keys", machine.table().loans.locks.all().size()},
+  if (const kv::Lock* oldest = machine.store().loans.locks.oldest())
+    out["locks"] = json_object({{"keys", machine.store().loans.locks.all().size()},
                                 {"oldest_ms", oldest_lock_ms(replica, now)},
                                 {"home", oldest->loan.home.value}});
   out["checkpoint"] = replica.checkpointer().index().value;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/kv/errors.h"
+#include "core/kv/refusal_sentences.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
 
@@ -19,8 +20,25 @@ constexpr size_t kBytesAroundPiece = 128;  // more than the frame's header and a
 
 constexpr uint8_t kContinues = 1;
 constexpr uint8_t kWasCostly = 2;
+constexpr char kRefusalMark = 0;  // no canonical reply begins with it
 
 std::unexpected<Error> malformed_reply() { return fail(ErrorCode::kCorrupt, "a forwarded reply is malformed"); }
+
+std::string encode_refusal(const kv::Refusal& refusal) {
+  std::string bytes(1, kRefusalMark);
+  Writer out(bytes);
+  out.u8(static_cast<uint8_t>(refusal.reason));
+  out.u64(refusal.number);
+  out.u64(refusal.second_number);
+  return bytes;
+}
+
+Result<kv::Refusal> decode_refusal(std::string_view bytes) {
+  Reader in(bytes.substr(1));
+  const kv::Refusal refusal{static_cast<kv::Refusal::Reason>(in.u8()), in.u64(), in.u64()};
+  if (!in.ok() || !in.at_end() || !refusal || refusal.reason > kv::Refusal::kLastReason) return malformed_reply();
+  return refusal;
+}
 
 // Calls put(bytes) for the parts of the content, in order.
 template <class Put>
@@ -35,9 +53,11 @@ void for_each_content_part(const replica::Call& call, Put put) {
     return put_blob(std::string_view(call.reason).substr(0, limits::kMaxReasonBytes));
   }
   put_number(static_cast<uint32_t>(call.requests.size()));
-  for (const Request* request : call.requests) put_blob(request->text);
+  for (const Request* request : call.requests)
+    request->refusal&& call.rules().typed_refusals ? put_blob(encode_refusal(request->refusal))
+                                                   : put_blob(request->text);
   for (uint32_t position = 0; position < call.requests.size(); ++position) {
-    for (const replica::Published& message : call.requests[position]->published) {
+    for (const kv::Publication& message : call.requests[position]->published) {
       put_number(position);
       put_number(static_cast<uint8_t>(message.is_sharded));
       put_blob(message.channel);
@@ -118,10 +138,20 @@ Result<void> ForwardReplyReader::read_replies(std::string_view& rest, const repl
     rest.remove_prefix(part.size());
     content_.missing -= part.size();
     if (!content_.is_kept) continue;
-    std::string& text = content_.replies.back().text += part;
-    if (content_.missing == 0 && protocol::reply_length(text).value_or(SIZE_MAX) != text.size())
-      return malformed_reply();
+    content_.replies.back().text += part;
+    if (content_.missing == 0) TRY(end_reply(call));
   }
+  return {};
+}
+
+Result<void> ForwardReplyReader::end_reply(const replica::Call* call) {
+  replica::PendingForwards::Reply& reply = content_.replies.back();
+  if (reply.text.starts_with(kRefusalMark))
+    reply.refusal = TRY(decode_refusal(reply.text));
+  else if (protocol::reply_length(reply.text).value_or(SIZE_MAX) != reply.text.size())
+    return malformed_reply();
+  else if (call != nullptr && !call->rules().typed_refusals)
+    reply.refusal = kv::refusal_in_reply(reply.text);
   return {};
 }
 
@@ -137,7 +167,7 @@ void ForwardReplyReader::begin_reply(size_t bytes, const replica::Call* call) {
     reply.text.reserve(bytes);
     reply.held = memory.hold(bytes);
   } else if (spec && call->answers_at_once) {
-    protocol::put_error(reply.text, kv::kDeferred);  // the replies before it may be those of other clients
+    reply.refusal = {kv::Refusal::kDeferred};  // the replies before it may be those of other clients
   } else if (spec) {
     memory.refuse(*spec, reply.text);
   }

@@ -5,8 +5,9 @@
 //   flags          1 the next frame continues this reply
 //                  2 Call::was_costly; only for batches from cluster version 4 on
 //   content        of kDone: number of replies u32, a blob for each reply; then for each published message
-//                  the position of its request u32, and the message (replica::Published)
+//                  the position of its request u32, and the message (kv::Publication)
 //                  otherwise: node id of the leader u64 (0: unknown), the reason as a blob
+//   reply          canonical; or, with Rules::typed_refusals, a kv::Refusal: 0 u8, reason u8, its two numbers u64
 //
 // Long content goes into several kForwardReply frames in a row, because a frame has a bound. Neither side gathers the
 // content in one string: each reply is copied once, and counts in replica::ReplyMemory. No function suspends.
@@ -47,6 +48,7 @@ class ForwardReplyReader {
   // These remove from `rest` what they have read. `call`: null if it is settled already.
   Result<void> read_replies(std::string_view& rest, const replica::Call* call);
   void begin_reply(size_t bytes, const replica::Call* call);
+  Result<void> end_reply(const replica::Call* call);
   Result<void> read_messages(std::string_view& rest);
   bool has_all_replies() const { return content_.count == content_.replies.size() && content_.missing == 0; }
   Result<void> finish(uint64_t request, replica::Outcome outcome, std::string_view rest);

@@ -46,7 +46,7 @@ std::string plain(std::string_view stream) {
 }
 
 Result<std::unique_ptr<StateMachine>> read_old(std::string_view stream, size_t chunk_bytes) {
-  auto machine = std::make_unique<StateMachine>(new_engine());
+  auto machine = std::make_unique<StateMachine>(new_resources());
   OldCheckpointReader reader(*machine);
   for (; !stream.empty(); stream.remove_prefix(std::min(chunk_bytes, stream.size())))
     TRY(reader.feed(stream.substr(0, chunk_bytes)));
@@ -55,7 +55,7 @@ Result<std::unique_ptr<StateMachine>> read_old(std::string_view stream, size_t c
 }
 
 Driver meta_group() {
-  Driver d(std::make_unique<StateMachine>(new_engine()));
+  Driver d(std::make_unique<StateMachine>(new_resources()));
   shard::FoundCluster found{.cluster = ClusterId(77), .replication_factor = 1, .shards = 2};
   found.nodes.push_back({NodeId(1), Incarnation(100), "n1:1", "n1:2", "rack"});
   d.run(map_command(found));
@@ -64,7 +64,8 @@ Driver meta_group() {
 }
 
 Driver data_shard() {
-  Driver d(std::make_unique<StateMachine>(new_engine(), ShardState{Epoch(4), Epoch(3), shard::SlotSet({3000, 13000})}));
+  Driver d(
+      std::make_unique<StateMachine>(new_resources(), ShardState{Epoch(4), Epoch(3), shard::SlotSet({3000, 13000})}));
   d.now = 1'000'000;
   d.machine().configure(LogIndex(1), "a configuration");
   d.run({"SET", "foo", "1", "PX", "500"});
@@ -105,7 +106,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 }
 
 std::vector<std::string> fuzz::corpus() {
-  Driver empty(std::make_unique<StateMachine>(new_engine()));
+  Driver empty(std::make_unique<StateMachine>(new_resources()));
   Driver meta = meta_group();
   Driver data = data_shard();
   std::vector<std::string> inputs;

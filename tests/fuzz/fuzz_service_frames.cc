@@ -55,5 +55,5 @@ std::vector<std::string> fuzz::corpus() {
   using namespace std::string_literals;
   return {encoded(WaitRequest{.waiter = 1, .count = 1, .keys = {{"a", ""}, {"s", "1-0"}}}),
           encoded(WaitNotice{.waiter = 1, .kind = WaitNotice::Kind::kTurn, .turn = 2}),
-          "\0"s + encoded(replica::Published{"news", "text"}), "\1\0\4\0\0\0news"s, "\2\1n*"s};
+          "\0"s + encoded(kv::Publication{"news", "text"}), "\1\0\4\0\0\0news"s, "\2\1n*"s};
 }

@@ -8,23 +8,11 @@
 #include <string>
 
 #include "core/kv/command.h"
+#include "core/kv/refusal.h"
 
 namespace mneme::kv {
 
 class Store;
-
-struct Obstacle {
-  enum class Cause : uint8_t {
-    kForeign,  // the unit needs a key or a script of another shard
-    kLocked,
-  };
-
-  Cause cause = Cause::kForeign;
-  uint64_t grant = 0;  // of the lock; 0: a barrier
-
-  std::string error() const;  // the text of the reply to each command of the unit
-  static std::optional<Obstacle> of_reply(std::string_view reply);
-};
 
 // True for commands that read or replace all keys of a shard or slot. No loan can serve them.
 [[nodiscard]] bool concerns_all_keys(const CommandSpec& spec);
@@ -44,7 +32,7 @@ bool has_all_keys(const CommandSpec& spec, Args args, Fn is_here) {
 }
 
 // The lock or barrier that stops the command. A command about all keys ignores the grants after `last_grant`.
-[[nodiscard]] std::optional<Obstacle> lock_before(const Store& store, const CommandSpec& spec, Args args,
-                                                  uint64_t last_grant = UINT64_MAX);
+[[nodiscard]] Refusal lock_before(const Store& store, const CommandSpec& spec, Args args,
+                                  uint64_t last_grant = UINT64_MAX);
 
 }  // namespace mneme::kv

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/kv/internal.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/work.h"
 
@@ -10,7 +11,6 @@ namespace mneme::kv {
 void RunningUnit::begin_command(uint8_t database, size_t position, uint64_t pick) {
   table.database = database;
   table.pick = pick;
-  position_ = position;
   next_listing_ = position * limits::kMaxScriptListings;
   has_script_time_ = false;
 }
@@ -61,7 +61,7 @@ void RunningUnit::publish(Publication publication) {
   const size_t bytes = publication.channel.size() + publication.message.size();
   table.meter.spend(work_of_keeping(bytes));
   table.meter.hold(bytes_of_writing(bytes));
-  publications_.push_back(std::move(publication));
+  effects.messages.push_back(std::move(publication));
 }
 
 bool RunningUnit::may_borrow() const {
@@ -72,21 +72,15 @@ int64_t RunningUnit::script_time_us() {
   const int64_t now_us = table.log_time_ms() * 1000;
   if (!rules().distinct_script_times) return now_us;
   if (!std::exchange(has_script_time_, true))
-    script_time_us_ = std::max({now_us, last_script_time_us + 1, script_time_us_ + 1});
+    script_time_us_ = std::max({now_us, scripts.last_time_us + 1, script_time_us_ + 1});
   return script_time_us_;
 }
 
-void RunningUnit::commit(ReplySink& sink) {
-  if (sink.wants_changes() && table.journal.for_each_written([&](uint64_t hash) { sink.changed(hash); }))
-    sink.changed_all();
+void RunningUnit::commit() {
   table.journal.commit();
   scripts.commit();
-  last_script_time_us = std::max(last_script_time_us, std::exchange(script_time_us_, 0));
-  if (Lane* lane = table.meter.lane()) lane->throw_if_cancelled();  // the sink may have another machine by now
-  for (const Publication& publication : std::exchange(publications_, {})) sink.published(publication);
-  if (ScriptWatcher* watcher = table.cache()->script_watcher; watcher != nullptr && !script_calls.counts.empty())
-    watcher->called(script_calls, sink.counts_lookups(), sink.connection_of(position_));
-  if (!script_calls.counts.empty()) script_calls.clear();
+  scripts.last_time_us = std::max(scripts.last_time_us, std::exchange(script_time_us_, 0));
+  if (Lane* lane = table.meter.lane()) lane->throw_if_cancelled();  // the caller may have another machine by now
   committed_overruns_ = overruns;
   compiled.clear();
   is_aborted = false;
@@ -94,19 +88,19 @@ void RunningUnit::commit(ReplySink& sink) {
 
 void RunningUnit::undo_to(Savepoint savepoint) {
   table.journal.undo(savepoint.steps);
-  publications_.resize(savepoint.publications);
-  if (table.events != nullptr) table.events->undo(savepoint.events);
+  effects.messages.resize(savepoint.publications);
+  effects.events.undo(savepoint.events);
 }
 
 void RunningUnit::undo() {
   undo_to({});
   scripts.undo();
-  script_calls.clear();
+  effects.script_calls.clear();
   script_time_us_ = 0;
   overruns = committed_overruns_;
   compiled.clear();
   is_aborted = lacks_writes = false;
-  obstacle.reset();
+  obstacle = {};
 }
 
 }  // namespace mneme::kv

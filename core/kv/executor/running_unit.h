@@ -1,31 +1,25 @@
-// One attempt to execute a unit: a command, or the commands of a transaction. Either may be a script.
+// What a command sees of its unit, if it needs more than the keys: scripts, messages, time and savepoints.
 //
-//   unit.begin_command(database, position, pick);   // for each command of the unit
-//   unit.execute(spec, args, out);                  // a script calls this again for each of its commands
-//
-//   if (unit.must_wait()) unit.undo();              // something is only in files; a later attempt gets further
-//   else unit.commit(sink);
-//
-// A unit has effects on keys, on the known scripts, on channels and on the time that scripts see. None of them is seen
-// before commit(). execute() throws what the table's meter does (meter.h).
+// The Executor (executor.h) owns it. None of a unit's changes is seen before commit(). execute() throws what the
+// table's meter does (meter.h).
 #pragma once
 
-#include <functional>
-
+#include "core/kv/executor/key_copies.h"
 #include "core/kv/executor/obstacle.h"
-#include "core/kv/machine/reply_sink.h"
 #include "core/kv/script_calls.h"
 #include "core/kv/script_table.h"
 #include "core/kv/table/demand.h"
 #include "core/kv/table/table.h"
+#include "core/script/interpreter.h"
 
 namespace mneme::kv {
 
 class RunningUnit {
  public:
   // `demand`: of the current unit, over all its attempts; made when it is first needed.
-  RunningUnit(Table& table, ScriptTable& scripts, std::shared_ptr<Demand>& demand)
-      : table(table), scripts(scripts), demand_(demand) {}
+  RunningUnit(Table& table, ScriptTable& scripts, script::Interpreter& lua, std::shared_ptr<Demand>& demand,
+              KeyCopies* copies)
+      : table(table), scripts(scripts), lua(lua), copies(copies), demand_(demand) {}
 
   const Rules& rules() const { return *table.rules; }
   void begin_entry() { overruns = committed_overruns_ = 0; }
@@ -34,8 +28,7 @@ class RunningUnit {
   // For all commands but those with a MachineFunction. `args` passed check().
   void execute(const CommandSpec& spec, Args args, std::string& out);
   void publish(Publication publication);
-  std::vector<Publication> take_publications() { return std::exchange(publications_, {}); }
-  // True if the unit may end with Obstacle::Cause::kForeign.
+  // True if the unit may end with Refusal::kNeedsOtherShards.
   bool may_borrow() const;
   // The log time in microseconds that TIME shows to the current script. With Rules::distinct_script_times, each script
   // that asks gets a later one than all before it.
@@ -43,7 +36,7 @@ class RunningUnit {
 
   // If true, the replies since the first missing piece are wrong, or absent.
   bool must_wait() const { return table.residency.has_missed() || (demand_ && demand_->wanted() > 0); }
-  void commit(ReplySink& sink);
+  void commit();
   void undo();
 
   // For a script, which may have to be undone without the rest of its transaction.
@@ -52,36 +45,32 @@ class RunningUnit {
     size_t publications;
     size_t events;
   };
-  Savepoint savepoint() {
-    return {table.journal.savepoint(), publications_.size(), table.events != nullptr ? table.events->savepoint() : 0};
-  }
+  Savepoint savepoint() { return {table.journal.savepoint(), effects.messages.size(), effects.events.size()}; }
   void undo_to(Savepoint savepoint);
 
   Table& table;
   ScriptTable& scripts;
-  std::string_view audience;         // of the entry; see audience.h
-  std::string_view permissions;      // of the current command; see CommandMeta
-  bool is_on_full_disk = false;      // the current command has the flag kOnFullDisk
-  bool is_aborted = false;           // a watched key has changed, so no more commands of the transaction are executed
-  bool lacks_writes = false;         // a script must wait and has not run to its end, so a later listing would be wrong
-  size_t overruns = 0;               // scripts of the entry that have exceeded their budget
-  std::optional<Obstacle> obstacle;  // that a script has met; the unit must be undone
+  script::Interpreter& lua;
+  KeyCopies* const copies;          // null: the table is a shard's
+  bool shows_script_calls = false;  // see WantedEffects
+  std::string_view audience;        // of the entry; see audience.h
+  std::string_view permissions;     // of the current command; see CommandMeta
+  bool is_on_full_disk = false;     // the current command has the flag kOnFullDisk
+  bool is_aborted = false;          // a watched key has changed, so no more commands of the transaction are executed
+  bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
+  size_t overruns = 0;              // scripts of the entry that have exceeded their budget
+  Refusal obstacle;                 // that a script has met; the unit must be undone
   // Set by the RUN of a loan that commits: what the session keeps in place of its reply. A view of the arguments.
   std::optional<std::string_view> replies_of_loan;
-  // Only in a private table: answers a script's KEYS or SCAN, or appends nothing if the unit must be repeated.
-  std::function<void(const CommandSpec&, Args, std::string&)> list_all_shards;
-  ScriptCalls script_calls;         // of this attempt
-  ValueSet compiled;                // the scripts for whose compilation this attempt has paid
-  int64_t last_script_time_us = 0;  // of a committed unit; replicated state
+  Effects effects;    // of this attempt
+  ValueSet compiled;  // the scripts for whose compilation this attempt has paid
 
  private:
   void run(const CommandSpec& spec, Args args, std::string& out);
   void list(const CommandSpec& spec, Args args, std::string& out);
 
   std::shared_ptr<Demand>& demand_;
-  std::vector<Publication> publications_;
-  size_t position_ = 0;      // of the current command
-  size_t next_listing_ = 0;  // its ListCommand::position
+  size_t next_listing_ = 0;  // the current command's ListCommand::position
   size_t committed_overruns_ = 0;
   int64_t script_time_us_ = 0;    // the last one of this attempt; 0: none
   bool has_script_time_ = false;  // it is that of the current command

@@ -35,7 +35,7 @@ SlotUse Admission::slots() const {
 
 // A transaction is refused as a whole if one of its commands must be. A shard does not refuse invalid commands here,
 // because the state machine replies with the error that belongs to each.
-Admission::Verdict Admission::check_slots() const {
+Refusal Admission::check_slots() const {
   const bool is_single = !(meta_.flags & kInTransaction);
   bool all_served = true;
   bool has_lookups_here = true;
@@ -53,18 +53,18 @@ Admission::Verdict Admission::check_slots() const {
   const SlotUse used = slots();
   const bool first_is_here =
       store_.shard->begun() && (used.slot() == kNoSlot || store_.shard->slots.contains(used.slot()));
-  if (can_borrow && first_is_here) return {.obstacle = Obstacle()};
-  if (may_cross && used.several() && first_is_here) return {kCrossSlot};
-  return {all_served ? std::string_view() : kNotServed};
+  if (can_borrow && first_is_here) return {Refusal::kNeedsOtherShards};
+  if (may_cross && used.several() && first_is_here) return {Refusal::kCrossSlot};
+  return {all_served ? Refusal::kNone : Refusal::kWrongShard};
 }
 
-std::optional<Obstacle> Admission::check_locks() const {
+Refusal Admission::check_locks() const {
   Locks& locks = store_.loans.locks;
-  std::optional<Obstacle> obstacle;
+  Refusal obstacle;
   visit([&](const CommandSpec* spec, Args args) {
     if (spec != nullptr && !obstacle) obstacle = lock_before(store_, *spec, args);
   });
-  if (obstacle && obstacle->grant == 0) return obstacle;
+  if (obstacle && obstacle.number == 0) return obstacle;
   visit([&](const CommandSpec* spec, Args args) {
     if (spec == nullptr || spec->is(kLoanStep)) return;
     for_each_key(*spec, args, [&](std::string_view key) {

@@ -27,14 +27,9 @@ class Admission {
   Admission(Store& store, const BatchReader& rest, const CommandMeta& meta, Args args)
       : store_(store), rest_(rest), meta_(meta), args_(args) {}
 
-  // At most one field is set.
-  struct Verdict {
-    std::string_view refusal;  // an error text
-    std::optional<Obstacle> obstacle;
-  };
-  Verdict check_slots() const;
+  Refusal check_slots() const;
   // If one of the unit's keys is locked, reserves all of them. Otherwise ends their reservations.
-  std::optional<Obstacle> check_locks() const;
+  Refusal check_locks() const;
   SlotUse slots() const;
 
  private:

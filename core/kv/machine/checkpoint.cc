@@ -4,6 +4,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/kv/stored/layout.h"
+#include "core/kv/table/table.h"
 
 namespace mneme::kv {
 
@@ -29,7 +30,7 @@ Result<void> load_loans(StateMachine& machine, storage::MergeCursor& cursor) {
     }
     TRY(cursor.next());
   }
-  return parts > 0 ? machine.restore_loans(state, parts) : Result<void>();
+  return parts > 0 ? machine.saver.restore_loans(state, parts) : Result<void>();
 }
 
 }  // namespace
@@ -37,7 +38,7 @@ Result<void> load_loans(StateMachine& machine, storage::MergeCursor& cursor) {
 Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& store, GroupId group,
                          storage::Pace& pace) {
   const auto summary = std::make_shared<Summary>();
-  const Frozen frozen = machine.freeze(*summary);
+  const Frozen frozen = machine.saver.freeze(*summary);
   summary->term = term;
   summary->owner = store.owner();
   std::optional<storage::Run> run = TRY(storage::flush(frozen.layers, output_for(*summary, store, group, pace)));
@@ -70,7 +71,7 @@ Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& 
     return fail(ErrorCode::kCorrupt, "it belongs to another node");
   const storage::Layers layers{.files = TRY(storage::Version::open(store, manifest.runs))};
   const auto summary = std::make_shared<const Summary>(std::move(manifest.summary));
-  machine.restore(summary, layers.files);
+  machine.saver.restore(summary, layers.files);
   storage::MergeCursor cursor = layers.cursor();
   if (summary->scripts > 0) {
     TRY(cursor.seek(kScriptEntries));
@@ -82,7 +83,7 @@ Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& 
   }
   if (summary->map_bytes > 0) {
     TRY(cursor.seek(kMapEntry));
-    if (cursor.valid() && cursor.entry().key == kMapEntry) TRY(machine.restore_map(cursor.entry().value));
+    if (cursor.valid() && cursor.entry().key == kMapEntry) TRY(machine.saver.restore_map(cursor.entry().value));
   }
   if (summary->has_pages) TRY(load_loans(machine, cursor));  // both came with one cluster version
   if (summary->sessions > 0) {
@@ -96,7 +97,7 @@ Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& 
   }
   if (machine.digest() != summary->digest)
     return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its contents do not match its digest");
-  machine.mark_saved();
+  machine.saver.mark_saved();
   return {};
 }
 

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "core/kv/table/table.h"
+
 namespace mneme::kv {
 
 namespace {
@@ -64,7 +66,7 @@ Result<void> OldCheckpointReader::take_header(std::string_view block) {
   Manifest manifest = TRY(decode_manifest(block));
   if (manifest.version >= kManifestVersion) return corrupt("it is a manifest, which needs no conversion");
   header_ = std::move(manifest.summary);
-  machine_.restore(std::make_shared<const Summary>(header_), std::make_shared<const storage::Version>());
+  machine_.saver.restore(std::make_shared<const Summary>(header_), std::make_shared<const storage::Version>());
   identity_ = xxh3(block.substr(kBlockHeadBytes));
   return {};
 }
@@ -121,7 +123,7 @@ Result<void> OldCheckpointReader::take_map(std::string_view payload) {
   if (payload.empty() || map_.size() > header_.map_bytes)
     return corrupt("its shard map is not as long as its header says");
   if (map_.size() < header_.map_bytes) return {};
-  return machine_.restore_map(map_);
+  return machine_.saver.restore_map(map_);
 }
 
 Result<void> OldCheckpointReader::finish() const {

@@ -2,6 +2,8 @@
 
 #include "core/base/text.h"
 #include "core/kv/command.h"
+#include "core/kv/machine/admission.h"
+#include "core/kv/table/demand.h"
 
 namespace mneme::kv {
 
@@ -58,6 +60,22 @@ void Prefetcher::finish() {
   for (const Key& key : keys_) key.slot->records.prefetch_record(key.hash);
   keys_.clear();
   reuse(args_, kKeptPrefetchArgs);
+}
+
+std::shared_ptr<Demand> demand_of_entry(const Table& table, std::string_view payload) {
+  std::shared_ptr<Demand> demand;
+  auto reader = BatchReader::open(payload);
+  CommandMeta meta;
+  for (std::vector<std::string_view> args; reader && reader->next(meta, args);) {
+    const CommandSpec* spec = find_spec(args);
+    if (spec == nullptr) continue;
+    const Space space = table.contents.keys.spaces[meta.database];
+    for_each_key(*spec, args, [&](std::string_view key) {
+      if (!table.residency.has(HashedKey(key, space, table.slot_rules), Need::kHead))
+        demand_in(demand, table).want(Miss{std::string(key), Need::kHead, space});
+    });
+  }
+  return demand;
 }
 
 }  // namespace mneme::kv

@@ -12,14 +12,19 @@
 
 #include "core/base/limits.h"
 #include "core/kv/batch.h"
-#include "core/kv/table/table.h"
+#include "core/kv/table/store.h"
 
 namespace mneme::kv {
+
+class Demand;
+class Table;
+struct HashedKey;
+struct Slot;
 
 class Prefetcher {
  public:
   // StateMachine::apply() prefetches the keys of such a batch itself, part by part.
-  static bool is_long(const Table& table, const BatchReader& batch, std::string_view payload) {
+  static bool is_long(const Store& table, const BatchReader& batch, std::string_view payload) {
     return batch.commands() > table.tuning->prefetched_keys || payload.size() > 8 * limits::kKiB;
   }
 
@@ -43,5 +48,9 @@ class Prefetcher {
   CommandMeta meta_;
   std::vector<std::string_view> args_;
 };
+
+// Wants the keys that a later entry names, so that it will not wait for them one after the other. Null: there is
+// nothing to load.
+[[nodiscard]] std::shared_ptr<Demand> demand_of_entry(const Table& table, std::string_view payload);
 
 }  // namespace mneme::kv

@@ -5,7 +5,9 @@
 #include <string>
 
 #include "core/kv/batch.h"
+#include "core/kv/effects.h"
 #include "core/kv/internal.h"
+#include "core/kv/refusal.h"
 
 namespace mneme::kv {
 
@@ -13,13 +15,6 @@ enum class Execution : uint8_t {
   kExecuted,  // executed now; the reply may be an error, for example if a value is not a number
   kRepeated,  // executed by an earlier entry, whose reply is repeated
   kRefused,   // not executed; all commands of a refused transaction get the same error
-};
-
-// A message that a transaction or script has published.
-struct Publication {
-  std::string channel;
-  std::string message;
-  bool is_sharded = false;
 };
 
 class StateMachine;
@@ -32,23 +27,26 @@ class ReplySink {
   virtual void begin(const BatchHeader& /*header*/, size_t /*commands*/) {}
   // False if nobody waits for the replies. Reads are then not executed, unless a session keeps their replies.
   virtual bool listens() const { return true; }
-  // Whether the lookups of these commands count as keyspace hits and misses of this node.
-  virtual bool counts_lookups() const { return false; }
-  // The id of the stream on which a client of this node has sent the command; 0: there is none.
-  virtual uint64_t connection_of(size_t /*position*/) const { return 0; }
   // `position`: number of the command in the batch, from 0. `reply` is canonical and valid during the call.
   virtual void reply(size_t position, Execution outcome, std::string_view reply) = 0;
+  // Takes the place of reply(). `outcome` is kExecuted if the unit was begun, and a session keeps the refusal.
+  virtual void refused(size_t position, Execution outcome, const Refusal& refusal) {
+    std::string error;
+    put_refusal(error, refusal);
+    reply(position, outcome, error);
+  }
   // No command of the batch was executed, because the shard's slots have changed since the batch was routed.
   virtual void stale(const BatchHeader& /*header*/, size_t /*commands*/) {}
   // The current command has split the shard; its reply follows. `child` is the state of the new group at log index 1.
   // The log of that group has no entry at index 1 and begins at index 2.
   virtual void split(const SplitRequest& /*request*/, std::unique_ptr<StateMachine> /*child*/) {}
 
-  // The effects of a unit that can no longer be undone. They precede its replies, on every replica and in every replay.
-  virtual void published(const Publication& /*publication*/) {}
-  virtual bool wants_changes() const { return false; }  // false: the next two are not called
-  virtual void changed(uint64_t /*hash_of_key*/) {}     // a key of any database was written or deleted
-  virtual void changed_all() {}                         // a database was emptied or swapped
+  virtual WantedEffects wanted_effects() const { return {}; }
+  virtual bool wants_changed_keys() const { return false; }
+  // The effects of a unit that can no longer be undone, if it has any; the sink may take them. They precede its
+  // replies, on every replica and in every replay. `position`: of its last command; nothing for the removal of expired
+  // keys.
+  virtual void announce(Effects& /*effects*/, std::optional<size_t> /*position*/) {}
 };
 
 }  // namespace mneme::kv

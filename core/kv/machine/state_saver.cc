@@ -1,14 +1,14 @@
-// The functions of the state machine that put its sessions, scripts and its shard map into runs, and restore it from a
-// checkpoint.
+#include "core/kv/machine/state_saver.h"
+
 #include <fmt/format.h>
 
 #include "core/base/check.h"
-#include "core/kv/machine/state_machine.h"
 #include "core/kv/stored/layout.h"
+#include "core/kv/table/table.h"
 
 namespace mneme::kv {
 
-void StateMachine::save_loans(bool has_other_runs) {
+void StateSaver::save_loans(bool has_other_runs) {
   const uint64_t digest = table_.loans.digest();
   if (std::exchange(saved_loans_.digest, digest) == digest && !has_other_runs) return;
   const std::string state = digest != 0 ? table_.loans.encoded() : std::string();
@@ -26,14 +26,14 @@ void StateMachine::save_loans(bool has_other_runs) {
   saved_loans_.parts = parts;
 }
 
-Result<void> StateMachine::restore_loans(std::string_view encoded, uint32_t parts) {
+Result<void> StateSaver::restore_loans(std::string_view encoded, uint32_t parts) {
   if (!table_.loans.decode(encoded)) return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its locks are not valid");
   saved_loans_ = {table_.loans.digest(), parts};
   return {};
 }
 
-Frozen StateMachine::freeze(Summary& summary) {
-  CHECK(!progress_);
+Frozen StateSaver::freeze(Summary& summary) {
+  CHECK(!table_.clock.in_entry());
   save_loans(saved_lineage_ != table_.committed().runs.lineage());
   std::set<uint64_t> changed = sessions_.take_changed();
   std::set<std::string> changed_scripts = scripts_.take_changed();
@@ -41,7 +41,7 @@ Frozen StateMachine::freeze(Summary& summary) {
   if (std::exchange(saved_lineage_, table_.committed().runs.lineage()) != table_.committed().runs.lineage()) {
     for (const auto& [id, session] : sessions_.all()) changed.insert(id);
     for (const auto& [sha, script] : scripts_.all()) changed_scripts.insert(sha);
-    map_changed_ = true;
+    state_.is_map_unsaved_ = true;
   }
   for (const uint64_t id : changed) {
     if (const auto session = sessions_.all().find(id); session != sessions_.all().end())
@@ -55,51 +55,50 @@ Frozen StateMachine::freeze(Summary& summary) {
     else
       table_.contents.entries().add({kScriptEntries, sha}, {}, storage::EntryKind::kTombstone);
   }
-  if (std::exchange(map_changed_, false) && map_.cluster()) {
+  if (std::exchange(state_.is_map_unsaved_, false) && state_.map_.cluster()) {
     std::string map;
-    map_.encode(map);
+    state_.map_.encode(map);
     table_.contents.entries().add({kMapEntry}, {map});
     saved_map_bytes_ = map.size();
   }
-  summary = {.index = applied_,
+  summary = {.index = state_.applied_,
              .sessions = sessions_.size(),
-             .digest = digest(),
-             .configuration = configuration_,
-             .shard = shard_,
+             .digest = state_.digest(),
+             .configuration = state_.configuration_,
+             .shard = state_.shard_,
              .forgotten = sessions_.forgotten(),
              .map_bytes = saved_map_bytes_,
              .scripts = scripts_.all().size(),
-             .script_time_us = unit_.last_script_time_us};
+             .script_time_us = scripts_.last_time_us};
   Frozen frozen = table_.freeze(summary);
   summary.entry_bytes += sessions_.bytes_used() + scripts_.bytes() + saved_map_bytes_;
   return frozen;
 }
 
-void StateMachine::restore(const std::shared_ptr<const Summary>& summary,
-                           std::shared_ptr<const storage::Version> files) {
-  applied_ = summary->index;
-  set_shard(summary->shard);
-  set_configuration(summary->configuration);
-  unit_.last_script_time_us = summary->script_time_us;
+void StateSaver::restore(const std::shared_ptr<const Summary>& summary, std::shared_ptr<const storage::Version> files) {
+  state_.applied_ = summary->index;
+  state_.set_shard(summary->shard);
+  state_.set_configuration(summary->configuration);
+  scripts_.last_time_us = summary->script_time_us;
   sessions_.restore_forgotten(summary->forgotten);
   table_.restore(summary, std::move(files));
 }
 
-Result<void> StateMachine::restore_map(std::string_view encoded) {
+Result<void> StateSaver::restore_map(std::string_view encoded) {
   auto map = shard::Map::decode(encoded);
   if (!map) return fail(map.error().code, fmt::format("checkpoint's shard map: {}", map.error().message));
   if (!map->cluster()) return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its shard map has no cluster id");
-  map_ = std::move(*map);
-  map_digest_.reset();
-  map_changed_ = true;
+  state_.map_ = std::move(*map);
+  state_.map_digest_.reset();
+  state_.is_map_unsaved_ = true;
   saved_map_bytes_ = encoded.size();
   return {};
 }
 
-void StateMachine::mark_saved() {
+void StateSaver::mark_saved() {
   scripts_.take_changed();
   sessions_.take_changed();
-  map_changed_ = false;
+  state_.is_map_unsaved_ = false;
   saved_lineage_ = table_.committed().runs.lineage();
 }
 

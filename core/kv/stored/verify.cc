@@ -8,7 +8,6 @@
 
 #include "core/kv/stored/listing.h"
 #include "core/kv/stored/value_reader.h"
-#include "core/kv/table/keyspaces.h"
 
 namespace mneme::kv {
 
@@ -107,20 +106,21 @@ Result<void> verify_entries(const storage::Layers& layers, const Ownership& owne
   Sums expected;
   Result<uint64_t> pages = 0;  // of the last paged value
   TRY(for_each(kHeadEntries, [&](const KeyEntry& entry) {
-    const HashedKey key(entry.key, entry.space, ownership.rules);
+    const uint64_t hash = hash_of_key(entry.key);
+    const uint16_t slot = ownership.rules.slot_of(entry.key);
     const Value& value = entry.value;
-    found[{entry.space, key.slot}] +=
-        totals_of(key.key.size(), key.hash, value.kind, content_of(value.kind, value.bytes), value.expire_at_ms);
-    expected.scan += scan_hash(entry, scan_position(key.hash));
+    found[{entry.space, slot}] +=
+        totals_of(entry.key.size(), hash, value.kind, content_of(value.kind, value.bytes), value.expire_at_ms);
+    expected.scan += scan_hash(entry, scan_position(hash));
     if (value.due_ms() != 0) expected.expiries += expiry_hash(entry, value.due_ms());
     if (!is_large(value.kind)) return;
     const CollectionHead head = CollectionHead::decode(value.bytes);
     if (!head.generation.is_paged()) {
-      expected.collections += collection_hash(element_prefix(entry.space, key.slot, head.generation), head.sums);
+      expected.collections += collection_hash(element_prefix(entry.space, slot, head.generation), head.sums);
     } else if (pages) {
-      pages = ValueReader(entry.space, key.slot, value).verify(layers, pace);
+      pages = ValueReader(entry.space, slot, value).verify(layers, pace);
       expected.page_entries += pages.value_or(0);
-      if (head.generation.home() != key.slot) expected.moved.push_back(head.generation.bits);
+      if (head.generation.home() != slot) expected.moved.push_back(head.generation.bits);
     }
   }));
   TRY(std::move(pages));

@@ -18,17 +18,13 @@
 #include "core/base/chance.h"
 #include "core/base/recount.h"
 #include "core/base/tuning.h"
-#include "core/kv/events.h"
 #include "core/kv/pages/heap.h"
+#include "core/kv/spaces.h"
 #include "core/kv/stored/totals.h"
-#include "core/kv/table/store.h"
-#include "core/script/interpreter.h"
 #include "core/storage/file_store.h"
 #include "core/storage/memory_run.h"
 
 namespace mneme::kv {
-
-class ScriptWatcher;
 
 class Evictor;
 
@@ -36,14 +32,15 @@ class Cache {
  public:
   // `files` and `probes` may be null, and otherwise outlive the cache.
   explicit Cache(const Tuning& tuning = {}, storage::FileStore* files = nullptr, Probes* probes = nullptr)
-      : events(tuning.event_bytes), tuning_(tuning), files_(files), probes_(probes) {}
+      : tuning_(tuning), files_(files), probes_(probes) {}
 
   size_t limit = SIZE_MAX;        // for bytes(); the node lowers it by the memory that it needs otherwise
   size_t reply_limit = SIZE_MAX;  // for the replies of one unit; a further long reply is dropped
   size_t slow_unit_bytes = 0;     // that the unit in the lane (core/kv/lane.h) takes outside the heap
+  size_t event_bytes = 0;         // of the keyspace events that the node has not sent yet
   size_t largest_used = 0;        // the size of the largest value that a command has used since the node cleared this
 
-  size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + events.bytes() + slow_unit_bytes; }
+  size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + event_bytes + slow_unit_bytes; }
   // A slow unit takes memory faster than eviction frees it, or needs more than the limit.
   bool is_overfull() const { return bytes() / 9 * 8 > limit; }
   // What the runs in memory should take at most.
@@ -81,25 +78,13 @@ class Cache {
   struct Counts {
     uint64_t applied_bytes = 0;  // of log entries, and of the runs that they have made; paces flushes and compactions
     uint64_t lookups = 0;
-    uint64_t misses = 0;         // reads of a key from the files because a command needs it
-    uint64_t keyspace_hits = 0;  // lookups by commands that read, as in Redis; CONFIG RESETSTAT clears both
-    uint64_t keyspace_misses = 0;
+    uint64_t misses = 0;  // reads of a key from the files because a command needs it
     uint64_t loaded_keys = 0;
     uint64_t evicted_keys = 0;
     uint64_t loaded_pages = 0;
     uint64_t evicted_pages = 0;
-
-    void add(const Lookups& unit) {
-      keyspace_hits += unit.hits;
-      keyspace_misses += unit.misses;
-    }
   } counts;
 
-  EventQueue events;                        // of all shards
-  ScriptWatcher* script_watcher = nullptr;  // may be null
-  std::function<void()> on_recent_changes;  // an entry has added to a shard's RecentChanges; may be empty
-
-  script::Interpreter& interpreter() { return interpreter_; }  // has the compiled scripts of all shards
   Heap& heap() { return heap_; }
   const storage::Gauge& run_bytes() const { return run_bytes_; }
   const Tuning& tuning() const { return tuning_; }
@@ -119,7 +104,6 @@ class Cache {
   storage::FileStore* files_;
   Probes* probes_;
   Heap heap_{tuning_};
-  script::Interpreter interpreter_{tuning_.script_work, tuning_.compiled_script_bytes};
   storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
   std::list<Evictor*> evictors_;  // one for each table; eviction is at the first one
   std::map<uint64_t, PinCounts> pins_;

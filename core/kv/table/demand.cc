@@ -272,4 +272,9 @@ Result<void> warm_up(Table& table, storage::Pace& pace, const std::function<bool
   return {};
 }
 
+Demand& demand_in(std::shared_ptr<Demand>& demand, const Table& table) {
+  if (!demand) demand = std::make_shared<Demand>(table.cache());
+  return *demand;
+}
+
 }  // namespace mneme::kv

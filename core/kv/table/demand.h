@@ -85,6 +85,15 @@ class Demand {
   size_t earlier_loaded_bytes_ = 0;
 };
 
+// Makes the demand if it is null.
+Demand& demand_in(std::shared_ptr<Demand>& demand, const Table& table);
+// Moves the table's misses into the demand. False: there are none.
+inline bool take_misses(Table& table, std::shared_ptr<Demand>& demand) {
+  if (!table.residency.has_missed()) return false;
+  for (Miss& miss : table.residency.take_misses()) demand_in(demand, table).want(std::move(miss));
+  return true;
+}
+
 // Loads the keys of the table in the order of the files, until the cache is nearly full. Much faster than loading each
 // key when it is first used, because each block is read once. Suspends.
 Result<void> warm_up(Table& table, storage::Pace& pace, const std::function<bool()>& is_wanted);

@@ -1,5 +1,7 @@
 #include "core/kv/table/pager.h"
 
+#include "core/kv/table/demand.h"
+
 namespace mneme::kv {
 
 namespace {

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "core/kv/pages/fields.h"
+#include "core/kv/table/collection_view.h"
 #include "core/kv/table/contents.h"
 #include "core/kv/table/journal.h"
 #include "core/kv/table/unit_context.h"

@@ -32,6 +32,7 @@
 #include "core/base/hash.h"
 #include "core/base/limits.h"
 #include "core/base/tuning.h"
+#include "core/kv/effects.h"
 #include "core/kv/events.h"
 #include "core/kv/locks/commit_state.h"
 #include "core/kv/meter.h"
@@ -44,12 +45,6 @@
 namespace mneme::kv {
 
 class ScriptTable;
-
-// The keys that commands have looked up in order to read them.
-struct Lookups {
-  uint64_t hits = 0;
-  uint64_t misses = 0;
-};
 
 // What has been removed because its time was over.
 struct Expired {
@@ -147,6 +142,10 @@ class Store : public UnitContext {
 
   int64_t log_time_ms() const { return clock.log_time_ms(); }
   int64_t wall_minus_log_ms() const { return clock.wall_minus_log_ms(); }
+
+  // Answers the command with a refusal, so the command must have had no effect.
+  void refuse(const Refusal& why, std::string& out) { put_refusal(out, refusal = why); }
+  Refusal refusal;  // of the current command
 
   Lookups lookups;  // of the current attempt
   Expired expired;  // the same: by times in the past

@@ -1,4 +1,4 @@
-// The conditions under which a unit runs: its entry, its meter, and the queue for its events.
+// The conditions under which a unit runs: its entry, its meter, and its events.
 //
 // Commands see them as a part of Store. The parts of a table (table/table.h) get only this struct, which has no keys.
 #pragma once
@@ -20,7 +20,7 @@ struct UnitContext {
   const Rules* rules = &kNewestRules;  // of the current entry or read
   Meter meter;
   shard::SlotRules slot_rules;   // of the shard
-  EventQueue* events = nullptr;  // null: nobody wants the events of this entry
+  UnitEvents* events = nullptr;  // null: nobody wants the events of this entry
   RecentChanges recent_changes;
   // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
   uint64_t collection_limit = 0;

@@ -3,6 +3,8 @@
 #include <tuple>
 #include <type_traits>
 
+#include "core/base/limits.h"
+
 namespace mneme::kv {
 
 namespace {

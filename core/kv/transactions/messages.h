@@ -21,7 +21,7 @@
 #include <vector>
 
 #include "core/kv/locks/locks.h"
-#include "core/kv/pages/field.h"
+#include "core/kv/stored/field_key.h"
 
 namespace mneme::kv {
 
@@ -76,7 +76,7 @@ struct WantedScript {
 struct Fetch {
   LoanId loan;
   uint64_t margin_bytes = 0;  // of the fields on each side of a window
-  uint64_t most_bytes = 0;    // of the reply; beyond that it is the error kOverBudget
+  uint64_t most_bytes = 0;    // of the reply; beyond that FETCH is refused
   std::vector<WantedPart> parts;
   std::vector<WantedScript> scripts;
 };

@@ -26,7 +26,7 @@ void lend_keys(Args args, RunningUnit& unit, std::string& out) {
   const auto claim = decode_word<Claim>(args[1]);
   const Args keys = args.subspan(2);
   if (!claim) return protocol::put_error(out, kMalformedLoanWord);
-  if (!serves_keys(table, keys)) return protocol::put_error(out, kNotServed);
+  if (!serves_keys(table, keys)) return table.refuse({Refusal::kWrongShard}, out);
   Locks& locks = table.loans.locks;
   const LendVerdict verdict = locks.lend(claim->loan, claim->age, keys, table.log_time_ms());
   // The keys may change long before their RETURN arrives.
@@ -67,12 +67,12 @@ void fetch_parts(Args args, Reading& reading, std::string& out) {
   if (!fetch) return protocol::put_error(out, kMalformedLoanWord);
   for (const WantedPart& wanted : fetch->parts)
     if (const Lock* lock = store.loans.locks.find(wanted.key); lock == nullptr || lock->loan != fetch->loan)
-      return protocol::put_error(out, kNotServed);
+      return store.refuse({Refusal::kWrongShard}, out);
   FetchReply reply;
   auto bytes_left = static_cast<int64_t>(std::min<uint64_t>(fetch->most_bytes, limits::kMaxReplyBytes));
   for (const WantedPart& wanted : fetch->parts) {
     reply.excerpts.push_back(read_excerpt(store, wanted, std::min(fetch->margin_bytes, fetch->most_bytes), bytes_left));
-    if (bytes_left < 0) return protocol::put_error(out, kOverBudget);
+    if (bytes_left < 0) return store.refuse({Refusal::kOverMemory, fetch->most_bytes}, out);
   }
   for (const WantedScript& wanted : fetch->scripts) add_script_entries(*store.scripts, wanted, reply.scripts);
   protocol::put_bulk(out, encode_word(reply));
@@ -102,7 +102,7 @@ void commit_loan(Args args, RunningUnit& unit, std::string& out) {
   Table& table = unit.table;
   const auto commit = decode_word<Commit>(args[1]);
   if (!commit) return protocol::put_error(out, kMalformedLoanWord);
-  if (!serves_keys(table, args.subspan(2))) return protocol::put_error(out, kNotServed);
+  if (!serves_keys(table, args.subspan(2))) return table.refuse({Refusal::kWrongShard}, out);
   std::string is_returned;
   if (commit->loan.round == table.loans.round()) {
     Repayments own;
@@ -131,7 +131,7 @@ void return_keys(Args args, RunningUnit& unit, std::string& out) {
   const auto returned = decode_word<Return>(args[1]);
   if (!returned) return protocol::put_error(out, kMalformedLoanWord);
   if (!std::ranges::all_of(returned->repayments, [&](const Repayment& one) { return table.serves(one.key); }))
-    return protocol::put_error(out, kNotServed);
+    return table.refuse({Refusal::kWrongShard}, out);
   if (!repay(unit, returned->loan, returned->repayments)) return;
   if (returned->reserving != 0)
     for (const Repayment& one : returned->repayments)

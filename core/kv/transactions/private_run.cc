@@ -3,8 +3,7 @@
 #include <ranges>
 
 #include "core/base/check.h"
-#include "core/kv/errors.h"
-#include "core/kv/executor/running_unit.h"
+#include "core/kv/executor/executor.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/transactions/changes.h"
 #include "core/protocol/reply_reader.h"
@@ -13,13 +12,17 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kMostGuesses = 4;  // for one command
-
 // The table never commits. So nothing reaches its runs, and its journal can show each value before and after.
-class PrivateTable final : private Lane {
+class PrivateTable final : private Lane, private KeyCopies {
  public:
-  PrivateTable(const std::shared_ptr<Cache>& cache, const Borrowed& borrowed, const Pauses* pauses)
-      : table_(cache), borrowed_(borrowed), pauses_(pauses) {
+  PrivateTable(const Resources& resources, const PrivateUnit& unit, const Borrowed& borrowed, const Pauses* pauses)
+      : table_(resources.cache),
+        executor_(table_, scripts_, *resources.lua, no_demand_, this),
+        unit_(unit),
+        borrowed_(borrowed),
+        pauses_(pauses) {
+    table_.rules = &rules_of(unit.cluster_version);
+    scripts_.last_time_us = borrowed.clock.script_time_us - 1;
     table_.shard = &no_slots_;
     table_.is_private = true;
     table_.clock = EntryClock(0, LogIndex(), 0, borrowed.clock.wall_minus_log_ms);
@@ -27,54 +30,42 @@ class PrivateTable final : private Lane {
     for (const auto& [name, value] : borrowed.values) {
       const HashedKey key = hashed(name);
       value.install(table_, key);
+      has_watched_key_changed_ |= value.has_changed();
       installed_.push_back(table_.contents.keys.record_of(key));
     }
     for (const auto& [name, value] : borrowed.scripts) scripts_.set(name, value);
     before_unit_ = table_.journal.savepoint();
   }
 
-  void run(const PrivateUnit& unit, PrivateResult& result) {
-    result.events.filter = table_.cache()->events.filter;
-    table_.events = result.events.filter.is_on() ? &result.events : nullptr;
-    table_.rules = &rules_of(unit.cluster_version);
-    running_.audience = unit.audience;
-    running_.last_script_time_us = borrowed_.clock.script_time_us - 1;
-    running_.list_all_shards = [&](const CommandSpec& spec, Args args, std::string& reply) {
-      const size_t begin = reply.size();
-      ListingCall call{table_.database, {args.begin(), args.end()}};
-      if (const auto known = unit.listings.find(call); known != unit.listings.end())
-        reply += spec.traits.gather != Gather::kCursor ? with_borrowed_keys(known->second, args[1]) : known->second;
-      else if (!result.wanted_listing)
-        result.wanted_listing = std::move(call);
-      table_.meter.spend(work_of_keeping(reply.size() - begin));
-    };
-    bool is_exceeded = false;
-    {
-      Lane* const lane = pauses_ != nullptr ? this : nullptr;
-      const Meter::Attempt attempt(table_.meter,
-                                   {unit.budget, table_.tuning->slow_work, lane, table_.tuning->turn_work});
-      size_t reply_bytes = 0;
-      for (size_t at = 0; at < unit.commands.size() && !is_slow_ && table_.meter.exceeded() == Meter::Limit::kNone;
-           ++at)
-        reply_bytes += result.replies.emplace_back(execute(unit, at, reply_bytes, result.wanted)).size();
-      is_exceeded = table_.meter.exceeded() != Meter::Limit::kNone;
-    }
-    table_.events = nullptr;
-    result.work = take_work();
-    result.is_slow = is_slow_;
-    if (is_slow_) return;
-    for (const Miss& miss : table_.residency.take_misses()) result.wanted.push_back(wanted_for(miss));
-    join_windows(result.wanted);
-    result.is_over_budget = result.wanted.empty() && is_exceeded;
-    if (!result.wanted.empty() || result.wanted_listing || result.is_over_budget) return;
-    result.events.commit();
-    result.publications = running_.take_publications();
-    result.script_calls = std::move(running_.script_calls);
-    result.lookups = table_.lookups;
-    note_changes(result.changes);
+  PrivateResult run() {
+    execute();
+    result_.work = take_work();
+    if (!result_.is_slow && result_.wanted.empty() && !result_.wanted_listing && !result_.over_budget)
+      note_changes(result_.changes);
+    return std::move(result_);
   }
 
  private:
+  void execute() {
+    executor_.set_listeners(unit_.audience, unit_.wanted_effects);
+    Lane* const lane = pauses_ != nullptr ? this : nullptr;
+    Executor::Attempt attempt(executor_, {unit_.budget, table_.tuning->slow_work, lane, table_.tuning->turn_work},
+                              {.seed = unit_.pick});
+    for (const auto& [args, meta] : unit_.commands) attempt.execute(args, meta);
+    const Executor::Ending ending = attempt.ending();
+    result_.is_slow = attempt.was_stopped() && table_.meter.needs_lane();
+    attempt.finish(/*wants_changed_keys=*/false);
+    for (const Miss& miss : table_.residency.take_misses()) result_.wanted.push_back(wanted_for(miss));
+    join_windows(result_.wanted);
+    result_.replies = std::move(attempt.replies());
+    result_.effects = std::move(attempt.effects());
+    // In a transaction, a costly read is refused by itself. Commands of a pipeline can each get a budget of their own.
+    const bool is_transaction = !unit_.commands.empty() && (unit_.commands.front().meta.flags & kInTransaction) != 0;
+    if (!result_.wanted.empty() || (is_transaction && ending != Executor::Ending::kOverBudget)) return;
+    for (size_t nth = 0; nth < result_.replies.size() && !result_.over_budget; ++nth)
+      if (result_.replies.refusal(nth).is_over_budget()) result_.over_budget = result_.replies.refusal(nth);
+  }
+
   void pause() override { pauses_->pause(take_work()); }  // Lane
   void throw_if_cancelled() override { pauses_->throw_if_cancelled(); }
   void wait_for(const std::shared_ptr<Demand>& /*demand*/) override { CHECK(!table_.is_private); }  // it has no files
@@ -102,45 +93,23 @@ class PrivateTable final : private Lane {
     return out;
   }
 
-  std::string execute(const PrivateUnit& unit, size_t position, size_t earlier_reply_bytes,
-                      std::vector<WantedPart>& wanted) {
-    const auto& [spec, args, meta] = unit.commands[position];
-    std::string reply;
-    if (spec->is(kInternal)) return "+OK\r\n";  // a guard of WATCH, which its lender has checked
-    running_.begin_command(meta.database, position, mix(unit.pick + position));
-    running_.permissions = meta.permissions;
-    running_.is_on_full_disk = (meta.flags & kOnFullDisk) != 0;
-    try {
-      auto before = std::tuple(running_.savepoint(), running_.overruns, table_.database, table_.pick);
-      running_.execute(*spec, args, reply);
-      for (size_t guesses = 0; guesses < kMostGuesses && !has_met_gap_ && table_.residency.has_missed(); ++guesses) {
-        RunningUnit::Savepoint savepoint{};
-        std::tie(savepoint, running_.overruns, table_.database, table_.pick) = before;
-        running_.undo_to(savepoint);
-        if (!guess_absent(wanted)) break;
-        std::get<0>(before) = running_.savepoint();
-        reply.clear();
-        running_.execute(*spec, args, reply);
-      }
-    } catch (const Meter::Stop&) {  // after a gap, the later commands gather their own misses
-      has_met_gap_ = true;
-      is_slow_ = table_.meter.needs_lane();
-      return {};
-    }
-    if (!drops_reply(earlier_reply_bytes, reply.size(), table_.tuning->reply_bytes / 2)) return reply;
-    std::string error;
-    protocol::put_error(error, spec->is(kRead) ? kReplyTooLong : kReplyDropped);
-    return error;
+  void list_all_shards(const CommandSpec& spec, Args args, std::string& reply) override {  // KeyCopies
+    const size_t begin = reply.size();
+    ListingCall call{table_.database, {args.begin(), args.end()}};
+    if (const auto known = unit_.listings.find(call); known != unit_.listings.end())
+      reply += spec.traits.gather != Gather::kCursor ? with_borrowed_keys(known->second, args[1]) : known->second;
+    else if (!result_.wanted_listing)
+      result_.wanted_listing = std::move(call);
+    table_.meter.spend(work_of_keeping(reply.size() - begin));
   }
 
-  // After a miss, writes have no effect. So a pipeline of scripts that each take the next job would learn one name in
-  // each round trip. Instead the run goes on as if the missed keys were absent. False: only parts of values were
-  // missed, so the same command would miss them again.
-  bool guess_absent(std::vector<WantedPart>& wanted) {
+  bool has_watched_key_changed() const override { return has_watched_key_changed_; }
+
+  bool guess_absent() override {
     bool has_guessed = false;
     for (const Miss& miss : table_.residency.take_misses()) {
       const HashedKey key(miss.key, miss.space, table_.slot_rules);
-      wanted.push_back(wanted_for(miss));
+      result_.wanted.push_back(wanted_for(miss));
       if (table_.contents.keys.record_of(key) != nullptr) continue;
       BorrowedValue(0).install(table_, key);
       has_guessed = true;
@@ -193,28 +162,22 @@ class PrivateTable final : private Lane {
   Table table_;
   ScriptTable scripts_;
   std::shared_ptr<Demand> no_demand_;
-  RunningUnit running_{table_, scripts_, no_demand_};
+  Executor executor_;
+  const PrivateUnit& unit_;
   const Borrowed& borrowed_;
   const Pauses* pauses_;  // may be null
   uint64_t reported_work_ = 0;
   std::vector<const Record*> installed_;  // in the order of borrowed_.values
   size_t before_unit_ = 0;
-  bool has_met_gap_ = false;
-  bool is_slow_ = false;
+  bool has_watched_key_changed_ = false;
+  PrivateResult result_;
 };
 
 }  // namespace
 
-PrivateResult run_privately(const std::shared_ptr<Cache>& cache, const PrivateUnit& unit, const Borrowed& borrowed,
+PrivateResult run_privately(const Resources& resources, const PrivateUnit& unit, const Borrowed& borrowed,
                             const Pauses* pauses) {
-  PrivateResult result{.events = EventQueue(cache->tuning().event_bytes)};
-  if (std::ranges::any_of(borrowed.values, [](const auto& one) { return one.second.has_changed(); })) {
-    result.replies.resize(unit.commands.size());
-    for (std::string& reply : result.replies) protocol::put_null_array(reply);
-  } else {
-    std::make_unique<PrivateTable>(cache, borrowed, pauses)->run(unit, result);
-  }
-  return result;
+  return std::make_unique<PrivateTable>(resources, unit, borrowed, pauses)->run();
 }
 
 }  // namespace mneme::kv

@@ -1,6 +1,6 @@
 // Runs a unit on the coordinator of its loan (loan.h), in a table that has only copies of the borrowed keys.
 //
-//   PrivateResult result = run_privately(cache, unit, borrowed);
+//   PrivateResult result = run_privately(resources, unit, borrowed);
 //   if (result.is_slow) ...           // run again with Pauses
 //   if (result.wanted_listing) ...    // send it to all shards, add the reply to the unit, and run again
 //   if (!result.wanted.empty()) ...   // borrow or fetch these, and run again
@@ -15,9 +15,12 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/machine/reply_sink.h"
-#include "core/kv/script_calls.h"
+#include "core/kv/batch.h"
+#include "core/kv/commands/dump/payload.h"
+#include "core/kv/effects.h"
+#include "core/kv/executor/resources.h"
 #include "core/kv/transactions/value_copy.h"
+#include "core/kv/unit_replies.h"
 
 namespace mneme::kv {
 
@@ -31,7 +34,6 @@ struct ListingCall {
 
 struct PrivateUnit {
   struct Command {
-    const CommandSpec* spec = nullptr;
     Args args;
     CommandMeta meta;
   };
@@ -41,6 +43,7 @@ struct PrivateUnit {
   uint32_t cluster_version = 0;
   uint64_t pick = 0;  // random
   Meter::Budget budget;
+  WantedEffects wanted_effects;
   std::map<ListingCall, std::string> listings;  // with their replies, from before the loan
 };
 
@@ -56,16 +59,13 @@ struct Borrowed {
 struct PrivateResult {
   std::vector<WantedPart> wanted;             // if there are any, the rest is void
   std::optional<ListingCall> wanted_listing;  // the same
-  bool is_over_budget = false;                // the same
+  Refusal over_budget;                        // the same
   bool is_slow = false;                       // the same; the run has taken Tuning::slow_work without Pauses
   uint64_t work = 0;                          // since the last pause
 
-  std::vector<std::string> replies;            // one for each command
+  UnitReplies replies;
   std::map<std::string, std::string> changes;  // by key; see changes.h
-  std::vector<Publication> publications;
-  EventQueue events;
-  ScriptCalls script_calls;
-  Lookups lookups;
+  Effects effects;
 };
 
 // As those of a Lane (core/kv/lane.h). Only one unit of a node may be suspended at a time.
@@ -74,7 +74,7 @@ struct Pauses {
   std::function<void()> throw_if_cancelled;
 };
 
-[[nodiscard]] PrivateResult run_privately(const std::shared_ptr<Cache>& cache, const PrivateUnit& unit,
-                                          const Borrowed& borrowed, const Pauses* pauses = nullptr);
+[[nodiscard]] PrivateResult run_privately(const Resources& resources, const PrivateUnit& unit, const Borrowed& borrowed,
+                                          const Pauses* pauses = nullptr);
 
 }  // namespace mneme::kv

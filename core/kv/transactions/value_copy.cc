@@ -2,6 +2,7 @@
 
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/table/deadlines.h"
+#include "core/kv/table/residency.h"
 
 namespace mneme::kv {
 

@@ -11,10 +11,16 @@
 #include <array>
 #include <map>
 
-#include "core/kv/table/table.h"
+#include "core/kv/stored/totals.h"
 #include "core/kv/transactions/messages.h"
 
 namespace mneme::kv {
+
+class FieldTree;
+class Heap;
+class Table;
+struct HashedKey;
+struct Miss;
 
 class BorrowedValue {
  public:

@@ -7,6 +7,7 @@
 
 #include "core/base/check.h"
 #include "core/kv/session_id.h"
+#include "core/kv/table/table.h"
 #include "core/raft/configuration.h"
 #include "core/replica/replay.h"
 
@@ -85,13 +86,13 @@ Result<std::shared_ptr<kv::StateMachine>> take_slots(SurvivingReplica& replica, 
     replica.machine = TRY(divide(*machine, shard.slots.end, shard.group));
   shard.node = replica.id.node();
   shard.keys = machine->table().totals().keys;
-  shard.last_entry_ms = machine->table().log_time_ms() + machine->table().wall_minus_log_ms();
+  shard.last_entry_ms = machine->store().log_time_ms() + machine->store().wall_minus_log_ms();
   return machine;
 }
 
 // The new cluster settles the locks and debts that have survived, as any cluster does (core/service/loans/settler.h).
 void note_torn_transactions(Plan& plan) {
-  const auto has_lent = [](const auto& machine) { return machine && machine->table().loans.locks.last_grant() != 0; };
+  const auto has_lent = [](const auto& machine) { return machine && machine->store().loans.locks.last_grant() != 0; };
   const auto is_complete = [](const ShardReport& shard) { return shard.verdict == Verdict::kComplete; };
   if (std::ranges::any_of(plan.machines, has_lent) && !std::ranges::all_of(plan.report.shards, is_complete))
     plan.report.warnings.emplace_back(
@@ -140,7 +141,7 @@ Result<void> accept_loss(Plan& plan, GroupId group, const Survivor& owner, const
   lost->verdict = Verdict::kEmptied;
   lost->node = owner.identity.node;
   plan.machines[static_cast<size_t>(lost - shards.begin())] = std::make_shared<kv::StateMachine>(
-      owner.storage.cache, kv::ShardState{Epoch(1), Epoch(1), shard::SlotSet(lost->slots), rules});
+      owner.storage.resources, kv::ShardState{Epoch(1), Epoch(1), shard::SlotSet(lost->slots), rules});
   return {};
 }
 

@@ -26,9 +26,9 @@ struct NewGroup {
 };
 
 NewGroup new_meta_group(const Survivor& owner, LogIndex index) {
-  auto machine = std::make_shared<kv::StateMachine>(owner.storage.cache);
-  machine->restore(std::make_shared<kv::Summary>(kv::Summary{.index = index, .shard = {Epoch(1), Epoch(1), {}}}),
-                   std::make_shared<storage::Version>());
+  auto machine = std::make_shared<kv::StateMachine>(owner.storage.resources);
+  machine->saver.restore(std::make_shared<kv::Summary>(kv::Summary{.index = index, .shard = {Epoch(1), Epoch(1), {}}}),
+                         std::make_shared<storage::Version>());
   return {shard::kMetaGroup, owner.identity.node, {}, std::move(machine)};
 }
 
@@ -98,7 +98,7 @@ Result<std::map<NodeId, Journal>> prepare(Plan plan, const shard::Map& old_map, 
     nodes.push_back(placeholder_node(placeholder, cluster));
   std::string map;
   TRY(old_map.successor(cluster, nodes, shards)).encode(map);
-  TRY(groups.front().machine->restore_map(map));
+  TRY(groups.front().machine->saver.restore_map(map));
 
   std::map<NodeId, Journal> journals;
   for (const auto& [id, survivor] : survivors)

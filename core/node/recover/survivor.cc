@@ -4,6 +4,7 @@
 
 #include "core/base/store_sites.h"
 #include "core/cluster/map_cache.h"
+#include "core/kv/table/table.h"
 #include "core/node/recover/skip.h"
 #include "core/node/replica_manager.h"
 #include "core/node/verify_log.h"
@@ -59,7 +60,7 @@ Result<std::shared_ptr<kv::StateMachine>> SurvivorReader::state_before_log(const
     if (child) return child.mapped().machine;
     return fail(ErrorCode::kCorrupt, fmt::format("its split from shard {} is lost", state.origin.parent.value));
   }
-  if (state.checkpoint_id == 0) return std::make_shared<kv::StateMachine>(survivor_.storage.cache);
+  if (state.checkpoint_id == 0) return std::make_shared<kv::StateMachine>(survivor_.storage.resources);
   auto machine = TRY(replica::CheckpointStore(survivor_.env, directory_of(state.group))
                          .load(state.checkpoint_id, state.checkpoint, survivor_.storage, state.group));
   for (const auto& file : machine->table().files()->files()) {

@@ -167,7 +167,8 @@ void dry_run(Server& server, Client& client, Args args, std::string& out) {
   if (!user) return put_error(out, fmt::format("ERR User '{}' not found", args[2]));
   std::string error;
   const kv::CommandSpec* spec = commands().check(args.subspan(3), error);
-  if (error.starts_with("-ERR unknown")) return put_error(out, fmt::format("ERR Command '{}' not found", args[3]));
+  if (spec == nullptr && commands().flaw_of(args.subspan(3)) == kv::CommandFlaw::kUnknownName)
+    return put_error(out, fmt::format("ERR Command '{}' not found", args[3]));
   out += error;
   if (spec == nullptr) return;
   const std::optional<acl::Denial> denial = user->permissions.check(*spec, args.subspan(3), client.database);

@@ -1,6 +1,7 @@
 #include "core/service/blocking/waiters.h"
 
 #include "core/base/store_sites.h"
+#include "core/kv/table/table.h"
 #include "core/service/blocking/waiter.h"
 
 namespace mneme::node {

@@ -7,6 +7,7 @@
 #include "core/base/store_probes.h"
 #include "core/base/store_sites.h"
 #include "core/kv/errors.h"
+#include "core/kv/refusal_sentences.h"
 #include "core/replica/applier.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/observer.h"
@@ -43,19 +44,6 @@ std::optional<std::string_view> first_key_of(std::span<Request* const> unit) {
     kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) { first = first.value_or(key); });
   return first;
 }
-
-// As KeptReplies has them; empty if they are too long.
-std::string replies_to_keep(const std::vector<std::string>& replies, size_t most_bytes) {
-  std::string kept;
-  for (const std::string& reply : replies) {
-    if (kept.size() + sizeof(uint32_t) + reply.size() > most_bytes) return {};
-    Writer(kept).blob(reply);
-  }
-  return kept;
-}
-
-constexpr std::string_view kBeyondLoan =
-    "for keys of several shards, and had no effect; give the keys one hash tag, as in {jobs}:waiting and {jobs}:active";
 
 // Simulated loans are so short that faults and splits hardly ever meet one.
 void rarely_dawdle(Env& env, const Config& config, uint64_t cause) {
@@ -144,7 +132,7 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) 
   if (requests.size() > 1 && !(requests.front()->meta.flags & kv::kInTransaction))
     unit.runnable.budget.work = unit.runnable.budget.base_work = env_.tuning.loan_work;
   for (const Request* request : requests) {
-    unit.runnable.commands.push_back({request->spec, request->args(), request->meta});
+    unit.runnable.commands.push_back({request->args(), request->meta});
     if (!request->audience.empty()) unit.runnable.audience = request->audience;
   }
   std::set<uint64_t> hashes;
@@ -201,11 +189,9 @@ Coordinator::Ending Coordinator::attempt(Unit& unit, const std::shared_ptr<OpenL
     kv::PrivateResult result = run(unit, loan.borrowed());
     if (result.is_slow) continue;
     if (result.wanted_listing) return add_listing(unit, open, std::move(*result.wanted_listing));
-    if (result.is_over_budget) {
+    if (result.over_budget) {
       give_back(open, 0);
-      const kv::Meter::Budget& budget = unit.runnable.budget;
-      return refuse(unit, fmt::format("{} units of work or {} bytes of memory, and had no effect",
-                                      std::min(budget.work, budget.base_work), budget.bytes));
+      return refuse(unit, result.over_budget);
     }
     if (result.wanted.empty()) return commit(unit, open, std::move(result), std::move(*learnt));
     loan.want(std::move(result.wanted));
@@ -226,7 +212,8 @@ kv::PrivateResult Coordinator::run(Unit& unit, const kv::Borrowed& borrowed) {
                           [this] { env_.scheduler.throw_if_cancelled(); }};
   std::optional<replica::SlowLane::Turn> turn;
   if (unit.is_slow) turn.emplace(storage_.slow_lane);
-  kv::PrivateResult result = kv::run_privately(storage_.cache, unit.runnable, borrowed, turn ? &pauses : nullptr);
+  unit.runnable.wanted_effects = storage_.announcer.wanted(/*is_responsible=*/true);
+  kv::PrivateResult result = kv::run_privately(storage_.resources, unit.runnable, borrowed, turn ? &pauses : nullptr);
   turn.reset();
   unit.is_slow |= result.is_slow;
   spend(result.work);
@@ -264,7 +251,7 @@ Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<O
   list_(listing);
   if (listing.outcome != Outcome::kDone) return Ending::kRestartLater;
   unit.listed_bytes += listing.text.size();
-  if (unit.listed_bytes > most_bytes()) return refuse(unit, fmt::format("{} bytes {}", most_bytes(), kBeyondLoan));
+  if (unit.listed_bytes > most_bytes()) return refuse(unit, over_limit(most_bytes()));
   unit.runnable.listings[std::move(call)] = std::move(listing.text);
   return Ending::kRestart;
 }
@@ -274,8 +261,7 @@ Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan
   give_back(open, gives_way ? unit.age : 0);
   if (why == Loan::Answer::kTooLong && !std::exchange(unit.is_large, true)) return Ending::kRestart;
   if (why >= Loan::Answer::kTooLong)
-    return refuse(unit, fmt::format("{} keys or {} bytes {}", env_.tuning.loan_keys,
-                                    why == Loan::Answer::kTooLong ? most_fetched_bytes() : most_bytes(), kBeyondLoan));
+    return refuse(unit, over_limit(why == Loan::Answer::kTooLong ? most_fetched_bytes() : most_bytes()));
   if (why == Loan::Answer::kBroken) return Ending::kRestartLater;
   unit.obstacle = open->loan.obstacle();
   if (gives_way)
@@ -285,10 +271,9 @@ Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan
   return Ending::kRestart;
 }
 
-Coordinator::Ending Coordinator::refuse(Unit& unit, std::string_view limit) {
-  std::string error;
-  protocol::put_error(error, fmt::format("{}{}", kv::kOverBudget, limit));
-  unit.settle(Outcome::kDone, error);
+Coordinator::Ending Coordinator::refuse(Unit& unit, const kv::Refusal& refusal) {
+  unit.settle(Outcome::kDone, {});
+  for (Request* request : unit.requests) request->refuse(refusal);
   return Ending::kRefused;
 }
 
@@ -299,7 +284,10 @@ Coordinator::Ending Coordinator::commit(Unit& unit, const std::shared_ptr<OpenLo
   size_t bytes = 0;
   for (const auto& [key, changes] : result.changes) bytes += key.size() + changes.size();
   if (bytes > most_bytes()) return stop(unit, open, Loan::Answer::kTooLarge);
-  const std::string kept = meta.session ? replies_to_keep(result.replies, env_.tuning.kept_reply_bytes) : "";
+  const std::string kept = meta.session
+                               ? kv::encode_for_session(result.replies, rules_of(unit.runnable.cluster_version),
+                                                        env_.tuning.kept_reply_bytes)
+                               : "";
   std::vector<kv::LoanId> paid;
   if (auto some = paid_.extract(id.home)) paid = std::move(some.mapped());
   Request run = open->loan.commit(std::move(result.changes),
@@ -335,20 +323,13 @@ void Coordinator::deliver(Unit& unit, const kv::Borrowed& borrowed, kv::PrivateR
     counts.crossings.add(borrowed.values.begin()->first.first, borrowed.values.rbegin()->first.first, units);
   size_t reply_bytes = 0;
   for (size_t at = 0; Request * request : unit.requests) {
-    request->outcome = Outcome::kDone;
-    request->text = std::move(result.replies[at++]);
-    if (request->spec->is(kv::kScript) && replica::imitates_refusal(kv::Execution::kExecuted, request->text))
-      request->text.insert(1, "ERR script: ");
+    request->settle(Outcome::kDone, result.replies.text(at));
+    request->refusal = result.replies.refusal(at++);
+    if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text, map_.map().rules());
     reply_memory_.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
   }
-  Request& first = *unit.requests.front();
-  for (kv::Publication& one : result.publications)
-    first.published.push_back({std::move(one.channel), std::move(one.message), one.is_sharded});
-  kv::Cache& cache = *storage_.cache;
-  cache.events.commit_from(result.events);
-  cache.counts.add(result.lookups);
-  if (cache.script_watcher != nullptr && !result.script_calls.counts.empty())
-    cache.script_watcher->called(result.script_calls, true, unit.requests.back()->connection);
+  unit.requests.front()->published = std::move(result.effects.messages);
+  storage_.announcer.announce(result.effects, /*is_responsible=*/true, unit.requests.back()->connection);
 }
 
 void Coordinator::give_back(const std::shared_ptr<OpenLoan>& open, kv::Age reserving) {

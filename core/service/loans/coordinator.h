@@ -69,7 +69,10 @@ class Coordinator {
                 std::vector<kv::ScriptEntry> scripts);
   Ending add_listing(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::ListingCall call);
   Ending stop(Unit& unit, const std::shared_ptr<OpenLoan>& open, Loan::Answer why);
-  Ending refuse(Unit& unit, std::string_view limit);
+  static Ending refuse(Unit& unit, const kv::Refusal& refusal);
+  kv::Refusal over_limit(size_t bytes) const {
+    return {kv::Refusal::kOverCrossShardLimit, env_.tuning.loan_keys, bytes};
+  }
   void deliver(Unit& unit, const kv::Borrowed& borrowed, kv::PrivateResult& result);
   void give_back(const std::shared_ptr<OpenLoan>& open, kv::Age reserving);
   size_t most_bytes() const;  // that a unit writes

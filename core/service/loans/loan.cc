@@ -86,7 +86,7 @@ Loan::Answer Loan::take(GroupId group, const Asking& asking, std::deque<Request>
 
 Loan::Answer Loan::take_fetched(GroupId group, const kv::Fetch& fetch, Request& request) {
   auto reply = reply_of<kv::FetchReply>(request);
-  if (!reply) return request.text.contains(kv::kOverBudget) ? Answer::kTooLong : Answer::kAskAgain;
+  if (!reply) return request.refusal.is_over_budget() ? Answer::kTooLong : Answer::kAskAgain;
   fetched_bytes_ += request.text.size();
   held_.add(std::move(request.held));
   if (fetched_bytes_ > context_.most_bytes) return Answer::kTooLong;

@@ -11,7 +11,7 @@ std::set<LoanSettler::Task> LoanSettler::find_tasks() const {
   std::set<Task> tasks;
   for (const auto& [group, replica] : replicas_.all()) {
     if (!replica->leads()) continue;
-    const kv::LoanState& loans = replica->machine().table().loans;
+    const kv::LoanState& loans = replica->machine().store().loans;
     for (const auto& [key, lock] : loans.locks.all()) tasks.insert({group, lock.loan, false});
     for (const auto& [loan, repayments] : loans.debts()) tasks.insert({group, loan, true});
   }
@@ -67,7 +67,7 @@ bool LoanSettler::is_open(const kv::LoanId& loan) {
 // Null: the replica has gone meanwhile.
 const kv::LoanState* LoanSettler::state_of(GroupId group) const {
   const replica::Replica* replica = replicas_.find(group);
-  return replica != nullptr ? &replica->machine().table().loans : nullptr;
+  return replica != nullptr ? &replica->machine().store().loans : nullptr;
 }
 
 void LoanSettler::settle_locks(const Task& task) {

@@ -29,8 +29,9 @@ void SteadyRead::first_round(std::vector<Request*>& requests) {
 }
 
 SteadyRead::Result SteadyRead::result_of(const Request& request) {
-  if (request.outcome != replica::Outcome::kDone || request.text.starts_with("-CLUSTERDOWN")) return Result::kFailed;
-  return request.is_deferred() || kv::Obstacle::of_reply(request.text) ? Result::kChanged : Result::kDone;
+  if (request.outcome != replica::Outcome::kDone || request.refusal.is(kv::Refusal::kWrongShard))
+    return Result::kFailed;
+  return request.is_deferred() || request.refusal.is_obstacle() ? Result::kChanged : Result::kDone;
 }
 
 SteadyRead::Result SteadyRead::result_of_first_round() {

@@ -5,6 +5,7 @@
 
 #include "core/base/hash.h"
 #include "core/kv/commands/scripting/libraries.h"
+#include "core/kv/table/keyspaces.h"
 #include "core/service/blocking/waiter.h"
 #include "core/service/observe/readings.h"
 #include "core/service/sentinel/sentinel.h"
@@ -110,8 +111,8 @@ void put_memory(const Server& server, Fields field) {
   }
   field("used_memory_overhead", used - std::min(used, server.storage.cache->heap().bytes()));
   field("used_memory_dataset", server.replicas.bytes_used());
-  field("used_memory_lua", server.storage.cache->interpreter().cached_bytes());
-  field("used_memory_vm_functions", server.storage.cache->interpreter().cached_bytes());
+  field("used_memory_lua", server.storage.resources.lua->cached_bytes());
+  field("used_memory_vm_functions", server.storage.resources.lua->cached_bytes());
   field("used_memory_scripts", take_readings(server).script_bytes);
   field("mem_replication_backlog", server.memory.log_bytes());
   field("mem_clients_slaves", peer_queue_bytes(server));
@@ -213,8 +214,8 @@ void put_stats(const Server& server, Fields field) {
   field("expired_keys", expired.keys - std::min(expired.keys, server.stats.expired_keys_at_reset));
   field("expired_fields", expired.fields - std::min(expired.fields, server.stats.expired_fields_at_reset));
   field("evicted_keys", 0);  // no key is ever deleted for lack of memory
-  field("keyspace_hits", server.storage.cache->counts.keyspace_hits);
-  field("keyspace_misses", server.storage.cache->counts.keyspace_misses);
+  field("keyspace_hits", server.storage.announcer.lookups.hits);
+  field("keyspace_misses", server.storage.announcer.lookups.misses);
   field("pubsub_channels", server.channels.subscriptions.of(Topic::kChannel).size());
   field("pubsub_patterns", server.channels.subscriptions.of(Topic::kPattern).size());
   field("pubsubshard_channels", server.channels.subscriptions.of(Topic::kShardChannel).size());
@@ -408,7 +409,7 @@ void reset_stats(Server& server) {
                   .expired_fields_at_reset = all_expired(server).fields,
                   .evicted_clients_at_reset = server.memory.buffers.closed(),
                   .discarded_values_at_reset = server.storage.cache->heap().discarded_values};
-  server.storage.cache->counts.keyspace_hits = server.storage.cache->counts.keyspace_misses = 0;
+  server.storage.announcer.lookups.hits = server.storage.announcer.lookups.misses = 0;
 }
 
 std::string info_text(const Server& server, kv::Args sections) { return text_of_sections(server, kSections, sections); }

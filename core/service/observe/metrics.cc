@@ -74,9 +74,9 @@ void expose_commands(const Server& server, Exposition& out) {
   for (const auto& [name, counts] : used) out.add(counts->durations, metric_label("command", name));
   out.counter("mneme_slow_commands_total", "Entries added to SLOWLOG.").add(server.latency.slow_commands());
   out.counter("mneme_unknown_outcomes_total", "Commands answered with UNCERTAIN.").add(stats.unknown_outcomes);
-  const kv::Cache::Counts& lookups = server.storage.cache->counts;
-  out.counter("mneme_keyspace_hits_total", "Keys that reads have found.").add(lookups.keyspace_hits);
-  out.counter("mneme_keyspace_misses_total", "Keys that reads have not found.").add(lookups.keyspace_misses);
+  const kv::Lookups& lookups = server.storage.announcer.lookups;
+  out.counter("mneme_keyspace_hits_total", "Keys that reads have found.").add(lookups.hits);
+  out.counter("mneme_keyspace_misses_total", "Keys that reads have not found.").add(lookups.misses);
 }
 
 void expose_clients(const Server& server, Exposition& out) {
@@ -212,7 +212,7 @@ void expose_memory(const Server& server, const Readings& readings, Exposition& o
   out.add_part("index", cache.page_bytes());
   out.add_part("log", server.memory.log_bytes());
   out.add_part("sessions", readings.session_bytes);
-  out.add_part("scripts", readings.script_bytes + cache.interpreter().cached_bytes());
+  out.add_part("scripts", readings.script_bytes + server.storage.resources.lua->cached_bytes());
   out.add_part("requests", server.memory.buffers.bytes());
   out.add_part("replies", server.memory.replies.unsent_bytes);
   out.add_part("peers", peer_queue_bytes(server));

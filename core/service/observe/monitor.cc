@@ -32,12 +32,12 @@ void append_quoted(std::string& line, std::string_view word) {
 
 }  // namespace
 
-Monitors::Monitors(Env& env, const ClientTable& clients, kv::Cache& cache, Stats& stats, Latency& latency)
-    : env_(env), clients_(clients), cache_(cache), stats_(stats), latency_(latency) {
-  cache_.script_watcher = this;
+Monitors::Monitors(Env& env, const ClientTable& clients, replica::Announcer& announcer, Stats& stats, Latency& latency)
+    : env_(env), clients_(clients), announcer_(announcer), stats_(stats), latency_(latency) {
+  announcer_.script_watcher = this;
 }
 
-Monitors::~Monitors() { cache_.script_watcher = nullptr; }
+Monitors::~Monitors() { announcer_.script_watcher = nullptr; }
 
 void Monitors::add(Client& client) {
   client.is_monitor = true;

@@ -9,7 +9,7 @@
 
 #include "core/env/env.h"
 #include "core/kv/script_calls.h"
-#include "core/kv/table/cache.h"
+#include "core/replica/announcer.h"
 #include "core/service/observe/latency.h"
 
 namespace mneme::node {
@@ -17,10 +17,10 @@ namespace mneme::node {
 class ClientTable;
 struct Stats;
 
-class Monitors final : public kv::ScriptWatcher {
+class Monitors final : public replica::ScriptWatcher {
  public:
   // All references outlive this object.
-  Monitors(Env& env, const ClientTable& clients, kv::Cache& cache, Stats& stats, Latency& latency);
+  Monitors(Env& env, const ClientTable& clients, replica::Announcer& announcer, Stats& stats, Latency& latency);
   ~Monitors() override;
   Monitors(const Monitors&) = delete;
   Monitors& operator=(const Monitors&) = delete;
@@ -39,7 +39,7 @@ class Monitors final : public kv::ScriptWatcher {
 
   Env& env_;
   const ClientTable& clients_;
-  kv::Cache& cache_;
+  replica::Announcer& announcer_;
   Stats& stats_;
   Latency& latency_;
   std::set<uint64_t> ids_;  // of clients, some of which may have left

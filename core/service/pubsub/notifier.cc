@@ -36,10 +36,10 @@ void Notifier::publish_some() {
   if (const uint64_t dropped = events_.take_dropped())
     env::log(env_.trace, env::Level::kWarn, "node", "dropped {} keyspace events: {} bytes of them were waiting",
              dropped, env_.tuning.event_bytes);
-  std::deque<replica::Published> messages;
-  std::vector<const replica::Published*> batch;
+  std::deque<kv::Publication> messages;
+  std::vector<const kv::Publication*> batch;
   const auto add = [&](std::string channel, std::string_view message) {
-    batch.push_back(&messages.emplace_back(replica::Published{std::move(channel), std::string(message)}));
+    batch.push_back(&messages.emplace_back(kv::Publication{std::move(channel), std::string(message)}));
   };
   for (size_t bytes = 0; events_.can_take() && bytes < env_.tuning.batch_bytes;) {
     const kv::Event event = events_.take();

@@ -16,7 +16,7 @@ std::string question_about(Question kind, Topic topic) { return {static_cast<cha
 
 void answer_publish(Subscriptions& subscriptions, Reader& question, Writer<std::string>& answer) {
   while (!question.at_end())
-    if (const auto published = replica::Published::decode(question); question.ok())
+    if (const auto published = kv::Publication::decode(question); question.ok())
       answer.u64(subscriptions.deliver(published));
 }
 
@@ -81,7 +81,7 @@ void PubSub::add_up(std::string_view question, std::span<uint64_t> sums) {
   }
 }
 
-std::vector<uint64_t> PubSub::publish(std::span<const replica::Published* const> messages) {
+std::vector<uint64_t> PubSub::publish(std::span<const kv::Publication* const> messages) {
   std::vector<uint64_t> receivers(messages.size());
   for (size_t begin = 0, end = 0; begin < messages.size(); begin = end) {
     std::string question(1, static_cast<char>(Question::kPublish));

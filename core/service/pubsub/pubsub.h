@@ -9,7 +9,7 @@
 // A question begins with its kind, a u8. Integers are little-endian; a blob is a u32 length and the bytes.
 //
 //   kind       rest of the question                          answer
-//   0 publish  messages, as replica::Published encodes them  receivers u64, for each message
+//   0 publish  messages, as kv::Publication encodes them  receivers u64, for each message
 //   1 count    topic u8, a blob for each name                subscribers u64, for each name
 //   2 list     topic u8, a pattern                           a blob for each matching name that has subscribers
 //   3 filter   see notifier.h
@@ -32,7 +32,7 @@ class PubSub {
   PubSub(Subscriptions& subscriptions, Broadcast& broadcast) : subscriptions_(subscriptions), broadcast_(broadcast) {}
 
   // Sends the messages in order, and returns the number of receivers of each.
-  std::vector<uint64_t> publish(std::span<const replica::Published* const> messages);
+  std::vector<uint64_t> publish(std::span<const kv::Publication* const> messages);
   std::vector<uint64_t> count_subscribers(Topic topic, kv::Args names);
   // kTooLarge, with an error for the client: a node has more than limits::kMaxCommandBytes of such names, or the
   // pattern is too slow. Before cluster version 4 the list is incomplete then.

@@ -38,7 +38,7 @@ bool pattern_matches(std::string_view pattern, std::string_view channel,
 
 }  // namespace
 
-uint64_t Subscriptions::deliver(const replica::Published& published) {
+uint64_t Subscriptions::deliver(const kv::Publication& published) {
   const std::string_view channel = published.channel;
   uint64_t receivers = 0;
   const ByName& channels = of(published.is_sharded ? Topic::kShardChannel : Topic::kChannel);

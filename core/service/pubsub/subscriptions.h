@@ -38,7 +38,7 @@ class Subscriptions {
       : scheduler_(scheduler), trace_(trace), tuning_(tuning), replies_(replies) {}
 
   // Returns the number of subscriptions that match. Does not suspend.
-  uint64_t deliver(const replica::Published& published);
+  uint64_t deliver(const kv::Publication& published);
   const ByName& of(Topic topic) const { return by_topic_[static_cast<size_t>(topic)]; }
   bool has_room_for(kv::Args names) const;  // within Tuning::subscription_bytes
   const Tuning& tuning() const { return tuning_; }

@@ -133,7 +133,7 @@ void Survey::after(Requests requests) {
     const kv::Args words = words_of_script(*request);
     const std::set<std::string_view> named(words.begin(), words.end());
     Habit habit = std::max(habit_of(*request), Habit::kNamed);
-    for (const replica::Published& message : first->published) {
+    for (const kv::Publication& message : first->published) {
       const bool is_short = message.channel.size() <= kMaxNamedChannelBytes;
       if (is_short && named.contains(message.channel)) continue;
       habit = Habit::kComputed;

@@ -29,13 +29,6 @@ static_assert(limits::kMaxLargeCommandBytes + (limits::kMaxLargeCommandBytes - l
                   limits::kMiB <=
               limits::kMaxBatchBytes);
 
-// True if the shard has refused the request's whole transaction. Only SORT can have such a reply otherwise.
-bool is_refused(const ClientRequest& request) {
-  const std::string_view reply = request.text;
-  return reply.starts_with("-CROSSSLOT ") || reply.starts_with("-CLUSTERDOWN ") || reply.starts_with("-EXPIRED ") ||
-         reply.starts_with("-ERR session ") || (reply.starts_with('-') && reply.substr(1).starts_with(kv::kOverBudget));
-}
-
 bool is_executed_transaction(const ClientRequest& request) {
   return request.transaction && request.text.starts_with('*') && !is_null_reply(request.text);
 }
@@ -55,9 +48,9 @@ std::string_view reply_to(ClientRequest& request, Stats& stats) {
 
 // Sends the messages of the executed batch, in the order of their commands, and completes the replies of PUBLISH.
 void publish_batch(std::span<ClientRequest> requests, PubSub& pubsub) {
-  std::vector<const replica::Published*> messages;
+  std::vector<const kv::Publication*> messages;
   for (const ClientRequest& request : requests)
-    for (const replica::Published& message : request.published)
+    for (const kv::Publication& message : request.published)
       if (request.outcome == replica::Outcome::kDone) messages.push_back(&message);
   if (messages.empty()) return;
   const std::vector<uint64_t> counts = pubsub.publish(messages);
@@ -227,7 +220,7 @@ std::string ClientBatch::finish_transaction(std::span<ClientRequest> requests) {
   if (const auto first = std::ranges::find_if(requests, is_for_shard); first != requests.end()) {
     if (first->outcome != Outcome::kDone) return std::string(reply_to(*first, server_.stats));
     const bool refused =
-        std::ranges::all_of(requests, [](const ClientRequest& r) { return !is_for_shard(r) || is_refused(r); });
+        std::ranges::all_of(requests, [](const ClientRequest& r) { return !is_for_shard(r) || r.refusal; });
     if (refused || (is_guard(*first) && is_null_reply(first->text))) return first->text;
   }
   const std::span commands(std::ranges::find_if_not(requests, is_guard), requests.end());

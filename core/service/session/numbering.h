@@ -51,6 +51,7 @@ class SessionNumbering {
   ClientBatch& batch_;
   SessionId session_;                // of SESSION RESUME; 0: none
   std::string failure_;              // why the session cannot be used; empty: it can
+  bool is_expired_ = false;          // by the last check, so another one would be in vain
   Instant checked_at_;               // when the meta group was last asked for the session
   uint64_t sequence_ = 0;            // sequence number of the next command; 0: none
   uint64_t ack_ = 0;                 // the client has the replies up to this sequence number

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
+#include "core/kv/table/keyspaces.h"
+#include "core/kv/table/table.h"
 
 namespace mneme::node {
 

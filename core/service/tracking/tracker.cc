@@ -40,15 +40,16 @@ void push_changed_keys(const Client& to, const Tracking& tracking) {
 }  // namespace
 
 Tracker::Tracker(Env& env, const Config& config, const Identity& identity, const MapCache& map,
-                 const replica::ReplicaTable& replicas, kv::Cache& cache, Router& router, const ClientTable& clients)
+                 const replica::ReplicaTable& replicas, replica::Announcer& announcer, Router& router,
+                 const ClientTable& clients)
     : env_(env),
-      cache_(cache),
+      announcer_(announcer),
       clients_(clients),
       feeds_(env, map, replicas, router, listener_for(config, identity)),
       woken_(env.scheduler),
       wanted_(env.scheduler),
       polled_(env.scheduler) {
-  cache_.on_recent_changes = [this] {
+  announcer_.on_recent_changes = [this] {
     has_news_ = true;
     if (!by_client_.empty()) woken_.notify_one();
   };

@@ -59,8 +59,9 @@ class Tracker {
 
   // All references outlive the Tracker.
   Tracker(Env& env, const Config& config, const Identity& identity, const MapCache& map,
-          const replica::ReplicaTable& replicas, kv::Cache& cache, Router& router, const ClientTable& clients);
-  ~Tracker() { cache_.on_recent_changes = nullptr; }
+          const replica::ReplicaTable& replicas, replica::Announcer& announcer, Router& router,
+          const ClientTable& clients);
+  ~Tracker() { announcer_.on_recent_changes = nullptr; }
   Tracker(const Tracker&) = delete;
   Tracker& operator=(const Tracker&) = delete;
 
@@ -103,7 +104,7 @@ class Tracker {
   void tell(Client& client);
 
   Env& env_;
-  kv::Cache& cache_;
+  replica::Announcer& announcer_;
   const ClientTable& clients_;
   ChangeFeeds feeds_;
   std::map<uint64_t, Tracking> by_client_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/store_probes.h"
+#include "core/kv/table/table.h"
 #include "core/replica/replica.h"
 #include "core/storage/file_store.h"
 #include "core/wal/anchor.h"

@@ -1,6 +1,7 @@
 // Describes the store's nodes in a stopped run: their replicas with role, log and table.
 #pragma once
 
+#include "core/kv/table/table.h"
 #include "core/raft/text.h"
 #include "sim/store/cluster/part.h"
 #include "sim/store/cluster/stored_state.h"

@@ -1,5 +1,7 @@
 #include "sim/store/cluster/memory_shard.h"
 
+#include "core/kv/machine/state_reader.h"
+#include "core/kv/table/demand.h"
 #include "core/protocol/resp.h"
 #include "core/storage/pace.h"
 
@@ -18,20 +20,26 @@ std::string MemoryShard::apply(std::span<replica::Request* const> requests, int6
 }
 
 void MemoryShard::read(replica::Request& request, int64_t wall_ms) {
-  using Read = kv::StateMachine::Read;
-  const kv::StateMachine::ReadOptions options{
-      .now_ms = wall_ms + log_ahead_ms, .database = request.meta.database, .cluster_version = cluster_version};
+  using Read = kv::ReadResult;
+  kv::StateReader reader(*machine_, {wall_ms + log_ahead_ms, cluster_version});
   for (std::shared_ptr<kv::Demand> demand;; run_jobs(*demand)) {
     std::string reply;
-    const Read read = machine_->read(*request.spec, request.args(), options, demand, reply);
-    if (read != Read::kWaiting)
-      return request.settle(read == Read::kDone ? replica::Outcome::kDone : replica::Outcome::kNotDone, reply);
+    const Read read = reader.read({*request.spec, request.args(), request.meta.database}, demand, reply);
+    if (read == Read::kWaiting) continue;
+    request.settle(read == Read::kDone ? replica::Outcome::kDone : replica::Outcome::kNotDone, reply);
+    request.refusal = reader.refusal();
+    return;
   }
 }
 
 void MemoryShard::reply(size_t position, kv::Execution outcome, std::string_view reply) {
   const bool is_refused = outcome == kv::Execution::kRefused;
   applying_[position]->settle(is_refused ? replica::Outcome::kNotDone : replica::Outcome::kDone, reply);
+}
+
+void MemoryShard::refused(size_t position, kv::Execution outcome, const kv::Refusal& refusal) {
+  ReplySink::refused(position, outcome, refusal);
+  applying_[position]->refusal = refusal;
 }
 
 void MemoryShard::run_jobs(kv::Demand& demand) {

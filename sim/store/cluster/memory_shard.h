@@ -12,7 +12,8 @@ class MemoryShard : kv::ReplySink {
  public:
   explicit MemoryShard(std::unique_ptr<kv::StateMachine> machine) : machine_(std::move(machine)) {}
   MemoryShard(const Tuning& tuning, kv::ShardState state)
-      : MemoryShard(std::make_unique<kv::StateMachine>(std::make_shared<kv::Cache>(tuning), std::move(state))) {}
+      : MemoryShard(
+            std::make_unique<kv::StateMachine>(kv::Resources(std::make_shared<kv::Cache>(tuning)), std::move(state))) {}
 
   // Applies the requests as one entry, and settles them; a refused one gets kNotDone. Returns the entry's payload.
   std::string apply(std::span<replica::Request* const> requests, int64_t wall_ms);
@@ -27,6 +28,7 @@ class MemoryShard : kv::ReplySink {
 
  private:
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
+  void refused(size_t position, kv::Execution outcome, const kv::Refusal& refusal) override;
   void split(const kv::SplitRequest& /*request*/, std::unique_ptr<kv::StateMachine> child) override {
     child_ = std::move(child);
   }

@@ -4,6 +4,7 @@
 
 #include "core/kv/machine/checkpoint.h"
 #include "core/kv/stored/verify.h"
+#include "core/kv/table/keyspaces.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {

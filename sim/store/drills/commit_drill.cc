@@ -182,7 +182,7 @@ class CommitDrill {
     using Answer = node::Loan::Answer;
     kv::PrivateUnit unit{.cluster_version = kClusterVersion};
     for (const Request& request : requests) {
-      unit.commands.push_back({request.spec, request.args(), request.meta});
+      unit.commands.push_back({request.args(), request.meta});
       if (request.spec->is(kv::kScript)) loan.borrowed().scripts[script::sha1_hex(request.words[1])] = request.words[1];
     }
     const kv::Pauses none{[](uint64_t) {}, [] {}};
@@ -198,7 +198,7 @@ class CommitDrill {
         ++refusals;
         continue;
       }
-      kv::PrivateResult result = kv::run_privately(cache_, unit, loan.borrowed(), &none);
+      kv::PrivateResult result = kv::run_privately(resources_, unit, loan.borrowed(), &none);
       if (result.wanted.empty()) return result;
       loan.want(std::move(result.wanted));
     }
@@ -213,7 +213,7 @@ class CommitDrill {
       const auto reply = node::reply_of<kv::CommitReply>(run);
       if (!reply || reply->round != reply->loan.round || (is_late && only_reads)) return {};
       env_.trace.reached(Probe::loan_committed);
-      for (size_t at = 0; at < replies.size(); ++at) (*requests)[at].text = replies[at];
+      for (size_t at = 0; at < replies.size(); ++at) (*requests)[at].text = replies.text(at);
       return judge(*requests, began_ms);
     };
     const Request run =
@@ -274,7 +274,7 @@ class CommitDrill {
   types::Generator generator_{tag_, draw(0, UINT32_MAX), {.release = types::kCurrent}};
   ReplyJudge judge_{
       machine_.world(), env_.tuning, tag_, {.is_private = true, .is_sharded = true, .release = types::kCurrent}};
-  const std::shared_ptr<kv::Cache> cache_ = std::make_shared<kv::Cache>(env_.tuning);  // of the coordinators
+  const kv::Resources resources_{std::make_shared<kv::Cache>(env_.tuning)};  // of the coordinators
   CommitShards shards_{machine_, env_.tuning};
   CommitShards::Owners known_ = shards_.owners();  // to all senders; lags behind splits
   fiber::Scope* scope_ = nullptr;                  // of with_network()

@@ -4,6 +4,7 @@
 // No function suspends. kCorrupt is a violation.
 #pragma once
 
+#include "core/kv/table/table.h"
 #include "core/service/loans/returning.h"
 #include "sim/store/cluster/disks/tool_machine.h"
 #include "sim/store/cluster/memory_shard.h"

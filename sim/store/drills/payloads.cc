@@ -11,6 +11,7 @@
 #include <bit>
 #include <span>
 
+#include "core/kv/table/record.h"
 #include "sim/store/clients/transcript.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/drills/drills.h"

@@ -155,7 +155,7 @@ TEST_CASE("the reader survives random and damaged payloads, and reads accepted o
       payload[random.below(payload.size())] = static_cast<char>(random.one_in(2) ? random.below(4) : random.next());
     }
     auto reader = BatchReader::open(payload);
-    StateMachine machine(new_engine(), ShardState{Epoch(4), Epoch(4), shard::SlotSet::all()});
+    StateMachine machine(new_resources(), ShardState{Epoch(4), Epoch(4), shard::SlotSet::all()});
     Collected replies;
     auto applied = apply_fully(machine, payload, replies);
     CHECK(applied.has_value() == reader.has_value());

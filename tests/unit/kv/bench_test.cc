@@ -64,7 +64,7 @@ class Bench {
     const CommandSpec* spec = store_commands().check(args, error_);
     reply_.clear();
     std::shared_ptr<Demand> demand;
-    machine_.read(*spec, args, {.now_ms = 1'000'000}, demand, reply_);
+    StateReader(machine_, {.now_ms = 1'000'000}).read({*spec, args}, demand, reply_);
   }
   StateMachine& machine() { return machine_; }
   std::string value_ = std::string(100, 'v');
@@ -73,7 +73,7 @@ class Bench {
   size_t keys_;
   std::vector<std::string> names_;
   SplitMix random_{1};
-  StateMachine machine_{new_engine(), ShardState::whole()};
+  StateMachine machine_{new_resources(), ShardState::whole()};
   Discard sink_;
   std::string error_;
   std::string reply_;
@@ -141,7 +141,7 @@ TEST_CASE("cost of a flush, and of verifying its files", "[.bench]") {
 
 TEST_CASE("memory of a million 100-byte values", "[.bench]") {
   size_t before = mallinfo2().uordblks;
-  StateMachine machine(new_engine(), ShardState::whole());
+  StateMachine machine(new_resources(), ShardState::whole());
   Discard sink;
   std::string value(100, 'v');
   SplitMix random(1);
@@ -161,7 +161,7 @@ TEST_CASE("memory of a million 100-byte values", "[.bench]") {
 }
 
 TEST_CASE("cost of splitting a million 100-byte values", "[.bench]") {
-  StateMachine machine(new_engine(), ShardState::whole());
+  StateMachine machine(new_resources(), ShardState::whole());
   SplitMix random(1);
   std::string value(100, 'v');
   for (size_t i = 0; i < 1'000'000; ++i) {

@@ -109,7 +109,7 @@ TEST_CASE("replicas agree, whichever of them pauses, spills, runs in a lane or s
       if (random.next() % 9 == 0) follower.driver.replace(load(checkpoint_of(follower.driver.machine()), tiny).value());
       for (const std::string& reply : expected.replies) {
         overruns += reply.starts_with(kOverrun) ? 1 : 0;
-        deferred += reply == error(kDeferred) ? 1 : 0;
+        deferred += reply == error(sentence_of({Refusal::kDeferred})) ? 1 : 0;
       }
     }
     CHECK(verify(strained.driver.machine()).has_value());
@@ -177,7 +177,7 @@ TEST_CASE("a pipeline over large collections is cut, unless the leader has them 
     return host.driver.machine().has_cached(host.payload_of(units), 440 * limits::kKiB);
   };
   CHECK(host.run(pipeline_of(going_round("SREM", 1, 10))) == Words(10, integer(0)));
-  CHECK(std::ranges::count(host.run(pipeline), error(kDeferred)) == 8);
+  CHECK(std::ranges::count(host.run(pipeline), error(sentence_of({Refusal::kDeferred}))) == 8);
   CHECK(!is_cached(pipeline));  // that entry had to load
   host.run(pipeline);
   CHECK(is_cached(pipeline));
@@ -345,7 +345,7 @@ TEST_CASE("a script pays for a rehash of colliding keys before it begins", "[kv]
 
 TEST_CASE("another shard runs scripts while one is suspended, and a cancelled unit leaves nothing", "[kv][budget]") {
   Host host(Tuning{.turn_work = 100'000, .slow_work = 100'000});
-  Driver other(std::make_unique<StateMachine>(host.driver.machine().table().cache(), ShardState::whole()));
+  Driver other(std::make_unique<StateMachine>(host.driver.machine().resources(), ShardState::whole()));
   host.on_pause = [&] { CHECK(other.run(lua("return redis.call('incr', 'n')")) == integer(host.pauses)); };
   const Words sum = lua("redis.call('incr', 'n') local n = 0 for i = 1, 1e5 do n = n + 1 end return n");
   CHECK(host.run({{sum}}).at(0) == integer(100'000));

@@ -188,7 +188,7 @@ TEST_CASE(
   }
   std::string absurd(16, '\0');
   absurd[3] = '\x7f';
-  StateMachine machine(new_engine());
+  StateMachine machine(new_resources());
   auto fed = OldCheckpointReader(machine).feed(absurd);
   REQUIRE(!fed);
   CHECK(fed.error().code == ErrorCode::kCorrupt);
@@ -211,7 +211,8 @@ std::optional<Value> value_of(StateMachine& machine, const std::string& key) {
 
 // A state that uses every part of a checkpoint.
 Driver sample_state() {
-  Driver d(std::make_unique<StateMachine>(new_engine(), ShardState{Epoch(4), Epoch(3), shard::SlotSet({3000, 13000})}));
+  Driver d(
+      std::make_unique<StateMachine>(new_resources(), ShardState{Epoch(4), Epoch(3), shard::SlotSet({3000, 13000})}));
   d.now = 1'000'000'000'000;
   d.wall_ahead = 7000;
   d.machine().configure(LogIndex(1), "a configuration");
@@ -380,7 +381,7 @@ TEST_CASE("the checkpoint of another node is refused, although all its files are
   d.run({"SET", "k", "v"});
   const Saved saved = checkpoint_of(d.machine());
   auto load_as = [&](uint64_t owner) {
-    StateMachine machine(new_engine({}, saved.files));
+    StateMachine machine(new_resources({}, saved.files));
     engine_of(machine).store.set_owner(Incarnation(owner));
     return kv::load(machine, decode_manifest(saved.manifest).value(), engine_of(machine).store);
   };

@@ -9,7 +9,7 @@ namespace mneme::kv::testing {
 using Wait = StateMachine::Wait;
 using Units = std::vector<std::vector<Words>>;  // several commands: a transaction
 
-inline const std::string kOverrun = "-" + std::string(kOverBudget);
+inline const std::string kOverrun = "-ERR command exceeded the limit of ";
 
 inline Words lua(const std::string& source) { return {"EVAL", source, "0"}; }
 

@@ -24,7 +24,7 @@ AddNode joining(uint64_t incarnation) {
   return {Incarnation(incarnation), name + ":1", name + ":2", ""};
 }
 
-Driver meta() { return Driver(std::make_unique<StateMachine>(new_engine())); }
+Driver meta() { return Driver(std::make_unique<StateMachine>(new_resources())); }
 
 std::string answer(const shard::Answer& a) { return bulk(encode_answer(a)); }
 

@@ -99,7 +99,7 @@ inline std::string old_checkpoint_of(const StateMachine& machine) {
 
 // Converts an old checkpoint to sorted files, and loads those.
 inline Result<std::unique_ptr<StateMachine>> convert(std::string_view stream, size_t chunk_bytes = SIZE_MAX) {
-  StateMachine machine(new_engine());
+  StateMachine machine(new_resources());
   OldCheckpointReader reader(machine);
   for (; !stream.empty(); stream.remove_prefix(std::min(chunk_bytes, stream.size())))
     TRY(reader.feed(stream.substr(0, chunk_bytes)));

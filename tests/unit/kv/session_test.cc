@@ -295,7 +295,7 @@ TEST_CASE("SESSION OPEN refuses an id that a client has already used without ope
 }
 
 TEST_CASE("the meta group adds sessions only by SESSION OPEN, and mneme.touch refuses unknown ones") {
-  Driver registry(std::make_unique<StateMachine>(new_engine()));
+  Driver registry(std::make_unique<StateMachine>(new_resources()));
   uint64_t s = registry.open_session();
   auto touch = [&](uint64_t id) { return registry.run(touch_command(SessionId(id))); };
   CHECK(touch(s) == kOk);

@@ -14,7 +14,7 @@ constexpr uint16_t kHalf = 8192;
 const std::string kNotServedReply = error("CLUSTERDOWN Hash slot not served");
 
 std::unique_ptr<StateMachine> machine_of(ShardState shard) {
-  return std::make_unique<StateMachine>(new_engine(), std::move(shard));
+  return std::make_unique<StateMachine>(new_resources(), std::move(shard));
 }
 
 Driver lower_half() { return Driver(machine_of({Epoch(3), Epoch(3), SlotSet({0, kHalf})})); }
@@ -87,7 +87,7 @@ TEST_CASE("mneme.raise requires the shard's current epoch, and a Raft configurat
   CHECK(d.machine().shard().accepts(Epoch(3)));
   CHECK(!d.machine().shard().accepts(Epoch(2)));
 
-  StateMachine meta(new_engine());
+  StateMachine meta(new_resources());
   meta.configure(LogIndex(1), "voters");
   CHECK(!meta.shard().begun());
 }
@@ -303,7 +303,7 @@ TEST_CASE("a split request that is stale, does not divide the slots, or is malfo
   CHECK(SplitRequest::decode("\2" + bytes.substr(1)).error().code == ErrorCode::kUnsupported);
   CHECK(d.machine().digest() == digest);
 
-  StateMachine unbegun(new_engine());
+  StateMachine unbegun(new_resources());
   Collected collected;
   SplitRequest none = request;
   none.epoch = Epoch(0);

@@ -77,8 +77,10 @@ TEST_CASE("ids follow the wall clock only forwards, and idle times do not follow
 TEST_CASE("XREADGROUP that finds nothing wakes no waiting client", "[kv]") {
   struct Changes final : ReplySink {
     void reply(size_t /*position*/, Execution /*outcome*/, std::string_view /*reply*/) override {}
-    bool wants_changes() const override { return true; }
-    void changed(uint64_t /*hash_of_key*/) override { any = true; }
+    bool wants_changed_keys() const override { return true; }
+    void announce(Effects& effects, std::optional<size_t> /*position*/) override {
+      any |= !effects.changed_keys.empty();
+    }
     bool any = false;
   };
   Driver d;

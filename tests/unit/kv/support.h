@@ -19,7 +19,9 @@
 #include "core/base/hash.h"
 #include "core/kv/machine/checkpoint.h"
 #include "core/kv/machine/state_machine.h"
+#include "core/kv/machine/state_reader.h"
 #include "core/kv/stored/verify.h"
+#include "core/kv/table/demand.h"
 #include "tests/unit/storage/support.h"
 
 namespace mneme::kv::testing {
@@ -49,6 +51,10 @@ struct Engine : storage::testing::Files, Cache {
 inline std::shared_ptr<Engine> new_engine(const Tuning& tuning = {},
                                           storage::testing::InstantDisk::Contents contents = {}) {
   return std::make_shared<Engine>(tuning, std::move(contents));
+}
+
+inline Resources new_resources(const Tuning& tuning = {}, storage::testing::InstantDisk::Contents contents = {}) {
+  return Resources(new_engine(tuning, std::move(contents)));
 }
 
 inline Engine& engine_of(const StateMachine& machine) { return static_cast<Engine&>(*machine.table().cache()); }
@@ -105,7 +111,9 @@ struct Collected final : ReplySink {
   void split(const SplitRequest& request, std::unique_ptr<StateMachine> child) override {
     splits.emplace_back(request, std::move(child));
   }
-  void published(const Publication& publication) override { messages.push_back(publication.message); }
+  void announce(Effects& effects, std::optional<size_t> /*position*/) override {
+    for (const Publication& publication : effects.messages) messages.push_back(publication.message);
+  }
   Words messages;
   size_t stale_commands = 0;
   std::vector<std::pair<SplitRequest, std::unique_ptr<StateMachine>>> splits;
@@ -144,7 +152,7 @@ class Driver {
   // The state machine of a shard with all slots.
   Driver() : Driver(Tuning()) {}
   explicit Driver(const Tuning& tuning)
-      : machine_(std::make_unique<StateMachine>(new_engine(tuning), ShardState::whole())) {}
+      : machine_(std::make_unique<StateMachine>(new_resources(tuning), ShardState::whole())) {}
   explicit Driver(std::unique_ptr<StateMachine> machine) : machine_(std::move(machine)) {
     now = machine_->table().log_time_ms();
     wall_ahead = machine_->table().wall_minus_log_ms();
@@ -184,10 +192,10 @@ class Driver {
     if (!spec->is(kRead)) return "not a read";
     for (std::shared_ptr<Demand> demand;; run_jobs(*demand, *machine_)) {
       out.clear();
-      const StateMachine::Read result = machine_->read(
-          *spec, args, {.now_ms = now_ms, .pick = pick, .cluster_version = cluster_version}, demand, out);
-      due = result == StateMachine::Read::kExpiryDue;
-      if (result != StateMachine::Read::kWaiting) return out;
+      const ReadResult result = StateReader(*machine_, {now_ms, cluster_version})
+                                    .read({.spec = *spec, .args = args, .pick = pick}, demand, out);
+      due = result == ReadResult::kExpiryDue;
+      if (result != ReadResult::kWaiting) return out;
     }
   }
 
@@ -247,7 +255,7 @@ inline Saved checkpoint_of(StateMachine& machine, Term term = Term(3)) {
 
 // Loads the checkpoint on a new node, and verifies all of its entries.
 inline Result<std::unique_ptr<StateMachine>> load(const Saved& saved, const Tuning& tuning = {}) {
-  auto machine = std::make_unique<StateMachine>(new_engine(tuning, saved.files));
+  auto machine = std::make_unique<StateMachine>(new_resources(tuning, saved.files));
   TRY(kv::load(*machine, TRY(decode_manifest(saved.manifest)), engine_of(*machine).store));
   TRY(verify(*machine));
   return machine;

@@ -72,7 +72,7 @@ class LoanScript : Probes {
  public:
   LoanScript() {
     for (const shard::SlotRange slots : {shard::SlotRange{0, 4096}, {4096, kSlots}})
-      add_shard(std::make_unique<kv::StateMachine>(kv::testing::new_engine(),
+      add_shard(std::make_unique<kv::StateMachine>(kv::testing::new_resources(),
                                                    kv::ShardState{Epoch(1), Epoch(1), shard::SlotSet(slots)}));
     known_ = owners_;
   }
@@ -261,13 +261,13 @@ class LoanScript : Probes {
   void run_unit(const std::string& name) {
     Loan& loan = units_.at(name).loan;
     kv::PrivateUnit unit{.cluster_version = first_version_with(&Rules::cross_shard_transactions)};
-    for (const Request& request : units_.at(name).commands) unit.commands.push_back({request.spec, request.args()});
-    kv::PrivateResult result = kv::run_privately(kv::testing::new_engine(), unit, loan.borrowed());
+    for (const Request& request : units_.at(name).commands) unit.commands.push_back({request.args()});
+    kv::PrivateResult result = kv::run_privately(kv::testing::new_resources(), unit, loan.borrowed());
     if (!result.wanted.empty()) {
       loan.want(std::move(result.wanted));
       return gather(name);
     }
-    const std::string replies = in_line(fmt::to_string(fmt::join(result.replies, "")));
+    const std::string replies = in_line(result.replies.buffer());
     send(name, loan.id().home, loan.commit(std::move(result.changes), {}, {}, {}),
          [this, name, replies, &loan](const Request& run) {
            const Loan::State state = loan.take_commit(run);

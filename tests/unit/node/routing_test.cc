@@ -1,4 +1,7 @@
 // Tests that a connection's commands keep their order, database and outcome on their way to the shards.
+#include <regex>
+
+#include "core/kv/refusal.h"
 #include "tests/unit/node/dialogue.h"
 
 using namespace mneme;
@@ -84,6 +87,38 @@ TEST_CASE("the error of an executed script never looks like a refusal", "[node][
     CHECK(client.ask("SESSION RESUME " + client.ask("SESSION OPEN")) == "OK");
     for (int attempt = 0; attempt < 2; ++attempt)
       CHECK(client.ask("SESSION SEQ 1;" + eval) == "OK; ERR script: EXPIRED 2");
+  });
+}
+
+TEST_CASE("a script's error is its own, even in the words of a refusal", "[node][routing]") {
+  const std::string error = GENERATE(as<std::string>(), "ERR session expired", "ERR command exceeded the limit of 5",
+                                     kv::sentence_of({kv::Refusal::kOverWork, 5}));
+  with_cluster([](Config&) {},
+               [&](Cluster& cluster) {
+                 int writes = 0;
+                 for (uint64_t node = 1; node <= 4; ++node)  // the leader, followers, and a node without a replica
+                   for (const char* keys : {"1 foo", "2 foo bar"}) {  // one shard, and two
+                     INFO("node " << node << ", keys " << keys);
+                     Talker client(cluster, node);
+                     const std::string eval =
+                         fmt::format("EVAL \"redis.call('incr','foo') return redis.error_reply('{}')\" {}",
+                                     std::regex_replace(error, std::regex(";"), "\\x3b"), keys);
+                     CHECK(client.ask(eval) == error);
+                     CHECK(client.ask("SESSION RESUME " + client.ask("SESSION OPEN")) == "OK");
+                     for (const char* opening : {"MULTI", "SESSION SEQ 1; MULTI", "SESSION SEQ 1; MULTI"}) {
+                       CHECK(client.ask(opening).ends_with("OK"));
+                       CHECK(client.ask(eval) == "QUEUED");
+                       CHECK(client.ask("EXEC") == "[" + error + "]");
+                     }
+                     CHECK(client.ask("GET foo") == std::to_string(writes += 3));
+                   }
+               });
+}
+
+TEST_CASE("a read has Valkey's reply also before the shard's first write", "[node][routing]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    for (uint64_t node = 1; node <= 4; ++node)
+      CHECK(Talker(cluster, node).ask("BITCOUNT nokey a b") == "ERR value is not an integer or out of range");
   });
 }
 

@@ -8,6 +8,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/kv/stored/verify.h"
+#include "core/kv/table/table.h"
 #include "tests/unit/replica/support.h"
 
 using namespace mneme;
@@ -210,7 +211,7 @@ TEST_CASE("a damaged checkpoint is replaced once, as soon as another entry is ap
 // Stores a snapshot at `index`, as if a leader had sent it, and gives it to the replica.
 Result<void> receive(Storage& storage, Replica& replica, const std::shared_ptr<CheckpointStore::Keep>& keep, Term term,
                      LogIndex index) {
-  auto machine = std::make_shared<kv::StateMachine>(storage.cache);
+  auto machine = std::make_shared<kv::StateMachine>(storage.resources);
   const raft::Configuration configuration{.voters = {ReplicaId(1), ReplicaId(2), ReplicaId(3)}};
   machine->configure(LogIndex(1), raft::encode(configuration));
   for (LogIndex i{2}; i <= index; i = i.next()) machine->skip(i);
@@ -235,7 +236,7 @@ TEST_CASE("a snapshot that began before the replica's own checkpoint, and covers
           env, config_with_checkpoints(), &watched, [&](Replica& replica, Others&, Storage& storage) -> Result<void> {
             raft::LogPosition last;
             const auto keep = replica.checkpointer().store().keep_next();
-            kv::StateMachine empty(storage.cache);
+            kv::StateMachine empty(storage.resources);
             storage::Pace pace;
             TRY(replica.checkpointer().store().write(*keep,
                                                      TRY(kv::flush(empty, Term(1), storage.files, kGroup, pace))));

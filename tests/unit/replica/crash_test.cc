@@ -115,7 +115,7 @@ class Process {
   Result<void> open() {
     TRY(storage_.files.open());
     if (recorded_.id == 0) {
-      machine_ = std::make_unique<kv::StateMachine>(storage_.cache, kv::ShardState::whole());
+      machine_ = std::make_unique<kv::StateMachine>(storage_.resources, kv::ShardState::whole());
     } else {
       machine_ = TRY(store_.load(recorded_.id, recorded_.position, storage_, kGroup));
       current_ = store_.keep(recorded_.id);

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "core/base/store_probes.h"
+#include "core/kv/table/table.h"
 #include "tests/unit/replica/support.h"
 
 using namespace mneme;

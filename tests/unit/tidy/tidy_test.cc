@@ -35,6 +35,24 @@ std::string folder_of(const std::string& path) {
   return path.substr(0, std::min(path.rfind('/'), path.find('/', path.find('/') + 1)));
 }
 
+// `layers`: the sub-folders of `top`, the lowest first; "." stands for the files beside them.
+void check_layers(const std::string& top, const std::vector<std::string>& layers) {
+  const auto layer_of = [&](const std::string& path) {
+    return std::ranges::find(layers, path.contains('/') ? path.substr(0, path.find('/')) : ".");
+  };
+  const std::regex include("#include \"" + top + "/([^\"]+)");
+  for (const fs::path& path : sources(top)) {
+    INFO(path.string());
+    const auto own = layer_of(fs::relative(path, fs::path(MNEME_SOURCE_DIR) / top).string());
+    REQUIRE(own != layers.end());
+    const std::string text = text_of(path);
+    for (std::sregex_iterator found(text.begin(), text.end(), include), end; found != end; ++found) {
+      INFO(found->str());
+      CHECK(layer_of(found->str(1)) <= own);
+    }
+  }
+}
+
 }  // namespace
 
 TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
@@ -112,20 +130,12 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
 }
 
 TEST_CASE("a folder of sim/store includes only those before it", "[tidy]") {
-  const std::vector<std::string> layers = {"plan",    "model",  "cluster", "faults", "clients",
-                                           "oracles", "drills", "scripts", "run"};
-  const std::regex include("#include \"sim/store/([a-z_]+)");
-  for (const fs::path& path : sources("sim/store")) {
-    INFO(path.string());
-    const auto own =
-        std::ranges::find(layers, fs::relative(path, MNEME_SOURCE_DIR "/sim/store").begin()->stem().string());
-    REQUIRE(own != layers.end());
-    const std::string text = text_of(path);
-    for (std::sregex_iterator found(text.begin(), text.end(), include), end; found != end; ++found) {
-      INFO(found->str());
-      CHECK(std::ranges::find(layers, found->str(1)) <= own);
-    }
-  }
+  check_layers("sim/store", {"plan", "model", "cluster", "faults", "clients", "oracles", "drills", "scripts", "."});
+}
+
+TEST_CASE("a folder of core/kv includes only those before it", "[tidy]") {
+  check_layers("core/kv",
+               {".", "acl", "locks", "stored", "pages", "table", "executor", "commands", "transactions", "machine"});
 }
 
 TEST_CASE("the generic simulator includes neither the store's probes nor its sites", "[tidy]") {

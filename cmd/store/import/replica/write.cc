@@ -120,7 +120,7 @@ bool Write::is_ambiguous() const {
   return is_one_of(words[0], {"georadius", "georadiusbymember", "geosearchstore"});
 }
 
-WriteParser::WriteParser() : cache_(std::make_shared<kv::Cache>()) {}
+WriteParser::WriteParser() : resources_(std::make_shared<kv::Cache>()) {}
 
 Write WriteParser::parse(std::vector<std::string> words) const {
   Write write{std::move(words)};
@@ -144,14 +144,14 @@ std::string WriteParser::rehearse(const Write& write) const {
   const auto is_short = [](std::string_view word) { return word.size() <= limits::kMaxKeyBytes; };
   if (is_plain(write) && std::ranges::all_of(args, is_short)) return {};
   const kv::PrivateUnit unit{
-      .commands = {{write.spec, args, {}}}, .cluster_version = kClusterVersion, .budget = {.bytes = limits::kMiB}};
-  const kv::PrivateResult result = kv::run_privately(cache_, unit, {});
-  while (cache_->tidy()) continue;
-  if (result.is_slow || result.is_over_budget || !result.replies[0].starts_with('-')) return {};
+      .commands = {{args, {}}}, .cluster_version = kClusterVersion, .budget = {.bytes = limits::kMiB}};
+  const kv::PrivateResult result = kv::run_privately(resources_, unit, {});
+  while (resources_.cache->tidy()) continue;
+  if (result.is_slow || result.over_budget || !result.replies.text(0).starts_with('-')) return {};
   // These errors only say that the table is empty, or that the command ran in database 0.
   for (const std::string_view cause : {"no such key", "NOGROUP", "requires the key to exist", "objects are the same"})
-    if (result.replies[0].contains(cause)) return {};
-  return text_of_error(result.replies[0]);
+    if (result.replies.text(0).contains(cause)) return {};
+  return text_of_error(std::string(result.replies.text(0)));
 }
 
 }  // namespace mneme::cmd::importing

@@ -10,6 +10,7 @@
 
 #include "core/base/text.h"
 #include "core/kv/command.h"
+#include "core/kv/executor/resources.h"
 
 namespace mneme::kv {
 class Cache;
@@ -52,7 +53,7 @@ class WriteParser {
  private:
   std::string rehearse(const Write& write) const;
 
-  std::shared_ptr<kv::Cache> cache_;
+  kv::Resources resources_;
 };
 
 [[nodiscard]] inline bool is_one_of(std::string_view word, std::initializer_list<std::string_view> names) {

@@ -50,7 +50,7 @@ Result<CompiledLibrary> compile_library(std::string_view code, RunningUnit& unit
   if (!name) return rejected(name.error());
   CompiledLibrary library{*name, script::sha1_hex(code), code};
   std::string error;
-  const auto* functions = unit.table.cache()->interpreter().compile_library(cache_name_of(library.sha), code, error);
+  const auto* functions = unit.lua.compile_library(cache_name_of(library.sha), code, error);
   if (functions != nullptr) library.functions = *functions;
   pay_for_compilation(cache_name_of(library.sha), functions != nullptr, unit);
   unit.table.meter.check();
@@ -114,7 +114,7 @@ Result<void> flush_libraries(Args args, RunningUnit& unit, std::string& out) {
   if (args.size() == 3 && !has_option(args, 2, "sync") && !has_option(args, 2, "async"))
     return rejected("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   TRY(install({}, Policy::kFlush, unit));
-  unit.table.cache()->interpreter().forget_compiled();
+  unit.lua.forget_compiled();
   put_ok(out);
   return {};
 }
@@ -238,7 +238,7 @@ void call_function(Args args, RunningUnit& unit, std::string& out) {
                                 .dialect = script::Dialect::kValkey,
                                 .function = function->position};
   if (!parse_invocation(args, invocation, out)) return;
-  const bool is_compiled = unit.table.cache()->interpreter().compile_library(name, library->code, out) != nullptr;
+  const bool is_compiled = unit.lua.compile_library(name, library->code, out) != nullptr;
   pay_for_compilation(name, is_compiled, unit);
   const script::Traits traits{.no_writes = (function->flags & script::Function::kNoWrites) != 0, .has_shebang = true};
   if (is_compiled) run_script(invocation, traits, read_only, unit, out);

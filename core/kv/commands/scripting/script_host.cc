@@ -80,7 +80,6 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
     : unit_(unit),
       may_write_(may_write),
       may_add_(!unit.is_on_full_disk),
-      shows_calls_(unit.table.cache()->script_watcher != nullptr && unit.table.cache()->script_watcher->wants_words()),
       priced_before_(unit.table.meter.priced()),
       work_before_(unit.table.meter.work()) {
   unit.table.footprint = &footprint_;
@@ -125,10 +124,10 @@ bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
   const Table& table = unit_.table;
   const auto serves = [&](std::string_view key) { return table.serves(key); };
   if (unit_.may_borrow() && (lists_names(spec) || !has_all_keys(spec, args, serves)))
-    unit_.obstacle.emplace();
+    unit_.obstacle = {Refusal::kNeedsOtherShards};
   else if (!table.loans.locks.is_idle())
     unit_.obstacle = lock_before(table, spec, args);
-  return unit_.obstacle.has_value();
+  return static_cast<bool>(unit_.obstacle);
 }
 
 // Appends no reply if a listing must be made first, at an obstacle, or for lack of room.
@@ -142,9 +141,9 @@ void ScriptHost::execute(Args args, std::string& reply) {
     return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
   lacks_room_ = !may_add_ && spec->is(kDenyOom) && !spec->is(kDrains);
   if (lacks_room_) return;
-  unit_.script_calls.add(*spec, args, unit_.table.database, shows_calls_);
-  if (unit_.table.is_private && lists_names(*spec)) {
-    if (++listings_ <= limits::kMaxScriptListings) unit_.list_all_shards(*spec, args, reply);
+  unit_.effects.script_calls.add(*spec, args, unit_.table.database, unit_.shows_script_calls);
+  if (unit_.copies != nullptr && lists_names(*spec)) {
+    if (++listings_ <= limits::kMaxScriptListings) unit_.copies->list_all_shards(*spec, args, reply);
     return;
   }
   if (spec->traits.gather == Gather::kCursor) return scan(args, reply);
@@ -167,7 +166,8 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
   std::string why;
   const protocol::CommandBounds bounds = rules.long_values ? protocol::kLargestCommand : protocol::CommandBounds();
   if (const CommandSpec* spec = store_commands().check(args, why, Sender::kClient, bounds)) return spec;
-  bool has_wrong_arity = why.starts_with("-ERR wrong number");
+  const CommandFlaw flaw = store_commands().flaw_of(args, bounds);
+  bool has_wrong_arity = flaw == CommandFlaw::kWrongArity;
   for (const CommandSpec& row : kAlsoInScripts) {
     if (!equals_ignoring_case(args[0], row.name) || !rules.has_commands_of(version_of_command(row))) continue;
     if (row.arity == std::ssize(args)) return &row;
@@ -177,7 +177,7 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
   const bool is_old = !unit_.rules().valkey_scripts;
   if (has_wrong_arity)
     return refuse(is_old ? kWrongArityInScript : "ERR Wrong number of args calling command from script");
-  if (why.starts_with("-ERR unknown"))
+  if (flaw == CommandFlaw::kUnknownName)
     return refuse(is_old ? kUnknownInScript : "ERR Unknown command called from script");
   error += why;
   return nullptr;

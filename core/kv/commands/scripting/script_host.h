@@ -46,7 +46,6 @@ class ScriptHost final : public script::Host {
   bool may_write_;
   bool may_add_;
   bool lacks_room_ = false;
-  bool shows_calls_;
   std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
   uint64_t priced_before_;                       // of the meter, when the script began
   uint64_t work_before_;

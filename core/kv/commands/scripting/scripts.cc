@@ -33,7 +33,7 @@ script::Dialect dialect_of(const RunningUnit& unit) {
 
 std::optional<script::Traits> compile_script(std::string_view sha, std::string_view source, RunningUnit& unit,
                                              std::string& out) {
-  const auto traits = unit.table.cache()->interpreter().compile(sha, source, out, dialect_of(unit));
+  const auto traits = unit.lua.compile(sha, source, out, dialect_of(unit));
   pay_for_compilation(sha, traits.has_value(), unit);
   return traits;
 }
@@ -55,7 +55,7 @@ void eval_known(Args args, RunningUnit& unit, std::string& out) {
   if (args[1].size() == kShaDigits && !parse_invocation(args, invocation, out)) return;
   const auto* known = find_script(unit.scripts, args[1]);
   if (known == nullptr && unit.may_borrow() && args[1].size() == kShaDigits)
-    unit.obstacle.emplace();  // may be elsewhere
+    unit.obstacle = {Refusal::kNeedsOtherShards};  // may be elsewhere
   if (known == nullptr) return put_error(out, kUnknownScript);
   invocation.sha = known->first;
   invocation.source = *known->second.source;
@@ -87,7 +87,7 @@ void flush_scripts(Args args, RunningUnit& unit, std::string& out) {
       (args.size() == 3 && !equals_ignoring_case(args[2], "sync") && !equals_ignoring_case(args[2], "async")))
     return put_error(out, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   unit.scripts.clear();
-  unit.table.cache()->interpreter().forget_compiled();
+  unit.lua.forget_compiled();
   put_ok(out);
 }
 
@@ -114,7 +114,7 @@ bool parse_invocation(Args args, script::Invocation& invocation, std::string& ou
 // Whether a script must be compiled depends on the node's cache. So a unit pays once for each of its scripts, and again
 // when they are more than a cache holds.
 void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& unit) {
-  const script::Compilation costs = unit.table.cache()->interpreter().last_compilation();
+  const script::Compilation costs = unit.lua.last_compilation();
   Meter& meter = unit.table.meter;
   const uint64_t id = hash_of_key(sha);
   if (!has_succeeded || !unit.compiled.contains(id)) {
@@ -135,16 +135,12 @@ void run_script(const script::Invocation& invocation, script::Traits traits, boo
     return put_error(out, "ERR script not executed, because earlier scripts of the pipeline exceeded their budget");
   const RunningUnit::Savepoint savepoint = unit.savepoint();
   ScriptHost host(unit, !read_only && !traits.no_writes);
-  const size_t begin = out.size();
-  const script::Ending ending = unit.table.cache()->interpreter().run(invocation, host, out);
+  const script::Ending ending = unit.lua.run(invocation, host, out);
   unit.lacks_writes = unit.must_wait();
-  // A client would take this error for a refusal, and repeat the script's writes.
-  if (const std::string_view reply = std::string_view(out).substr(begin);
-      unit.rules().scripts_on_full_disk && reply.starts_with('-') && reply.substr(1).starts_with(kDiskIsFull))
-    out.insert(begin + 1, "ERR script: ");
+  unit.table.refusal = {};  // one of its commands may have been refused, but the script has run
   if (ending == script::Ending::kReturned) return;
   unit.undo_to(savepoint);
-  if (host.lacks_room()) return put_error(out, kDiskIsFull);
+  if (host.lacks_room()) return unit.table.refuse({Refusal::kDiskFull}, out);
   ++unit.overruns;
   if (ending == script::Ending::kAbandoned)
     put_error(out, "ERR script exceeded its budget: its commands read, write or list too much; it had no effect");

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/kv/table/table.h"
+
 namespace mneme::sim {
 
 namespace {

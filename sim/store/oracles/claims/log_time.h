@@ -16,6 +16,7 @@
 #include <memory>
 #include <string>
 
+#include "core/kv/table/table.h"
 #include "core/replica/replica.h"
 
 namespace mneme::sim {

@@ -160,11 +160,11 @@ class Recount {
     // A flush or a scan may hold runs that no table has any more.
     if (*cache.run_bytes() < run_bytes || is_at_rest_)
       compare("bytes of runs in memory", *cache.run_bytes(), run_bytes);
-    for (const kv::Event& event : cache.events.events_) {
+    for (const kv::Event& event : node_.storage.announcer.events.events_) {
       bound("bytes of keyspace events before another one", event_bytes, tuning_.event_bytes - 1);
       event_bytes += event.bytes();
     }
-    compare("bytes of keyspace events", cache.events.bytes(), event_bytes);
+    compare("bytes of keyspace events", cache.event_bytes, event_bytes);
     bound("bytes as the limit of its cache", cache.limit, tuning_.cache_bytes);
     // Eviction may give up for a while if a step is too short to pass the records that must stay.
     if (is_at_rest_ && clean_records_ > 0 && records_ < tuning_.tidied_records)

@@ -1,0 +1,65 @@
+#include "core/kv/machine/state_reader.h"
+
+#include "core/base/check.h"
+#include "core/kv/machine/admission.h"
+#include "core/kv/table/demand.h"
+#include "core/kv/table/reading.h"
+#include "core/kv/work.h"
+
+namespace mneme::kv {
+
+ReadResult StateReader::read(const Command& command, std::shared_ptr<Demand>& demand, std::string& out) {
+  CHECK(!table_.clock.in_entry());
+  table_.refusal.reason = Refusal::kNone;
+  if (!state_.has_all_slots() && !serves(table_, command.spec, command.args)) {
+    table_.refuse({Refusal::kWrongShard}, out);
+    return ReadResult::kDone;
+  }
+  if (options_.heeds_locks && !table_.loans.locks.all().empty()) {
+    if (const Refusal obstacle = lock_before(table_, command.spec, command.args, options_.last_grant)) {
+      table_.refuse(obstacle, out);
+      return ReadResult::kLocked;
+    }
+  }
+  table_.database = command.database;
+  table_.rules = &rules_for_reads(options_.cluster_version);
+  return command.spec.lists() ? list(command, demand, out) : read_keys(command, demand, out);
+}
+
+ReadResult StateReader::read_keys(const Command& command, std::shared_ptr<Demand>& demand, std::string& out) {
+  Meter& meter = table_.meter;
+  Reading reading{.store = table_, .now_ms = std::max(options_.now_ms, table_.log_time_ms()), .pick = command.pick};
+  const size_t begin = out.size();
+  table_.lookups = lookups_;
+  bool was_stopped = false;
+  try {
+    std::get<ReadFunction>(command.spec.execute)(command.args, reading, out);
+    // Each turn repeats the reads that wait for a lock. If they used up its work, the replica would never rest.
+    if (!reading.is_locked)
+      meter.spend_unpriced(work_of_command(command.args.size()) + work_of_reading(out.size() - begin));
+  } catch (const Meter::Stop&) {
+    was_stopped = true;
+    out.resize(begin);
+  }
+  meter.end_command();
+  if (reading.is_locked) return ReadResult::kLocked;
+  if (!command.spec.is(kInternal)) lookups_ = table_.lookups;
+  if (take_misses(table_, demand))
+    return was_stopped && meter.needs_lane() ? ReadResult::kTooSlow : ReadResult::kWaiting;
+  if (was_stopped && meter.exceeded() == Meter::Limit::kNone) return ReadResult::kTooSlow;
+  if (was_stopped) table_.refuse(meter.overrun(), out);
+  return reading.expiry_due ? ReadResult::kExpiryDue : ReadResult::kDone;
+}
+
+ReadResult StateReader::list(const Command& command, std::shared_ptr<Demand>& demand, std::string& out) {
+  const auto listed = demand_in(demand, table_).listed.extract(command.position);
+  if (!listed) {
+    demand->want(
+        Demand::ListCommand::of(table_, command.spec, command.args, command.position, options_.now_ms, command.pick));
+    return ReadResult::kWaiting;
+  }
+  out += listed.mapped().reply;
+  return listed.mapped().expiry_due ? ReadResult::kExpiryDue : ReadResult::kDone;
+}
+
+}  // namespace mneme::kv

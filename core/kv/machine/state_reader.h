@@ -1,0 +1,63 @@
+// Answers reads from the state as it is applied, without a log entry. The caller makes them linearizable by a read
+// index (core/replica), and first asks ShardState::accepts() whether they have reached the right shard.
+//
+//   StateReader reader(state, {.now_ms = now_ms});   // between two entries
+//   reader.read({spec, args}, demand, out);          // `demand` is null at first
+//
+// A Meter::Attempt of the caller bounds a read, or all reads of a transaction. Suspends only if that has a lane.
+#pragma once
+
+#include <memory>
+
+#include "core/kv/command.h"
+#include "core/kv/machine/group_state.h"
+
+namespace mneme::kv {
+
+class Demand;
+
+enum class ReadResult : uint8_t {
+  kDone,
+  // A key has expired by the caller's estimate of log time, but not by log time itself. Commit a batch without
+  // commands, which advances log time, and read again.
+  kExpiryDue,
+  kWaiting,  // run the jobs of the demand, and read again
+  kTooSlow,  // read again in a lane
+  kLocked,   // read again after a later entry
+};
+
+class StateReader {
+ public:
+  struct Options {
+    int64_t now_ms = 0;  // the caller's estimate of log time; ignored if the state's log time is later
+    uint32_t cluster_version = kClusterVersion;  // of the batch
+    bool heeds_locks = true;
+    uint64_t last_grant = UINT64_MAX;  // see lock_before()
+  };
+  struct Command {
+    const CommandSpec& spec;  // has the flag kRead
+    Args args;
+    uint8_t database = 0;
+    size_t position = 0;  // among the commands that share a Demand
+    uint64_t pick = 0;    // random number for RANDOMKEY and HRANDFIELD
+  };
+
+  StateReader(GroupState& state, const Options& options) : state_(state), table_(state.table()), options_(options) {}
+
+  // Appends the reply, which counts only with kDone and kLocked. A command about all keys replies with the state in
+  // which it first returned kWaiting.
+  ReadResult read(const Command& command, std::shared_ptr<Demand>& demand, std::string& out);
+  const Refusal& refusal() const { return state_.store().refusal; }  // that the last reply stands for, if any
+  Lookups take_lookups() { return std::exchange(lookups_, {}); }
+
+ private:
+  ReadResult read_keys(const Command& command, std::shared_ptr<Demand>& demand, std::string& out);
+  ReadResult list(const Command& command, std::shared_ptr<Demand>& demand, std::string& out);
+
+  const GroupState& state_;
+  Table& table_;
+  const Options options_;
+  Lookups lookups_;
+};
+
+}  // namespace mneme::kv

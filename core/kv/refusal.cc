@@ -1,0 +1,44 @@
+#include "core/kv/refusal.h"
+
+#include <fmt/format.h>
+
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
+
+namespace mneme::kv {
+
+// Released nodes parse these sentences, and sessions store some of them, so none may change.
+std::string_view sentence_pattern(Refusal::Reason reason) {
+  switch (reason) {
+    case Refusal::kNone: break;
+    case Refusal::kDeferred: return "TRYAGAIN not executed, because earlier commands of the batch took long";
+    case Refusal::kLocked: return "TRYAGAIN not executed, because a key is locked by grant {}";
+    case Refusal::kNeedsOtherShards: return "TRYAGAIN not executed, because it needs other shards";
+    case Refusal::kWrongShard: return kNotServed;
+    case Refusal::kCrossSlot: return kCrossSlot;
+    case Refusal::kOverWork:
+      return "ERR command exceeded the limit of {} units of work, and had no effect; ask for less at once";
+    case Refusal::kOverMemory:
+      return "ERR command exceeded the limit of {} bytes of memory, and had no effect; ask for less at once, or raise "
+             "--max-memory on all nodes";
+    case Refusal::kOverCrossShardLimit:
+      return "ERR command exceeded the limit of {} keys or {} bytes for keys of several shards, and had no effect; "
+             "give the keys one hash tag, as in {{jobs}}:waiting and {{jobs}}:active";
+    case Refusal::kDiskFull: return kDiskIsFull;
+    case Refusal::kUnknownSession: return "EXPIRED session {} is unknown";
+    case Refusal::kAcknowledged: return "EXPIRED the reply to number {} of session {} was acknowledged";
+    case Refusal::kSessionFull:
+      return "ERR session {} holds too many replies, acknowledge some with SESSION SEQ n ACK m";
+    case Refusal::kReplyNotKept:
+      return "EXPIRED the reply was too long to be kept for a retry; the command was executed";
+  }
+  return {};
+}
+
+std::string sentence_of(const Refusal& refusal) {
+  return fmt::format(fmt::runtime(sentence_pattern(refusal.reason)), refusal.number, refusal.second_number);
+}
+
+void put_refusal(std::string& out, const Refusal& refusal) { protocol::put_error(out, sentence_of(refusal)); }
+
+}  // namespace mneme::kv

@@ -1,0 +1,75 @@
+#include "core/kv/refusal_sentences.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "core/base/bytes.h"
+
+namespace mneme::kv {
+
+namespace {
+
+// Sets the numbers of `refusal`, if `sentence` is that of its reason.
+bool take_sentence(std::string_view sentence, Refusal& refusal) {
+  std::string_view pattern = sentence_pattern(refusal.reason);
+  for (uint64_t* number : {&refusal.number, &refusal.second_number}) {
+    const size_t gap = pattern.find("{}");
+    if (gap == std::string_view::npos) break;
+    if (!sentence.starts_with(pattern.substr(0, gap))) return false;
+    const auto [end, error] = std::from_chars(sentence.data() + gap, sentence.data() + sentence.size(), *number);
+    if (error != std::errc()) return false;
+    sentence.remove_prefix(static_cast<size_t>(end - sentence.data()));
+    pattern.remove_prefix(gap + 2);
+  }
+  return sentence == pattern;
+}
+
+bool makes_clients_retry(std::string_view error) {
+  constexpr std::string_view kCodes[] = {"-ASK",   "-CLUSTERDOWN", "-CROSSSLOT", "-EXPIRED",  "-LOADING",
+                                         "-MOVED", "-OOM",         "-TRYAGAIN",  "-UNCERTAIN"};
+  return std::ranges::count(kCodes, error.substr(0, error.find_first_of(" \r"))) != 0 ||
+         error.starts_with("-ERR max number of clients reached") ||
+         (error.starts_with("-ERR session ") && error.contains("holds too many replies"));
+}
+
+}  // namespace
+
+Refusal refusal_in_reply(std::string_view reply) {
+  if (!reply.starts_with('-')) return {};
+  const std::string_view sentence = reply.substr(1, reply.find('\r') - 1);
+  for (uint8_t reason = 1; reason <= static_cast<uint8_t>(Refusal::kLastReason); ++reason)
+    if (Refusal refusal{static_cast<Refusal::Reason>(reason)}; take_sentence(sentence, refusal)) return refusal;
+  constexpr std::string_view kOfLongFetch = "ERR command exceeded the limit of ";
+  return {sentence == kOfLongFetch ? Refusal::kOverMemory : Refusal::kNone};
+}
+
+void mark_script_error(std::string& reply, const Rules& rules) {
+  if (!reply.starts_with('-')) return;
+  const bool misleads_peers = !rules.typed_refusals && (reply.starts_with("-ERR session ") || refusal_in_reply(reply));
+  if (misleads_peers || makes_clients_retry(reply)) reply.insert(1, "ERR script: ");
+}
+
+std::string encode_for_session(const UnitReplies& replies, const Rules& rules, size_t most_bytes) {
+  std::string kept;
+  bool has_own_reply = false;
+  for (size_t nth = 0; nth < replies.size(); ++nth) {
+    if (kept.size() + sizeof(uint32_t) + replies.text(nth).size() > most_bytes) return {};
+    Writer(kept).blob(replies.text(nth));
+    has_own_reply |= !replies.refusal(nth);
+  }
+  if (rules.typed_refusals && has_own_reply && refusal_in_session(kept)) Writer(kept).blob(std::string_view());
+  if (kept.size() > most_bytes) return {};
+  return kept;
+}
+
+// Sessions keep no other refusals, so any other sentence is a script's, also in the sessions of earlier releases.
+Refusal refusal_in_session(std::string_view kept) {
+  Refusal refusal{Refusal::kReplyNotKept};
+  for (Reader replies(kept); !replies.at_end();) {
+    refusal = refusal_in_reply(replies.blob());
+    if (!refusal.is_over_budget() && !refusal.is(Refusal::kDiskFull)) return {};
+  }
+  return refusal;
+}
+
+}  // namespace mneme::kv

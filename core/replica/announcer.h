@@ -1,0 +1,46 @@
+// Passes the effects of committed units (core/kv/effects.h) to the parts of the node that tell clients and operators.
+// Replicas and the coordinator of cross-shard transactions share it. No function suspends.
+//
+// Every replica applies a unit, but only one node is *responsible* for its events and statistics: the leader that has
+// appended its entry, or its coordinator. So neither a failover nor a replay repeats them.
+#pragma once
+
+#include <functional>
+
+#include "core/kv/effects.h"
+
+namespace mneme::replica {
+
+class ScriptWatcher {
+ public:
+  virtual ~ScriptWatcher() = default;
+  virtual bool wants_words() const = 0;
+  // On each replica, when the unit is committed. `is_counted`: on the responsible node. Must not suspend.
+  // `connection`: see Announcer::announce().
+  virtual void called(const kv::ScriptCalls& calls, bool is_counted, uint64_t connection) = 0;
+};
+
+class Announcer {
+ public:
+  Announcer(size_t max_event_bytes, size_t& event_bytes) : events(max_event_bytes, event_bytes) {}
+
+  kv::WantedEffects wanted(bool is_responsible) const {
+    return {is_responsible && events.filter.is_on() ? &events.filter : nullptr,
+            script_watcher != nullptr && script_watcher->wants_words()};
+  }
+  // Leaves the messages, which travel with the replies, and the changed keys (key_listener.h). `connection`: the id of
+  // the stream on which a client of this node has sent the unit; 0: there is none.
+  void announce(kv::Effects& effects, bool is_responsible, uint64_t connection) {
+    if (is_responsible) lookups += effects.lookups;
+    if (effects.events.size() > 0) events.commit_from(effects.events);
+    if (script_watcher != nullptr && !effects.script_calls.counts.empty())
+      script_watcher->called(effects.script_calls, is_responsible, connection);
+  }
+
+  kv::EventQueue events;
+  kv::Lookups lookups;                      // keyspace hits and misses, as in Redis
+  ScriptWatcher* script_watcher = nullptr;  // may be null
+  std::function<void()> on_recent_changes;  // an entry has added to a shard's kv::RecentChanges; may be empty
+};
+
+}  // namespace mneme::replica

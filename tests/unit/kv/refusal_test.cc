@@ -1,0 +1,53 @@
+// Tests the adapter between refusals and the sentences of older peers and sessions.
+#include "core/kv/refusal_sentences.h"
+#include "tests/test.h"
+#include "tests/unit/kv/host.h"
+
+using namespace mneme;
+using namespace mneme::kv;
+using namespace mneme::kv::testing;
+
+TEST_CASE("the sentences of released nodes give their refusals", "[kv]") {
+  CHECK(refusal_in_reply("-TRYAGAIN not executed, because a key is locked by grant 17\r\n") ==
+        Refusal{Refusal::kLocked, 17});
+  CHECK(refusal_in_reply("-TRYAGAIN not executed, because it needs other shards\r\n").is(Refusal::kNeedsOtherShards));
+  CHECK(refusal_in_reply("-TRYAGAIN not executed, because earlier commands of the batch took long\r\n")
+            .is(Refusal::kDeferred));
+  CHECK(refusal_in_reply("-EXPIRED the reply to number 3 of session 9 was acknowledged\r\n") ==
+        Refusal{Refusal::kAcknowledged, 3, 9});
+  CHECK(refusal_in_reply("-ERR command exceeded the limit of \r\n").is_over_budget());
+  CHECK_FALSE(refusal_in_reply("-ERR command exceeded the limit of 5\r\n"));
+  CHECK_FALSE(refusal_in_reply("+CLUSTERDOWN Hash slot not served\r\n"));
+}
+
+TEST_CASE("only a whole sentence is a refusal, and no script can send one to an older peer", "[kv]") {
+  const Rules& older = rules_of(first_version_with(&Rules::typed_refusals) - 1);
+  for (uint64_t seed = 1; seed <= 2000; ++seed) {
+    const auto reason = static_cast<Refusal::Reason>(1 + seed % Refusal::kLastReason);
+    if (reason == Refusal::kOverCrossShardLimit) continue;  // never leaves the client's node
+    const std::string sentence = sentence_of({reason, mix(seed) >> seed % 64, seed});
+    INFO(sentence);
+    REQUIRE(sentence_of(refusal_in_reply(error(sentence))) == sentence);
+    std::string changed = sentence;
+    changed.insert(mix(seed + 1) % (sentence.size() + 1), "x");
+    REQUIRE_FALSE(refusal_in_reply(error(changed)));
+    std::string of_script = error(sentence);
+    mark_script_error(of_script, older);
+    REQUIRE_FALSE(refusal_in_reply(of_script));
+  }
+}
+
+TEST_CASE("a session tells a refusal from a script's copy of its sentence", "[kv]") {
+  const Refusal overrun{Refusal::kOverWork, 5};
+  const auto kept = [&](const Refusal& refusal, uint32_t version) {
+    UnitReplies replies;
+    put_refusal(replies.buffer(), overrun);
+    replies.end_reply(refusal);
+    return encode_for_session(replies, rules_of(version), limits::kKiB);
+  };
+  CHECK(refusal_in_session(kept(overrun, kClusterVersion)) == overrun);
+  CHECK_FALSE(refusal_in_session(kept({}, kClusterVersion)));
+  CHECK(kept({}, 4) == kept(overrun, 4));  // released logs replay to their digests
+  CHECK(kept(overrun, 4) == kept(overrun, kClusterVersion));
+  CHECK(refusal_in_session("").is(Refusal::kReplyNotKept));
+}
