@@ -206,15 +206,15 @@ void Node::hand_over() {
   std::vector<std::shared_ptr<replica::Replica>> led;
   for (const auto& [group, replica] : replicas_.all()) {
     if (replica->raft().status().role != raft::Role::kLeader) continue;
-    (void)replica->hand_over();
+    (void)replica->leadership().hand_over();
     led.push_back(replica);
   }
   for (const auto& replica : led)
     in_time(timeout, [&] {
-      while (replica->raft().status().transfer.to) replica->wait_for_leader_change();
+      while (replica->raft().status().transfer.to) replica->leadership().wait_for_change();
     });
   const Instant last = env_.clock.now() + config_.election_timeout;
-  for (const auto& replica : led) in_time(last, [&] { replica->wait_for_proposals(); });
+  for (const auto& replica : led) in_time(last, [&] { replica->proposer().wait_for_proposals(); });
   env_.clock.sleep_for(env_.scheduler, kLastReplies);
 }
 

@@ -3,7 +3,7 @@
 //   ReplicaManager manager(...);
 //   manager.open(newly_founded);          // recovers the log and opens the replicas in it
 //   manager.start(scope);                 // spawns the fibers
-//   replicas.find(group)->propose(call);  // `replicas`: the ReplicaTable that the manager fills
+//   replicas.find(group)->proposer().propose(call);  // `replicas`: the ReplicaTable that the manager fills
 //
 // The shard map decides which replicas the node has; a Raft message never creates one. ReplicaManager creates a replica
 // when the map gives the node one, unless the log remembers its generation as removed. It removes a replica when the

@@ -19,7 +19,7 @@
 #include "core/node/replica_manager.h"
 #include "core/node/verify_log.h"
 #include "core/replica/checkpoint_store.h"
-#include "core/replica/disk_reserve.h"
+#include "core/replica/disk/disk_reserve.h"
 #include "core/wal/anchor.h"
 #include "core/wal/segment_file.h"
 

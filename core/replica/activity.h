@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "core/replica/sync_watch.h"
+#include "core/replica/disk/sync_watch.h"
 
 namespace mneme::replica {
 

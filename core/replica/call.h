@@ -2,7 +2,7 @@
 // all.
 //
 //   Call call(scheduler, group, origin, requests);
-//   replica.propose(call);   // or read(call), or Forwarding::send()
+//   replica.proposer().propose(call);   // or read(call), or Forwarding::send()
 //   call.wait();             // suspends until call.outcome is known; then each request has it too, and its reply
 #pragma once
 

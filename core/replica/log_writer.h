@@ -14,7 +14,7 @@
 
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
-#include "core/replica/sync_watch.h"
+#include "core/replica/disk/sync_watch.h"
 #include "core/wal/log.h"
 
 namespace mneme::replica {

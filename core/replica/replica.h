@@ -1,16 +1,21 @@
 // One replica of a Raft group: its Raft, its part of the node's shared write-ahead log, and its state machine.
 //
 // Raft and the state machine are pure. Replica moves messages and entries between them, the log and the other replicas.
-// Its parts: Applier gives entries to the state machine, PendingCalls has the calls that wait for them, GroupTime keeps
-// log time, LookAhead has the keys of entries loaded, and Checkpointer saves the state.
+// Each part knows only those above it:
 //
-// Committed entries wait in a backlog while the next one needs keys from files, a flush or the slow lane. Raft goes on
-// meanwhile, and so do all other replicas.
+//   PendingCalls   the calls that wait for an entry or a read index
+//   Applier        the state machine; gives the replies of an entry to its call
+//   GroupTime      log time
+//   Checkpointer   saves the state
+//   Backlog        the committed entries, until they can be applied
+//   Proposer       new entries
+//   ReadServer     answers reads without an entry
+//   Leadership     changes of leader
 //
 //   auto replica = Replica::open(shared, config, recovered);   // `recovered`: from wal::Log::take_recovered()
 //   replica->step(message, time);                              // a message from another replica
 //   Call call(scheduler, group, origin, requests);
-//   replica->propose(call);                                    // or read(call), if it only reads
+//   replica->proposer().propose(call);                         // or read(call), if it only reads
 //   call.wait();
 //
 // All calls are made on one reactor. step(), propose() and read() do not suspend; their work is done in the replica's
@@ -23,46 +28,34 @@
 // a leader reads a key that is due to expire, it first commits an entry that moves log time.
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
-#include "core/base/recount.h"
 #include "core/base/store_probes.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
 #include "core/kv/machine/state_machine.h"
-#include "core/kv/machine/state_reader.h"
 #include "core/raft/raft.h"
 #include "core/replica/applier.h"
 #include "core/replica/call.h"
 #include "core/replica/checkpointer.h"
 #include "core/replica/digest_marks.h"
 #include "core/replica/group_time.h"
-#include "core/replica/lag_meter.h"
+#include "core/replica/leadership.h"
 #include "core/replica/log_writer.h"
-#include "core/replica/look_ahead.h"
 #include "core/replica/observer.h"
 #include "core/replica/pending_calls.h"
 #include "core/replica/pending_forwards.h"
+#include "core/replica/read_server.h"
 #include "core/replica/replay_guard.h"
 #include "core/replica/replica_scheduler.h"
 #include "core/storage/file_writer.h"
 
 namespace mneme::replica {
-
-struct ReplicaConfig {
-  GroupId group;
-  raft::Config raft;
-  kv::ShardState shard;             // initial state, equal on all replicas; empty: set by mneme.begin in the log
-  std::string directory;            // for the group's checkpoints
-  size_t checkpoint_log_bytes = 0;  // bytes of applied entries after which a checkpoint is taken
-  uint64_t keep_entries = 0;        // kept in memory although a checkpoint covers them, for slow followers
-};
 
 // Sends messages to other replicas. The calls do not suspend, and messages may be lost.
 class Transport {
@@ -131,7 +124,7 @@ struct Beginning {
   LogIndex committed = {};
 };
 
-class Replica final : public std::enable_shared_from_this<Replica> {
+class Replica final : public ReplicaOwner, public std::enable_shared_from_this<Replica> {
  public:
   // Opens a replica from the state that the log recovered for its group. If `recovered` names a checkpoint,
   // `beginning.machine` must have its state. The replica asks for its first turn itself. Suspends.
@@ -142,7 +135,6 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   // Stops the replica while the node goes on: settles all waiting calls and ignores later messages. Its files and its
   // records in the log stay.
   void retire();
-  bool is_retired() const { return retired_; }
 
   // `time`: the sender's log time, which came with the message.
   void step(raft::Message message, LogTime time = {});
@@ -159,20 +151,11 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   }
   void wake_member(ReplicaId member) { send(raft_.wake_request(member), {}); }
 
-  // Proposes a batch. Settles `call` with kNotDone at once if this replica does not lead or has too much uncommitted;
-  // otherwise when the outcome is known.
-  void propose(Call& call);
-  // The same for a batch that only reads. A follower accepts it, too.
+  // Asks for the read index of a batch that only reads; `call` is settled later. A follower accepts it, too.
   void read(Call& call);
   // Settles the calls that wait here, reads with kNotDone and proposals with kUnknown. For a replica that does not lead
   // and cannot apply entries.
   void give_up_calls();
-  // Answers a read of keys at once from the applied state, so the reply is only a hint. Nothing: a key is not in
-  // memory, or is due to expire. Only if can_peek().
-  std::optional<std::string> peek(kv::Args args, uint8_t database);
-  bool can_peek() const { return leads() && !machine().is_busy(); }
-  // The keys that the applied entries after `index` have changed. See kv::RecentChanges.
-  kv::ChangeList changes_after(LogIndex index);
 
   // Offers a snapshot whose files are durable and loaded. It replaces the state if Raft accepts `message`.
   void snapshot_received(raft::Message message, std::shared_ptr<CheckpointStore::Keep> checkpoint,
@@ -188,38 +171,17 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   const kv::StateMachine& machine() const { return applier_.machine(); }
   Digests digests() const { return digest_marks_.with_current(machine()); }
   const LogClock& clock() const { return time_.clock(); }
-  const wal::Log& shared_log() const { return log_.log(); }
   const LogWriter& log_writer() const { return log_; }
   Checkpointer& checkpointer() { return checkpointer_; }
   const Checkpointer& checkpointer() const { return checkpointer_; }
-  // Starts to transfer leadership to the voter on node `to`; 0: to the most suitable voter (raft::Raft::transfer()).
-  // kUnavailable: this replica does not lead, or a transfer is under way. kInvalid: no such voter.
-  Result<void> hand_over(NodeId to = {});
-  // This follower takes its leader for dead, and drops its entries and heartbeats for a few election timeouts.
-  void ignore_leader();
-  // A transfer that fails has stopped writes for an election timeout, so the next one should not follow at once.
-  bool has_just_tried_transfer() const;
-  // True if this replica leads and has applied all entries of earlier leaders. Its machine then has the current state
-  // of the shard, except for changes that has_change_pending() reports.
-  bool leads() const;
-  // True if clients of this leader wait for entries that other replicas may have applied long ago.
-  bool is_behind() const;
-  // True if the log may have an entry that changes the shard's epoch and is not applied yet.
-  bool has_change_pending() const;
-  // Proposes a command of core/kv/internal.h without waiting for the outcome. The caller looks at the state machine
-  // later to see whether the command was applied.
-  void propose_internal(const std::vector<std::string>& words);
-  // Starts a change of the group's members (raft::Raft::propose_change()).
-  Result<void> change(const raft::Change& change);
-  bool has_proposals() const { return calls_.has_proposals(); }  // that are not settled
-  // True if the outcome of a proposal is known as soon as the backlog is applied. A snapshot would leave it unknown.
-  bool has_committed_proposals() const { return calls_.first_proposal(raft_.status().commit) != nullptr; }
-  // Suspends until every call that was proposed here is settled.
-  void wait_for_proposals() { calls_.wait_for_proposals(); }
-  // Suspends until the known leader changes. May also return without a change.
-  void wait_for_leader_change() { leader_changed_.wait(); }
+  Proposer& proposer() { return proposer_; }
+  const Proposer& proposer() const { return proposer_; }
+  ReadServer& reads() { return reads_; }
+  Leadership& leadership() { return leadership_; }
+  const Backlog& backlog() const { return backlog_; }
+  bool leads() const { return leadership_.leads(); }
   // The entry before which this replica is halted (replay_guard.h); null: none. Such a replica does not lead or read.
-  const FatalEntry* halt() const;
+  const FatalEntry* halt() const { return backlog_.halt(); }
   void review_halt();  // halt() has changed, or the guard allows the next entry
   uint64_t applied_entries() const { return applier_.entries(); }
 
@@ -240,53 +202,34 @@ class Replica final : public std::enable_shared_from_this<Replica> {
     std::shared_ptr<kv::StateMachine> machine;
   };
 
-  friend Recount;
   friend class ReplicaScheduler;
   friend class LogPin;
 
   Replica(const Shared& shared, ReplicaConfig config, const raft::Durable& durable, uint64_t checkpoint_id,
           kv::Checkpoint checkpoint, Beginning beginning);
 
-  // Asks for a turn.
-  void wake() {
+  void wake() override {  // ReplicaOwner
     if (!retired_) replica_scheduler_.wants_turn(*this);
   }
-  // Tells the observer that raft_ may have changed.
-  void raft_changed() {
+  void take_another_turn() override;
+  void entry_applied(const raft::Entry& entry) override;
+  std::shared_ptr<ReplicaOwner> hold() override { return shared_from_this(); }
+  void raft_changed() override {
     if (observer_ && !retired_) observer_->raft_changed(config_.raft.id.node(), config_.group, raft_);
     if (raft_observer_) raft_observer_->stepped();
   }
+
+  ReplicaPart part() { return {*this, env_, config_, storage_, raft_, applier_}; }
   // Does all pending work. Does not suspend.
   Result<void> turn();
-  void note_lag(Instant now);
-  void note_pressure();
-  bool has_room_for(const raft::Message& append) const;
   void arm_timer();
-  void refuse(Call& call, std::string_view why);
   Result<void> process();
   void handle(raft::Ready ready);
   void send(const raft::Message& message, LogTime time);
   void persist(raft::Ready& ready);
-  Result<void> apply_backlog();
-  // If these say that the replica must wait, it is woken later.
-  bool waits_for_flush();
-  bool may_begin(const raft::Entry& entry);
-  void note_applied(const raft::Entry& entry);
   void install(const raft::LogPosition& position);
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child);
-  void wait_in_entry();
-  void take_another_turn();
-  void serve_reads();
-  // Settles the call. False: it waits for keys from files, an entry that moves log time, the lane or another turn.
-  bool serve(Call& call, kv::Lane* lane = nullptr);
-  kv::ReadResult answer_reads(Call& call, kv::Lane* lane);
-  void answer_at_once(Call& call);
-  void read_in_lane(Call& call);
-  bool wait_for_lock(Call& call);
   void pass_fatal_entry();
-  void propose_time();
-  void propose_conversion(uint32_t cluster_version);
-  Result<raft::LogPosition> append_batch(std::string payload, bool is_staged);
   void note_leader();
 
   Env& env_;
@@ -296,7 +239,6 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   Transport& transport_;
   Host& host_;
   Observer* observer_;
-  ReplayGuard* guard_;
   ReplicaConfig config_;
   PendingCalls calls_;
   Applier applier_;
@@ -304,45 +246,22 @@ class Replica final : public std::enable_shared_from_this<Replica> {
   std::unique_ptr<RaftObserver> raft_observer_;  // may be null
   GroupTime time_;
   Checkpointer checkpointer_;
-  LookAhead look_ahead_;
+  Backlog backlog_;
+  Proposer proposer_{part(), time_, log_, calls_, backlog_};
+  ReadServer reads_{part(), time_, calls_, backlog_, proposer_, observer_};
+  Leadership leadership_{part()};
   DigestMarks digest_marks_;
-  std::function<void()> wake_if_alive_;  // for the loader, which may outlive the replica
-  std::deque<raft::Entry> backlog_;      // committed, and not applied yet
-  size_t backlog_bytes_ = 0;
-  WritePressure::Load load_;
-  LagMeter lag_;
-  Term ignored_term_;
-  Instant ignored_until_{INT64_MIN};
-  Term transfer_term_;  // in which hand_over() last began a transfer
-  Instant transfer_begun_;
   Epoch epoch_seen_;  // of the shard, and the version of the map, when host_ last heard of them
   uint64_t map_seen_ = 0;
-  fiber::Condition leader_changed_;
   struct Tick : fiber::Timer {
     explicit Tick(Replica& r) : Timer([](Timer& t) { static_cast<Tick&>(t).replica.wake(); }), replica(r) {}
     Replica& replica;
   } tick_;
 
-  LogIndex time_entry_;      // an entry that only moves log time, proposed and not applied yet; 0: none
-  LogIndex internal_entry_;  // the last entry of propose_internal() since this replica began to lead
-  ReplicaId leader_seen_;    // the leader that host_ was last told of
   std::vector<Staged> staged_;
-  Term recovered_term_;        // when the process started; for Probe::election_during_recovery
-  bool in_lane_ = false;       // the slow lane has a task of this replica, so no entry is applied here
-  uint64_t turn_ends_at_ = 0;  // the total of the machine's meter at which entries or reads wait for another turn
-  struct {
-    LogIndex index;
-    std::optional<Instant> at;
-  } next_slow_read_;                      // waits until that entry is applied, and for that time
-  Instant locked_reads_end_at_ = kNever;  // of the reads that wait for locks, the first gives up then
+  Term recovered_term_;  // when the process started; for Probe::election_during_recovery
   bool heard_leader_ = false;
-  bool retired_ = false;
-  // The state of this replica in ReplicaScheduler.
-  bool listed_for_turn_ = false;
-  bool listed_for_checkpoint_ = false;
-  bool listed_for_compaction_ = false;
-  bool listed_for_warming_ = false;
-  bool checkpoint_again_ = false;  // asked for while another checkpoint was being taken
+  ReplicaScheduler::Listed listed_;
 };
 
 // The shard map as it will be after the replica `meta` of the meta group has applied all entries in its log, including

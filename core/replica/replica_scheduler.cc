@@ -35,29 +35,29 @@ Replica& ReplicaScheduler::Queue::take() {
   return replica;
 }
 
-void ReplicaScheduler::wants_turn(Replica& replica) { turns_.add(replica, replica.listed_for_turn_); }
-void ReplicaScheduler::wants_compaction(Replica& replica) { compactions_.add(replica, replica.listed_for_compaction_); }
-void ReplicaScheduler::wants_warming(Replica& replica) { warmings_.add(replica, replica.listed_for_warming_); }
+void ReplicaScheduler::wants_turn(Replica& replica) { turns_.add(replica, replica.listed_.for_turn); }
+void ReplicaScheduler::wants_compaction(Replica& replica) { compactions_.add(replica, replica.listed_.for_compaction); }
+void ReplicaScheduler::wants_warming(Replica& replica) { warmings_.add(replica, replica.listed_.for_warming); }
 
 void ReplicaScheduler::wants_checkpoint(Replica& replica) {
   if (replica.checkpointer_.taking()) {
-    replica.checkpoint_again_ = true;
+    replica.listed_.for_next_checkpoint = true;
     return;
   }
-  checkpoints_.add(replica, replica.listed_for_checkpoint_);
+  checkpoints_.add(replica, replica.listed_.for_checkpoint);
 }
 
 void ReplicaScheduler::forget(Replica& replica) {
-  if (std::exchange(replica.listed_for_turn_, false)) std::erase(turns_.replicas, &replica);
-  if (std::exchange(replica.listed_for_checkpoint_, false)) std::erase(checkpoints_.replicas, &replica);
-  if (std::exchange(replica.listed_for_compaction_, false)) std::erase(compactions_.replicas, &replica);
-  if (std::exchange(replica.listed_for_warming_, false)) std::erase(warmings_.replicas, &replica);
+  if (std::exchange(replica.listed_.for_turn, false)) std::erase(turns_.replicas, &replica);
+  if (std::exchange(replica.listed_.for_checkpoint, false)) std::erase(checkpoints_.replicas, &replica);
+  if (std::exchange(replica.listed_.for_compaction, false)) std::erase(compactions_.replicas, &replica);
+  if (std::exchange(replica.listed_.for_warming, false)) std::erase(warmings_.replicas, &replica);
 }
 
 Result<void> ReplicaScheduler::run() {
   for (;;) {
     Replica& replica = turns_.take();
-    replica.listed_for_turn_ = false;
+    replica.listed_.for_turn = false;
     TRY(replica.turn());
     if (std::exchange(yields_, false)) env_.scheduler.yield();
   }
@@ -67,9 +67,9 @@ Result<void> ReplicaScheduler::run_checkpoints() {
   for (Alarm no_space;;) {
     // A shared_ptr, because the node may remove the replica meanwhile.
     const std::shared_ptr<Replica> replica = checkpoints_.take().shared_from_this();
-    replica->listed_for_checkpoint_ = false;
+    replica->listed_.for_checkpoint = false;
     auto taken = replica->checkpointer_.take(replica);
-    if (std::exchange(replica->checkpoint_again_, false) && !replica->retired_) wants_checkpoint(*replica);
+    if (std::exchange(replica->listed_.for_next_checkpoint, false) && !replica->retired_) wants_checkpoint(*replica);
     if (taken) continue;
     if (taken.error().code != ErrorCode::kNoSpace || no_space.raise(env_.clock.now()))
       env::log(env_.trace, env::Level::kWarn, "replica", "taking a checkpoint failed: {}", taken.error().message);
@@ -85,7 +85,7 @@ Result<void> ReplicaScheduler::run_checkpoints() {
 Result<void> ReplicaScheduler::run_compactions() {
   for (Alarm no_space;;) {
     std::shared_ptr<Replica> replica = compactions_.take().shared_from_this();
-    replica->listed_for_compaction_ = false;
+    replica->listed_.for_compaction = false;
     auto compacted = replica->checkpointer_.compact();
     if (compacted) continue;
     if (compacted.error().code != ErrorCode::kNoSpace || no_space.raise(env_.clock.now()))
@@ -103,13 +103,13 @@ Result<void> ReplicaScheduler::run_compactions() {
 void ReplicaScheduler::run_warming() {
   for (;;) {
     const std::shared_ptr<Replica> replica = warmings_.take().shared_from_this();
-    replica->listed_for_warming_ = false;
+    replica->listed_.for_warming = false;
     const std::shared_ptr<kv::StateMachine> machine = replica->applier_.shared_machine();
     storage::Pace pace(env_);
     auto warmed = kv::warm_up(machine->table(), pace, [&] {
       env_.scheduler.throw_if_cancelled();
       // Clients wait for the replay of the log, so that comes first.
-      if (replica->backlog_bytes_ > env_.tuning.turn_bytes) env_.clock.sleep_for(env_.scheduler, kWarmingPause);
+      if (replica->backlog_.bytes() > env_.tuning.turn_bytes) env_.clock.sleep_for(env_.scheduler, kWarmingPause);
       replica->storage_.tidy();
       return !replica->retired_ && replica->applier_.shared_machine() == machine;
     });

@@ -18,6 +18,15 @@ class Replica;
 
 class ReplicaScheduler {
  public:
+  // The queues that have a replica. The replica keeps this for the scheduler.
+  struct Listed {
+    bool for_turn = false;
+    bool for_checkpoint = false;
+    bool for_compaction = false;
+    bool for_warming = false;
+    bool for_next_checkpoint = false;  // asked for while another checkpoint was being taken
+  };
+
   explicit ReplicaScheduler(Env& env)
       : env_(env),
         turns_(env.scheduler),

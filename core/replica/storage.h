@@ -12,7 +12,7 @@
 #include "core/replica/activity.h"
 #include "core/replica/announcer.h"
 #include "core/replica/budgets.h"
-#include "core/replica/disk_watch.h"
+#include "core/replica/disk/disk_watch.h"
 #include "core/replica/flush_queue.h"
 #include "core/replica/loader.h"
 #include "core/replica/slow_lane.h"

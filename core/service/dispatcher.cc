@@ -82,7 +82,7 @@ NodeId Dispatcher::send(replica::Call& call, Place place, Instant deadline) {
   } else if (here && !call.writes && (leader == identity_.node || place == Place::kHere)) {
     here->read(call);
   } else if (here && leader == identity_.node) {
-    if (!liveness_.refuse(*here, call)) here->propose(call);
+    if (!liveness_.refuse(*here, call)) here->proposer().propose(call);
   } else if (leader == identity_.node || !forwarding_.send(leader, call, deadline)) {
     call.settle(Outcome::kNotDone, "the leader cannot be reached");
   }
@@ -104,7 +104,7 @@ void Dispatcher::attempt(replica::Call& call, Place place, Instant deadline) {
   const NodeId asked = send(call, place, deadline);
   if (!asked) {
     // hold() keeps the replica in existence while this fiber waits.
-    if (const auto held = replicas_.hold(call.group)) (void)wait_for([&] { held->wait_for_leader_change(); });
+    if (const auto held = replicas_.hold(call.group)) (void)wait_for([&] { held->leadership().wait_for_change(); });
     return;
   }
   if (!wait_for([&] { call.wait(); })) call.settle(outcome_without_answer(call), kNoAnswer);

@@ -28,7 +28,7 @@
 #include "core/cluster/config.h"
 #include "core/cluster/identity.h"
 #include "core/kv/command.h"
-#include "core/replica/disk_reserve.h"
+#include "core/replica/disk/disk_reserve.h"
 #include "core/replica/replica_table.h"
 #include "core/replica/storage.h"
 #include "core/service/buffers.h"

@@ -130,7 +130,7 @@ void Reconciler::add_news(replica::Replica& replica, const shard::Shard& shard, 
   }
   // The shard is beyond the operation's epoch and the step was not made, so it never will be.
   if (operation && report->epoch > operation->epoch && !shard::is_joint(report->configuration) &&
-      !replica.has_change_pending())
+      !replica.proposer().has_change_pending())
     return say(shard::AbandonOperation{operation->id, operation->step, std::move(*report)});
   if (worth_telling(*report, shard, told)) say(std::move(*report));
 }

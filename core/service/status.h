@@ -9,7 +9,7 @@
 //   map_version            version of this node's shard map
 //   founders               only while not ready; of each: node, address, heard (false: not reached yet)
 //   full                   only when ready: memory is full (memory.h)
-//   disk_full, disk_slow   only when ready; see memory.h and core/replica/sync_watch.h
+//   disk_full, disk_slow   only when ready; see memory.h and core/replica/disk/sync_watch.h
 //   slow_sync_ms           only when ready: the longest sync since the disk became slow; 0: it is not slow
 //   disk_free_bytes        only when ready; null: unknown
 //   sick                   only when ready: the names of the sick_states() that hold (observe/readings.h)

@@ -26,7 +26,7 @@ void HandOver::leave_starved_leaders() {
       if (liveness_.is_heard(voter.node())) heard.push_back(liveness_.symptoms_of(voter.node()));
     if (!can_replace(liveness_.symptoms_of(status.leader.node()), heard, voters.size())) continue;
     const Instant at = leave_at_[group] = before.contains(group) ? before.at(group) : now + config_.election_timeout;
-    if (now >= at) replica->ignore_leader();
+    if (now >= at) replica->leadership().ignore_leader();
   }
 }
 
@@ -55,7 +55,7 @@ bool HandOver::is_less_sick(ReplicaId voter) const {
 // 0: there is none.
 ReplicaId HandOver::transferee(const replica::Replica& replica) const {
   const raft::Raft& raft = replica.raft();
-  const std::pair own(sickness_.own().severity(), sickness_.own().lagging && replica.is_behind());
+  const std::pair own(sickness_.own().severity(), sickness_.own().lagging && replica.backlog().is_behind());
   const auto unfitness = [this](ReplicaId voter) {
     const Symptoms symptoms = liveness_.symptoms_of(voter.node());
     return std::pair(symptoms.severity(), symptoms.lagging);
@@ -77,7 +77,7 @@ void HandOver::transfer(replica::Replica& replica) {
   const Instant now = env_.clock.now();
   Instant& retry_at = retry_at_.try_emplace(replica.group(), now).first->second;
   const bool still_serves = !sickness_.own().is_disabled();
-  if ((now < retry_at && still_serves) || !replica.hand_over(to.node())) return;
+  if ((now < retry_at && still_serves) || !replica.leadership().hand_over(to.node())) return;
   retry_at = now + kRetryTimeouts * config_.election_timeout;
   env::log(env_.trace, env::Level::kNotice, "health", "this node is {}, so it hands group {} over to n{}",
            sickness_.own().severity() > 0 ? "sick" : "behind", replica.group().value, to.node().value);

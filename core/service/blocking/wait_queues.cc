@@ -55,7 +55,7 @@ void WaitQueues::take(NodeId from, const WaitRequest& request) {
   serve_due_queues();
   // If the keys could not be counted yet, the waiter gets no answer and asks again.
   const auto found = tickets_.find(id);
-  if (found == tickets_.end() || found->second.turn_in || !replicas_.find(request.group)->can_peek()) return;
+  if (found == tickets_.end() || found->second.turn_in || !replicas_.find(request.group)->reads().can_peek()) return;
   found->second.is_blocked = true;
   tell(found->second);
 }
@@ -152,7 +152,7 @@ void WaitQueues::serve_due_queues() {
       replica::Replica* replica = replicas_.find(queue->first.group);
       if (queue->second.by_arrival.empty()) {
         queues_.erase(queue);
-      } else if (replica != nullptr && replica->can_peek()) {
+      } else if (replica != nullptr && replica->reads().can_peek()) {
         queue->second.is_due = false;
         if (!serve(queue, *replica) && !std::exchange(queue->second.is_due, true)) later.push_back(queue);
       } else {
@@ -171,7 +171,8 @@ bool WaitQueues::prefers_other_key(const Ticket& ticket, Queues::iterator queue,
     const auto& [name, state] = *earlier;
     if (state.promised != 0) return true;
     if (!state.is_due || ticket.turn > state.changed_at) return false;
-    const std::optional<std::string> reply = replica.peek(counting_read(name.source, name.awaited), name.database);
+    const std::optional<std::string> reply =
+        replica.reads().peek(counting_read(name.source, name.awaited), name.database);
     return reply && !reply->starts_with('-') && counted_elements(reply) != 0;
   });
 }
@@ -183,7 +184,8 @@ bool WaitQueues::prefers_other_key(const Ticket& ticket, Queues::iterator queue,
 // an earlier one of another node has its turn. A new waiter that finds elements beyond those takes them at once.
 bool WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
   const QueueName& name = queue->first;
-  const std::optional<std::string> reply = replica.peek(counting_read(name.source, name.awaited), name.database);
+  const std::optional<std::string> reply =
+      replica.reads().peek(counting_read(name.source, name.awaited), name.database);
   const bool is_error = reply && reply->starts_with('-');
   const uint64_t elements = is_error ? UINT64_MAX : counted_elements(reply);
   uint64_t set_aside = 0;

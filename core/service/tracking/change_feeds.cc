@@ -56,11 +56,11 @@ void ChangeFeeds::follow_replicas() {
   for (const auto& [group, replica] : replicas_.all()) {
     // No poll has reached the child of a split yet.
     if (has_no_lag() && !replica->machine().shard().slots.empty() && !feeds_[group].reported)
-      take(feeds_[group], replica->changes_after(LogIndex(INT64_MAX)));
+      take(feeds_[group], replica->reads().changes_after(LogIndex(INT64_MAX)));
     const auto feed = feeds_.find(group);
     if (feed == feeds_.end() || !feed->second.reported || replica->machine().applied() <= *feed->second.reported)
       continue;
-    take(feed->second, replica->changes_after(*feed->second.reported));
+    take(feed->second, replica->reads().changes_after(*feed->second.reported));
   }
 }
 

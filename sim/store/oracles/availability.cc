@@ -216,7 +216,7 @@ class KvAvailability final : public RunPart {
     if (!server || !server->peers.sickness.own().is_disabled() || world_.machine(machine).options().disk_blocks)
       return false;
     return std::ranges::any_of(replicas_of(machine), [](const auto& replica) {
-      return replica->raft().status().role != raft::Role::kLeader && replica->has_proposals();
+      return replica->raft().status().role != raft::Role::kLeader && replica->proposer().has_proposals();
     });
   }
 
@@ -235,8 +235,8 @@ class KvAvailability final : public RunPart {
       auto& [term, excused_until] = episode_.leading[group];
       if (std::exchange(term, raft.status().term) != raft.status().term || raft.status().transfer.to)
         excused_until = world_.now() + kPauseTimeouts * election_timeout_;
-      if (raft.status().role != raft::Role::kLeader || !replica->is_behind() || !server->peers.sickness.own().lagging ||
-          world_.machine(machine).cpu().held_until() > world_.now() ||
+      if (raft.status().role != raft::Role::kLeader || !replica->backlog().is_behind() ||
+          !server->peers.sickness.own().lagging || world_.machine(machine).cpu().held_until() > world_.now() ||
           std::ranges::none_of(raft.memberships().now().voters, is_fit))
         excused_until = std::max(excused_until, world_.now());
       if (world_.now() > excused_until + election_timeout_)

@@ -94,7 +94,7 @@ class Fairness final : public RunPart {
     batch.costly_in = {};
     for (const auto& [group, replica] : node.replicas.all()) {
       if (!is_at_work(*replica, batch) || replica->raft().status().role != raft::Role::kLeader ||
-          !replica->has_proposals())
+          !replica->proposer().has_proposals())
         continue;
       if (!batch.first_work) batch.first_work = replica->machine().work();
       if (replica->machine().work() - *batch.first_work > cluster_.tuning().entry_work) batch.costly_in = group;

@@ -26,7 +26,7 @@ raft::Entry entry_at(uint64_t index, uint64_t term, int64_t log_time_ms, int64_t
 // replica runs.
 int64_t stamp_now(Env& env, Replica& replica) {
   Set set(env, "k", "v");
-  replica.propose(set.call);
+  replica.proposer().propose(set.call);
   CHECK(set.call.outcome == Outcome::kPending);
   const raft::Raft& raft = replica.raft();
   return kv::BatchReader::open(*raft.log().at(raft.log().last()).payload)->header().log_time_ms;

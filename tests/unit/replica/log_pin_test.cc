@@ -55,7 +55,7 @@ struct Reactor {
   Result<void> put(Replica& replica, std::string key, Epoch epoch) {
     Set set(env, std::move(key), std::string(100, 'v'));
     set.call.epoch = epoch;
-    replica.propose(set.call);
+    replica.proposer().propose(set.call);
     set.call.wait();
     return set.call.outcome == Outcome::kDone ? Result<void>() : fail(ErrorCode::kUnavailable, set.call.reason);
   }
@@ -80,11 +80,11 @@ Result<void> with_reactor(Env& env, F&& fn) {
 // Writes fifty keys to the parent, then splits it.
 Result<void> split(Reactor& reactor, Replica& parent) {
   for (int i = 0; i < 50; ++i) TRY(reactor.put(parent, fmt::format("k{}", i), Epoch(1)));
-  parent.propose_internal(kv::split_command({.epoch = parent.machine().shard().epoch,
-                                             .at = kAt,
-                                             .child = kChild,
-                                             .operation = shard::OperationId(1),
-                                             .configuration = raft::encode({.voters = {ReplicaId(1)}})}));
+  parent.proposer().propose_internal(kv::split_command({.epoch = parent.machine().shard().epoch,
+                                                        .at = kAt,
+                                                        .child = kChild,
+                                                        .operation = shard::OperationId(1),
+                                                        .configuration = raft::encode({.voters = {ReplicaId(1)}})}));
   reactor.sleep();
   CHECK(reactor.host.all.size() == 1);
   return {};

@@ -50,7 +50,7 @@ bool Durability::is_log_damaged(uint64_t from_segment) const {
 Violation Durability::started(const replica::Replica& replica) {
   if (!log_) {
     log_.emplace(tree_);
-    first_written_ = replica.shared_log().segments().back().number;
+    first_written_ = replica.log_writer().log().segments().back().number;
     if (!node_.ready)
       for (const auto& [id, group] : log_->groups()) unopened_.insert(id);
     if (auto wrong = check_needs()) return wrong;
@@ -78,7 +78,7 @@ Violation Durability::check_entries(const replica::Replica& replica, bool is_rec
 
 Violation Durability::check_vote(const replica::Replica& replica) const {
   const raft::HardState vote = replica.raft().status().hard_durable;
-  if (!vote.term || replica.shared_log().failed()) return {};
+  if (!vote.term || replica.log_writer().log().failed()) return {};
   const std::string claim =
       fmt::format("counts its term {} and vote in group {} as stored", vote.term, replica.group());
   const DurableLog::Group* group = log_->find(replica.group());
@@ -103,7 +103,7 @@ Violation Durability::check_anchors(const std::string& claim,
 
 Violation Durability::check_log() const {
   if (!knows_log() || node_.replicas.all().empty()) return {};
-  const wal::Log& log = node_.replicas.all().begin()->second->shared_log();
+  const wal::Log& log = node_.replicas.all().begin()->second->log_writer().log();
   if (log.failed()) return {};
   if (log.durable_sequence() > log_->sequence())
     return fmt::format("counts {} frames as synced, but {} are", log.durable_sequence(), log_->sequence());

@@ -41,13 +41,13 @@ class Recount {
       if (const raft::Entry& entry = log.at(index); entry.term == status.term && entry.kind == raft::EntryKind::kData)
         uncommitted += entry.payload_bytes();
     compare("uncommitted bytes", status.uncommitted_bytes, uncommitted);
-    for (const raft::Entry& entry : replica.backlog_) backlog += entry.payload_bytes();
-    compare("bytes of entries that are not applied", replica.backlog_bytes_, backlog);
-    for (const auto& wanted : replica.look_ahead_.wanted_) {
+    for (const raft::Entry& entry : replica.backlog().entries_) backlog += entry.payload_bytes();
+    compare("bytes of entries that are not applied", replica.backlog().bytes(), backlog);
+    for (const auto& wanted : replica.backlog().look_ahead_.wanted_) {
       bound("keys pinned ahead before another entry", pinned, tuning_.look_ahead_keys - 1);
       pinned += wanted.demand->pinned_keys();
     }
-    compare("keys pinned ahead", replica.look_ahead_.pinned_keys_, pinned);
+    compare("keys pinned ahead", replica.backlog().look_ahead_.pinned_keys_, pinned);
     if (log.base().index <= replica.machine().applied()) count_applied_entries(replica);  // else a snapshot comes next
     count_sessions(replica.machine().sessions());
     count_scripts(replica.machine().scripts());

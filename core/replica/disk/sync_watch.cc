@@ -1,4 +1,4 @@
-#include "core/replica/sync_watch.h"
+#include "core/replica/disk/sync_watch.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "core/replica/disk_watch.h"
+#include "core/replica/disk/disk_watch.h"
 
 namespace mneme::replica {
 

@@ -1,18 +1,9 @@
-// How a replica answers a batch of reads whose read index it has applied.
-//
-// The requests are answered in order, each transaction in one step. If one must wait for files, those before it keep
-// their replies, and the rest see a later state. That is as linearizable as if the client had sent them one by one.
-// The same holds if the turn ends between two of them, or if one is slow: it then runs in the slow lane, and no entry
-// is applied meanwhile. These entries, and a pause, come before the next slow read.
-//
-// A unit that meets a lock waits for a heartbeat interval at most, and then is refused.
-//
-// A batch of several clients never waits: the replica defers what it cannot answer at once (Call::answers_at_once).
+#include "core/replica/read_server.h"
+
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/kv/table/demand.h"
-#include "core/replica/replica.h"
 #include "core/replica/unit_budget.h"
 
 namespace mneme::replica {
@@ -37,7 +28,7 @@ Read read_one(kv::StateReader& reader, Request& request, size_t position, uint64
 }  // namespace
 
 // Answers as many requests as it can, or in a lane those of one unit, and returns why it has stopped.
-Read Replica::answer_reads(Call& call, kv::Lane* lane) {
+Read ReadServer::answer_reads(Call& call, kv::Lane* lane) {
   Call::Reads& reads = call.reads;
   kv::Meter& meter = applier_.machine().table().meter;
   const kv::Meter::Terms terms{storage_.read_budget, env_.tuning.slow_work, lane, env_.tuning.turn_work};
@@ -81,7 +72,7 @@ Read Replica::answer_reads(Call& call, kv::Lane* lane) {
   return has_tried_enough ? Read::kTooSlow : stop;
 }
 
-void Replica::answer_at_once(Call& call) {
+void ReadServer::answer_at_once(Call& call) {
   kv::Meter& meter = applier_.machine().table().meter;
   ReplyMemory& memory = applier_.reply_memory();
   const kv::Meter::Terms terms{storage_.read_budget, std::min(env_.tuning.turn_work, env_.tuning.slow_work)};
@@ -106,13 +97,13 @@ void Replica::answer_at_once(Call& call) {
     memory.keep(request, std::exchange(reply_bytes, reply_bytes + request.text.size()));
     storage_.announcer.lookups += reader.take_lookups();
     if (observer_)
-      observer_->read_served(id().node(), config_.group, call.origin, call.rules(), machine().applied(), position,
-                             position + 1);
+      observer_->read_served(config_.raft.id.node(), config_.group, call.origin, call.rules(), machine().applied(),
+                             position, position + 1);
   }
   call.settle(Outcome::kDone);
 }
 
-std::optional<std::string> Replica::peek(kv::Args args, uint8_t database) {
+std::optional<std::string> ReadServer::peek(kv::Args args, uint8_t database) {
   std::shared_ptr<kv::Demand> demand;
   std::string reply;
   kv::StateReader reader(applier_.machine(), {.now_ms = time_.now(), .heeds_locks = false});
@@ -121,7 +112,7 @@ std::optional<std::string> Replica::peek(kv::Args args, uint8_t database) {
   return read == Read::kDone ? std::optional(std::move(reply)) : std::nullopt;
 }
 
-void Replica::serve_reads() {
+void ReadServer::serve_reads() {
   const kv::Meter& meter = machine().table().meter;
   turn_ends_at_ = meter.total() + env_.tuning.turn_work;
   bool has_left_work = false;
@@ -133,15 +124,15 @@ void Replica::serve_reads() {
   });
   if (!has_left_work) return;
   calls_.rotate_reads();
-  take_another_turn();
+  owner_.take_another_turn();
 }
 
-void Replica::read_in_lane(Call& call) {
+void ReadServer::read_in_lane(Call& call) {
   if (machine().applied() < next_slow_read_.index || next_slow_read_.at) return;
-  if (std::exchange(in_lane_, true)) return;  // the turn after that task comes here again
+  if (backlog_.is_in_lane()) return;  // the turn after that task comes here again
   call.reads.in_lane = std::make_shared<Call*>(&call);
   const std::weak_ptr<Call*> waiting = call.reads.in_lane;
-  storage_.slow_lane.add({
+  backlog_.run_in_lane({
       .machine = applier_.shared_machine(),
       .is_wanted = [this, waiting, begun = &machine()] { return !waiting.expired() && &machine() == begun; },
       .run = [this, &call](kv::Lane& lane) -> Result<void> {
@@ -150,7 +141,7 @@ void Replica::read_in_lane(Call& call) {
         const Instant begun = env_.clock.now();
         const fiber::Finally end(env_.scheduler, [&] {
           const Instant now = env_.clock.now();
-          lag_ = {};  // any other leader would have kept its entries waiting, too
+          backlog_.lag = {};  // any other leader would have kept its entries waiting, too
           next_slow_read_ = {raft_.status().commit, now + pause_after(now - begun, config_.raft.election_timeout)};
         });
         const uint64_t work_before = machine().table().work();
@@ -159,31 +150,14 @@ void Replica::read_in_lane(Call& call) {
         return {};
       },
       .ended =
-          [self = shared_from_this(), waiting] {
+          [waiting] {
             if (const auto still = waiting.lock()) (*still)->reads.in_lane = nullptr;
-            self->in_lane_ = false;
-            self->wake();
           },
   });
 }
 
-// A collection that is never written would otherwise stay flat, and be loaded whole again and again.
-void Replica::propose_conversion(uint32_t cluster_version) {
-  kv::Table& table = applier_.machine().table();
-  const kv::Miss flat = *std::exchange(table.loaded_flat, std::nullopt);
-  const kv::Generation generation =
-      generation_of(table.contents.keys.record_of(kv::HashedKey(flat.key, flat.space, table.slot_rules)));
-  if (!rules_of(cluster_version).paged_values || generation == kv::Generation() || generation.is_paged() ||
-      storage_.is_short_of_space)
-    return;
-  kv::BatchBuilder batch({.cluster_version = cluster_version, .epoch = machine().shard().epoch});
-  batch.add({.database = table.contents.keys.spaces.database_of(flat.space)},
-            std::array<std::string_view, 2>{"mneme.convert", flat.key});
-  if (append_batch(std::move(batch).finish(), /*is_staged=*/false)) wake();
-}
-
 // Like serve().
-bool Replica::wait_for_lock(Call& call) {
+bool ReadServer::wait_for_lock(Call& call) {
   Call::Reads& reads = call.reads;
   const Instant now = env_.clock.now();
   env_.trace.reached(Probe::read_met_lock);
@@ -207,7 +181,7 @@ bool Replica::wait_for_lock(Call& call) {
   return true;
 }
 
-bool Replica::serve(Call& call, kv::Lane* lane) {
+bool ReadServer::serve(Call& call, kv::Lane* lane) {
   Call::Reads& reads = call.reads;
   if (reads.is_slow) {
     read_in_lane(call);
@@ -228,14 +202,14 @@ bool Replica::serve(Call& call, kv::Lane* lane) {
     answer_at_once(call);
     return true;
   }
-  if (reads.awaits_time && time_entry_) return false;
+  if (reads.awaits_time && proposer_.has_time_entry()) return false;
   const size_t first = reads.answered;
   const Read stop = answer_reads(call, lane);
   if (observer_ && reads.answered > first)
-    observer_->read_served(id().node(), config_.group, call.origin, call.rules(), machine().applied(), first,
+    observer_->read_served(config_.raft.id.node(), config_.group, call.origin, call.rules(), machine().applied(), first,
                            reads.answered);
   if (stop == Read::kDone) {
-    if (machine().table().loaded_flat) propose_conversion(call.cluster_version);
+    if (machine().table().loaded_flat) proposer_.propose_conversion(call.cluster_version);
     const bool is_answered = reads.answered == call.requests.size();
     if (is_answered) call.settle(Outcome::kDone);
     return is_answered;
@@ -246,7 +220,7 @@ bool Replica::serve(Call& call, kv::Lane* lane) {
     reads.is_slow = true;
     return serve(call);
   }
-  if (reads.demand) storage_.loader.load(reads.demand, applier_.shared_machine(), wake_if_alive_);
+  if (reads.demand) storage_.loader.load(reads.demand, applier_.shared_machine(), owner_.wake_if_alive());
   reads.awaits_time = stop == Read::kExpiryDue;
   if (stop == Read::kWaiting) {
     env_.trace.reached(Probe::read_waited_for_files);
@@ -254,16 +228,24 @@ bool Replica::serve(Call& call, kv::Lane* lane) {
   }
   if (raft_.status().role == raft::Role::kLeader) {
     env_.trace.reached(Probe::expiry_committed_for_read);
-    if (!time_entry_) propose_time();
-    if (time_entry_) return false;
+    proposer_.propose_time();
+    if (proposer_.has_time_entry()) return false;
   }
   call.settle(Outcome::kNotDone, "only the leader can expire keys");
   return true;
 }
 
-kv::ChangeList Replica::changes_after(LogIndex index) {
+kv::ChangeList ReadServer::changes_after(LogIndex index) {
   kv::Table& table = applier_.machine().table();
   return table.recent_changes.after(index, table.clock);
+}
+
+void ReadServer::stop_leading() {
+  calls_.serve_reads(machine().applied(), [](Call& call) {
+    if (!call.reads.awaits_time) return false;
+    call.settle(Outcome::kNotDone, "leadership was lost");
+    return true;
+  });
 }
 
 }  // namespace mneme::replica

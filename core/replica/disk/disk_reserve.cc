@@ -1,4 +1,4 @@
-#include "core/replica/disk_reserve.h"
+#include "core/replica/disk/disk_reserve.h"
 
 #include <algorithm>
 

@@ -1,0 +1,67 @@
+// Answers the batches of reads whose read index the replica has applied. No function suspends.
+//
+// The requests are answered in order, each transaction in one step. If one must wait for files, those before it keep
+// their replies, and the rest see a later state. That is as linearizable as if the client had sent them one by one.
+// The same holds if the turn ends between two of them, or if one is slow: it then runs in the slow lane, and no entry
+// is applied meanwhile. These entries, and a pause, come before the next slow read.
+//
+// A unit that meets a lock waits for a heartbeat interval at most, and then is refused.
+//
+// A batch of several clients never waits: the replica defers what it cannot answer at once (Call::answers_at_once).
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "core/kv/machine/state_reader.h"
+#include "core/replica/proposer.h"
+
+namespace mneme::replica {
+
+class ReadServer : private ReplicaPart {
+ public:
+  // `observer` may be null.
+  ReadServer(const ReplicaPart& shared, GroupTime& time, PendingCalls& calls, Backlog& backlog, Proposer& proposer,
+             Observer* observer)
+      : ReplicaPart(shared), time_(time), calls_(calls), backlog_(backlog), proposer_(proposer), observer_(observer) {}
+
+  void begin_turn(Instant now) {
+    if (locked_reads_end_at_ <= now) locked_reads_end_at_ = now + config_.raft.heartbeat_interval;  // if it is busy
+    if (next_slow_read_.at <= now) next_slow_read_.at.reset();
+  }
+  // Answers what it can in this turn. The machine is not busy.
+  void serve_reads();
+  // Refuses the reads that wait for log time to move, so that they go to the new leader.
+  void stop_leading();
+  bool waits_for_lock() const { return locked_reads_end_at_ != kNever; }
+  Instant next_deadline() const { return std::min(next_slow_read_.at.value_or(kNever), locked_reads_end_at_); }
+
+  // Answers a read of keys at once from the applied state, so the reply is only a hint. Nothing: a key is not in
+  // memory, or is due to expire. Only if can_peek().
+  std::optional<std::string> peek(kv::Args args, uint8_t database);
+  bool can_peek() const { return leads() && !machine().is_busy(); }
+  // The keys that the applied entries after `index` have changed. See kv::RecentChanges.
+  kv::ChangeList changes_after(LogIndex index);
+
+ private:
+  // Settles the call. False: it waits for keys from files, an entry that moves log time, the lane or another turn.
+  bool serve(Call& call, kv::Lane* lane = nullptr);
+  kv::ReadResult answer_reads(Call& call, kv::Lane* lane);
+  void answer_at_once(Call& call);
+  void read_in_lane(Call& call);
+  bool wait_for_lock(Call& call);
+
+  GroupTime& time_;
+  PendingCalls& calls_;
+  Backlog& backlog_;
+  Proposer& proposer_;
+  Observer* observer_;
+  uint64_t turn_ends_at_ = 0;  // the total of the machine's meter at which reads wait for another turn
+  struct {
+    LogIndex index;
+    std::optional<Instant> at;
+  } next_slow_read_;                      // waits until that entry is applied, and for that time
+  Instant locked_reads_end_at_ = kNever;  // of the reads that wait for locks, the first gives up then
+};
+
+}  // namespace mneme::replica
