@@ -19,6 +19,7 @@ import time
 
 import costly_commands
 import harness
+from admin_port import add_admin_ports
 from harness import CLUSTER_VERSION, FIRST_SHARD, Cluster, require, wait_until
 
 MEMORY = "230mb"
@@ -87,39 +88,29 @@ class Prober(threading.Thread):
             self.problem = f"/livez of node {self.node.id} -> {status!r}"
 
 
-class CappedNodes:
+class CappedNodes(Cluster):
     """`share`: as in costly_commands.build(). `stall_limit`: as in Prober."""
 
     def __init__(self, binary, count=1, share=1.0, stall_limit=10, version=CLUSTER_VERSION, shards=1, flags=()):
-        self.directory = harness.temporary_directory()
         self.share, self.stall_limit, self.version = share, stall_limit, version
         flags = [*FLAGS, "--cluster-version", str(version), *flags]
-        self.cluster = Cluster(binary, self.directory, count, shards, flags,
-                               wrapper=lambda _: ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"])
-        self.nodes = self.cluster.nodes
-        for node, port in zip(self.nodes, harness.free_ports(count)):
-            node.admin = port
-            node.command += ["--admin", f"127.0.0.1:{port}"]
+        super().__init__(binary, count=count, shards=shards, flags=flags,
+                         wrapper=lambda _: ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"])
+        add_admin_ports(self.nodes)
         self.names = ()  # of the data that was loaded last
         self.is_unchanged = False  # the nodes run, and have that data
         self.fingerprints = {}  # of unchanged data, by its names
         self.present = None  # the fingerprint after the last request
 
     def start(self):
-        for node in self.nodes:
-            node.start()
-        for node in self.nodes:
-            node.wait_ready(PATIENCE)
-        self.cluster.wait_for_version(self.version)
+        return super().start(self.version, PATIENCE)
 
     def kill(self):
         self.is_unchanged = False
-        for node in self.nodes:
-            if node.alive():
-                node.kill()
+        super().kill()
 
     def connect(self):
-        return self.cluster.leader(PATIENCE).connect(5 * PATIENCE)
+        return self.leader(PATIENCE).connect(5 * PATIENCE)
 
     def load(self, names):
         """Gives the nodes this data and nothing else. Keeps a copy of their directories for the next time."""
@@ -171,10 +162,6 @@ class CappedNodes:
             for at in range(0, len(keys), 1000):
                 connection.ask_all([["MEMORY", "USAGE", key] for key in keys[at:at + 1000]])
         connection.close()
-
-    def require_alive(self):
-        for node in self.nodes:
-            require(node.alive(), f"node {node.id} ended with {node.process.poll()}: {node.output()[-300:].strip()}")
 
     def applied(self):
         """Waits until the replicas agree, and returns their index."""

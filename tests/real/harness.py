@@ -6,6 +6,8 @@
 
     harness.main(test, 60)
 
+`Cluster(binary).start()` returns three nodes that serve. The benchmarks use the same classes (tests/bench/common.py).
+
 All processes listen only on loopback, and every wait has a time limit. At its end a test kills the processes that it
 has started and removes its temporary directories.
 """
@@ -23,6 +25,7 @@ import time
 
 SKIPPED = 77  # ctest: SKIP_RETURN_CODE
 SECONDS_FOR_LOAD = 300  # added to the time limit of a whole test, because other tests share the machine
+LOOPBACK = "127.0.0.1"
 FIRST_SHARD = 2  # group 1 holds the shard map
 CLUSTER_VERSION = 5  # kClusterVersion of core/cluster/config.h
 
@@ -48,20 +51,28 @@ def require(condition, sentence):
         raise Failed(sentence)
 
 
+def mark():
+    """Returns a value for clean_up(), which then spares all that exists now."""
+    return len(_processes), len(_directories), len(_reservations)
+
+
 @atexit.register
-def clean_up():
+def clean_up(since=(0, 0, 0)):
     if os.getpid() != _clean_up_from:
         return
-    for process in _processes:
+    processes, directories, reservations = since
+    for process in _processes[processes:]:
         if process.poll() is None:
             process.kill()
             process.wait()
-    for path in _directories:
+    for path in _directories[directories:]:
         shutil.rmtree(path, ignore_errors=True)
+    for reservation in _reservations[reservations:]:
+        reservation.close()
 
 
-def temporary_directory():
-    path = tempfile.mkdtemp(prefix="mneme-real-")
+def temporary_directory(prefix="mneme-real-", parent=None):
+    path = tempfile.mkdtemp(prefix=prefix, dir=parent)
     _directories.append(path)
     return path
 
@@ -80,7 +91,7 @@ def free_ports(count):
     return [reservation.getsockname()[1] for reservation in sockets]
 
 
-def wait_until(condition, seconds, what):
+def wait_until(condition, seconds, what, interval=0.01):
     """Polls condition() until it returns a true value, and returns that. Fails after this many seconds."""
     end = time.monotonic() + seconds
     while True:
@@ -88,7 +99,7 @@ def wait_until(condition, seconds, what):
         if answer:
             return answer
         require(time.monotonic() < end, f"after {seconds} s this is not true yet: {what}")
-        time.sleep(0.01)
+        time.sleep(interval)
 
 
 def surroundings(changes):
@@ -96,11 +107,11 @@ def surroundings(changes):
     return {name: value for name, value in {**os.environ, **changes}.items() if value is not None}
 
 
-def start(command, log, environment={}):
+def start(command, log, environment={}, **options):
     """Starts a process whose output goes to the file `log`."""
     with open(log, "ab") as out:
         process = subprocess.Popen(
-            command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=surroundings(environment)
+            command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=surroundings(environment), **options
         )
     return adopt(process)
 
@@ -109,6 +120,14 @@ def adopt(process):
     """Registers a process, which is then killed at the end of the test."""
     _processes.append(process)
     return process
+
+
+def terminate_all(processes, seconds):
+    """Sends SIGTERM to all processes at once, and waits for their end."""
+    for process in processes:
+        process.terminate()
+    for process in processes:
+        process.wait(seconds)
 
 
 def as_json(text):
@@ -131,9 +150,9 @@ def require_intact(binary, data):
     return done.stdout
 
 
-def listens(port):
+def listens(port, ip=LOOPBACK):
     try:
-        socket.create_connection(("127.0.0.1", port), timeout=1).close()
+        socket.create_connection((ip, port), timeout=1).close()
         return True
     except OSError:
         return False
@@ -253,35 +272,62 @@ def bulk(raw):
 
 
 class Node:
-    """One mneme process with its data directory."""
+    """One mneme process with its data directory. A test may change `command` and `environment` before each start.
 
-    def __init__(self, binary, directory, id=1, port=None, cluster=None, join=None, flags=(), wrapper=()):
+    `cluster`, `join`: the values of these flags. `wrapper`: a command that runs the node. With `listen`, the node gets
+    --listen even in a cluster, and gets --id and --cluster only if the cluster has other members.
+    """
+
+    def __init__(self, binary, directory, id=1, port=None, cluster=None, join=None, flags=(), wrapper=(), ip=LOOPBACK,
+                 listen=False, environment=()):
         self.id = id
+        self.ip = ip
         self.port = port or free_ports(1)[0]
         self.data = os.path.join(directory, f"n{id}")
         self.log = os.path.join(directory, f"n{id}.log")
         self.wrapper = list(wrapper)
         self.command = [binary, "node", "--data", self.data]
-        self.command += ["--join", join] if join else ["--id", str(id)]
-        self.command += ["--cluster", cluster] if cluster else ["--listen", f"127.0.0.1:{self.port}"]
+        if join:
+            self.command += ["--join", join]
+        elif not listen or "," in (cluster or ""):
+            self.command += ["--id", str(id), *(["--cluster", cluster] if cluster else [])]
+        if listen or not cluster:
+            self.command += ["--listen", self.address]
         self.command += list(flags)
-        self.environment = {}  # environment variables to change; see surroundings()
+        self.environment = dict(environment)  # environment variables to change; see surroundings()
         self.process = None
+
+    @property
+    def address(self):
+        return f"{self.ip}:{self.port}"
+
+    @property
+    def pid(self):
+        return self.process.pid
 
     def start(self):
         self.process = start(self.wrapper + self.command, self.log, self.environment)
 
-    def started(self, seconds=20):
+    def started(self, seconds=20, connect=None):
         """Starts the node and waits until it serves commands."""
         self.start()
-        self.wait_ready(seconds)
+        self.wait_ready(seconds, connect)
         return self
 
-    def wait_ready(self, seconds=20):
+    def listening(self, seconds=20):
+        """Starts the node and waits only until it accepts connections."""
+        self.start()
+        wait_until(lambda: listens(self.port, self.ip) or not self.alive(), seconds, f"node {self.id} listens")
+        self.require_alive()
+        return self
+
+    def wait_ready(self, seconds=20, connect=None):
+        """`connect()` returns a Connection, for a node that needs TLS or a password."""
+
         def ready():
-            require(self.process.poll() is None, f"node {self.id} ended with {self.process.poll()}: {self.output()}")
+            self.require_alive()
             try:
-                connection = self.connect(2)
+                connection = connect() if connect else self.connect(2)
                 answer = connection.ask("DBSIZE")
                 connection.close()
                 return answer.startswith(b":")
@@ -291,10 +337,14 @@ class Node:
         wait_until(ready, seconds, f"node {self.id} serves commands")
 
     def connect(self, seconds):
-        return Connection(self.port, seconds)
+        return Connection(self.port, seconds, self.ip)
 
     def alive(self):
         return self.process is not None and self.process.poll() is None
+
+    def require_alive(self):
+        if not self.alive():
+            raise Failed(f"node {self.id} ended with {self.process.poll()}: {self.output()}")
 
     def output(self):
         with open(self.log, errors="replace") as f:
@@ -337,23 +387,48 @@ class Node:
 
 class Cluster:
     """Nodes 1 to `count` with a common --cluster list. By default the cluster has one shard, so one node leads all
-    data, and does not balance itself. With `shards=None`, the nodes choose the number."""
+    data, and does not balance itself. With `shards=None`, the nodes choose the number.
 
-    def __init__(self, binary, directory, count=3, shards=1, flags=(), wrapper=lambda id: (), balance=False):
+    `directory`: by default a temporary one. `addresses`: (ip, port) of each node, instead of `count` free ports.
+    `make_node` is called like Node, and also gets the `options`.
+    """
+
+    def __init__(self, binary, directory=None, count=3, shards=1, flags=(), wrapper=lambda id: (), balance=False,
+                 addresses=None, make_node=Node, **options):
+        self.binary = binary
+        self.directory = directory or temporary_directory()
         flags = [*(["--shards", str(shards)] if shards else []), *([] if balance else ["--no-balance"]), *flags]
-        ports = free_ports(count)
-        self.list = ",".join(f"{i + 1}=127.0.0.1:{port}" for i, port in enumerate(ports))
+        addresses = addresses or [(LOOPBACK, port) for port in free_ports(count)]
+        self.list = ",".join(f"{id}={ip}:{port}" for id, (ip, port) in enumerate(addresses, 1))
         self.nodes = [
-            Node(binary, directory, i + 1, port, self.list, flags=flags, wrapper=wrapper(i + 1))
-            for i, port in enumerate(ports)
+            make_node(binary, self.directory, id, port, self.list, flags=flags, wrapper=wrapper(id), ip=ip, **options)
+            for id, (ip, port) in enumerate(addresses, 1)
         ]
 
-    def start(self, version=CLUSTER_VERSION):
+    @property
+    def ports(self):
+        return [node.port for node in self.nodes]
+
+    def start(self, version=CLUSTER_VERSION, seconds=30):
+        """Starts or restarts all nodes, and waits until they serve with at least this version. Returns the cluster."""
         for node in self.nodes:
             node.start()
         for node in self.nodes:
-            node.wait_ready(30)
+            node.wait_ready(seconds)
         self.wait_for_version(version)
+        return self
+
+    def kill(self):
+        for node in self.nodes:
+            if node.alive():
+                node.kill()
+
+    def terminate(self, seconds=30):
+        terminate_all([node.process for node in self.nodes], seconds)
+
+    def require_alive(self):
+        for node in self.nodes:
+            node.require_alive()
 
     def wait_for_version(self, version=CLUSTER_VERSION):
         """A new cluster serves keys before the shard map has a leader, which raises the cluster version from 1."""

@@ -32,7 +32,7 @@ def require_recovery(ward):
 
 def syncs_hang(binary, io):
     with Ward(binary, harness.temporary_directory(), lambda _: [*SMALL, "--io", io]) as ward:
-        sick = ward.leader()
+        sick = ward.busiest_leader()
         with sickness.hung_syncs(ward, sick) as healthy:
             # With io_uring, syncs escape strace until the next one runs on the reactor's thread.
             wait_until(lambda: not sick.serves(0.2), PATIENCE, "a sync hangs")
@@ -51,15 +51,15 @@ def syncs_hang(binary, io):
 
 def disk_is_full(binary):
     with Ward(binary, harness.temporary_directory(), lambda _: SMALL) as ward:
-        sick = ward.leader()
+        sick = ward.busiest_leader()
         with sickness.full_disk(ward, sick) as healthy:
             wait_until(lambda: sick.info("storage").get("disk_full") == "1", PATIENCE, "the node notices")
             seconds = ward.seconds_until_service(healthy)
             write_much(healthy[0], 8)
             wait_until(lambda: sick.readiness().startswith("disk full"), PATIENCE, "the full node is not ready")
             wait_until(lambda: not sick.led_groups(), PATIENCE, "the full node leads nothing")
-            spare = harness.Node(binary, ward.directory, 4, join=healthy[0].address, flags=[*SMALL, "--no-auth"])
-            spare.command[spare.command.index("--listen") + 1] = f"{sickness.BRIDGE}:{spare.port}"
+            spare = harness.Node(binary, ward.directory, 4, join=healthy[0].address, flags=[*SMALL, "--no-auth"],
+                                 ip=sickness.BRIDGE)
             with sickness.full_disk(ward, healthy[1]):
                 wait_until(lambda: healthy[0].ask("SET", "k", "v").startswith(b"-OOM disk full"), PATIENCE,
                            "writes are refused while two disks of three are full")
@@ -78,7 +78,7 @@ def disk_is_full(binary):
 
 def link_fails(binary):
     with Ward(binary, harness.temporary_directory(), lambda _: SMALL) as ward:
-        sender = ward.leader()
+        sender = ward.busiest_leader()
         third = ward.nodes[(sender.id + 1) % 3]
         with sickness.one_way(ward, sender) as healthy:
             seconds = ward.seconds_until_service(healthy)

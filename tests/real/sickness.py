@@ -1,7 +1,7 @@
 """Three real nodes, and the means to make one of them sick. Call namespace.enter() first.
 
     with Ward(binary, directory) as ward:
-        sick = ward.leader()
+        sick = ward.busiest_leader()
         with hung_syncs(ward, sick):
             seconds = ward.seconds_until_service(ward.others(sick))
 
@@ -25,7 +25,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import harness
 import namespace
-from harness import Closed, Connection, Node, require, wait_until
+from harness import Closed, Cluster, Node, require, wait_until
 
 PORT, ADMIN_PORT = 6399, 6398
 BRIDGE = "10.77.0.254"  # the address of the test itself; see namespace.Host
@@ -36,17 +36,12 @@ _host_numbers = itertools.count(101)
 
 
 class Patient(Node):
-    def __init__(self, binary, directory, number, hosts, flags, wrapper):
+    def __init__(self, binary, directory, number, *place, hosts, flags_of, **options):
         self.host = hosts[number - 1]
-        members = ",".join(f"{n}={host.address}:{PORT}" for n, host in enumerate(hosts, 1))
         self.disk = os.path.join(directory, f"disk{number}")
-        self.address = f"{self.host.address}:{PORT}"
-        flags = ["--no-auth", "--admin", f"{self.host.address}:{ADMIN_PORT}", *flags]
-        super().__init__(binary, self.disk, number, PORT, members, flags=flags, wrapper=[*self.host.wrapper, *wrapper])
+        super().__init__(binary, self.disk, number, *place, **options)
+        self.command += ["--no-auth", "--admin", f"{self.ip}:{ADMIN_PORT}", *flags_of(number)]
         self.log = os.path.join(directory, f"n{number}.log")
-
-    def connect(self, seconds):
-        return Connection(PORT, seconds, self.host.address)
 
     def ask(self, *words, seconds=PATIENCE):
         """The reply; empty if there is none in time."""
@@ -80,13 +75,15 @@ class Patient(Node):
         return [group for group, state in self.groups().items() if state["role"] == "leader"]
 
 
-class Ward:
+class Ward(Cluster):
     """`flags_of(number)`: further flags of that node. `wrapper`: a command that runs each node."""
 
     def __init__(self, binary, directory, flags_of=lambda number: (), disk_bytes=128 << 20, wrapper=()):
-        self.binary, self.directory, self.disk_bytes = binary, directory, disk_bytes
+        self.disk_bytes = disk_bytes
         hosts = [namespace.Host(next(_host_numbers)) for _ in range(3)]
-        self.nodes = [Patient(binary, directory, n, hosts, ["--shards", "4", *flags_of(n)], wrapper) for n in (1, 2, 3)]
+        super().__init__(binary, directory, shards=4, balance=True, addresses=[(host.address, PORT) for host in hosts],
+                         wrapper=lambda number: [*hosts[number - 1].wrapper, *wrapper],
+                         make_node=Patient, hosts=hosts, flags_of=flags_of)
 
     def __enter__(self):
         with contextlib.ExitStack() as undo:
@@ -94,12 +91,9 @@ class Ward:
                 os.mkdir(node.disk)
                 namespace.small_disk(node.disk, self.disk_bytes)
                 undo.callback(subprocess.run, ["umount", "--lazy", node.disk], check=True)
-                node.start()
-                undo.callback(node.kill)
+            undo.callback(self.kill)
+            self.start(seconds=PATIENCE)
             self.wait_until_healthy()
-            # Nodes tell each other their symptoms only at the newest cluster version.
-            wait_until(lambda: all(int(node.info().get("cluster_version", 1)) > 1 for node in self.nodes), PATIENCE,
-                       "the cluster version has risen")
             self._undo = undo.pop_all()
         return self
 
@@ -109,13 +103,9 @@ class Ward:
     def others(self, node):
         return [other for other in self.nodes if other is not node]
 
-    def leader(self):
+    def busiest_leader(self):
         """The node that leads most shards."""
         return max(self.nodes, key=lambda node: sum(group >= harness.FIRST_SHARD for group in node.led_groups()))
-
-    def require_alive(self):
-        for node in self.nodes:
-            require(node.alive(), f"n{node.id} has ended with {node.process.returncode}: {node.output()}")
 
     def wait_until_healthy(self):
         def is_healthy():

@@ -65,7 +65,7 @@ def backup_is_restored(binary, library, folder, contents):
     nodes = Nodes(binary, harness.temporary_directory(), 1, {"LD_PRELOAD": library, "SHIFT_WALL_CLOCK_S": str(shift)})
     nodes.tool("restore", f"{folder}/backup")
     compare_keys(1, {**contents, "nodes": 1}, shift)
-    nodes.stop()
+    nodes.terminate()
 
 
 def opens_whole(binary, library, archive):
@@ -83,7 +83,7 @@ def opens_whole(binary, library, archive):
         nodes = Nodes(binary, folder, contents["nodes"], {"LD_PRELOAD": library, "SHIFT_WALL_CLOCK_S": str(shift)})
         if later == MINUTE:
             retries_get_their_first_reply(contents["sessions"])
-        for node in nodes.processes:
+        for node in range(1, contents["nodes"] + 1):
             compare_keys(node, contents, shift)
         nodes.cluster("init")  # waits for the leader of the shard map, which no command has needed so far
         shards = json.loads(nodes.cluster("status", "--json"))["shards"]
@@ -92,7 +92,7 @@ def opens_whole(binary, library, archive):
         connection.require(b"+OK", "SET", key, "written")
         contents["keys"][key.hex()] = {"sha256": hashlib.sha256(b"written").hexdigest()}
         connection.close()
-        nodes.stop()
+        nodes.terminate()
         for directory in directories:
             report = harness.require_intact(binary, directory)
             require(" 0 sorted files" not in report, f"the checkpoints were converted: {report}")

@@ -149,7 +149,7 @@ def json_of_nodes() -> Iterator[str]:
     yield from json_of("import", "import", "dump.rdb", "--replace", *node)
     Connection(1).require(b"+OK", "FLUSHALL")
     yield from json_of("restore", "restore", "saved", *node)
-    nodes.stop()
+    nodes.terminate()
     yield from json_of("cluster recover", "cluster", "recover", "n1", "n2", "n3", "--dry-run")
 
 

@@ -164,7 +164,7 @@ def back_up(binary: str, folder: str, count: int) -> None:
     nodes = Nodes(binary, copy, count)
     for _ in range(2):
         nodes.tool("backup", f"{folder}/backup", "--keep", "2")
-    nodes.stop()
+    nodes.terminate()
 
 
 def write(binary: str, arguments: list[str]) -> None:
@@ -187,8 +187,10 @@ def write(binary: str, arguments: list[str]) -> None:
     time.sleep(2)  # until the checkpoints are complete
     shards = len(json.loads(nodes.cluster("status", "--json"))["shards"])  # with the meta group
     dialogue = writer.dialogue()
-    nodes.stop(killed=3)
-    for node in nodes.processes:
+    if count >= 3:
+        nodes.nodes[2].process.kill()
+    nodes.terminate()
+    for node in range(1, count + 1):
         checkpoints = {os.path.dirname(path) for path in glob.glob(f"{folder}/n{node}/group-*/checkpoint-*")}
         harness.require(len(checkpoints) >= shards - 1, f"node {node} has checkpoints of all shards: {checkpoints}")
     back_up(binary, folder, count)
@@ -197,7 +199,7 @@ def write(binary: str, arguments: list[str]) -> None:
                    "sessions": writer.sessions, "other_keys": sorted(key.hex() for key in writer.other_keys),
                    "dialogue": dialogue}, file, indent=1)
     with tarfile.open(archive, "x:xz", preset=9) as tar:
-        for name in ("contents.json", "backup", *(f"n{node}" for node in nodes.processes)):
+        for name in ("contents.json", "backup", *(f"n{node}" for node in range(1, count + 1))):
             tar.add(f"{folder}/{name}", name, filter=anonymous)
 
 

@@ -14,7 +14,7 @@ import time
 import harness
 import namespace
 from certificates import Authority
-from harness import Closed, Connection, Node, require
+from harness import Closed, Node, require
 from workloads import PATIENCE
 
 MACHINES = 4  # one more than the replicas of a shard, so replicas can move and any node can leave
@@ -33,10 +33,9 @@ KEYS_OF_ALL_SHARDS = [word for n in range(64) for word in (f"probe{n}", "")]
 
 class Machine(Node):
     def __init__(self, binary, directory, number, host, authority):
-        super().__init__(binary, directory, number, PORT, wrapper=host.wrapper)
+        super().__init__(binary, directory, number, PORT, wrapper=host.wrapper, ip=host.address)
         self.name = f"m{number}"  # a node that joins gets a new id, so machines have names of their own
         self.host = host
-        self.address = f"{host.address}:{PORT}"
         self.log = os.path.join(directory, f"{self.name}.log")
         self.disk = os.path.join(directory, f"{self.name}-disk")
         self.data = os.path.join(self.disk, "data")
@@ -53,7 +52,7 @@ class Machine(Node):
         namespace.small_disk(self.disk, DISK_BYTES)
 
     def connect(self, seconds):
-        connection = Connection(PORT, seconds, self.host.address)
+        connection = super().connect(seconds)
         if self._tls:
             connection.socket = self._tls.wrap_socket(connection.socket, server_hostname=self.host.address)
         return connection
