@@ -25,16 +25,14 @@ WAIT_SECONDS = 120  # reached only by a test that fails
 @contextlib.contextmanager
 def running_cluster(binary, size):
     """Yields nodes with default flags; first the leader of the first shard."""
-    cluster = harness.Cluster(binary, harness.temporary_directory(), size, shards=None, balance=True)
-    cluster.start()
+    cluster = harness.Cluster(binary, count=size, shards=None, balance=True).start()
     leader = cluster.leader()
     try:
         yield sorted(cluster.nodes, key=lambda node: node is not leader)
     except harness.Failed:
         print(*(node.output() for node in cluster.nodes), sep="\n")
         raise
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
 
 
 def check(applications, port, other_port):

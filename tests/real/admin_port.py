@@ -94,7 +94,7 @@ def check_prefixes_are_hidden(binary):
 
 def test(binary, _):
     check_prefixes_are_hidden(binary)
-    cluster = Cluster(binary, harness.temporary_directory(), shards=4)
+    cluster = Cluster(binary, shards=4)
     first, second, third = cluster.nodes
     add_admin_ports(cluster.nodes)
     third.command += ["--cluster-version", "2"]

@@ -233,9 +233,8 @@ def check_lost_source(tool, folder, cluster):
 def test(binary, arguments):
     tool = Tool(binary)
     folder = Path(harness.temporary_directory()) / "backup"
-    cluster = Cluster(binary, harness.temporary_directory(), shards=3)
+    cluster = Cluster(binary, shards=3).start()
     target = Node(binary, harness.temporary_directory(), flags=["--shards", "2"]).started()
-    cluster.start()
     source = cluster.nodes[0]
     ask_all(source, SAMPLE)
     if arguments:

@@ -132,8 +132,7 @@ def test(binary, arguments):
     parser = argparse.ArgumentParser()
     parser.add_argument("--rounds", type=int, default=2)
     options = parser.parse_args(arguments)
-    cluster = harness.Cluster(binary, harness.temporary_directory())
-    cluster.start()
+    cluster = harness.Cluster(binary).start()
     leader = cluster.leader()
     acknowledged = []
     for round in range(options.rounds):

@@ -263,15 +263,13 @@ def test(binary, arguments):
     fill(single)
     refused([binary, "verify", single.data], UNAVAILABLE, "in use")
     stop_when_flushed(single)
-    cluster = Cluster(binary, str(directory), flags=[*FLAGS, "--snapshot-rate", "50mb"])
-    cluster.start()
+    cluster = Cluster(binary, str(directory), flags=[*FLAGS, "--snapshot-rate", "50mb"]).start()
     fill(cluster.nodes[0])
     follower = next(node for node in cluster.nodes if node is not cluster.leader())
     stop_when_flushed(follower)
     member, alone = pathlib.Path(shutil.copytree(follower.data, directory / "copy")), pathlib.Path(single.data)
     peers_restore_damaged_block(binary, follower)
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
 
     verify_never_writes(binary, member, directory)
     kinds = ["identity", "identity-copy", "map", "peers", "wal/wal-", "wal/anchor-", "group-2/", "sorted/"]

@@ -515,8 +515,7 @@ def test(binary, arguments):
         ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_EITHER_IS_NEWER"), []))
     flags = ["--max-memory", "0", "--cluster-version", str(version)]
     if options.follower:
-        cluster = harness.Cluster(binary, directory, flags=flags)
-        cluster.start(version)
+        cluster = harness.Cluster(binary, directory, flags=flags).start(version)
         leader = cluster.leader()
         nodes = cluster.nodes
         node = next(n for n in nodes if n is not leader)

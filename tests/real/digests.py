@@ -39,7 +39,7 @@ def make_odd(writer, odd):
 
 
 def test(binary, _arguments):
-    cluster = Cluster(binary, harness.temporary_directory(), flags=["--election-timeout", "300", "--heartbeat", "50"])
+    cluster = Cluster(binary, flags=["--election-timeout", "300", "--heartbeat", "50"])
     first, _, odd = cluster.nodes
     add_admin_ports(cluster.nodes)
     cluster.start()

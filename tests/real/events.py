@@ -73,8 +73,7 @@ def compare_with_redis(binary, options, version):
 
 
 def in_cluster(binary):
-    cluster = harness.Cluster(binary, harness.temporary_directory())
-    cluster.start()
+    cluster = harness.Cluster(binary).start()
     leader = cluster.leader()
     follower = next(node for node in cluster.nodes if node is not leader)
     client, subscriber = Connection(follower.port), subscribed(follower.port)

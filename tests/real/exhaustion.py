@@ -68,8 +68,7 @@ def descriptors(binary, directory):
 
 def peers_come_through(binary, directory):
     """Clients use all their connections. A node that restarts still reaches its peers."""
-    cluster = Cluster(binary, directory, flags=["--max-clients", "20"])
-    cluster.start()
+    cluster = Cluster(binary, directory, flags=["--max-clients", "20"]).start()
     back = next(n for n in cluster.nodes if n is not cluster.leader())
     back.kill()
     idle = [socket.create_connection(("127.0.0.1", n.port)) for n in cluster.nodes if n.alive() for _ in range(60)]
@@ -78,8 +77,7 @@ def peers_come_through(binary, directory):
     harness.wait_until(lambda: back.groups().get(harness.FIRST_SHARD, {}).get("leader", "0") != "0", 20, "the node has a leader")
     for s in idle:
         s.close()
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
 
 
 def unfinished_requests(binary, directory):

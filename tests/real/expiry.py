@@ -56,8 +56,7 @@ def restart(binary, directory):
 
 
 def changes_of_leader(binary, directory):
-    cluster = Cluster(binary, directory, flags=["--election-timeout", "300", "--heartbeat", "60"])
-    cluster.start()
+    cluster = Cluster(binary, directory, flags=["--election-timeout", "300", "--heartbeat", "60"]).start()
     written = time.monotonic()
     require(ask(cluster.nodes[0].port, "SET", "led", "v", "EX", "8") == b"+OK\r\n", "SET failed")
     for _ in range(2):

@@ -48,8 +48,7 @@ def cache_at(node, key):
 
 
 def failover(binary):
-    cluster = Cluster(binary, harness.temporary_directory(), flags=["--appear", "standalone", "--master-name", "main"])
-    cluster.start()
+    cluster = Cluster(binary, flags=["--appear", "standalone", "--master-name", "main"]).start()
     leader = cluster.leader()
     survivor = next(node for node in cluster.nodes if node is not leader)
     # The client asks the node that will die first.

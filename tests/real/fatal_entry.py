@@ -30,9 +30,7 @@ def halt_of(node):
 
 def wedged_cluster(binary, count, wrapper):
     """Returns a cluster with two shards, whose first one has the fatal entry. The key `before` is in that shard."""
-    cluster = Cluster(binary, harness.temporary_directory(), count, shards=2, flags=["--max-memory", "4gb"],
-                      wrapper=wrapper)
-    cluster.start()
+    cluster = Cluster(binary, count=count, shards=2, flags=["--max-memory", "4gb"], wrapper=wrapper).start()
     client = Connection(cluster.nodes[0].port, 60)
     require(int(client.ask("CLUSTER", "KEYSLOT", "b")[1:]) < 8192 < int(client.ask("CLUSTER", "KEYSLOT", "a")[1:]),
             "the keys are in different shards")
@@ -61,8 +59,7 @@ def one_node_takes_a_snapshot(binary):
 
     wait_until(has_passed, 90, "the small node gets beyond the entry")
     wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "it has the state of the others")
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
 
 
 def no_node_can_apply(binary):

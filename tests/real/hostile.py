@@ -300,8 +300,7 @@ def little_memory(binary, directory):
 
 
 def large_replies_through_a_follower(binary, directory):
-    cluster = Cluster(binary, directory)
-    cluster.start()
+    cluster = Cluster(binary, directory).start()
     leader = cluster.leader()
     follower = next(n for n in cluster.nodes if n is not leader)
     connection = Connection(follower.port, 30)

@@ -105,8 +105,7 @@ def reads(node):
 
 
 def test(binary, arguments):
-    cluster = Cluster(binary, harness.temporary_directory(), flags=["--max-memory", "230mb"], wrapper=lambda _: CAPPED)
-    cluster.start()
+    cluster = Cluster(binary, flags=["--max-memory", "230mb"], wrapper=lambda _: CAPPED).start()
     leader = cluster.leader()
     follower = next(node for node in cluster.nodes if node is not leader)
     for step, node in [(commands_of_the_node, follower), (patterns, follower), (scripts, leader), (scripts, follower),

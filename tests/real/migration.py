@@ -272,8 +272,7 @@ def interruption_and_lost_leader(binary):
     redis = Redis()
     elements = [f"{i:020000}" for i in range(600)]
     redis.call("RPUSH", "list", *elements)
-    cluster = harness.Cluster(binary, harness.temporary_directory())
-    cluster.start()
+    cluster = harness.Cluster(binary).start()
     leader = cluster.leader()
     survivor = next(node for node in cluster.nodes if node is not leader)
     mneme = Client(survivor.port)

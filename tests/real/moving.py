@@ -245,8 +245,7 @@ def work(client, job):
 def job_queue(binary):
     redis = filled_redis("--repl-backlog-size", "64mb")
     redis.call("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM")
-    cluster = harness.Cluster(binary, harness.temporary_directory(), shards=None, balance=True)
-    cluster.start()
+    cluster = harness.Cluster(binary, shards=None, balance=True).start()
     first, second, _ = cluster.nodes
     mneme, stopped = Client(second.port), threading.Event()
 

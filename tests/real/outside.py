@@ -527,8 +527,7 @@ def test(binary, arguments):
         return missing
     silence_redis_py()
     directory = harness.temporary_directory()
-    cluster = harness.Cluster(binary, directory, shards=SHARDS)
-    cluster.start()
+    cluster = harness.Cluster(binary, directory, shards=SHARDS).start()
     disruptions = Disruptions(binary, cluster, random.Random(options.seed))
     disruptions.operator().json("init", "--wait", f"{TIME_LIMIT}s")
     disruptions.operator().json("copies", "2")  # so that move() may first remove a replica

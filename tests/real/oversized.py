@@ -58,8 +58,7 @@ def connection_stays(node):
 def large_requests_succeed(binary):
     """Through a follower, so each request is forwarded in parts, and then staged in the log."""
     flags = ["--max-memory", "1gb", "--request-timeout", "60000"]
-    cluster = harness.Cluster(binary, harness.temporary_directory(), flags=flags)
-    cluster.start()
+    cluster = harness.Cluster(binary, flags=flags).start()
     follower = cluster.nodes[cluster.leader().id % 3]
     r = redis.Redis(host="127.0.0.1", port=follower.port, socket_timeout=90)
     value = os.urandom(MIB - 1) * 20
@@ -70,8 +69,7 @@ def large_requests_succeed(binary):
     refused(lambda: r.rpush("l", value), "8388608 bytes")
     require(r.get("k") == value, "the long string is whole")
     harness.wait_until(lambda: harness.replicas_agree(cluster.nodes), 60, "the replicas agree")
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
 
 
 def idle_connections_are_small(node):

@@ -71,8 +71,7 @@ def dead_clients_leave(node):
 
 
 def snapshot_recovers(binary):
-    cluster = Cluster(binary, harness.temporary_directory(), flags=["--checkpoint", "1", "--segment", "4"])
-    cluster.start()
+    cluster = Cluster(binary, flags=["--checkpoint", "1", "--segment", "4"]).start()
     leader = cluster.leader()
     behind = next(node for node in cluster.nodes if node is not leader)
     behind.kill()
@@ -89,8 +88,7 @@ def snapshot_recovers(binary):
     timed("a node has its snapshot although the first transfer went silent",
           lambda: "installed a snapshot" in behind.output())
     namespace.drop()
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
 
 
 def names(binary, directory):
@@ -132,12 +130,10 @@ def names(binary, directory):
 def test(binary, arguments):
     if why := namespace.enter():
         return why
-    cluster = Cluster(binary, harness.temporary_directory(), shards=16, flags=["--segment", "16"])
-    cluster.start()
+    cluster = Cluster(binary, shards=16, flags=["--segment", "16"]).start()
     peers_recover(cluster, int(arguments[0]) if arguments else 8)
     dead_clients_leave(cluster.nodes[0])
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
     snapshot_recovers(binary)
     names(binary, harness.temporary_directory())
 

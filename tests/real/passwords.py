@@ -111,9 +111,7 @@ def test(binary, arguments):
     with open(directory + "/password", "w") as file:
         file.write("secret word\n")
     node = Node(binary, directory, flags=["--password-file", directory + "/password"])
-    node.start()
-    harness.wait_until(lambda: harness.listens(node.port), 20, "the node listens")
-    harness.wait_until(lambda: _serves(node.port), 20, "the node serves")
+    node.started(connect=lambda: _authenticated(node.port))
     resp(node.port)
     little_before_the_password(node.port)
     sexps(node.port)
@@ -124,10 +122,10 @@ def test(binary, arguments):
     beyond_loopback(binary, directory)
 
 
-def _serves(port):
+def _authenticated(port):
     connection = Connection(port)
     connection.ask("AUTH", "secret word")
-    return connection.ask("DBSIZE").startswith(b":")
+    return connection
 
 
 if __name__ == "__main__":

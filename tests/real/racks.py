@@ -5,7 +5,7 @@ from harness import Cluster, Connection, require, wait_until
 
 
 def test(binary, arguments):
-    cluster = Cluster(binary, harness.temporary_directory(), count=6, shards=2)
+    cluster = Cluster(binary, count=6, shards=2)
     for node, rack in zip(cluster.nodes, "aabbcc"):
         node.command += ["--rack", rack]
     cluster.start()

@@ -35,8 +35,7 @@ def has_learners(operator):
 
 def one_survivor_of_three(binary):
     directory = harness.temporary_directory()
-    cluster = harness.Cluster(binary, directory, shards=2, balance=True)
-    cluster.start()
+    cluster = harness.Cluster(binary, directory, shards=2, balance=True).start()
     survivor, second, third = cluster.nodes
     third.kill()  # so the survivor takes part in every commit
     wait_until(lambda: set(Connection(survivor.port).ask_all([("SET", key, key, "EX", 1000) for key in KEYS]))
@@ -71,10 +70,8 @@ def one_survivor_of_three(binary):
 
 def shard_without_survivor(binary):
     directory = harness.temporary_directory()
-    cluster = harness.Cluster(binary, directory, count=2, shards=3, flags=["--copies", "1"])
-    cluster.start()
-    for node in cluster.nodes:
-        node.kill()
+    cluster = harness.Cluster(binary, directory, count=2, shards=3, flags=["--copies", "1"]).start()
+    cluster.kill()
     survivor = Node(binary, directory)  # on another port, and without --cluster
     shards = json.loads(recover(binary, survivor.data, "--json"))["shards"]
     lost = [str(shard["group"]) for shard in shards if shard["state"] == "unavailable"]

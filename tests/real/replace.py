@@ -57,8 +57,7 @@ def empty_node(binary, directory, number, port, through):
 
 def node_that_the_saved_map_lacks(binary):
     """After all nodes were killed, their copies of the map may be older than its log."""
-    cluster = harness.Cluster(binary, harness.temporary_directory())
-    cluster.start()
+    cluster = harness.Cluster(binary).start()
     first = cluster.nodes[0]
     saved = Path(first.data, "map")
     older = saved.read_bytes()
@@ -67,8 +66,7 @@ def node_that_the_saved_map_lacks(binary):
     for node in (*cluster.nodes, fourth):
         node.kill()
     saved.write_bytes(older)
-    first.start()
-    harness.wait_until(lambda: harness.listens(first.port), 20, "node 1 listens")
+    first.listening()
     later = threading.Timer(2, lambda: [node.start() for node in cluster.nodes[1:]])
     later.start()
     operator = Operator(binary, first.port)
@@ -79,15 +77,13 @@ def node_that_the_saved_map_lacks(binary):
         node.wait_ready(30)
     done = operator.run("replace", "n5")
     require(done.returncode == 2 and "n5 is not in this cluster" in done.stderr, done.stderr)
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
 
 
 def test(binary, arguments):
     node_that_the_saved_map_lacks(binary)
     directory = harness.temporary_directory()
-    cluster = harness.Cluster(binary, directory, shards=SHARDS, balance=True)
-    cluster.start()
+    cluster = harness.Cluster(binary, directory, shards=SHARDS, balance=True).start()
     first, second, third = cluster.nodes
     operator = Operator(binary, second.port)
     operator.json("init", "--wait", "30s")

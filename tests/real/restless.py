@@ -82,8 +82,7 @@ class Migration:
         self.writes = set(self.master.call("ACL", "CAT", "write")) - set(self.master.call("ACL", "CAT", "blocking"))
         self.writes |= {b"xgroup", b"select"}
         self.writes -= {b"flushall", b"flushdb"} if self.is_cluster or seed % 4 == 1 else set()
-        self.target = harness.Cluster(binary, harness.temporary_directory(), shards=self.r.choice([1, 16]))
-        self.target.start()
+        self.target = harness.Cluster(binary, shards=self.r.choice([1, 16])).start()
         self.write()
         self.following = Following(self.target.nodes[0], self.master.url)
 

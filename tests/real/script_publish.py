@@ -26,8 +26,7 @@ def subscriber(node, command, *names):
 
 
 def test(binary, arguments):
-    cluster = Cluster(binary, harness.temporary_directory())
-    cluster.start()
+    cluster = Cluster(binary).start()
     leader = cluster.leader()
     near, far = (node for node in cluster.nodes if node is not leader)
     client = Connection(near.port)

@@ -85,7 +85,7 @@ def require_only_sentinel(port, other_ports):
 
 
 def failover(binary, clients, has_own_ports):
-    cluster = Cluster(binary, harness.temporary_directory(), flags=["--election-timeout", "3s"])
+    cluster = Cluster(binary, flags=["--election-timeout", "3s"])
     ports = [node.port for node in cluster.nodes]
     if has_own_ports:
         ports = [port for port in harness.free_ports(6) if port not in ports][:3]

@@ -203,8 +203,7 @@ def damaged_log(binary, directory):
 
 
 def wiped(binary, directory):
-    cluster = Cluster(binary, directory)
-    cluster.start()
+    cluster = Cluster(binary, directory).start()
     leader = cluster.leader()
     connection = Connection(leader.port)
     for i in range(50):
@@ -237,8 +236,7 @@ def one_shard_is_advised_and_stops_no_cluster(binary, directory):
     require(not re.search(r"(?m)^shards", package), "the file as it is also suits a node that joins")
     example = next(block for block in package.split("\n\n") if "#cluster =" in block)
     Path(directory, "mneme.toml").write_text(re.search(r"(?m)^#(shards = 1.*)", example)[1])
-    cluster = Cluster(binary, directory, shards=None)
-    cluster.start()
+    cluster = Cluster(binary, directory, shards=None).start()
     Connection(cluster.nodes[0].port).ask("SET", "k", "v")
     cluster.nodes[0].terminate()
     cluster.nodes[0].started()
@@ -249,8 +247,7 @@ def one_shard_is_advised_and_stops_no_cluster(binary, directory):
         log = Path(node.log).read_text()
         require(log.count("--shards 1 on each founder") == 1, "only the first start gives the advice")
         require("no effect: the cluster has 16 shards" in log, "the cluster keeps its shards")
-    for node in cluster.nodes:
-        node.kill()
+    cluster.kill()
 
 
 def test(binary, arguments):

@@ -55,8 +55,7 @@ def status_with_hidden_leaders(binary, node, times):
 def only_one_node_is_reachable(binary, version):
     """The tool's copy of the shard map has a closed port for each node, as if it ran behind a port-forward."""
     flags = ["--cluster-version", str(version)]
-    cluster = harness.Cluster(binary, harness.temporary_directory(), shards=3, flags=flags)
-    cluster.start(version)
+    cluster = harness.Cluster(binary, shards=3, flags=flags).start(version)
     first, _, third = cluster.nodes
 
     class Forward(socketserver.StreamRequestHandler):

@@ -81,8 +81,7 @@ def test(binary, arguments):
         return [strace, "-D", "-f", "-ttt", "-T", "-s", "100000", "-e", "trace=" + calls, "-o", f"{directory}/trace{id}"]
 
     # With blocking I/O, a leader sends no heartbeats while it fills and syncs a new segment, so these are small.
-    cluster = Cluster(binary, directory, flags=["--io", "blocking", "--segment", "4"], wrapper=wrapper)
-    cluster.start()
+    cluster = Cluster(binary, directory, flags=["--io", "blocking", "--segment", "4"], wrapper=wrapper).start()
     leader = cluster.leader()
     connection = Connection(leader.port)
     sent = []

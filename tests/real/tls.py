@@ -39,9 +39,7 @@ def serves(*how):
 
 def secure_node(binary, authority, own, *flags):
     node = Node(binary, harness.temporary_directory(), flags=[*authority.flags(own), *flags])
-    node.start()
-    wait_until(lambda: serves(node.port, authority, own), 20, "the node serves with TLS")
-    return node
+    return node.started(connect=lambda: secure(node.port, authority, own))
 
 
 def saved(authority, name, content):
@@ -123,7 +121,7 @@ def a_key_from_a_pipe_is_kept(binary, authority):
     node = Node(binary, harness.temporary_directory(), flags=authority.flags((certificate, key + ".pipe")))
     node.start()
     Path(key + ".pipe").write_bytes(Path(key).read_bytes())
-    wait_until(lambda: serves(node.port, authority), 20, "the node serves with TLS")
+    node.wait_ready(connect=lambda: secure(node.port, authority))
     node.process.send_signal(signal.SIGHUP)
     wait_until(lambda: "valid until" in node.output(), 20, "the node reloads without waiting for the pipe")
 
@@ -156,8 +154,7 @@ def only_the_needed_chain_counts(binary, directory):
     ):
         node = node_with(chain, authorities)
         node.environment = {"MNEME_SECRET": None} if root.certificate not in authorities else {}
-        node.start()
-        wait_until(lambda: serves(node.port, root) or not node.alive(), 20, "the node serves with TLS")
+        node.started(connect=lambda: secure(node.port, root))
         require(node.alive(), f"an expired certificate that no chain needs prevents the start: {node.output()}")
         left = metric(admin, "mneme_tls_certificate_expiry_timestamp_seconds") - time.time()
         require(round(left / 86400) == days, f"with {chain}, the metric gives {left} s instead of {days} days")
@@ -200,8 +197,7 @@ def a_client_of_sentinel_works(cluster, authority, own):
 
 def a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign):
     own = authority.issue("member")
-    cluster = Cluster(binary, harness.temporary_directory())
-    cluster.start()
+    cluster = Cluster(binary).start()
     count = 0
     for mode in ("allow", "prefer", "require"):
         for node in cluster.nodes:
@@ -209,8 +205,7 @@ def a_cluster_turns_tls_on_while_it_serves(binary, authority, foreign):
             if mode == "allow":
                 node.command += [*authority.flags(own), "--tls-client-certs"]
             node.environment = {"MNEME_TLS_MODE": mode}
-            node.start()
-            wait_until(lambda: serves(node.port, authority, own), 30, f"node {node.id} serves with {mode}")
+            node.started(30, lambda: secure(node.port, authority, own))
             count += 1
             wait_until(lambda: secure(node.port, authority, own).ask("SET", count, 1) == b"+OK\r\n", 30, "it writes")
     port = cluster.nodes[0].port

@@ -28,12 +28,8 @@ def saved(content):
 
 
 def listening(binary, *flags, environment=None):
-    node = Node(binary, harness.temporary_directory(), flags=flags)
-    node.environment = environment or {}
-    node.start()
-    harness.wait_until(lambda: harness.listens(node.port) or not node.alive(), 20, "the node listens")
-    require(node.alive(), f"the node starts with {flags}: {node.output()}")
-    return node
+    node = Node(binary, harness.temporary_directory(), flags=flags, environment=environment or {})
+    return node.listening()
 
 
 def accepts(node, password):

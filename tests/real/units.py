@@ -68,8 +68,7 @@ def others_come_between_slow_units(cluster):
 
 
 def test(binary, _):
-    cluster = harness.Cluster(binary, harness.temporary_directory(), flags=["--request-timeout", "60s"])
-    cluster.start()
+    cluster = harness.Cluster(binary, flags=["--request-timeout", "60s"]).start()
     a_limiter_admits_its_limit(cluster)
     others_come_between_slow_units(cluster)
     harness.wait_until(lambda: harness.replicas_agree(cluster.nodes), 60, "the replicas agree")

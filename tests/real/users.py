@@ -158,9 +158,7 @@ def beginning_of(path):
 def restarted(node, *flags):
     node.kill()
     node.command += flags
-    node.start()
-    harness.wait_until(lambda: harness.listens(node.port), 30, "the node listens")
-    return node.connect(20)
+    return node.listening(30).connect(20)
 
 
 def lock_out(cluster, admin):
@@ -180,8 +178,7 @@ def lock_out(cluster, admin):
 
 def test(binary, arguments):
     directory = harness.temporary_directory()
-    cluster = harness.Cluster(binary, directory)
-    cluster.start()
+    cluster = harness.Cluster(binary, directory).start()
     node = cluster.nodes[0]
     compare_with_redis(node.connect(20), directory)
     admin = node.connect(20)
