@@ -11,11 +11,11 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
-from common import MNEME, ROOT, Figure, Problem, Report, Workspace, free_ports, run
+from common import MNEME, ROOT, Cluster, Figure, Problem, Report, Workspace, run, start_node
 from cpu_load import PIPELINE, REST, Command, Server, compare_cpu, encoded
 from data_types import RATE_LIMITER
-from sharding import Cluster
-from storage import field_of, wait_for
+from sharding import warm_cluster
+from storage import field_of
 from values import CHANCE, SHORT_TURNS, below, digits, filling
 
 MOST_RATIO = 1.1
@@ -96,11 +96,9 @@ def start_builds(space: Workspace, other: str, data: Iterable[Command]) -> list[
     core = str(max(os.sched_getaffinity(0)))
     commands = [encoded(command) for command in data]
     servers = []
-    for name, binary, port in zip(("ours", "theirs"), (MNEME, other), free_ports(2)):
-        node = space.start(name, ["taskset", "--cpu-list", core, binary, "node", "--listen", f"127.0.0.1:{port}",
-                                  "--data", os.path.join(space.path, name), "--log", "warn"])
-        wait_for(space, port)
-        servers.append(Server(node.pid, port))
+    for name, binary in ("ours", MNEME), ("theirs", other):
+        node = start_node(space, name, binary=binary, wrapper=["taskset", "--cpu-list", core])
+        servers.append(Server(node.pid, node.port))
         servers[-1].send(commands)
     time.sleep(REST)
     for server in servers:
@@ -115,7 +113,7 @@ def compare_clusters(report: Report, flags: argparse.Namespace, commit: str, oth
         return float(out.splitlines()[-1].split('","')[1])
 
     with Workspace() as own_space, Workspace() as other_space:
-        clusters = [Cluster(own_space, 16), Cluster(other_space, 16, binary=other)]
+        clusters = [warm_cluster(own_space, 16), warm_cluster(other_space, 16, binary=other)]
         for cluster in clusters:
             cluster.operate("rebalance")
         for name, (requests, target, command) in CLUSTER_ROWS.items():

@@ -8,8 +8,8 @@ import json
 import os
 import struct
 
-from common import (Figure, Load, Problem, Workspace, ask, compare, free_ports, mneme_bench, redis_benchmark, run,
-                    start_node)
+from common import (Cluster, Figure, Load, Problem, Workspace, ask, compare, free_ports, mneme_bench, redis_benchmark,
+                    run, wait_for)
 
 # Command; connections; the least ratio of request rates, Mneme's to etcd's, when redis-benchmark loads Mneme, and when
 # mneme bench does (None: no target); requests per turn to Mneme, and to etcd.
@@ -103,18 +103,9 @@ class Etcd:
 
 def start_cluster(space):
     """Starts three nodes of Mneme with one shard and without balancing. Returns the port of the leader."""
-    ports = free_ports(3)
-    members = ",".join(f"{i + 1}=127.0.0.1:{ports[i]}" for i in range(3))
-    for i in range(3):
-        start_node(space, f"m{i + 1}", ports[i], "--id", str(i + 1), "--cluster", members, "--shards", "1",
-                   "--no-balance")
-
-    def find_leader():
-        for port in ports:
-            if LEADS_SHARD in ask(port, "INFO", "consensus") and ask(port, "SET", "ready", "1") == "+OK\r\n":
-                return port
-        return None
-    return space.wait_until("Mneme's leader", find_leader)
+    port = Cluster(space, 1).leader().port
+    wait_for(space, port)
+    return port
 
 
 def measure(report, flags):

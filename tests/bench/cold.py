@@ -3,9 +3,9 @@ import argparse
 import time
 from collections.abc import Callable, Iterator
 
-from common import Figure, Report, Workspace, free_ports, run, start_node
+from common import Figure, Report, Workspace, free_ports, harness, run, start_node
 from cpu_load import Command, Server
-from storage import benchmark, field_of, longest_wait, settle, wait_for
+from storage import benchmark, field_of, longest_wait, settle
 from values import CHANCE, below, digits, filling
 
 ELEMENTS = 1_000_000
@@ -32,11 +32,9 @@ def large_values(count: int) -> Iterator[Command]:
 def restarted(space: Workspace, port: int, *flags: str) -> Server:
     for old in space.servers:
         settle(old)
-        old.terminate()
-        old.wait()
+    harness.terminate_all(space.servers, None)
     space.servers.clear()
-    node = start_node(space, "mneme", port, *flags)
-    wait_for(space, port)
+    node = start_node(space, "mneme", *flags, port=port)
     server = Server(node.pid, port, connections=1)
     server.settle()
     return server

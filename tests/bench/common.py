@@ -1,13 +1,13 @@
 """Helpers for all parts of script/bench: Workspace runs servers, compare() measures load, Report collects figures."""
+import contextlib
 import ctypes
 import json
 import os
-import shutil
 import signal
 import socket
 import statistics
 import subprocess
-import tempfile
+import sys
 import threading
 import time
 from dataclasses import asdict, dataclass, field
@@ -15,11 +15,12 @@ from dataclasses import asdict, dataclass, field
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.path.join(ROOT, "build", "release")
 MNEME = os.environ.get("MNEME_BENCH_BINARY") or os.path.join(BUILD, "mneme")  # set it to measure another build
-os.environ.setdefault("MNEME_SECRET", "what the nodes that are measured know")
 
+sys.path.append(os.path.join(ROOT, "tests", "real"))
+import harness  # noqa: E402
 
-class Problem(Exception):
-    """A measurement has failed; the message says why."""
+Problem = harness.Failed  # a measurement has failed; the message says why
+free_ports = harness.free_ports
 
 
 @dataclass
@@ -86,49 +87,24 @@ class Report:
               + ("; short: " + ", ".join(f"{f.part} {f.name}" for f in short) if short else ""))
 
 
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
-
-
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for s in sockets:
-            s.bind(("127.0.0.1", 0))
-        return [s.getsockname()[1] for s in sockets]
-    finally:
-        for s in sockets:
-            s.close()
-
-
 class Workspace:
     """A temporary directory on the disk of the build, and the servers that run in it. Both are removed at the end."""
 
     def __enter__(self):
-        base = os.path.join(ROOT, "build")
-        self.path = tempfile.mkdtemp(prefix="bench-", dir=base)
+        self.mark = harness.mark()
+        self.path = harness.temporary_directory("bench-", os.path.join(ROOT, "build"))
         self.servers = []
         return self
 
     def __exit__(self, *exc):
-        for server in self.servers:
-            if server.poll() is None:
-                server.terminate()
-        for server in self.servers:
-            try:
-                server.wait(10)
-            except subprocess.TimeoutExpired:
-                server.kill()
-                server.wait()
-        shutil.rmtree(self.path, ignore_errors=True)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            harness.terminate_all(self.servers, 10)
+        harness.clean_up(self.mark)
         return False
 
     def start(self, name, command):
-        with open(os.path.join(self.path, name + ".log"), "wb") as log:
-            server = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT,
-                                      cwd=self.path, preexec_fn=die_with_parent)
+        server = harness.start(command, os.path.join(self.path, name + ".log"), cwd=self.path,
+                               preexec_fn=die_with_parent)
         server.name = name
         self.servers.append(server)
         return server
@@ -138,18 +114,13 @@ class Workspace:
             return log.read()[-2000:]
 
     def wait_until(self, what, ready, seconds=30):
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
+        def supervised():
             for server in self.servers:
                 if server.poll() is not None:
                     raise Problem(f"{server.name} ended with {server.returncode}: {self.log(server.name)}")
-            try:
-                if answer := ready():
-                    return answer
-            except OSError:
-                pass
-            time.sleep(0.05)
-        raise Problem(f"{what} was not ready within {seconds} s")
+            with contextlib.suppress(OSError):
+                return ready()
+        return harness.wait_until(supervised, seconds, f"{what} is ready", interval=0.05)
 
 
 def die_with_parent():
@@ -247,6 +218,50 @@ def compare(report, part, name, target, ours, theirs, turns, peer):
     return [statistics.median(l.p99_us for l in side) for side in loads]
 
 
-def start_node(space, name, port, *flags, binary=MNEME):
-    return space.start(name, [binary, "node", "--listen", f"127.0.0.1:{port}", "--data", os.path.join(space.path, name),
-                              "--log", "warn", *flags])
+class Node(harness.Node):
+    """A node in a Workspace. The waits of the Workspace fail if the node ends without kill()."""
+
+    def __init__(self, binary, directory, *place, space, flags=(), **options):
+        directory = os.path.join(space.path, directory)
+        os.makedirs(directory, exist_ok=True)
+        super().__init__(binary, directory, *place, flags=["--log", "warn", *flags], listen=True, **options)
+        self.space = space
+
+    def start(self):
+        self.process = self.space.start(os.path.relpath(self.data, self.space.path), self.wrapper + self.command)
+
+    def kill(self):
+        self.space.servers.remove(self.process)
+        super().kill()
+
+
+class Cluster(harness.Cluster):
+    """A cluster in a Workspace. The nodes serve when the constructor returns."""
+
+    def __init__(self, space, shards, *flags, binary=MNEME, **options):
+        super().__init__(binary, harness.temporary_directory("cluster-", space.path), shards=shards, flags=flags,
+                         make_node=Node, space=space, **options)
+        self.space = space
+        self.start(version=1)  # the binary may be of any release
+
+    def operate(self, *words, port=None):
+        out, *_ = run([MNEME, "cluster", *words, "--node", f"127.0.0.1:{port or self.ports[0]}", "--json"], 100)
+        return json.loads(out)
+
+    def status(self):
+        try:
+            return self.operate("status")
+        except Problem:
+            return {"shards": [{"leader": 0}]}
+
+
+def wait_for(space, port):
+    space.wait_until(f"a server on port {port}", lambda: ask(port, "SET", "ready", "1").startswith("+OK"))
+
+
+def start_node(space, name, *flags, binary=MNEME, **options):
+    """Returns a single node that has taken a write. A later node with the same name has the same data."""
+    node = Node(binary, name, space=space, flags=flags, **options)
+    node.start()
+    wait_for(space, node.port)
+    return node

@@ -5,8 +5,8 @@ import socket
 import statistics
 import time
 
-from common import ROOT, Figure, Load, Workspace, ask, compare, free_ports, run, start_node
-from storage import MIB, benchmark, field_of, longest_wait, pipe, settle, start_kvrocks, start_valkey, wait_for
+from common import ROOT, Cluster, Figure, Load, Workspace, ask, compare, free_ports, run, start_node, wait_for
+from storage import MIB, benchmark, field_of, longest_wait, pipe, settle, start_kvrocks, start_valkey
 
 MEMBERS = 100_000
 MILLION = 1_000_000
@@ -43,10 +43,9 @@ def removals(first):
 
 def start_both(space, peer="valkey"):
     ports = free_ports(2)
-    servers = [start_node(space, "mneme", ports[0]),
+    servers = [start_node(space, "mneme", port=ports[0]),
                start_valkey(space, ports[1]) if peer == "valkey" else start_kvrocks(space, ports[1], 1024 * MIB)]
-    for port in ports:
-        wait_for(space, port)
+    wait_for(space, ports[1])
     return servers, ports
 
 
@@ -123,10 +122,7 @@ def queues(report, flags):
         _, (alone, valkey) = start_both(space)
         waking(report, alone)
         compare(report, "types", "BullMQ jobs", 0.8, jobs_at(alone), jobs_at(valkey), flags.turns, "valkey")
-        ports = free_ports(3)
-        cluster = ",".join(f"{n}=127.0.0.1:{port}" for n, port in enumerate(ports, 1))
-        for n, port in enumerate(ports, 1):
-            start_node(space, f"n{n}", port, "--id", str(n), "--cluster", cluster, "--shards", "1")
+        ports = Cluster(space, 1, balance=True).ports
         wait_for(space, ports[0])
         compare(report, "types", "BullMQ jobs, three nodes", None, jobs_at(ports[0]), jobs_at(valkey), flags.turns,
                 "valkey")

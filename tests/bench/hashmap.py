@@ -7,7 +7,7 @@ import os
 import statistics
 
 from cluster import start_cluster
-from common import BUILD, Figure, Workspace, ask, free_port, redis_benchmark, run, start_node
+from common import BUILD, Figure, Workspace, redis_benchmark, run, start_node
 
 
 def measure(report, flags):
@@ -15,12 +15,7 @@ def measure(report, flags):
     bare = statistics.median(maps)
     for nodes in (1, 3):
         with Workspace() as space:
-            if nodes == 1:
-                port = free_port()
-                start_node(space, "mneme", port)
-                space.wait_until("the node", lambda: ask(port, "SET", "ready", "1").startswith("+OK"))
-            else:
-                port = start_cluster(space)
+            port = start_node(space, "mneme").port if nodes == 1 else start_cluster(space)
             redis_benchmark(port, "set", 50, 50_000, keys=1000)
             for connections in (1, 256):
                 requests = 10_000 if connections == 1 else 150_000

@@ -6,15 +6,14 @@ import json
 import os
 import pathlib
 import selectors
-import signal
 import socket
 import statistics
 import threading
 import time
 from collections.abc import Callable, Sequence
 
-from common import MNEME, Figure, Problem, Report, Workspace, ask, run
-from sharding import SLOTS, Cluster, Prober
+from common import MNEME, Cluster, Figure, Problem, Report, Workspace, ask, run
+from sharding import SLOTS, Prober, warm_cluster
 
 SHARDS = 16
 BULLMQ = pathlib.Path(__file__).resolve().parents[1] / "apps/bullmq_throughput.js"
@@ -136,16 +135,14 @@ def death(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
         loader.start()
         time.sleep(1)
         node = cluster.nodes[victim]
-        cluster.space.servers.remove(node)
         begin = time.monotonic()
-        node.send_signal(signal.SIGKILL)
-        node.wait()
+        node.kill()
         while not ask(other, "EXISTS", *keys).startswith(":"):
             if time.monotonic() > begin + 30:
                 raise Problem("keys are still locked 30 s after a node was killed")
         times.append(time.monotonic() - begin)
         loader.join(30)
-        cluster.nodes[victim] = cluster.start(victim)
+        node.start()
         cluster.space.wait_until("three nodes", lambda: all(n["answers"] for n in cluster.status().get("nodes", [{
             "answers": False}])))
         time.sleep(2)
@@ -159,15 +156,15 @@ def bullmq(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
         return float(run(["node", str(BULLMQ), str(port), str(int(jobs * flags.scale))], 300)[0])
 
     report.add(Figure("loans", "BullMQ on 16 shards", "jobs/s", rate(cluster.ports[0], 2000), 300))
-    cluster.close()
+    cluster.terminate()
     with Workspace() as space:
-        ruled, single = Cluster(space, SHARDS, "--together", "bull:*:"), Cluster(space, 1)
+        ruled, single = warm_cluster(space, SHARDS, "--together", "bull:*:"), warm_cluster(space, 1)
         # On both sides the client is at the leader of the queue's shard.
-        port = ruled.leader_port(2)
+        port = ruled.leader().port
         for group in range(3, SHARDS + 2):
-            if ruled.leader_port(group) != port:
+            if ruled.leader(group=group).port != port:
                 ruled.operate("transfer", str(group), str(ruled.ports.index(port) + 1))
-        rates = [(rate(port, 10_000), rate(single.leader_port(2), 10_000)) for _ in range(flags.turns)]
+        rates = [(rate(port, 10_000), rate(single.leader().port, 10_000)) for _ in range(flags.turns)]
     ours, theirs = (statistics.median(side) for side in zip(*rates))
     report.add(Figure("loans", "BullMQ on 16 shards with a rule", "x one shard", ours / theirs, 0.9,
                       details={"16/s": ours, "1/s": theirs}))
@@ -179,7 +176,7 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
             continue
         try:
             with Workspace() as space:
-                cluster = Cluster(space, SHARDS)
+                cluster = warm_cluster(space, SHARDS)
                 cluster.operate("rebalance")
                 part(report, flags, cluster)
         except Problem as problem:

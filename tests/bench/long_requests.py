@@ -5,9 +5,9 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from common import Figure, Report, Workspace, free_ports, start_node
+from common import Cluster, Figure, Report, Workspace, wait_for
 from cpu_load import Server, encoded, read_replies
-from storage import MIB, field_of, wait_for
+from storage import MIB, field_of
 from values import CHANCE, digits
 
 BUDGET = "1800mb"  # the default on a machine of 4 GiB
@@ -48,17 +48,14 @@ def longest_ping(server: Server, request: Future[None]) -> float:
 
 def on_cluster(report: Report, title: str, shards: int) -> None:
     with Workspace() as space:
-        ports = free_ports(3)
-        cluster = ",".join(f"{n}=127.0.0.1:{port}" for n, port in enumerate(ports, 1))
-        nodes = [start_node(space, f"n{n}", port, "--id", str(n), "--cluster", cluster, "--shards", str(shards),
-                            "--max-memory", BUDGET, "--no-balance") for n, port in enumerate(ports, 1)]
-        for port in ports:
-            wait_for(space, port)
-        servers = [Server(node.pid, port, connections=1) for node, port in zip(nodes, ports)]
+        nodes = Cluster(space, shards, "--max-memory", BUDGET).nodes
+        for node in nodes:
+            wait_for(space, node.port)
+        servers = [Server(node.pid, node.port, connections=1) for node in nodes]
         space.wait_until("the new cluster version", lambda: all(
             int(one.call("CONFIG", "GET", "proto-max-bulk-len")) == 64 * MIB for one in servers))
         least = min(range(3), key=lambda at: servers[at].call("INFO", "consensus").count(b"role=leader"))
-        follower = Server(nodes[least].pid, ports[least], connections=1)
+        follower = Server(nodes[least].pid, nodes[least].port, connections=1)
         before = terms(servers)
         for name, commands in requests(follower):
             begin = time.monotonic()

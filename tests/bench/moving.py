@@ -7,10 +7,11 @@ import subprocess
 import threading
 import time
 
-from common import MNEME, Figure, Problem, Report, Workspace, ask, die_with_parent, free_ports, run, start_node
+from common import (MNEME, Figure, Problem, Report, Workspace, ask, die_with_parent, free_ports, run, start_node,
+                    wait_for)
 from cpu_load import Server, encoded
-from sharding import Cluster
-from storage import KEYS, field_of, pipe, wait_for, write_load
+from sharding import warm_cluster
+from storage import KEYS, field_of, pipe, write_load
 
 MOST_MIB = 200
 WRITES_PER_SECOND = 20_000
@@ -34,9 +35,7 @@ def files(report: Report, flags: argparse.Namespace, space: Workspace) -> None:
     by_mset, by_import, by_export = [], [], []
     for turn in range(2 * flags.turns):
         with Workspace() as own:
-            port = free_ports(1)[0]
-            start_node(own, "mneme", port)
-            wait_for(own, port)
+            port = start_node(own, "mneme").port
             ask(port, "FLUSHALL")
             if turn % 2 == 0:
                 by_mset.append(pipe(port, [load]))
@@ -65,7 +64,7 @@ def write_steadily(port: int, seconds: float) -> None:
 
 
 def follow(report: Report, flags: argparse.Namespace, space: Workspace) -> None:
-    source, port = start_source(space), Cluster(space, 16).ports[0]
+    source, port = start_source(space), warm_cluster(space, 16).ports[0]
     ask(port, "FLUSHALL")
     with subprocess.Popen([MNEME, "import", f"redis://127.0.0.1:{source}", "--follow", "--node", f"127.0.0.1:{port}"],
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,

@@ -8,14 +8,13 @@ Two equal processes differ by up to a sixth for as long as they live, so each ro
 """
 import argparse
 import collections
-import json
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import capacity
-from common import MNEME, Figure, Problem, Report, Workspace, ask, free_ports, mneme_bench, run, start_node
+from common import Cluster, Figure, Problem, Report, Workspace, mneme_bench, run
 from cpu_load import PIPELINE, REST, Comparison, Server, reactor_seconds
 
 CONNECTIONS = 16  # at each node
@@ -56,23 +55,13 @@ class Turn:
     seconds: float
 
 
-class Nodes:
-    def __init__(self, space: Workspace, name: str, count: int, shards: int) -> None:
-        self.ports = free_ports(count)
-        everyone = ",".join(f"{n}=127.0.0.1:{port}" for n, port in enumerate(self.ports, 1))
-        self.processes = [
-            start_node(space, f"{name}-n{n}", port, "--shards", str(shards), "--no-balance",
-                       *(["--id", str(n), "--cluster", everyone] if count > 1 else []))
-            for n, port in enumerate(self.ports, 1)]
-        for port in self.ports:
-            space.wait_until("a node", lambda: ask(port, "DBSIZE").startswith(":"))
+class Nodes(Cluster):
+    def __init__(self, space: Workspace, count: int, shards: int) -> None:
+        super().__init__(space, shards, count=count)
         if count > 1:
             space.wait_until("an even share of leaders",
                              lambda: self.operate("rebalance") and self.most_leaders() <= -(-shards // count) + 1)
-        self.servers = [Server(one.pid, port, 1) for one, port in zip(self.processes, self.ports)]
-
-    def operate(self, command: str) -> dict[str, list[dict[str, int]]]:
-        return json.loads(run([MNEME, "cluster", command, "--node", f"127.0.0.1:{self.ports[0]}", "--json"], 100)[0])
+        self.servers = [Server(node.pid, node.port, 1) for node in self.nodes]
 
     def most_leaders(self) -> int:
         return max(collections.Counter(shard["leader"] for shard in self.operate("status")["shards"]).values())
@@ -109,7 +98,7 @@ def take_turns(row: Row, start: int, turns: dict[str, tuple[list[Turn], list[Tur
     order = (0, 1) if start % 2 == 0 else (1, 0)
     with Workspace() as space:
         sizes = [(1, 1), (row.nodes, row.shards)]
-        sides = {side: (Nodes(space, f"side{side}", *sizes[side]), side == 1 and row.knows_slots) for side in order}
+        sides = {side: (Nodes(space, *sizes[side]), side == 1 and row.knows_slots) for side in order}
         for nodes, knows_slots in sides.values():
             nodes.turn("set", knows_slots, 2 * KEYS)
         for test, commands in COMMANDS.items():
@@ -142,7 +131,7 @@ def compare(report: Report, flags: argparse.Namespace, row: Row) -> dict[capacit
 def lone_get_us() -> float:
     """Measures a GET on one node, with 50 connections and no pipelines."""
     with Workspace() as space:
-        single = Nodes(space, "single", 1, 1)
+        single = Nodes(space, 1, 1)
         single.turn("set", False, 2 * KEYS)
         time.sleep(REST)
         single.servers[0].settle()

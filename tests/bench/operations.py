@@ -9,7 +9,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from common import MNEME, Figure, Problem, Workspace, ask, compare, free_ports, run, start_node
+from common import MNEME, Figure, Node, Problem, Workspace, ask, compare, free_ports, run, start_node
 from storage import KEYS, MIB, benchmark, pipe, write_load
 
 HOT_KEYS = 100_000
@@ -18,10 +18,6 @@ GET = ("GET", "key:__rand_int__")
 # name, command, pipelined requests, requests per turn
 LOADS = [("SET 50", SET, 1, 80_000), ("GET 50", GET, 1, 120_000),
          ("SET 50 pipelined 16", SET, 16, 600_000), ("GET 50 pipelined 16", GET, 16, 1_500_000)]
-
-
-def wait_for(space, port):
-    space.wait_until("the node", lambda: ask(port, "SET", "ready", "1").startswith("+OK"))
 
 
 def make_certificate(space):
@@ -36,7 +32,8 @@ def tls(report, flags, space):
         return report.skip("operations", "TLS needs valkey-server on PATH")
     ours, theirs = free_ports(2)
     certificate, key = make_certificate(space)
-    start_node(space, "mneme", ours, "--tls-cert", certificate, "--tls-key", key, "--tls-ca", certificate)
+    Node(MNEME, "mneme", space=space, port=ours,
+         flags=["--tls-cert", certificate, "--tls-key", key, "--tls-ca", certificate]).start()
     space.start("valkey", ["valkey-server", "--port", "0", "--tls-port", str(theirs), "--bind", "127.0.0.1",
                            "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-auth-clients", "no",
                            "--appendonly", "yes", "--appendfsync", "always", "--save", ""])
@@ -54,9 +51,8 @@ def tls(report, flags, space):
 
 def metrics(report, flags, space):
     """One node, in turns with histograms, the slow log and a scrape each second, and without all three."""
-    port, admin = free_ports(2)
-    start_node(space, "mneme", port, "--admin", f"127.0.0.1:{admin}")
-    wait_for(space, port)
+    admin, = free_ports(1)
+    port = start_node(space, "mneme", "--admin", f"127.0.0.1:{admin}").port
     benchmark(port, HOT_KEYS, 5 * HOT_KEYS, *SET)
     browser = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -107,10 +103,8 @@ def p99_during(command, load):
 
 def backup(report, flags, space):
     """All backups are full ones, to the node's own disk."""
-    port, empty = free_ports(2)
     keys = int(KEYS * flags.scale)
-    start_node(space, "mneme", port)
-    wait_for(space, port)
+    port = start_node(space, "mneme").port
     scratch, folder = (os.path.join(space.path, name) for name in ("scratch", "backup"))
     write_load(scratch, keys)
     pipe(port, [scratch])
@@ -143,8 +137,7 @@ def backup(report, flags, space):
         name = f"backup{' on idle cores' if wrapper else ''}, p99 of {words[0]}"
         report.add(Figure("operations", name, "x without", busy / calm, 2, at_most=True,
                           details={"us": busy, "us without": calm}))
-    start_node(space, "empty", empty)
-    space.wait_until("the empty node", lambda: ask(empty, "DBSIZE").startswith(":0"))
+    empty = Node(MNEME, "empty", space=space).started(30).port
     seconds = run([MNEME, "restore", folder, "--node", f"127.0.0.1:{empty}"])[1]
     if ask(empty, "DBSIZE") != ask(port, "DBSIZE"):
         raise Problem("the restored node has another number of keys")

@@ -6,13 +6,12 @@ between two acknowledgements. The figures also show the longest such time withou
 import binascii
 import json
 import os
-import signal
 import socket
 import statistics
 import threading
 import time
 
-from common import MNEME, Figure, Problem, Workspace, ask, free_ports, run, start_node
+from common import MNEME, Cluster, Figure, Node, Problem, Workspace, ask, run
 
 RECORDS = 1_000_000
 SLOTS = 16384
@@ -66,45 +65,14 @@ class Prober(threading.Thread):
         return max(gaps) * 1000
 
 
-class Cluster:
-    def __init__(self, space, shards, *flags, binary=MNEME):
-        self.binary = binary
-        self.space = space
-        self.ports = free_ports(3)
-        self.flags = flags
-        self.everyone = ",".join(f"{i + 1}=127.0.0.1:{p}" for i, p in enumerate(self.ports))
-        self.shards = shards
-        self.nodes = [self.start(i) for i in range(3)]
-        space.wait_until("a cluster", lambda: all(s["leader"] for s in self.status()["shards"]))
-        for slot in range(0, SLOTS, SLOTS // min(shards, 16)):
-            space.wait_until("an answer", lambda: ask(self.ports[0], "SET", key_in(slot, slot + SLOTS // min(shards, 16)), "1") == "+OK\r\n")
-
-    def start(self, i):
-        return start_node(self.space, f"{self.shards}-n{i + 1}", self.ports[i], "--id", str(i + 1), "--cluster", self.everyone, "--shards",
-                          str(self.shards), "--no-balance", *self.flags, binary=self.binary)
-
-    def operate(self, *words, port=None):
-        out, *_ = run([MNEME, "cluster", *words, "--node", f"127.0.0.1:{port or self.ports[0]}", "--json"], 100)
-        return json.loads(out)
-
-    def status(self):
-        try:
-            return self.operate("status")
-        except Problem:
-            return {"shards": [{"leader": 0}]}
-
-    def shard(self, group):
-        return next(s for s in self.status()["shards"] if s.get("group") == group)
-
-    def leader_port(self, group):
-        return self.ports[self.shard(group)["leader"] - 1]
-
-    def close(self):
-        for node in self.nodes:
-            node.terminate()
-        for node in self.nodes:
-            node.wait(20)
-            self.space.servers.remove(node)
+def warm_cluster(space, shards, *flags, binary=MNEME):
+    """Returns three nodes whose shards all have a leader and have taken a write."""
+    cluster = Cluster(space, shards, *flags, binary=binary)
+    space.wait_until("a cluster", lambda: all(s["leader"] for s in cluster.status()["shards"]))
+    step = SLOTS // min(shards, 16)
+    for slot in range(0, SLOTS, step):
+        space.wait_until("an answer", lambda: ask(cluster.ports[0], "SET", key_in(slot, slot + step), "1") == "+OK\r\n")
+    return cluster
 
 
 def bench(ports, connections, requests, mix="set", keys=100_000):
@@ -121,8 +89,8 @@ def splits(report, flags):
     records = int(RECORDS * flags.scale)
     for _ in range(flags.turns):
         with Workspace() as space:
-            cluster = Cluster(space, 1)
-            leader = cluster.leader_port(2)
+            cluster = warm_cluster(space, 1)
+            leader = cluster.leader().port
             run([MNEME, "bench", "-p", str(leader), "--clients", "50", "--pipeline", "64", "--requests", str(3 * records),
                  "--keys", str(records), "--size", "100", "--json"], 200)
             probers = {"stays": Prober([leader], key_in(0, SLOTS // 2)), "goes": Prober([leader], key_in(SLOTS // 2, SLOTS))}
@@ -147,11 +115,10 @@ def moves(report, flags):
     gaps = []
     records = int(RECORDS * flags.scale)
     with Workspace() as space:
-        cluster = Cluster(space, 1)
-        fourth = free_ports(1)[0]
-        start_node(space, "n4", fourth, "--join", f"127.0.0.1:{cluster.ports[0]}", "--no-balance")
+        cluster = warm_cluster(space, 1)
+        Node(MNEME, "fourth", space=space, join=cluster.nodes[0].address, flags=["--no-balance"]).start()
         space.wait_until("a fourth node", lambda: len(cluster.status().get("nodes", [])) == 4)
-        leader = cluster.leader_port(2)
+        leader = cluster.leader().port
         run([MNEME, "bench", "-p", str(leader), "--clients", "50", "--pipeline", "64", "--requests", str(3 * records),
              "--keys", str(records), "--size", "100", "--json"], 200)
         prober = Prober([leader], "probe")
@@ -175,24 +142,21 @@ def failovers(report, flags):
     """Measures the time from the kill of the leader to the next acknowledged write, with default timeouts."""
     times = []
     with Workspace() as space:
-        cluster = Cluster(space, 1)
+        cluster = warm_cluster(space, 1)
         for _ in range(2 * flags.turns + 1):
-            leader = space.wait_until("a leader", lambda: cluster.shard(2)["leader"])
-            others = [p for i, p in enumerate(cluster.ports) if i + 1 != leader]
+            victim = cluster.leader()
+            others = [p for p in cluster.ports if p != victim.port]
             prober = Prober(others, "probe")
             time.sleep(1.5)
-            victim = cluster.nodes[leader - 1]
-            space.servers.remove(victim)
             begin = time.monotonic()
-            victim.send_signal(signal.SIGKILL)
-            victim.wait()
+            victim.kill()
             time.sleep(4)
             prober.stop()
             after = [t for t in prober.times if t > begin + 0.02]
             if not after:
                 raise Problem("no write was acknowledged within 4 s after the leader was killed")
             times.append(max(b - a for a, b in zip(prober.times, prober.times[1:]) if b > begin))
-            cluster.nodes[leader - 1] = cluster.start(leader - 1)
+            victim.start()
             space.wait_until("three nodes", lambda: all(n["answers"] for n in cluster.operate(
                 "status", port=others[0])["nodes"]))
             time.sleep(1)
@@ -203,8 +167,8 @@ def failovers(report, flags):
 def forwarding(report, flags):
     """Compares single commands to the leader with the same commands to a node that forwards them."""
     with Workspace() as space:
-        cluster = Cluster(space, 1)
-        leader = cluster.leader_port(2)
+        cluster = warm_cluster(space, 1)
+        leader = cluster.leader().port
         other = next(p for p in cluster.ports if p != leader)
         for test, requests in (("set", 4000), ("get", 12_000)):
             medians = ([], [])
@@ -222,7 +186,7 @@ def forwarding(report, flags):
 def many_shards(report, flags):
     """Compares sixteen shards, led by all three nodes, with one shard. The generator sends each key to its owner."""
     with Workspace() as space:
-        clusters = [Cluster(space, shards) for shards in (16, 1)]
+        clusters = [warm_cluster(space, shards) for shards in (16, 1)]
         clusters[0].operate("rebalance")
         for connections, requests in ((50, 60_000), (256, 100_000)):
             rates = ([], [])

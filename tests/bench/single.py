@@ -1,7 +1,7 @@
 """Compares a single node with Redis. Both sync every write before they acknowledge it."""
 import os
 
-from common import Workspace, ask, compare, free_ports, mneme_bench, redis_benchmark, start_node
+from common import Workspace, compare, free_ports, mneme_bench, redis_benchmark, start_node, wait_for
 
 # command, connections, pipelined requests, target ratio, requests per turn
 LINES = [("set", 1, 1, 1.2, 12_000), ("set", 50, 1, 1.4, 120_000), ("set", 256, 1, 1.1, 150_000),
@@ -12,14 +12,13 @@ KEYS = 100_000
 
 def measure(report, flags):
     with Workspace() as space:
-        ours, theirs = free_ports(2)
+        ours, theirs = start_node(space, "mneme").port, free_ports(1)[0]
         os.mkdir(os.path.join(space.path, "redis"))
-        start_node(space, "mneme", ours)
         space.start("redis", ["redis-server", "--port", str(theirs), "--bind", "127.0.0.1", "--appendonly", "yes",
                               "--appendfsync", "always", "--save", "", "--dir", os.path.join(space.path, "redis"),
                               "--loglevel", "warning"])
         for port in (ours, theirs):
-            space.wait_until(f"a server on port {port}", lambda: ask(port, "SET", "ready", "1").startswith("+OK"))
+            wait_for(space, port)
             redis_benchmark(port, "set", 50, 300_000, pipeline=16, keys=KEYS)  # both servers get the same keys
         for test, connections, pipeline, target, requests in LINES:
             name = f"{test.upper()} {connections}" + (f" pipelined {pipeline}" if pipeline > 1 else "")

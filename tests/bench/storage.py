@@ -11,7 +11,8 @@ import subprocess
 import threading
 import time
 
-from common import (Figure, Load, Problem, Workspace, ask, compare, free_ports, redis_benchmark, run, start_node)
+from common import (MNEME, Figure, Load, Node, Problem, Workspace, ask, compare, free_ports, redis_benchmark, run,
+                    start_node, wait_for)
 
 KEYS = 5_000_000
 STRIDE = 1_000_003  # a prime, so that i * STRIDE % keys visits all keys, far from sorted
@@ -82,10 +83,6 @@ def settle(server):
         time.sleep(2)
 
 
-def wait_for(space, port):
-    space.wait_until(f"a server on port {port}", lambda: ask(port, "SET", "ready", "1").startswith("+OK"))
-
-
 def start_valkey(space, port):
     folder = os.path.join(space.path, "valkey")
     os.mkdir(folder)
@@ -140,10 +137,9 @@ def compare_loads(report, flags, ports, peer, lines):
 
 def restart(report, space, node, port, keys, name="first GET after kill -9", target=0.5):
     node.kill()
-    node.wait()
-    space.servers.remove(node)
+    restarted = Node(MNEME, "mneme", space=space, port=port)  # with default flags
     begin = time.monotonic()
-    start_node(space, "mneme", port)
+    restarted.start()
     while time.monotonic() < begin + 60:
         try:
             if ask(port, "GET", f"key:{keys // 2:012d}").startswith("$100"):
@@ -158,7 +154,7 @@ def restart(report, space, node, port, keys, name="first GET after kill -9", tar
 def beside_valkey(report, flags, keys, path):
     with Workspace() as space:
         ports = free_ports(2)
-        servers = [start_node(space, "mneme", ports[0]), start_valkey(space, ports[1])]
+        servers = [start_node(space, "mneme", port=ports[0]), start_valkey(space, ports[1])]
         seconds, _ = load_both(space, servers, ports, path)
         report.add(Figure("storage", "bulk load by MSET", "x valkey", seconds[1] / seconds[0], 1.0,
                           details={"ours/s": keys / seconds[0], "theirs/s": keys / seconds[1]}))
@@ -189,7 +185,7 @@ def beside_kvrocks(report, flags, keys, path):
     budget = max(keys * BYTES_PER_KEY // 5, 100 * MIB)
     with Workspace() as space:
         ports = free_ports(2)
-        servers = [start_node(space, "mneme", ports[0], "--max-memory", f"{budget // MIB}mb"),
+        servers = [start_node(space, "mneme", "--max-memory", f"{budget // MIB}mb", port=ports[0]),
                    start_kvrocks(space, ports[1], budget)]
         seconds, written = load_both(space, servers, ports, path)
         report.add(Figure("storage", "small: bulk load by MSET", "x kvrocks", seconds[1] / seconds[0],
@@ -214,9 +210,9 @@ def tenfold(report, keys, path):
     seconds = []
     with Workspace() as space:
         write_load(tenth := os.path.join(space.path, "tenth"), keys // 10)
-        for name, load, port in zip(("few", "all"), (tenth, path), free_ports(2)):
-            node = start_node(space, name, port, "--max-memory", "100mb")
-            seconds += load_both(space, [node], [port], load)[0]
+        for name, load in ("few", tenth), ("all", path):
+            node = start_node(space, name, "--max-memory", "100mb")
+            seconds += load_both(space, [node], [node.port], load)[0]
         peak = field_of(node.pid, "status", "VmHWM") / 1024
     report.add(Figure("storage", "ten times the keys: load time", "x", seconds[1] / seconds[0], 12, True,
                       {"a tenth s": seconds[0], "all s": seconds[1]}))
@@ -230,9 +226,8 @@ def large_restart(report):
         if shutil.disk_usage(space.path).free < 25_000 * MIB:
             report.skip("storage", "a restart with 10 GB needs 25 GB of free disk space")
             return
-        port, = free_ports(1)
-        node = start_node(space, "mneme", port, "--max-memory", "1gb")
-        wait_for(space, port)
+        node = start_node(space, "mneme", "--max-memory", "1gb")
+        port = node.port
         with subprocess.Popen(["redis-cli", "-p", str(port), "--pipe", "--pipe-timeout", "120"], stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE) as client:
             for number in range(LARGE_KEYS):
@@ -268,9 +263,7 @@ def longest_wait(port, work):
 
 def large_writes(report):
     with Workspace() as space:
-        port, = free_ports(1)
-        start_node(space, "mneme", port)
-        wait_for(space, port)
+        port = start_node(space, "mneme").port
         value = os.urandom(100_000).hex()
         waits = [longest_wait(port, lambda: [ask(port, "SET", f"large{i}", value) for i in range(1500)])
                  for _ in range(3)]
@@ -279,8 +272,8 @@ def large_writes(report):
 
 def stalls(report, keys, path):
     with Workspace() as space:
-        port, = free_ports(1)
-        node = start_node(space, "mneme", port)
+        node = start_node(space, "mneme")
+        port = node.port
         load_both(space, [node], [port], path)
 
         def flush_all():

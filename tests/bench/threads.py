@@ -10,10 +10,10 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from common import Figure, Report, Workspace, free_ports, mneme_bench, redis_benchmark, run, start_node
+from common import Figure, Report, Workspace, free_ports, mneme_bench, redis_benchmark, run, start_node, wait_for
 from cpu_load import REST, Comparison, Server, reactor_seconds
 from operations import HOT_KEYS, make_certificate
-from storage import KEYS_PER_MSET, pipe, wait_for, write_load
+from storage import KEYS_PER_MSET, pipe, write_load
 
 THREADS = ("1", "4")
 MOST_TOTAL = 1.25
@@ -57,7 +57,7 @@ def start_pair(space: Workspace, turns: int, flags: Sequence[str] = (), is_valke
                                              "--appendonly", "yes", "--appendfsync", "always", "--save", "",
                                              "--dir", folder, "--io-threads", "1" if threads == "1" else "2"])
         else:
-            process = start_node(space, threads, port, "--threads", threads, *flags)
+            process = start_node(space, threads, "--threads", threads, *flags, port=port)
         wait_for(space, port)
         servers.append(Server(process.pid, port, 0))
     return Pair(servers, ports, turns)

@@ -9,9 +9,9 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from common import Figure, Report, Workspace, free_ports, start_node
+from common import Figure, Report, Workspace, free_ports, start_node, wait_for
 from cpu_load import PIPELINE, REST, Command, Server, compare_cpu
-from storage import MIB, start_kvrocks, start_valkey, wait_for
+from storage import MIB, start_kvrocks, start_valkey
 
 CHANCE = random.Random()
 MEMBERS = 900_000
@@ -141,10 +141,9 @@ ROWS = [
 def start_pair(space: Workspace, is_cached: bool) -> list[Server]:
     """Returns Mneme and its peer."""
     ports = free_ports(2)
-    processes = [start_node(space, "mneme", ports[0], *([] if is_cached else ["--max-memory", "128MiB"])),
+    processes = [start_node(space, "mneme", *([] if is_cached else ["--max-memory", "128MiB"]), port=ports[0]),
                  start_valkey(space, ports[1]) if is_cached else start_kvrocks(space, ports[1], 128 * MIB)]
-    for port in ports:
-        wait_for(space, port)
+    wait_for(space, ports[1])
     return [Server(process.pid, port) for process, port in zip(processes, ports)]
 
 
