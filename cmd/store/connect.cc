@@ -4,7 +4,7 @@
 
 #include "cmd/input/credentials.h"
 #include "cmd/store/tls/files.h"
-#include "core/client/link.h"
+#include "core/client/connection.h"
 
 namespace mneme::cmd {
 

@@ -10,6 +10,7 @@
 #include "core/base/limits.h"
 #include "core/base/store_sites.h"
 #include "core/base/tuning.h"
+#include "core/client/connection.h"
 #include "core/client/outcome.h"
 #include "core/protocol/request.h"
 
@@ -46,27 +47,6 @@ class Link::Connected {
 };
 
 // --- Requests and their places
-
-Result<void> give_password(env::Stream& stream, std::string_view password, std::string_view user) {
-  std::string buffer;
-  if (user.empty())
-    protocol::put_command(buffer, {"AUTH", password});
-  else
-    protocol::put_command(buffer, {"AUTH", user, password});
-  TRY(stream.write(as_bytes(buffer)));
-  buffer.clear();
-  while (!buffer.ends_with("\r\n")) {  // no other reply can follow, because AUTH is the only command so far
-    uint8_t chunk[1024];
-    const size_t got = TRY(stream.read(chunk));
-    if (got == 0) return fail(ErrorCode::kClosed, "the node closed the connection");
-    buffer.append(as_text(ByteView(chunk).first(got)));
-  }
-  if (buffer.starts_with('+')) return {};
-  if (buffer.starts_with("-DENIED ")) return fail(ErrorCode::kUnsupported, buffer.substr(1, buffer.size() - 3));
-  if (buffer.starts_with("-LOADING ")) return fail(ErrorCode::kUnavailable, buffer.substr(1, buffer.size() - 3));
-  return fail(ErrorCode::kRefused,
-              fmt::format("the node rejects the password: {}", buffer.substr(1, buffer.size() - 3)));
-}
 
 Request::~Request() {
   if (state == State::kQueued || state == State::kSent) link->abandon(*this);

@@ -99,10 +99,6 @@ struct LinkOptions {
   std::string_view user;      // the same
 };
 
-// Sends AUTH, which must be the first command on the connection. kRefused: the node rejects the password. kUnavailable:
-// the node does not know the users yet. Suspends.
-Result<void> give_password(env::Stream& stream, std::string_view password, std::string_view user = {});
-
 class Link {
  public:
   // `env` and `options` must outlive the link. The link runs its fibers in `scope` and must outlive the scope.

@@ -33,6 +33,10 @@ enum class Verdict : uint8_t {
 
 // `reply` is one whole reply in RESP.
 [[nodiscard]] Verdict judge(std::string_view reply);
+// `error` is the text of an error reply, such as "LOADING ...".
+[[nodiscard]] Verdict judge_error(std::string_view error);
+// True if the same command may succeed later or at another node. The command may have been executed, as with UNCERTAIN.
+[[nodiscard]] bool is_transient(std::string_view error);
 
 // Whether a second execution of a command is harmless.
 enum class Repeatable : uint8_t {
