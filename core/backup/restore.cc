@@ -13,7 +13,6 @@
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/text.h"
 #include "core/protocol/reply.h"
-#include "core/protocol/request.h"
 
 namespace mneme::backup {
 
@@ -106,8 +105,7 @@ class Sender {
   Restored& restored_;
   std::string content_;  // the last words of the next PUT, encoded
   size_t content_words_ = 0;
-  std::string window_;  // begins with SELECT, because a retry uses another connection
-  size_t window_commands_ = 0;
+  client::Commands window_;        // begins with SELECT, because a retry uses another connection
   uint8_t database_ = 0;           // of the window's last command
   std::set<std::string> scripts_;  // that were sent, by SHA-1
   bool has_sent_libraries_ = false;
@@ -129,7 +127,7 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
   TRY(reader.open());
   uint64_t keys = 0;
   TRY(reader.visit_keys([&](const SavedKey& key) -> Result<void> {
-    if (window_.empty()) progress_.advanced(Phase::kRestoring, saved.group, keys, summary.keys);
+    if (window_.count == 0) progress_.advanced(Phase::kRestoring, saved.group, keys, summary.keys);
     ++keys;
     const int64_t expire_at_ms = key.value.end_ms();
     const bool had_expired = expire_at_ms != 0 && expire_at_ms <= summary.log_time_ms;
@@ -171,24 +169,22 @@ void Sender::add_word(std::string_view word) {
 }
 
 Result<void> Sender::end_put(const SavedKey& key, int64_t expiry_ms) {
-  if (std::exchange(database_, key.database) != key.database || window_.empty()) {
-    protocol::put_command(window_, {"SELECT", fmt::to_string(int{key.database})});
-    ++window_commands_;
-  }
+  if (std::exchange(database_, key.database) != key.database || window_.count == 0)
+    window_.add({"SELECT", fmt::to_string(int{key.database})});
   const std::string kind = fmt::to_string(static_cast<int>(key.value.kind));
   const std::string expiry = fmt::to_string(expiry_ms);
   const std::string_view head[] = {"MNEME.RESTORE", "PUT", attempt_, key.name, kind, expiry};
-  protocol::put_array(window_, std::size(head) + std::exchange(content_words_, 0));
-  for (const std::string_view word : head) protocol::put_bulk(window_, word);
-  window_ += content_;
+  protocol::put_array(window_.bytes, std::size(head) + std::exchange(content_words_, 0));
+  for (const std::string_view word : head) protocol::put_bulk(window_.bytes, word);
+  window_.bytes += content_;
   content_.clear();
-  ++window_commands_;
-  return window_.size() >= options_.window_bytes ? send_window() : Result<void>();
+  ++window_.count;
+  return window_.bytes.size() >= options_.window_bytes ? send_window() : Result<void>();
 }
 
 Result<void> Sender::send_window() {
-  TRY(cluster_.execute(window_, std::exchange(window_commands_, 0)));
-  window_.clear();
+  TRY(cluster_.execute(window_));
+  window_ = {};
   return {};
 }
 
@@ -200,9 +196,7 @@ Result<void> Sender::send_users(const std::vector<std::string>& existing) {
       words[0] = "SETUSER";
       words.insert(words.begin(), "ACL");
       words.insert(words.begin() + 3, "reset");  // so that a repetition adds nothing
-      std::string command;
-      protocol::put_command(command, words);
-      TRY(cluster_.execute(command));
+      TRY(cluster_.execute(client::Commands().add(words)));
       ++restored_.users;
     } else if (*same != line) {
       progress_.warn(fmt::format(

@@ -10,8 +10,6 @@
 
 #include "core/backup/folder.h"
 #include "core/base/store_probes.h"
-#include "core/kv/locks/two_phase_commit.h"
-#include "core/protocol/request.h"
 
 namespace mneme::backup {
 
@@ -27,7 +25,7 @@ constexpr Duration kLongestPause = 8s;
 struct Source {
   uint16_t slot;  // by which it was chosen
   NodeId node;
-  NodeConnection connection;
+  client::Connection connection;
   GroupId group = {};
   std::string index = {};  // that the checkpoint must cover
   kv::Manifest manifest = {};
@@ -54,7 +52,7 @@ class Copier {
   Result<void> pin(Source& source, Instant deadline);
   Result<void> copy_sources();
   Result<void> copy_shard(Source& source);
-  Result<void> copy_file(NodeConnection& connection, size_t place, storage::FileInfo& file,
+  Result<void> copy_file(client::Connection& connection, size_t place, storage::FileInfo& file,
                          const std::function<void(uint64_t)>& count);
   Result<void> commit(Catalogue& catalogue);
   void tell_cluster(Instant begun);
@@ -185,7 +183,7 @@ Result<void> Copier::add_source(uint16_t slot, NodeId node) {
   Source source{slot, node, TRY(cluster_.connect(node))};
   TRY(ask_for_checkpoint(source));
   TRY(note_checkpoint(source));
-  TRY(pin(source, env_.clock.now() + access_.retry_timeout));
+  TRY(pin(source, env_.clock.now() + access_.retry.timeout));
   if (const kv::RestoreMark& mark = source.manifest.summary.restore_mark; mark.is_open)
     return fail(ErrorCode::kBusy,
                 fmt::format("shard {} has only a part of a backup; let `mneme restore` finish, or repeat it; to keep "
@@ -203,9 +201,9 @@ Result<void> Copier::add_source(uint16_t slot, NodeId node) {
 }
 
 Result<void> Copier::ask_for_checkpoint(Source& source) {
-  std::string command;
-  protocol::put_command(command, {"MNEME.BACKUP", "BEGIN", fmt::format("{:016x}", cluster_.map().cluster().value),
-                                  fmt::to_string(source.slot)});
+  client::Commands command;
+  command.add(
+      {"MNEME.BACKUP", "BEGIN", fmt::format("{:016x}", cluster_.map().cluster().value), fmt::to_string(source.slot)});
   return source.connection.send(command);
 }
 
@@ -237,7 +235,7 @@ Result<void> Copier::pin(Source& source, Instant deadline) {
 // The pause has a connection of its own, so a source that fails cannot keep it from ending.
 Result<void> Copier::pin_together() {
   const Source& first = sources_.front();
-  std::optional<NodeConnection> control;
+  std::optional<client::Connection> control;
   const auto tell = [&](std::initializer_list<std::string_view> words) -> Result<void> {
     if (!control) control = TRY(cluster_.connect(first.node));
     TRY(control->call(words));
@@ -310,7 +308,7 @@ void Copier::keep_pins() {
   pins_kept_at_ = env_.clock.now();
 }
 
-Result<void> Copier::copy_file(NodeConnection& connection, size_t place, storage::FileInfo& file,
+Result<void> Copier::copy_file(client::Connection& connection, size_t place, storage::FileInfo& file,
                                const std::function<void(uint64_t)>& count) {
   const std::string place_text = fmt::to_string(place);
   if (to_.has(file)) {
@@ -325,10 +323,9 @@ Result<void> Copier::copy_file(NodeConnection& connection, size_t place, storage
   uint64_t asked = 0;
   uint64_t received = 0;
   TRY(to_.add(file, [&]() -> Result<std::string> {
-    std::string reads;
+    client::Commands reads;
     for (; asked < std::min(file.bytes, received + window); asked += size_at(asked))
-      protocol::put_command(
-          reads, {"MNEME.BACKUP", "READ", place_text, fmt::to_string(asked), fmt::to_string(size_at(asked))});
+      reads.add({"MNEME.BACKUP", "READ", place_text, fmt::to_string(asked), fmt::to_string(size_at(asked))});
     TRY(connection.send(reads));
     std::string chunk = TRY(connection.receive()).text;
     if (chunk.size() != size_at(received)) return connection.wrong_reply();

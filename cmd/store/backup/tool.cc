@@ -126,8 +126,7 @@ int run_backup_tool(const BackupToolFlags& flags, const BackupWork& work) {
   net::StderrTrace trace(loop, env::Level::kError);
   const backup::Access access{.node = *address,
                               .connect = [&](const env::Address& node) { return connect(network, node); },
-                              .retry_timeout = std::chrono::milliseconds(flags.timeout_ms),
-                              .on_retry = show_backup_retry};
+                              .retry = {std::chrono::milliseconds(flags.timeout_ms), show_backup_retry}};
   int exit = kOk;
   scheduler.run(loop, nullptr, [&] {
     auto disk = disk::open_disk(scheduler, loop, {.root = *root, .make_root = true, .way = disk::Way::kBlocking});

@@ -10,7 +10,7 @@ namespace mneme::cmd {
 struct BackupToolFlags {
   std::string place;  // a folder or s3://BUCKET/PREFIX; empty: a temporary folder
   std::string node = "127.0.0.1:6399";
-  int64_t timeout_ms = backup::Access().retry_timeout / 1ms;
+  int64_t timeout_ms = client::RetryPolicy().timeout / 1ms;
   bool json = false;
 };
 void add_backup_flags(CLI::App& command, BackupToolFlags& flags);  // all but the place

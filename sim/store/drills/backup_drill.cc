@@ -114,11 +114,11 @@ class BackupDrill {
         return std::make_unique<BreakingStream>(TRY(access_.connect(address)), [&] {
           if (breaks_left > 0 && draw(0, 4 * fatal) == 0) return breaks_left-- > 0;
           if (failing != Failing::kConnection || ++steps < fatal) return false;
-          access.retry_timeout = 0s;  // saves hundreds of equal attempts
+          access.retry.timeout = 0s;  // saves hundreds of equal attempts
           return true;
         });
       };
-      access.on_retry = [&](const Error& error) { machine_.tell("retrying after " + error.message); };
+      access.retry.on_retry = [&](const Error& error) { machine_.tell("retrying after " + error.message); };
       const bool had_warned = has_warned_;
       Result<void> ended = run_tool(tool, access, [&](const DiskCall& call) -> Result<void> {
         if (failing != (call.reads_file() ? Failing::kRead : Failing::kOtherDiskCall) || ++steps != fatal) return {};

@@ -112,7 +112,7 @@ class KvBackups final : public RunPart {
   Result<void> take(uint32_t through_machine, Duration retry_timeout, bool may_crash, bool keeps_one = false) {
     const backup::Access access{.node = nodes_.address(through_machine),
                                 .reply_timeout = duration_of(KvOption::request_timeout) + 1s,
-                                .retry_timeout = retry_timeout};
+                                .retry = {.timeout = retry_timeout}};
     const backup::CopyOptions copying{.bytes_per_second = draw(0, 1) * limits::kMiB,
                                       .chunk_bytes = 512ULL << draw(0, 9),
                                       .keep = keeps_one ? 1 : static_cast<uint32_t>(draw(0, 3))};

@@ -110,7 +110,7 @@ class RecoveredCluster final : replica::Observer, ClusterView {
         if (writes) TRY(cluster.call({"SET", key, "new"}));
         if (TRY(cluster.call({"GET", key})).text != "new")
           return corrupt("the recovered shard {} loses a new write", shard.group);
-      } else if (writes && TRY(backup::NodeConnection::open(env, access, access.node)).call({"GET", key})) {
+      } else if (writes && TRY(cluster.connect_to_first()).call({"GET", key})) {
         return corrupt("the unavailable shard {} answers", shard.group);
       }
     }
