@@ -73,7 +73,7 @@ class Comparer {
       Commands commands;
       for (const DumpedKey& key : keys) commands.add({"PTTL", key.name});
       for (const DumpedKey& key : keys) commands.add({"DUMP", key.name});
-      Pipeline::Spools spools;
+      Spools spools;
       const int64_t now_ms = job_.clock.wall().ms;
       const int64_t read_ms = page.read_at ? now_ms - (job_.clock.now() - *page.read_at) / 1ms : 0;
       std::vector<Reply> replies = TRY(job_.target.exchange(page.database, commands, &spools));

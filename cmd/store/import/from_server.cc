@@ -101,7 +101,8 @@ Result<std::optional<uint64_t>> import_keys(const Job& job, const Source& source
 Result<void> find_missing_commands(const Source& source, const SourceState& state, Account& account) {
   constexpr std::string_view kPrefix = "cmdstat_";
   for (const Master& master : state.masters) {
-    for (const auto& [field, value] : TRY(TRY(source.log_in(master.address)).info("commandstats"))) {
+    Connection server = TRY(source.log_in(master.address));
+    for (const auto& [field, value] : TRY(info_of(server, "commandstats"))) {
       if (!field.starts_with(kPrefix)) continue;  // cmdstat_client|list:calls=2,usec=30
       const std::string name = field.substr(kPrefix.size());
       const std::string first = value.substr(0, value.find(','));

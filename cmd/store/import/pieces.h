@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cmd/store/import/page.h"
-#include "cmd/store/import/pipeline.h"
+#include "cmd/store/import/replies.h"
 #include "core/kv/commands/dump/contents.h"
 
 namespace mneme::cmd::importing {

@@ -179,13 +179,13 @@ void Replayer::note_refusal(const Write& write, std::string_view reason) {
 Result<void> Replayer::commit(std::span<const Write> writes, const Position* end) {
   ++serial_;
   const std::string marked = end == nullptr ? "" : marker_at(*end);
-  TRY(target_.with_node(kMarkerDatabase, [&](Pipeline& node) { return attempt(node, writes, marked); }));
+  TRY(target_.with_node(kMarkerDatabase, [&](Connection& node) { return attempt(node, writes, marked); }));
   marked_ = marked;
   position_ = end != nullptr ? *end : Position();
   return {};
 }
 
-Result<void> Replayer::attempt(Pipeline& node, std::span<const Write> writes, const std::string& marked) {
+Result<void> Replayer::attempt(Connection& node, std::span<const Write> writes, const std::string& marked) {
   TRY(node.call({"WATCH", marker_}));
   if (const std::string found = TRY(node.call({"GET", marker_})).text; found != marked_) {
     TRY(node.call({"UNWATCH"}));

@@ -54,7 +54,7 @@ class Replayer {
   void note_refusal(const Write& write, std::string_view reason);
   std::string marker_at(const Position& position) const;
   Result<void> commit(std::span<const Write> writes, const Position* end);
-  Result<void> attempt(Pipeline& node, std::span<const Write> writes, const std::string& marked);
+  Result<void> attempt(Connection& node, std::span<const Write> writes, const std::string& marked);
 
   Target& target_;
   Account& account_;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/limits.h"
+#include "core/client/outcome.h"
 #include "core/client/topology.h"
 #include "core/kv/text.h"
 
@@ -40,7 +41,7 @@ Master describe_master(const env::Address& address, InfoFields info) {
 
 }  // namespace
 
-Result<std::vector<std::span<const Reply>>> paginate(Pipeline& server, std::span<const Reply> names) {
+Result<std::vector<std::span<const Reply>>> paginate(Connection& server, std::span<const Reply> names) {
   Commands commands;
   for (const Reply& name : names) commands.add({"MEMORY", "USAGE", name.text});
   const std::vector<Reply> sizes = TRY(server.exchange(commands));
@@ -53,7 +54,7 @@ Result<std::vector<std::span<const Reply>>> paginate(Pipeline& server, std::span
   return pages;
 }
 
-Result<Dump> dump_keys(Pipeline& server, std::span<const Reply> names) {
+Result<Dump> dump_keys(Connection& server, std::span<const Reply> names) {
   constexpr int64_t kNoSuchKey = -2;
   Commands commands;
   commands.add({"INFO", "replication"});
@@ -62,10 +63,11 @@ Result<Dump> dump_keys(Pipeline& server, std::span<const Reply> names) {
     commands.add({"PTTL", name.text});
   }
   commands.add({"INFO", "replication"});
-  Pipeline::Spools spools;
-  std::vector<Reply> replies = TRY(server.exchange(commands, &spools));
+  Spools spools;
+  std::vector<Reply> replies = TRY(exchange_spooled(server, commands, spools));
   if (const auto error = std::ranges::find_if(replies, is_error); error != replies.end()) {
-    if (!error->text.starts_with("MOVED ") && !error->text.starts_with("ASK ")) return server.refusal(error->text);
+    const client::Verdict verdict = client::judge_error(error->text);
+    if (verdict != client::Verdict::kMoved && verdict != client::Verdict::kAsk) return server.refusal(error->text);
     return fail(ErrorCode::kUnavailable, kSlotsAreMoving);
   }
   std::vector<DumpedKey> keys;
@@ -104,14 +106,11 @@ std::optional<uint64_t> SourceState::changes_since(const SourceState& earlier) c
   return changes;
 }
 
-Result<Pipeline> Source::log_in(const env::Address& address) const {
-  Pipeline server = TRY(Pipeline::open(dialer_, address));
+Result<Connection> Source::log_in(const env::Address& address) const {
+  Connection server = TRY(Connection::open(dialer_, address));
   if (url_.user.empty() && url_.password.empty()) return server;
   Commands login;
-  if (url_.user.empty())
-    login.add({"AUTH", url_.password});
-  else
-    login.add({"AUTH", url_.user, url_.password});
+  login.add(client::auth_command(url_.password, url_.user));
   // The reply is not shown, because a server that does not know a command repeats its arguments.
   if (is_error(TRY(server.exchange(login))[0]))
     return fail(ErrorCode::kRefused, env::to_string(address) + " rejects the user and password, or needs none");
@@ -123,11 +122,11 @@ Result<std::string> Source::dump_libraries(const env::Address& master) const {
 }
 
 Result<SourceState> Source::survey(std::span<const env::Address> others) const {
-  Result<Pipeline> reached = log_in(url_.address);
+  Result<Connection> reached = log_in(url_.address);
   for (const env::Address& other : others)
     if (!reached) reached = log_in(other);
-  Pipeline server = TRY(std::move(reached));
-  InfoFields info = TRY(server.info());
+  Connection server = TRY(std::move(reached));
+  InfoFields info = TRY(info_of(server));
   if (info.contains("mneme_version"))
     return fail(ErrorCode::kInvalid, "the source is a node of Mneme; copy it with `mneme backup` and `mneme restore`");
   if (info.contains("sentinel_masters"))
@@ -138,7 +137,7 @@ Result<SourceState> Source::survey(std::span<const env::Address> others) const {
   return SourceState{{describe_master(url_.address, std::move(info))}};
 }
 
-Result<SourceState> Source::survey_cluster(Pipeline& any_node) const {
+Result<SourceState> Source::survey_cluster(Connection& any_node) const {
   client::Topology topology;
   TRY(topology.learn(TRY(any_node.call({"CLUSTER", "SLOTS"})), url_.address));
   std::map<env::Address, std::vector<uint16_t>> slots_of;
@@ -150,8 +149,8 @@ Result<SourceState> Source::survey_cluster(Pipeline& any_node) const {
   }
   SourceState state;
   for (auto& [address, slots] : slots_of) {
-    Pipeline server = TRY(log_in(address));
-    state.masters.emplace_back(describe_master(address, TRY(server.info()))).slots = std::move(slots);
+    Connection server = TRY(log_in(address));
+    state.masters.emplace_back(describe_master(address, TRY(info_of(server)))).slots = std::move(slots);
     std::ranges::copy(topology.nodes(), std::back_inserter(state.masters.back().peers));
     // A node that receives its first slot has keys, but is not in CLUSTER SLOTS yet. Only the giving node tells.
     if (TRY(server.call({"CLUSTER", "NODES"})).text.contains("->-"))
@@ -161,7 +160,7 @@ Result<SourceState> Source::survey_cluster(Pipeline& any_node) const {
 }
 
 Result<void> Source::scan(const env::Address& master, uint32_t database, const TakePage& take) const {
-  Pipeline server = TRY(log_in(master));
+  Connection server = TRY(log_in(master));
   if (database != 0) TRY(server.call({"SELECT", std::to_string(database)}));
   std::string cursor = "0";
   do {

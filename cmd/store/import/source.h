@@ -12,7 +12,7 @@
 
 #include "cmd/input/redis_url.h"
 #include "cmd/store/import/page.h"
-#include "cmd/store/import/pipeline.h"
+#include "cmd/store/import/replies.h"
 
 namespace mneme::cmd::importing {
 
@@ -39,14 +39,14 @@ struct SourceState {
 };
 
 // Divides the names of keys into pages.
-Result<std::vector<std::span<const protocol::Reply>>> paginate(Pipeline& server,
+Result<std::vector<std::span<const protocol::Reply>>> paginate(Connection& server,
                                                                std::span<const protocol::Reply> names);
 
 struct Dump {
   std::vector<DumpedKey> keys;  // without those that are gone
   ServerState before, after;    // only of replication
 };
-Result<Dump> dump_keys(Pipeline& server, std::span<const protocol::Reply> names);
+Result<Dump> dump_keys(Connection& server, std::span<const protocol::Reply> names);
 
 class Source {
  public:
@@ -57,12 +57,12 @@ class Source {
   Result<std::string> dump_libraries(const env::Address& master) const;  // the payload for FUNCTION RESTORE
   // Gives each key that exists during the whole scan to `take`, at least once.
   Result<void> scan(const env::Address& master, uint32_t database, const TakePage& take) const;
-  Result<Pipeline> log_in(const env::Address& address) const;
+  Result<Connection> log_in(const env::Address& address) const;
   void move_to(env::Address address) { url_.address = std::move(address); }  // after a failover
   const RedisUrl& url() const { return url_; }
 
  private:
-  Result<SourceState> survey_cluster(Pipeline& any_node) const;
+  Result<SourceState> survey_cluster(Connection& any_node) const;
 
   Dialer dialer_;
   RedisUrl url_;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/client/retry.h"
 #include "core/fiber/scope.h"
 #include "core/kv/session.h"
 
@@ -28,12 +29,12 @@ bool concerns_one_value(std::string_view error) {
 
 Result<void> Target::open() {
   const env::Address first = nodes_.front();
-  std::optional<Pipeline>& node = lanes_[0].pipeline;
-  node = TRY(Pipeline::open(dialer_, first));
-  InfoFields info = TRY(node->info());
+  std::optional<Connection>& node = lanes_[0].connection;
+  node = TRY(Connection::open(dialer_, first));
+  InfoFields info = TRY(info_of(*node));
   if (!info.contains("mneme_version")) return fail(ErrorCode::kRefused, env::to_string(first) + " is no node of Mneme");
   TRY(read_map());
-  cluster_id_ = TRY(node->info())["cluster_id"];  // the node has joined its cluster by now
+  cluster_id_ = TRY(info_of(*node))["cluster_id"];  // the node has joined its cluster by now
   for (const auto& [id, member] : map_.nodes())
     if (const auto address = env::parse_address(member.client_address);
         address && *address != first && member.state != shard::NodeState::kRemoved && !cluster_id_.empty())
@@ -63,15 +64,14 @@ Result<void> Target::open_session() {
   session_ = std::to_string(TRY(call(0, {"SESSION", "OPEN"})).integer);
   session_end_ = dialer_.clock.now() + std::chrono::milliseconds(kv::kSessionIdleMs / 4);
   answered_ = 0;
-  for (Lane& lane : lanes_) lane.pipeline.reset();  // new connections join the session
+  for (Lane& lane : lanes_) lane.connection.reset();  // new connections join the session
   return {};
 }
 
-Result<std::vector<Reply>> Target::exchange(uint32_t database, const Commands& commands, Pipeline::Spools* spools) {
+Result<std::vector<Reply>> Target::exchange(uint32_t database, const Commands& commands, Spools* spools) {
   std::vector<Reply> replies;
-  TRY(with_node(database, [&](Pipeline& node) -> Result<void> {
-    if (spools != nullptr) spools->clear();
-    replies = TRY(node.exchange(commands, spools));
+  TRY(with_node(database, [&](Connection& node) -> Result<void> {
+    replies = TRY(spools != nullptr ? exchange_spooled(node, commands, *spools) : node.exchange(commands));
     return node.check_available(replies);
   }));
   return replies;
@@ -104,7 +104,7 @@ Result<std::vector<std::string>> Target::execute(uint32_t database, size_t units
       scope.spawn("lane", [&, first] {
         const auto part = std::span(results).subspan(first, std::min(per_lane, units - first));
         return retry(lanes_[first / per_lane], database,
-                     [&](Pipeline& node) { return attempt(node, first, part, put); });
+                     [&](Connection& node) { return attempt(node, first, part, put); });
       });
     }
   });
@@ -124,14 +124,14 @@ Result<void> Target::erase(uint32_t database, std::span<const std::string_view> 
 
 Result<Reply> Target::call(uint32_t database, std::initializer_list<std::string_view> words) {
   Reply reply;
-  TRY(retry(lanes_[0], database, [&](Pipeline& node) -> Result<void> {
+  TRY(retry(lanes_[0], database, [&](Connection& node) -> Result<void> {
     reply = TRY(node.call(words));
     return {};
   }));
   return reply;
 }
 
-Result<void> Target::attempt(Pipeline& node, size_t first_unit, std::span<std::string> results,
+Result<void> Target::attempt(Connection& node, size_t first_unit, std::span<std::string> results,
                              const PutUnit& put) const {
   Commands commands;
   std::vector<size_t> bounds{0};
@@ -149,29 +149,27 @@ Result<void> Target::attempt(Pipeline& node, size_t first_unit, std::span<std::s
   return {};
 }
 
-Result<void> Target::retry(Lane& lane, uint32_t database, const std::function<Result<void>(Pipeline&)>& step) const {
-  constexpr Duration kPause = 100ms;
-  env::Clock& clock = dialer_.clock;
-  for (Instant deadline = kNever;; clock.sleep_for(dialer_.scheduler, kPause)) {
-    Result<void> result = prepare(lane, database);
-    if (result) result = step(*lane.pipeline);
-    if (result || result.error().code != ErrorCode::kUnavailable || clock.now() >= deadline) return result;
-    deadline = std::min(deadline, clock.now() + retry_timeout_);
-    lane.pipeline.reset();
+Result<void> Target::retry(Lane& lane, uint32_t database, const std::function<Result<void>(Connection&)>& step) const {
+  const auto try_next_node = [&](const Error&) {
+    lane.connection.reset();
     lane.node = (lane.node + 1) % nodes_.size();
-  }
+  };
+  return client::retry(dialer_, {retry_timeout_, try_next_node}, [&]() -> Result<void> {
+    TRY(prepare(lane, database));
+    return step(*lane.connection);
+  });
 }
 
 Result<void> Target::prepare(Lane& lane, uint32_t database) const {
-  if (!lane.pipeline) {
-    lane.pipeline = TRY(Pipeline::open(dialer_, nodes_[lane.node]));
+  if (!lane.connection) {
+    lane.connection = TRY(Connection::open(dialer_, nodes_[lane.node]));
     lane.database = 0;
     // From here, as through a tunnel, an advertised address may lead elsewhere.
-    if (!cluster_id_.empty() && TRY(lane.pipeline->info())["cluster_id"] != cluster_id_)
+    if (!cluster_id_.empty() && TRY(info_of(*lane.connection))["cluster_id"] != cluster_id_)
       return fail(ErrorCode::kUnavailable, env::to_string(nodes_[lane.node]) + " is no node of this cluster");
-    if (!session_.empty()) TRY(lane.pipeline->call({"SESSION", "RESUME", session_}));
+    if (!session_.empty()) TRY(lane.connection->call({"SESSION", "RESUME", session_}));
   }
-  if (database != lane.database) TRY(lane.pipeline->call({"SELECT", std::to_string(database)}));
+  if (database != lane.database) TRY(lane.connection->call({"SELECT", std::to_string(database)}));
   lane.database = database;
   return {};
 }

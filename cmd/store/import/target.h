@@ -8,7 +8,7 @@
 #include <array>
 #include <optional>
 
-#include "cmd/store/import/pipeline.h"
+#include "cmd/store/import/replies.h"
 #include "core/base/limits.h"
 #include "core/kv/locks/two_phase_commit.h"
 #include "core/shard/map.h"
@@ -33,9 +33,8 @@ class Target {
 
   // These three are for commands that may be repeated. exchange() returns the error replies that are final.
   Result<protocol::Reply> call(uint32_t database, std::initializer_list<std::string_view> words);
-  Result<std::vector<protocol::Reply>> exchange(uint32_t database, const Commands& commands,
-                                                Pipeline::Spools* spools = nullptr);
-  Result<void> with_node(uint32_t database, const std::function<Result<void>(Pipeline&)>& step) {
+  Result<std::vector<protocol::Reply>> exchange(uint32_t database, const Commands& commands, Spools* spools = nullptr);
+  Result<void> with_node(uint32_t database, const std::function<Result<void>(Connection&)>& step) {
     return retry(lanes_[0], database, step);
   }
   Result<bool> has_keys(uint32_t database);
@@ -54,15 +53,15 @@ class Target {
 
   // A connection, which moves on to the next node when it fails.
   struct Lane {
-    std::optional<Pipeline> pipeline;
+    std::optional<Connection> connection;
     size_t node = 0;        // in nodes_
-    uint32_t database = 0;  // that the pipeline has selected
+    uint32_t database = 0;  // that the connection has selected
   };
 
   Result<void> read_map();
   Result<void> open_session();
-  Result<void> attempt(Pipeline& node, size_t first_unit, std::span<std::string> results, const PutUnit& put) const;
-  Result<void> retry(Lane& lane, uint32_t database, const std::function<Result<void>(Pipeline&)>& step) const;
+  Result<void> attempt(Connection& node, size_t first_unit, std::span<std::string> results, const PutUnit& put) const;
+  Result<void> retry(Lane& lane, uint32_t database, const std::function<Result<void>(Connection&)>& step) const;
   Result<void> prepare(Lane& lane, uint32_t database) const;
 
   Dialer dialer_;

@@ -21,7 +21,7 @@ std::string part_name(const Master& master) {
   return master.slots.empty() ? "" : fmt::format(":{:016x}", xxh3(fmt::to_string(fmt::join(master.slots, ","))));
 }
 
-bool has_sentinels(Pipeline& server) {
+bool has_sentinels(Connection& server) {
   const Result<protocol::Reply> reply = server.call({"PUBSUB", "NUMSUB", "__sentinel__:hello"});
   return reply && reply->elements.size() == 2 && reply->elements[1].integer > 0;
 }
@@ -76,8 +76,8 @@ Result<void> Follower::keep_linked() {
 Result<void> Follower::link_once() {
   if (failed_at_ != kNever) TRY(watch_.find_master());
   if (!watch_.obstacle().empty()) return fail(ErrorCode::kUnavailable, watch_.obstacle());
-  Pipeline server = TRY(source_.log_in(watch_.master().address));
-  const ServerState state = ServerState::parse(TRY(server.info()));
+  Connection server = TRY(source_.log_in(watch_.master().address));
+  const ServerState state = ServerState::parse(TRY(info_of(server)));
   if (state.master && !watch_.master().slots.empty())
     return fail(ErrorCode::kUnavailable, "the source is failing over");
   is_under_sentinel_ = is_under_sentinel_ || has_sentinels(server);  // a failover disconnects them for a moment

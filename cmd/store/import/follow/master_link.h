@@ -1,6 +1,6 @@
 // One connection on which the import is a replica of a master (PSYNC).
 //
-//   MasterLink link(job, pipeline, obstacle);
+//   MasterLink link(job, connection, obstacle);
 //   link.start(scope, position, false);   // then read in(): an RDB file if has_snapshot(), and then commands
 //
 // A fiber writes all that arrives to a temporary file. Otherwise the writes during the first copy would gather in the
@@ -20,7 +20,7 @@ namespace mneme::cmd::importing {
 class MasterLink {
  public:
   // The connection is closed as soon as `obstacle` is not empty.
-  MasterLink(const Job& job, Pipeline master, const std::string& obstacle)
+  MasterLink(const Job& job, Connection master, const std::string& obstacle)
       : job_(job), master_(std::move(master)), obstacle_(obstacle), arrived_(job.scheduler) {}
   ~MasterLink();
   MasterLink(const MasterLink&) = delete;
@@ -43,7 +43,7 @@ class MasterLink {
   Result<std::string> next_line();
 
   const Job& job_;
-  std::optional<Pipeline> master_;
+  std::optional<Connection> master_;
   const std::string& obstacle_;
   bool is_accepted_ = false;  // PSYNC has succeeded
   bool has_snapshot_ = false;

@@ -14,7 +14,7 @@ constexpr Duration kProbeTimeout = 2s;
 constexpr size_t kMostPeers = 16;
 
 // `usual`: if the server does not tell.
-Result<int64_t> setting_of(Pipeline& server, std::string_view name, int64_t usual) {
+Result<int64_t> setting_of(Connection& server, std::string_view name, int64_t usual) {
   Commands command;
   command.add({"CONFIG", "GET", name});
   const protocol::Reply reply = TRY(server.exchange(command)).front();
@@ -22,7 +22,7 @@ Result<int64_t> setting_of(Pipeline& server, std::string_view name, int64_t usua
 }
 
 // A server without replicas refuses FAILOVER. With the import as its only one, it would pause its writers for ever.
-void abort_failover(Pipeline& server) {
+void abort_failover(Connection& server) {
   const bool is_aborted = server.call({"FAILOVER", "ABORT"}).has_value();
   show_progress("");
   warn(std::string("the source has got FAILOVER, but has no replica that could take over; ") +
@@ -56,20 +56,20 @@ Result<void> MasterWatch::run() {
 
 Result<void> MasterWatch::keep_sampling() {
   const env::Address address = master_.address;
-  Pipeline server = TRY(source_.log_in(address));
+  Connection server = TRY(source_.log_in(address));
   for (; address == master_.address; job_.clock.sleep_for(job_.scheduler, kSampleInterval)) TRY(sample(server));
   return {};
 }
 
 Result<void> MasterWatch::sample() {
-  Pipeline server = TRY(source_.log_in(master_.address));
+  Connection server = TRY(source_.log_in(master_.address));
   return sample(server);
 }
 
 // The slots are read after the offset, so no deletion of a moved key counts as progress.
-Result<void> MasterWatch::sample(Pipeline& server) {
+Result<void> MasterWatch::sample(Connection& server) {
   const Instant asked_at = job_.clock.now();
-  ServerState state = ServerState::parse(TRY(server.info()));
+  ServerState state = ServerState::parse(TRY(info_of(server)));
   std::string failure;
   if (!master_.slots.empty()) {
     if (has_other_slots(TRY(server.call({"CLUSTER", "NODES"})).text, master_.slots)) return slots_have_moved();
@@ -94,7 +94,7 @@ Result<void> MasterWatch::sample(Pipeline& server) {
 }
 
 // The import acknowledges no offset, so WAIT and FAILOVER ignore it. These two rules count every replica.
-Result<std::string> MasterWatch::find_obstacle(Pipeline& server) const {
+Result<std::string> MasterWatch::find_obstacle(Connection& server) const {
   if (state_.is_shutting_down && state_.offset <= applied_.offset) return "the source is shutting down";
   if (!state_.needs_replicas || state_.master) return "";
   const int64_t needed = TRY(setting_of(server, "min-replicas-to-write", 1));
@@ -130,9 +130,11 @@ void MasterWatch::remember(const env::Address& peer) {
 }
 
 Result<ServerState> MasterWatch::probe(const env::Address& address) const {
-  return fiber::with_deadline(
-      job_.scheduler, job_.clock.timers(), job_.clock.now() + kProbeTimeout,
-      [&]() -> Result<ServerState> { return ServerState::parse(TRY(TRY(source_.log_in(address)).info())); });
+  return fiber::with_deadline(job_.scheduler, job_.clock.timers(), job_.clock.now() + kProbeTimeout,
+                              [&]() -> Result<ServerState> {
+                                Connection server = TRY(source_.log_in(address));
+                                return ServerState::parse(TRY(info_of(server)));
+                              });
 }
 
 // Sentinel promotes a replica some seconds before it tells the old master.

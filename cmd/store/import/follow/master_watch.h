@@ -42,9 +42,9 @@ class MasterWatch {
   uint64_t count_late_changes() const;
 
  private:
-  Result<void> sample(Pipeline& server);
+  Result<void> sample(Connection& server);
   Result<void> keep_sampling();
-  Result<std::string> find_obstacle(Pipeline& server) const;
+  Result<std::string> find_obstacle(Connection& server) const;
   void remember(const env::Address& peer);
   Result<ServerState> probe(const env::Address& address) const;
   env::Address find_successor();

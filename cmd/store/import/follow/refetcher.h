@@ -25,7 +25,7 @@ class Refetcher {
   Target& target_;
   const Source& source_;
   const env::Address address_;
-  std::optional<Pipeline> master_;  // closed after each round, because a server may end an idle connection
+  std::optional<Connection> master_;  // closed after each round, because a server may end an idle connection
   Instant next_round_at_{};
 };
 
