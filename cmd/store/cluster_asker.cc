@@ -5,8 +5,9 @@
 #include "cmd/common/common.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/relayed_status.h"
+#include "core/client/connection.h"
+#include "core/client/outcome.h"
 #include "core/fiber/scope.h"
-#include "core/protocol/request.h"
 #include "core/shard/types.h"
 #include "net/tcp.h"
 
@@ -24,8 +25,9 @@ Error error_of(const std::string& text) {
   if (kind == "NOAUTH")
     return {ErrorCode::kRefused, "NOAUTH: the node requires a password; set MNEME_PASSWORD, or give --password"};
   if (kind == "REFUSED" || kind == "DENIED" || kind == "NOPERM") return {ErrorCode::kRefused, std::move(sentence)};
-  if (kind == "CLUSTERDOWN" || kind == "LOADING") return {ErrorCode::kUnavailable, std::move(sentence)};
-  if (kind == "UNCERTAIN") return {ErrorCode::kTimeout, std::move(sentence)};
+  const client::Verdict verdict = client::judge_error(text);
+  if (verdict == client::Verdict::kNodeUnavailable) return {ErrorCode::kUnavailable, std::move(sentence)};
+  if (verdict == client::Verdict::kUncertain) return {ErrorCode::kTimeout, std::move(sentence)};
   if (kind == "ERR") return {ErrorCode::kInvalid, std::move(sentence)};
   return {ErrorCode::kInvalid, text};
 }
@@ -101,25 +103,10 @@ Result<protocol::Reply> Asker::ask(const std::string& address, const std::vector
   return fiber::with_deadline(scheduler_, loop_.timers(), loop_.now() + timeout, [&]() -> Result<protocol::Reply> {
     auto stream = TRY(connect(network_, TRY(env::parse_address(address))));
     const std::vector<std::string_view> words(command.begin(), command.end());
-    std::string request;
-    protocol::put_command(request, words);
-    TRY(stream->write(as_bytes(request)));
-    protocol::ReplyParser parser;
-    std::string buffer;
-    for (;;) {
-      auto step = parser.next(buffer);
-      if (step.progress == protocol::Progress::kError) return std::unexpected(std::move(step.error));
-      if (step.progress == protocol::Progress::kDone) {
-        auto reply = TRY(protocol::parse_reply(std::string_view(buffer).substr(0, step.length)));
-        if (reply.kind == protocol::Reply::Kind::kError) return std::unexpected(error_of(reply.text));
-        make_texts_safe(reply);
-        return reply;
-      }
-      uint8_t chunk[16384];
-      const size_t got = TRY(stream->read(chunk));
-      if (got == 0) return fail(ErrorCode::kClosed, "the node closed the connection without a reply");
-      buffer.append(reinterpret_cast<const char*>(chunk), got);
-    }
+    protocol::Reply reply = TRY(client::ask(*stream, words));
+    if (client::is_error(reply)) return std::unexpected(error_of(reply.text));
+    make_texts_safe(reply);
+    return reply;
   });
 }
 

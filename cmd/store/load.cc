@@ -9,8 +9,8 @@
 #include "cmd/store/connect.h"
 #include "core/base/hash.h"
 #include "core/base/limits.h"
+#include "core/client/connection.h"
 #include "core/client/topology.h"
-#include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
 
 namespace mneme::cmd {
@@ -148,28 +148,11 @@ Result<void> Load::find_owners() {
       fiber::with_deadline(loop_.scheduler(), loop_.timers(), loop_.now() + kConnectTimeout, [&]() -> Result<void> {
         const env::Address& node = nodes_.front();
         auto stream = TRY(cmd::connect(network_, node));
-        std::string buffer;
-        protocol::put_command(buffer, {"CLUSTER", "SLOTS"});
-        TRY(stream->write(as_bytes(buffer)));
-        buffer.clear();
-        protocol::ReplyParser parser;
-        for (;;) {
-          auto step = parser.next(buffer);
-          if (step.progress == protocol::Progress::kError) return std::unexpected(std::move(step.error));
-          if (step.progress == protocol::Progress::kDone) {
-            auto reply = TRY(protocol::parse_reply(std::string_view(buffer).substr(0, step.length)));
-            if (reply.kind == protocol::Reply::Kind::kError)
-              return fail(ErrorCode::kUnavailable,
-                          fmt::format("{} answers CLUSTER SLOTS with '{}'; if it is not a cluster, leave out --cluster",
-                                      env::to_string(node), reply.text));
-            return topology.learn(reply, node);
-          }
-          Bytes chunk(kReadBytes);
-          const size_t got = TRY(stream->read(chunk));
-          if (got == 0)
-            return fail(ErrorCode::kClosed, "the node closed the connection without a reply to CLUSTER SLOTS");
-          buffer.append(as_text(ByteView(chunk).first(got)));
-        }
+        const protocol::Reply reply = TRY(client::ask(*stream, {"CLUSTER", "SLOTS"}));
+        if (!client::is_error(reply)) return topology.learn(reply, node);
+        return fail(ErrorCode::kUnavailable,
+                    fmt::format("{} answers CLUSTER SLOTS with '{}'; if it is not a cluster, leave out --cluster",
+                                env::to_string(node), reply.text));
       });
   TRY(std::move(asked));
   std::map<env::Address, std::vector<uint32_t>> keys;
