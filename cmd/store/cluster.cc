@@ -1,6 +1,6 @@
 // mneme cluster: shows a running cluster and changes it, through any of its nodes.
 //
-// A change of one shard is one operation (core/service/operator.cc):
+// A change of one shard is one operation (core/service/admin/operator.cc):
 //   1. Send the command, such as MNEME.MOVE. The reply is the number of the operation.
 //   2. Poll MNEME.OPERATION until the operation has ended.
 // A change of the whole cluster, such as `drain`, sends MNEME.REBALANCE until the cluster has nothing more to do.

@@ -1,4 +1,4 @@
-// Sends operator commands (MNEME.*, see core/service/operator.cc) to a running cluster, for `mneme cluster`.
+// Sends operator commands (MNEME.*, see core/service/admin/operator.cc) to a running cluster, for `mneme cluster`.
 //
 //   Asker asker(scheduler, loop, "127.0.0.1:7001", 2s);
 //   const Survey all = TRY(survey(asker));                         // the state of all nodes
@@ -37,13 +37,13 @@ class Asker {
   Result<protocol::Reply> ask(const std::vector<std::string>& command);
   // The same for a command that changes something. kTimeout: the outcome is unknown; sending it again is harmless.
   Result<protocol::Reply> change(const std::vector<std::string>& command);
-  // The replies to MNEME.STATUS from the node at `address`, and to MNEME.MAP (core/service/status.h). kUnsupported: not
-  // a Mneme node, or an incompatible version.
+  // The replies to MNEME.STATUS from the node at `address`, and to MNEME.MAP (core/service/admin/status.h).
+  // kUnsupported: not a Mneme node, or an incompatible version.
   Result<Json> status(const std::string& address);
   Result<Json> map();
   // True if something at `address` takes a TCP connection. The kernel does so for a process that hangs.
   bool is_listening(const std::string& address);
-  // MNEME.CENSUS (core/service/census/census.h); an empty object if the node does not answer it, as older releases do.
+  // MNEME.CENSUS (core/service/admin/census.h); an empty object if the node does not answer it, as older releases do.
   Json census();
   // MNEME.MAP from the leader of the shard map. In a large cluster only that node is connected to all others, so only
   // its map shows which nodes are alive.

@@ -1,5 +1,5 @@
-// Makes the flags of `mneme node` from the rows of core/service/config/options.h. node.cc checks them against each
-// other, and completes the node's configuration.
+// Makes the flags of `mneme node` from the rows of core/service/admin/config/options.h. node.cc checks them against
+// each other, and completes the node's configuration.
 #pragma once
 
 #include <CLI/CLI.hpp>
@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/service/config/options.h"
+#include "core/service/admin/config/options.h"
 
 namespace mneme::cmd {
 

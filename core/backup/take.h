@@ -1,6 +1,6 @@
 // Takes a backup of a running cluster.
 //
-// While a slot is missing, a replica that has the slot makes a checkpoint (core/service/backup/commands.cc). The
+// While a slot is missing, a replica that has the slot makes a checkpoint (core/service/admin/backup_commands.cc). The
 // checkpoint itself says which slots it covers, so shards may split and move meanwhile. With several shards, the
 // cluster then pauses its writes while each replica makes another checkpoint, which has little left to write. So all
 // shards are saved at one moment, with every write that was acknowledged before the backup began.

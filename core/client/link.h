@@ -9,7 +9,7 @@
 // there is a connection, two fibers in the client's scope serve it: one connects and reads, the other writes.
 //
 // On the node, the session and the number of the next command are state of the connection
-// (core/service/resp_session.h). The writer therefore sends preambles, whose replies take_preamble() consumes:
+// (core/service/frontend/resp_session.h). The writer therefore sends preambles, whose replies take_preamble() consumes:
 //
 //   SESSION RESUME id        before a numbered command, if its session differs from the last one on this connection
 //   SESSION SEQ n ACK m      before each numbered command

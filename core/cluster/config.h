@@ -119,7 +119,7 @@ struct Config {
   size_t max_uncommitted_bytes = limits::kMaxUncommittedBytes;
   size_t snapshot_chunk_bytes = limits::kSnapshotChunkBytes;
   uint64_t snapshot_bytes_per_second = 256 * limits::kMiB;  // that the node sends, in all transfers together
-  size_t max_memory_bytes = 0;  // the budget of the process (core/service/memory.h); 0: no bound
+  size_t max_memory_bytes = 0;  // the budget of the process (core/service/clients/memory.h); 0: no bound
   // Returns the memory that the process uses, and is called several times a second. `data`: the size of the
   // cache. `bound`: max_memory_bytes. Near the bound it first returns unused memory to the system. Empty: `data`
   // counts.
@@ -134,14 +134,15 @@ struct Config {
   std::string password;                                   // of clients; empty: none is needed
   bool unlock_default = false;                            // ignore the stored rules of the user `default`
 
-  // The node judges its readiness (core/service/health.h) and serves a status page. `mneme node` always sets this.
+  // The node judges its readiness (core/service/admin/health.h) and serves a status page. `mneme node` always sets
+  // this.
   bool monitored = false;
 
   // DBSIZE, KEYS and SCAN answer for the shards that this node leads, as a master of Redis Cluster does, because
   // cluster clients add up the replies of all nodes. False: they answer for all shards.
   bool led_keyspace = false;
   bool appears_standalone = false;       // clients are told of one server, whatever the cluster has
-  std::string master_name = "mymaster";  // for clients of Sentinel (core/service/sentinel/sentinel.h)
+  std::string master_name = "mymaster";  // for clients of Sentinel (core/service/admin/sentinel/sentinel.h)
   env::Address sentinel;                 // a further port, which is only a Sentinel; no host: none
   std::string unix_socket;               // a path at which clients can connect, too; empty: none
   std::string notify_keyspace_events;    // the letters of a kv::EventFilter, until CONFIG SET replaces them

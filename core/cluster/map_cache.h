@@ -82,7 +82,7 @@ class MapCache {
     changed_.wait_until(env_.clock.timers(), at, [&] { return map_->version() != version; });
   }
 
-  // Revisions of the map's users (core/service/access/replication.h).
+  // Revisions of the map's users (core/service/admin/access/replication.h).
   uint64_t saved_users_revision() const { return saved_users_; }
   uint64_t newest_users_revision() const { return newest_users_; }  // of any map or ping since the start
   bool has_heard_of_users() const { return has_heard_of_users_; }

@@ -1,5 +1,5 @@
 // The subscriptions of a cluster, as the log entry of a script has them. PUBLISH in the script takes its reply from
-// there, so the reply is the same on all replicas and in each replay. core/service/pubsub/survey.h gathers them.
+// there, so the reply is the same on all replicas and in each replay. core/service/notify/pubsub/survey.h gathers them.
 //
 // Format; integers are little-endian:
 //

@@ -108,7 +108,7 @@ inline constexpr uint64_t kGrowFast = kGrow | kFast;
 inline constexpr uint64_t kAnywhere = kLocal | kLoading | kStale;  // works without data and without a leader
 
 // How a command whose keys are in several shards is executed: each shard gets a part, and this is how their replies
-// become one (core/service/scatter.h).
+// become one (core/service/routing/scatter.h).
 enum class Gather : uint8_t {
   kNone,          // never divided: the command must be atomic, or it concerns one slot
   kSum,           // adds up integers
@@ -118,7 +118,7 @@ enum class Gather : uint8_t {
   kAny,           // one of the replies that are not null, chosen at random
   kConcatenated,  // one array, in any order
   kByKey,         // one array of keys and values, sorted by key, up to the option LIMIT
-  kCursor,        // asks one shard after the other (core/service/scan.h)
+  kCursor,        // asks one shard after the other (core/service/routing/scan.h)
 };
 
 class RunningUnit;
@@ -143,7 +143,7 @@ using KeyRanges = std::array<Args, 2>;
 enum class ChannelUse : uint8_t { kNone, kPublishes, kPublishesSharded, kSubscribes, kSubscribesToPatterns };
 
 // What a command does to its connection's transaction, which must know that even if the command is only queued or is
-// refused (core/service/session/transaction.h).
+// refused (core/service/frontend/transaction.h).
 enum class TransactionEffect : uint8_t { kNone, kAddsGuards, kDropsGuards, kSelectsDatabase, kExecutes };
 
 // The fields of a row that have a default. A row names those that differ. Functions get `args` that passed check().
@@ -207,7 +207,7 @@ enum class Sender : uint8_t { kClient, kNode };
 enum class CommandFlaw : uint8_t { kUnknownName, kWrongArity, kOther };
 
 // Finds commands by name. There are two tables: store_commands() below, and node::commands() with those of connections
-// too (core/service/commands.h).
+// too (core/service/admin/commands.h).
 class CommandTable {
  public:
   // The rows must outlive the table, and no name may occur twice.

@@ -6,9 +6,9 @@
 #include "core/cluster/config.h"
 #include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"
+#include "core/control/reconciler.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
-#include "core/service/reconciler.h"
 #include "core/transport/connections.h"
 #include "core/transport/joining.h"
 

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "core/base/store_sites.h"
+#include "core/control/reconciler.h"
 #include "core/fiber/scope.h"
 #include "core/node/data_directory.h"
 #include "core/node/data_format.h"
@@ -14,19 +15,18 @@
 #include "core/node/replica_manager.h"
 #include "core/node/rescue.h"
 #include "core/protocol/first_byte.h"
-#include "core/service/access/replication.h"
-#include "core/service/connection.h"
-#include "core/service/reconciler.h"
-#include "core/service/resp_session.h"
-#include "core/service/router.h"
-#include "core/service/sentinel/ports.h"
-#include "core/service/sentinel/sentinel.h"
-#include "core/service/server.h"
-#include "core/service/session/client_commands.h"
-#include "core/service/session/disconnect.h"
-#include "core/service/session/replica_count.h"
-#include "core/service/sexp_session.h"
-#include "core/service/status.h"
+#include "core/service/admin/access/replication.h"
+#include "core/service/admin/client_commands.h"
+#include "core/service/admin/sentinel/ports.h"
+#include "core/service/admin/sentinel/sentinel.h"
+#include "core/service/admin/server.h"
+#include "core/service/admin/status.h"
+#include "core/service/frontend/commands/replica_count.h"
+#include "core/service/frontend/connection.h"
+#include "core/service/frontend/disconnect.h"
+#include "core/service/frontend/resp_session.h"
+#include "core/service/frontend/sexp_session.h"
+#include "core/service/routing/router.h"
 #include "core/transport/peers.h"
 
 namespace mneme::node {
@@ -57,8 +57,9 @@ class Node {
               return membership_.admit(incarnation, address, rack);
             },
             [this] { return memory_flags(server_); }),
-        router_(env, config, identity, replicas_, map, peers_.liveness, peers_.forwarding, storage_),
-        reconciler_(env, config, identity, replicas_, map, peers_.liveness, router_),
+        dispatcher_(env, config, identity, replicas_, map, peers_.liveness, peers_.forwarding),
+        router_(env, config, identity, replicas_, map, peers_.liveness, dispatcher_, storage_),
+        reconciler_(env, config, identity, replicas_, map, peers_.liveness, dispatcher_),
         membership_(env, config, identity, map, peers_.connections, peers_.joining, reconciler_),
         discovery_(env, config, identity, map, peers_.joining, reconciler_),
         server_{.env = env,
@@ -102,6 +103,7 @@ class Node {
   replica::Storage storage_;
   replica::ReplicaTable replicas_;
   Peers peers_;
+  Dispatcher dispatcher_;
   Router router_;
   Reconciler reconciler_;
   Membership membership_;

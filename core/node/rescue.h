@@ -9,7 +9,7 @@
 
 #include <string>
 
-#include "core/service/server.h"
+#include "core/service/admin/server.h"
 
 namespace mneme::node {
 

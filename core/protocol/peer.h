@@ -52,13 +52,13 @@ enum class FrameType : uint8_t {
   kMapChange = 12,  // a change of the shard map: shard::Map::encode_change_since()
   // From cluster version 2 on:
   kForwardInTerm = 13,  // a kForward that the receiver may propose only in one term: core/transport/forwarding.cc
-  kWait = 14,           // this and the next: core/service/blocking/messages.h
+  kWait = 14,           // this and the next: core/service/notify/blocking/messages.h
   kWaitNotice = 15,
   kQuestion = 16,  // this and the next: core/transport/broadcast.h
   kAnswer = 17,
   // From cluster version 4 on:
   kForwardPart = 18,    // a part of the batch of a later kForward: core/kv/staging.h
-  kForwardAtOnce = 19,  // a kForward of the reads of several clients: core/service/joiner.h
+  kForwardAtOnce = 19,  // a kForward of the reads of several clients: core/service/routing/batcher.h
 };
 
 // Encodes and numbers the frames of one direction of one connection. Use one writer for the whole connection.

@@ -79,7 +79,7 @@ class Call {
 
   const GroupId group;
   const kv::Origin origin;
-  std::vector<Request*> requests;  // only the Joiner changes them (core/service/joiner.h)
+  std::vector<Request*> requests;  // only the Joiner changes them (core/service/routing/batcher.h)
   const bool writes;               // the batch must go through the log
   Epoch epoch;                     // the shard's epoch in the map by which the batch was routed
   uint32_t cluster_version = 0;    // in that map

@@ -64,7 +64,7 @@ class ReplyMemory {
   // replies of others.
   size_t most_unsent_bytes() const { return most_ - tuning_->reply_bytes / 2; }
 
-  size_t unsent_bytes = 0;  // that wait for slow clients, on all connections (core/service/reply_sender.h)
+  size_t unsent_bytes = 0;  // that wait for slow clients, on all connections (core/service/frontend/reply_sender.h)
 
  private:
   static constexpr size_t kUnbounded = SIZE_MAX / 4;

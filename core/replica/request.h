@@ -1,8 +1,8 @@
 // A Request is one command on its way from a client to its reply. It is the same object all the way:
 //
-//   connection  makes it from the client's bytes, and later sends its reply (core/service/resp_session.h)
+//   connection  makes it from the client's bytes, and later sends its reply (core/service/frontend/resp_session.h)
 //   router      decides which group executes it; a command over several groups gets a Request for each part
-//               (core/service/router.h)
+//               (core/service/routing/router.h)
 //   replica     executes it, or another node does, and sets its outcome and text (call.h)
 #pragma once
 

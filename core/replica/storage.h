@@ -1,6 +1,6 @@
 // What the replicas of a node share to store their keys: the sorted files, the cache, the loader and the slow lane.
 //
-// It outlives all replicas and state machines. core/service/memory.h sets the cache's limit.
+// It outlives all replicas and state machines. core/service/clients/memory.h sets the cache's limit.
 #pragma once
 
 #include <functional>

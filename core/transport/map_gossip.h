@@ -22,7 +22,7 @@ namespace mneme::node {
 
 class MapGossip {
  public:
-  // All references outlive the MapGossip. `memory_flags` returns those of this node (core/service/memory.h).
+  // All references outlive the MapGossip. `memory_flags` returns those of this node (core/service/clients/memory.h).
   MapGossip(Env& env, const Config& config, const Identity& identity, MapCache& map, Connections& connections,
             Liveness& liveness, RollbackWatch& rollback_watch, Sickness& sickness, HandOver& hand_over,
             replica::ReplicaTable& replicas, std::function<uint8_t()> memory_flags);

@@ -1,9 +1,10 @@
-// Fuzz target for core/service/gather.h: any replies to the parts of a command give one well-formed reply, or an error.
+// Fuzz target for core/service/routing/gather.h: any replies to the parts of a command give one well-formed reply, or
+// an error.
 #include <array>
 
 #include "core/protocol/reply_reader.h"
-#include "core/service/gather.h"
-#include "core/service/scan.h"
+#include "core/service/routing/gather.h"
+#include "core/service/routing/scan.h"
 #include "tests/fuzz/target.h"
 
 using namespace mneme;

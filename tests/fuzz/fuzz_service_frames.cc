@@ -1,8 +1,8 @@
 // Fuzz target for the frames of blocking commands and channels: any body is refused, or is read as it was written.
 #include "core/kv/audience.h"
-#include "core/service/blocking/messages.h"
-#include "core/service/pubsub/pubsub.h"
-#include "core/service/pubsub/survey.h"
+#include "core/service/notify/blocking/messages.h"
+#include "core/service/notify/pubsub/pubsub.h"
+#include "core/service/notify/pubsub/survey.h"
 #include "tests/fuzz/target.h"
 
 using namespace mneme;

@@ -1,5 +1,5 @@
 // Fuzzes the rules of ACL SETUSER, and the check of a command. Input: one rule on each line, and last a command.
-#include "core/service/commands.h"
+#include "core/service/admin/commands.h"
 #include "tests/fuzz/target.h"
 
 using namespace mneme;

@@ -9,8 +9,8 @@
 
 #include "cmd/store/admin/http/server.h"
 #include "cmd/store/admin/overview.h"
-#include "core/service/observe/metrics.h"
-#include "core/service/server.h"
+#include "core/service/admin/observe/metrics.h"
+#include "core/service/admin/server.h"
 
 namespace mneme::cmd {
 

@@ -5,7 +5,7 @@
 //   seen_from   the id of the node that has made it
 //   obstacle    why that node is not ready; null: it is
 //   estimated   true: some live node has sent no status, so its lag is unknown and its leaders are second-hand
-//   nodes       of each that has answered: vitals (core/service/census/census.h)
+//   nodes       of each that has answered: vitals (core/service/admin/census.h)
 //   shards      of each with a leader: commit, and the leader's current term and bytes
 //     replicas  of each that its node has reported: behind (log entries), suspect
 //
@@ -15,7 +15,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/service/census/census.h"
+#include "core/service/admin/census.h"
 
 namespace mneme::cmd {
 

@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <utility>
 
-#include "core/service/server.h"
+#include "core/service/admin/server.h"
 
 namespace mneme::cmd {
 

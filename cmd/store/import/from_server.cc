@@ -6,7 +6,7 @@
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/copier.h"
 #include "core/base/printable.h"
-#include "core/service/commands.h"
+#include "core/service/admin/commands.h"
 
 namespace mneme::cmd::importing {
 

@@ -10,7 +10,7 @@
 #include "core/base/printable.h"
 #include "core/base/text.h"
 #include "core/kv/acl/selector.h"
-#include "core/service/commands.h"
+#include "core/service/admin/commands.h"
 
 namespace mneme::cmd::importing {
 

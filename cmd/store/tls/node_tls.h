@@ -13,7 +13,7 @@
 
 #include "core/env/trace.h"
 #include "core/fiber/sync.h"
-#include "core/service/config/options.h"
+#include "core/service/admin/config/options.h"
 #include "net/event_loop.h"
 #include "net/tls.h"
 

@@ -128,7 +128,7 @@ class ScanPage {
 // mneme.page position begin end [COUNT n] [MATCH pattern] [TYPE type]
 //
 // One page of a scan of the slots [begin, end), from a scan position (stored/layout.h) on. The shard keeps no cursor,
-// so any replica can serve the next page (core/service/scan.h).
+// so any replica can serve the next page (core/service/routing/scan.h).
 void page_by_position(Args args, Listing& listing, std::string& out) {
   const auto from = parse_integer(args[1]);
   if (!from || *from < 0 || *from >= kScanPositions) return put_error(out, kNotAnInteger);

@@ -1,7 +1,7 @@
 // Decides whether a shard can execute a command now, or whether loans (loan.h) stand in its way.
 //
 // apply() never waits for a lock. It refuses the unit, and defers the later commands of the same client in the batch.
-// The client's node then waits outside the log, or borrows the keys (core/service/router.h).
+// The client's node then waits outside the log, or borrows the keys (core/service/routing/router.h).
 #pragma once
 
 #include <optional>

@@ -90,7 +90,8 @@ Result<std::shared_ptr<kv::StateMachine>> take_slots(SurvivingReplica& replica, 
   return machine;
 }
 
-// The new cluster settles the locks and debts that have survived, as any cluster does (core/service/loans/settler.h).
+// The new cluster settles the locks and debts that have survived, as any cluster does
+// (core/service/transactions/resolver.h).
 void note_torn_transactions(Plan& plan) {
   const auto has_lent = [](const auto& machine) { return machine && machine->store().loans.locks.last_grant() != 0; };
   const auto is_complete = [](const ShardReport& shard) { return shard.verdict == Verdict::kComplete; };

@@ -1,5 +1,5 @@
 // The operator of a kv run: a process on a machine of its own that carries out planned operations by the MNEME commands
-// of core/service/operator.cc.
+// of core/service/admin/operator.cc.
 //
 // The operator reads the shard map from the meta group's log, and sends each command to a random node. If the node does
 // not answer or is not able to, the operator asks another one; a refusal is final. Several operations may run at once

@@ -6,7 +6,7 @@
 //   - Each reply is the model's, with each transaction at the moment of its commit record.
 //   - Without further faults, all locks and commit records end.
 #include "core/script/interpreter.h"
-#include "core/service/loans/loan.h"
+#include "core/service/transactions/commit_attempt.h"
 #include "sim/store/clients/mixer/reply_judge.h"
 #include "sim/store/drills/commit_shards.h"
 #include "sim/store/drills/drills.h"

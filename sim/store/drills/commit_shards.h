@@ -5,7 +5,7 @@
 #pragma once
 
 #include "core/kv/table/table.h"
-#include "core/service/loans/returning.h"
+#include "core/service/transactions/unlocking.h"
 #include "sim/store/cluster/disks/tool_machine.h"
 #include "sim/store/cluster/memory_shard.h"
 #include "sim/store/oracles/commit_spec.h"

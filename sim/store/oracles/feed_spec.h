@@ -1,4 +1,4 @@
-// The specification of one node's feeds of changed keys (core/service/tracking/change_feeds.h). The property is
+// The specification of one node's feeds of changed keys (core/service/notify/tracking/change_feeds.h). The property is
 // "caches".
 //
 // When the feeds are confirmed for a time, they have reported every change that any replica of any shard had applied

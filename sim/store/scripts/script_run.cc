@@ -5,7 +5,7 @@
 #include <deque>
 
 #include "core/base/text.h"
-#include "core/service/observe/metrics.h"
+#include "core/service/admin/observe/metrics.h"
 #include "sim/store/clients/transcript.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/cluster/disks/tool_machine.h"

@@ -3,7 +3,7 @@
 #include <cstdlib>
 
 #include "core/base/limits.h"
-#include "core/service/commands.h"
+#include "core/service/admin/commands.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 #include "tests/unit/node/one_server.h"

@@ -21,7 +21,7 @@
 #include <sstream>
 
 #include "core/base/text.h"
-#include "core/service/loans/loan.h"
+#include "core/service/transactions/commit_attempt.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 

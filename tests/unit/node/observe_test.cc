@@ -1,6 +1,6 @@
 // Tests the metrics, SLOWLOG and LATENCY, and how a node reports a slow or full disk.
 #include "core/base/alarm.h"
-#include "core/service/observe/metrics.h"
+#include "core/service/admin/observe/metrics.h"
 #include "tests/unit/node/dialogue.h"
 
 using namespace mneme;

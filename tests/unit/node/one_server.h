@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-#include "core/service/access/logins.h"
-#include "core/service/commands.h"
-#include "core/service/reconciler.h"
+#include "core/control/reconciler.h"
+#include "core/service/admin/access/logins.h"
+#include "core/service/admin/commands.h"
 #include "tests/one_machine.h"
 #include "tests/test.h"
 

@@ -1,5 +1,5 @@
 // Tests the commands of operators: each is carried out, or refused with a reason and without an effect.
-#include "core/service/reconciler.h"
+#include "core/control/reconciler.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;

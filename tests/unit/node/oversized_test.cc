@@ -1,5 +1,5 @@
 // Tests that clients which write a whole request before they read get an error that names the limit.
-#include "core/service/session/linger.h"
+#include "core/service/frontend/linger.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;

@@ -1,5 +1,5 @@
 // Tests clients that send a long pipeline before they read the replies.
-#include "core/service/reply_sender.h"
+#include "core/service/frontend/reply_sender.h"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 // Tests the limits on the descriptors and the memory that clients can take from a node.
-#include "core/service/buffers.h"
-#include "core/service/connection.h"
+#include "core/service/clients/buffers.h"
+#include "core/service/frontend/connection.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;

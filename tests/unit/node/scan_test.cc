@@ -1,4 +1,4 @@
-#include "core/service/scan.h"
+#include "core/service/routing/scan.h"
 
 #include <algorithm>
 #include <map>

@@ -1,5 +1,5 @@
 // Tests how a command over several slots or shards is cut into parts, and how their outcomes and replies are combined.
-#include "core/service/scatter.h"
+#include "core/service/routing/scatter.h"
 
 #include <algorithm>
 #include <map>

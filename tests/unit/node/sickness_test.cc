@@ -1,5 +1,5 @@
 // Tests that a node with a sick disk, a starved process or a broken link does no more harm than a dead one.
-#include "core/service/probation.h"
+#include "core/control/probation.h"
 #include "core/shard/map.h"
 #include "core/transport/delay_meter.h"
 #include "core/transport/liveness.h"

@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 
 #include "core/base/hash.h"
-#include "core/service/commands.h"
+#include "core/service/admin/commands.h"
 #include "tests/test.h"
 
 using namespace mneme;

@@ -2,7 +2,7 @@
 #include "sim/store/clients/transcript.h"
 
 #include "core/base/text.h"
-#include "core/service/commands.h"
+#include "core/service/admin/commands.h"
 #include "sim/store/oracles/audit/monitor.h"
 #include "sim/store/scripts/scripts.h"
 #include "tests/unit/node/cluster.h"

@@ -73,12 +73,15 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"core/transport",
        {"core/base", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard", "core/protocol",
         "core/replica", "core/cluster"}},
+      {"core/control",
+       {"core/base", "core/fiber", "core/env", "core/raft", "core/kv", "core/shard", "core/protocol", "core/replica",
+        "core/cluster", "core/transport"}},
       {"core/service",
        {"core/base", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard", "core/protocol",
-        "core/script", "core/replica", "core/cluster", "core/transport"}},
+        "core/script", "core/replica", "core/cluster", "core/transport", "core/control"}},
       {"core/node",
        {"core/base", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard", "core/wal",
-        "core/protocol", "core/replica", "core/cluster", "core/transport", "core/service"}},
+        "core/protocol", "core/replica", "core/cluster", "core/transport", "core/control", "core/service"}},
       {"core/client", {"core/base", "core/fiber", "core/env", "core/kv", "core/protocol"}},
       {"core/backup",
        {"core/base", "core/fiber", "core/env", "core/storage", "core/kv", "core/shard", "core/protocol",
@@ -148,7 +151,7 @@ TEST_CASE("the generic simulator includes neither the store's probes nor its sit
 }
 
 TEST_CASE("the store computes slots by its placement rules", "[tidy]") {
-  for (const char* folder : {"core/kv", "core/replica", "core/service", "core/node", "core/backup"})
+  for (const char* folder : {"core/kv", "core/replica", "core/control", "core/service", "core/node", "core/backup"})
     for (const fs::path& path : sources(folder)) {
       INFO(path.string());
       CHECK_FALSE((text_of(path).contains(" slot_of(") || text_of(path).contains("(slot_of(")));
@@ -191,7 +194,7 @@ TEST_CASE("core and sim use no system clock, random device, thread or environmen
 // No test can measure this reliably, so the source is checked: == would end at the first difference.
 TEST_CASE("passwords and authentication codes are compared in constant time", "[tidy]") {
   const fs::path core = fs::path(MNEME_SOURCE_DIR) / "core";
-  CHECK(text_of(core / "service/access/user.cc").find("CRYPTO_memcmp(own.data(), hash.data()") != std::string::npos);
+  CHECK(text_of(core / "service/clients/user.cc").find("CRYPTO_memcmp(own.data(), hash.data()") != std::string::npos);
   CHECK(text_of(core / "protocol/frame_mac.cc").find("CRYPTO_memcmp(a, b, size)") != std::string::npos);
   CHECK(text_of(core / "protocol/handshake.cc").find("equal_codes(") != std::string::npos);
 }

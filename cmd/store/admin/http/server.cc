@@ -6,7 +6,7 @@
 
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
-#include "core/service/session/linger.h"
+#include "core/service/frontend/linger.h"
 
 namespace mneme::cmd::http {
 

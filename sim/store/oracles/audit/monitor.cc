@@ -1,7 +1,7 @@
 #include "sim/store/oracles/audit/monitor.h"
 
-#include "core/service/observe/metrics.h"
-#include "core/service/status.h"
+#include "core/service/admin/observe/metrics.h"
+#include "core/service/admin/status.h"
 #include "sim/store/oracles/audit/audit.h"
 #include "sim/store/oracles/parts.h"
 

@@ -1,0 +1,33 @@
+// Logs clients in, checks their commands, and ends the logins that a change of the users has revoked.
+//
+// Functions with an optional text return the error for the client if they refuse, and note the refusal in ACL LOG.
+#pragma once
+
+#include <optional>
+
+#include "core/service/admin/server.h"
+
+namespace mneme::node {
+
+// Makes the client the default user, as after connecting.
+void reset_login(const Server& server, Client& client);
+// A refused login leaves the client as it was. Suspends if the node may not know the user yet (replication.h).
+std::optional<std::string_view> log_in(Server& server, Client& client, std::string_view name,
+                                       std::string_view password);
+
+// Checks a command against the permissions of the client's user. `context`: see DenialLog.
+std::optional<std::string> refusal_for_user(Server& server, const Client& client, const kv::CommandSpec& spec,
+                                            kv::Args args, std::string_view context = "toplevel",
+                                            std::optional<uint8_t> database = {});
+// Notes it if a script has ended with a denial. Its reply is all that this node learns of the run.
+void note_script_reply(Server& server, const Client& client, const replica::Request& request);
+
+// Gives each client the current version of its user. Closes the connections of deleted users, and of subscribers that
+// have lost a channel.
+//
+// With kRecheck, a login also ends if it would now be refused. Redis keeps such logins. But a node may hear of a change
+// late, and a login that it has accepted meanwhile must not last.
+enum class GivenPasswords : uint8_t { kKeep, kRecheck };
+void review_logins(Server& server, GivenPasswords passwords);
+
+}  // namespace mneme::node

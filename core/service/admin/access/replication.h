@@ -1,0 +1,40 @@
+// Changes the cluster's users, and keeps this node's users current.
+//
+// The node that gets ACL SETUSER computes the user's new rules, so no plain password leaves it. The meta group takes
+// them only if no other change came between. They reach all nodes with the shard map. The client gets its reply when
+// each reachable node answers kUsersQuestion with the new revision (u64), which says that it has saved and uses it.
+//
+// A node's users may be old, so it holds back commands:
+//   - while a ping has announced a revision that the node does not have;
+//   - after a start, until the first ping. If none comes within an election timeout, the saved users count. A node that
+//     has only the founding map goes on waiting, unless it leads the meta group.
+#pragma once
+
+#include <functional>
+
+#include "core/service/admin/server.h"
+
+namespace mneme::node {
+
+inline constexpr char kUsersQuestion = Notifier::kFilterQuestion + 1;
+inline constexpr std::string_view kUsersUnknown = "LOADING the node does not know the cluster's users yet";
+
+// Needs a fiber of its own, from when the node is ready. Runs until cancelled.
+void follow_users(Server& server);
+[[nodiscard]] std::string answer_about_users(const Server& server);
+
+[[nodiscard]] inline bool knows_users(const Server& server) {
+  return server.access.has_started && server.access.users.revision() >= server.map.newest_users_revision();
+}
+// Suspends until knows_users(). False: Config::request_timeout has passed since the client's commands arrived.
+bool wait_for_users(Server& server, const Client& client);
+// False for commands that show no data and change nothing, and for those that a starting node refuses anyway.
+// A node that is still in no cluster after the wait has neither data nor users, and executes the command.
+[[nodiscard]] bool needs_current_users(const Server& server, const kv::CommandSpec& spec);
+
+// Commits the edits that `edit` returns for the current users, and calls it again if another change came between.
+// Fails like `edit`, Map::apply() or Reconciler::tell(). Suspends.
+using EditUsers = std::function<Result<std::vector<shard::UserEdit>>(const shard::Users&)>;
+Result<void> change_users(Server& server, const EditUsers& edit);
+
+}  // namespace mneme::node

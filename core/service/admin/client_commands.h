@@ -1,0 +1,19 @@
+// Executes CLIENT LIST, KILL and UNBLOCK for another node, whose client wants the connections of all nodes.
+//
+//   question   kClientsQuestion, the action u8, the id of the caller u64, a blob for each argument
+//   answer     the number of matching clients u64 (all ones: their lines are too long), then their lines
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "core/service/admin/server.h"
+
+namespace mneme::node {
+
+inline constexpr char kClientsQuestion = 'L';
+
+// kCorrupt: the question is malformed. Does not suspend.
+Result<std::string> answer_about_clients(Server& server, std::string_view question);
+
+}  // namespace mneme::node

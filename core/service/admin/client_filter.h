@@ -1,0 +1,39 @@
+// The filters of CLIENT LIST and CLIENT KILL, such as `TYPE pubsub NOT-USER default`. A client must pass all of
+// them. A repeated filter replaces the earlier one, but ids add up.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "core/service/admin/server.h"
+
+namespace mneme::node {
+
+// The letters of the field `flags` in CLIENT LIST.
+[[nodiscard]] std::string flags_of_client(const Client& client);
+
+class ClientFilter {
+ public:
+  // An error's message is a reply. `server` and the bytes of `words` must outlive the filter.
+  static Result<ClientFilter> parse(const Server& server, kv::Args words);
+
+  bool accepts(const Client& client) const;
+
+  std::optional<bool> skips_caller;      // SKIPME
+  std::optional<bool> covers_all_nodes;  // NODES ALL or THIS; also true if ID names a client of another node
+
+ private:
+  using Test = std::function<bool(const Client&)>;
+
+  Result<void> parse_ids(const Server& server, kv::Args& words, bool is_negated);
+
+  std::map<std::string, Test> tests_;  // by name, in lower case
+  std::set<uint64_t> ids_;
+  std::set<uint64_t> other_ids_;  // NOT-ID
+};
+
+}  // namespace mneme::node

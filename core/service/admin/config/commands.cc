@@ -1,0 +1,109 @@
+#include "core/service/admin/config/commands.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/text.h"
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
+#include "core/service/admin/access/logins.h"
+#include "core/service/admin/commands.h"
+#include "core/service/admin/config/ignored.h"
+#include "core/service/admin/config/options.h"
+#include "core/service/pattern_budget.h"
+#include "core/service/routing/version_gate.h"
+
+namespace mneme::node {
+
+namespace {
+
+// By name.
+std::vector<options::Setting> listed_settings() {
+  std::vector<options::Setting> all = ignored_settings();
+  for (const options::Row& row : options::rows())
+    if (!row.setting.name.empty()) all.push_back(row.setting);
+  std::ranges::sort(all, {}, &options::Setting::name);
+  return all;
+}
+
+// Puts one value into `next`, or returns the text of an error reply. May suspend.
+std::optional<std::string> stage_setting(Server& server, std::string_view name, std::string_view value,
+                                         LiveSettings& next) {
+  const auto all = listed_settings();
+  const auto setting = std::ranges::find_if(all, [&](const auto& one) { return equals_ignoring_case(name, one.name); });
+  if (setting == all.end()) return fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'", name);
+  std::optional<std::string> mistake;
+  if (setting->set)
+    mistake = setting->set(value, next);
+  else if (setting->get(server) != value)
+    mistake = "can't set immutable config";
+  if (mistake)
+    return fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", setting->name, *mistake);
+  if (setting->needs_command.empty()) return std::nullopt;
+  return refusal_for_version(server, *commands().find(setting->needs_command), {}, 0,
+                             server.env.clock.now() + 2 * server.config.election_timeout);
+}
+
+LiveSettings current_settings(const Server& server) {
+  return {.max_memory_bytes = server.memory.limit(),
+          .password = server.access.users.password(),
+          .latency = server.latency.settings,
+          .idle_timeout_s = server.idle_clients.timeout_s(),
+          .tracked_keys = server.tracker.most_keys(),
+          .zone = server.zone,
+          .ignored = server.ignored_settings};
+}
+
+void apply_settings(Server& server, LiveSettings next) {
+  server.memory.set_limit(next.max_memory_bytes);
+  server.access.users.set_password(std::move(next.password));
+  review_logins(server, GivenPasswords::kKeep);
+  server.latency.settings = next.latency;
+  server.idle_clients.set_timeout(next.idle_timeout_s);
+  server.tracker.set_most_keys(next.tracked_keys);
+  server.zone = std::move(next.zone);
+  server.ignored_settings = std::move(next.ignored);
+  if (next.filter) server.channels.notifier.set_filter(*next.filter);  // last, because it suspends
+}
+
+}  // namespace
+
+void config_get(Server& server, Client& client, kv::Args args, std::string& out) {
+  std::vector<std::string> patterns(args.begin() + 2, args.end());  // in lower case, like the settings
+  for (std::string& pattern : patterns) std::ranges::transform(pattern, pattern.begin(), to_lower);
+  PatternBudget budget(server.env.tuning, client.pattern_steps);
+  std::vector<options::Setting> found;
+  for (options::Setting& setting : listed_settings()) {
+    const auto pattern =
+        std::ranges::find_if(patterns, [&](std::string_view wanted) { return budget.matches(wanted, setting.name); });
+    if (pattern == patterns.end()) continue;
+    // As the client wrote it.
+    if (*pattern == setting.name) setting.name = args[2 + static_cast<size_t>(pattern - patterns.begin())];
+    found.push_back(setting);
+  }
+  if (budget.is_spent()) return protocol::put_error(out, budget.error());
+  protocol::put_map(out, found.size());
+  for (const options::Setting& setting : found) {
+    protocol::put_bulk(out, setting.name);
+    protocol::put_bulk(out, setting.get(server));
+  }
+}
+
+void config_set(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
+  if (args.size() % 2 != 0) return kv::put_arity_error(out, "config|set");
+  LiveSettings next = current_settings(server);
+  for (size_t i = 2; i < args.size(); i += 2) {
+    if (const auto refusal = stage_setting(server, args[i], args[i + 1], next))
+      return protocol::put_error(out, *refusal);
+    for (size_t earlier = 2; earlier < i; earlier += 2)
+      if (std::ranges::equal(args[earlier], args[i], {}, to_lower, to_lower))
+        return protocol::put_error(
+            out,
+            fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - duplicate parameter", args[i]));
+  }
+  apply_settings(server, std::move(next));
+  protocol::put_ok(out);
+}
+
+}  // namespace mneme::node

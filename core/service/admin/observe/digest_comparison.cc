@@ -1,0 +1,51 @@
+#include "core/service/admin/observe/digest_comparison.h"
+
+#include <algorithm>
+
+namespace mneme::node {
+
+namespace {
+
+// Nothing: the replicas have no index in common.
+std::optional<bool> have_equal_digests(const replica::Digests& one, const replica::Digests& other) {
+  for (auto mark = one.rbegin(); mark != one.rend(); ++mark)
+    if (const auto same = other.find(mark->first); same != other.end()) return same->second == mark->second;
+  return std::nullopt;
+}
+
+// Of the indexes with different digests, judges by the one that most replicas know, and then by the newest.
+DigestMismatch find_odd_replicas(const GroupDigests& replicas) {
+  std::map<LogIndex, std::map<NodeId, uint64_t>> by_index;
+  for (const auto& [node, digests] : replicas)
+    for (const auto& [index, digest] : digests) by_index[index][node] = digest;
+  DigestMismatch best;
+  size_t most_nodes = 0;
+  for (const auto& [index, digests] : by_index) {
+    std::map<uint64_t, size_t> counts;
+    for (const auto& [node, digest] : digests) ++counts[digest];
+    if (counts.size() == 1 || digests.size() < most_nodes) continue;
+    most_nodes = digests.size();
+    best = {.index = index};
+    for (const auto& [node, digest] : digests)
+      if (2 * counts[digest] <= digests.size()) best.odd.push_back(node);
+    best.has_majority = best.odd.size() < digests.size();
+  }
+  return best;
+}
+
+}  // namespace
+
+DigestComparison compare_digests(const GroupDigests& replicas) {
+  DigestComparison result;
+  bool differ = false;
+  for (auto one = replicas.begin(); one != replicas.end(); ++one)
+    for (auto other = std::next(one); other != replicas.end(); ++other)
+      if (const std::optional<bool> equal = have_equal_digests(one->second, other->second)) {
+        result.compared.insert({one->first, other->first});
+        differ |= !*equal;
+      }
+  if (differ) result.mismatch = find_odd_replicas(replicas);
+  return result;
+}
+
+}  // namespace mneme::node

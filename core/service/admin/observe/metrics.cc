@@ -1,0 +1,263 @@
+#include "core/service/admin/observe/metrics.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/service/admin/observe/readings.h"
+
+namespace mneme::node {
+
+namespace {
+
+struct BucketBound {
+  Duration limit;
+  std::string_view label;
+};
+constexpr BucketBound kBucketBounds[] = {
+    {25us, "0.000025"}, {100us, "0.0001"}, {250us, "0.00025"}, {500us, "0.0005"}, {1ms, "0.001"}, {2500us, "0.0025"},
+    {5ms, "0.005"},     {10ms, "0.01"},    {25ms, "0.025"},    {50ms, "0.05"},    {100ms, "0.1"}, {250ms, "0.25"},
+    {500ms, "0.5"},     {1s, "1"},         {2500ms, "2.5"},    {5s, "5"},         {10s, "10"}};
+
+// Labels are numbers and names from the program, so none needs an escape.
+std::string metric_label(std::string_view name, const auto& value) { return fmt::format("{}=\"{}\"", name, value); }
+
+// Writes families of metrics: counter(), gauge() or histogram(), and then add() for each series of that family.
+class Exposition {
+ public:
+  Exposition& counter(std::string_view name, std::string_view help) { return begin(name, "counter", help); }
+  Exposition& gauge(std::string_view name, std::string_view help) { return begin(name, "gauge", help); }
+  Exposition& histogram(std::string_view name, std::string_view help) { return begin(name, "histogram", help); }
+
+  void add(uint64_t value, std::string_view labels = {}) { sample("", labels, std::to_string(value)); }
+  void add(Duration value) { sample("", {}, millionths(value / 1us)); }
+  void add_part(std::string_view part, uint64_t value) { add(value, metric_label("part", part)); }
+  void add(const Histogram& durations, const std::string& labels = {}) {
+    const std::string others = labels.empty() ? "" : labels + ',';
+    uint64_t count = 0;
+    Duration from{0};
+    for (const BucketBound& bound : kBucketBounds) {
+      count += durations.count_between(std::exchange(from, bound.limit), bound.limit);
+      sample("_bucket", others + metric_label("le", bound.label), std::to_string(count));
+    }
+    sample("_bucket", others + metric_label("le", "+Inf"), std::to_string(durations.count()));
+    sample("_sum", labels, millionths(durations.sum_us()));
+    sample("_count", labels, std::to_string(durations.count()));
+  }
+
+  std::string text() && { return std::move(text_); }
+
+ private:
+  Exposition& begin(std::string_view name, std::string_view type, std::string_view help) {
+    name_ = name;
+    text_ += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name, help, type);
+    return *this;
+  }
+  void sample(std::string_view suffix, std::string_view labels, std::string_view value) {
+    text_.append(name_).append(suffix);
+    if (!labels.empty()) text_.append("{").append(labels).append("}");
+    text_.append(" ").append(value).append("\n");
+  }
+
+  std::string text_;
+  std::string_view name_;  // of the current family
+};
+
+void expose_commands(const Server& server, Exposition& out) {
+  const Stats& stats = server.stats;
+  const CommandStats::ByName& used = stats.by_command.all();
+  out.counter("mneme_commands_total", "Commands of this node's clients.");
+  for (const auto& [name, counts] : used) out.add(counts->durations.count(), metric_label("command", name));
+  out.counter("mneme_command_errors_total", "Commands that were answered with an error.");
+  for (const auto& [name, counts] : used) out.add(counts->rejected + counts->failed, metric_label("command", name));
+  out.histogram("mneme_command_duration_seconds", "Time from reading a command to its reply, without time blocked.");
+  for (const auto& [name, counts] : used) out.add(counts->durations, metric_label("command", name));
+  out.counter("mneme_slow_commands_total", "Entries added to SLOWLOG.").add(server.latency.slow_commands());
+  out.counter("mneme_unknown_outcomes_total", "Commands answered with UNCERTAIN.").add(stats.unknown_outcomes);
+  const kv::Lookups& lookups = server.storage.announcer.lookups;
+  out.counter("mneme_keyspace_hits_total", "Keys that reads have found.").add(lookups.hits);
+  out.counter("mneme_keyspace_misses_total", "Keys that reads have not found.").add(lookups.misses);
+}
+
+void expose_clients(const Server& server, Exposition& out) {
+  const Stats& stats = server.stats;
+  out.counter("mneme_connections_total", "Accepted connections.").add(stats.connections);
+  out.counter("mneme_rejected_connections_total", "Clients beyond the limit.").add(stats.rejected_connections);
+  out.counter("mneme_access_denied_total", "Refused logins, and commands that a user may not run.");
+  for (size_t i = 0; i < kDenialReasons.size(); ++i)
+    out.add(stats.denials[i], metric_label("reason", kDenialReasons[i]));
+  out.gauge("mneme_clients", "Connected clients.").add(server.clients.size());
+  out.gauge("mneme_clients_limit", "The most clients that may connect.").add(server.clients.places());
+  out.gauge("mneme_blocked_clients", "Clients that wait in a command such as BLPOP.").add(blocked_clients(server));
+  out.counter("mneme_network_received_bytes_total", "Bytes from clients.").add(stats.received.bytes);
+  out.counter("mneme_network_sent_bytes_total", "Bytes for clients.").add(stats.sent.bytes);
+}
+
+void expose_loans(const Server& server, const Readings& readings, Exposition& out) {
+  const Coordinator::Counts& counts = server.router.coordinator().counts;
+  out.counter("mneme_loans_total", "Transactions, scripts and commands that have used keys of several shards.")
+      .add(counts.committed);
+  out.counter("mneme_loan_waits_total", "Times that one of them waited for the keys of another, or began again.")
+      .add(counts.waits + counts.restarts);
+  out.counter("mneme_loans_refused_total", "Those that exceeded a limit.").add(counts.refused);
+  out.gauge("mneme_locked_keys", "Lent keys in the shards that this node leads.").add(readings.locked_keys);
+  out.gauge("mneme_oldest_lock_seconds", "For how long the first of these keys has been lent.")
+      .add(Duration(1ms * readings.oldest_lock_ms));
+  out.gauge("mneme_loan_debts", "Committed transactions whose changes other shards may still lack.")
+      .add(readings.debts);
+}
+
+void expose_raft(const Server& server, const Readings& readings, Exposition& out) {
+  const replica::Activity& activity = server.storage.activity;
+  out.counter("mneme_raft_committed_entries_total", "Log entries committed by all replicas here.")
+      .add(activity.committed_entries);
+  out.counter("mneme_raft_elections_won_total", "Times that a replica here became leader.").add(activity.elections_won);
+  out.counter("mneme_raft_leader_changes_total", "Times that a replica here learnt of a new leader.")
+      .add(activity.leader_changes);
+  out.counter("mneme_raft_snapshots_installed_total", "Snapshots from other nodes.").add(activity.installed_snapshots);
+  out.gauge("mneme_replicas", "Replicas on this node.").add(server.replicas.all().size());
+  out.gauge("mneme_replicas_leading", "Replicas that lead their group.").add(readings.leading);
+  out.gauge("mneme_replicas_leaderless", "Replicas that know no leader.").add(readings.leaderless);
+  out.gauge("mneme_replicas_suspect", "Replicas that may have lost log entries.").add(readings.suspect);
+  out.gauge("mneme_raft_apply_lag_entries", "The most committed entries that a replica here has not applied.")
+      .add(readings.apply_lag);
+  out.gauge("mneme_raft_follower_lag_entries", "The most committed entries that the peer lacks in a group led here.");
+  for (const auto& [peer, lag] : readings.follower_lag) out.add(lag, metric_label("peer", peer.value));
+}
+
+void expose_sickness(const Server& server, Exposition& out) {
+  out.gauge("mneme_sick", "1 if the node runs, but is sick in this way.");
+  for (const auto& [state, holds] : sick_states(server)) out.add(holds, metric_label("state", state));
+}
+
+void expose_digests(const Server& server, Exposition& out) {
+  std::map<NodeId, uint64_t> odd_replicas{{server.identity.node, 0}};
+  for (const auto& [group, mismatch] : server.digest_watch.mismatches())
+    for (const NodeId node : mismatch.odd) ++odd_replicas[node];
+  out.counter("mneme_digest_comparisons_total", "Times that a replica here was compared with others.")
+      .add(server.digest_watch.comparisons());
+  out.gauge("mneme_digest_mismatches", "Groups of this node in which the peer's data is not that of a majority.");
+  for (const auto& [node, count] : odd_replicas) out.add(count, metric_label("peer", node.value));
+}
+
+void expose_map(const Server& server, Exposition& out) {
+  const shard::Map& map = server.map.map();
+  size_t underreplicated = 0;
+  size_t pending = 0;
+  for (const auto& [group, shard] : map.shards()) {
+    size_t voters = 0;
+    for (const shard::Member& member : shard.configuration())
+      voters += member.role != shard::Role::kLearner && server.peers.liveness.seems_alive(member.replica.node);
+    underreplicated += voters < map.wanted_replicas();
+    pending += shard.pending() != nullptr;
+  }
+  size_t nodes = 0;
+  size_t silent = 0;
+  for (const auto& [id, node] : map.nodes()) {
+    if (node.state == shard::NodeState::kRemoved) continue;
+    ++nodes;
+    silent += !server.peers.liveness.seems_alive(id);
+  }
+  out.gauge("mneme_node_info", "The ids of this node and its cluster.")
+      .add(1, fmt::format(R"(node="{}",cluster_id="{:016x}")", server.identity.node.value, map.cluster().value));
+  out.gauge("mneme_cluster_version", "The version that the cluster uses.").add(map.cluster_version());
+  out.gauge("mneme_shards", "Shards of the cluster.").add(server.data_shards());
+  out.gauge("mneme_shards_underreplicated", "Shards, and the shard map, with fewer live voters than wanted.")
+      .add(underreplicated);
+  out.gauge("mneme_shard_operations_pending", "Moves, splits and other changes under way.").add(pending);
+  out.gauge("mneme_nodes", "Nodes of the cluster.").add(nodes);
+  out.gauge("mneme_nodes_silent", "Neighbours that this node has not heard for two election timeouts.").add(silent);
+}
+
+void expose_storage(const Server& server, const Readings& readings, Exposition& out) {
+  const replica::Storage& storage = server.storage;
+  const kv::Cache::Counts& cache = storage.cache->counts;
+  out.gauge("mneme_keys", "Keys of the shards that this node leads.").add(readings.led_keys);
+  out.counter("mneme_cache_lookups_total", "Lookups of keys in the cache.").add(cache.lookups);
+  out.counter("mneme_cache_misses_total", "Keys that commands have needed from files.").add(cache.misses);
+  out.counter("mneme_cache_evictions_total", "Keys that have left the cache.").add(cache.evicted_keys);
+  out.gauge("mneme_compaction_debt_bytes", "Entries that begun merges must still read.")
+      .add(readings.compaction_debt_bytes);
+  out.gauge("mneme_sorted_runs_max", "The most runs of files that a replica has.").add(readings.most_runs);
+  out.gauge("mneme_sorted_files", "Sorted files.").add(storage.files.counts().files);
+  out.counter("mneme_sorted_reads_total", "Reads from sorted files.").add(storage.files.counts().reads);
+  out.histogram("mneme_checkpoint_duration_seconds", "Time to take a checkpoint.").add(storage.activity.checkpoints);
+  out.histogram("mneme_compaction_step_duration_seconds", "Time to write one file of a merge.")
+      .add(storage.activity.compaction_steps);
+}
+
+void expose_disk(const Server& server, Exposition& out) {
+  const replica::SyncWatch& syncs = server.storage.activity.syncs;
+  const DiskHealth disk = disk_health(server);
+  out.gauge("mneme_disk_used_bytes", "Size of this node's files.");
+  out.add_part("wal", server.storage.activity.wal_bytes());
+  out.add_part("sorted", server.storage.files.counts().bytes);
+  out.counter("mneme_disk_written_bytes_total", "Bytes of log records and of sorted files.");
+  out.add_part("wal", syncs.written_bytes());
+  out.add_part("sorted", server.storage.files.counts().written_bytes);
+  if (disk.free_bytes) out.gauge("mneme_disk_free_bytes", "Free space for the data directory.").add(*disk.free_bytes);
+  out.gauge("mneme_disk_needed_bytes", "With less free space, writes are refused.").add(server.memory.needed_room());
+  out.gauge("mneme_disk_full", "1 if the disk has no room for writes.").add(disk.is_full);
+  out.gauge("mneme_disk_slow", "1 if a sync is slow now, or one was lately.").add(disk.slow_sync > 0s);
+  out.histogram("mneme_wal_sync_duration_seconds", "Time to write to the log and sync it.").add(syncs.durations());
+  out.gauge("mneme_wal_sync_pending_seconds", "For how long the current sync has run.").add(syncs.pending());
+  out.counter("mneme_wal_slow_syncs_total", "Syncs that made the disk count as slow.").add(syncs.slow_syncs());
+}
+
+void expose_memory(const Server& server, const Readings& readings, Exposition& out) {
+  kv::Cache& cache = *server.storage.cache;
+  out.gauge("mneme_memory_bytes", "Memory that the node accounts for.");
+  out.add_part("records", cache.heap().bytes());
+  out.add_part("unflushed", *cache.run_bytes());
+  out.add_part("index", cache.page_bytes());
+  out.add_part("log", server.memory.log_bytes());
+  out.add_part("sessions", readings.session_bytes);
+  out.add_part("scripts", readings.script_bytes + server.storage.resources.lua->cached_bytes());
+  out.add_part("requests", server.memory.buffers.bytes());
+  out.add_part("replies", server.memory.replies.unsent_bytes);
+  out.add_part("peers", peer_queue_bytes(server));
+  out.gauge("mneme_memory_used_bytes", "Memory that counts against the limit.").add(server.memory.bytes());
+  out.gauge("mneme_memory_full", "1 if writes are refused for lack of memory.")
+      .add((memory_flags(server) & kMemoryFull) != 0);
+  if (server.memory.limit() == 0) return;
+  out.gauge("mneme_memory_limit_bytes", "The value of --max-memory.").add(server.memory.limit());
+  if (server.ready) out.gauge("mneme_cache_limit_bytes", "The cache's share of the limit.").add(cache.limit);
+}
+
+void expose_process(const Server& server, Exposition& out) {
+  const Config& config = server.config;
+  out.gauge("mneme_build_info", "The release of this node.").add(1, metric_label("version", MNEME_VERSION));
+  if (config.certificate_expiry)
+    out.gauge("mneme_tls_certificate_expiry_timestamp_seconds",
+              "When the certificate or one of its authorities expires, in Unix time.")
+        .add(config.certificate_expiry());
+  out.gauge("process_start_time_seconds", "When the node started, in Unix time.").add(server.started_wall_ms / 1000);
+  if (config.max_descriptors != 0) out.gauge("process_max_fds", "The limit of open files.").add(config.max_descriptors);
+  if (!config.process_usage) return;
+  const ProcessUsage usage = config.process_usage();
+  out.counter("process_cpu_seconds_total", "User and system CPU time.").add(usage.cpu.user + usage.cpu.system);
+  out.gauge("process_resident_memory_bytes", "Resident memory, including the program.").add(usage.resident_bytes);
+}
+
+}  // namespace
+
+std::string metrics_text(const Server& server) {
+  const Readings readings = take_readings(server);
+  Exposition out;
+  expose_commands(server, out);
+  expose_clients(server, out);
+  expose_loans(server, readings, out);
+  out.gauge("mneme_last_backup_timestamp_seconds", "When the last complete backup began; 0: none is known.")
+      .add(static_cast<uint64_t>(server.map.map().last_backup_ms() / 1000));
+  expose_raft(server, readings, out);
+  expose_sickness(server, out);
+  expose_digests(server, out);
+  if (server.map.version() != 0) expose_map(server, out);
+  expose_storage(server, readings, out);
+  expose_disk(server, out);
+  expose_memory(server, readings, out);
+  expose_process(server, out);
+  return std::move(out).text();
+}
+
+}  // namespace mneme::node

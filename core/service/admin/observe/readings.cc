@@ -1,0 +1,82 @@
+#include "core/service/admin/observe/readings.h"
+
+#include <algorithm>
+
+#include "core/kv/table/table.h"
+#include "core/service/notify/blocking/waiter.h"
+
+namespace mneme::node {
+
+namespace {
+
+void raise_to_lag(uint64_t& most, LogIndex commit, LogIndex reached) {
+  if (reached < commit) most = std::max(most, commit.value - reached.value);
+}
+
+}  // namespace
+
+int64_t oldest_lock_ms(const replica::Replica& replica, Instant now) {
+  const kv::Lock* oldest = replica.machine().store().loans.locks.oldest();
+  return oldest != nullptr ? std::max<int64_t>(replica.clock().known(now).ms - oldest->at_ms, 0) : 0;
+}
+
+Readings take_readings(const Server& server) {
+  Readings all;
+  for (const auto& [group, replica] : server.replicas.all()) {
+    const raft::Raft& raft = replica->raft();
+    const kv::StateMachine& machine = replica->machine();
+    all.leaderless += !raft.status().leader;
+    all.suspect += raft.status().suspect;
+    all.checkpointing += replica->checkpointer().taking();
+    raise_to_lag(all.apply_lag, raft.status().commit, machine.applied());
+    all.keys += machine.table().totals().keys;
+    all.cached_keys += machine.table().contents.keys.resident_keys();
+    all.most_runs = std::max(all.most_runs, machine.table().files()->runs.size());
+    all.compaction_debt_bytes += replica->checkpointer().compaction_debt_bytes();
+    all.session_bytes += machine.sessions().bytes_used();
+    all.script_bytes += machine.scripts().bytes();
+    if (raft.status().role != raft::Role::kLeader) continue;
+    ++all.leading;
+    all.locked_keys += machine.store().loans.locks.all().size();
+    all.debts += machine.store().loans.debts().size();
+    all.oldest_lock_ms = std::max(all.oldest_lock_ms, oldest_lock_ms(*replica, server.env.clock.now()));
+    if (group != shard::kMetaGroup) all.led_keys += machine.table().totals().keys;
+    for (const ReplicaId member : raft.memberships().now().members())
+      if (member != replica->id())
+        raise_to_lag(all.follower_lag[member.node()], raft.status().commit, raft.match_index(member));
+  }
+  return all;
+}
+
+DiskHealth disk_health(const Server& server) {
+  const replica::SyncWatch& syncs = server.storage.activity.syncs;
+  const uint64_t free_bytes = server.env.disk.free_bytes();
+  return {.is_full = (memory_flags(server) & kDiskFull) != 0 || syncs.lacks_space(),
+          .slow_sync = syncs.slowest(server.env.clock.now()),
+          .free_bytes = free_bytes != UINT64_MAX ? std::optional(free_bytes) : std::nullopt};
+}
+
+std::vector<SickState> sick_states(const Server& server) {
+  const Symptoms& own = server.peers.sickness.own();
+  return {{"disk_stalled", own.disk_stalled},
+          {"disk_full", disk_health(server).is_full},
+          {"disk_slow", own.disk_slow && !own.disk_stalled},
+          {"starved", own.starved},
+          {"halted",
+           std::ranges::any_of(server.replicas.all(), [](const auto& one) { return one.second->halt() != nullptr; })},
+          {"link_broken", own.cut_links != 0}};
+}
+
+size_t blocked_clients(const Server& server) {
+  size_t blocked = server.pause.waiting();
+  for (const auto& [id, client] : server.clients) blocked += client->waiter != nullptr && client->waiter->is_blocked();
+  return blocked;
+}
+
+size_t peer_queue_bytes(const Server& server) {
+  size_t bytes = 0;
+  for (const auto& link : server.peers.connections.links()) bytes += link->outbox.bytes();
+  return bytes;
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,41 @@
+#include "core/service/admin/sentinel/ports.h"
+
+#include <fmt/format.h>
+
+#include "core/cluster/address.h"
+
+namespace mneme::node {
+
+std::optional<std::string> refusal_on_sentinel_port(const kv::CommandSpec& spec) {
+  if (spec.group == "connection" || spec.is(kv::kForSubscribers) || spec.is(kv::kForSentinels)) return std::nullopt;
+  return fmt::format("ERR unknown command '{}': this port is only a Sentinel; ask it for the master's address",
+                     spec.name);
+}
+
+void follow_sentinel_ports(Server& server) {
+  while (!server.map.map().rules().sentinel_ports) server.map.wait_for_change(server.map.version());
+  for (;; server.env.clock.sleep_for(server.env.scheduler, server.env.tuning.member_pause)) {
+    for (const std::string& answer : server.peers.broadcast.ask({&kSentinelPortQuestion, 1})) {
+      Reader reader(answer);
+      const auto node = reader.id<NodeId>();
+      if (reader.ok() && server.map.map().node(node) != nullptr)
+        server.sentinel_ports[node] = as_text(reader.raw(reader.remaining()));
+    }
+  }
+}
+
+std::string answer_about_sentinel_port(const Server& server) {
+  std::string answer;
+  Writer(answer).id(server.identity.node);
+  env::Address address = server.config.sentinel;
+  const shard::Node* self = server.map.map().node(server.identity.node);
+  if (address.host.empty() || self == nullptr) return answer;
+  if (is_unspecified(address) || address.host == server.config.listen.host) {
+    const auto advertised = env::parse_address(self->client_address);
+    if (!advertised) return answer;
+    address.host = advertised->host;
+  }
+  return answer + env::to_string(address);
+}
+
+}  // namespace mneme::node

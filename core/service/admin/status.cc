@@ -1,0 +1,256 @@
+#include "core/service/admin/status.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "core/cluster/address.h"
+#include "core/control/reconciler.h"
+#include "core/kv/table/table.h"
+#include "core/raft/text.h"
+#include "core/service/admin/observe/readings.h"
+
+namespace mneme::node {
+
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+struct JsonMember {
+  const char* name;
+  mutable Json value;  // so that it can be moved out of an initializer_list
+};
+
+// An ordered_json copies all its values whenever it grows. So this reserves room, also for a few optional members.
+Json json_object(std::initializer_list<JsonMember> members) {
+  constexpr size_t kOptionalMembers = 4;
+  Json::object_t object;
+  object.reserve(members.size() + kOptionalMembers);
+  for (const JsonMember& member : members) object.emplace_back(member.name, std::move(member.value));
+  return object;
+}
+
+// For text from outside, which need not be UTF-8: each byte becomes the character with that number, as in Latin-1.
+Json json_bytes(std::string_view bytes) {
+  std::string utf8;
+  for (const unsigned char byte : bytes) {
+    if (byte < 0x80)
+      utf8 += static_cast<char>(byte);
+    else
+      utf8 += {static_cast<char>(0xc0 | byte >> 6), static_cast<char>(0x80 | (byte & 0x3f))};
+  }
+  return utf8;
+}
+
+Json json_hex(uint64_t number) { return fmt::format("{:016x}", number); }
+
+std::string json_text(const Json& value) {
+  return value.dump(-1, ' ', /*ensure_ascii=*/true, Json::error_handler_t::replace);
+}
+
+std::string_view role_of(const raft::Configuration& configuration, ReplicaId id) {
+  auto in = [&](const std::vector<ReplicaId>& ids) { return std::binary_search(ids.begin(), ids.end(), id); };
+  if (in(configuration.learners)) return shard::name_of(shard::Role::kLearner);
+  if (!configuration.joint()) return shard::name_of(shard::Role::kVoter);
+  return shard::name_of(!in(configuration.voters)    ? shard::Role::kOutgoing
+                        : in(configuration.outgoing) ? shard::Role::kVoter
+                                                     : shard::Role::kIncoming);
+}
+
+Json founders(const Server& server) {
+  Json list = Json::array();
+  for (const Member& member : server.config.cluster) {
+    const bool heard = member.id == server.identity.node || server.peers.connections.known_incarnation(member.id);
+    list.push_back(json_object(
+        {{"node", member.id.value}, {"address", json_bytes(env::to_string(member.address))}, {"heard", heard}}));
+  }
+  return list;
+}
+
+Json members(const raft::Raft& raft) {
+  Json list = Json::array();
+  for (ReplicaId id : raft.memberships().now().members()) {
+    list.push_back(json_object(
+        {{"node", id.node().value}, {"replica", raft::text_of(id)}, {"role", role_of(raft.memberships().now(), id)}}));
+    if (raft.status().role == raft::Role::kLeader) list.back()["match"] = raft.match_index(id).value;
+  }
+  return list;
+}
+
+Json group_json(const replica::Replica& replica, Instant now) {
+  const raft::Raft& raft = replica.raft();
+  const kv::StateMachine& machine = replica.machine();
+  Json out = json_object({{"group", replica.group().value},
+                          {"replica", raft::text_of(raft.status().id)},
+                          {"role", raft::name_of(raft.status().role)},
+                          {"term", raft.status().term.value},
+                          {"leader", raft.status().leader.node().value},
+                          {"suspect", raft.status().suspect},
+                          {"handing_to", raft.status().transfer.to.node().value},
+                          {"epoch", machine.shard().epoch.value},
+                          {"slots", machine.shard().slots.text()},
+                          {"log_first", raft.log().first().value},
+                          {"log_last", raft.log().last().value},
+                          {"persisted", raft.log().persisted().value},
+                          {"commit", raft.status().commit.value},
+                          {"applied", machine.applied().value}});
+  if (machine.table().restore_mark.is_open) out["restoring"] = true;
+  if (const kv::Lock* oldest = machine.store().loans.locks.oldest())
+    out["locks"] = json_object({{"keys", machine.store().loans.locks.all().size()},
+                                {"oldest_ms", oldest_lock_ms(replica, now)},
+                                {"home", oldest->loan.home.value}});
+  out["checkpoint"] = replica.checkpointer().index().value;
+  out["bytes"] = machine.bytes_used();
+  out["members"] = members(raft);
+  return out;
+}
+
+Json node_list(const std::vector<NodeId>& nodes) {
+  Json list = Json::array();
+  for (const NodeId node : nodes) list.push_back(node.value);
+  return list;
+}
+
+Json sick_list(const Server& server) {
+  Json list = Json::array();
+  for (const auto& [state, holds] : sick_states(server))
+    if (holds) list.push_back(state);
+  return list;
+}
+
+Json digest_mismatches(const Server& server) {
+  Json list = Json::array();
+  for (const auto& [group, mismatch] : server.digest_watch.mismatches())
+    list.push_back(json_object({{"group", group.value},
+                                {"index", mismatch.index.value},
+                                {"odd", node_list(mismatch.odd)},
+                                {"has_majority", mismatch.has_majority}}));
+  return list;
+}
+
+Json loans_json(const Coordinator::Counts& counts) {
+  Json prefixes = Json::array();
+  for (const auto& [prefix, loans] : counts.crossings.all())
+    prefixes.push_back(json_object({{"prefix", json_bytes(prefix)}, {"loans", loans}}));
+  return json_object({{"committed", counts.committed},
+                      {"waits", counts.waits + counts.restarts},
+                      {"refused", counts.refused},
+                      {"prefixes", std::move(prefixes)}});
+}
+
+Json node_json(const Server& server, const shard::Node& node) {
+  Json out = json_object({{"id", node.id.value},
+                          {"address", json_bytes(node.client_address)},
+                          {"rack", json_bytes(node.rack)},
+                          {"state", shard::name_of(node.state)},
+                          {"incarnation", json_hex(node.incarnation.value)}});
+  if (node.state != shard::NodeState::kRemoved) {
+    const bool self = node.id == server.identity.node;
+    const Duration silence = self ? Duration(0) : server.peers.liveness.silent_for(node.id);
+    out["silent_ms"] = silence / 1ms;
+    out["alive"] = silence < server.config.election_timeout;
+  }
+  return out;
+}
+
+Json operation_json(const shard::Operation& operation) {
+  Json out = json_object({{"id", operation.id.value},
+                          {"action", shard::text_of(operation.action)},
+                          {"step", shard::name_of(operation.step)},
+                          {"outcome", shard::name_of(operation.outcome)}});
+  if (operation.child) out["child"] = operation.child.value;
+  return out;
+}
+
+Json shard_json(const shard::Shard& shard) {
+  Json replicas = Json::array();
+  for (const shard::Member& member : shard.configuration())
+    replicas.push_back(json_object({{"node", member.replica.node.value},
+                                    {"generation", member.replica.generation},
+                                    {"role", shard::name_of(member.role)}}));
+  Json out = json_object({{"group", shard.group().value},
+                          {"slots", shard.slots.text()},
+                          {"epoch", shard.epoch().value},
+                          {"replicas", std::move(replicas)},
+                          {"leader", shard.last_report.leader.value},
+                          {"term", shard.last_report.term.value},
+                          {"bytes", shard.last_report.bytes},
+                          {"writes_per_second", shard.last_report.writes_per_second}});
+  if (shard.operation) out["operation"] = operation_json(*shard.operation);
+  return out;
+}
+
+Json own_status(const Server& server) {
+  const Identity& identity = server.identity;
+  Json out = json_object({{"node", identity.node.value},
+                          {"address", json_bytes(configured_address(server.config, identity.node))},
+                          {"cluster", json_hex(identity.cluster.value)},
+                          {"incarnation", json_hex(identity.incarnation.value)},
+                          {"ready", server.ready},
+                          {"supported_version", server.config.cluster_version}});
+  if (!server.ready) {
+    out["map_version"] = 0;
+    out["founders"] = founders(server);
+    return out;
+  }
+  const DiskHealth disk = disk_health(server);
+  out["disk_full"] = disk.is_full;
+  out["disk_slow"] = disk.slow_sync > 0s;
+  out["slow_sync_ms"] = disk.slow_sync / 1ms;
+  out["disk_free_bytes"] = disk.free_bytes ? Json(*disk.free_bytes) : Json();
+  out["sick"] = sick_list(server);
+  out["cut_off"] = node_list(server.peers.sickness.cut_off());
+  out["digest_mismatches"] = digest_mismatches(server);
+  out["map_version"] = server.map.version();
+  out["full"] = (memory_flags(server) & kMemoryFull) != 0;
+  out["older_copy"] = server.peers.rollback_watch.rolled_back();
+  out["loans"] = loans_json(server.router.coordinator().counts);
+  Json& groups = out["groups"] = Json::array();
+  for (const auto& [group, replica] : server.replicas.all())
+    groups.push_back(group_json(*replica, server.env.clock.now()));
+  return out;
+}
+
+Json own_vitals(const Server& server) {
+  const Instant now = server.env.clock.now();
+  const auto obstacle = server.health.obstacle();
+  return json_object({{"release", MNEME_VERSION},
+                      {"uptime_s", (now - server.started) / 1s},
+                      {"clients", server.clients.size()},
+                      {"commands_per_second", server.stats.command_rate.per_second(now)},
+                      {"memory_bytes", server.memory.bytes()},
+                      {"memory_limit_bytes", server.memory.limit()},
+                      {"disk_bytes", server.storage.activity.wal_bytes() + server.storage.files.counts().bytes},
+                      {"obstacle", obstacle ? json_bytes(*obstacle) : Json()}});
+}
+
+}  // namespace
+
+std::string status_json(const Server& server) { return json_text(own_status(server)); }
+
+std::string report_json(const Server& server) {
+  Json status = own_status(server);
+  if (json_text(status).size() > Census::kMaxStatusBytes) status = nullptr;
+  return json_text(json_object(
+      {{"node", server.identity.node.value}, {"status", std::move(status)}, {"vitals", own_vitals(server)}}));
+}
+
+std::string map_json(const Server& server) {
+  const auto map = server.map.shared();
+  Json nodes = Json::array(), shards = Json::array();
+  for (const auto& [id, node] : map->nodes()) nodes.push_back(node_json(server, node));
+  for (const auto& [group, shard] : map->shards()) shards.push_back(shard_json(shard));
+  return json_text(json_object({{"cluster", json_hex(map->cluster().value)},
+                                {"version", map->version()},
+                                {"cluster_version", map->cluster_version()},
+                                {"copies", map->replication_factor()},
+                                {"wanted_copies", map->wanted_replicas()},
+                                {"balance", server.config.balance},
+                                {"last_backup_ms", map->last_backup_ms()},
+                                {"together", json_bytes(map->slot_rules().text())},
+                                {"nodes", std::move(nodes)},
+                                {"shards", std::move(shards)}}));
+}
+
+}  // namespace mneme::node

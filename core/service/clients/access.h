@@ -1,0 +1,31 @@
+// What a node and each of its connections keep about users. logins.h and replication.h have the functions.
+#pragma once
+
+#include "core/base/alarm.h"
+#include "core/cluster/map_cache.h"
+#include "core/service/clients/denial_log.h"
+#include "core/service/clients/user_table.h"
+
+namespace mneme::node {
+
+struct Login {
+  SharedUser user;                 // set for every client in Server::clients
+  bool is_accepted = false;        // has given a password, or connected while none was needed
+  std::string password_hash;       // empty: has given none
+  bool is_changing_users = false;  // in ACL SETUSER or DELUSER, whose reply must still be sent
+  std::string proposed_rules;      // meanwhile, for the client's own user; these rules do not end this login
+};
+
+struct Access {
+  Access(Env& env, const Config& config, const MapCache& map)
+      : users(config, map.map().users()), map_version_at_start(map.version()), updated(env.scheduler) {}
+
+  UserTable users;
+  const uint64_t map_version_at_start;
+  bool has_started = false;  // the wait for newer users after the node's start is over
+  fiber::Condition updated;  // wakes wait_for_users()
+  DenialLog denials;
+  Alarm refused_logins;
+};
+
+}  // namespace mneme::node

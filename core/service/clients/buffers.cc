@@ -1,0 +1,36 @@
+#include "core/service/clients/buffers.h"
+
+#include "core/base/bytes.h"
+#include "core/base/limits.h"
+
+namespace mneme::node {
+
+void Buffers::Share::leave() {
+  if (bytes_ == 0) return;
+  all_.bytes_ -= bytes_;
+  all_.by_progress_.erase(place_);
+  bytes_ = 0;
+}
+
+void Buffers::change(Share& share, size_t bytes) {
+  share.leave();
+  if (bytes == 0 || share.closed_) return;
+  share.place_ = by_progress_.insert(by_progress_.end(), &share);
+  share.bytes_ = bytes;
+  bytes_ += bytes;
+  while (bytes_ > most_) {
+    Share& idle = *by_progress_.front();
+    idle.leave();
+    idle.closed_ = true;
+    ++closed_;
+    idle.stream_.close();
+  }
+}
+
+void drop_consumed(std::string& buffer, size_t bytes) {
+  if (bytes == buffer.size()) return reuse(buffer, limits::kKeptClientBufferBytes);
+  buffer.erase(0, bytes);
+  if (bytes > 2 * limits::kReadChunkBytes) buffer.shrink_to_fit();
+}
+
+}  // namespace mneme::node

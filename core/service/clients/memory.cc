@@ -1,0 +1,306 @@
+#include "core/service/clients/memory.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "core/base/store_probes.h"
+#include "core/kv/errors.h"
+#include "core/kv/table/table.h"
+#include "core/replica/unit_budget.h"
+#include "core/service/admin/server.h"
+
+namespace mneme::node {
+
+namespace {
+
+constexpr Duration kMeasureInterval = 100ms;
+constexpr Duration kReviewInterval = 5s;  // of an idle node
+constexpr Duration kShortReviewInterval = 1s;
+// The program's code; buffers of the log, of flushes and of compaction; stacks.
+constexpr size_t kFixedMargin = 48 * limits::kMiB;
+// The measured memory should stay so far below the budget: it lacks the program's code, and peaks between measurements.
+constexpr size_t kUnmeasuredBytes = 34 * limits::kMiB;
+// Less is not worth a flush, however small the budget is.
+constexpr size_t kLeastUnsavedBytes = 2 * limits::kKiB;
+constexpr size_t kCollectionShare = 4;
+constexpr size_t kIntakeShare = 32;
+constexpr size_t kLeastBufferedBytes = 4 * limits::kMaxCommandBytes;
+
+size_t measured_target(size_t budget) { return budget - std::min(kUnmeasuredBytes, budget / 5); }
+
+// In a joint configuration, of both the old and the new voters.
+bool is_majority(const shard::Shard& shard, const auto& counts) {
+  return std::ranges::all_of(std::array{shard::Role::kOutgoing, shard::Role::kIncoming}, [&](shard::Role side) {
+    int margin = 0;
+    for (const shard::Member& member : shard.configuration())
+      if (member.role == shard::Role::kVoter || member.role == side) margin += counts(member.replica.node) ? 1 : -1;
+    return margin > 0;
+  });
+}
+
+// kMemoryFull if a voter of the shard has that flag. kDiskFull if one has that, and the voters that are alive and have
+// room are no majority. The same holds for kReserveLow.
+uint8_t flags_of_voters(const Server& server, const shard::Shard& shard) {
+  const auto flags_of = [&](NodeId node) {
+    return node == server.identity.node ? server.memory.own_flags() : server.peers.map_gossip.memory_flags_of(node);
+  };
+  const auto has_room = [&](NodeId node) {
+    return (flags_of(node) & kDiskFull) == 0 && server.peers.liveness.seems_alive(node);
+  };
+  uint8_t flags = 0;
+  for (const shard::Member& member : shard.configuration())
+    if (member.role != shard::Role::kLearner) flags |= flags_of(member.replica.node);
+  const auto has_reserve = [&](NodeId node) {
+    return (flags_of(node) & kReserveLow) == 0 && server.peers.liveness.seems_alive(node);
+  };
+  if (!is_majority(shard, has_reserve)) return flags & (kMemoryFull | kDiskFull | kReserveLow);
+  return flags & (is_majority(shard, has_room) ? kMemoryFull : kMemoryFull | kDiskFull);
+}
+
+// The same by the pings of the shard's leader, which speak of all shards that it leads. So its kVoterDiskFull counts
+// only if this node gets no pings from some member.
+uint8_t flags_by_leader(const Server& server, const shard::Shard& shard) {
+  const bool hears_all = std::ranges::all_of(shard.configuration(), [&](const shard::Member& member) {
+    return member.replica.node == server.identity.node || server.peers.liveness.is_neighbour(member.replica.node);
+  });
+  const uint8_t flags = server.peers.map_gossip.memory_flags_of(shard.last_report.leader);
+  return (flags & (hears_all ? kVoterFull : kVoterFull | kVoterDiskFull | kVoterReserveLow)) >> 1;
+}
+static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1 &&
+              kVoterReserveLow == kReserveLow << 1);
+
+}  // namespace
+
+MemoryBudget::MemoryBudget(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas,
+                           replica::Storage& storage, replica::DiskReserve& reserve)
+    : buffers(config.max_buffered_bytes),
+      intake(env),
+      replies(replicas.forwards().reply_memory),
+      env_(env),
+      config_(config),
+      identity_(identity),
+      replicas_(replicas),
+      storage_(storage),
+      reserve_(reserve),
+      limit_(config.max_memory_bytes),
+      extra_margin_(config.process_memory ? limit_ / 16 : 0) {
+  replies.set_budget(limit_, env_.tuning);
+}
+
+void MemoryBudget::set_limit(size_t bytes) {
+  limit_ = bytes;
+  set_cache_limit();
+  replies.set_budget(limit_, env_.tuning);
+  storage_.ask_for_review();
+}
+
+size_t MemoryBudget::session_bytes() const {
+  size_t bytes = 0;
+  for (const auto& [group, replica] : replicas_.all()) bytes += replica->machine().sessions().bytes_used();
+  return bytes;
+}
+
+size_t MemoryBudget::most_unsaved_bytes() const {
+  const size_t share = limit_ != 0 ? limit_ / 5 : SIZE_MAX;
+  return std::max(std::min(env_.tuning.unsaved_bytes, share), kLeastUnsavedBytes);
+}
+
+void MemoryBudget::flush_early(bool makes_room) {
+  size_t all = 0;
+  replica::Checkpointer* largest = nullptr;
+  for (const auto& [group, replica] : replicas_.all()) {
+    replica::Checkpointer& checkpointer = replica->checkpointer();
+    // Deletions free room only when they have reached the files.
+    if (makes_room && checkpointer.unsaved_bytes() > 0) checkpointer.ask();
+    all += checkpointer.unsaved_bytes();
+    if (largest == nullptr || checkpointer.unsaved_bytes() > largest->unsaved_bytes()) largest = &checkpointer;
+  }
+  if (all > most_unsaved_bytes()) largest->ask();
+}
+
+// An idle node flushes what it has gathered, so that a restart has nothing to replay, and then gives the memory of the
+// log entries back to the system. False: call it again later.
+bool MemoryBudget::rest() {
+  bool is_done = true;
+  for (const auto& [group, replica] : replicas_.all()) {
+    if (replica->checkpointer().unsaved_bytes() >= env_.tuning.resting_bytes) replica->checkpointer().ask();
+    is_done &= replica->checkpointer().unsaved_bytes() < env_.tuning.resting_bytes && !replica->checkpointer().taking();
+  }
+  if (is_done && config_.process_memory) config_.process_memory(0, 1);
+  return is_done;
+}
+
+void MemoryBudget::bound_requests() {
+  const size_t budget = limit_;
+  const size_t of_unit = storage_.read_budget.bytes;  // has a floor, and is huge without a budget
+  storage_.pressure.budget = budget;
+  intake.most_bytes = of_unit / kIntakeShare;
+  buffers.set_bound(std::min(config_.max_buffered_bytes, std::max(of_unit / 2, kLeastBufferedBytes)));
+}
+
+void MemoryBudget::note_disk(Alarm& full) {
+  storage_.activity.syncs.review();
+  reserve_.want(working_room());
+  const bool is_full = (own_flags() & kDiskFull) != 0;
+  storage_.is_short_of_space = is_full;
+  if (!is_full && full.clear())
+    env::log(env_.trace, env::Level::kNotice, "storage", "the disk has room for writes again");
+  if (!is_full || !full.raise(env_.clock.now())) return;
+  env::log(env_.trace, env::Level::kWarn, "storage",
+           "disk full: {} KiB are free, and the log and compaction need {} KiB; shards that need this node for a "
+           "majority refuse all writes except deletions",
+           env_.disk.free_bytes() / limits::kKiB, needed_room() / limits::kKiB);
+}
+
+size_t MemoryBudget::bytes() const {
+  const size_t data = storage_.cache->bytes();
+  if (!config_.process_memory) return data;
+  if (const Instant now = env_.clock.now(); now >= measured_at_ + kMeasureInterval) {
+    process_ = config_.process_memory(data, measured_target(limit_));
+    measured_at_ = now;
+  }
+  return process_;
+}
+
+size_t MemoryBudget::log_bytes() const {
+  size_t bytes = 0;
+  for (const auto& [group, replica] : replicas_.all())
+    bytes += replica->checkpointer().log_bytes() + replica->machine().staged_bytes();
+  return bytes + bytes / 4;  // the allocations around small entries
+}
+
+uint8_t MemoryBudget::own_flags() const {
+  if (const Instant now = env_.clock.now(); now >= flagged_at_ + kMeasureInterval) {
+    flagged_at_ = now;
+    flags_ = env_.disk.free_bytes() < needed_room() ? kDiskFull : 0;
+    if (flags_ != 0 && env_.disk.free_bytes() + reserve_.bytes() < working_room() / 2) flags_ |= kReserveLow;
+    if (limit_ != 0 && session_bytes() > limit_ / 2) flags_ |= kMemoryFull;
+  }
+  return flags_;
+}
+
+// A flat collection that does not fit into the cache is loaded again for each command. Short fields take about twice
+// their size, and the runs in memory need room beside them.
+size_t MemoryBudget::least_cache_limit() {
+  size_t& largest_used = storage_.cache->largest_used;
+  if (const Instant now = env_.clock.now(); now >= period_ends_) {
+    largest_used_ = std::exchange(largest_used, 0);
+    period_ends_ = now + kReviewInterval;
+  }
+  const size_t budget = limit_;
+  const size_t in_use = std::min(std::max(largest_used, largest_used_), budget / kCollectionShare);
+  return std::max(budget / 4, in_use * 5 / 2);
+}
+
+void MemoryBudget::set_cache_limit() {
+  flagged_at_ = Instant{INT64_MIN};
+  storage_.review_step = most_unsaved_bytes() / 16;
+  const size_t budget = limit_;
+  storage_.budgets.note(identity_.node, budget);
+  size_t& limit = storage_.cache->limit;
+  const bool is_cache_full = storage_.cache->bytes() >= limit - limit / 8;
+  limit = env_.tuning.cache_bytes;
+  const size_t collection = budget == 0 ? 0 : std::max(budget / kCollectionShare, env_.tuning.least_collection_bytes);
+  storage_.collection_limit_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
+  storage_.read_budget = replica::unit_budget(budget, env_.tuning);
+  storage_.cache->reply_limit = budget == 0 ? SIZE_MAX : std::max(budget / 3, env_.tuning.reply_bytes);
+  if (budget == 0) return;
+  if (const size_t process = bytes(); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
+    const size_t target = measured_target(budget);
+    if (process > target)
+      extra_margin_ = std::min(extra_margin_ + std::min(process - target, budget / 32), budget / 3 * 2);
+    // The memory rises and falls with each flush, so the margin shrinks slowly, and follows the peaks. A cache with
+    // room says nothing about the margin that it will need.
+    if (const size_t low = target - target / 16; process < low && is_cache_full)
+      extra_margin_ -= std::min(extra_margin_, (low - process) / 64 + 1);
+  }
+  // Log entries count with their peak: the allocator keeps their memory from one flush to the next.
+  const size_t logs = std::max(log_bytes(), most_unsaved_bytes() / 2);
+  const size_t others = std::min(kFixedMargin, budget / 8 * 3) + budget / 32 + extra_margin_ + logs + session_bytes() +
+                        buffers.bytes() + replies.unsent_bytes;
+  limit = std::min(limit, std::max(budget - std::min(budget, others), least_cache_limit()));
+}
+
+uint64_t MemoryBudget::needed_room() const {
+  const uint64_t room = working_room() + reserve_.margin_bytes();
+  return room - std::min(room, reserve_.bytes());
+}
+
+uint64_t MemoryBudget::working_room() const {
+  uint64_t unflushed = 0;
+  for (const auto& [group, replica] : replicas_.all())
+    unflushed += replica->machine().table().contents.runs.unflushed_bytes();
+  return 2 * config_.segment_bytes + unflushed +
+         std::min<uint64_t>(storage_.files.counts().bytes, 4 * env_.tuning.file_bytes);
+}
+
+Result<void> MemoryBudget::run() {
+  const uint64_t& applied = storage_.cache->counts.applied_bytes;
+  Alarm full_disk;
+  Instant make_room_at{INT64_MIN};  // each flush adds a run, and reviews may follow each other at once
+  size_t cached_peak = 0;           // since the last rest
+  for (uint64_t rested_at = applied;;) {
+    set_cache_limit();
+    bound_requests();
+    note_disk(full_disk);
+    const bool makes_room = storage_.is_short_of_space && env_.clock.now() >= make_room_at;
+    if (makes_room) make_room_at = env_.clock.now() + kShortReviewInterval / 2;
+    flush_early(makes_room);
+    if (storage_.cache->tidy()) {
+      env_.scheduler.yield();
+      storage_.ask_for_review();
+    }
+    const uint64_t before = applied;
+    cached_peak = std::max(cached_peak, storage_.cache->bytes());
+    const bool needs_rest = applied - rested_at >= env_.tuning.resting_bytes ||
+                            cached_peak - storage_.cache->bytes() >= env_.tuning.resting_bytes;
+    const Instant until =
+        env_.clock.now() + (storage_.is_short_of_space || needs_rest ? kShortReviewInterval : kReviewInterval);
+    storage_.wait_for_review(until);
+    if (needs_rest && applied == before && env_.clock.now() >= until && rest()) {
+      rested_at = applied;
+      cached_peak = storage_.cache->bytes();
+    }
+  }
+}
+
+uint8_t memory_flags(const Server& server) {
+  if (!server.ready) return 0;
+  uint8_t flags = server.memory.own_flags();
+  if (!server.peers.map_gossip.hears_of_full_node()) return flags;
+  for (const auto& [group, replica] : server.replicas.all()) {
+    const shard::Shard* shard = server.map.map().shard(group);
+    if (replica->raft().status().role == raft::Role::kLeader && shard) flags |= flags_of_voters(server, *shard) << 1;
+  }
+  return flags;
+}
+
+std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args,
+                                            uint8_t* batch_flags) {
+  if (!spec.is(kv::kDenyOom) || !server.ready) return std::nullopt;
+  const uint8_t own = server.memory.own_flags();
+  // Without writes, the review that logs the full disk and makes room would come only seconds later.
+  if ((own & kDiskFull) != 0 && !server.storage.is_short_of_space) server.storage.ask_for_review();
+  if (own == 0 && !server.peers.map_gossip.hears_of_full_node()) return std::nullopt;
+  uint8_t flags = 0;
+  auto look_at = [&](GroupId group) {
+    if (server.replicas.find(group)) flags |= own & kMemoryFull;
+    if (const shard::Shard* shard = server.map.map().shard(group))
+      flags |= flags_of_voters(server, *shard) | flags_by_leader(server, *shard);
+  };
+  if (kv::slot_of_command(spec, args, server.map.map().slot_rules()) == kv::kNoSlot)
+    look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : server.map.map().owner_of(0));
+  kv::for_each_key(spec, args, [&](std::string_view key) { look_at(server.map.map().owner_of_key(key)); });
+  if (flags == 0 || (flags == kDiskFull && spec.is(kv::kDrains))) return std::nullopt;
+  if (flags == kDiskFull && spec.is(kv::kScript) && batch_flags != nullptr &&
+      server.map.map().rules().scripts_on_full_disk) {
+    *batch_flags |= kv::kOnFullDisk;
+    return std::nullopt;
+  }
+  server.env.trace.reached((flags & kDiskFull) != 0 ? Probe::disk_full_refused : Probe::out_of_memory_refused);
+  return std::string((flags & kDiskFull) != 0 ? kv::kDiskIsFull : kv::kOutOfMemory);
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,118 @@
+// Keeps a node within its budget of memory, and refuses writes for which there is no room in memory or on disk.
+//
+// The budget is Config::max_memory_bytes. The cache (core/kv/table/cache.h) gets what log entries, clients' buffers and
+// a margin leave of it. The margin covers memory that nothing counts, and grows if the process is too large all the
+// same, for example by fragmentation. Dirty records cannot be evicted, so the replica with most of them is flushed
+// early.
+//
+// A node must apply committed entries whatever they cost, so writes are refused before they are proposed:
+//   - while the shard has no majority without voters whose disks have only the room left that flushes and compaction
+//     need. A minority of such voters goes on until its disks have no room at all, and catches up later;
+//   - while the sessions of a voter, which always stay in memory, take half of its budget.
+// Every ping tells both, so the node that receives a write knows them of all voters. Deletions are never refused.
+//
+// Only its execution shows whether a script deletes, so on a full disk a script enters the log with kv::kOnFullDisk.
+// Such scripts can add data, so they get only half of the reserve. The other half stays for plain deletions.
+//
+// Before cluster version 4 a collection is loaded as a whole, so it may take a quarter of the budget. The leader writes
+// that limit into each entry (core/kv/batch.h), so all replicas refuse the same writes.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "core/base/alarm.h"
+#include "core/base/error.h"
+#include "core/base/time.h"
+#include "core/cluster/config.h"
+#include "core/cluster/identity.h"
+#include "core/kv/command.h"
+#include "core/replica/disk/disk_reserve.h"
+#include "core/replica/replica_table.h"
+#include "core/replica/storage.h"
+#include "core/service/clients/buffers.h"
+#include "core/service/clients/intake.h"
+
+namespace mneme::node {
+
+struct Server;
+
+// The flags in a ping.
+enum MemoryFlag : uint8_t {
+  kMemoryFull = 1,  // of the sender
+  kVoterFull = 2,   // of a voter of a shard that the sender leads; for nodes that get no pings from that voter
+  kDiskFull = 4,    // of the sender
+  // A shard that the sender leads has no majority with room on its disks.
+  kVoterDiskFull = 8,
+  kReserveLow = 16,       // the sender has less than half of its working room
+  kVoterReserveLow = 32,  // like kVoterDiskFull
+};
+
+// Owns the budget, and divides it among the cache and the memory of clients.
+class MemoryBudget {
+ public:
+  // All references outlive this object.
+  MemoryBudget(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas,
+               replica::Storage& storage, replica::DiskReserve& reserve);
+
+  size_t limit() const { return limit_; }  // the budget, in bytes; 0: none
+  void set_limit(size_t bytes);
+
+  // The memory that this process uses, measured at most every 100 ms.
+  size_t bytes() const;
+  // Applied log entries that Raft still has.
+  size_t log_bytes() const;
+  // The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
+  // The node holds this room in its reserve.
+  uint64_t working_room() const;
+  // With less free space, the disk counts as full: the reserve's margin, and the working room that the reserve lacks.
+  uint64_t needed_room() const;
+  // kMemoryFull, kDiskFull and kReserveLow, determined at most every 100 ms, and after each review.
+  uint8_t own_flags() const;
+
+  // Must be called once before the replicas are opened.
+  void set_cache_limit();
+  // The fiber that sets the cache's limit, goes on evicting, and asks for early flushes. Runs until cancelled.
+  Result<void> run();
+
+  // Connections take their memory from these, and this class sets their bounds.
+  Buffers buffers;
+  Intake intake;
+  replica::ReplyMemory& replies;
+
+ private:
+  size_t session_bytes() const;
+  size_t most_unsaved_bytes() const;
+  size_t least_cache_limit();
+  void bound_requests();
+  void note_disk(Alarm& full);
+  void flush_early(bool makes_room);
+  bool rest();
+
+  Env& env_;
+  const Config& config_;
+  const Identity& identity_;
+  replica::ReplicaTable& replicas_;
+  replica::Storage& storage_;
+  replica::DiskReserve& reserve_;
+  size_t limit_;
+  mutable Instant measured_at_{INT64_MIN};
+  mutable size_t process_ = 0;  // bytes of the process at `measured_at_`
+  mutable Instant flagged_at_{INT64_MIN};
+  mutable uint8_t flags_ = 0;
+  Instant adjusted_at_{INT64_MIN};  // the measurement by which extra_margin_ was last changed
+  size_t extra_margin_ = 0;
+  size_t largest_used_ = 0;  // Cache::largest_used of the previous period
+  Instant period_ends_{INT64_MIN};
+};
+
+// The MemoryFlags of this node, for its pings.
+uint8_t memory_flags(const Server& server);
+
+// The text of an error reply, if the command must be refused. Only commands with the flag kDenyOom are.
+// `batch_flags`: if not null, gets kv::kOnFullDisk for a script that may run with that flag.
+std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args,
+                                            uint8_t* batch_flags = nullptr);
+
+}  // namespace mneme::node

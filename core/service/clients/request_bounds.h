@@ -1,0 +1,34 @@
+// How large a command or transaction may be now.
+//
+// Before cluster version 4 it must fit into one log entry. Later it may be staged (core/kv/staging.h). Every node on
+// its way holds several copies of it, so the bounds shrink with the smallest memory budget that this node has heard of.
+#pragma once
+
+#include "core/protocol/size_errors.h"
+#include "core/service/admin/server.h"
+
+namespace mneme::node {
+
+struct RequestBounds {
+  protocol::CommandBounds command;
+  size_t transaction_commands;
+  size_t transaction_bytes;  // encoded
+};
+
+inline RequestBounds request_bounds(const Server& server) {
+  constexpr size_t kAmpleBudget = 1024 * limits::kMiB;
+  constexpr size_t kSmallBudget = 128 * limits::kMiB;
+  const Tuning& tuning = server.env.tuning;
+  const size_t budget = std::clamp(server.storage.budgets.smallest(), kSmallBudget, kAmpleBudget);
+  const size_t spare = server.map.map().rules().long_values ? budget - kSmallBudget : 0;
+  const auto between = [spare](size_t least, size_t most) {
+    return least + (most - least) * spare / (kAmpleBudget - kSmallBudget);
+  };
+  const size_t bytes = between(tuning.command_bytes, tuning.large_command_bytes);
+  return {{between(limits::kMaxCommandArgs, limits::kMaxLargeCommandArgs), bytes,
+           between(limits::kMaxValueBytes, limits::kMaxLargeCommandBytes)},
+          between(tuning.transaction_commands, tuning.large_transaction_commands),
+          bytes + (bytes - tuning.command_bytes) / 2};  // with room for the lengths and heads of the commands
+}
+
+}  // namespace mneme::node

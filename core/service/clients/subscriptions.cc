@@ -1,0 +1,124 @@
+#include "core/service/clients/subscriptions.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/limits.h"
+#include "core/protocol/reply.h"
+
+namespace mneme::node {
+
+namespace {
+
+// Two copies of the name, and three nodes of trees.
+size_t bytes_of_subscription(std::string_view name) { return 2 * name.size() + 256; }
+
+size_t push_to_all(const std::map<uint64_t, Subscriber*>& subscribers, std::initializer_list<std::string_view> words) {
+  std::string message;
+  protocol::put_push(message, words.size());
+  for (const std::string_view word : words) protocol::put_bulk(message, word);
+  for (const auto& [id, subscriber] : subscribers) subscriber->push(message);
+  return subscribers.size();
+}
+
+// A pattern that backtracks would stall the node at every message, so its subscribers are disconnected.
+bool pattern_matches(std::string_view pattern, std::string_view channel,
+                     const std::map<uint64_t, Subscriber*>& subscribers) {
+  constexpr uint64_t kFreeSteps = 65'536;
+  constexpr uint64_t kStepsPerChannelByte = 16;
+  if (std::ranges::all_of(subscribers, [](const auto& one) { return one.second->is_cut_off(); })) return false;
+  kv::GlobBudget budget{.most_steps = kFreeSteps};
+  const bool is_match = kv::glob_matches(pattern, channel, &budget);
+  if (budget.steps <= kFreeSteps + kStepsPerChannelByte * channel.size()) return is_match;
+  for (const auto& [id, subscriber] : subscribers)
+    subscriber->cut_off("a pattern of the subscriber backtracks too much");
+  return false;
+}
+
+}  // namespace
+
+uint64_t Subscriptions::deliver(const kv::Publication& published) {
+  const std::string_view channel = published.channel;
+  uint64_t receivers = 0;
+  const ByName& channels = of(published.is_sharded ? Topic::kShardChannel : Topic::kChannel);
+  if (const auto found = channels.find(channel); found != channels.end())
+    receivers +=
+        push_to_all(found->second, {published.is_sharded ? "smessage" : "message", channel, published.message});
+  if (published.is_sharded || channel.size() > limits::kMaxKeyBytes) return receivers;
+  for (const auto& [pattern, subscribers] : of(Topic::kPattern))
+    if (pattern_matches(pattern, channel, subscribers))
+      receivers += push_to_all(subscribers, {"pmessage", pattern, channel, published.message});
+  return receivers;
+}
+
+bool Subscriptions::has_room_for(kv::Args names) const {
+  size_t bytes = name_bytes_;
+  for (const std::string_view name : names) bytes += bytes_of_subscription(name);
+  return bytes <= tuning_.subscription_bytes;
+}
+
+Subscriber::~Subscriber() {
+  remove_all();
+  all_.message_bytes_ -= messages_.size();
+}
+
+void Subscriber::add(Topic topic, std::string_view name) {
+  const auto [own, is_new] = names_[static_cast<size_t>(topic)].emplace(name);
+  if (!is_new) return;
+  all_.by_topic_[static_cast<size_t>(topic)][*own][client_] = this;
+  all_.name_bytes_ += bytes_of_subscription(name);
+  ++count_;
+}
+
+void Subscriber::remove(Topic topic, std::string_view name) {
+  const auto own = names(topic).find(name);
+  if (own == names(topic).end()) return;
+  Subscriptions::ByName& by_name = all_.by_topic_[static_cast<size_t>(topic)];
+  const auto shared = by_name.find(name);
+  shared->second.erase(client_);
+  if (shared->second.empty()) by_name.erase(shared);
+  all_.name_bytes_ -= bytes_of_subscription(name);
+  --count_;
+  names_[static_cast<size_t>(topic)].erase(own);  // last, because `name` may refer to it
+}
+
+void Subscriber::remove_all() {
+  for (const Topic topic : kTopics)
+    while (!names(topic).empty()) remove(topic, *names(topic).begin());
+}
+
+// When the node's bound is reached, the subscribers that lag are disconnected before those that keep up.
+bool Subscriber::has_room_for(size_t bytes) const {
+  constexpr size_t kFullSubscribers = limits::kMaxAllUnsentBytes / limits::kMaxSubscriberBytes;
+  const size_t bound_of_node = (unsent_bytes_ == 0 ? 2 : 1) * std::min(kFullSubscribers * all_.tuning_.subscriber_bytes,
+                                                                       all_.replies_.most_unsent_bytes());
+  return unsent_bytes_ + messages_.size() + bytes <= all_.tuning_.subscriber_bytes &&
+         all_.replies_.unsent_bytes + all_.message_bytes_ + bytes <= bound_of_node;
+}
+
+void Subscriber::push(std::string_view message) {
+  if (is_cut_off_) return;
+  if (has_room_for(message.size())) {
+    messages_ += message;
+    all_.message_bytes_ += message.size();
+    if (on_push) on_push();
+    return arrived_.notify_one();
+  }
+  const size_t waiting = unsent_bytes_ + take_messages().size();
+  cut_off(fmt::format("the subscriber reads too slowly, and {} bytes of messages are waiting", waiting));
+}
+
+void Subscriber::cut_off(std::string_view why) {
+  if (std::exchange(is_cut_off_, true)) return;
+  env::log(all_.trace_, env::Level::kWarn, "client", "closed connection {} from {}: {}", client_,
+           env::to_string(stream_.peer()), why);
+  stream_.close();
+}
+
+std::string Subscriber::take_messages() {
+  all_.message_bytes_ -= messages_.size();
+  return std::exchange(messages_, {});
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,290 @@
+#include "core/service/frontend/client_batch.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
+#include "core/service/admin/access/logins.h"
+#include "core/service/admin/commands.h"
+#include "core/service/admin/observe/batch_meter.h"
+#include "core/service/frontend/commands/replica_count.h"
+#include "core/service/frontend/reply_size.h"
+
+namespace mneme::node {
+
+using kv::Args;
+using protocol::put_error;
+using protocol::put_ok;
+using replica::Outcome;
+
+namespace {
+
+static_assert(limits::kFullBatchBytes + limits::kMaxCommandBytes + limits::kMaxCommandArgs * 4 + limits::kMaxUserBytes +
+                  2 * Tuning().audience_bytes + 4096 <=
+              limits::kMaxEntryBytes);
+static_assert(limits::kMaxLargeCommandBytes + (limits::kMaxLargeCommandBytes - limits::kMaxCommandBytes) / 2 +
+                  limits::kMiB <=
+              limits::kMaxBatchBytes);
+
+bool is_executed_transaction(const ClientRequest& request) {
+  return request.transaction && request.text.starts_with('*') && !is_null_reply(request.text);
+}
+
+// The reply to a request, as the client gets it: an error if it was not executed, or if that is unknown.
+std::string_view reply_to(ClientRequest& request, Stats& stats) {
+  if (request.outcome == Outcome::kNotDone) {
+    request.settle(Outcome::kDone, {});
+    put_error(request.text, "CLUSTERDOWN Hash slot not served");
+  } else if (request.outcome == Outcome::kUnknown) {
+    ++stats.unknown_outcomes;
+    const std::string why = std::exchange(request.text, {});
+    put_error(request.text, fmt::format("UNCERTAIN {}; it may or may not have been executed", why));
+  }
+  return request.text;
+}
+
+// Sends the messages of the executed batch, in the order of their commands, and completes the replies of PUBLISH.
+void publish_batch(std::span<ClientRequest> requests, PubSub& pubsub) {
+  std::vector<const kv::Publication*> messages;
+  for (const ClientRequest& request : requests)
+    for (const kv::Publication& message : request.published)
+      if (request.outcome == replica::Outcome::kDone) messages.push_back(&message);
+  if (messages.empty()) return;
+  const std::vector<uint64_t> counts = pubsub.publish(messages);
+  // By channel, because a transaction's messages do not say which of its commands has published them.
+  std::map<std::pair<std::string_view, bool>, uint64_t> receivers;
+  for (size_t i = 0; i < messages.size(); ++i) receivers[{messages[i]->channel, messages[i]->is_sharded}] = counts[i];
+  for (ClientRequest& request : requests) {
+    if (request.spec == nullptr || !request.spec->publishes() || request.text != ":0\r\n") continue;
+    request.text.clear();
+    protocol::put_integer(request.text,
+                          static_cast<int64_t>(receivers[{request.words[1], request.spec->publishes_sharded()}]));
+  }
+}
+
+void append_replies(std::span<ClientRequest> requests, ClientOutput& output) {
+  const auto append = [&](ClientRequest& request, int version) {
+    output.append(request.text, version);
+    if (request.text.size() > replica::ReplyMemory::kShortBytes) reuse(request.text, 0);
+  };
+  for (size_t i = 0; i < requests.size(); ++i) {
+    ClientRequest& request = requests[i];
+    const std::span queued = requests.subspan(i + 1, request.transaction.value_or(0));
+    i += queued.size();
+    if (request.silent) continue;
+    const bool has_elements = is_executed_transaction(request);
+    append(request, request.protocol);
+    for (ClientRequest& element : queued)
+      if (has_elements && !element.spec->is(kv::kInternal)) append(element, request.protocol);
+  }
+}
+
+}  // namespace
+
+void ClientBatch::answer_error(std::string_view text) {
+  answer([&](std::string& out) { put_error(out, text); });
+}
+
+void ClientBatch::answer_locally(const kv::CommandSpec& spec, Args args) {
+  if (spec.is(kv::kAfterEarlier)) execute();
+  let_others_run(spec);
+  answer([&](std::string& out) {
+    execute_local(server_, client_, spec, args, out);
+    bound_local_reply(server_, spec, reply_bytes_, out);
+  });
+  if (spec.is(kv::kLongReply)) execute();  // ends the batch, so a pipeline cannot gather many such replies
+}
+
+// A pipeline or transaction of thousands of commands such as INFO would otherwise delay heartbeats.
+void ClientBatch::let_others_run(const kv::CommandSpec& spec) {
+  constexpr size_t kSlowCommandsAtOnce = 4;
+  if (!spec.is(kv::kFast) && ++slow_commands_ > kSlowCommandsAtOnce) server_.env.scheduler.yield();
+}
+
+ClientRequest& ClientBatch::add(ClientRequest&& request) {
+  request.protocol = client_.protocol;
+  request.silent = !output_.expect_reply() && !request.text.starts_with('>');  // but for pushes
+  request.command = std::exchange(command_, nullptr);
+  if (request.command != nullptr && request.spec == nullptr) {  // SLOWLOG may need the words
+    request.words.assign(command_args_.begin(), command_args_.end());
+    if (!input_.holds(command_args_)) request.keep_args();
+  }
+  return requests_.emplace_back(std::move(request));
+}
+
+ClientRequest& ClientBatch::add_command(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {
+  bytes_ += kv::BatchBuilder::encoded_size(args);
+  ClientRequest request = request_of(client_, spec, args, meta);
+  if (!input_.holds(args)) request.keep_args();
+  return add(std::move(request));
+}
+
+void ClientBatch::add_for_shard(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {
+  const bool is_alone = bytes_ == 0 && input_.is_all_parsed();  // as in most batches
+  if (!is_alone) reply_bytes_ += expected_reply_bytes(server_, spec, args, client_.database);
+  ClientRequest& request = add_command(spec, args, meta);
+  bytes_ += request.restrict_to(client_.login.user);
+  if (client_.tracking != nullptr) track(request);
+}
+
+void ClientBatch::track(ClientRequest& request) {
+  if (!request.meta.session) request.meta.sequence = client_.tracking->writer;
+  server_.tracker.before_request(client_, request);
+}
+
+void ClientBatch::add_message(const kv::CommandSpec& spec, Args args) {
+  ClientRequest& request = add_command(spec, args, {});
+  request.settle(Outcome::kDone, ":0\r\n");
+  request.published.push_back({std::string(args[1]), std::string(args[2]), spec.publishes_sharded()});
+}
+
+void ClientBatch::add_transaction(std::span<ClientRequest> requests, size_t bytes, kv::CommandMeta meta) {
+  ClientRequest exec;
+  exec.outcome = Outcome::kDone;
+  exec.transaction = requests.size();
+  add(std::move(exec));
+  if (requests.size() > 2 * requests_.capacity()) requests_.reserve(requests_.size() + requests.size() + kKeptRequests);
+  meta.flags = kv::kInTransaction | kv::kFirstOfTransaction;
+  std::optional<size_t> last;
+  for (ClientRequest& queued : requests) {
+    ClientRequest& request = requests_.emplace_back(std::move(queued));
+    if (!is_for_shard(request)) {
+      request.outcome = Outcome::kDone;
+      continue;
+    }
+    meta.database = request.meta.database;
+    meta.permissions = request.meta.permissions;
+    request.meta = meta;
+    if (client_.tracking != nullptr) track(request);
+    meta.flags = kv::kInTransaction;
+    last = requests_.size() - 1;
+  }
+  if (last) requests_[*last].meta.flags |= kv::kLastOfTransaction;
+  bytes_ += bytes;
+}
+
+void ClientBatch::add_last(ClientRequest&& request, std::function<void(ClientRequest&)> take) {
+  add(std::move(request)).set_origin(client_);
+  take_last_ = std::move(take);
+}
+
+void ClientBatch::execute() {
+  if (requests_.empty()) return output_.end_replies();
+  if (requests_.size() > limits::kMaxCommandArgs) server_.env.scheduler.yield();  // EXEC has taken long
+  std::vector<replica::Request*> pending;
+  for (ClientRequest& request : requests_)
+    if (request.outcome == Outcome::kPending) pending.push_back(&request);
+  const std::string audience = server_.channels.survey.before(pending);
+  for (replica::Request* request : pending)
+    if (request->spec->is(kv::kScript)) request->audience = audience;
+  server_.waiters.let_turns_finish(pending);
+  if (!pending.empty())
+    server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kJoined);
+  if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());
+  for (const replica::Request* request : pending) {
+    if (!request->meta.permissions.empty()) note_script_reply(server_, client_, *request);
+    client_.written_slots |= written_slots_of(*request);
+  }
+  if (client_.tracking != nullptr) server_.tracker.after_requests(client_, pending);
+  server_.channels.survey.after(pending);
+  publish_batch(requests_, server_.channels.pubsub);
+  complete_replies();
+  measure();
+  append_replies(requests_, output_);
+  output_.end_replies();
+  reuse(requests_, kKeptRequests);
+  bytes_ = 0;
+  reply_bytes_ = 0;
+}
+
+void ClientBatch::complete_replies() {
+  for (size_t i = 0; i < requests_.size(); ++i) {
+    ClientRequest& request = requests_[i];
+    if (request.spec) {
+      if (std::string_view reply = reply_to(request, server_.stats); reply[0] == '-') count_error(reply);
+    } else if (request.transaction) {
+      request.text = finish_transaction(std::span(requests_).subspan(i + 1, *request.transaction));
+      if (request.text[0] == '-') count_error(request.text);
+      i += *request.transaction;
+    }
+  }
+}
+
+// Returns the reply to EXEC, without the elements if it is an array. A transaction has one outcome, so it has a single
+// error if it was refused as a whole. Its local commands are executed here, because they must have no effect unless the
+// shard has executed the others.
+std::string ClientBatch::finish_transaction(std::span<ClientRequest> requests) {
+  if (const auto first = std::ranges::find_if(requests, is_for_shard); first != requests.end()) {
+    if (first->outcome != Outcome::kDone) return std::string(reply_to(*first, server_.stats));
+    const bool refused =
+        std::ranges::all_of(requests, [](const ClientRequest& r) { return !is_for_shard(r) || r.refusal; });
+    if (refused || (is_guard(*first) && is_null_reply(first->text))) return first->text;
+  }
+  const std::span commands(std::ranges::find_if_not(requests, is_guard), requests.end());
+  execute_queued_here(commands);
+  std::string header;
+  protocol::put_array(header, commands.size());
+  return header;
+}
+
+// Executes the local commands among those of a transaction.
+void ClientBatch::execute_queued_here(std::span<ClientRequest> commands) {
+  // Such a command only describes the node, so it is not executed again once its reply has been too long.
+  std::map<std::string_view, std::string> errors;
+  size_t bytes = 0;
+  for (ClientRequest& request : commands) {
+    const kv::CommandSpec& spec = *request.spec;
+    if (is_for_shard(request)) continue;
+    if (spec.traits.transaction == kv::TransactionEffect::kDropsGuards) {
+      put_ok(request.text);
+    } else if (const auto error = errors.find(spec.name); error != errors.end()) {
+      request.text = error->second;
+    } else {
+      let_others_run(spec);
+      execute_local(server_, client_, spec, request.args(), request.text);
+      if (!bound_local_reply(server_, spec, bytes, request.text)) errors[spec.name] = request.text;
+      bytes += request.text.size();
+      request.held = server_.memory.replies.hold(request.text.size());
+    }
+  }
+}
+
+void ClientBatch::count_error(std::string_view reply) {
+  std::string_view prefix = reply.substr(1, reply.find_first_of(" \r") - 1);
+  if (prefix == "CROSSSLOT") explain_cross_slot(server_, client_);
+  ++server_.stats.error_replies;
+  auto& errors = server_.stats.errors;
+  if (auto known = errors.find(prefix); known != errors.end())
+    ++known->second;
+  else if (errors.size() < Stats::kMaxErrorPrefixes)
+    errors.emplace(prefix, 1);
+}
+
+void ClientBatch::measure() {
+  const Instant now = server_.env.clock.now();
+  BatchMeter meter(server_, client_, now - std::exchange(begun_, now), bytes_);
+  for (const ClientRequest& request : requests_) {
+    if (is_executed_transaction(request))
+      for (const ClientRequest& queued : std::span(&request + 1, *request.transaction))
+        if (!queued.spec->is(kv::kInternal)) meter.add(*queued.spec, queued);
+    if (request.command != nullptr) meter.add(*request.command, request);
+  }
+  meter.finish();
+}
+
+void explain_cross_slot(Server& server, const Client& client) {
+  constexpr Duration kInterval = 1min;
+  const Instant now = server.env.clock.now();
+  if (server.cross_slot_logged_at && now < *server.cross_slot_logged_at + kInterval) return;
+  server.cross_slot_logged_at = now;
+  env::log(server.env.trace, env::Level::kWarn, "client",
+           "answered CROSSSLOT to {}: keys of several slots can be used together only when all nodes are upgraded, and "
+           "never beside a command about a whole slot; until then give them one hash tag, as in {{jobs}}:waiting and "
+           "{{jobs}}:active",
+           env::to_string(client.stream->peer()));
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,114 @@
+// SUBSCRIBE, UNSUBSCRIBE, their relatives and PUBSUB. PUBLISH is part of a connection's batch: session/client_batch.h.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
+#include "core/service/admin/commands.h"
+
+namespace mneme::node {
+
+namespace {
+
+// Confirms a change, and tells how many subscriptions are left. Sharded ones are counted by themselves.
+void confirm(const Subscriber& subscriber, Topic topic, std::string_view verb, std::optional<std::string_view> name,
+             std::string& out) {
+  constexpr std::array<std::string_view, kTopics.size()> kPrefixes{"", "p", "s"};
+  protocol::put_push(out, 3);
+  protocol::put_bulk(out, std::string(kPrefixes[static_cast<size_t>(topic)]).append(verb));
+  name ? protocol::put_bulk(out, *name) : protocol::put_null(out);
+  const auto count = [&](Topic counted) { return std::ssize(subscriber.names(counted)); };
+  protocol::put_integer(out,
+                        topic == Topic::kShardChannel ? count(topic) : count(Topic::kChannel) + count(Topic::kPattern));
+}
+
+// Appends an error if not.
+bool are_short(Topic topic, kv::Args names, std::string& out) {
+  const size_t most = topic == Topic::kPattern ? limits::kMaxChannelPatternBytes : limits::kMaxKeyBytes;
+  if (std::ranges::all_of(names, [&](std::string_view name) { return name.size() <= most; })) return true;
+  protocol::put_error(out, fmt::format("ERR {} exceeds maximum allowed size of {} bytes",
+                                       topic == Topic::kPattern ? "pattern" : "channel", most));
+  return false;
+}
+
+template <Topic topic>
+void subscribe(Server& server, Client& client, kv::Args args, std::string& out) {
+  const kv::Args names = args.subspan(1);
+  if (!are_short(topic, names, out)) return;
+  if (!server.channels.subscriptions.has_room_for(names))
+    return protocol::put_error(out, fmt::format("OOM the subscriptions of this node would exceed {} bytes",
+                                                server.env.tuning.subscription_bytes));
+  for (const std::string_view name : names) {
+    client.subscriber->add(topic, name);
+    confirm(*client.subscriber, topic, "subscribe", name, out);
+  }
+}
+
+template <Topic topic>
+void unsubscribe(Server& /*server*/, Client& client, kv::Args args, std::string& out) {
+  Subscriber& subscriber = *client.subscriber;
+  std::vector<std::string> names(args.begin() + 1, args.end());
+  if (names.empty()) names.assign(subscriber.names(topic).begin(), subscriber.names(topic).end());
+  if (names.empty()) return confirm(subscriber, topic, "unsubscribe", std::nullopt, out);
+  for (const std::string& name : names) {
+    subscriber.remove(topic, name);
+    confirm(subscriber, topic, "unsubscribe", name, out);
+  }
+}
+
+template <Topic topic>
+void list_channels(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
+  if (args.size() > 3)
+    return protocol::put_error(
+        out, fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try PUBSUB HELP.", args[1]));
+  if (!are_short(Topic::kPattern, args.subspan(2), out)) return;
+  const auto names = server.channels.pubsub.list(topic, args.size() == 3 ? args[2] : "*", server.map.map().rules());
+  if (!names) return protocol::put_error(out, names.error().message);
+  protocol::put_array(out, names->size());
+  for (const std::string& name : *names) protocol::put_bulk(out, name);
+}
+
+template <Topic topic>
+void count_subscribers(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
+  const kv::Args names = args.subspan(2);
+  const std::vector<uint64_t> counts = server.channels.pubsub.count_subscribers(topic, names);
+  protocol::put_array(out, 2 * names.size());
+  for (size_t i = 0; i < names.size(); ++i) {
+    protocol::put_bulk(out, names[i]);
+    protocol::put_integer(out, static_cast<int64_t>(counts[i]));
+  }
+}
+
+void count_patterns(Server& server, Client& /*client*/, kv::Args /*args*/, std::string& out) {
+  const auto names = server.channels.pubsub.list(Topic::kPattern, "*", server.map.map().rules());
+  names ? protocol::put_integer(out, std::ssize(*names)) : protocol::put_error(out, names.error().message);
+}
+
+}  // namespace
+
+std::span<const kv::CommandSpec> pubsub_commands() {
+  using namespace kv;  // the flags
+  using enum Topic;
+  constexpr uint64_t kHere = kAnywhere | kNoScript | kAfterEarlier | kForSubscribers;
+  constexpr uint64_t kAsksAll = kLocal | kStale | kAfterEarlier | kVersion2;
+  // clang-format off
+  static constexpr CommandSpec kRows[] = {
+    {"psubscribe", -2, kHere, 0, 0, 0, "pubsub", "2.0.0", "Listens to the channels that match patterns", subscribe<kPattern>, {.channels = ChannelUse::kSubscribesToPatterns}},
+    {"pubsub", -2, kLocal | kContainer, 0, 0, 0, "pubsub", "2.8.0", "Commands about the subscriptions on all nodes"},
+    {"pubsub|channels", -2, kAsksAll, 0, 0, 0, "pubsub", "2.8.0", "Lists the channels that have subscribers", list_channels<kChannel>},
+    {"pubsub|numpat", 2, kAsksAll, 0, 0, 0, "pubsub", "2.8.0", "Counts the patterns that have subscribers", count_patterns},
+    {"pubsub|numsub", -2, kAsksAll, 0, 0, 0, "pubsub", "2.8.0", "Counts the subscribers of channels", count_subscribers<kChannel>},
+    {"pubsub|shardchannels", -2, kAsksAll, 0, 0, 0, "pubsub", "7.0.0", "Lists the shard channels that have subscribers", list_channels<kShardChannel>},
+    {"pubsub|shardnumsub", -2, kAsksAll, 0, 0, 0, "pubsub", "7.0.0", "Counts the subscribers of shard channels", count_subscribers<kShardChannel>},
+    {"punsubscribe", -1, kHere, 0, 0, 0, "pubsub", "2.0.0", "Stops listening to patterns", unsubscribe<kPattern>},
+    {"ssubscribe", -2, kHere, 1, -1, 1, "pubsub", "7.0.0", "Listens to shard channels", subscribe<kShardChannel>, {.channels = ChannelUse::kSubscribes}},
+    {"subscribe", -2, kHere, 0, 0, 0, "pubsub", "2.0.0", "Listens to channels", subscribe<kChannel>, {.channels = ChannelUse::kSubscribes}},
+    {"sunsubscribe", -1, kHere, 1, -1, 1, "pubsub", "7.0.0", "Stops listening to shard channels", unsubscribe<kShardChannel>},
+    {"unsubscribe", -1, kHere, 0, 0, 0, "pubsub", "2.0.0", "Stops listening to channels", unsubscribe<kChannel>},
+  };
+  // clang-format on
+  return kRows;
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,235 @@
+#include "core/service/frontend/transaction.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/kv/commands/databases.h"
+#include "core/kv/errors.h"
+#include "core/service/admin/access/logins.h"
+#include "core/service/admin/commands.h"
+#include "core/service/elements.h"
+#include "core/service/routing/version_gate.h"
+
+namespace mneme::node {
+
+using kv::Args;
+using protocol::put_ok;
+
+namespace {
+
+std::string transaction_too_large(const Server& server) {
+  const RequestBounds bounds = request_bounds(server);
+  return fmt::format("ERR transaction exceeds maximum allowed size of {} commands or {} bytes",
+                     bounds.transaction_commands, bounds.transaction_bytes);
+}
+
+std::string because_of(std::string_view why) {
+  return fmt::format("EXECABORT Transaction discarded because of: {}", why);
+}
+
+}  // namespace
+
+ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args) {
+  const RequestBounds bounds = request_bounds(server_);
+  const size_t grown = bytes_ + kv::BatchBuilder::encoded_size(args);
+  if (requests_.size() >= bounds.transaction_commands || grown > bounds.transaction_bytes) return nullptr;
+  bytes_ = grown;
+  ClientRequest& request = requests_.emplace_back(spec, args, kv::CommandMeta{.database = database()});
+  request.keep_args();
+  return &request;
+}
+
+// An aborted transaction keeps no commands, so the client can send any number of them before it reads the error.
+void Transaction::abort() {
+  if (!is_open()) return;
+  state_ = State::kAborted;
+  reuse(requests_, kKeptRequests);
+  bytes_ = 0;
+  watched_.clear();
+}
+
+void Transaction::clear() {
+  state_ = State::kNone;
+  reuse(requests_, kKeptRequests);
+  bytes_ = 0;
+  watched_.clear();
+  lacks_guard_ = false;
+  slot_ = kv::kNoSlot;
+}
+
+// For a command that no transaction may have. `old_error`: Redis 7.0 answers that, and the transaction goes on.
+void Transaction::refuse_inside(std::string_view name, std::string_view old_error) {
+  const bool is_old = !server_.map.map().rules().valkey_replies;
+  if (is_old && !old_error.empty()) return batch_.answer_error(old_error);
+  abort();
+  batch_.answer_error(is_old ? std::string(kv::kNotInTransaction)
+                             : fmt::format("ERR Command '{}' not allowed inside a transaction", name));
+}
+
+bool Transaction::is_held_by(const ClientPause& pause) const {
+  return std::ranges::any_of(
+      requests_, [&](const ClientRequest& one) { return !is_guard(one) && pause.holds(*one.spec, one.args()); });
+}
+
+void Transaction::watch(Args args) {
+  if (is_open()) return refuse_inside("watch", "ERR WATCH inside MULTI is not allowed");
+  batch_.execute();  // the connection's earlier writes are no changes
+  const std::optional<std::string> error = add_guards(args.subspan(1));
+  if (!error) return batch_.answer(put_ok);
+  lacks_guard_ = true;  // the client may have sent EXEC already
+  batch_.answer_error(*error);
+}
+
+std::optional<std::string> Transaction::add_guards(Args keys) {
+  if (!server_.ready) return std::string(kStarting);
+  std::vector<replica::Request> reads;
+  size_t bytes = 0;
+  for (const std::string_view key : keys)
+    bytes += kv::BatchBuilder::encoded_size(
+        reads.emplace_back(std::vector<std::string>{"mneme.watch", std::string(key)}).args());
+  if (bytes > request_bounds(server_).transaction_bytes) return transaction_too_large(server_);
+  server_.router.read(reads, client_.database);
+  const kv::CommandSpec& guard = *kv::store_commands().find("mneme.unchanged");
+  for (const replica::Request& read : reads) {
+    std::string_view reply = read.text;
+    const auto token = take_element(reply).value_or(Element{}).text;
+    if (!read.succeeded() || !token) return std::string(kv::kNotServed);
+    std::pair key(client_.database, std::string(read.words[1]));
+    if (watched_.contains(key)) continue;
+    if (!add(guard, std::array{guard.name, read.words[1], *token})) return transaction_too_large(server_);
+    watched_.insert(std::move(key));
+  }
+  return std::nullopt;
+}
+
+void Transaction::unwatch(Args /*args*/) {
+  clear();
+  batch_.answer(put_ok);
+}
+
+void Transaction::multi(Args /*args*/) {
+  if (is_open()) return refuse_inside("multi", "ERR MULTI calls can not be nested");
+  state_ = State::kQueueing;
+  database_ = client_.database;
+  batch_.answer(put_ok);
+}
+
+void Transaction::discard(Args /*args*/) {
+  if (!is_open()) return batch_.answer_error("ERR DISCARD without MULTI");
+  clear();
+  batch_.answer(put_ok);
+}
+
+// Checks a command of a transaction that the state machine executes. `slot`: see refuse_in_transaction().
+//
+// Without loans, a transaction on several data shards must have its keys in one slot. If it has a sequence
+// number, that is not checked here, but by the shard that has its first slot: only that shard knows whether an earlier
+// attempt was executed before a split.
+std::optional<std::string_view> Transaction::refuse_queued(const kv::CommandSpec& spec, Args args,
+                                                           uint16_t& slot) const {
+  const bool has_loans = server_.map.map().rules().cross_shard_transactions;
+  const size_t data_shards = numbering_.has_number() ? 1 : server_.data_shards();
+  if (auto why = refuse_in_transaction(spec, args, data_shards, has_loans, slot)) return why;
+  // The only data shard executes the transaction, and would count keys that another node answers for.
+  const ShardFilter covers = server_.router.shards_covered_by(spec);
+  const shard::Shard* shard = covers ? server_.map.map().shard(server_.map.map().owner_of(0)) : nullptr;
+  if (shard == nullptr || covers(*shard)) return std::nullopt;
+  return "ERR Command not allowed inside a transaction: with --keyspace led, only the shard's leader accepts it there";
+}
+
+void Transaction::queue(const kv::CommandSpec& spec, Args args) {
+  auto refuse = [&](std::string_view why) {
+    abort();
+    batch_.answer_error(why);
+  };
+  if (std::holds_alternative<kv::SessionFunction>(spec.execute)) {
+    if (spec.publishes()) return queue(*kv::store_commands().find(spec.name), args);
+    if (spec.traits.transaction != kv::TransactionEffect::kDropsGuards) return refuse_inside(spec.name, {});
+  }
+  const bool is_early_scan =
+      spec.traits.gather == kv::Gather::kCursor && !server_.map.map().rules().scan_in_transactions;
+  if (spec.is(kv::kNoMulti) || is_early_scan) return refuse_inside(spec.name, {});
+  if (const auto refusal = refusal_for_room(server_, spec, args)) return refuse(*refusal);
+  if (!spec.is(kv::kLocal)) {
+    std::optional<std::string_view> why = refuse_queued(spec, args, slot_);
+    if (why == kv::kCrossSlot) {
+      if (const auto late = await_loans(server_, client_.last_active + server_.config.request_timeout))
+        return refuse(*late);
+      why = refuse_queued(spec, args, slot_);
+    }
+    if (why) return refuse(*why);
+  }
+  if (state_ == State::kQueueing) {
+    ClientRequest* request = add(spec, args);
+    if (request == nullptr) return refuse(transaction_too_large(server_));
+    request->set_origin(client_);
+  }
+  if (std::string ignored; spec.traits.transaction == kv::TransactionEffect::kSelectsDatabase)
+    database_ = kv::parse_database(args[1], ignored).value_or(database_);
+  batch_.end_command();  // the command counts when EXEC executes it
+  batch_.answer([](std::string& out) { protocol::put_simple(out, "QUEUED"); });
+}
+
+// Also checks the queued commands again: a shard may have been split since, memory may have run out, or the user may
+// have lost permissions. Gives scripts the current permissions.
+std::optional<std::string> Transaction::refuse_exec() {
+  if (state_ == State::kAborted) return "EXECABORT Transaction discarded because of previous errors.";
+  if (!server_.ready) return std::string(kStarting);
+  if (const auto refusal = numbering_.refusal()) return std::string(*refusal);
+  uint16_t slot = kv::kNoSlot;
+  for (ClientRequest& request : requests_) {
+    if (!is_guard(request))
+      if (const auto refusal =
+              refusal_for_user(server_, client_, *request.spec, request.args(), "multi", request.meta.database))
+        return because_of(*refusal);
+    bytes_ += request.restrict_to(client_.login.user);
+    if (bytes_ > request_bounds(server_).transaction_bytes) return because_of(transaction_too_large(server_));
+    if (!is_for_shard(request)) continue;
+    if (const auto refusal = refusal_for_room(server_, *request.spec, request.args())) return because_of(*refusal);
+    const auto why = refuse_queued(*request.spec, request.args(), slot);
+    if (why == kv::kCrossSlot) explain_cross_slot(server_, client_);
+    if (why) return because_of(why->substr(why->find(' ') + 1));
+  }
+  return std::nullopt;
+}
+
+void Transaction::answer_refusal(const kv::CommandSpec& spec, std::string_view why) {
+  if (spec.traits.transaction == kv::TransactionEffect::kExecutes && is_open()) {
+    clear();
+    return batch_.answer_error(why.starts_with("LOADING ") ? std::string(why) : because_of(why));  // clients retry that
+  }
+  abort();
+  if (spec.traits.transaction == kv::TransactionEffect::kAddsGuards) lacks_guard_ = true;
+  batch_.answer_error(why);
+}
+
+void Transaction::answer_malformed(std::string_view name, std::string_view reply) {
+  const kv::CommandSpec* spec = node::commands().find(name);
+  if (spec == nullptr || spec->traits.transaction != kv::TransactionEffect::kExecutes) {
+    abort();
+    return batch_.answer([&](std::string& out) { out += reply; });
+  }
+  clear();  // a malformed EXEC ends the transaction, as in Redis
+  constexpr std::string_view kPrefix = "-ERR ";
+  batch_.answer([&](std::string& out) { (out += '-') += because_of(reply.substr(kPrefix.size())); });
+}
+
+void Transaction::exec(Args /*args*/) {
+  if (!is_open()) return batch_.answer_error("ERR EXEC without MULTI");
+  if (const auto refusal = refuse_exec())
+    batch_.answer_error(*refusal);
+  else if (lacks_guard_)
+    batch_.answer(protocol::put_null_array);
+  else
+    submit();
+  clear();
+}
+
+void Transaction::submit() {
+  const bool has_local_commands = !std::ranges::all_of(requests_, is_for_shard);
+  batch_.add_transaction(requests_, bytes_, numbering_.take());
+  if (has_local_commands) batch_.execute();  // the next command may depend on them, as on SELECT
+}
+
+}  // namespace mneme::node

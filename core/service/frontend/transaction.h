@@ -1,0 +1,75 @@
+// What a connection keeps for its next EXEC: a guard for each watched key, and the commands since MULTI.
+//
+// WATCH reads a token for the state of a key. The guard `mneme.unchanged key token` precedes the commands in the
+// transaction's log entry, and the state machine executes nothing if a guard fails. So no shard knows who watches, and
+// a WATCH outlasts changes of leader.
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/service/frontend/client_batch.h"
+#include "core/service/frontend/numbering.h"
+
+namespace mneme::node {
+
+class Transaction {
+ public:
+  Transaction(Server& server, const Client& client, ClientBatch& batch, SessionNumbering& numbering)
+      : server_(server), client_(client), batch_(batch), numbering_(numbering) {}
+
+  bool is_open() const { return state_ != State::kNone; }
+  size_t commands() const { return requests_.size() - watched_.size(); }
+  size_t watched_keys() const { return watched_.size(); }
+  bool is_held_by(const ClientPause& pause) const;  // one of its commands is
+  size_t memory_bytes() const { return bytes_ + requests_.size() * sizeof(ClientRequest); }
+  uint8_t database() const { return is_open() ? database_ : client_.database; }  // of the client's next command
+
+  // The commands. They answer through the batch. watch() and exec() may suspend.
+  void watch(kv::Args args);
+  void unwatch(kv::Args args);
+  void multi(kv::Args args);
+  void exec(kv::Args args);
+  void discard(kv::Args args);
+
+  // Keeps a command for EXEC and answers QUEUED, or refuses the command and aborts.
+  void queue(const kv::CommandSpec& spec, kv::Args args);
+  // These answer any command with an error, and make an open transaction fail.
+  void answer_refusal(const kv::CommandSpec& spec, std::string_view why);
+  void answer_malformed(std::string_view name, std::string_view reply);  // `reply`: of kv::CommandTable::check()
+
+  void abort();  // makes EXEC fail, if the transaction is open
+  void clear();
+
+ private:
+  // kAborted: after MULTI and a command that was refused.
+  enum class State : uint8_t { kNone, kQueueing, kAborted };
+
+  // Appends a guard or a command, with a copy of its words. Null: the transaction would be too large.
+  ClientRequest* add(const kv::CommandSpec& spec, kv::Args args);
+  // These return the error if the command must be refused.
+  std::optional<std::string> add_guards(kv::Args keys);
+  std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
+  std::optional<std::string> refuse_exec();
+
+  void refuse_inside(std::string_view name, std::string_view old_error);
+  void submit();
+
+  Server& server_;
+  const Client& client_;
+  ClientBatch& batch_;
+  SessionNumbering& numbering_;
+
+  State state_ = State::kNone;
+  std::vector<ClientRequest> requests_;
+  size_t bytes_ = 0;                                   // of `requests_`, when they are encoded
+  std::set<std::pair<uint8_t, std::string>> watched_;  // the database and key of each guard
+  bool lacks_guard_ = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
+  uint16_t slot_ = kv::kNoSlot;                        // hash slot of the commands' keys
+  uint8_t database_ = 0;                               // set by MULTI; a queued SELECT changes it
+};
+
+}  // namespace mneme::node

@@ -1,0 +1,112 @@
+// The leader's side of blocking commands: one queue of waiters for each key, from all nodes, in order of arrival.
+//
+// The leader never executes a waiter's command. It counts a key's elements in its applied state, and gives a *turn* to
+// as many waiters as will find one. The waiter's own node, which knows whether the client is still there, then sends
+// the command like any other (waiter.h). So a waiter costs no log entry until there is an element for it.
+//
+//   client's node                  leader
+//   WaitRequest              ->    queues the waiter, and assigns its arrival number
+//                            <-    kQueued
+//                                  applies RPUSH; counts 1 element
+//                            <-    kTurn: this element is not promised to anybody else
+//   BLPOP, as a batch        ->    log entry
+//   WaitRequest without keys ->    forgets the waiter
+//
+// The queues are soft state. Waiters renew their places, and bring their arrival numbers to the next leader. A place or
+// a turn that is not renewed expires, so a dead node delays the others for about an election timeout at most.
+//
+// No function suspends.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "core/cluster/config.h"
+#include "core/replica/key_listener.h"
+#include "core/replica/replica_table.h"
+#include "core/service/notify/blocking/messages.h"
+
+namespace mneme::node {
+
+class WaitQueues final : public replica::KeyListener {
+ public:
+  // Sends a notice to a waiter's node. False: the node cannot be reached. Must not call the WaitQueues.
+  using Notify = std::function<bool(NodeId to, const WaitNotice& notice)>;
+
+  WaitQueues(Env& env, const Config& config, const replica::ReplicaTable& replicas, Notify notify)
+      : env_(env), config_(config), replicas_(replicas), notify_(std::move(notify)) {}
+
+  void take(NodeId from, const WaitRequest& request);
+  // Forgets the waiters that have expired, and those of shards that this node no longer leads.
+  void review();
+  size_t size() const { return tickets_.size(); }
+
+  bool has_waiters() const override { return !queues_.empty(); }
+  void changed(uint64_t key_hash) override;
+  void changed_all() override;
+  void entry_applied() override { serve_due_queues(); }
+
+ private:
+  using TicketId = std::pair<NodeId, uint64_t>;  // the waiter's node, and its number there
+  struct Ticket;
+
+  // Waiters with equal names compete for the same elements.
+  struct QueueName {
+    uint64_t key_hash = 0;
+    GroupId group;
+    uint8_t database = 0;
+    WaitSource source = WaitSource::kList;
+    AwaitedKey awaited;
+
+    auto operator<=>(const QueueName&) const = default;
+  };
+  struct Queue {
+    std::map<std::pair<uint64_t, TicketId>, Ticket*> by_arrival;
+    uint64_t changed_at = 1;  // a stamp() of the key's last change; above the `turn` of a new ticket
+    uint64_t promised = 0;    // elements that waiters with a turn will take
+    bool is_due = false;      // in due_
+  };
+  using Queues = std::map<QueueName, Queue>;
+
+  // A waiter's place in the queues of all its keys.
+  struct Ticket {
+    TicketId id;
+    GroupId group;
+    Epoch epoch;
+    Term term;  // in which this node has accepted the waiter
+    uint64_t arrival = 0;
+    uint32_t count = 0;
+    bool is_blocked = false;  // has been told kQueued
+    Instant expires_at;
+    std::vector<Queues::iterator> queues;
+    uint64_t turn = 0;                        // a stamp() of its last turn
+    std::optional<Queues::iterator> turn_in;  // while that turn lasts: the queue that has promised elements
+  };
+
+  uint64_t stamp();
+  Term term_as_leader(GroupId group, Epoch epoch) const;  // 0: this node does not lead the shard at that epoch
+  void refuse(const TicketId& id, GroupId group);
+  Ticket& find_or_add(const TicketId& id, const WaitRequest& request, Term term);
+  void remove(TicketId id);
+  void end_turn(Ticket& ticket);
+  bool tell(const Ticket& ticket);
+  void make_due(Queues::iterator queue);
+  void note_change(Queues::iterator queue);
+  void serve_due_queues();
+  static bool prefers_other_key(const Ticket& ticket, Queues::iterator queue, replica::Replica& replica);
+  bool serve(Queues::iterator queue, replica::Replica& replica);
+
+  Env& env_;
+  const Config& config_;
+  const replica::ReplicaTable& replicas_;
+  Notify notify_;
+  std::map<TicketId, Ticket> tickets_;
+  Queues queues_;
+  std::vector<Queues::iterator> due_;  // may have elements for a waiter, or be empty
+  uint64_t last_stamp_ = 1;
+};
+
+}  // namespace mneme::node

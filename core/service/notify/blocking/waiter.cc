@@ -1,0 +1,283 @@
+#include "core/service/notify/blocking/waiter.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <forward_list>
+
+#include "core/kv/commands/streams/id.h"
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
+#include "core/service/admin/access/logins.h"
+#include "core/service/elements.h"
+
+namespace mneme::node {
+
+using replica::Outcome;
+using replica::Request;
+
+namespace {
+
+constexpr Duration kShortestWaiterPause = 5ms;
+
+std::string id_before(std::string_view text) {
+  const kv::streams::EntryId id = kv::streams::parse_id(text).value_or(kv::streams::kMinId);
+  if (id == kv::streams::kMinId) return "0-0";
+  return fmt::format("{}-{}", id.ms - (id.sequence == 0 ? 1 : 0), id.sequence - 1);
+}
+
+}  // namespace
+
+Waiter::Waiter(Server& server, Client& client, Request& request, const BlockingCommand& command)
+    : server_(server),
+      client_(client),
+      request_(request),
+      command_(command),
+      route_(route_of(*request.spec, request.args(), server.map.map().slot_rules())),
+      deadline_(now() + command.timeout),
+      time_out_at_(deadline_),
+      woken_(server.env.scheduler) {
+  client_.waiter = this;
+}
+
+Waiter::~Waiter() {
+  client_.waiter = nullptr;
+  for (const Place& place : places_) server_.waiters.remove(place.request.waiter);
+}
+
+void Waiter::run() {
+  for (bool is_settled = prepare(); !is_settled;) is_settled = step();
+  drop_places();
+  end_turn();
+}
+
+bool Waiter::is_blocked() const {
+  return !places_.empty() && std::ranges::all_of(places_, [](const Place& place) { return place.request.is_blocked; });
+}
+
+bool Waiter::prepare() {
+  if (const size_t most = server_.env.tuning.awaited_bytes; command_.awaited_bytes() > most)
+    return finish_with_error(fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", most));
+  if (!command_.reads_streams()) {
+    request_.settle(Outcome::kDone, server_.waiters.reply_without_keys(request_));
+    if (!is_null_reply(request_.text)) return true;
+  }
+  if (command_.source == WaitSource::kStream && resolve_last_ids()) return true;
+  for (size_t i = 0; i < command_.keys.size(); ++i)
+    keys_.push_back({std::string(command_.keys[i]), std::string(command_.detail(i))});
+  return false;
+}
+
+// Replaces each `$` by the stream's last id, and each `+` by the id before, so that all attempts ask for the same
+// entries.
+bool Waiter::resolve_last_ids() {
+  std::vector<Request> reads;
+  for (size_t i = 0; i < command_.keys.size(); ++i)
+    if (command_.ids[i] == "$" || command_.ids[i] == "+")
+      reads.emplace_back(std::vector<std::string>{"mneme.lastid", std::string(command_.keys[i])});
+  server_.router.read(reads, request_.meta.database);
+  const auto failed = std::ranges::find_if_not(reads, &Request::succeeded);
+  if (failed != reads.end()) {
+    request_.settle(failed->outcome, failed->text);
+    return true;
+  }
+  auto read = reads.begin();
+  std::forward_list<std::string> earlier_ids;
+  for (std::string_view& id : std::span(request_.words.data(), request_.words.size()).last(command_.ids.size())) {
+    if (id != "$" && id != "+") continue;
+    std::string_view reply = (read++)->text;
+    const std::string_view last = take_element(reply).value_or(Element{}).text.value_or("");
+    id = id == "$" ? last : earlier_ids.emplace_front(id_before(last));
+  }
+  request_.keep_args();
+  return false;
+}
+
+bool Waiter::step() {
+  if (unblocked_ == Unblock::kError) return finish_with_error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+  if (unblocked_ || client_.killed) return finish_with_null();
+  if (route_.spread != Spread::kSlot && server_.data_shards() > 1 &&
+      !server_.map.map().rules().cross_shard_transactions)
+    return finish_with_error(kv::kCrossSlot);
+  if (has_turn_) return attempt();
+  make_places();
+  if (now() >= next_renewal()) {
+    if (command_.reads_streams() && !has_found_nothing_) return attempt();
+    for (Place& place : places_)
+      if (now() >= place.renew_at) renew(place);
+    if (has_turn_) return attempt();
+  }
+  if (now() >= time_out_at_) return time_out();
+  const Instant until = std::min(next_renewal(), time_out_at_);
+  const Instant since = now();
+  woken_.wait_until(server_.env.clock.timers(), until,
+                    [&] { return has_turn_ || unblocked_ || next_renewal() < until; });
+  waited_ += now() - since;
+  return false;
+}
+
+bool Waiter::attempt() {
+  if (const auto refusal = refusal_for_user(server_, client_, *request_.spec, request_.args()))
+    return finish_with_error(*refusal);
+  is_attempting_ = true;
+  server_.router.try_once(request_);
+  is_attempting_ = false;
+  end_turn();
+  if (request_.outcome == Outcome::kNotDone) {
+    for (Place& place : places_) {
+      place.request.used_turn = 0;  // a leader that misses the leave must not conclude that the keys were empty
+      leave(place);
+      retry_soon(place);
+    }
+    return false;
+  }
+  if (request_.outcome == Outcome::kUnknown || !is_null_reply(request_.text)) return true;
+  has_found_nothing_ = true;
+  for (Place& place : places_) place.renew_at = now();
+  return now() >= deadline_ && finish_with_null();
+}
+
+// A null says that the keys were empty. The silence of a leader does not prove that, because it may have been deposed.
+// So a waiter that has made no attempt reads the keys.
+bool Waiter::time_out() {
+  if (has_found_nothing_) return finish_with_null();
+  if (now() >= deadline_ + server_.config.request_timeout && time_out_at_ != deadline_) {
+    request_.settle(Outcome::kNotDone, "no leader has served the command in time");
+    return true;
+  }
+  bool has_wrong_type = false;
+  if (!command_.reads_streams()) {
+    std::vector<Request> reads;
+    for (const AwaitedKey& awaited : keys_) {
+      const std::vector<std::string_view> words = counting_read(command_.source, awaited);
+      reads.emplace_back(*kv::store_commands().find(words[0]), words);
+    }
+    server_.router.read(reads, request_.meta.database);
+    if (std::ranges::all_of(reads, [](const Request& read) { return read.text == ":0\r\n"; }))
+      return finish_with_null();
+    has_wrong_type =
+        std::ranges::any_of(reads, [](const Request& read) { return read.text.starts_with("-WRONGTYPE"); });
+  }
+  time_out_at_ = now() + std::max(places_.front().pause, kShortestWaiterPause);
+  // Such a key gives a blocked client no turn, but may have had its type all the time.
+  return has_wrong_type && attempt();
+}
+
+bool Waiter::finish_with_error(std::string_view text) {
+  request_.settle(Outcome::kDone, {});
+  protocol::put_error(request_.text, text);
+  return true;
+}
+
+bool Waiter::finish_with_null() {
+  request_.settle(Outcome::kDone, {});
+  protocol::put_null_array(request_.text);
+  return true;
+}
+
+bool Waiter::unblock(Unblock how) {
+  if (is_attempting_) return false;
+  unblocked_ = how;
+  woken_.notify_one();
+  return true;
+}
+
+// Keeps the places unless a split has divided the keys of one. The new places then inherit the client's rank.
+void Waiter::make_places() {
+  if (std::exchange(map_version_, server_.map.version()) == server_.map.version() && !places_.empty()) return;
+  std::map<GroupId, std::vector<AwaitedKey>> by_shard;
+  for (const AwaitedKey& awaited : keys_) by_shard[server_.map.map().owner_of_key(awaited.key)].push_back(awaited);
+  if (by_shard.size() == places_.size()) return;
+  std::map<std::string, uint64_t> arrivals;
+  for (const Place& place : places_)
+    for (const AwaitedKey& awaited : place.request.keys) arrivals[awaited.key] = place.request.arrival;
+  const bool was_blocked = is_blocked();
+  drop_places();
+  for (auto& [group, keys] : by_shard) {
+    const uint16_t slot = server_.map.map().slot_rules().slot_of(keys.front().key);
+    places_.push_back({.request = {.waiter = server_.waiters.add(*this),
+                                   .database = request_.meta.database,
+                                   .source = command_.source,
+                                   .count = command_.count,
+                                   .keys = std::move(keys)},
+                       .slot = slot,
+                       .renew_at = now()});
+    WaitRequest& request = places_.back().request;
+    request.arrival = arrivals[request.keys.front().key];
+    request.is_blocked = was_blocked;
+  }
+}
+
+void Waiter::drop_places() {
+  for (Place& place : places_) {
+    leave(place);
+    server_.waiters.remove(place.request.waiter);
+  }
+  places_.clear();
+}
+
+Instant Waiter::next_renewal() const { return std::ranges::min_element(places_, {}, &Place::renew_at)->renew_at; }
+
+void Waiter::renew(Place& place) {
+  if (place.leader && !place.is_answered) server_.router.note_failure(place.request.group, place.leader, {});
+  const Router::Destination to = server_.router.destination_of(place.slot);
+  if (to.leader != place.leader) leave(place);
+  place.leader = to.leader;
+  place.request.group = to.group;
+  place.request.epoch = to.epoch;
+  place.is_answered = false;
+  place.renew_at = now() + server_.config.heartbeat_interval;
+  if (place.leader && !server_.waiters.send(place.leader, place.request)) retry_soon(place);
+}
+
+void Waiter::leave(Place& place) {
+  if (const NodeId leader = std::exchange(place.leader, {}))
+    server_.waiters.send(leader, {.waiter = place.request.waiter});
+}
+
+void Waiter::retry_soon(Place& place) {
+  place.pause = std::min(std::max(2 * place.pause, kShortestWaiterPause), server_.config.heartbeat_interval);
+  place.renew_at = now() + place.pause;
+}
+
+void Waiter::end_turn() {
+  has_turn_ = false;
+  if (std::exchange(has_claim_, false)) server_.waiters.release(request_);
+}
+
+void Waiter::take(NodeId from, const WaitNotice& notice) {
+  Place& place = *std::ranges::find(places_, notice.waiter, [](const Place& one) { return one.request.waiter; });
+  if (from != place.leader) return;
+  place.is_answered = true;
+  if (place.request.arrival == 0) place.request.arrival = notice.arrival;
+  switch (notice.kind) {
+    case WaitNotice::Kind::kQueued:
+      place.request.is_blocked = true;
+      place.pause = Duration(0);
+      place.renew_at = now() + server_.config.election_timeout;
+      return;
+    case WaitNotice::Kind::kTurn:
+      if (has_turn_ || notice.turn == place.request.used_turn) return;
+      place.request.used_turn = notice.turn;
+      has_turn_ = true;
+      has_claim_ = is_blocked() && command_.count != 0;
+      if (has_claim_) server_.waiters.claim(request_);
+      break;
+    case WaitNotice::Kind::kRefused:
+      server_.router.note_failure(place.request.group, from, notice.leader);
+      retry_soon(place);
+      break;
+  }
+  woken_.notify_one();
+}
+
+void Waiter::follow_leader() {
+  for (Place& place : places_) {
+    const Router::Destination to = server_.router.destination_of(place.slot);
+    if (to.leader == place.leader && to.group == place.request.group && to.epoch == place.request.epoch) continue;
+    place.renew_at = now();
+    woken_.notify_one();
+  }
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,96 @@
+// One blocking command, such as BLPOP, on the node of its client.
+//
+//   Waiter(server, client, request, command).run();   // suspends; then `request` is settled
+//
+// The waiter keeps a place in the queues of each of its shards' leaders (wait_queues.h), and makes one attempt in each
+// turn that it gets. An attempt is the client's command, which the state machine executes without waiting. The waiter
+// goes on only if the attempt has found nothing or was certainly not executed, so no element is taken twice. It begins
+// no attempt for a client that is known to be gone, and never abandons one: a timeout or CLIENT UNBLOCK takes effect
+// afterwards.
+//
+// XREAD and XREADGROUP make their first attempt before they queue, because only their shard can check their arguments,
+// and because XREADGROUP creates its consumer even if there are no entries.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "core/service/admin/server.h"
+#include "core/service/notify/blocking/blocking_command.h"
+
+namespace mneme::node {
+
+class Waiter {
+ public:
+  // `command` refers to the words of `request`. All references outlive the Waiter.
+  Waiter(Server& server, Client& client, replica::Request& request, const BlockingCommand& command);
+  ~Waiter();
+  Waiter(const Waiter&) = delete;
+  Waiter& operator=(const Waiter&) = delete;
+
+  void run();
+
+  // Ends the wait as a timeout does, or with an error. False: too late, because an attempt is under way.
+  enum class Unblock : uint8_t { kTimeout, kError };
+  bool unblock(Unblock how);
+  // The leaders have found nothing for the client, and have given it its places.
+  bool is_blocked() const;
+  const BlockingCommand& command() const { return command_; }
+  Duration waited() const { return waited_; }  // between its attempts
+
+  // --- For Waiters
+
+  void take(NodeId from, const WaitNotice& notice);
+  void follow_leader();  // leaders or shards may have changed
+
+ private:
+  // The keys of one shard.
+  struct Place {
+    WaitRequest request;
+    uint16_t slot = 0;
+    NodeId leader;  // the node that has got `request`; 0: none
+    bool is_answered = false;
+    Instant renew_at;
+    Duration pause{0};  // before the last retry
+  };
+
+  // These return true if the request is settled. They may suspend.
+  bool prepare();
+  bool resolve_last_ids();
+  bool step();
+  bool attempt();
+  bool time_out();
+  bool finish_with_error(std::string_view text);
+  bool finish_with_null();
+
+  void make_places();
+  void drop_places();
+  Instant next_renewal() const;
+  void renew(Place& place);
+  void leave(Place& place);
+  void retry_soon(Place& place);
+  void end_turn();
+  Instant now() const { return server_.env.clock.now(); }
+
+  Server& server_;
+  Client& client_;
+  replica::Request& request_;
+  const BlockingCommand command_;
+  const Route route_;
+  const Instant deadline_;
+  Instant time_out_at_;  // deadline_, or later while the keys have elements that no turn has reached
+
+  std::vector<AwaitedKey> keys_;
+  std::vector<Place> places_;
+  uint64_t map_version_ = 0;  // by which make_places() has last divided the keys
+  Duration waited_{0};
+
+  bool has_turn_ = false;
+  bool has_claim_ = false;  // see Waiters::claim()
+  bool is_attempting_ = false;
+  bool has_found_nothing_ = false;  // in an attempt, which is the linearization point of a timeout
+  std::optional<Unblock> unblocked_;
+  fiber::Condition woken_;
+};
+
+}  // namespace mneme::node

@@ -1,0 +1,115 @@
+#include "core/service/notify/pubsub/pubsub.h"
+
+#include <algorithm>
+
+#include "core/base/limits.h"
+#include "core/kv/errors.h"
+#include "core/service/pattern_budget.h"
+
+namespace mneme::node {
+
+namespace {
+
+enum class Question : uint8_t { kPublish, kCount, kList, kCheckedList = 5 };
+
+std::string question_about(Question kind, Topic topic) { return {static_cast<char>(kind), static_cast<char>(topic)}; }
+
+void answer_publish(Subscriptions& subscriptions, Reader& question, Writer<std::string>& answer) {
+  while (!question.at_end())
+    if (const auto published = kv::Publication::decode(question); question.ok())
+      answer.u64(subscriptions.deliver(published));
+}
+
+void answer_count(const Subscriptions::ByName& subscribers, Reader& question, Writer<std::string>& answer) {
+  for (size_t names = 0; names < limits::kMaxCommandArgs && !question.at_end(); ++names) {
+    const auto found = subscribers.find(question.blob());
+    answer.u64(found == subscribers.end() ? 0 : found->second.size());
+  }
+}
+
+// Returns why the list is incomplete; empty: it is complete.
+std::string answer_list(const Subscriptions& subscriptions, Topic topic, Reader& question,
+                        Writer<std::string>& answer) {
+  const std::string_view pattern = as_text(question.raw(question.remaining()));
+  uint64_t steps = 0;
+  PatternBudget budget(subscriptions.tuning(), steps);
+  for (const auto& [name, clients] : subscriptions.of(topic)) {
+    if (!budget.matches(pattern, name)) continue;
+    if (answer.size() + name.size() >= subscriptions.tuning().command_bytes) return std::string(kv::kReplyTooLong);
+    answer.blob(name);
+  }
+  return budget.is_spent() ? budget.error() : std::string();
+}
+
+}  // namespace
+
+Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view question) {
+  const auto malformed = [] { return fail(ErrorCode::kCorrupt, "a question about channels is malformed"); };
+  Reader reader(question);
+  const auto kind = static_cast<Question>(reader.u8());
+  const auto topic = kind == Question::kPublish ? Topic::kChannel : static_cast<Topic>(reader.u8());
+  if ((kind > Question::kList && kind != Question::kCheckedList) || topic > Topic::kShardChannel) return malformed();
+  std::string answer;
+  Writer writer(answer);
+  switch (kind) {
+    case Question::kPublish: answer_publish(subscriptions, reader, writer); break;
+    case Question::kCount: answer_count(subscriptions.of(topic), reader, writer); break;
+    case Question::kList: answer_list(subscriptions, topic, reader, writer); break;
+    case Question::kCheckedList: {
+      std::string error;
+      Writer(error).blob(answer_list(subscriptions, topic, reader, writer));
+      answer.insert(0, error);
+      break;
+    }
+  }
+  if (!reader.ok() || !reader.at_end()) return malformed();
+  return answer;
+}
+
+std::vector<std::string> PubSub::ask_all(std::string_view question) {
+  Result<std::string> own = answer_pubsub(subscriptions_, question);
+  CHECK(own.has_value());
+  std::vector<std::string> answers = broadcast_.ask(question);
+  answers.push_back(std::move(*own));
+  return answers;
+}
+
+void PubSub::add_up(std::string_view question, std::span<uint64_t> sums) {
+  for (const std::string& answer : ask_all(question)) {
+    Reader reader(answer);
+    for (uint64_t& sum : sums) sum += reader.u64();
+  }
+}
+
+std::vector<uint64_t> PubSub::publish(std::span<const kv::Publication* const> messages) {
+  std::vector<uint64_t> receivers(messages.size());
+  for (size_t begin = 0, end = 0; begin < messages.size(); begin = end) {
+    std::string question(1, static_cast<char>(Question::kPublish));
+    while (end < messages.size() && question.size() <= subscriptions_.tuning().batch_bytes)
+      messages[end++]->encode(question);
+    add_up(question, std::span(receivers).subspan(begin, end - begin));
+  }
+  return receivers;
+}
+
+std::vector<uint64_t> PubSub::count_subscribers(Topic topic, kv::Args names) {
+  std::string question = question_about(Question::kCount, topic);
+  for (const std::string_view name : names) Writer(question).blob(name);
+  std::vector<uint64_t> subscribers(names.size());
+  add_up(question, subscribers);
+  return subscribers;
+}
+
+Result<Subscriber::Names> PubSub::list(Topic topic, std::string_view pattern, const Rules& rules) {
+  const Question kind = rules.bounded_channel_lists ? Question::kCheckedList : Question::kList;
+  Subscriber::Names names;
+  for (const std::string& answer : ask_all(question_about(kind, topic).append(pattern))) {
+    Reader reader(answer);
+    std::string error(kind == Question::kCheckedList ? reader.blob() : "");
+    if (!error.empty()) return fail(ErrorCode::kTooLarge, std::move(error));
+    while (!reader.at_end()) names.emplace(reader.blob());
+  }
+  return names;
+}
+
+}  // namespace mneme::node

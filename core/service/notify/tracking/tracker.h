@@ -1,0 +1,125 @@
+// Tells the clients of this node when keys that they cache have changed (CLIENT TRACKING).
+//
+//   tracker.turn_on(client, mode);
+//   tracker.before_request(client, request);   // notes the keys of a read
+//   router.execute(requests);
+//   tracker.after_requests(client, requests);  // the client's invalidations have waited for this
+//
+// The table of tracked keys is on the client's node, so no leader has state that a failure could lose. ChangeFeeds
+// reports the changes of all shards. Whenever a change may have been missed, the clients are told to drop everything:
+// if a replica no longer has it, and every kBound for as long as a shard is not confirmed. So a client hears of a write
+// within kBound of this node's clock after its acknowledgement, or else right after the replies that it waits for.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+
+#include "core/service/clients/client_table.h"
+#include "core/service/notify/tracking/change_feeds.h"
+
+namespace mneme::node {
+
+// The options of CLIENT TRACKING ON.
+struct TrackingMode {
+  using Prefixes = std::set<std::string, std::less<>>;
+
+  uint64_t target = 0;  // REDIRECT: the client of this node that gets the messages; 0: the client itself
+  bool broadcasts = false;
+  bool opts_in = false;
+  bool opts_out = false;
+  bool skips_own_writes = false;
+  Prefixes prefixes;  // only if it broadcasts; none begins with another
+};
+
+// The state of one client.
+struct Tracking {
+  // CLIENT CACHING holds for the next command or transaction. `command`: as Client::commands counts.
+  void end_command(uint64_t command) {
+    if (exception_since != command) exception_since = 0;
+  }
+
+  TrackingMode mode;
+  uint64_t writer = 0;           // for kv::CommandMeta, if it skips its own writes; unique in the cluster
+  uint64_t exception_since = 0;  // the number of that CLIENT CACHING; 0: there is none
+  bool has_lost_target = false;
+  bool may_have_keys = false;  // since it was last told to drop everything
+  bool is_reading = false;     // a message now could overtake the reply that it invalidates
+  // What it has not been told yet.
+  std::set<std::string, std::less<>> changed_keys;
+  size_t changed_bytes = 0;
+  bool must_drop_all = false;
+};
+
+class Tracker {
+ public:
+  static constexpr Duration kBound = 1s;
+
+  // All references outlive the Tracker.
+  Tracker(Env& env, const Config& config, const Identity& identity, const MapCache& map,
+          const replica::ReplicaTable& replicas, replica::Announcer& announcer, Router& router,
+          const ClientTable& clients);
+  ~Tracker() { announcer_.on_recent_changes = nullptr; }
+  Tracker(const Tracker&) = delete;
+  Tracker& operator=(const Tracker&) = delete;
+
+  void run();  // until it is cancelled
+
+  // Adds to the prefixes that the client has. False: they do not fit into Tuning::tracked_bytes. Suspends for up to
+  // kBound.
+  [[nodiscard]] bool turn_on(Client& client, TrackingMode mode);
+  void turn_off(Client& client);  // also if it is not on
+
+  // Both only for a client that tracks.
+  void before_request(Client& client, const replica::Request& request);
+  void after_requests(Client& client, std::span<replica::Request* const> requests);
+
+  // A bound beside that on bytes; 0: none.
+  uint64_t most_keys() const { return most_keys_; }
+  void set_most_keys(uint64_t count);
+
+  size_t items() const;  // pairs of a key and a client
+  size_t clients() const { return by_client_.size(); }
+  size_t keys() const { return keys_.size(); }
+  size_t prefixes() const { return prefixes_.size(); }
+  size_t bytes() const { return key_bytes_ + prefix_bytes_; }
+  const ChangeFeeds& feeds() const { return feeds_; }
+
+ private:
+  using ClientsByText = std::map<std::string, std::set<uint64_t>, std::less<>>;
+
+  ChangeFeeds::Listener listener_for(const Config& config, const Identity& identity);
+  void keep_polling();
+  void catch_up();
+  Instant overdue_at() const;
+  void track(uint64_t client, std::string_view key);
+  void invalidate(ClientsByText::iterator tracked, uint64_t writer);
+  void evict(std::string_view after);
+  void note_change(const kv::ChangeList::Change& change);
+  void note_key(uint64_t client, std::string_view key);
+  void drop_all(bool has_changed);
+  void tell_clients();
+  void tell(Client& client);
+
+  Env& env_;
+  replica::Announcer& announcer_;
+  const ClientTable& clients_;
+  ChangeFeeds feeds_;
+  std::map<uint64_t, Tracking> by_client_;
+  ClientsByText keys_;  // may name clients that have left
+  ClientsByText prefixes_;
+  uint64_t most_keys_ = 0;
+  size_t key_bytes_ = 0;
+  size_t prefix_bytes_ = 0;
+  std::set<uint64_t> untold_;          // the clients with news
+  Instant dropped_at_{INT64_MIN / 2};  // of the last drop_all()
+  size_t starting_ = 0;                // clients that wait in turn_on()
+  bool has_news_ = false;              // a replica of this node has changes
+  fiber::Condition woken_;             // run()
+  fiber::Condition wanted_;            // keep_polling()
+  fiber::Condition polled_;            // turn_on()
+};
+
+}  // namespace mneme::node

@@ -1,0 +1,102 @@
+// Joins what the clients of a node send to one shard in the same turn of the reactor. A node then pays for a forward, a
+// log entry or a read index once for each shard and turn, however many connections it has.
+//
+//   Joiner::Member member(joiner, requests, true);   // takes the parts that it can join
+//   ...                                              // the caller sends member.rest() by itself
+//   member.wait(deadline);                           // suspends; then each request that was taken has its outcome
+//
+// A part is what one client has for one shard. It is joined whole or not at all, so it keeps its order. No client may
+// wait for the work of another, or lose a reply to the bounds of a batch:
+//
+//   writes   are joined if each command of the part is cheap and has a short reply.
+//   reads    are joined if they name keys. The replica answers what it can at once (Call::answers_at_once). The rest,
+//            such as a read from files, is kNotDone, and the caller sends it again by itself.
+//
+// Joined reads go to the follower on this node if it has all keys in memory, so each replica serves its own clients.
+// If that follower does not answer within a quarter of a heartbeat interval, the leader does for an election timeout.
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <map>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "core/fiber/sync.h"
+#include "core/transport/dispatcher.h"
+
+namespace mneme::node {
+
+class Joiner {
+  struct Batch;
+
+ public:
+  // One client's share in joined batches. If it ends early, the batches go on for the other members.
+  class Member {
+   public:
+    // The requests are routed, and outlive the Member. Without `joins_reads` it takes only parts that write. Does not
+    // suspend.
+    Member(Joiner& joiner, std::span<replica::Request* const> requests, bool joins_reads);
+    ~Member();
+    Member(const Member&) = delete;
+    Member& operator=(const Member&) = delete;
+
+    const std::vector<replica::Request*>& rest() const { return rest_; }
+
+    struct Summary {
+      GroupId costly;               // whose batch was costly (Call::was_costly); 0: none
+      bool has_reads_left = false;  // that the caller should send again without a pause
+    };
+    Summary wait(Instant deadline);
+
+   private:
+    friend Joiner;
+    struct Part {
+      GroupId group;
+      boost::container::small_vector<replica::Request*, 4> requests = {};
+      std::shared_ptr<Batch> batch = nullptr;  // null: the part was not joined, or has left
+      size_t position = 0;                     // of its first request in the batch
+    };
+
+    void join(Part& part, bool joins_reads);
+    void give_up(bool only_here);
+    void leave(Part& part);
+
+    Joiner& joiner_;
+    std::vector<Part> parts_;
+    std::vector<replica::Request*> rest_;
+    size_t unsettled_ = 0;     // parts
+    bool reads_here_ = false;  // a part goes to a follower on this node
+    fiber::Condition settled_;
+  };
+
+  // All references outlive the Joiner.
+  Joiner(Env& env, const Config& config, const MapCache& map, Dispatcher& dispatcher)
+      : env_(env), config_(config), map_(map), dispatcher_(dispatcher), opened_(env.scheduler) {}
+
+  // The fiber that sends the batches, after all fibers that were ready have run. Runs until cancelled.
+  void run();
+
+ private:
+  struct Shard {
+    std::weak_ptr<Batch> writes;  // that is not sent yet, and takes further parts
+    std::weak_ptr<Batch> reads;   // the same
+    size_t lone_reads = 0;        // so many further reads are not joined, because joined ones were deferred
+    Instant reads_here_from{INT64_MIN};
+  };
+
+  bool fits(size_t commands, size_t bytes) const;
+  std::shared_ptr<Batch> open(GroupId group, std::span<replica::Request* const> requests);
+  void send(Batch& batch);
+  void settled(Batch& batch);
+
+  Env& env_;
+  const Config& config_;
+  const MapCache& map_;
+  Dispatcher& dispatcher_;
+  std::map<GroupId, Shard> shards_;
+  std::vector<std::shared_ptr<Batch>> unsent_;
+  fiber::Condition opened_;
+};
+
+}  // namespace mneme::node

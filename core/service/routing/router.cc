@@ -1,0 +1,449 @@
+#include "core/service/routing/router.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/hash.h"
+#include "core/base/store_probes.h"
+#include "core/kv/errors.h"
+#include "core/kv/refusal_sentences.h"
+#include "core/protocol/reply.h"
+#include "core/replica/long_requests.h"
+#include "core/replica/unit_budget.h"
+#include "core/service/routing/optimistic_read.h"
+#include "core/service/topology.h"
+#include "core/transport/backoff.h"
+
+namespace mneme::node {
+
+using replica::Outcome;
+using replica::Request;
+
+namespace {
+
+constexpr Duration kFirstPause = Backoff::kFirstPause;
+// A unit that has lost its keys so often borrows them, because the oldest loan always gets them.
+constexpr size_t kConflictsBeforeLoan = 3;
+
+constexpr std::string_view kLockedKeys = "a transaction over several shards has its keys";
+constexpr std::string_view kScanNeedsUpgrade =
+    "ERR SCAN needs a shard whose leader runs an earlier release; repeat the call when all nodes are upgraded";
+
+// An entry whose first units take long or meet an obstacle leaves the rest to a later one. Returns whether there are
+// such requests.
+bool take_back_deferred(const std::vector<Request*>& requests) {
+  bool has_deferred = false;
+  for (Request* request : requests) {
+    if (!request->is_deferred()) continue;
+    request->settle(Outcome::kNotDone, "earlier commands took too long");
+    has_deferred = true;
+  }
+  return has_deferred;
+}
+
+// The slots of the transaction that begins with the first of the requests.
+kv::SlotUse slots_of_transaction(std::span<Request* const> requests, const shard::SlotRules& rules) {
+  kv::SlotUse slots;
+  for (const Request* request : first_unit_of(requests)) slots.add(*request->spec, request->args(), rules);
+  return slots;
+}
+
+bool computes_keys(const Request* request) {
+  return request->spec->is(kv::kScript) || request->spec->traits.find_lookup != nullptr;
+}
+
+bool is_finished(const Request* request) {
+  return request->outcome != Outcome::kPending && request->outcome != Outcome::kNotDone;
+}
+
+}  // namespace
+
+Router::Router(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas, MapCache& map,
+               const Liveness& liveness, Dispatcher& dispatcher, replica::Storage& storage)
+    : env_(env),
+      config_(config),
+      identity_(identity),
+      map_(map),
+      liveness_(liveness),
+      dispatcher_(dispatcher),
+      joiner_(env, config, map, dispatcher_),
+      calls_(env, map, dispatcher_),
+      coordinator_(env, config, identity, map, calls_, storage, replicas.forwards().reply_memory,
+                   [this](Request& listing) { execute(std::array{&listing}, Reads::kLeader); }) {}
+
+bool Router::has_loans() const { return map_.map().rules().cross_shard_transactions; }
+
+// Goes by the shard map and not by the roles of the replicas here. The map names one master for each shard also during
+// an election, so the sum over all nodes lacks no shard.
+ShardFilter Router::shards_covered_by(const kv::CommandSpec& spec) const {
+  if (!config_.led_keyspace || !spec.is(kv::kPerMaster) || map_.map().nodes().size() == 1) return {};
+  return [this](const shard::Shard& shard) {
+    const Topology topology{map_.map(), identity_.node, [this](NodeId node) { return liveness_.seems_alive(node); }};
+    return master_of(topology, shard) == identity_.node;
+  };
+}
+
+ShardFilter Router::shards_covered_by(const Request& request) const {
+  return request.covers_all_shards ? ShardFilter() : shards_covered_by(*request.spec);
+}
+
+Router::Work Router::route(std::span<Request* const> requests) const {
+  Work work;
+  kv::SlotUse transaction;
+  bool computes = false;  // that transaction
+  work.has_waves = config_.appears_standalone;
+  const bool one_data_shard = map_.map().shards().size() == 2;  // one data shard and the meta group
+  for (size_t i = 0; i < requests.size(); ++i) {
+    Request& request = *requests[i];
+    if (request.meta.flags & kv::kInTransaction) {
+      if (request.meta.flags & kv::kFirstOfTransaction) {
+        transaction = slots_of_transaction(requests.subspan(i), map_.map().slot_rules());
+        computes = std::ranges::any_of(first_unit_of(requests.subspan(i)), computes_keys);
+      }
+      request.slot = transaction.slot() == kv::kNoSlot ? uint16_t{0} : transaction.slot();
+      request.atomic_over_slots = transaction.several();
+      request.may_borrow = transaction.several() || computes;
+      work.has_waves |= request.may_borrow;
+      work.sent.push_back(&request);
+      continue;
+    }
+    Route route = route_of(*request.spec, request.args(), map_.map().slot_rules());
+    const bool is_read = request.spec->is(kv::kRead);
+    if (route.spread == Spread::kSlots && has_loans() && (is_read || config_.appears_standalone)) {
+      route.spread = Spread::kAtomicOverSlots;
+      if (is_read && request.meta.session) request.meta = {.database = request.meta.database};  // a retry reads again
+    }
+    request.may_borrow = route.spread == Spread::kAtomicOverSlots || computes_keys(&request) ||
+                         (route.spread == Spread::kSlots && one_data_shard);
+    work.has_waves |= request.may_borrow;
+    // A single shard executes commands over several slots as they are, except those of a session: after a split, a
+    // retry is cut into parts, which would not find their replies.
+    if (one_data_shard && route.spread == Spread::kSlots && !request.meta.session) route.spread = Spread::kSlot;
+    request.slot = route.slot == kv::kNoSlot ? uint16_t{0} : route.slot;
+    request.atomic_over_slots = route.spread == Spread::kAtomicOverSlots;
+    switch (route.spread) {
+      case Spread::kSlot:
+      case Spread::kAtomicOverSlots: work.sent.push_back(&request); break;
+      case Spread::kMeta:
+        request.group = shard::kMetaGroup;
+        work.sent.push_back(&request);
+        break;
+      case Spread::kScan: CHECK(!"execute() takes these out"); break;
+      case Spread::kSlots:
+      case Spread::kShards:
+        Scatter& scatter = route.spread == Spread::kSlots
+                               ? work.scatters.emplace_back(request, map_.map().slot_rules())
+                               : work.scatters.emplace_back(request, map_.map(), shards_covered_by(request));
+        for (Scatter::Part& part : scatter.parts()) work.sent.push_back(&part);
+        break;
+    }
+  }
+  return work;
+}
+
+// With several data shards and no loans, settles the requests that must be atomic over several slots with an error.
+// Called before each attempt, because a cluster's only data shard may have been split since the last one. A request
+// with a session is sent all the same, to the shard that has its first slot: if it was executed before the split, the
+// session there still has its reply.
+void Router::refuse_crossing(const std::vector<Request*>& requests) const {
+  if (map_.map().shards().size() <= 2 || has_loans()) return;
+  for (Request* request : requests) {
+    if (!request->atomic_over_slots || request->meta.session) continue;
+    request->settle(Outcome::kDone, {});
+    request->refuse({kv::Refusal::kCrossSlot});
+  }
+}
+
+std::list<replica::Call> Router::calls_for(const std::vector<Request*>& requests) {
+  std::vector<std::pair<GroupId, std::vector<Request*>>> batches;
+  for (Request* request : requests) {
+    const GroupId group = request->group ? request->group : map_.map().owner_of(request->slot);
+    auto batch = std::ranges::find(batches, group, [](const auto& b) { return b.first; });
+    if (batch == batches.end()) batch = batches.insert(batch, {group, {}});
+    batch->second.push_back(request);
+  }
+  std::list<replica::Call> calls;
+  for (auto& [group, batch] : batches)
+    calls.emplace_back(env_.scheduler, group, dispatcher_.next_origin(), std::move(batch)).epoch =
+        dispatcher_.epoch_of(group);
+  return calls;
+}
+
+void Router::run(Work& work, Instant& deadline) {
+  Backoff backoff;
+  uint64_t version = map_.version();
+  std::vector<Request*> unfinished = work.sent;
+  for (bool is_first = true;;) {
+    refuse_crossing(unfinished);
+    std::erase_if(unfinished, is_finished);
+    if (unfinished.empty()) return;
+    const Request* const oldest = unfinished.front();
+    const Next next = attempt_wave(work, unfinished, is_first, deadline);
+    std::erase_if(unfinished, is_finished);
+    if (unfinished.empty()) return;
+    is_first = unfinished.front()->outcome == Outcome::kPending;
+    if (unfinished.front() != oldest) work.conflicts = 0;
+    if (next == Next::kNewTimeout) {
+      deadline = env_.clock.now() + replica::timeouts_for(unfinished) * config_.request_timeout;
+      backoff = {};
+    }
+    const bool pauses = next == Next::kPause;
+    if (pauses ? work.tries_once || !backoff.sleep(env_, deadline) : env_.clock.now() + kFirstPause >= deadline) break;
+    if (std::exchange(version, map_.version()) != map_.version()) follow_splits(work, unfinished);
+  }
+  for (Request* request : unfinished)
+    if (request->outcome == Outcome::kPending) request->settle(Outcome::kNotDone, "earlier commands took too long");
+}
+
+Router::Next Router::attempt_wave(Work& work, const std::vector<Request*>& unfinished, bool is_first,
+                                  Instant& deadline) {
+  if (!work.has_waves || !has_loans() || map_.map().shards().size() <= 2)
+    return attempt_batches(work, unfinished, is_first, deadline);
+  const auto [way, size] = next_wave(unfinished, map_.map(), config_.appears_standalone, env_.tuning.loan_units);
+  const Requests wave = Requests(unfinished).first(size);
+  if (way == Wave::Way::kLoan) return borrow(wave, deadline);
+  if (way == Wave::Way::kSteadyReads) return attempt_steady_reads(work, wave, is_first, deadline);
+  const Next next = attempt_batches(work, {wave.begin(), wave.end()}, is_first, deadline);
+  const auto is_done = [](const Request* request) { return request->outcome == Outcome::kDone; };
+  return std::ranges::all_of(wave, is_done) ? Next::kNewTimeout : next;
+}
+
+Router::Next Router::attempt_batches(Work& work, const std::vector<Request*>& requests, bool is_first,
+                                     Instant& deadline) {
+  const Instant sent_at = env_.clock.now();
+  // Retries go to the leader, because a follower cannot answer every read, such as that of an expired key.
+  const auto [costly, has_reads_left] =
+      is_first && !work.tries_once
+          ? attempt_first(requests, work.reads, deadline)
+          : Joiner::Member::Summary{attempt_all(requests, Dispatcher::Place::kLeader, deadline)};
+  if (costly && !work.tries_once) deadline = deadline + let_others_pass(costly, sent_at);
+  const bool has_deferred = take_back_deferred(requests);
+  std::optional<Next> next;
+  for (Requests rest = requests; !rest.empty();) {
+    const Requests unit = first_unit_of(rest);
+    rest = rest.subspan(unit.size());
+    if (unit.front()->refusal.is_obstacle())
+      next = std::max(next.value_or(Next::kPause), overcome(work, unit, unit.front()->refusal, deadline));
+  }
+  // An entry that defers requests for their cost has executed others, so the time begins again.
+  return next.value_or(has_deferred ? Next::kNewTimeout : has_reads_left ? Next::kRetry : Next::kPause);
+}
+
+Router::Next Router::overcome(Work& work, Requests unit, kv::Refusal obstacle, Instant deadline) {
+  for (Request* request : unit) request->settle(Outcome::kNotDone, kLockedKeys);
+  if (obstacle.is(kv::Refusal::kNeedsOtherShards)) {
+    const bool has_old_map = map_.map().shards().size() <= 2;
+    return has_old_map ? Next::kPause : borrow(unit, deadline);
+  }
+  if (obstacle.number != 0 && std::exchange(work.last_grant, obstacle.number) != obstacle.number) ++work.conflicts;
+  const bool is_of_client = !unit.back()->spec->is(kv::kInternal);
+  if (work.conflicts > kConflictsBeforeLoan && has_loans() && is_of_client && can_borrow(unit)) {
+    if (coordinator_.execute(unit, deadline)) return after_loan(unit);
+    for (Request* request : unit) request->settle(Outcome::kNotDone, kLockedKeys);  // too large; it needs no loan
+    work.conflicts = 0;
+  }
+  const GroupId group = unit.front()->group ? unit.front()->group : map_.map().owner_of(unit.front()->slot);
+  return calls_.await(group, {.grant = obstacle.number}, {}, deadline) ? Next::kRetry : Next::kPause;
+}
+
+Router::Next Router::borrow(Requests unit, Instant deadline) {
+  if (first_unit_of(unit).size() < unit.size()) {  // several units share the loan
+    if (!coordinator_.execute(unit, std::min(deadline, env_.clock.now() + config_.election_timeout)))
+      for (Request* request : unit) request->settle(Outcome::kNotDone, "earlier commands took too long");
+    return unit.front()->outcome == Outcome::kNotDone ? Next::kRetry : after_loan(unit);
+  }
+  const Request& first = *unit.front();
+  const bool is_divisible = !first.atomic_over_slots && !(first.meta.flags & kv::kInTransaction) &&
+                            route_of(*first.spec, first.args(), map_.map().slot_rules()).spread == Spread::kSlots;
+  if (coordinator_.execute(unit, deadline)) return after_loan(unit);
+  if (is_divisible)  // it was routed as a whole, and then the only data shard was split
+    execute_together(unit, Reads::kLeader, deadline);
+  else
+    ++coordinator_.counts.refused;
+  return after_loan(unit);
+}
+
+Router::Next Router::after_loan(Requests unit) {
+  return unit.front()->outcome == Outcome::kDone ? Next::kNewTimeout : Next::kPause;
+}
+
+// A read that must be repeated is followed by the later ones, which would otherwise show an earlier state.
+Router::Next Router::attempt_steady_reads(Work& work, Requests reads, bool is_first, Instant deadline) {
+  if (work.conflicts == kConflictsBeforeLoan) {
+    if (coordinator_.execute(reads.first(1), deadline)) return after_loan(reads);
+    ++work.conflicts;  // too large for a loan
+  }
+  std::deque<SteadyRead> steady;
+  for (Request* read : work.conflicts > 0 ? reads.first(1) : reads) {
+    read->settle(Outcome::kNotDone, "its keys kept changing, or a shard has not answered");
+    steady.emplace_back(*read, map_.map());
+  }
+  for (const auto round : {&SteadyRead::first_round, &SteadyRead::second_round}) {
+    std::vector<Request*> requests;
+    for (SteadyRead& read : steady) (read.*round)(requests);
+    bool may_go_on = !is_first || attempt_first(requests, work.reads, deadline).has_reads_left;
+    for (Backoff backoff;; may_go_on = false) {
+      if (std::erase_if(requests, is_finished) > 0) backoff = {};  // a busy leader takes a few parts at a time
+      if (requests.empty() || !(may_go_on || backoff.sleep(env_, deadline))) break;
+      attempt_all(requests, Dispatcher::Place::kLeader, deadline);
+    }
+  }
+  for (SteadyRead& read : steady) {
+    const SteadyRead::Result result = read.finish(env_.tuning.reply_bytes);
+    if (result == SteadyRead::Result::kFailed) return Next::kPause;
+    if (result == SteadyRead::Result::kDone) continue;
+    env_.trace.reached(Probe::read_repeated_for_change);
+    ++work.conflicts;
+    return Next::kRetry;
+  }
+  return Next::kNewTimeout;
+}
+
+ClusterBarrier Router::make_barrier(Duration duration, bool stops_writes) {
+  return {env_, map_, calls_, {dispatcher_.next_origin().request, static_cast<uint64_t>(duration / 1ms), stops_writes}};
+}
+
+// FLUSHALL, FLUSHDB and SWAPDB. Without the barrier, a concurrent RENAME could take a key past them.
+void Router::clear_shards(Request& request, Instant deadline) {
+  for (Backoff backoff;;) {
+    ClusterBarrier barrier = make_barrier(std::min<Duration>(config_.request_timeout, 10s), /*stops_writes=*/false);
+    const bool is_raised = barrier.raise(std::min(deadline, env_.clock.now() + config_.election_timeout));
+    if (is_raised) execute_together(std::array{&request}, Reads::kLeader, deadline);
+    barrier.lift(env_.clock.now() + config_.election_timeout);
+    if (is_raised) return;
+    if (!backoff.sleep(env_, deadline)) return request.settle(Outcome::kNotDone, "not all shards have answered");
+  }
+}
+
+// The pause begins when the leader has caught up, because the replica here may be faster.
+Duration Router::let_others_pass(GroupId costly, Instant sent_at) {
+  const Instant begun = env_.clock.now();
+  Request any_read(std::vector<std::string>{"mneme.lastid", ""});
+  dispatcher_.execute(costly, {&any_read}, begun + 2 * config_.election_timeout);
+  env_.clock.sleep_for(env_.scheduler, replica::pause_after(env_.clock.now() - sent_at, config_.election_timeout));
+  return env_.clock.now() - begun;
+}
+
+// For commands over all shards: if a shard was split since a part was sent to it, adds a part for each new shard. The
+// new parts take the place of the old one, so they precede the client's later commands.
+void Router::follow_splits(Work& work, std::vector<Request*>& unfinished) {
+  for (Scatter& scatter : work.scatters) {
+    std::deque<Scatter::Part>& parts = scatter.parts();
+    for (size_t part = 0, before = parts.size(); part < before; ++part) {
+      if (!parts[part].group || parts[part].outcome != Outcome::kNotDone) continue;
+      size_t added = parts.size();
+      scatter.follow_split(part, map_.map());
+      for (; added < parts.size(); ++added)
+        unfinished.insert(std::ranges::find(unfinished, &parts[part]), &parts[added]);
+    }
+  }
+}
+
+void Router::scan(Request& request, Instant deadline) {
+  auto refuse = [&](std::string_view error) {
+    request.settle(Outcome::kDone, {});
+    protocol::put_error(request.text, error);
+  };
+  auto scan = Scan::open(request.args(), env_.tuning.scan_asks);
+  if (!scan) return refuse(scan.error().message);
+  const ShardFilter covers = shards_covered_by(request);
+  Backoff backoff;
+  // One attempt for each next(): after a change of the map, next() may name another shard or other slots.
+  while (const std::optional<Scan::Ask> ask = scan->next(map_.map(), covers)) {
+    Request part(*ask->spec, ask->args, {.database = request.meta.database});
+    part.slot = ask->slot;
+    attempt_all({&part}, Dispatcher::Place::kLeader, deadline);
+    if (part.outcome != Outcome::kDone || part.refusal.is_obstacle()) {
+      if (part.text == kv::kUnknownToLeader) return refuse(kScanNeedsUpgrade);
+      if (!backoff.sleep(env_, deadline)) return request.settle(Outcome::kNotDone, part.text);
+      continue;
+    }
+    if (auto taken = scan->take(part.text); !taken) return refuse(fmt::format("ERR {}", taken.error().message));
+  }
+  request.settle(Outcome::kDone, {});
+  scan->answer(request.text);
+}
+
+void Router::execute_together(Requests requests, Reads reads, Instant& deadline) {
+  Work work = route(requests);
+  work.reads = reads;
+  run(work, deadline);
+  for (Scatter& scatter : work.scatters) scatter.finish(mix(dispatcher_.last_request()), env_.tuning.reply_bytes);
+}
+
+void Router::execute(std::span<Request* const> requests, Reads reads) {
+  const int timeouts = replica::timeouts_for(requests);
+  if (timeouts > 1) env_.scheduler.yield();  // parsing took long, and so will encoding
+  Instant deadline = env_.clock.now() + timeouts * config_.request_timeout;
+  // These take several round trips, so the requests behind them wait for their end.
+  const auto goes_alone = [this](const Request* request) {
+    const kv::CommandSpec& spec = *request->spec;
+    if (request->meta.flags & kv::kInTransaction) return false;
+    return spec.traits.gather == kv::Gather::kCursor ||
+           (spec.is(kv::kAllKeys) && spec.is(kv::kWrite) && kv::concerns_all_keys(spec) && has_loans() &&
+            map_.map().shards().size() > 2);
+  };
+  auto next = requests.begin();
+  while (next != requests.end()) {
+    if (goes_alone(*next)) {
+      Request& request = **next++;
+      request.spec->is(kv::kWrite) ? clear_shards(request, deadline) : scan(request, deadline);
+    } else {
+      const auto end = std::find_if(next, requests.end(), goes_alone);
+      execute_together({std::exchange(next, end), end}, reads, deadline);
+    }
+    if (next != requests.end() && env_.clock.now() + kFirstPause >= deadline) break;
+  }
+  for (; next != requests.end(); ++next) (*next)->settle(Outcome::kNotDone, "earlier commands took too long");
+}
+
+void Router::read(std::span<Request> reads, uint8_t database) {
+  std::vector<Request*> requests;
+  for (Request& request : reads) {
+    request.meta.database = database;
+    requests.push_back(&request);
+  }
+  execute(requests, Reads::kLeader);
+}
+
+void Router::try_once(Request& request) {
+  request.settle(Outcome::kPending, {});
+  Work work = route(std::array{&request});
+  work.tries_once = true;
+  Instant deadline = env_.clock.now() + config_.request_timeout;
+  run(work, deadline);
+}
+
+Router::Destination Router::destination_of(uint16_t slot) {
+  const GroupId group = map_.map().owner_of(slot);
+  return {group, dispatcher_.epoch_of(group), dispatcher_.leader_of(group)};
+}
+
+Joiner::Member::Summary Router::attempt_first(const std::vector<Request*>& requests, Reads reads, Instant deadline) {
+  Joiner::Member member(joiner_, requests, reads == Reads::kJoined);
+  const auto place = reads == Reads::kHere ? Dispatcher::Place::kHere : Dispatcher::Place::kLeader;
+  const GroupId costly = attempt_all(member.rest(), place, deadline);
+  Joiner::Member::Summary summary = member.wait(deadline);
+  if (costly) summary.costly = costly;
+  return summary;
+}
+
+GroupId Router::attempt_all(const std::vector<Request*>& requests, Dispatcher::Place place, Instant deadline) {
+  if (requests.empty()) return {};
+  std::list<replica::Call> calls = calls_for(requests);
+  for (const replica::Call& call : calls) dispatcher_.announce(call);
+  if (calls.size() == 1) {
+    dispatcher_.attempt(calls.front(), place, deadline);
+  } else {
+    auto ended = fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
+      for (replica::Call& call : calls)
+        scope.spawn("part", [this, &call, place, deadline] { dispatcher_.attempt(call, place, deadline); });
+    });
+    CHECK(ended.has_value());
+  }
+  const auto costly = std::ranges::find_if(calls, &replica::Call::was_costly);
+  return costly == calls.end() ? GroupId() : costly->group;
+}
+
+}  // namespace mneme::node

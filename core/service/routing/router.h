@@ -1,0 +1,127 @@
+// Executes requests on the shards that own their keys, and finds out the outcome of each.
+//
+//   router.execute(requests);   // suspends; then each request has its outcome and its reply
+//
+// 1. A command over several slots or all shards is cut into parts, which are requests too (scatter.h). SCAN asks one
+//    shard after the other (scan.h).
+// 2. Requests for the same shard travel as one batch, in their order. Different shards work at the same time.
+// 3. At the first attempt, cheap commands share their batch with those of other clients (joiner.h).
+// 4. If this node leads the shard, its own replica gets the batch. Otherwise the batch is forwarded to the leader's
+//    node. If no leader is known, the router waits for one (dispatcher.h).
+// 5. A unit with keys of several shards borrows them (loans/coordinator.h), or reads them twice (steady_read.h).
+//    waves.h says which requests of a pipeline may overlap. A unit that has met a lock waits here.
+// 6. Only requests that were certainly not executed (kNotDone) are sent again, with a newer map if there is one.
+#pragma once
+
+#include <list>
+#include <span>
+#include <vector>
+
+#include "core/cluster/config.h"
+#include "core/cluster/identity.h"
+#include "core/cluster/map_cache.h"
+#include "core/env/env.h"
+#include "core/kv/executor/obstacle.h"
+#include "core/replica/replica_table.h"
+#include "core/replica/request.h"
+#include "core/service/routing/batcher.h"
+#include "core/service/routing/scan.h"
+#include "core/service/routing/scatter.h"
+#include "core/service/routing/waves.h"
+#include "core/service/transactions/barrier.h"
+#include "core/service/transactions/coordinator.h"
+#include "core/transport/dispatcher.h"
+#include "core/transport/forwarding.h"
+#include "core/transport/liveness.h"
+
+namespace mneme::node {
+
+class Router {
+ public:
+  Router(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas, MapCache& map,
+         const Liveness& liveness, Dispatcher& dispatcher, replica::Storage& storage);
+
+  // Which replica answers reads. All are linearizable.
+  enum class Reads : uint8_t {
+    kJoined,  // the one that the Joiner chooses; otherwise the leader
+    kLeader,
+    kHere,  // the replica of this node if it has one, even if it must read files
+  };
+
+  // The Joiner's fiber, without which execute() gets no answers. Runs until cancelled.
+  void run_joiner() { joiner_.run(); }
+
+  // Suspends until the outcome of every request is known or config.request_timeout has passed.
+  void execute(std::span<replica::Request* const> requests, Reads reads = Reads::kJoined);
+  // The same for reads that the node itself needs of one database.
+  void read(std::span<replica::Request> reads, uint8_t database);
+  // Like execute(), but gives up when the request's shard cannot be reached.
+  void try_once(replica::Request& request);
+  // It is not raised yet.
+  ClusterBarrier make_barrier(Duration duration, bool stops_writes);
+  ShardCalls& calls() { return calls_; }
+  Coordinator& coordinator() { return coordinator_; }
+  // The shards that a command over shards covers on this node.
+  ShardFilter shards_covered_by(const kv::CommandSpec& spec) const;
+
+  // Where the next request for a slot would go.
+  struct Destination {
+    GroupId group;
+    Epoch epoch;
+    NodeId leader;  // may be a guess; 0: an election is under way
+  };
+  Destination destination_of(uint16_t slot);
+  // See Dispatcher::note_failure().
+  void note_failure(GroupId group, NodeId asked, NodeId named) { dispatcher_.note_failure(group, asked, named); }
+
+ private:
+  // What execute() sends: requests that a group executes as they are, and the parts of the others.
+  struct Work {
+    std::vector<replica::Request*> sent;  // in the order in which each group executes them
+    std::list<Scatter> scatters;          // requests that are cut into parts, which are in `sent`
+    Reads reads = Reads::kLeader;
+    bool tries_once = false;
+    bool has_waves = false;
+    // How often the first unfinished unit has lost its keys to loans or writes, and the last lock that it has met.
+    size_t conflicts = 0;
+    uint64_t last_grant = 0;
+  };
+  // What an attempt calls for.
+  enum class Next : uint8_t { kPause, kRetry, kNewTimeout };
+
+  bool has_loans() const;
+  ShardFilter shards_covered_by(const replica::Request& request) const;
+  Work route(std::span<replica::Request* const> requests) const;
+  void refuse_crossing(const std::vector<replica::Request*>& requests) const;
+  // One call per group, in the order in which the groups first occur.
+  std::list<replica::Call> calls_for(const std::vector<replica::Request*>& requests);
+  void follow_splits(Work& work, std::vector<replica::Request*>& unfinished);
+
+  // These functions suspend. run() and scan() try again until `deadline`; the others make one attempt.
+  void execute_together(Requests requests, Reads reads, Instant& deadline);
+  void run(Work& work, Instant& deadline);  // moves it after costly units
+  void scan(replica::Request& request, Instant deadline);
+  void clear_shards(replica::Request& request, Instant deadline);
+  Next attempt_wave(Work& work, const std::vector<replica::Request*>& unfinished, bool is_first, Instant& deadline);
+  Next attempt_batches(Work& work, const std::vector<replica::Request*>& requests, bool is_first, Instant& deadline);
+  Next attempt_steady_reads(Work& work, Requests reads, bool is_first, Instant deadline);
+  Next overcome(Work& work, Requests unit, kv::Refusal obstacle, Instant deadline);
+  Next borrow(Requests unit, Instant deadline);
+  static Next after_loan(Requests unit);
+  Joiner::Member::Summary attempt_first(const std::vector<replica::Request*>& requests, Reads reads, Instant deadline);
+  // Returns the group of a costly batch (Call::was_costly); 0: none.
+  GroupId attempt_all(const std::vector<replica::Request*>& requests, Dispatcher::Place place, Instant deadline);
+  Duration let_others_pass(GroupId costly, Instant sent_at);  // returns the time that it took
+
+  Env& env_;
+  const Config& config_;
+  const Identity& identity_;
+  MapCache& map_;
+  const Liveness& liveness_;
+  Dispatcher& dispatcher_;
+  Joiner joiner_;
+  ShardCalls calls_;
+  Coordinator coordinator_;
+};
+
+}  // namespace mneme::node

@@ -1,0 +1,119 @@
+// One attempt of a unit to borrow its keys and to commit: the coordinator's part in core/kv/locks/two_phase_commit.h.
+//
+// Pure: it makes requests and judges their replies. The caller sends them, and has all timeouts (coordinator.h).
+//
+//   loan.want(parts, scripts);
+//   do {
+//     auto batches = loan.ask(owner_of);        // LEND and FETCH; send them
+//     answer = loan.take(*batches);
+//   } while (answer == kWait || answer == kAskAgain);
+//   ... run_privately(loan.borrowed()), and want() whatever that misses ...
+//   Request run = loan.commit(changes, ...);    // send it to the home
+//   loan.take_commit(run);
+//   Returning returning = loan.give_back(0);    // allowed at any step, and always the last
+//
+// tests/golden/loans has scripts that show each rule.
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "core/kv/transactions/private_run.h"
+#include "core/service/transactions/unlocking.h"
+
+namespace mneme::node {
+
+// What the coordinator has learnt from the replies to LEND and RUN.
+struct LenderNews {
+  kv::Age newest_age = 0;
+  std::map<GroupId, uint64_t> rounds;  // those above 0
+
+  void note_round(GroupId group, uint64_t round) {
+    if (round > 0) rounds[group] = std::max(rounds[group], round);
+  }
+};
+
+class Loan {
+ public:
+  struct Context {
+    const Tuning& tuning;
+    Probes& probes;
+    LenderNews& news;
+    size_t most_bytes;  // that the loan may fetch
+  };
+  Loan(const Context& context, const kv::LoanId& id, kv::Age age) : context_(context), id_(id), age_(age) {}
+
+  // Begins to lock the keys of the parts, and to fetch these. Only the first call may ask the home for scripts.
+  void want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts = {});
+  // The requests for all that is still wanted. Nothing: the loan has too many keys.
+  std::optional<ShardBatches> ask(const OwnerOfKey& owner_of);
+  // The worst is last.
+  enum class Answer : uint8_t {
+    kTaken,
+    kWait,      // for a younger loan, at obstacle()
+    kAskAgain,  // the lender at obstacle() has not answered, or was split
+    kGiveWay,   // to an older loan or a barrier, at obstacle()
+    kBroken,    // a lock is lost
+    kTooLong,   // the values exceed Context::most_bytes
+    kTooLarge,  // for the caller: another limit is exceeded
+  };
+  Answer take(ShardBatches& answered);
+
+  // `changes`: by key. `rest`: without loan and repayments. The session of `meta` keeps its replies at `first_key`.
+  replica::Request commit(std::map<std::string, std::string> changes, kv::Commit rest,
+                          std::optional<std::string_view> first_key, const kv::CommandMeta& meta);
+  enum class State : uint8_t {
+    kOpen,     // the loan has no effect
+    kInDoubt,  // RUN may commit at any time
+    kCommitted,
+    kOldRound,  // the home has refused RUN, and LenderNews has its round
+  };
+  State take_commit(const replica::Request& run);
+
+  // Has no keys while the loan is in doubt. Refers to this object. `reserving`: see kv::Return.
+  Returning give_back(kv::Age reserving) const;
+
+  struct Obstacle {
+    GroupId group;
+    std::vector<std::string> keys;
+  };
+  const Obstacle& obstacle() const { return obstacle_; }
+  const kv::LoanId& id() const { return id_; }
+  kv::Borrowed& borrowed() { return borrowed_; }
+
+ private:
+  // What one lender is asked for in a round.
+  struct Asking {
+    std::vector<std::string> keys;  // that it must lock first
+    kv::Fetch fetch;
+    bool lends = false;
+  };
+
+  void plan(const OwnerOfKey& owner_of);
+  kv::Repayments repayments(bool with_changes) const;  // one for each key that may be locked
+  void add_requests(const Asking& asking, std::deque<replica::Request>& requests) const;
+  Answer take(GroupId group, const Asking& asking, std::deque<replica::Request>& requests);
+  Answer take_fetched(GroupId group, const kv::Fetch& fetch, replica::Request& request);
+  void note_clock(GroupId group, const kv::LendReply& reply);
+
+  const Context context_;
+  const kv::LoanId id_;
+  const kv::Age age_;
+  std::map<std::string, uint64_t, std::less<>> grants_;  // of all keys that may be locked; 0: not known
+  size_t key_bytes_ = 0;                                 // of those
+  std::map<GroupId, int64_t> shifts_ms_;                 // the unit's log time minus that of each lender
+  bool knows_home_ = false;                              // the home has answered
+  kv::Borrowed borrowed_;
+  size_t fetched_bytes_ = 0;
+  replica::ReplyMemory::Share held_;  // for those
+  size_t gatherings_ = 0;
+  std::vector<kv::WantedPart> wanted_;
+  std::vector<kv::WantedScript> wanted_scripts_;
+  std::map<GroupId, Asking> askings_;  // between ask() and take()
+  Obstacle obstacle_;
+  State state_ = State::kOpen;
+  std::map<std::string, std::string> changes_;
+  std::string is_returned_;  // see kv::CommitReply
+};
+
+}  // namespace mneme::node

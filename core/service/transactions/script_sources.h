@@ -1,0 +1,37 @@
+// Finds the scripts and functions that a unit calls, when the unit runs on its coordinator.
+//
+//   UnitScripts scripts(unit, cache);
+//   loan.want(parts, scripts.wanted());   // asks the home
+//   commit.scripts = scripts.complete(borrowed.scripts, ...);
+//
+// The node's cache only saves sending a source. Whether EVALSHA knows a script is decided by the shards.
+#pragma once
+
+#include <map>
+#include <span>
+
+#include "core/kv/script_table.h"
+#include "core/service/transactions/shard_calls.h"
+
+namespace mneme::node {
+
+class UnitScripts {
+ public:
+  // The requests outlive this object, and so does `cache`.
+  UnitScripts(std::span<replica::Request* const> unit, kv::ScriptTable& cache, size_t cache_bytes);
+
+  const std::vector<kv::WantedScript>& wanted() const { return wanted_; }
+  // `entries` has the home's reply. Asks the other shards for the scripts that it lacks, and fills in all sources.
+  // Returns those that the home should learn. Nothing: a script is unknown, and a shard has not answered. Suspends.
+  std::optional<std::vector<kv::ScriptEntry>> complete(std::map<std::string, std::string>& entries, ShardCalls& calls,
+                                                       const shard::Map& map, Instant deadline);
+
+ private:
+  kv::ScriptTable& cache_;
+  const size_t cache_bytes_;
+  std::vector<kv::WantedScript> wanted_;
+  std::map<std::string, std::string_view> evaluated_;                 // sources in the unit, by SHA-1
+  std::map<std::string, std::shared_ptr<const std::string>> cached_;  // the same, from the cache
+};
+
+}  // namespace mneme::node
