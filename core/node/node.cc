@@ -56,25 +56,18 @@ class Node {
             [this](Incarnation incarnation, const std::string& address, const std::string& rack) {
               return membership_.admit(incarnation, address, rack);
             },
-            [this] { return memory_flags(server_); }),
+            [this] { return memory_flags(server_.clients); }),
         dispatcher_(env, config, identity, replicas_, map, peers_.liveness, peers_.forwarding),
         router_(env, config, identity, replicas_, map, peers_.liveness, dispatcher_, storage_),
         reconciler_(env, config, identity, replicas_, map, peers_.liveness, dispatcher_),
         membership_(env, config, identity, map, peers_.connections, peers_.joining, reconciler_),
         discovery_(env, config, identity, map, peers_.joining, reconciler_),
-        server_{.env = env,
-                .config = config,
-                .identity = identity,
-                .map = map,
-                .replicas = replicas_,
-                .storage = storage_,
-                .reserve = reserve,
-                .peers = peers_,
+        server_{.local = {env, config, identity, map, replicas_, storage_, reserve, peers_},
                 .router = router_,
                 .reconciler = reconciler_},
         manager_(storage_.disk.env(), config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
-                 server_.waiters.queues()) {
-    storage_.activity.syncs.on_sync = [this](Duration taken) { server_.latency.note(kSyncEvent, taken); };
+                 server_.notify.waiters.queues()) {
+    storage_.activity.syncs.on_sync = [this](Duration taken) { server_.monitoring.latency.note(kSyncEvent, taken); };
     if (config.usage) *config.usage = [this] { return usage(); };
     if (config.server) *config.server = &server_;
   }
@@ -110,8 +103,8 @@ class Node {
   Discovery discovery_;
   Server server_;
   ReplicaManager manager_;
-  const PeerServices services_{.take_wait = std::bind_front(&Waiters::take_request, &server_.waiters),
-                               .take_wait_notice = std::bind_front(&Waiters::take_notice, &server_.waiters),
+  const PeerServices services_{.take_wait = std::bind_front(&Waiters::take_request, &server_.notify.waiters),
+                               .take_wait_notice = std::bind_front(&Waiters::take_notice, &server_.notify.waiters),
                                .respond = std::bind_front(&Node::answer, this)};
   std::unique_ptr<env::Listener> listener_;
   std::unique_ptr<env::Listener> unix_listener_;      // may be null
@@ -126,9 +119,9 @@ Usage Node::usage() {
     stranded += link->connected ? 0 : replicas_.forwards().waiting_for(link->node);
   const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
   const uint64_t newest_map = std::max(map_.version(), meta ? meta->machine().map().version() : 0);
-  return {.clients = server_.clients.size() + server_.clients.unplaced(),
-          .buffered_bytes = server_.memory.buffers.bytes(),
-          .unsent_bytes = server_.memory.replies.unsent_bytes,
+  return {.clients = server_.clients.table.size() + server_.clients.table.unplaced(),
+          .buffered_bytes = server_.clients.memory.buffers.bytes(),
+          .unsent_bytes = server_.clients.memory.replies.unsent_bytes,
           .unproven_peers = peers_.handshakes.unproven(),
           .peer_queue_bytes = longest_queue,
           .forwards_served = peers_.forwarding.served(),
@@ -140,9 +133,9 @@ Usage Node::usage() {
           .pinned_keys = storage_.cache->pinned_keys(),
           .unsaved_map_versions = map_.version() - map_.saved_version(),
           .unused_map_versions = newest_map - map_.version(),
-          .waiters = server_.waiters.size(),
-          .queued_waiters = server_.waiters.queues().size(),
-          .subscription_bytes = server_.channels.subscriptions.bytes() + server_.tracker.bytes()};
+          .waiters = server_.notify.waiters.size(),
+          .queued_waiters = server_.notify.waiters.queues().size(),
+          .subscription_bytes = server_.notify.channels.subscriptions.bytes() + server_.notify.tracker.bytes()};
 }
 
 // Waits for the node's own name: an orchestrator may publish it only after the process has started.
@@ -157,7 +150,7 @@ Result<std::unique_ptr<env::Listener>> Node::listen(const env::Address& address)
 
 Result<void> Node::accept(env::Listener& listener, fiber::Scope& scope) {
   for (;;) {
-    auto connection = Connection::accept(server_, TRY(listener.accept()));
+    auto connection = Connection::accept(server_.clients, TRY(listener.accept()));
     connection->client().is_on_sentinel_port = &listener == sentinel_listener_.get();
     scope.spawn("connection", [this, connection] { serve(*connection); });
   }
@@ -177,7 +170,7 @@ void Node::serve(Connection& connection) {
     case protocol::Protocol::kSexp: break;
   }
   if (!connection.take_place()) return;
-  server_.stats.received.add(first.size());
+  server_.clients.stats.received.add(first.size());
   if (protocol == protocol::Protocol::kSexp)
     return serve_sexp(server_, connection.client(), connection.stream(), std::move(first));
   RespSession(server_, connection.client(), connection.stream(), std::move(first)).run();
@@ -185,14 +178,14 @@ void Node::serve(Connection& connection) {
 
 Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Census::kQuestion)) return report_json(server_);
-  if (question.starts_with(DigestWatch::kQuestion)) return server_.digest_watch.answer(question);
+  if (question.starts_with(DigestWatch::kQuestion)) return server_.monitoring.digest_watch.answer(question);
   if (question.starts_with(LoanSettler::kQuestion)) return server_.loan_settler.answer(question);
-  if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_, question);
-  if (question.starts_with(kUsersQuestion)) return answer_about_users(server_);
+  if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_.local, question);
+  if (question.starts_with(kUsersQuestion)) return answer_about_users(server_.clients);
   if (question.starts_with(kClientsQuestion)) return answer_about_clients(server_, question);
   if (question.starts_with(kReplicasQuestion)) return answer_about_replicas(server_, question);
   if (question.starts_with(kSentinelPortQuestion)) return answer_about_sentinel_port(server_);
-  return server_.channels.answer(question);
+  return server_.notify.channels.answer(question);
 }
 
 // Transfers leadership and waits for this node's proposals. The new leaders decide what becomes of entries that are not
@@ -222,7 +215,7 @@ void Node::hand_over() {
 
 // Notes where this node's log and those of its peers end, so that later starts notice if one of them is shorter.
 void Node::note_ends() {
-  if (!server_.ready) return;
+  if (!server_.local.ready) return;
   (void)fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + config_.election_timeout,
                              [this]() -> Result<void> {
                                manager_.replay_guard().close();
@@ -235,8 +228,8 @@ void Node::note_ends() {
 // Peers send a removed node no messages and no changes of users, so its clients must move to another node.
 Result<void> Node::end_after_removal() {
   Result<void> removed = membership_.wait_for_removal();
-  server_.health.note_stopping();
-  disconnect_clients(server_, env_.clock.now() + config_.request_timeout);
+  server_.monitoring.health.note_stopping();
+  disconnect_clients(server_.clients, env_.clock.now() + config_.request_timeout);
   env_.clock.sleep_for(env_.scheduler, kLastReplies);
   return removed;
 }
@@ -246,13 +239,13 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     if (ending)
       scope.spawn("ending", [this, ending, &scope] {
         ending->wait();
-        server_.health.note_stopping();
+        server_.monitoring.health.note_stopping();
         hand_over();
         note_ends();
         scope.cancel();
       });
-    TRY(server_.clients.check_descriptors());
-    if (config_.monitored) scope.spawn("census", [this] { server_.census.run(server_); });
+    TRY(server_.clients.table.check_descriptors());
+    if (config_.monitored) scope.spawn("census", [this] { server_.monitoring.census.run(server_); });
     listener_ = TRY(listen(config_.listen));
     if (!config_.sentinel.host.empty()) sentinel_listener_ = TRY(listen(config_.sentinel));
     if (!config_.unix_socket.empty()) unix_listener_ = TRY(env_.network.listen({config_.unix_socket}));
@@ -268,7 +261,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     membership_.watch(scope, is_new);
     TRY(check_cluster_version(config_, map_.map()));
     warn_of_late_options(env_, config_, map_.map());
-    server_.memory.set_cache_limit();
+    server_.clients.memory.set_cache_limit();
     TRY(manager_.open(is_new));
     const bool may_have_pages = identity_.data_format == kDataFormat || map_.map().rules().paged_values;
     const uint32_t format = may_have_pages ? kDataFormat : kFirstFormatWithManifests;
@@ -277,23 +270,23 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
       return LogEnd{log.segments().back().number, log.durable_sequence()};
     });
     peers_.open();
-    server_.ready = true;
+    server_.local.ready = true;
     manager_.start(scope);
     scope.spawn("joiner", [this] { router_.run_joiner(); });
     router_.coordinator().start(scope);
     scope.spawn("loans", [this] { return server_.loan_settler.run(); });
     reconciler_.start(scope);
-    scope.spawn("rescue", [this] { rescue_halted_replicas(server_); });
-    scope.spawn("users", [this] { follow_users(server_); });
-    if (config_.monitored) scope.spawn("health", [this] { server_.health.run(); });
-    if (config_.monitored) scope.spawn("digests", [this] { server_.digest_watch.run(); });
-    scope.spawn("waiters", [this] { server_.waiters.run(); });
-    scope.spawn("events", [this] { server_.channels.notifier.run(); });
+    scope.spawn("rescue", [this] { rescue_halted_replicas(server_.local); });
+    scope.spawn("users", [this] { follow_users(server_.clients); });
+    if (config_.monitored) scope.spawn("health", [this] { server_.monitoring.health.run(); });
+    if (config_.monitored) scope.spawn("digests", [this] { server_.monitoring.digest_watch.run(); });
+    scope.spawn("waiters", [this] { server_.notify.waiters.run(); });
+    scope.spawn("events", [this] { server_.notify.channels.notifier.run(); });
     scope.spawn("sentinel", [this] { announce_masters(server_); });
     if (sentinel_listener_) scope.spawn("sentinel ports", [this] { follow_sentinel_ports(server_); });
-    scope.spawn("tracker", [this] { server_.tracker.run(); });
-    scope.spawn("memory", [this] { return server_.memory.run(); });
-    scope.spawn("reserve", [this] { return server_.reserve.run(); });
+    scope.spawn("tracker", [this] { server_.notify.tracker.run(); });
+    scope.spawn("memory", [this] { return server_.clients.memory.run(); });
+    scope.spawn("reserve", [this] { return server_.local.reserve.run(); });
     scope.spawn("removal", [this] { return end_after_removal(); });
     scope.spawn("address", [this] { return membership_.keep_address(); });
     if (!config_.rack.empty()) scope.spawn("rack", [this] { membership_.tell_rack(); });

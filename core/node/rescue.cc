@@ -2,10 +2,10 @@
 
 namespace mneme::node {
 
-void rescue_halted_replicas(Server& server) {
-  for (;; server.env.clock.sleep_for(server.env.scheduler, server.config.election_timeout / 2)) {
+void rescue_halted_replicas(const LocalNode& local) {
+  for (;; local.env.clock.sleep_for(local.env.scheduler, local.config.election_timeout / 2)) {
     std::vector<std::string> questions;
-    for (const auto& [group, replica] : server.replicas.all()) {
+    for (const auto& [group, replica] : local.replicas.all()) {
       if (replica->halt() == nullptr) continue;
       Writer question(questions.emplace_back(1, kRescueQuestion));
       question.id(group);
@@ -13,18 +13,18 @@ void rescue_halted_replicas(Server& server) {
       question.id(replica->halt()->index);
     }
     if (questions.empty()) return;
-    if (!server.map.map().rules().rescue_by_snapshot) continue;
-    for (const std::string& question : questions) server.peers.broadcast.ask(question);
+    if (!local.map.map().rules().rescue_by_snapshot) continue;
+    for (const std::string& question : questions) local.peers.broadcast.ask(question);
   }
 }
 
-Result<std::string> answer_halted_replica(Server& server, std::string_view question) {
+Result<std::string> answer_halted_replica(const LocalNode& local, std::string_view question) {
   Reader in(question.substr(1));
   const auto group = in.id<GroupId>();
   const auto halted = in.id<ReplicaId>();
   const auto index = in.id<LogIndex>();
   if (!in.ok() || !in.at_end()) return fail(ErrorCode::kCorrupt, "the question of a halted replica is malformed");
-  replica::Replica* replica = server.replicas.find(group);
+  replica::Replica* replica = local.replicas.find(group);
   if (replica == nullptr || !replica->leads() || replica->machine().applied() < index) return std::string();
   kv::Checkpoint checkpoint = replica->checkpointer().content();
   if (!checkpoint.summary || checkpoint.summary->index < index) {
@@ -41,7 +41,7 @@ Result<std::string> answer_halted_replica(Server& server, std::string_view quest
   message.commit = replica->raft().status().commit;
   message.entries.push_back({summary.term, summary.index, raft::EntryKind::kConfig,
                              std::make_shared<const std::string>(summary.configuration)});
-  server.peers.raft.send_snapshot(group, message, std::move(checkpoint));
+  local.peers.raft.send_snapshot(group, message, std::move(checkpoint));
   return std::string();
 }
 

@@ -9,16 +9,16 @@
 
 #include <string>
 
-#include "core/service/admin/server.h"
+#include "core/service/local_node.h"
 
 namespace mneme::node {
 
 inline constexpr char kRescueQuestion = 'H';
 
 // The fiber that asks. Returns when no replica is halted, because a replica halts only at a start.
-void rescue_halted_replicas(Server& server);
+void rescue_halted_replicas(const LocalNode& local);
 
 // kCorrupt: the question is malformed. Does not suspend.
-Result<std::string> answer_halted_replica(Server& server, std::string_view question);
+Result<std::string> answer_halted_replica(const LocalNode& local, std::string_view question);
 
 }  // namespace mneme::node

@@ -62,6 +62,7 @@ class LogWriter {
   Result<void> run_segments();
 
   wal::Log& log() { return log_; }
+  const wal::Log& log() const { return log_; }
   uint64_t durable_frames() const { return log_.durable_sequence(); }
 
  private:

@@ -69,7 +69,8 @@ http::Response AdminPort::respond(const http::Request& request) {
 
 http::Response AdminPort::readiness() const {
   if (!*server_) return node_is_absent();
-  if (const auto obstacle = (*server_)->health.obstacle()) return {http::Status::kUnavailable, *obstacle + '\n'};
+  if (const auto obstacle = (*server_)->monitoring.health.obstacle())
+    return {http::Status::kUnavailable, *obstacle + '\n'};
   return {.body = "ready\n"};
 }
 
@@ -93,7 +94,7 @@ http::Response AdminPort::overview() {
 void AdminPort::make_overviews() {
   for (;;) {
     overview_wanted_.wait_until([this] { return overview_made_.has_waiters() && *server_; });
-    const auto promise = (*server_)->census.request();
+    const auto promise = (*server_)->monitoring.census.request();
     const node::Census::Findings& findings = promise->wait();
     const Instant began = env_.clock.now();
     // The JSON of hundreds of shards takes too long for the reactor, which gets it only if no thread can be started.

@@ -16,10 +16,10 @@ constexpr Duration kSystemdPauseAtStart = 20ms;
 constexpr Duration kSystemdPause = 1s;
 
 std::string systemd_state(const node::Server& server) {
-  if (!server.map.map().cluster()) return "READY=1\nSTATUS=waiting for the other nodes";
-  if (!server.ready) return "STATUS=opening the data directory";
-  return fmt::format("READY=1\nSTATUS=node {} of cluster {:016x}: {}", server.identity.node.value,
-                     server.identity.cluster.value, server.health.obstacle().value_or("serving"));
+  if (!server.local.map.map().cluster()) return "READY=1\nSTATUS=waiting for the other nodes";
+  if (!server.local.ready) return "STATUS=opening the data directory";
+  return fmt::format("READY=1\nSTATUS=node {} of cluster {:016x}: {}", server.local.identity.node.value,
+                     server.local.identity.cluster.value, server.monitoring.health.obstacle().value_or("serving"));
 }
 
 }  // namespace
@@ -30,7 +30,8 @@ void report_to_systemd(node::Server* const& server) {
   while (server) {
     if (std::string state = systemd_state(*server); state != sent && sd_notify(0, state.c_str()) > 0)
       sent = std::move(state);
-    server->env.clock.sleep_for(server->env.scheduler, server->ready ? kSystemdPause : kSystemdPauseAtStart);
+    server->local.env.clock.sleep_for(server->local.env.scheduler,
+                                      server->local.ready ? kSystemdPause : kSystemdPauseAtStart);
   }
 }
 

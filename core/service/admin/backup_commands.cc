@@ -40,20 +40,20 @@ Result<uint64_t> backup_argument(std::string_view text, uint64_t highest = INT64
 
 Result<void> show_encoded_map(Server& server, Client& /*client*/, kv::Args /*args*/, std::string& out) {
   std::string map;
-  server.map.map().encode(map);
+  server.local.map.map().encode(map);
   protocol::put_array(out, 2);
-  protocol::put_integer(out, static_cast<int64_t>(server.identity.node.value));
+  protocol::put_integer(out, static_cast<int64_t>(server.local.identity.node.value));
   protocol::put_bulk(out, map);
   return {};
 }
 
 // Suspends until the replica has applied all entries that its group has committed by now.
 Result<void> await_read_index(Server& server, replica::Replica& replica) {
-  Env& env = server.env;
+  Env& env = server.local.env;
   replica::Call call(env.scheduler, replica.group(), {}, {});
   call.epoch = replica.machine().shard().epoch;
   replica.read(call);
-  const Instant deadline = env.clock.now() + server.config.request_timeout;
+  const Instant deadline = env.clock.now() + server.local.config.request_timeout;
   const auto settled = fiber::with_deadline(env.scheduler, env.clock.timers(), deadline, [&]() -> Result<void> {
     call.wait();
     return {};
@@ -65,11 +65,11 @@ Result<void> await_read_index(Server& server, replica::Replica& replica) {
 // Goes by the slots of the replicas, because the map learns of a split only later.
 Result<void> begin_backup_checkpoint(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
   const auto slot = static_cast<uint16_t>(TRY(backup_argument(args[3], kSlots - 1)));
-  if (args[2] != fmt::format("{:016x}", server.map.map().cluster().value))
+  if (args[2] != fmt::format("{:016x}", server.local.map.map().cluster().value))
     return fail(ErrorCode::kUnavailable, "this node belongs to another cluster");
   std::shared_ptr<replica::Replica> replica;
   // Split children come later, and are right if a parent that lags still claims the slot.
-  for (const auto& [group, one] : server.replicas.all())
+  for (const auto& [group, one] : server.local.replicas.all())
     if (one->machine().shard().slots.contains(slot)) replica = one;
   if (!replica) return fail(ErrorCode::kUnavailable, fmt::format("this node has no replica with slot {}", slot));
   TRY(await_read_index(server, *replica));
@@ -84,7 +84,7 @@ Result<void> begin_backup_checkpoint(Server& server, Client& /*client*/, kv::Arg
 Result<void> pin_backup_checkpoint(Server& server, Client& client, kv::Args args, std::string& out) {
   const GroupId group(TRY(backup_argument(args[2])));
   const LogIndex index(TRY(backup_argument(args[3])));
-  const replica::Replica* replica = server.replicas.find(group);
+  const replica::Replica* replica = server.local.replicas.find(group);
   if (replica == nullptr || replica->machine().applied() < index)
     return fail(ErrorCode::kUnavailable, "the replica was removed from this node");
   const kv::Checkpoint checkpoint = replica->checkpointer().content();
@@ -93,7 +93,7 @@ Result<void> pin_backup_checkpoint(Server& server, Client& client, kv::Args args
     return {};
   }
   client.backup_pin = std::make_shared<BackupPin>(*checkpoint.files);
-  client.backup_pin->renew(server.env);
+  client.backup_pin->renew(server.local.env);
   protocol::put_bulk(out, checkpoint.manifest());
   return {};
 }
@@ -107,7 +107,7 @@ Result<void> read_pinned_file(Server& server, Client& client, kv::Args args, std
   const uint64_t offset = TRY(backup_argument(args[3], file->info().bytes));
   const uint64_t most = std::min<uint64_t>(file->info().bytes - offset, limits::kSnapshotChunkBytes);
   const uint64_t size = TRY(backup_argument(args[4], most));
-  pin->renew(server.env);
+  pin->renew(server.local.env);
   std::string bytes;
   TRY(file->read({offset, size}, bytes));
   protocol::put_bulk(out, bytes);
@@ -118,17 +118,19 @@ Result<void> pause_for_backup(Server& server, Client& client, kv::Args args, std
   constexpr uint64_t kLongestPauseMs = 10'000;
   const Duration duration = 1ms * std::max<uint64_t>(TRY(backup_argument(args[2], kLongestPauseMs)), 1);
   client.backup_pause = std::make_shared<ClusterBarrier>(server.router.make_barrier(duration, /*stops_writes=*/true));
-  if (client.backup_pause->raise(server.env.clock.now() + std::min(duration, server.config.request_timeout) / 2)) {
+  if (client.backup_pause->raise(server.local.env.clock.now() +
+                                 std::min(duration, server.local.config.request_timeout) / 2)) {
     protocol::put_ok(out);
     return {};
   }
-  std::exchange(client.backup_pause, nullptr)->lift(server.env.clock.now() + server.config.request_timeout / 2);
+  std::exchange(client.backup_pause, nullptr)
+      ->lift(server.local.env.clock.now() + server.local.config.request_timeout / 2);
   return fail(ErrorCode::kUnavailable, "a shard does not answer, or a transaction does not end");
 }
 
 Result<void> resume_after_backup(Server& server, Client& client, kv::Args /*args*/, std::string& out) {
   const std::shared_ptr<ClusterBarrier> pause = std::exchange(client.backup_pause, nullptr);
-  if (!pause || !pause->lift(server.env.clock.now() + server.config.request_timeout))
+  if (!pause || !pause->lift(server.local.env.clock.now() + server.local.config.request_timeout))
     return fail(ErrorCode::kUnavailable, "the pause has ended early, or a shard was split");
   protocol::put_ok(out);
   return {};
@@ -136,8 +138,9 @@ Result<void> resume_after_backup(Server& server, Client& client, kv::Args /*args
 
 Result<void> note_complete_backup(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
   const auto age_ms = static_cast<int64_t>(TRY(backup_argument(args[2], limits::kMaxTimeMs)));
-  const shard::NoteBackup note{server.map.map().last_backup_ms(), server.env.clock.wall().ms - age_ms};
-  auto answers = TRY(server.reconciler.tell({note}, server.env.clock.now() + server.config.request_timeout));
+  const shard::NoteBackup note{server.local.map.map().last_backup_ms(), server.local.env.clock.wall().ms - age_ms};
+  auto answers =
+      TRY(server.reconciler.tell({note}, server.local.env.clock.now() + server.local.config.request_timeout));
   TRY(std::move(answers.front()));
   protocol::put_ok(out);
   return {};
@@ -145,7 +148,7 @@ Result<void> note_complete_backup(Server& server, Client& /*client*/, kv::Args a
 
 template <auto function>
 void answer_backup_command(Server& server, Client& client, kv::Args args, std::string& out) {
-  if (!server.ready || server.map.version() == 0) return protocol::put_error(out, kStarting);
+  if (!server.local.ready || server.local.map.version() == 0) return protocol::put_error(out, kStarting);
   const Result<void> done = function(server, client, args, out);
   if (done) return;
   const bool is_mistake = done.error().code == ErrorCode::kInvalid;

@@ -22,13 +22,13 @@ void Census::run(Server& server) {
 Census::Findings Census::take(Server& server) {
   // All that describes this node comes before the wait for peers, so that log indexes are from nearly one moment.
   Findings findings{.status = status_json(server), .reports = {report_json(server)}};
-  if (server.ready) {
+  if (server.local.ready) {
     findings.map = map_json(server);
     findings.obstacles = server.reconciler.plan().obstacles;
-    findings.asked_peers = server.map.map().rules().census;
+    findings.asked_peers = server.local.map.map().rules().census;
   }
   if (findings.asked_peers)
-    for (std::string& answer : server.peers.broadcast.ask({&kQuestion, 1}))
+    for (std::string& answer : server.local.peers.broadcast.ask({&kQuestion, 1}))
       findings.reports.push_back(std::move(answer));
   return findings;
 }

@@ -1,6 +1,6 @@
 // Gathers the state of all nodes over the connections between nodes, for the status page and MNEME.CENSUS.
 //
-//   const auto findings = server.census.request();
+//   const auto findings = server.monitoring.census.request();
 //   show(findings->wait());   // with a deadline: the promise is never set if the node ends first
 //
 // The report of a node is a JSON object:

@@ -8,6 +8,7 @@
 #include "core/kv/commands/replying.h"
 #include "core/kv/errors.h"
 #include "core/protocol/request.h"
+#include "core/service/admin/client_description.h"
 #include "core/service/admin/client_filter.h"
 #include "core/service/admin/commands.h"
 #include "core/service/notify/blocking/waiter.h"
@@ -18,27 +19,6 @@ using kv::Args;
 using protocol::put_error;
 using protocol::put_integer;
 using protocol::put_ok;
-
-std::string describe_client(const Server& server, const Client& client) {
-  const Instant now = server.env.clock.now();
-  const auto count = [&](Topic topic) { return client.subscriber ? client.subscriber->names(topic).size() : 0; };
-  const size_t output_bytes = client.subscriber != nullptr ? client.subscriber->unsent_bytes() : 0;
-  const bool has_transaction = client.queued >= 0;
-  // Tools expect all fields of Valkey. Those about its buffers are 0.
-  return fmt::format(
-      "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} capa={} db={} sub={} psub={} ssub={} multi={} "
-      "watch={} "
-      "qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events={} cmd={} "
-      "user={} redir={} resp={} lib-name={} lib-ver={} tot-net-in={} tot-net-out={} tot-cmds={}\n",
-      client.id, env::to_string(client.stream->peer()), env::to_string(server.config.listen), client.name,
-      (now - client.since) / 1s, (now - client.last_active) / 1s, flags_of_client(client),
-      client.can_redirect ? "r" : "", client.database, count(Topic::kChannel), count(Topic::kPattern),
-      count(Topic::kShardChannel), client.queued, client.watched_keys, has_transaction ? 0 : client.input_bytes,
-      has_transaction ? client.input_bytes : 0, output_bytes, client.input_bytes + output_bytes,
-      output_bytes > 0 ? "rw" : "r", client.last_command, client.login.user->name,
-      client.tracking != nullptr ? static_cast<int64_t>(client.tracking->mode.target) : -1, client.protocol,
-      client.library, client.library_version, client.received_bytes, client.sent_bytes, client.commands);
-}
 
 namespace {
 
@@ -54,7 +34,7 @@ struct Affected {
 
 bool apply_to_client(Server& server, ClientAction action, Client& client, bool is_caller, std::string& lines) {
   switch (action) {
-    case ClientAction::kList: lines += describe_client(server, client); break;
+    case ClientAction::kList: lines += describe_client(server.local, client); break;
     case ClientAction::kKill:
       client.killed = true;
       if (!is_caller) client.stream->close();
@@ -70,7 +50,7 @@ bool apply_to_client(Server& server, ClientAction action, Client& client, bool i
 Affected apply_here(Server& server, ClientAction action, const ClientFilter& filter, uint64_t caller,
                     size_t most_bytes) {
   Affected affected;
-  for (const auto& [id, client] : server.clients) {
+  for (const auto& [id, client] : server.clients.table) {
     if ((id == caller && filter.skips_caller.value_or(action == ClientAction::kKill)) || !filter.accepts(*client))
       continue;
     affected.count += apply_to_client(server, action, *client, id == caller, affected.lines) ? 1 : 0;
@@ -81,19 +61,19 @@ Affected apply_here(Server& server, ClientAction action, const ClientFilter& fil
 
 // `words`: the filters. Suspends. Nodes that do not answer are left out.
 Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAction action, Args words) {
-  const ClientFilter filter = TRY(ClientFilter::parse(server, words));
-  const bool can_ask = server.map.map().rules().clients_of_all_nodes;
-  if (filter.covers_all_nodes == true && !can_ask && server.map.map().nodes().size() > 1)
+  const ClientFilter filter = TRY(ClientFilter::parse(server.clients, words));
+  const bool can_ask = server.local.map.map().rules().clients_of_all_nodes;
+  if (filter.covers_all_nodes == true && !can_ask && server.local.map.map().nodes().size() > 1)
     return kv::rejected("ERR the clients of other nodes need cluster version 4; upgrade all nodes");
-  const size_t most_bytes = server.env.tuning.reply_bytes;
+  const size_t most_bytes = server.local.env.tuning.reply_bytes;
   Affected all = apply_here(server, action, filter, caller.id, most_bytes);
   if (all.count == Affected::kTooLong) return kv::rejected(kv::kReplyTooLong);
-  if (!can_ask || !filter.covers_all_nodes.value_or(server.config.appears_standalone)) return all;
+  if (!can_ask || !filter.covers_all_nodes.value_or(server.local.config.appears_standalone)) return all;
 
   std::string question{kClientsQuestion, static_cast<char>(action)};
   Writer(question).u64(caller.id);
   for (const std::string_view word : words) Writer(question).blob(word);
-  for (const std::string& answer : server.peers.broadcast.ask(question)) {
+  for (const std::string& answer : server.local.peers.broadcast.ask(question)) {
     Reader in(answer);
     const uint64_t count = in.u64();
     if (count == Affected::kTooLong || all.lines.size() + in.remaining() > most_bytes)
@@ -109,7 +89,7 @@ void put_count(std::string& out, const Result<Affected>& affected) {
 }
 
 void client_info(Server& server, Client& client, Args /*args*/, std::string& out) {
-  protocol::put_verbatim(out, "txt", describe_client(server, client));
+  protocol::put_verbatim(out, "txt", describe_client(server.local, client));
 }
 
 void client_list(Server& server, Client& client, Args args, std::string& out) {
@@ -144,8 +124,8 @@ void client_unblock(Server& server, Client& client, Args args, std::string& out)
 
 void pause_here(Server& server, ClientAction action, uint64_t ms) {
   constexpr uint64_t kLongestMs = std::chrono::years(100) / 1ms;
-  if (action == ClientAction::kUnpause) return server.pause.end();
-  server.pause.begin(static_cast<int64_t>(std::min(ms, kLongestMs)) * 1ms, action == ClientAction::kPause);
+  if (action == ClientAction::kUnpause) return server.clients.pause.end();
+  server.clients.pause.begin(static_cast<int64_t>(std::min(ms, kLongestMs)) * 1ms, action == ClientAction::kPause);
 }
 
 // CLIENT PAUSE ms [WRITE | ALL], or CLIENT UNPAUSE
@@ -161,10 +141,10 @@ void client_pause(Server& server, Client& /*client*/, Args args, std::string& ou
                               : holds_writes   ? ClientAction::kPauseWrites
                                                : ClientAction::kPause;
   pause_here(server, action, static_cast<uint64_t>(*ms));
-  if (server.config.appears_standalone && server.map.map().rules().clients_of_all_nodes) {
+  if (server.local.config.appears_standalone && server.local.map.map().rules().clients_of_all_nodes) {
     std::string question{kClientsQuestion, static_cast<char>(action)};
     Writer(question).i64(*ms);
-    server.peers.broadcast.ask(question);
+    server.local.peers.broadcast.ask(question);
   }
   put_ok(out);
 }
@@ -184,9 +164,9 @@ Result<std::string> answer_about_clients(Server& server, std::string_view questi
     return std::string();
   }
   // The filter may name a user of whom this node has not heard yet.
-  const Result<ClientFilter> filter = ClientFilter::parse(server, words);
+  const Result<ClientFilter> filter = ClientFilter::parse(server.clients, words);
   const Affected affected =
-      filter ? apply_here(server, action, *filter, caller, server.env.tuning.command_bytes) : Affected();
+      filter ? apply_here(server, action, *filter, caller, server.local.env.tuning.command_bytes) : Affected();
   std::string answer;
   Writer(answer).u64(affected.count);
   return answer + affected.lines;

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "core/kv/commands/replying.h"
+#include "core/service/admin/client_description.h"
 
 namespace mneme::node {
 
@@ -21,15 +22,16 @@ Result<ClientTest> parse_type_test(std::string_view type) {
 }
 
 // `since`: the time from which the seconds count.
-Result<ClientTest> parse_age_test(const Server& server, std::string_view name, std::string_view text,
+Result<ClientTest> parse_age_test(const Clients& clients, std::string_view name, std::string_view text,
                                   Instant Client::*since) {
   const int64_t seconds = TRY(kv::checked_integer(text, fmt::format("ERR {} is not an integer or out of range", name)));
   if (seconds <= 0) return kv::rejected(fmt::format("ERR {} should be greater than 0", name));
-  return [=, now = server.env.clock.now()](const Client& client) { return (now - client.*since) / 1s >= seconds; };
+  return
+      [=, now = clients.local.env.clock.now()](const Client& client) { return (now - client.*since) / 1s >= seconds; };
 }
 
 // A filter that NOT- can negate.
-Result<ClientTest> parse_client_test(const Server& server, std::string_view name, std::string_view value) {
+Result<ClientTest> parse_client_test(const Clients& clients, std::string_view name, std::string_view value) {
   const auto is = [&](std::string_view known) { return equals_ignoring_case(name, known); };
   const auto equals = [&](auto text_of) {
     return [=](const Client& client) { return std::invoke(text_of, client) == value; };
@@ -40,9 +42,9 @@ Result<ClientTest> parse_client_test(const Server& server, std::string_view name
   if (is("lib-ver")) return equals(&Client::library_version);
   if (is("addr")) return equals([](const Client& client) { return env::to_string(client.stream->peer()); });
   if (is("ip")) return equals([](const Client& client) { return client.stream->peer().host; });
-  if (is("laddr")) return equals([&server](const Client&) { return env::to_string(server.config.listen); });
+  if (is("laddr")) return equals([&clients](const Client&) { return env::to_string(clients.local.config.listen); });
   if (is("user")) {
-    if (!server.access.users.find(value)) return kv::rejected("ERR No such user " + kv::quoted_word(value));
+    if (!clients.access.users.find(value)) return kv::rejected("ERR No such user " + kv::quoted_word(value));
     return equals([](const Client& client) { return client.login.user->name; });
   }
   if (is("flags")) {
@@ -72,29 +74,20 @@ Result<bool> parse_either(std::string_view word, std::string_view if_true, std::
 
 }  // namespace
 
-std::string flags_of_client(const Client& client) {
-  const Tracking* tracking = client.tracking;
-  const std::string flags =
-      fmt::format("{}{}{}{}{}{}{}{}", client.is_monitor ? "O" : "", client.is_subscribed() ? "P" : "",
-                  client.queued >= 0 ? "x" : "", client.waiter ? "b" : "", tracking ? "t" : "",
-                  tracking && tracking->has_lost_target ? "R" : "", tracking && tracking->mode.broadcasts ? "B" : "",
-                  client.readonly ? "r" : "");
-  return flags.empty() ? "N" : flags;
-}
-
-Result<void> ClientFilter::parse_ids(const Server& server, kv::Args& words, bool is_negated) {
+Result<void> ClientFilter::parse_ids(const Clients& clients, kv::Args& words, bool is_negated) {
   if (!kv::parse_integer(words[0])) return kv::rejected(kv::kSyntaxError);
   for (; !words.empty() && kv::parse_integer(words[0]); words = words.subspan(1)) {
     const int64_t id = kv::parse_integer(words[0]).value_or(0);
     if (id <= 0) return kv::rejected("ERR client-id should be greater than 0");
     (is_negated ? other_ids_ : ids_).insert(static_cast<uint64_t>(id));
-    if (!is_negated && !covers_all_nodes && ClientTable::node_of(static_cast<uint64_t>(id)) != server.identity.node)
+    if (!is_negated && !covers_all_nodes &&
+        ClientTable::node_of(static_cast<uint64_t>(id)) != clients.local.identity.node)
       covers_all_nodes = true;
   }
   return {};
 }
 
-Result<ClientFilter> ClientFilter::parse(const Server& server, kv::Args words) {
+Result<ClientFilter> ClientFilter::parse(const Clients& clients, kv::Args words) {
   constexpr std::string_view kNot = "not-";
   ClientFilter filter;
   while (!words.empty()) {
@@ -111,13 +104,13 @@ Result<ClientFilter> ClientFilter::parse(const Server& server, kv::Args words) {
     } else if (equals_ignoring_case(word, "nodes")) {
       filter.covers_all_nodes = TRY(parse_either(value, "all", "this"));
     } else if (equals_ignoring_case(word, "maxage")) {
-      filter.tests_[word] = TRY(parse_age_test(server, "maxage", value, &Client::since));
+      filter.tests_[word] = TRY(parse_age_test(clients, "maxage", value, &Client::since));
     } else if (equals_ignoring_case(word, "idle")) {
-      filter.tests_[word] = TRY(parse_age_test(server, "idle", value, &Client::last_active));
+      filter.tests_[word] = TRY(parse_age_test(clients, "idle", value, &Client::last_active));
     } else if (has_ids) {
-      TRY(filter.parse_ids(server, words, is_negated));
+      TRY(filter.parse_ids(clients, words, is_negated));
     } else {
-      Test test = TRY(parse_client_test(server, name, value));
+      Test test = TRY(parse_client_test(clients, name, value));
       filter.tests_[word] = is_negated ? Test(std::not_fn(std::move(test))) : std::move(test);
     }
   }

@@ -9,17 +9,14 @@
 #include <string>
 #include <vector>
 
-#include "core/service/admin/server.h"
+#include "core/service/clients/clients.h"
 
 namespace mneme::node {
 
-// The letters of the field `flags` in CLIENT LIST.
-[[nodiscard]] std::string flags_of_client(const Client& client);
-
 class ClientFilter {
  public:
-  // An error's message is a reply. `server` and the bytes of `words` must outlive the filter.
-  static Result<ClientFilter> parse(const Server& server, kv::Args words);
+  // An error's message is a reply. `clients` and the bytes of `words` must outlive the filter.
+  static Result<ClientFilter> parse(const Clients& clients, kv::Args words);
 
   bool accepts(const Client& client) const;
 
@@ -29,7 +26,7 @@ class ClientFilter {
  private:
   using Test = std::function<bool(const Client&)>;
 
-  Result<void> parse_ids(const Server& server, kv::Args& words, bool is_negated);
+  Result<void> parse_ids(const Clients& clients, kv::Args& words, bool is_negated);
 
   std::map<std::string, Test> tests_;  // by name, in lower case
   std::set<uint64_t> ids_;

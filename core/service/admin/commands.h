@@ -12,23 +12,21 @@ namespace mneme::node {
 [[nodiscard]] const kv::CommandTable& commands();
 
 // The rows that this table adds to those of the store, by file.
-[[nodiscard]] std::span<const kv::CommandSpec> connection_commands();  // local_commands.cc
-[[nodiscard]] std::span<const kv::CommandSpec> command_commands();     // command_docs.cc: COMMAND
+[[nodiscard]] std::span<const kv::CommandSpec> connection_commands();  // frontend/commands/local_commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> command_commands();     // frontend/commands/command_docs.cc
 [[nodiscard]] std::span<const kv::CommandSpec> operator_commands();    // operator.cc
-[[nodiscard]] std::span<const kv::CommandSpec> client_commands();    // session/client_commands.cc: about other clients
-[[nodiscard]] std::span<const kv::CommandSpec> pubsub_commands();    // pubsub/commands.cc
-[[nodiscard]] std::span<const kv::CommandSpec> latency_commands();   // observe/commands.cc
-[[nodiscard]] std::span<const kv::CommandSpec> backup_commands();    // backup/commands.cc
-[[nodiscard]] std::span<const kv::CommandSpec> acl_commands();       // access/commands.cc
-[[nodiscard]] std::span<const kv::CommandSpec> sentinel_commands();  // sentinel/sentinel.cc
-[[nodiscard]] std::span<const kv::CommandSpec> tracking_commands();  // tracking/commands.cc
-[[nodiscard]] std::span<const kv::CommandSpec> waiting_commands();   // session/replica_count.cc
-[[nodiscard]] std::span<const kv::CommandSpec> saving_commands();    // observe/saves.cc
+[[nodiscard]] std::span<const kv::CommandSpec> client_commands();      // client_commands.cc: about other clients
+[[nodiscard]] std::span<const kv::CommandSpec> pubsub_commands();      // frontend/commands/pubsub_commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> latency_commands();     // observe/commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> backup_commands();      // backup_commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> acl_commands();         // access/commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> sentinel_commands();    // sentinel/sentinel.cc
+[[nodiscard]] std::span<const kv::CommandSpec> tracking_commands();    // frontend/commands/tracking_commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> waiting_commands();     // frontend/commands/replica_count.cc
+[[nodiscard]] std::span<const kv::CommandSpec> saving_commands();      // observe/saves.cc
 // Takes the place of a row with kv::kNoOpBeforeVersion4.
 [[nodiscard]] const kv::CommandSpec& no_op_for(const kv::CommandSpec& spec);
 
-// The client's line in CLIENT LIST.
-[[nodiscard]] std::string describe_client(const Server& server, const Client& client);
 // Appends the reply for a change of the cluster that has failed. operator.cc explains the prefixes.
 void put_operator_error(std::string& out, const Error& error);
 

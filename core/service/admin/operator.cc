@@ -68,7 +68,7 @@ namespace {
 class Operator {
  public:
   Operator(Server& server, std::string& out)
-      : server_(server), deadline_(server.env.clock.now() + server.config.request_timeout), out_(out) {}
+      : server_(server), deadline_(server.local.env.clock.now() + server.local.config.request_timeout), out_(out) {}
 
   // Executes a command with the method `function`. `changes`: DRYRUN may be its last word.
   Result<void> execute(Result<void> (Operator::*function)(Args), bool changes, Args args) {
@@ -90,7 +90,8 @@ class Operator {
     const NodeId id = TRY(known_node(args[1]))->id;
     // A removed node may get no further map.
     return tell_and_confirm(shard::RemoveNode{id}, [&] {
-      return id == server_.identity.node || !map().node(id) || map().node(id)->state == shard::NodeState::kRemoved;
+      return id == server_.local.identity.node || !map().node(id) ||
+             map().node(id)->state == shard::NodeState::kRemoved;
     });
   }
   Result<void> describe_map(Args /*args*/) {
@@ -222,7 +223,7 @@ class Operator {
     return fail(ErrorCode::kInvalid, fmt::format("syntax error; write {}", form));
   }
 
-  const shard::Map& map() const { return server_.map.map(); }
+  const shard::Map& map() const { return server_.local.map.map(); }
 
   static Result<uint64_t> number(std::string_view text, std::string_view what) {
     const auto parsed = protocol::parse_integer(text);
@@ -247,16 +248,17 @@ class Operator {
   // Suspends until this node's map has the change, so that the next command to this node sees it.
   template <class Condition>
   void wait_for_map(Condition condition) {
-    (void)fiber::with_deadline(server_.env.scheduler, server_.env.clock.timers(), deadline_, [&]() -> Result<void> {
-      while (!condition()) server_.map.wait_for_change(map().version());
-      return {};
-    });
+    (void)fiber::with_deadline(server_.local.env.scheduler, server_.local.env.clock.timers(), deadline_,
+                               [&]() -> Result<void> {
+                                 while (!condition()) server_.local.map.wait_for_change(map().version());
+                                 return {};
+                               });
   }
 
   // Sends the command to the meta group. With DRYRUN it only checks the command and returns nothing.
   Result<std::optional<shard::Answer>> tell(shard::Command command) {
     if (dry_) {
-      TRY(server_.peers.liveness.check(command, map()));
+      TRY(server_.local.peers.liveness.check(command, map()));
       TRY(shard::Map(map()).apply(command));
       return std::nullopt;
     }
@@ -296,7 +298,7 @@ class Operator {
 
   // 0 if the shard cannot be split; the meta group refuses it with the reason.
   uint16_t middle_of(const shard::Shard& shard) const {
-    if (const replica::Replica* here = server_.replicas.find(shard.group())) {
+    if (const replica::Replica* here = server_.local.replicas.find(shard.group())) {
       const auto middle = kv::middle_slot(here->machine().table().contents.keys, here->machine().shard().slots);
       if (middle && shard.slots.contains(*middle)) return *middle;
     }
@@ -327,7 +329,7 @@ std::string_view prefix_of(ErrorCode code) {
 
 template <auto function, bool changes = true>
 void execute(Server& server, Client& /*client*/, Args args, std::string& out) {
-  if (!server.ready) return protocol::put_error(out, "LOADING this node is not ready yet; try again in a moment");
+  if (!server.local.ready) return protocol::put_error(out, "LOADING this node is not ready yet; try again in a moment");
   if (auto done = Operator(server, out).execute(function, changes, args); !done) put_operator_error(out, done.error());
 }
 

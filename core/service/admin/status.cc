@@ -60,8 +60,9 @@ std::string_view role_of(const raft::Configuration& configuration, ReplicaId id)
 
 Json founders(const Server& server) {
   Json list = Json::array();
-  for (const Member& member : server.config.cluster) {
-    const bool heard = member.id == server.identity.node || server.peers.connections.known_incarnation(member.id);
+  for (const Member& member : server.local.config.cluster) {
+    const bool heard =
+        member.id == server.local.identity.node || server.local.peers.connections.known_incarnation(member.id);
     list.push_back(json_object(
         {{"node", member.id.value}, {"address", json_bytes(env::to_string(member.address))}, {"heard", heard}}));
   }
@@ -114,14 +115,14 @@ Json node_list(const std::vector<NodeId>& nodes) {
 
 Json sick_list(const Server& server) {
   Json list = Json::array();
-  for (const auto& [state, holds] : sick_states(server))
+  for (const auto& [state, holds] : sick_states(server.clients))
     if (holds) list.push_back(state);
   return list;
 }
 
 Json digest_mismatches(const Server& server) {
   Json list = Json::array();
-  for (const auto& [group, mismatch] : server.digest_watch.mismatches())
+  for (const auto& [group, mismatch] : server.monitoring.digest_watch.mismatches())
     list.push_back(json_object({{"group", group.value},
                                 {"index", mismatch.index.value},
                                 {"odd", node_list(mismatch.odd)},
@@ -146,10 +147,10 @@ Json node_json(const Server& server, const shard::Node& node) {
                           {"state", shard::name_of(node.state)},
                           {"incarnation", json_hex(node.incarnation.value)}});
   if (node.state != shard::NodeState::kRemoved) {
-    const bool self = node.id == server.identity.node;
-    const Duration silence = self ? Duration(0) : server.peers.liveness.silent_for(node.id);
+    const bool self = node.id == server.local.identity.node;
+    const Duration silence = self ? Duration(0) : server.local.peers.liveness.silent_for(node.id);
     out["silent_ms"] = silence / 1ms;
-    out["alive"] = silence < server.config.election_timeout;
+    out["alive"] = silence < server.local.config.election_timeout;
   }
   return out;
 }
@@ -182,47 +183,48 @@ Json shard_json(const shard::Shard& shard) {
 }
 
 Json own_status(const Server& server) {
-  const Identity& identity = server.identity;
+  const Identity& identity = server.local.identity;
   Json out = json_object({{"node", identity.node.value},
-                          {"address", json_bytes(configured_address(server.config, identity.node))},
+                          {"address", json_bytes(configured_address(server.local.config, identity.node))},
                           {"cluster", json_hex(identity.cluster.value)},
                           {"incarnation", json_hex(identity.incarnation.value)},
-                          {"ready", server.ready},
-                          {"supported_version", server.config.cluster_version}});
-  if (!server.ready) {
+                          {"ready", server.local.ready},
+                          {"supported_version", server.local.config.cluster_version}});
+  if (!server.local.ready) {
     out["map_version"] = 0;
     out["founders"] = founders(server);
     return out;
   }
-  const DiskHealth disk = disk_health(server);
+  const DiskHealth disk = disk_health(server.clients);
   out["disk_full"] = disk.is_full;
   out["disk_slow"] = disk.slow_sync > 0s;
   out["slow_sync_ms"] = disk.slow_sync / 1ms;
   out["disk_free_bytes"] = disk.free_bytes ? Json(*disk.free_bytes) : Json();
   out["sick"] = sick_list(server);
-  out["cut_off"] = node_list(server.peers.sickness.cut_off());
+  out["cut_off"] = node_list(server.local.peers.sickness.cut_off());
   out["digest_mismatches"] = digest_mismatches(server);
-  out["map_version"] = server.map.version();
-  out["full"] = (memory_flags(server) & kMemoryFull) != 0;
-  out["older_copy"] = server.peers.rollback_watch.rolled_back();
+  out["map_version"] = server.local.map.version();
+  out["full"] = (memory_flags(server.clients) & kMemoryFull) != 0;
+  out["older_copy"] = server.local.peers.rollback_watch.rolled_back();
   out["loans"] = loans_json(server.router.coordinator().counts);
   Json& groups = out["groups"] = Json::array();
-  for (const auto& [group, replica] : server.replicas.all())
-    groups.push_back(group_json(*replica, server.env.clock.now()));
+  for (const auto& [group, replica] : server.local.replicas.all())
+    groups.push_back(group_json(*replica, server.local.env.clock.now()));
   return out;
 }
 
 Json own_vitals(const Server& server) {
-  const Instant now = server.env.clock.now();
-  const auto obstacle = server.health.obstacle();
-  return json_object({{"release", MNEME_VERSION},
-                      {"uptime_s", (now - server.started) / 1s},
-                      {"clients", server.clients.size()},
-                      {"commands_per_second", server.stats.command_rate.per_second(now)},
-                      {"memory_bytes", server.memory.bytes()},
-                      {"memory_limit_bytes", server.memory.limit()},
-                      {"disk_bytes", server.storage.activity.wal_bytes() + server.storage.files.counts().bytes},
-                      {"obstacle", obstacle ? json_bytes(*obstacle) : Json()}});
+  const Instant now = server.local.env.clock.now();
+  const auto obstacle = server.monitoring.health.obstacle();
+  return json_object(
+      {{"release", MNEME_VERSION},
+       {"uptime_s", (now - server.monitoring.started) / 1s},
+       {"clients", server.clients.table.size()},
+       {"commands_per_second", server.clients.stats.command_rate.per_second(now)},
+       {"memory_bytes", server.clients.memory.bytes()},
+       {"memory_limit_bytes", server.clients.memory.limit()},
+       {"disk_bytes", server.local.storage.activity.wal_bytes() + server.local.storage.files.counts().bytes},
+       {"obstacle", obstacle ? json_bytes(*obstacle) : Json()}});
 }
 
 }  // namespace
@@ -233,11 +235,11 @@ std::string report_json(const Server& server) {
   Json status = own_status(server);
   if (json_text(status).size() > Census::kMaxStatusBytes) status = nullptr;
   return json_text(json_object(
-      {{"node", server.identity.node.value}, {"status", std::move(status)}, {"vitals", own_vitals(server)}}));
+      {{"node", server.local.identity.node.value}, {"status", std::move(status)}, {"vitals", own_vitals(server)}}));
 }
 
 std::string map_json(const Server& server) {
-  const auto map = server.map.shared();
+  const auto map = server.local.map.shared();
   Json nodes = Json::array(), shards = Json::array();
   for (const auto& [id, node] : map->nodes()) nodes.push_back(node_json(server, node));
   for (const auto& [group, shard] : map->shards()) shards.push_back(shard_json(shard));
@@ -246,7 +248,7 @@ std::string map_json(const Server& server) {
                                 {"cluster_version", map->cluster_version()},
                                 {"copies", map->replication_factor()},
                                 {"wanted_copies", map->wanted_replicas()},
-                                {"balance", server.config.balance},
+                                {"balance", server.local.config.balance},
                                 {"last_backup_ms", map->last_backup_ms()},
                                 {"together", json_bytes(map->slot_rules().text())},
                                 {"nodes", std::move(nodes)},

@@ -1,4 +1,4 @@
-// What a node and each of its connections keep about users. logins.h and replication.h have the functions.
+// What a node and each of its connections keep about users. core/service/admin/access has the functions.
 #pragma once
 
 #include "core/base/alarm.h"
@@ -8,8 +8,12 @@
 
 namespace mneme::node {
 
+inline constexpr size_t kMaxPasswordBytes = limits::kMaxUnauthenticatedBytes / 2;  // so that AUTH fits a frame
+inline constexpr std::string_view kNotAuthenticated = "NOAUTH Authentication required.";
+inline constexpr std::string_view kWrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
+
 struct Login {
-  SharedUser user;                 // set for every client in Server::clients
+  SharedUser user;                 // set for every client in the ClientTable
   bool is_accepted = false;        // has given a password, or connected while none was needed
   std::string password_hash;       // empty: has given none
   bool is_changing_users = false;  // in ACL SETUSER or DELUSER, whose reply must still be sent

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/base/tuning.h"
-#include "core/service/admin/server.h"
+#include "core/service/clients/client.h"
 
 namespace mneme::node {
 

@@ -1,6 +1,6 @@
 #include "core/service/clients/idle_clients.h"
 
-#include "core/service/admin/server.h"
+#include "core/service/clients/client.h"
 
 namespace mneme::node {
 

@@ -9,7 +9,7 @@
 #include "core/kv/errors.h"
 #include "core/kv/table/table.h"
 #include "core/replica/unit_budget.h"
-#include "core/service/admin/server.h"
+#include "core/service/clients/clients.h"
 
 namespace mneme::node {
 
@@ -42,18 +42,19 @@ bool is_majority(const shard::Shard& shard, const auto& counts) {
 
 // kMemoryFull if a voter of the shard has that flag. kDiskFull if one has that, and the voters that are alive and have
 // room are no majority. The same holds for kReserveLow.
-uint8_t flags_of_voters(const Server& server, const shard::Shard& shard) {
+uint8_t flags_of_voters(const Clients& clients, const shard::Shard& shard) {
   const auto flags_of = [&](NodeId node) {
-    return node == server.identity.node ? server.memory.own_flags() : server.peers.map_gossip.memory_flags_of(node);
+    return node == clients.local.identity.node ? clients.memory.own_flags()
+                                               : clients.local.peers.map_gossip.memory_flags_of(node);
   };
   const auto has_room = [&](NodeId node) {
-    return (flags_of(node) & kDiskFull) == 0 && server.peers.liveness.seems_alive(node);
+    return (flags_of(node) & kDiskFull) == 0 && clients.local.peers.liveness.seems_alive(node);
   };
   uint8_t flags = 0;
   for (const shard::Member& member : shard.configuration())
     if (member.role != shard::Role::kLearner) flags |= flags_of(member.replica.node);
   const auto has_reserve = [&](NodeId node) {
-    return (flags_of(node) & kReserveLow) == 0 && server.peers.liveness.seems_alive(node);
+    return (flags_of(node) & kReserveLow) == 0 && clients.local.peers.liveness.seems_alive(node);
   };
   if (!is_majority(shard, has_reserve)) return flags & (kMemoryFull | kDiskFull | kReserveLow);
   return flags & (is_majority(shard, has_room) ? kMemoryFull : kMemoryFull | kDiskFull);
@@ -61,11 +62,12 @@ uint8_t flags_of_voters(const Server& server, const shard::Shard& shard) {
 
 // The same by the pings of the shard's leader, which speak of all shards that it leads. So its kVoterDiskFull counts
 // only if this node gets no pings from some member.
-uint8_t flags_by_leader(const Server& server, const shard::Shard& shard) {
+uint8_t flags_by_leader(const Clients& clients, const shard::Shard& shard) {
   const bool hears_all = std::ranges::all_of(shard.configuration(), [&](const shard::Member& member) {
-    return member.replica.node == server.identity.node || server.peers.liveness.is_neighbour(member.replica.node);
+    return member.replica.node == clients.local.identity.node ||
+           clients.local.peers.liveness.is_neighbour(member.replica.node);
   });
-  const uint8_t flags = server.peers.map_gossip.memory_flags_of(shard.last_report.leader);
+  const uint8_t flags = clients.local.peers.map_gossip.memory_flags_of(shard.last_report.leader);
   return (flags & (hears_all ? kVoterFull : kVoterFull | kVoterDiskFull | kVoterReserveLow)) >> 1;
 }
 static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1 &&
@@ -266,40 +268,40 @@ Result<void> MemoryBudget::run() {
   }
 }
 
-uint8_t memory_flags(const Server& server) {
-  if (!server.ready) return 0;
-  uint8_t flags = server.memory.own_flags();
-  if (!server.peers.map_gossip.hears_of_full_node()) return flags;
-  for (const auto& [group, replica] : server.replicas.all()) {
-    const shard::Shard* shard = server.map.map().shard(group);
-    if (replica->raft().status().role == raft::Role::kLeader && shard) flags |= flags_of_voters(server, *shard) << 1;
+uint8_t memory_flags(const Clients& clients) {
+  if (!clients.local.ready) return 0;
+  uint8_t flags = clients.memory.own_flags();
+  if (!clients.local.peers.map_gossip.hears_of_full_node()) return flags;
+  for (const auto& [group, replica] : clients.local.replicas.all()) {
+    const shard::Shard* shard = clients.local.map.map().shard(group);
+    if (replica->raft().status().role == raft::Role::kLeader && shard) flags |= flags_of_voters(clients, *shard) << 1;
   }
   return flags;
 }
 
-std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args,
+std::optional<std::string> refusal_for_room(const Clients& clients, const kv::CommandSpec& spec, kv::Args args,
                                             uint8_t* batch_flags) {
-  if (!spec.is(kv::kDenyOom) || !server.ready) return std::nullopt;
-  const uint8_t own = server.memory.own_flags();
+  if (!spec.is(kv::kDenyOom) || !clients.local.ready) return std::nullopt;
+  const uint8_t own = clients.memory.own_flags();
   // Without writes, the review that logs the full disk and makes room would come only seconds later.
-  if ((own & kDiskFull) != 0 && !server.storage.is_short_of_space) server.storage.ask_for_review();
-  if (own == 0 && !server.peers.map_gossip.hears_of_full_node()) return std::nullopt;
+  if ((own & kDiskFull) != 0 && !clients.local.storage.is_short_of_space) clients.local.storage.ask_for_review();
+  if (own == 0 && !clients.local.peers.map_gossip.hears_of_full_node()) return std::nullopt;
   uint8_t flags = 0;
   auto look_at = [&](GroupId group) {
-    if (server.replicas.find(group)) flags |= own & kMemoryFull;
-    if (const shard::Shard* shard = server.map.map().shard(group))
-      flags |= flags_of_voters(server, *shard) | flags_by_leader(server, *shard);
+    if (clients.local.replicas.find(group)) flags |= own & kMemoryFull;
+    if (const shard::Shard* shard = clients.local.map.map().shard(group))
+      flags |= flags_of_voters(clients, *shard) | flags_by_leader(clients, *shard);
   };
-  if (kv::slot_of_command(spec, args, server.map.map().slot_rules()) == kv::kNoSlot)
-    look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : server.map.map().owner_of(0));
-  kv::for_each_key(spec, args, [&](std::string_view key) { look_at(server.map.map().owner_of_key(key)); });
+  if (kv::slot_of_command(spec, args, clients.local.map.map().slot_rules()) == kv::kNoSlot)
+    look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : clients.local.map.map().owner_of(0));
+  kv::for_each_key(spec, args, [&](std::string_view key) { look_at(clients.local.map.map().owner_of_key(key)); });
   if (flags == 0 || (flags == kDiskFull && spec.is(kv::kDrains))) return std::nullopt;
   if (flags == kDiskFull && spec.is(kv::kScript) && batch_flags != nullptr &&
-      server.map.map().rules().scripts_on_full_disk) {
+      clients.local.map.map().rules().scripts_on_full_disk) {
     *batch_flags |= kv::kOnFullDisk;
     return std::nullopt;
   }
-  server.env.trace.reached((flags & kDiskFull) != 0 ? Probe::disk_full_refused : Probe::out_of_memory_refused);
+  clients.local.env.trace.reached((flags & kDiskFull) != 0 ? Probe::disk_full_refused : Probe::out_of_memory_refused);
   return std::string((flags & kDiskFull) != 0 ? kv::kDiskIsFull : kv::kOutOfMemory);
 }
 

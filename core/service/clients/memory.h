@@ -36,7 +36,7 @@
 
 namespace mneme::node {
 
-struct Server;
+struct Clients;
 
 // The flags in a ping.
 enum MemoryFlag : uint8_t {
@@ -108,11 +108,11 @@ class MemoryBudget {
 };
 
 // The MemoryFlags of this node, for its pings.
-uint8_t memory_flags(const Server& server);
+uint8_t memory_flags(const Clients& clients);
 
 // The text of an error reply, if the command must be refused. Only commands with the flag kDenyOom are.
 // `batch_flags`: if not null, gets kv::kOnFullDisk for a script that may run with that flag.
-std::optional<std::string> refusal_for_room(const Server& server, const kv::CommandSpec& spec, kv::Args args,
+std::optional<std::string> refusal_for_room(const Clients& clients, const kv::CommandSpec& spec, kv::Args args,
                                             uint8_t* batch_flags = nullptr);
 
 }  // namespace mneme::node

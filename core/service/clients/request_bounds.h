@@ -5,7 +5,7 @@
 #pragma once
 
 #include "core/protocol/size_errors.h"
-#include "core/service/admin/server.h"
+#include "core/service/local_node.h"
 
 namespace mneme::node {
 
@@ -15,12 +15,12 @@ struct RequestBounds {
   size_t transaction_bytes;  // encoded
 };
 
-inline RequestBounds request_bounds(const Server& server) {
+inline RequestBounds request_bounds(const LocalNode& local) {
   constexpr size_t kAmpleBudget = 1024 * limits::kMiB;
   constexpr size_t kSmallBudget = 128 * limits::kMiB;
-  const Tuning& tuning = server.env.tuning;
-  const size_t budget = std::clamp(server.storage.budgets.smallest(), kSmallBudget, kAmpleBudget);
-  const size_t spare = server.map.map().rules().long_values ? budget - kSmallBudget : 0;
+  const Tuning& tuning = local.env.tuning;
+  const size_t budget = std::clamp(local.storage.budgets.smallest(), kSmallBudget, kAmpleBudget);
+  const size_t spare = local.map.map().rules().long_values ? budget - kSmallBudget : 0;
   const auto between = [spare](size_t least, size_t most) {
     return least + (most - least) * spare / (kAmpleBudget - kSmallBudget);
   };

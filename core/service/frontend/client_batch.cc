@@ -101,7 +101,7 @@ void ClientBatch::answer_locally(const kv::CommandSpec& spec, Args args) {
 // A pipeline or transaction of thousands of commands such as INFO would otherwise delay heartbeats.
 void ClientBatch::let_others_run(const kv::CommandSpec& spec) {
   constexpr size_t kSlowCommandsAtOnce = 4;
-  if (!spec.is(kv::kFast) && ++slow_commands_ > kSlowCommandsAtOnce) server_.env.scheduler.yield();
+  if (!spec.is(kv::kFast) && ++slow_commands_ > kSlowCommandsAtOnce) server_.local.env.scheduler.yield();
 }
 
 ClientRequest& ClientBatch::add(ClientRequest&& request) {
@@ -124,7 +124,7 @@ ClientRequest& ClientBatch::add_command(const kv::CommandSpec& spec, Args args, 
 
 void ClientBatch::add_for_shard(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {
   const bool is_alone = bytes_ == 0 && input_.is_all_parsed();  // as in most batches
-  if (!is_alone) reply_bytes_ += expected_reply_bytes(server_, spec, args, client_.database);
+  if (!is_alone) reply_bytes_ += expected_reply_bytes(server_.local, spec, args, client_.database);
   ClientRequest& request = add_command(spec, args, meta);
   bytes_ += request.restrict_to(client_.login.user);
   if (client_.tracking != nullptr) track(request);
@@ -132,7 +132,7 @@ void ClientBatch::add_for_shard(const kv::CommandSpec& spec, Args args, const kv
 
 void ClientBatch::track(ClientRequest& request) {
   if (!request.meta.session) request.meta.sequence = client_.tracking->writer;
-  server_.tracker.before_request(client_, request);
+  server_.notify.tracker.before_request(client_, request);
 }
 
 void ClientBatch::add_message(const kv::CommandSpec& spec, Args args) {
@@ -173,24 +173,24 @@ void ClientBatch::add_last(ClientRequest&& request, std::function<void(ClientReq
 
 void ClientBatch::execute() {
   if (requests_.empty()) return output_.end_replies();
-  if (requests_.size() > limits::kMaxCommandArgs) server_.env.scheduler.yield();  // EXEC has taken long
+  if (requests_.size() > limits::kMaxCommandArgs) server_.local.env.scheduler.yield();  // EXEC has taken long
   std::vector<replica::Request*> pending;
   for (ClientRequest& request : requests_)
     if (request.outcome == Outcome::kPending) pending.push_back(&request);
-  const std::string audience = server_.channels.survey.before(pending);
+  const std::string audience = server_.notify.channels.survey.before(pending);
   for (replica::Request* request : pending)
     if (request->spec->is(kv::kScript)) request->audience = audience;
-  server_.waiters.let_turns_finish(pending);
+  server_.notify.waiters.let_turns_finish(pending);
   if (!pending.empty())
     server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kJoined);
   if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());
   for (const replica::Request* request : pending) {
-    if (!request->meta.permissions.empty()) note_script_reply(server_, client_, *request);
+    if (!request->meta.permissions.empty()) note_script_reply(server_.clients, client_, *request);
     client_.written_slots |= written_slots_of(*request);
   }
-  if (client_.tracking != nullptr) server_.tracker.after_requests(client_, pending);
-  server_.channels.survey.after(pending);
-  publish_batch(requests_, server_.channels.pubsub);
+  if (client_.tracking != nullptr) server_.notify.tracker.after_requests(client_, pending);
+  server_.notify.channels.survey.after(pending);
+  publish_batch(requests_, server_.notify.channels.pubsub);
   complete_replies();
   measure();
   append_replies(requests_, output_);
@@ -204,7 +204,7 @@ void ClientBatch::complete_replies() {
   for (size_t i = 0; i < requests_.size(); ++i) {
     ClientRequest& request = requests_[i];
     if (request.spec) {
-      if (std::string_view reply = reply_to(request, server_.stats); reply[0] == '-') count_error(reply);
+      if (std::string_view reply = reply_to(request, server_.clients.stats); reply[0] == '-') count_error(reply);
     } else if (request.transaction) {
       request.text = finish_transaction(std::span(requests_).subspan(i + 1, *request.transaction));
       if (request.text[0] == '-') count_error(request.text);
@@ -218,7 +218,7 @@ void ClientBatch::complete_replies() {
 // shard has executed the others.
 std::string ClientBatch::finish_transaction(std::span<ClientRequest> requests) {
   if (const auto first = std::ranges::find_if(requests, is_for_shard); first != requests.end()) {
-    if (first->outcome != Outcome::kDone) return std::string(reply_to(*first, server_.stats));
+    if (first->outcome != Outcome::kDone) return std::string(reply_to(*first, server_.clients.stats));
     const bool refused =
         std::ranges::all_of(requests, [](const ClientRequest& r) { return !is_for_shard(r) || r.refusal; });
     if (refused || (is_guard(*first) && is_null_reply(first->text))) return first->text;
@@ -247,16 +247,16 @@ void ClientBatch::execute_queued_here(std::span<ClientRequest> commands) {
       execute_local(server_, client_, spec, request.args(), request.text);
       if (!bound_local_reply(server_, spec, bytes, request.text)) errors[spec.name] = request.text;
       bytes += request.text.size();
-      request.held = server_.memory.replies.hold(request.text.size());
+      request.held = server_.clients.memory.replies.hold(request.text.size());
     }
   }
 }
 
 void ClientBatch::count_error(std::string_view reply) {
   std::string_view prefix = reply.substr(1, reply.find_first_of(" \r") - 1);
-  if (prefix == "CROSSSLOT") explain_cross_slot(server_, client_);
-  ++server_.stats.error_replies;
-  auto& errors = server_.stats.errors;
+  if (prefix == "CROSSSLOT") explain_cross_slot(server_.clients, client_);
+  ++server_.clients.stats.error_replies;
+  auto& errors = server_.clients.stats.errors;
   if (auto known = errors.find(prefix); known != errors.end())
     ++known->second;
   else if (errors.size() < Stats::kMaxErrorPrefixes)
@@ -264,8 +264,9 @@ void ClientBatch::count_error(std::string_view reply) {
 }
 
 void ClientBatch::measure() {
-  const Instant now = server_.env.clock.now();
-  BatchMeter meter(server_, client_, now - std::exchange(begun_, now), bytes_);
+  const Instant now = server_.local.env.clock.now();
+  BatchMeter meter(server_.monitoring.latency, server_.clients.stats.by_command, client_,
+                   now - std::exchange(begun_, now), bytes_);
   for (const ClientRequest& request : requests_) {
     if (is_executed_transaction(request))
       for (const ClientRequest& queued : std::span(&request + 1, *request.transaction))
@@ -275,12 +276,12 @@ void ClientBatch::measure() {
   meter.finish();
 }
 
-void explain_cross_slot(Server& server, const Client& client) {
+void explain_cross_slot(Clients& clients, const Client& client) {
   constexpr Duration kInterval = 1min;
-  const Instant now = server.env.clock.now();
-  if (server.cross_slot_logged_at && now < *server.cross_slot_logged_at + kInterval) return;
-  server.cross_slot_logged_at = now;
-  env::log(server.env.trace, env::Level::kWarn, "client",
+  const Instant now = clients.local.env.clock.now();
+  if (clients.cross_slot_logged_at && now < *clients.cross_slot_logged_at + kInterval) return;
+  clients.cross_slot_logged_at = now;
+  env::log(clients.local.env.trace, env::Level::kWarn, "client",
            "answered CROSSSLOT to {}: keys of several slots can be used together only when all nodes are upgraded, and "
            "never beside a command about a whole slot; until then give them one hash tag, as in {{jobs}}:waiting and "
            "{{jobs}}:active",

@@ -33,7 +33,7 @@ class ClientBatch {
   // The connection is read, so other fibers get a turn without the help of slow local commands.
   void note_read() { slow_commands_ = 0; }
   bool is_full() const {
-    const Tuning& tuning = server_.env.tuning;
+    const Tuning& tuning = server_.local.env.tuning;
     return requests_.size() >= tuning.batch_commands || bytes_ >= tuning.batch_bytes ||
            reply_bytes_ >= tuning.batch_reply_bytes || take_last_ != nullptr;
   }
@@ -93,7 +93,7 @@ class ClientBatch {
 
 // Logs how to avoid CROSSSLOT, at most once a minute. Libraries often hide this error, and its text, which is Redis's,
 // names no remedy.
-void explain_cross_slot(Server& server, const Client& client);
+void explain_cross_slot(Clients& clients, const Client& client);
 
 template <class F>
 void ClientBatch::answer(F&& fn) {
@@ -102,7 +102,7 @@ void ClientBatch::answer(F&& fn) {
   fn(request.text);
   if (request.text[0] == '-') count_error(request.text);
   reply_bytes_ += request.text.size();
-  request.held = server_.memory.replies.hold(request.text.size());
+  request.held = server_.clients.memory.replies.hold(request.text.size());
   add(std::move(request));  // after fn(): the reply to HELLO has the version that HELLO selects
 }
 

@@ -11,14 +11,14 @@ bool ClientInput::read(size_t queued_bytes) {
   memory_share_.hold(held);
   ticket_.wait_for_room(held + need_);
   report_memory(queued_bytes);
-  const size_t wanted = server_.env.random.rarely(Site::kTinyRead, client_.commands) ? 1 : 16 * limits::kKiB;
-  client_.idle_since = server_.idle_clients.timeout_s() != 0 ? server_.env.clock.now() : client_.last_active;
+  const size_t wanted = clients_.local.env.random.rarely(Site::kTinyRead, client_.commands) ? 1 : 16 * limits::kKiB;
+  client_.idle_since = clients_.idle.timeout_s() != 0 ? clients_.local.env.clock.now() : client_.last_active;
   const auto got = env::read_more(stream_, buffer_, std::max(need_, wanted));
   client_.idle_since = kNever;
   if (!got || *got == 0) return false;
-  server_.stats.received.add(*got);
+  clients_.stats.received.add(*got);
   client_.received_bytes += *got;
-  parser_.bounds = request_bounds(server_).command;
+  parser_.bounds = request_bounds(clients_.local).command;
   return true;
 }
 
@@ -27,7 +27,7 @@ void ClientInput::read_until_closed(size_t queued_bytes) {
   for (std::string bytes;; bytes.clear()) {
     report_memory(queued_bytes);
     if (env::read_more(stream_, bytes).value_or(0) == 0) return;
-    server_.stats.received.add(bytes.size());
+    clients_.stats.received.add(bytes.size());
     client_.received_bytes += bytes.size();
     buffer_ += bytes;
   }
@@ -36,7 +36,7 @@ void ClientInput::read_until_closed(size_t queued_bytes) {
 void ClientInput::discard_rest() {
   reuse(buffer_, 0);
   report_memory(0);
-  linger(server_.env, stream_);
+  linger(clients_.local.env, stream_);
 }
 
 // Tells MemoryBudget::buffers how much memory this connection uses for incomplete and queued commands. To be called

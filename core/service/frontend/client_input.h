@@ -11,7 +11,7 @@
 #include <string>
 
 #include "core/protocol/request.h"
-#include "core/service/admin/server.h"
+#include "core/service/clients/clients.h"
 #include "core/service/clients/request_bounds.h"
 
 namespace mneme::node {
@@ -19,13 +19,13 @@ namespace mneme::node {
 class ClientInput {
  public:
   // `first`: the bytes already read from the stream.
-  ClientInput(Server& server, Client& client, env::Stream& stream, std::string first)
-      : server_(server), client_(client), stream_(stream), buffer_(std::move(first)) {
-    parser_.bounds = request_bounds(server).command;
+  ClientInput(Clients& clients, Client& client, env::Stream& stream, std::string first)
+      : clients_(clients), client_(client), stream_(stream), buffer_(std::move(first)) {
+    parser_.bounds = request_bounds(clients.local).command;
   }
 
   protocol::RequestParser::Step next() {
-    parser_.restrict(server_.must_authenticate(client_));
+    parser_.restrict(clients_.must_authenticate(client_));
     const auto step = parser_.next(std::string_view(buffer_).substr(consumed_));
     consumed_ += step.consumed;
     need_ = step.progress == protocol::Progress::kMore ? std::max<size_t>(step.need, 1) : 0;
@@ -51,15 +51,15 @@ class ClientInput {
  private:
   void report_memory(size_t queued_bytes);
 
-  Server& server_;
+  Clients& clients_;
   Client& client_;
   env::Stream& stream_;
   protocol::RequestParser parser_;
   std::string buffer_;
   size_t consumed_ = 0;  // bytes at the beginning of `buffer_` that are parsed
   size_t need_ = 0;      // minimum number of bytes missing for the next command; 0: `buffer_` may have more commands
-  Buffers::Share memory_share_{server_.memory.buffers, stream_};
-  Intake::Ticket ticket_{server_.memory.intake};
+  Buffers::Share memory_share_{clients_.memory.buffers, stream_};
+  Intake::Ticket ticket_{clients_.memory.intake};
 };
 
 }  // namespace mneme::node

@@ -4,11 +4,11 @@
 
 namespace mneme::node {
 
-ClientOutput::ClientOutput(Server& server, Client& client, env::Stream& stream)
-    : tuning_(server.env.tuning),
+ClientOutput::ClientOutput(Clients& clients, Subscriptions& subscriptions, Client& client, env::Stream& stream)
+    : tuning_(clients.local.env.tuning),
       client_(client),
-      sender_(server, client, stream),
-      subscriber_(server.channels.subscriptions, client.id, stream, sender_.unsent_bytes()) {
+      sender_(clients, client, stream),
+      subscriber_(subscriptions, client.id, stream, sender_.unsent_bytes()) {
   client_.subscriber = &subscriber_;
 }
 

@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-#include "core/service/admin/server.h"
+#include "core/service/clients/clients.h"
 #include "core/service/frontend/reply_sender.h"
 
 namespace mneme::node {
@@ -18,7 +18,7 @@ namespace mneme::node {
 class ClientOutput {
  public:
   // Sets Client::subscriber for its own lifetime.
-  ClientOutput(Server& server, Client& client, env::Stream& stream);
+  ClientOutput(Clients& clients, Subscriptions& subscriptions, Client& client, env::Stream& stream);
   ~ClientOutput() { client_.subscriber = nullptr; }
   ClientOutput(const ClientOutput&) = delete;
   ClientOutput& operator=(const ClientOutput&) = delete;

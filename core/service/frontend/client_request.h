@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "core/replica/request.h"
-#include "core/service/admin/server.h"
+#include "core/service/clients/client.h"
 #include "core/service/clients/user_table.h"
 
 namespace mneme::node {

@@ -5,24 +5,24 @@
 // send its first bytes, because it may be another node's. At most limits::kMaxUnplacedConnections connections wait like
 // this, for a second each; one more closes the oldest. Clients without a place get an error.
 //
-//   auto connection = Connection::accept(server, std::move(stream));
+//   auto connection = Connection::accept(clients, std::move(stream));
 //   if (!connection->read_first(first)) return;     // the first byte tells the protocol
 //   ... another node's: is_peer() once it has proven the cluster secret
-//   ... a client's: if (!connection->take_place()) return;   // client() is in Server::clients from now on
+//   ... a client's: if (!connection->take_place()) return;   // client() is in the ClientTable from now on
 #pragma once
 
 #include <memory>
 #include <string>
 
-#include "core/service/admin/server.h"
+#include "core/service/clients/clients.h"
 
 namespace mneme::node {
 
 class Connection {
  public:
   // Suspends only if an older connection without a place must be closed.
-  static std::shared_ptr<Connection> accept(Server& server, std::unique_ptr<env::Stream> stream);
-  Connection(Server& server, std::unique_ptr<env::Stream> stream);
+  static std::shared_ptr<Connection> accept(Clients& clients, std::unique_ptr<env::Stream> stream);
+  Connection(Clients& clients, std::unique_ptr<env::Stream> stream);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -41,9 +41,9 @@ class Connection {
   bool has_place() const { return client_.id != 0; }
   bool find_place();
   void leave_place();
-  static void refuse(Server& server, env::Stream& stream);
+  static void refuse(Clients& clients, env::Stream& stream);
 
-  Server& server_;
+  Clients& clients_;
   std::shared_ptr<env::Stream> stream_;
   Client client_;
 };

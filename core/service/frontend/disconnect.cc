@@ -4,10 +4,10 @@
 
 namespace mneme::node {
 
-void disconnect_clients(Server& server, Instant deadline) {
+void disconnect_clients(Clients& clients, Instant deadline) {
   constexpr Duration kPollInterval = 10ms;
-  while (server.clients.size() > 0 && server.env.clock.now() < deadline) {
-    for (const auto& [id, client] : server.clients) {
+  while (clients.table.size() > 0 && clients.local.env.clock.now() < deadline) {
+    for (const auto& [id, client] : clients.table) {
       client->killed = true;
       // A blocked client may have popped an element already, so its connection stays open for the reply.
       if (client->waiter != nullptr)
@@ -15,7 +15,7 @@ void disconnect_clients(Server& server, Instant deadline) {
       else if (client->idle_since != kNever || client->commands == 0)
         client->stream->close();
     }
-    server.env.clock.sleep_for(server.env.scheduler, kPollInterval);
+    clients.local.env.clock.sleep_for(clients.local.env.scheduler, kPollInterval);
   }
 }
 

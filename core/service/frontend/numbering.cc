@@ -45,7 +45,7 @@ void SessionNumbering::set_next(Args args) {
   sequence_ = static_cast<uint64_t>(*number);
   ack_ = ack;
   if (!may_use_session(client_, session_)) failure_ = kForeignSession;  // the user may have changed
-  if (failure_.empty() && server_.env.clock.now() < checked_at_ + server_.env.tuning.session_check)
+  if (failure_.empty() && clients_.local.env.clock.now() < checked_at_ + clients_.local.env.tuning.session_check)
     return batch_.answer(put_ok);
   if (is_expired_ && failure_ != kForeignSession) return batch_.answer_error(failure_);
   check_session();  // again: the meta group did not answer, or must hear that the session is in use
@@ -70,12 +70,12 @@ void SessionNumbering::unbind() {
 // Adds a command to the batch that asks the meta group whether it knows the session, and tells it that the session is
 // in use. No later command is parsed before the batch has the answer.
 void SessionNumbering::check_session() {
-  checked_at_ = server_.env.clock.now();
+  checked_at_ = clients_.local.env.clock.now();
   is_expired_ = false;
   failure_ = kForeignSession;
   if (!may_use_session(client_, session_)) return batch_.answer_error(kForeignSession);
   failure_ = kStarting;
-  if (!server_.ready) return batch_.answer_error(kStarting);
+  if (!clients_.local.ready) return batch_.answer_error(kStarting);
   batch_.add_last(ClientRequest(kv::touch_command(session_)),
                   [this](ClientRequest& check) { take_session_check(check); });
 }
@@ -83,7 +83,7 @@ void SessionNumbering::check_session() {
 // If the meta group's answer is an error, later commands with a sequence number get the same error.
 void SessionNumbering::take_session_check(ClientRequest& check) {
   is_expired_ = check.refusal.is(kv::Refusal::kUnknownSession);
-  if (check.outcome == Outcome::kUnknown) ++server_.stats.unknown_outcomes;
+  if (check.outcome == Outcome::kUnknown) ++clients_.stats.unknown_outcomes;
   if (check.outcome != Outcome::kDone)
     failure_ = "CLUSTERDOWN the node cannot find out whether the session is known";
   else

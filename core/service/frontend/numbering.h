@@ -21,8 +21,8 @@ inline constexpr std::string_view kForeignSession = "NOPERM the session belongs 
 
 class SessionNumbering {
  public:
-  SessionNumbering(Server& server, const Client& client, ClientBatch& batch)
-      : server_(server), client_(client), batch_(batch) {}
+  SessionNumbering(Clients& clients, const Client& client, ClientBatch& batch)
+      : clients_(clients), client_(client), batch_(batch) {}
 
   // The commands. They answer through the batch.
   void resume(kv::Args args);
@@ -46,7 +46,7 @@ class SessionNumbering {
   void check_session();
   void take_session_check(ClientRequest& check);
 
-  Server& server_;
+  Clients& clients_;
   const Client& client_;
   ClientBatch& batch_;
   SessionId session_;                // of SESSION RESUME; 0: none

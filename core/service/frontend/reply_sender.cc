@@ -11,15 +11,15 @@ namespace mneme::node {
 
 bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
   if (closed_) return false;
-  server_.stats.sent.add(replies.size());
+  clients_.stats.sent.add(replies.size());
   client_.sent_bytes += replies.size();
   if (queue_.empty()) {
     // Sometimes queues without need, because simulated clients hardly ever fill a connection.
-    const bool queued = server_.env.random.rarely(Site::kQueuedReply, client_.commands);
+    const bool queued = clients_.local.env.random.rarely(Site::kQueuedReply, client_.commands);
     auto sent = queued ? size_t{0} : stream_.write_some(as_bytes(replies));
     if (!sent) return false;
     if (*sent == replies.size()) {
-      reuse(replies, server_.env.tuning.reply_piece_bytes);
+      reuse(replies, clients_.local.env.tuning.reply_piece_bytes);
       return true;
     }
     begin_ = *sent;
@@ -30,7 +30,7 @@ bool ReplySender::send(fiber::Scope& scope, std::string& replies) {
 }
 
 void ReplySender::add(std::string& replies) {
-  server_.stats.sent.add(replies.size());
+  clients_.stats.sent.add(replies.size());
   client_.sent_bytes += replies.size();
   enqueue(replies);
 }
@@ -39,18 +39,19 @@ void ReplySender::enqueue(std::string& replies) {
   const size_t bytes = replies.capacity();
   queue_.push_back(std::exchange(replies, {}));
   unsent_ += bytes;
-  server_.memory.replies.unsent_bytes += bytes;
+  clients_.memory.replies.unsent_bytes += bytes;
 }
 
 bool ReplySender::fits() const {
-  const size_t of_node = std::min(server_.env.tuning.all_unsent_bytes, server_.memory.replies.most_unsent_bytes());
+  const size_t of_node =
+      std::min(clients_.local.env.tuning.all_unsent_bytes, clients_.memory.replies.most_unsent_bytes());
   return queue_.empty() ||
-         (unsent_ <= server_.env.tuning.unsent_bytes && server_.memory.replies.unsent_bytes <= of_node);
+         (unsent_ <= clients_.local.env.tuning.unsent_bytes && clients_.memory.replies.unsent_bytes <= of_node);
 }
 
 template <class Condition>
 bool ReplySender::wait_for(Condition&& condition) {
-  Env& env = server_.env;
+  Env& env = clients_.local.env;
   while (!closed_ && !condition()) {
     const uint64_t taken = taken_;
     const auto moved = fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + kStalledClientTimeout,
@@ -76,7 +77,7 @@ void ReplySender::write_queue() {
   while (!queue_.empty()) {
     const std::string& first = queue_.front();
     const ByteView piece =
-        as_bytes(first).subspan(begin_, std::min(server_.env.tuning.reply_piece_bytes, first.size() - begin_));
+        as_bytes(first).subspan(begin_, std::min(clients_.local.env.tuning.reply_piece_bytes, first.size() - begin_));
     if (!stream_.write(piece)) {
       closed_ = true;
       break;
@@ -85,7 +86,7 @@ void ReplySender::write_queue() {
     ++taken_;
     if (begin_ == first.size()) {
       unsent_ -= first.capacity();
-      server_.memory.replies.unsent_bytes -= first.capacity();
+      clients_.memory.replies.unsent_bytes -= first.capacity();
       queue_.pop_front();
       begin_ = 0;
     }

@@ -4,7 +4,7 @@
 // would wait for each other forever. So the sender queues what the connection does not accept at once, and a fiber
 // writes the queue. The fiber exists only while the queue is not empty.
 //
-//   ReplySender sender(server, client, stream);            // outlives the scope
+//   ReplySender sender(clients, client, stream);            // outlives the scope
 //   while (...) if (!sender.send(scope, replies)) break;   // after each batch
 //   sender.finish();                                       // before the stream is closed
 //
@@ -19,7 +19,7 @@
 
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
-#include "core/service/admin/server.h"
+#include "core/service/clients/clients.h"
 
 namespace mneme::node {
 
@@ -27,9 +27,9 @@ class ReplySender {
  public:
   static constexpr Duration kStalledClientTimeout = 10s;
 
-  ReplySender(Server& server, Client& client, env::Stream& stream)
-      : server_(server), client_(client), stream_(stream), moved_(server.env.scheduler) {}
-  ~ReplySender() { server_.memory.replies.unsent_bytes -= unsent_; }
+  ReplySender(Clients& clients, Client& client, env::Stream& stream)
+      : clients_(clients), client_(client), stream_(stream), moved_(clients.local.env.scheduler) {}
+  ~ReplySender() { clients_.memory.replies.unsent_bytes -= unsent_; }
   ReplySender(const ReplySender&) = delete;
 
   // Sends or queues `replies` and leaves it empty. The fiber that writes the queue runs in `scope`. Suspends only above
@@ -48,12 +48,12 @@ class ReplySender {
   bool wait_for(Condition&& condition);
   void write_queue();
 
-  Server& server_;
+  Clients& clients_;
   Client& client_;
   env::Stream& stream_;
   std::deque<std::string> queue_;
   size_t begin_ = 0;      // bytes of the first string in the queue that are sent already
-  size_t unsent_ = 0;     // memory of the queue in bytes; also counted in Server::unsent_bytes
+  size_t unsent_ = 0;     // memory of the queue in bytes; also counted in ReplyMemory::unsent_bytes
   uint64_t taken_ = 0;    // how often the connection has accepted part of the queue
   bool writing_ = false;  // the fiber that writes the queue exists
   bool closed_ = false;

@@ -23,17 +23,17 @@ size_t bytes_of_record(const kv::Record& record, size_t elements, size_t longest
 }
 
 // The same for all keys of the command. A key that is not in memory counts for `unknown`.
-size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database,
+size_t bytes_of_keys(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args, uint8_t database,
                      size_t elements, size_t unknown) {
   size_t bytes = 0;
   kv::for_each_key(spec, args, [&](std::string_view key) {
-    const replica::Replica* here = server.replicas.find(server.map.map().owner_of_key(key));
+    const replica::Replica* here = local.replicas.find(local.map.map().owner_of_key(key));
     if (here == nullptr) return;
     const kv::Table& table = here->machine().table();
     const kv::Keyspaces& keys = table.contents.keys;
     if (const kv::Record* record = keys.record_of(kv::HashedKey(key, keys.spaces[database], table.slot_rules));
         kv::is_key(record))
-      bytes += bytes_of_record(*record, elements, server.storage.cache->longest.entry);
+      bytes += bytes_of_record(*record, elements, local.storage.cache->longest.entry);
     else if (!keys.is_resident())
       bytes += unknown;
   });
@@ -41,28 +41,28 @@ size_t bytes_of_keys(const Server& server, const kv::CommandSpec& spec, kv::Args
 }
 
 // For a command that replies with any number of elements.
-size_t bytes_of_elements(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
-  if (spec.traits.most_values == nullptr) return server.env.tuning.batch_reply_bytes;
-  const size_t values = std::min(spec.traits.most_values(args), server.env.tuning.batch_reply_bytes);
-  const size_t most = values * (server.storage.cache->longest.entry + kBytesAroundValue);
-  if (most <= server.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
-  const uint16_t slot = kv::slot_of_command(spec, args, server.map.map().slot_rules());
-  if (slot == kv::kNoSlot || server.replicas.find(server.map.map().owner_of(slot)) == nullptr) return most;
-  return server.env.tuning.batch_reply_bytes / kScriptsPerBatch +
-         bytes_of_keys(server, spec, args, database, values, most);
+size_t bytes_of_elements(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
+  if (spec.traits.most_values == nullptr) return local.env.tuning.batch_reply_bytes;
+  const size_t values = std::min(spec.traits.most_values(args), local.env.tuning.batch_reply_bytes);
+  const size_t most = values * (local.storage.cache->longest.entry + kBytesAroundValue);
+  if (most <= local.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
+  const uint16_t slot = kv::slot_of_command(spec, args, local.map.map().slot_rules());
+  if (slot == kv::kNoSlot || local.replicas.find(local.map.map().owner_of(slot)) == nullptr) return most;
+  return local.env.tuning.batch_reply_bytes / kScriptsPerBatch +
+         bytes_of_keys(local, spec, args, database, values, most);
 }
 
 }  // namespace
 
-size_t expected_reply_bytes(const Server& server, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
-  if (spec.is(kv::kScript)) return server.env.tuning.batch_reply_bytes / kScriptsPerBatch;
-  if (spec.is(kv::kLongReply)) return bytes_of_elements(server, spec, args, database);
+size_t expected_reply_bytes(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
+  if (spec.is(kv::kScript)) return local.env.tuning.batch_reply_bytes / kScriptsPerBatch;
+  if (spec.is(kv::kLongReply)) return bytes_of_elements(local, spec, args, database);
   if (!spec.is(kv::kReturnsValues) && !(spec.is(kv::kOptionReturnsValue) && args.size() > 3)) return 0;
   // A lookup costs several cache misses, so it is made only if values may be long.
-  const size_t longest = server.storage.cache->longest.value;
-  if (longest <= server.env.tuning.batch_reply_bytes / limits::kMaxBatchCommands) return longest * (args.size() - 1);
+  const size_t longest = local.storage.cache->longest.value;
+  if (longest <= local.env.tuning.batch_reply_bytes / limits::kMaxBatchCommands) return longest * (args.size() - 1);
   const size_t unknown = longest / 16;  // few values are the longest
-  return bytes_of_keys(server, spec, args, database, args.size() - 2, unknown);
+  return bytes_of_keys(local, spec, args, database, args.size() - 2, unknown);
 }
 
 }  // namespace mneme::node

@@ -4,11 +4,11 @@
 // in any case.
 #pragma once
 
-#include "core/service/admin/server.h"
+#include "core/service/local_node.h"
 
 namespace mneme::node {
 
-[[nodiscard]] size_t expected_reply_bytes(const Server& server, const kv::CommandSpec& spec, kv::Args args,
+[[nodiscard]] size_t expected_reply_bytes(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args,
                                           uint8_t database);
 
 }  // namespace mneme::node

@@ -31,24 +31,25 @@ namespace {
 // map.
 std::optional<std::string> redirect(const Server& server, const Client& client, const kv::CommandSpec& spec,
                                     Args args) {
-  if (!client.redirected || !server.shards()) return std::nullopt;
-  const uint16_t slot = kv::slot_of_command(spec, args, server.map.map().slot_rules());
-  const shard::Shard* shard = slot == kv::kNoSlot ? nullptr : server.map.map().shard(server.map.map().owner_of(slot));
+  if (!client.redirected || !server.local.shards()) return std::nullopt;
+  const uint16_t slot = kv::slot_of_command(spec, args, server.local.map.map().slot_rules());
+  const shard::Shard* shard =
+      slot == kv::kNoSlot ? nullptr : server.local.map.map().shard(server.local.map.map().owner_of(slot));
   if (!shard) return std::nullopt;
-  const replica::Replica* here = server.replicas.find(shard->group());
+  const replica::Replica* here = server.local.replicas.find(shard->group());
   if (here && (here->raft().status().role == raft::Role::kLeader || (client.readonly && spec.is(kv::kRead))))
     return std::nullopt;
   // If the map still names this node, MOVED would send the client back here; the router forwards the command instead.
-  if (shard->last_report.leader == server.identity.node) return std::nullopt;
+  if (shard->last_report.leader == server.local.identity.node) return std::nullopt;
   // Clients know no placement rules, so MOVED would not correct the slot by which they route this key.
   if (slot != kv::slot_of_command(spec, args, {})) return std::nullopt;
-  return moved_text(server.topology(), slot);
+  return moved_text(server.local.topology(), slot);
 }
 
 }  // namespace
 
 void RespSession::run() {
-  (void)fiber::with_scope(server_.env.scheduler, [&](fiber::Scope& scope) {
+  (void)fiber::with_scope(server_.local.env.scheduler, [&](fiber::Scope& scope) {
     scope_ = &scope;
     const ClientOutput::Pushing pushing(output_, scope);
     serve();
@@ -58,18 +59,18 @@ void RespSession::run() {
 
 void RespSession::serve() {
   for (;;) {
-    client_.last_active = server_.env.clock.now();
+    client_.last_active = server_.local.env.clock.now();
     batch_.measure_from(client_.last_active);
     const uint64_t commands_before = client_.commands;
     client_.pattern_steps = 0;
     const AfterBatch after = fill_batch();
-    server_.stats.command_rate.add(client_.last_active, client_.commands - commands_before);
+    server_.clients.stats.command_rate.add(client_.last_active, client_.commands - commands_before);
     client_.queued = transaction_.is_open() ? static_cast<int64_t>(transaction_.commands()) : -1;
     client_.watched_keys = transaction_.watched_keys();
     batch_.execute();
-    if (client_.pattern_steps > server_.env.tuning.turn_work) {
-      server_.env.clock.spend(Duration(client_.pattern_steps));
-      server_.env.scheduler.yield();
+    if (client_.pattern_steps > server_.local.env.tuning.turn_work) {
+      server_.local.env.clock.spend(Duration(client_.pattern_steps));
+      server_.local.env.scheduler.yield();
     }
     if (client_.commands != commands_before && !transaction_.is_open()) input_.leave_intake();
     if (!output_.send(*scope_)) return;
@@ -98,7 +99,7 @@ RespSession::AfterBatch RespSession::fill_batch() {
       continue;
     }
     if (protocol::is_http(step.args, step.plain_line)) {
-      env::log(server_.env.trace, env::Level::kWarn, "client",
+      env::log(server_.local.env.trace, env::Level::kWarn, "client",
                "closed the connection of {}: it sent an HTTP request, perhaps on behalf of a web page",
                env::to_string(client_.stream->peer()));
       return AfterBatch::kClose;
@@ -113,7 +114,7 @@ RespSession::AfterBatch RespSession::fill_batch() {
 
 void RespSession::refuse_oversized(std::string_view error) {
   ++client_.commands;
-  ++server_.stats.commands;
+  ++server_.clients.stats.commands;
   numbering_.end_command(transaction_.is_open());
   transaction_.abort();
   batch_.answer_error(error);
@@ -121,20 +122,22 @@ void RespSession::refuse_oversized(std::string_view error) {
 
 void RespSession::dispatch(Args args) {
   ++client_.commands;
-  ++server_.stats.commands;
+  ++server_.clients.stats.commands;
   std::string error;
   const kv::CommandSpec* spec = node::commands().check(args, error, kv::Sender::kClient, input_.bounds());
   if (!spec) return transaction_.answer_malformed(args[0], error);
-  if (spec->is(kv::kNoOpBeforeVersion4) && !server_.map.map().rules().has_commands_of(kv::version_of_command(*spec)))
+  if (spec->is(kv::kNoOpBeforeVersion4) &&
+      !server_.local.map.map().rules().has_commands_of(kv::version_of_command(*spec)))
     spec = &no_op_for(*spec);
-  server_.pause.is_on() && is_paused(*spec, args) ? dispatch_after_pause(*spec, args) : dispatch_checked(*spec, args);
+  server_.clients.pause.is_on() && is_paused(*spec, args) ? dispatch_after_pause(*spec, args)
+                                                          : dispatch_checked(*spec, args);
 }
 
 // A client that has not logged in gets its error at once.
 bool RespSession::is_paused(const kv::CommandSpec& spec, Args args) const {
-  if (server_.must_authenticate(client_)) return false;
-  if (!transaction_.is_open()) return server_.pause.holds(spec, args);
-  return spec.traits.transaction == kv::TransactionEffect::kExecutes && transaction_.is_held_by(server_.pause);
+  if (server_.clients.must_authenticate(client_)) return false;
+  if (!transaction_.is_open()) return server_.clients.pause.holds(spec, args);
+  return spec.traits.transaction == kv::TransactionEffect::kExecutes && transaction_.is_held_by(server_.clients.pause);
 }
 
 void RespSession::dispatch_after_pause(const kv::CommandSpec& spec, Args args) {
@@ -142,9 +145,9 @@ void RespSession::dispatch_after_pause(const kv::CommandSpec& spec, Args args) {
   kept.keep_args();  // reading invalidates `args`
   batch_.execute();
   if (!output_.send(*scope_)) client_.killed = true;
-  watch_client_during([&] { server_.pause.wait(client_.killed); }, [&] { server_.pause.wake(); });
+  watch_client_during([&] { server_.clients.pause.wait(client_.killed); }, [&] { server_.clients.pause.wake(); });
   if (client_.killed) return;
-  client_.last_active = server_.env.clock.now();
+  client_.last_active = server_.local.env.clock.now();
   batch_.measure_from(client_.last_active);
   dispatch_checked(spec, kept.args());
 }
@@ -153,7 +156,7 @@ void RespSession::dispatch_checked(const kv::CommandSpec& spec, Args args) {
   batch_.begin_command(spec, args);
   client_.last_command = spec.name;
   if (const auto refusal = refuse_command(spec, args)) return transaction_.answer_refusal(spec, *refusal);
-  if (!server_.monitors.is_empty()) server_.monitors.show(client_, spec, args);
+  if (!server_.monitoring.monitors.is_empty()) server_.monitoring.monitors.show(client_, spec, args);
   execute(spec, args);
   if (client_.tracking != nullptr && !transaction_.is_open()) client_.tracking->end_command(client_.commands);
 }
@@ -168,11 +171,12 @@ void RespSession::execute(const kv::CommandSpec& spec, Args args) {
 }
 
 std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& spec, Args args) {
-  if (!knows_users(server_) && !server_.must_authenticate(client_) && needs_current_users(server_, spec) &&
-      !wait_for_users(server_, client_) && server_.identity.founded())
+  if (!knows_users(server_.clients) && !server_.clients.must_authenticate(client_) &&
+      needs_current_users(server_.local, spec) && !wait_for_users(server_.clients, client_) &&
+      server_.local.identity.founded())
     return std::string(kUsersUnknown);
-  if (auto refusal = refusal_for_user(server_, client_, spec, args, transaction_.is_open() ? "multi" : "toplevel",
-                                      transaction_.database()))
+  if (auto refusal = refusal_for_user(server_.clients, client_, spec, args,
+                                      transaction_.is_open() ? "multi" : "toplevel", transaction_.database()))
     return refusal;
   if (client_.is_on_sentinel_port)
     if (auto refusal = refusal_on_sentinel_port(spec)) return refusal;
@@ -181,15 +185,16 @@ std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& sp
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
         "context",
         spec.name);
-  if (server_.map.map().rules().is_newest()) return std::nullopt;
+  if (server_.local.map.map().rules().is_newest()) return std::nullopt;
   const uint8_t database = transaction_.database();
-  return refusal_for_version(server_, spec, args, database, client_.last_active + server_.config.request_timeout);
+  return refusal_for_version(server_.local, spec, args, database,
+                             client_.last_active + server_.local.config.request_timeout);
 }
 
 void RespSession::add_data_command(const kv::CommandSpec& spec, Args args) {
-  if (!server_.ready) return batch_.answer_error(kStarting);
+  if (!server_.local.ready) return batch_.answer_error(kStarting);
   uint8_t flags = 0;
-  if (const auto refusal = refusal_for_room(server_, spec, args, &flags)) return batch_.answer_error(*refusal);
+  if (const auto refusal = refusal_for_room(server_.clients, spec, args, &flags)) return batch_.answer_error(*refusal);
   if (auto moved = redirect(server_, client_, spec, args)) return batch_.answer_error(*moved);
   if (const auto refusal = numbering_.refusal()) return batch_.answer_error(*refusal);
   // A session keeps one reply for each number, so a numbered command makes one attempt and does not wait.
@@ -218,10 +223,12 @@ void RespSession::open_or_close_session(const kv::CommandSpec& spec, Args args) 
 void RespSession::block(const kv::CommandSpec& spec, Args args) {
   batch_.execute();
   if (!output_.send(*scope_)) client_.killed = true;
-  const Instant begun = server_.env.clock.now();
+  const Instant begun = server_.local.env.clock.now();
   ClientRequest request = request_of(client_, spec, args, {});
   request.keep_args();  // reading invalidates `args`
-  Waiter waiter(server_, client_, request, *BlockingCommand::parse(spec, request.args()));
+  Waiter waiter(server_.local, server_.router, server_.notify.waiters, client_, request,
+                *BlockingCommand::parse(spec, request.args()),
+                [&] { return refusal_for_user(server_.clients, client_, spec, request.args()); });
   watch_client_during([&] { waiter.run(); }, [&] { waiter.unblock(Waiter::Unblock::kTimeout); });
   batch_.measure_from(begun + waiter.waited());
   // A client that has only closed its sending side must not take this for a timeout.
@@ -238,13 +245,13 @@ void RespSession::await_replicas(const kv::CommandSpec& spec, Args args) {
   std::string reply;
   watch_client_during([&] { put_replica_count(server_, client_, request.args(), /*may_wait=*/true, reply); }, [] {});
   request.settle(replica::Outcome::kDone, reply);
-  batch_.measure_from(server_.env.clock.now());
+  batch_.measure_from(server_.local.env.clock.now());
   batch_.add(std::move(request));
   batch_.execute();
 }
 
 void RespSession::watch_client_during(const std::function<void()>& wait, const std::function<void()>& left) {
-  (void)fiber::with_scope(server_.env.scheduler, [&](fiber::Scope& scope) {
+  (void)fiber::with_scope(server_.local.env.scheduler, [&](fiber::Scope& scope) {
     scope.spawn_daemon("blocked client", [&] {
       input_.read_until_closed(transaction_.memory_bytes());
       client_.killed = true;
@@ -282,7 +289,7 @@ void RespSession::quit(Args /*args*/) {
 void RespSession::reset(Args /*args*/) {
   if (client_.is_subscribed() || client_.is_monitor || client_.tracking != nullptr)
     batch_.execute();  // no message may follow the reply
-  server_.tracker.turn_off(client_);
+  server_.notify.tracker.turn_off(client_);
   client_.is_monitor = false;
   client_.subscriber->remove_all();
   client_.database = 0;
@@ -292,7 +299,7 @@ void RespSession::reset(Args /*args*/) {
   batch_.answer([](std::string& out) { protocol::put_simple(out, "RESET"); });
   client_.protocol = 2;
   client_.redirected = client_.readonly = false;
-  reset_login(server_, client_);
+  reset_login(server_.clients, client_);
   output_.turn_replies_on();
 }
 

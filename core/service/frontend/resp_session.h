@@ -6,7 +6,7 @@
 // part lies in one entry of the shard's log, including its reads, so that each command sees the effects of the ones
 // before it. Replies that the client does not read yet are queued, up to a bound (reply_sender.h).
 //
-// RespSession runs this loop and decides where each command goes. Its parts in session/ have the state. Each part knows
+// RespSession runs this loop and decides where each command goes. Its parts have the state. Each part knows
 // only parts above it in this list, and none knows the RespSession:
 //
 //   ClientInput        the bytes that have arrived
@@ -35,10 +35,10 @@ class RespSession {
   RespSession(Server& server, Client& client, env::Stream& stream, std::string first)
       : server_(server),
         client_(client),
-        input_(server, client, stream, std::move(first)),
-        output_(server, client, stream) {}
+        input_(server.clients, client, stream, std::move(first)),
+        output_(server.clients, server.notify.channels.subscriptions, client, stream) {}
 
-  ~RespSession() { server_.tracker.turn_off(client_); }
+  ~RespSession() { server_.notify.tracker.turn_off(client_); }
   RespSession(const RespSession&) = delete;
   RespSession& operator=(const RespSession&) = delete;
 
@@ -90,8 +90,8 @@ class RespSession {
   ClientInput input_;
   ClientOutput output_;
   ClientBatch batch_{server_, client_, input_, output_};
-  SessionNumbering numbering_{server_, client_, batch_};
-  Transaction transaction_{server_, client_, batch_, numbering_};
+  SessionNumbering numbering_{server_.clients, client_, batch_};
+  Transaction transaction_{server_.clients, server_.router, client_, batch_, numbering_};
   fiber::Scope* scope_ = nullptr;  // of run()
   bool closing_ = false;           // QUIT: close the connection after the replies
 };

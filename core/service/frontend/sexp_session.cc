@@ -72,10 +72,10 @@ const kv::CommandSpec& redis_equivalent(const kv::CommandSpec& spec) {
 std::string refusal_of(Server& server, const Client& client, const Request& request) {
   std::string error;
   const kv::CommandSpec* spec = kv::store_commands().check(request.args(), error, kv::Sender::kClient, {});
-  if (const auto refusal = spec ? refusal_for_room(server, *spec, request.args()) : std::nullopt)
+  if (const auto refusal = spec ? refusal_for_room(server.clients, *spec, request.args()) : std::nullopt)
     error = fmt::format("-{}\r\n", *refusal);
   if (const auto refusal =
-          spec ? refusal_for_user(server, client, redis_equivalent(*spec), request.args()) : std::nullopt)
+          spec ? refusal_for_user(server.clients, client, redis_equivalent(*spec), request.args()) : std::nullopt)
     error = fmt::format("-{}\r\n", *refusal);
   return error;
 }
@@ -94,9 +94,9 @@ void put_reply(protocol::SexpReplyWriter& writer, const SexpCommand& command, co
 }
 
 void execute(Server& server, Client& client, const std::vector<SexpCommand>& commands, std::string& out) {
-  client.last_active = server.env.clock.now();
-  server.stats.command_rate.add(client.last_active, commands.size());
-  const bool is_ready = server.ready && wait_for_users(server, client);
+  client.last_active = server.local.env.clock.now();
+  server.clients.stats.command_rate.add(client.last_active, commands.size());
+  const bool is_ready = server.local.ready && wait_for_users(server.clients, client);
   std::deque<Request> requests;
   std::vector<Request*> pending;
   size_t bytes = 0;
@@ -104,12 +104,12 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
     Request& request = requests.emplace_back(request_for(command));
     if (command.kind == SexpCommand::Kind::kAuth) {
       const std::string user = command.value.plain();
-      const auto refusal = log_in(server, client, user.empty() ? acl::kDefaultUser : user, command.key.plain());
+      const auto refusal = log_in(server.clients, client, user.empty() ? acl::kDefaultUser : user, command.key.plain());
       request.settle(Outcome::kDone, refusal ? fmt::format("-{}\r\n", *refusal) : "+OK\r\n");
       continue;
     }
     ++client.commands;
-    ++server.stats.commands;
+    ++server.clients.stats.commands;
     if (const std::string refusal = refusal_of(server, client, request); !refusal.empty()) {
       request.settle(Outcome::kDone, refusal);
       continue;
@@ -118,7 +118,7 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
     bytes += kv::BatchBuilder::encoded_size(request.args());
   }
   std::string_view refusal;
-  if (bytes > server.env.tuning.command_bytes)
+  if (bytes > server.local.env.tuning.command_bytes)
     refusal = kFrameCommandsTooLong;
   else if (!is_ready)
     refusal = "the node is starting, or its cluster is being formed";
@@ -126,10 +126,11 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
     for (Request* request : pending) request->settle(Outcome::kNotDone, refusal);
   else if (!pending.empty())
     server.router.execute(pending);
-  BatchMeter meter(server, client, server.env.clock.now() - client.last_active, /*bytes=*/0);
+  BatchMeter meter(server.monitoring.latency, server.clients.stats.by_command, client,
+                   server.local.env.clock.now() - client.last_active, /*bytes=*/0);
   for (const Request* request : pending) meter.add(*request->spec, *request);
   meter.finish();
-  protocol::SexpReplyWriter writer(out, commands.size(), server.env.tuning.sexp_answer_bytes);
+  protocol::SexpReplyWriter writer(out, commands.size(), server.local.env.tuning.sexp_answer_bytes);
   for (size_t i = 0; i < commands.size(); ++i) put_reply(writer, commands[i], requests[i]);
   writer.finish();
 }
@@ -138,13 +139,13 @@ void execute(Server& server, Client& client, const std::vector<SexpCommand>& com
 
 void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string buffer) {
   std::string out;
-  Buffers::Share held(server.memory.buffers, stream);
-  Intake::Ticket ticket(server.memory.intake);
+  Buffers::Share held(server.clients.memory.buffers, stream);
+  Intake::Ticket ticket(server.clients.memory.intake);
   client.last_command = "sexp";
   for (;;) {
     auto frame = protocol::next_sexp_frame(buffer);
     const size_t frame_bytes = frame.progress == Progress::kMore ? buffer.size() + frame.need : frame.consumed;
-    if (server.must_authenticate(client) && frame_bytes > limits::kMaxUnauthenticatedBytes)
+    if (server.clients.must_authenticate(client) && frame_bytes > limits::kMaxUnauthenticatedBytes)
       frame = {.progress = Progress::kError, .error = kTooLongBeforeAuth};
     if (frame.progress == Progress::kMore) {
       held.hold(buffer.size());
@@ -152,7 +153,7 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
       held.hold(buffer.empty() ? 0 : buffer.size() + std::min(frame.need, limits::kReadChunkBytes));
       auto got = env::read_more(stream, buffer, frame.need);
       if (!got || *got == 0) return;
-      server.stats.received.add(*got);
+      server.clients.stats.received.add(*got);
       continue;
     }
     out.clear();
@@ -160,10 +161,10 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
       protocol::put_sexp_error_frame(out, frame.error);
       reuse(buffer, 0);
       held.hold(0);
-      if (stream.write(as_bytes(out))) linger(server.env, stream);
+      if (stream.write(as_bytes(out))) linger(server.local.env, stream);
       return;
     }
-    auto commands = protocol::parse_commands(frame.body, server.env.tuning.sexp_answer_bytes);
+    auto commands = protocol::parse_commands(frame.body, server.local.env.tuning.sexp_answer_bytes);
     if (commands)
       execute(server, client, *commands, out);
     else
@@ -171,7 +172,7 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
     ticket.leave();
     drop_consumed(buffer, frame.consumed);
     held.hold(buffer.size() + out.size());  // the answer counts until it is written
-    server.stats.sent.add(out.size());
+    server.clients.stats.sent.add(out.size());
     if (!stream.write(as_bytes(out))) return;
     reuse(out, limits::kKeptClientBufferBytes);
   }

@@ -18,8 +18,8 @@ using protocol::put_ok;
 
 namespace {
 
-std::string transaction_too_large(const Server& server) {
-  const RequestBounds bounds = request_bounds(server);
+std::string transaction_too_large(const Clients& clients) {
+  const RequestBounds bounds = request_bounds(clients.local);
   return fmt::format("ERR transaction exceeds maximum allowed size of {} commands or {} bytes",
                      bounds.transaction_commands, bounds.transaction_bytes);
 }
@@ -31,7 +31,7 @@ std::string because_of(std::string_view why) {
 }  // namespace
 
 ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args) {
-  const RequestBounds bounds = request_bounds(server_);
+  const RequestBounds bounds = request_bounds(clients_.local);
   const size_t grown = bytes_ + kv::BatchBuilder::encoded_size(args);
   if (requests_.size() >= bounds.transaction_commands || grown > bounds.transaction_bytes) return nullptr;
   bytes_ = grown;
@@ -60,7 +60,7 @@ void Transaction::clear() {
 
 // For a command that no transaction may have. `old_error`: Redis 7.0 answers that, and the transaction goes on.
 void Transaction::refuse_inside(std::string_view name, std::string_view old_error) {
-  const bool is_old = !server_.map.map().rules().valkey_replies;
+  const bool is_old = !clients_.local.map.map().rules().valkey_replies;
   if (is_old && !old_error.empty()) return batch_.answer_error(old_error);
   abort();
   batch_.answer_error(is_old ? std::string(kv::kNotInTransaction)
@@ -82,14 +82,14 @@ void Transaction::watch(Args args) {
 }
 
 std::optional<std::string> Transaction::add_guards(Args keys) {
-  if (!server_.ready) return std::string(kStarting);
+  if (!clients_.local.ready) return std::string(kStarting);
   std::vector<replica::Request> reads;
   size_t bytes = 0;
   for (const std::string_view key : keys)
     bytes += kv::BatchBuilder::encoded_size(
         reads.emplace_back(std::vector<std::string>{"mneme.watch", std::string(key)}).args());
-  if (bytes > request_bounds(server_).transaction_bytes) return transaction_too_large(server_);
-  server_.router.read(reads, client_.database);
+  if (bytes > request_bounds(clients_.local).transaction_bytes) return transaction_too_large(clients_);
+  router_.read(reads, client_.database);
   const kv::CommandSpec& guard = *kv::store_commands().find("mneme.unchanged");
   for (const replica::Request& read : reads) {
     std::string_view reply = read.text;
@@ -97,7 +97,7 @@ std::optional<std::string> Transaction::add_guards(Args keys) {
     if (!read.succeeded() || !token) return std::string(kv::kNotServed);
     std::pair key(client_.database, std::string(read.words[1]));
     if (watched_.contains(key)) continue;
-    if (!add(guard, std::array{guard.name, read.words[1], *token})) return transaction_too_large(server_);
+    if (!add(guard, std::array{guard.name, read.words[1], *token})) return transaction_too_large(clients_);
     watched_.insert(std::move(key));
   }
   return std::nullopt;
@@ -128,12 +128,12 @@ void Transaction::discard(Args /*args*/) {
 // attempt was executed before a split.
 std::optional<std::string_view> Transaction::refuse_queued(const kv::CommandSpec& spec, Args args,
                                                            uint16_t& slot) const {
-  const bool has_loans = server_.map.map().rules().cross_shard_transactions;
-  const size_t data_shards = numbering_.has_number() ? 1 : server_.data_shards();
+  const bool has_loans = clients_.local.map.map().rules().cross_shard_transactions;
+  const size_t data_shards = numbering_.has_number() ? 1 : clients_.local.data_shards();
   if (auto why = refuse_in_transaction(spec, args, data_shards, has_loans, slot)) return why;
   // The only data shard executes the transaction, and would count keys that another node answers for.
-  const ShardFilter covers = server_.router.shards_covered_by(spec);
-  const shard::Shard* shard = covers ? server_.map.map().shard(server_.map.map().owner_of(0)) : nullptr;
+  const ShardFilter covers = router_.shards_covered_by(spec);
+  const shard::Shard* shard = covers ? clients_.local.map.map().shard(clients_.local.map.map().owner_of(0)) : nullptr;
   if (shard == nullptr || covers(*shard)) return std::nullopt;
   return "ERR Command not allowed inside a transaction: with --keyspace led, only the shard's leader accepts it there";
 }
@@ -148,13 +148,13 @@ void Transaction::queue(const kv::CommandSpec& spec, Args args) {
     if (spec.traits.transaction != kv::TransactionEffect::kDropsGuards) return refuse_inside(spec.name, {});
   }
   const bool is_early_scan =
-      spec.traits.gather == kv::Gather::kCursor && !server_.map.map().rules().scan_in_transactions;
+      spec.traits.gather == kv::Gather::kCursor && !clients_.local.map.map().rules().scan_in_transactions;
   if (spec.is(kv::kNoMulti) || is_early_scan) return refuse_inside(spec.name, {});
-  if (const auto refusal = refusal_for_room(server_, spec, args)) return refuse(*refusal);
+  if (const auto refusal = refusal_for_room(clients_, spec, args)) return refuse(*refusal);
   if (!spec.is(kv::kLocal)) {
     std::optional<std::string_view> why = refuse_queued(spec, args, slot_);
     if (why == kv::kCrossSlot) {
-      if (const auto late = await_loans(server_, client_.last_active + server_.config.request_timeout))
+      if (const auto late = await_loans(clients_.local, client_.last_active + clients_.local.config.request_timeout))
         return refuse(*late);
       why = refuse_queued(spec, args, slot_);
     }
@@ -162,7 +162,7 @@ void Transaction::queue(const kv::CommandSpec& spec, Args args) {
   }
   if (state_ == State::kQueueing) {
     ClientRequest* request = add(spec, args);
-    if (request == nullptr) return refuse(transaction_too_large(server_));
+    if (request == nullptr) return refuse(transaction_too_large(clients_));
     request->set_origin(client_);
   }
   if (std::string ignored; spec.traits.transaction == kv::TransactionEffect::kSelectsDatabase)
@@ -175,20 +175,20 @@ void Transaction::queue(const kv::CommandSpec& spec, Args args) {
 // have lost permissions. Gives scripts the current permissions.
 std::optional<std::string> Transaction::refuse_exec() {
   if (state_ == State::kAborted) return "EXECABORT Transaction discarded because of previous errors.";
-  if (!server_.ready) return std::string(kStarting);
+  if (!clients_.local.ready) return std::string(kStarting);
   if (const auto refusal = numbering_.refusal()) return std::string(*refusal);
   uint16_t slot = kv::kNoSlot;
   for (ClientRequest& request : requests_) {
     if (!is_guard(request))
       if (const auto refusal =
-              refusal_for_user(server_, client_, *request.spec, request.args(), "multi", request.meta.database))
+              refusal_for_user(clients_, client_, *request.spec, request.args(), "multi", request.meta.database))
         return because_of(*refusal);
     bytes_ += request.restrict_to(client_.login.user);
-    if (bytes_ > request_bounds(server_).transaction_bytes) return because_of(transaction_too_large(server_));
+    if (bytes_ > request_bounds(clients_.local).transaction_bytes) return because_of(transaction_too_large(clients_));
     if (!is_for_shard(request)) continue;
-    if (const auto refusal = refusal_for_room(server_, *request.spec, request.args())) return because_of(*refusal);
+    if (const auto refusal = refusal_for_room(clients_, *request.spec, request.args())) return because_of(*refusal);
     const auto why = refuse_queued(*request.spec, request.args(), slot);
-    if (why == kv::kCrossSlot) explain_cross_slot(server_, client_);
+    if (why == kv::kCrossSlot) explain_cross_slot(clients_, client_);
     if (why) return because_of(why->substr(why->find(' ') + 1));
   }
   return std::nullopt;

@@ -18,8 +18,8 @@ namespace mneme::node {
 
 class Transaction {
  public:
-  Transaction(Server& server, const Client& client, ClientBatch& batch, SessionNumbering& numbering)
-      : server_(server), client_(client), batch_(batch), numbering_(numbering) {}
+  Transaction(Clients& clients, Router& router, const Client& client, ClientBatch& batch, SessionNumbering& numbering)
+      : clients_(clients), router_(router), client_(client), batch_(batch), numbering_(numbering) {}
 
   bool is_open() const { return state_ != State::kNone; }
   size_t commands() const { return requests_.size() - watched_.size(); }
@@ -58,7 +58,8 @@ class Transaction {
   void refuse_inside(std::string_view name, std::string_view old_error);
   void submit();
 
-  Server& server_;
+  Clients& clients_;
+  Router& router_;
   const Client& client_;
   ClientBatch& batch_;
   SessionNumbering& numbering_;

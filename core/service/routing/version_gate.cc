@@ -12,24 +12,24 @@ namespace mneme::node {
 namespace {
 
 // A node that is known to support only versions below `needed`; 0: none.
-NodeId older_node(const Server& server, uint32_t needed) {
-  for (const auto& [id, node] : server.map.map().nodes()) {
+NodeId older_node(const LocalNode& local, uint32_t needed) {
+  for (const auto& [id, node] : local.map.map().nodes()) {
     const uint32_t version =
-        id == server.identity.node ? server.config.cluster_version : server.peers.liveness.cluster_version_of(id);
+        id == local.identity.node ? local.config.cluster_version : local.peers.liveness.cluster_version_of(id);
     if (version != 0 && version < needed && node.state != shard::NodeState::kRemoved) return id;
   }
   return {};
 }
 
-bool all_support_cross_shard(const Server& server) {
-  return std::ranges::all_of(server.map.map().nodes(), [&](const auto& entry) {
-    return rules_of(version_of(entry.second.incarnation, server.config.cluster_version)).cross_shard_transactions;
+bool all_support_cross_shard(const LocalNode& local) {
+  return std::ranges::all_of(local.map.map().nodes(), [&](const auto& entry) {
+    return rules_of(version_of(entry.second.incarnation, local.config.cluster_version)).cross_shard_transactions;
   });
 }
 
-bool is_about_to_rise(Server& server) {
-  return server.ready && !server.map.map().rules().cross_shard_transactions && all_support_cross_shard(server) &&
-         !older_node(server, first_version_with(&Rules::cross_shard_transactions));
+bool is_about_to_rise(const LocalNode& local) {
+  return local.ready && !local.map.map().rules().cross_shard_transactions && all_support_cross_shard(local) &&
+         !older_node(local, first_version_with(&Rules::cross_shard_transactions));
 }
 
 std::string unconfirmed(uint32_t version) {
@@ -39,34 +39,34 @@ std::string unconfirmed(uint32_t version) {
 
 }  // namespace
 
-std::optional<std::string> await_loans(Server& server, Instant deadline) {
-  if (!server.ready) return std::string(kStarting);
-  while (is_about_to_rise(server)) {
-    if (server.env.clock.now() >= deadline) return unconfirmed(first_version_with(&Rules::cross_shard_transactions));
-    server.map.wait_for_change(server.map.version(), deadline);
+std::optional<std::string> await_loans(const LocalNode& local, Instant deadline) {
+  if (!local.ready) return std::string(kStarting);
+  while (is_about_to_rise(local)) {
+    if (local.env.clock.now() >= deadline) return unconfirmed(first_version_with(&Rules::cross_shard_transactions));
+    local.map.wait_for_change(local.map.version(), deadline);
   }
   return std::nullopt;
 }
 
-std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
+std::optional<std::string> refusal_for_version(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline) {
   // In the first moments of a new cluster, a command such as RENAME would get CROSSSLOT, and a transaction would have
   // no budget. A read over several shards could last until loans begin, and see half of one.
-  if (!spec.is(kv::kLocal) && !args.empty() && server.data_shards() > 1 && is_about_to_rise(server)) {
-    const Spread spread = route_of(spec, args, server.map.map().slot_rules()).spread;
+  if (!spec.is(kv::kLocal) && !args.empty() && local.data_shards() > 1 && is_about_to_rise(local)) {
+    const Spread spread = route_of(spec, args, local.map.map().slot_rules()).spread;
     if (spread == Spread::kAtomicOverSlots || (spread == Spread::kSlots && spec.is(kv::kRead)))
-      if (auto refusal = await_loans(server, deadline)) return refusal;
+      if (auto refusal = await_loans(local, deadline)) return refusal;
   }
-  if (spec.traits.transaction == kv::TransactionEffect::kExecutes) await_loans(server, deadline);
+  if (spec.traits.transaction == kv::TransactionEffect::kExecutes) await_loans(local, deadline);
   const uint32_t of_database = database != 0 && !spec.is(kv::kLocal) ? first_version_with(&Rules::databases) : 1;
   const uint32_t needed = std::max(kv::needed_version(spec, args), of_database);
   if (needed == 1) return std::nullopt;
-  if (!server.ready) return std::string(kStarting);
-  while (!server.map.map().rules().has_commands_of(needed)) {
-    if (const NodeId older = older_node(server, needed))
+  if (!local.ready) return std::string(kStarting);
+  while (!local.map.map().rules().has_commands_of(needed)) {
+    if (const NodeId older = older_node(local, needed))
       return fmt::format("ERR this command or database needs cluster version {}; upgrade node {}", needed, older.value);
-    if (server.env.clock.now() >= deadline) return unconfirmed(needed);
-    server.map.wait_for_change(server.map.version(), deadline);
+    if (local.env.clock.now() >= deadline) return unconfirmed(needed);
+    local.map.wait_for_change(local.map.version(), deadline);
   }
   return std::nullopt;
 }

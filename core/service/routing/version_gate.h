@@ -7,15 +7,15 @@
 #include <optional>
 #include <string>
 
-#include "core/service/admin/server.h"
+#include "core/service/local_node.h"
 
 namespace mneme::node {
 
 // Returns the text of an error if the command must be refused. May suspend until `deadline`.
-std::optional<std::string> refusal_for_version(Server& server, const kv::CommandSpec& spec, kv::Args args,
+std::optional<std::string> refusal_for_version(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline);
 // For keys of several slots in a transaction. Waits while a new cluster is about to allow them, and returns the text of
 // an error if `deadline` passes.
-std::optional<std::string> await_loans(Server& server, Instant deadline);
+std::optional<std::string> await_loans(const LocalNode& local, Instant deadline);
 
 }  // namespace mneme::node

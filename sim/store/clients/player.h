@@ -67,12 +67,12 @@ class KvPlayer : public ClusterView {
   uint64_t common_map() const {
     for (const uint32_t n : cluster_.serving()) {
       const node::Server* node = node_on(n);
-      if (!node || !node->ready || node->map.version() != map_.version()) return 0;
+      if (!node || !node->local.ready || node->local.map.version() != map_.version()) return 0;
       for (const auto& [group, shard] : map_.shards()) {
         const shard::Report& report = shard.last_report;
-        if (shard.pending() || !report.leader || !node->peers.liveness.seems_alive(report.leader)) return 0;
+        if (shard.pending() || !report.leader || !node->local.peers.liveness.seems_alive(report.leader)) return 0;
         if (!member_on(shard.configuration(), nodes_.id(n))) continue;
-        const replica::Replica* own = node->replicas.find(group);
+        const replica::Replica* own = node->local.replicas.find(group);
         if (!own || own->machine().shard().epoch != shard.epoch() || own->raft().status().term != report.term ||
             own->raft().status().leader.node() != report.leader)
           return 0;

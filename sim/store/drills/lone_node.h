@@ -157,7 +157,7 @@ class LoneNode {
     if (const auto wrong = recount(*server_, /*is_at_rest=*/false).finding)
       return corrupt("{}\n{}", wrong->summary, mixer_.last_writes());
     Machine& machine = *machine_.world().find_machine(machine_.name());
-    for (const auto& [group, replica] : server_->replicas.all()) {
+    for (const auto& [group, replica] : server_->local.replicas.all()) {
       if (replica->machine().waiting()) continue;
       const Result<void> verified = verify_stored(machine, replica->machine().table(), std::string(kDirectory) + "/");
       if (!verified) return corrupt("in group {}, {}", group, verified.error().message);
@@ -169,8 +169,8 @@ class LoneNode {
   bool has_split_or_lock() const {
     if (server_ == nullptr) return false;
     bool has_one = false;
-    for (const auto& [group, shard] : server_->map.map().shards()) has_one |= shard.operation.has_value();
-    for (const auto& [group, replica] : server_->replicas.all())
+    for (const auto& [group, shard] : server_->local.map.map().shards()) has_one |= shard.operation.has_value();
+    for (const auto& [group, replica] : server_->local.replicas.all())
       has_one |= !replica->machine().table().loans.locks.is_idle();
     return has_one;
   }
@@ -178,7 +178,7 @@ class LoneNode {
   // Two interruptions at the same entry of a replay halt a replica for a while. An election follows.
   void wait_for_halts(Env& env) const {
     const auto is_halted = [](const auto& one) { return one.second->halt() != nullptr; };
-    while (server_ != nullptr && std::ranges::any_of(server_->replicas.all(), is_halted))
+    while (server_ != nullptr && std::ranges::any_of(server_->local.replicas.all(), is_halted))
       sleep_for(env, config_.election_timeout);
   }
 

@@ -26,7 +26,7 @@ namespace {
 
 // Whether a split child of the node has no checkpoint yet.
 bool is_splitting(const node::Server* node) {
-  return node && std::ranges::any_of(node->replicas.all(),
+  return node && std::ranges::any_of(node->local.replicas.all(),
                                      [](const auto& each) { return each.second->checkpointer().is_pinned(); });
 }
 

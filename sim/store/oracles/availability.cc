@@ -100,7 +100,8 @@ class KvAvailability final : public RunPart {
   // A process that is blocked does not answer a probe.
   bool is_ready(uint32_t machine) const {
     const node::Server* server = cluster_.service(machine);
-    return server && !server->health.obstacle() && world_.machine(machine).cpu().held_until() <= world_.now();
+    return server && !server->monitoring.health.obstacle() &&
+           world_.machine(machine).cpu().held_until() <= world_.now();
   }
 
   bool can_judge(const LastingFault& fault) const {
@@ -162,8 +163,8 @@ class KvAvailability final : public RunPart {
     const node::Server* server = cluster_.service(machine);
     if (!server) return {};
     if (auto wrong = judge_leaders_of(*server)) return wrong;
-    if (!server->config.monitored) return {};
-    const std::optional<std::string> obstacle = server->health.obstacle();
+    if (!server->local.config.monitored) return {};
+    const std::optional<std::string> obstacle = server->monitoring.health.obstacle();
     if (lasted("not ready", machine, obstacle.has_value()) <= within) return {};
     return fmt::format("has not been ready for {} ({})", format_seconds(within), *obstacle);
   }
@@ -177,7 +178,8 @@ class KvAvailability final : public RunPart {
     }
     if (!cluster_.is_serving(machine) || world_.machine(machine).boots() != episode_.boots)
       return fmt::format("has ended ({})", cluster_.state(machine));
-    if (const node::Server* server = cluster_.service(machine); server && server->ready) episode_.has_started = true;
+    if (const node::Server* server = cluster_.service(machine); server && server->local.ready)
+      episode_.has_started = true;
     if (lasted("stuck write", machine, has_stuck_write(machine)) > election_timeout_)
       return "lets a write wait at a replica that cannot apply it";
     const WorldTime within = kServedTimeouts * election_timeout_ + request_timeout_;
@@ -195,12 +197,12 @@ class KvAvailability final : public RunPart {
 
   Violation judge_leaders_of(const node::Server& server) const {
     const Duration most =
-        (has_late_timers_ ? 3 : 2) * server.config.election_timeout + server.config.heartbeat_interval;
+        (has_late_timers_ ? 3 : 2) * server.local.config.election_timeout + server.local.config.heartbeat_interval;
     const NodeId sick = nodes_.id(episode_.fault->server);
     if (episode_.fault->peer != 0 || Duration(world_.now() - episode_.begun) <= most ||
-        server.peers.liveness.silent_for(sick) <= most)
+        server.local.peers.liveness.silent_for(sick) <= most)
       return {};
-    for (const auto& [group, replica] : server.replicas.all()) {
+    for (const auto& [group, replica] : server.local.replicas.all()) {
       const raft::Status& status = replica->raft().status();
       const bool may_stand =
           replica->raft().memberships().now().votes(status.id) && !status.reluctant && !status.suspect;
@@ -213,7 +215,7 @@ class KvAvailability final : public RunPart {
 
   bool has_stuck_write(uint32_t machine) const {
     const node::Server* server = cluster_.service(machine);
-    if (!server || !server->peers.sickness.own().is_disabled() || world_.machine(machine).options().disk_blocks)
+    if (!server || !server->local.peers.sickness.own().is_disabled() || world_.machine(machine).options().disk_blocks)
       return false;
     return std::ranges::any_of(replicas_of(machine), [](const auto& replica) {
       return replica->raft().status().role != raft::Role::kLeader && replica->proposer().has_proposals();
@@ -225,18 +227,18 @@ class KvAvailability final : public RunPart {
     constexpr int kPauseTimeouts = 4;
     const node::Server* server = node_on(machine);
     if (!server || world_.machine(machine).options().disk_blocks) return {};
-    for (const auto& [group, replica] : server->replicas.all()) {
+    for (const auto& [group, replica] : server->local.replicas.all()) {
       const raft::Raft& raft = replica->raft();
       auto is_fit = [&](ReplicaId voter) {
-        const node::Symptoms symptoms = server->peers.liveness.symptoms_of(voter.node());
-        return symptoms.severity() == 0 && !symptoms.lagging && server->peers.sickness.reaches(voter.node()) &&
+        const node::Symptoms symptoms = server->local.peers.liveness.symptoms_of(voter.node());
+        return symptoms.severity() == 0 && !symptoms.lagging && server->local.peers.sickness.reaches(voter.node()) &&
                raft.can_take_over(voter, cluster_.tuning().caught_up_entries);
       };
       auto& [term, excused_until] = episode_.leading[group];
       if (std::exchange(term, raft.status().term) != raft.status().term || raft.status().transfer.to)
         excused_until = world_.now() + kPauseTimeouts * election_timeout_;
       if (raft.status().role != raft::Role::kLeader || !replica->backlog().is_behind() ||
-          !server->peers.sickness.own().lagging || world_.machine(machine).cpu().held_until() > world_.now() ||
+          !server->local.peers.sickness.own().lagging || world_.machine(machine).cpu().held_until() > world_.now() ||
           std::ranges::none_of(raft.memberships().now().voters, is_fit))
         excused_until = std::max(excused_until, world_.now());
       if (world_.now() > excused_until + election_timeout_)
@@ -250,8 +252,8 @@ class KvAvailability final : public RunPart {
     bool is_known = !has_late_timers_ && options_[KvOption::leases] == 0;
     for (uint32_t n = 1; n <= nodes_.size(); ++n)
       if (const node::Server* other = cluster_.service(n); other && n != machine)
-        is_known &= other->peers.liveness.symptoms_of(nodes_.id(machine)).starved &&
-                    other->peers.sickness.own().severity() == 0;
+        is_known &= other->local.peers.liveness.symptoms_of(nodes_.id(machine)).starved &&
+                    other->local.peers.sickness.own().severity() == 0;
     const WorldTime within = kStarvedTimeouts * election_timeout_;
     if (lasted("known as starved", machine, is_known) <= within) return {};
     for (const GroupId group : replicas_.groups())

@@ -56,7 +56,7 @@ class KvCosts final : public RunPart {
     size_t largest = 0;
     for (const auto& replica : replicas_of(n))
       largest = std::max(largest, replica->machine().table().contents.runs.unflushed_bytes());
-    const size_t all = *node_on(n)->storage.cache->run_bytes();
+    const size_t all = *node_on(n)->local.storage.cache->run_bytes();
     if (all > budget_kib_ * limits::kKiB * 3 / 4 && all > 2 * largest)
       report("memory", "n{} has {} bytes of changes that wait for a flush; its budget is {} KiB", n, all, budget_kib_);
   }

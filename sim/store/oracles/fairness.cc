@@ -27,8 +27,8 @@ class Fairness final : public RunPart {
       node::Server* node = node_of(batch);
       if (node == nullptr) continue;
       note_work(*node, batch);
-      const Instant seen_at = std::exchange(batch.seen_at, node->env.clock.now());
-      const replica::Call* call = node->replicas.forwards().find(batch.origin);
+      const Instant seen_at = std::exchange(batch.seen_at, node->local.env.clock.now());
+      const replica::Call* call = node->local.replicas.forwards().find(batch.origin);
       const char* why = call == nullptr ? nullptr : why_needless(*node, *call);
       if (why == nullptr)
         batch.needless_wait = {};
@@ -45,7 +45,7 @@ class Fairness final : public RunPart {
     if (world_.now() < time_of(KvOption::request_timeout) / 2) check_budget(entry);
     for (auto& [connection, batch] : batches_) {
       if (batch.costly_in != group || node_of(batch) == nullptr) continue;
-      const replica::Replica* replica = node_of(batch)->replicas.find(group);
+      const replica::Replica* replica = node_of(batch)->local.replicas.find(group);
       if (replica == nullptr || is_at_work(*replica, batch)) continue;
       batch.costly_in = {};
       batch.pause_until = world_.now() + std::min((world_.now() - batch.sent_at) / kWorkPerPause, timeout_ / 2);
@@ -92,7 +92,7 @@ class Fairness final : public RunPart {
   // Followers skip reads, so only the work of a leader counts.
   void note_work(node::Server& node, Batch& batch) const {
     batch.costly_in = {};
-    for (const auto& [group, replica] : node.replicas.all()) {
+    for (const auto& [group, replica] : node.local.replicas.all()) {
       if (!is_at_work(*replica, batch) || replica->raft().status().role != raft::Role::kLeader ||
           !replica->proposer().has_proposals())
         continue;
@@ -105,7 +105,8 @@ class Fairness final : public RunPart {
 
   // Null: the forwarded call has a reason to wait.
   const char* why_needless(node::Server& node, const replica::Call& call) const {
-    if (const replica::Replica* replica = node.replicas.find(call.group); replica != nullptr && call.bound_to_term) {
+    if (const replica::Replica* replica = node.local.replicas.find(call.group);
+        replica != nullptr && call.bound_to_term) {
       const raft::EntryLog& log = replica->raft().log();
       if (log.term_at(std::min(replica->raft().status().commit, log.persisted())) > call.forwarded_at)
         return "its log has the outcome of the write";
@@ -120,7 +121,7 @@ class Fairness final : public RunPart {
   // A node clears its note of the largest value when it sets the limit for the next period.
   void check_cache(uint32_t n) {
     if (node_on(n) == nullptr) return;
-    const kv::Cache& cache = *node_on(n)->storage.cache;
+    const kv::Cache& cache = *node_on(n)->local.storage.cache;
     const size_t used = std::exchange(largest_used_[{n, world_.machine(n).boots()}], cache.largest_used);
     const size_t needed =
         std::min({used * 9 / 4, cluster_.config(n).max_memory_bytes / 2, cluster_.tuning().cache_bytes});

@@ -46,7 +46,7 @@ class FeedWatch final : public RunPart {
   FeedSpec& spec_of(uint32_t n) { return specs_[{n, world_.machine(n).boots()}]; }
 
   std::optional<Instant> confirmed_at(uint32_t n) const {
-    return node_on(n) != nullptr ? node_on(n)->tracker.feeds().confirmed_at() : std::nullopt;
+    return node_on(n) != nullptr ? node_on(n)->notify.tracker.feeds().confirmed_at() : std::nullopt;
   }
 
   void check(uint32_t n) {

@@ -29,7 +29,7 @@ class ForwardWatch final : public RunPart {
     const uint32_t n = nodes_.machine_of(node);
     if (n == 0 || node_on(n) == nullptr) return;
     for (const kv::Origin& origin : recent_) {
-      const replica::Call* call = node_on(n)->replicas.forwards().find(origin);
+      const replica::Call* call = node_on(n)->local.replicas.forwards().find(origin);
       if (call != nullptr && call->group == group && call->writes && call->bound_to_term)
         report("outcome",
                "n{} expects to see a forwarded write in the log of group {}, although a snapshot may have it", n,

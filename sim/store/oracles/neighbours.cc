@@ -24,12 +24,12 @@ class Neighbours final : public RunPart {
 
  private:
   void judge(const node::Server& node) {
-    for (const NodeId id : node.peers.sickness.cut_off()) {
+    for (const NodeId id : node.local.peers.sickness.cut_off()) {
       const uint32_t machine = nodes_.machine_of(id);
       const node::Server* peer = machine == 0 ? nullptr : node_on(machine);
-      if (peer != nullptr && !peer->peers.liveness.is_neighbour(node.identity.node))
+      if (peer != nullptr && !peer->local.peers.liveness.is_neighbour(node.local.identity.node))
         report("availability", "n{} counts as sick without a fault, because n{} keeps no link to it",
-               node.identity.node, id);
+               node.local.identity.node, id);
     }
   }
 

@@ -193,8 +193,8 @@ class ScriptRun {
     const bool of_records = take_until(rest, " ") == "records";
     return repeat(node, [&]() -> Result<void> {
       TRY(expect(node.server() != nullptr, node, "does not run"));
-      const size_t has =
-          of_records ? node.server()->storage.cache->heap().bytes() : world_.network().open_streams(node.number());
+      const size_t has = of_records ? node.server()->local.storage.cache->heap().bytes()
+                                    : world_.network().open_streams(node.number());
       return expect(has <= leading_number(rest), node, fmt::format("has {}", has));
     });
   }
@@ -292,8 +292,8 @@ class ScriptRun {
   }
   Result<void> died(ScriptNode& node, Text rest) {
     const GroupId group(leading_number(take_until(rest, " ")));
-    TRY(expect(node.server() != nullptr && node.server()->replicas.find(group), node, "has no such replica"));
-    const LogIndex index = node.server()->replicas.find(group)->machine().applied();
+    TRY(expect(node.server() != nullptr && node.server()->local.replicas.find(group), node, "has no such replica"));
+    const LogIndex index = node.server()->local.replicas.find(group)->machine().applied();
     const std::string bytes =
         replica::encode_fatal_entries({{group, {index, static_cast<uint32_t>(leading_number(rest))}}});
     return edit_files(node, [&](DiskImage& files) { files[replica::kReplayFile] = file_with(as_bytes(bytes)); });

@@ -20,14 +20,16 @@ struct MonitoredCluster : Cluster {
     for (uint64_t node = 1; node <= kNodes; ++node) config(node).server = &servers[node];
   }
 
-  std::string state(uint64_t node) { return servers[node] ? servers[node]->health.obstacle().value_or("ready") : ""; }
+  std::string state(uint64_t node) {
+    return servers[node] ? servers[node]->monitoring.health.obstacle().value_or("ready") : "";
+  }
   bool becomes(uint64_t node, std::string_view beginning, int seconds = 30) {
     return within(seconds, [&] { return state(node).starts_with(beginning); });
   }
   bool comes_to_rest() {
     const auto is_quiescent = [](const auto& entry) { return entry.second->raft().status().quiescent; };
     return serves() && becomes(1, "ready") && becomes(2, "ready") && becomes(3, "ready") && becomes(4, "ready") &&
-           within(30, [&] { return std::ranges::all_of(servers[1]->replicas.all(), is_quiescent); });
+           within(30, [&] { return std::ranges::all_of(servers[1]->local.replicas.all(), is_quiescent); });
   }
   void isolate(uint64_t node) {
     in_world([&] {
@@ -107,7 +109,7 @@ TEST_CASE("a node that returns is ready only when it has applied what it has mis
     CHECK(cluster.becomes(3, "catching up"));
     REQUIRE(cluster.becomes(3, "ready", 100));
     for (const Json& group : missed) CHECK(cluster.replica(3, group["group"])["applied"] >= group["applied"]);
-    CHECK(cluster.servers[3]->storage.activity.installed_snapshots > 0);
+    CHECK(cluster.servers[3]->local.storage.activity.installed_snapshots > 0);
   });
 }
 
@@ -152,7 +154,7 @@ TEST_CASE("a census has the reports of the nodes that can be reached", "[health]
   cluster.run([&] {
     REQUIRE(cluster.comes_to_rest());
     cluster.isolate(2);
-    const auto findings = cluster.servers[4]->census.request();
+    const auto findings = cluster.servers[4]->monitoring.census.request();
     std::set<uint64_t> nodes;
     for (const std::string& report : findings->wait().reports)
       nodes.insert(Json::parse(report)["status"]["node"].get<uint64_t>());

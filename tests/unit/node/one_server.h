@@ -29,21 +29,15 @@ inline void on_server(const shard::Map* map, const std::function<void(const Ask&
       Peers peers(
           env, config, identity, cache, replicas, storage,
           [](Incarnation, const std::string&, const std::string&) { return NodeId(); }, [] { return uint8_t{0}; });
-      Router router(env, config, identity, replicas, cache, peers.liveness, peers.forwarding, storage);
-      Reconciler reconciler(env, config, identity, replicas, cache, peers.liveness, router);
+      Dispatcher dispatcher(env, config, identity, replicas, cache, peers.liveness, peers.forwarding);
+      Router router(env, config, identity, replicas, cache, peers.liveness, dispatcher, storage);
+      Reconciler reconciler(env, config, identity, replicas, cache, peers.liveness, dispatcher);
       replica::DiskReserve reserve(env, config.segment_bytes);
-      Server server{.env = env,
-                    .config = config,
-                    .identity = identity,
-                    .map = cache,
-                    .replicas = replicas,
-                    .storage = storage,
-                    .reserve = reserve,
-                    .peers = peers,
+      Server server{.local = {env, config, identity, cache, replicas, storage, reserve, peers},
                     .router = router,
                     .reconciler = reconciler};
       Client client;
-      reset_login(server, client);
+      reset_login(server.clients, client);
       fn([&](const std::vector<std::string>& words) {
         const std::vector<std::string_view> args(words.begin(), words.end());
         std::string out;

@@ -102,7 +102,7 @@ TEST_CASE("a node that was down while the cluster got a password is never open",
     cluster.sleep(3s);
     REQUIRE(Json::parse(admin.ask("MNEME.MAP"))["shards"][0]["leader"] == 3);
     CHECK(logged_in(cluster, 3, "secret").ask("ACL DELUSER u0 u19 u20") == "2");
-    CHECK(third->storage.activity.installed_snapshots > 0);
+    CHECK(third->local.storage.activity.installed_snapshots > 0);
   });
 }
 

@@ -100,7 +100,7 @@ struct Two {
   Replica& operator[](GroupId group) { return *replicas.at(group); }
   Result<void> put(GroupId group, std::string key, size_t bytes) {
     Set set(env, std::move(key), std::string(bytes, 'v'));
-    (*this)[group].propose(set.call);
+    (*this)[group].proposer().propose(set.call);
     set.call.wait();
     return set.call.outcome == Outcome::kDone ? Result<void>() : fail(ErrorCode::kUnavailable, set.call.reason);
   }

@@ -96,8 +96,9 @@ std::string with_flags(const std::function<void(node::Config&)>& change) {
 
 std::string after_removing(const std::string& directory) {
   return after_mistake([&](node::Server& node, Machine&) {
-    const auto names = node.env.disk.list(directory);
-    for (const std::string& name : names.value()) (void)node.env.disk.remove(fmt::format("{}/{}", directory, name));
+    const auto names = node.local.env.disk.list(directory);
+    for (const std::string& name : names.value())
+      (void)node.local.env.disk.remove(fmt::format("{}/{}", directory, name));
   });
 }
 
@@ -149,7 +150,7 @@ TEST_CASE("a node is bound by the identity, the shard map and the removals of it
          {NodeObligations{.identity = node::Identity()}, {.map_version = 999}, {.removed = {{GroupId(2), 9}}}}) {
       Durability disk(node, machine.disk().tree(), damaged, earlier);
       found += disk.check_node().value_or("");
-      found += disk.started(*node.replicas.find(GroupId(2))).value_or("");
+      found += disk.started(*node.local.replicas.find(GroupId(2))).value_or("");
     }
   });
   CHECK_THAT(found, Catch::Contains("another identity") && Catch::Contains("had saved version 999") &&
@@ -172,19 +173,19 @@ TEST_CASE("a wrong log time is found although no key expires by it", "[claims]")
   CHECK_THAT(finding_of(begins_ahead), Catch::Contains("wrong by 6540000 ms at its start"));
 
   const auto jumps = [](node::Server& node, Machine&) {
-    auto& clock = const_cast<replica::LogClock&>(node.replicas.find(GroupId(2))->clock());
-    clock.lead(Term(1), clock.read(node.env.clock.now()) + 20, node.env.clock.now());
+    auto& clock = const_cast<replica::LogClock&>(node.local.replicas.find(GroupId(2))->clock());
+    clock.lead(Term(1), clock.read(node.local.env.clock.now()) + 20, node.local.env.clock.now());
   };
   CHECK_THAT(after_mistake(jumps), Catch::StartsWith("log time") && Catch::Contains("wrong by"));
 }
 
 TEST_CASE("a sum that is wrong by one byte or item is found", "[claims]") {
-  CHECK_THAT(after_mistake([](node::Server& node, Machine&) { node.storage.cache->heap().resized(0, 1); }),
+  CHECK_THAT(after_mistake([](node::Server& node, Machine&) { node.local.storage.cache->heap().resized(0, 1); }),
              Catch::StartsWith("account") && Catch::Contains("bytes of records"));
-  CHECK_THAT(after_mistake([](node::Server& node, Machine&) { ++node.memory.replies.unsent_bytes; }),
+  CHECK_THAT(after_mistake([](node::Server& node, Machine&) { ++node.clients.memory.replies.unsent_bytes; }),
              Catch::StartsWith("account") && Catch::Contains("bytes of unsent replies"));
   const auto miscounts = [](node::Server& node, Machine&) {
-    ++const_cast<storage::FileStore::Counts&>(node.storage.files.counts()).files;
+    ++const_cast<storage::FileStore::Counts&>(node.local.storage.files.counts()).files;
   };
   CHECK_THAT(after_mistake(miscounts), Catch::StartsWith("account") && Catch::Contains("sorted files"));
 }
@@ -194,8 +195,9 @@ TEST_CASE("one append or entry beyond a bound is found", "[claims]") {
              Catch::Contains("has 2 unanswered appends"));
   CHECK_THAT(with_flags([](node::Config& flags) { flags.max_append_bytes = 400; }),
              Catch::Contains("in one append; the bound is 64"));
-  CHECK_THAT(after_mistake([](node::Server& node, Machine&) { --const_cast<node::Config&>(node.config).keep_entries; }),
-             Catch::Contains("2 entries in memory that a checkpoint covers"));
+  CHECK_THAT(
+      after_mistake([](node::Server& node, Machine&) { --const_cast<node::Config&>(node.local.config).keep_entries; }),
+      Catch::Contains("2 entries in memory that a checkpoint covers"));
 }
 
 TEST_CASE("a queue to a peer may exceed its bound by one message, and by pings", "[claims]") {

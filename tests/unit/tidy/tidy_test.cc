@@ -141,6 +141,10 @@ TEST_CASE("a folder of core/kv includes only those before it", "[tidy]") {
                {".", "acl", "locks", "stored", "pages", "table", "executor", "commands", "transactions", "machine"});
 }
 
+TEST_CASE("a folder of core/service includes only those before it", "[tidy]") {
+  check_layers("core/service", {".", "transactions", "routing", "clients", "notify", "admin", "frontend"});
+}
+
 TEST_CASE("the generic simulator includes neither the store's probes nor its sites", "[tidy]") {
   for (const char* folder : {"core/fiber", "core/env", "net", "disk", "sim/world", "sim/faults", "sim/run", "sim/check",
                              "sim/guest", "cmd/input", "cmd/common", "cmd/sim", "cmd/explain"})

@@ -31,16 +31,17 @@ void put_field(std::string& out, std::string_view name, std::string_view value) 
 
 // False, and an error reply: the change has failed.
 bool commit(Server& server, Client& client, const EditUsers& edit, std::string& out) {
-  if (!server.ready) {
+  if (!server.local.ready) {
     put_error(out, kStarting);
     return false;
   }
   client.login.is_changing_users = true;
-  const Result<void> changed = change_users(server, [&](const shard::Users& users) -> Result<Edits> {
-    if (client.killed || server.must_authenticate(client))
-      return fail(ErrorCode::kRefused, "another change has ended this login; log in again");
-    return edit(users);
-  });
+  const Result<void> changed =
+      change_users(server.clients, server.reconciler, [&](const shard::Users& users) -> Result<Edits> {
+        if (client.killed || server.clients.must_authenticate(client))
+          return fail(ErrorCode::kRefused, "another change has ended this login; log in again");
+        return edit(users);
+      });
   client.login.proposed_rules.clear();
   client.login.is_changing_users = false;
   if (!changed) put_operator_error(out, changed.error());
@@ -48,7 +49,7 @@ bool commit(Server& server, Client& client, const EditUsers& edit, std::string& 
 }
 
 void log_change(Server& server, const Client& client, std::string_view verb, std::string_view name) {
-  env::log(server.env.trace, env::Level::kInfo, "client", "{} has {} the user '{}'",
+  env::log(server.local.env.trace, env::Level::kInfo, "client", "{} has {} the user '{}'",
            env::to_string(client.stream->peer()), verb, printable(name));
 }
 
@@ -101,7 +102,7 @@ void put_selector(std::string& out, const acl::Selector& selector) {
 }
 
 void get_user(Server& server, Client& /*client*/, Args args, std::string& out) {
-  const SharedUser user = server.access.users.find(args[2]);
+  const SharedUser user = server.clients.access.users.find(args[2]);
   if (!user) return put_null(out);
   const auto selectors = user->permissions.selectors();
   put_map(out, 3 + fields_of(selectors.front()));
@@ -121,8 +122,8 @@ void get_user(Server& server, Client& /*client*/, Args args, std::string& out) {
 
 template <bool with_rules>
 void list_users(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  put_array(out, server.access.users.all().size());
-  for (const auto& [name, user] : server.access.users.all())
+  put_array(out, server.clients.access.users.all().size());
+  for (const auto& [name, user] : server.clients.access.users.all())
     put_bulk(out, with_rules ? fmt::format("user {} {}", name, user->text()) : name);
 }
 
@@ -155,15 +156,15 @@ void generate_password(Server& server, Client& client, Args args, std::string& o
   const auto digits = static_cast<size_t>((*bits + 3) / 4);
   std::string password;
   while (password.size() < digits)
-    password += fmt::format(
-        "{:016x}", server.env.random.draw(Site::kPassword, client.id, client.commands * kMaxBits + password.size()));
+    password += fmt::format("{:016x}", server.local.env.random.draw(Site::kPassword, client.id,
+                                                                    client.commands * kMaxBits + password.size()));
   put_bulk(out, password.substr(0, digits));
 }
 
 // ACL DRYRUN user command [argument...]
 void dry_run(Server& server, Client& client, Args args, std::string& out) {
   using Kind = acl::Denial::Kind;
-  const SharedUser user = server.access.users.find(args[2]);
+  const SharedUser user = server.clients.access.users.find(args[2]);
   if (!user) return put_error(out, fmt::format("ERR User '{}' not found", args[2]));
   std::string error;
   const kv::CommandSpec* spec = commands().check(args.subspan(3), error);
@@ -201,7 +202,7 @@ void put_denial(std::string& out, const DenialLog::Entry& entry, Instant now) {
 
 // ACL LOG [count | RESET]
 void show_denials(Server& server, Client& /*client*/, Args args, std::string& out) {
-  DenialLog& log = server.access.denials;
+  DenialLog& log = server.clients.access.denials;
   if (equals_ignoring_case(args.back(), "reset")) {
     log.clear();
     return put_ok(out);
@@ -210,7 +211,7 @@ void show_denials(Server& server, Client& /*client*/, Args args, std::string& ou
   if (!wanted) return put_error(out, kv::kNotAnInteger);
   const auto count = static_cast<size_t>(std::clamp<int64_t>(*wanted, 0, std::ssize(log.entries())));
   put_array(out, count);
-  for (size_t i = 0; i < count; ++i) put_denial(out, log.entries()[i], server.env.clock.now());
+  for (size_t i = 0; i < count; ++i) put_denial(out, log.entries()[i], server.local.env.clock.now());
 }
 
 template <kv::LocalFunction function>

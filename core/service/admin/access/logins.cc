@@ -2,7 +2,7 @@
 
 #include "core/base/printable.h"
 #include "core/service/admin/access/replication.h"
-#include "core/service/admin/commands.h"
+#include "core/service/admin/client_description.h"
 
 namespace mneme::node {
 
@@ -18,22 +18,22 @@ DenialReason reason_of(Denial::Kind kind) {
   return kind == Denial::Kind::kChannel ? DenialReason::kChannel : DenialReason::kKey;
 }
 
-void note_denial(Server& server, const Client& client, DenialLog::Entry entry) {
-  entry.client = describe_client(server, client);
+void note_denial(Clients& clients, const Client& client, DenialLog::Entry entry) {
+  entry.client = describe_client(clients.local, client);
   entry.client.pop_back();  // the line's end
-  entry.at = server.env.clock.now();
-  ++server.stats.denials[std::to_underlying(entry.reason)];
-  server.access.denials.add(std::move(entry));
+  entry.at = clients.local.env.clock.now();
+  ++clients.stats.denials[std::to_underlying(entry.reason)];
+  clients.access.denials.add(std::move(entry));
 }
 
-void note_refused_login(Server& server, const Client& client, std::string_view name) {
-  note_denial(server, client, {DenialReason::kAuth, "toplevel", "AUTH", std::string(name)});
-  if (server.access.refused_logins.raise(server.env.clock.now()))
-    env::log_event(server.env.trace, {env::TraceEvent::kPeerProblem}, env::Level::kWarn, "client",
+void note_refused_login(Clients& clients, const Client& client, std::string_view name) {
+  note_denial(clients, client, {DenialReason::kAuth, "toplevel", "AUTH", std::string(name)});
+  if (clients.access.refused_logins.raise(clients.local.env.clock.now()))
+    env::log_event(clients.local.env.trace, {env::TraceEvent::kPeerProblem}, env::Level::kWarn, "client",
                    "refused a login from {}, {} so far (see ACL LOG), as user '{}'",
-                   env::to_string(client.stream->peer()), server.stats.denials[std::to_underlying(DenialReason::kAuth)],
-                   printable(name, kLoggedNameBytes));
-  (void)server.access.refused_logins.clear();
+                   env::to_string(client.stream->peer()),
+                   clients.stats.denials[std::to_underlying(DenialReason::kAuth)], printable(name, kLoggedNameBytes));
+  (void)clients.access.refused_logins.clear();
 }
 
 bool may_stay_subscribed(const Client& client, const acl::User& user) {
@@ -44,12 +44,12 @@ bool may_stay_subscribed(const Client& client, const acl::User& user) {
 }
 
 // False: the connection must be closed.
-bool review_login(const Server& server, Client& client, GivenPasswords passwords) {
+bool review_login(const Clients& clients, Client& client, GivenPasswords passwords) {
   Login& login = client.login;
-  const SharedUser user = server.access.users.find(login.user->name);
+  const SharedUser user = clients.access.users.find(login.user->name);
   if (user == login.user) return true;
   if (!user || user->created != login.user->created) return false;
-  const shard::StoredUser* stored = server.map.map().users().find(user->name);
+  const shard::StoredUser* stored = clients.local.map.map().users().find(user->name);
   const bool is_own_change = stored != nullptr && stored->rules == login.proposed_rules;
   const bool is_revoked = passwords == GivenPasswords::kRecheck && !is_own_change &&
                           user->credentials != login.user->credentials &&
@@ -62,23 +62,23 @@ bool review_login(const Server& server, Client& client, GivenPasswords passwords
 
 }  // namespace
 
-void reset_login(const Server& server, Client& client) {
-  client.login = {.user = server.access.users.find(acl::kDefaultUser), .is_accepted = server.access.users.is_open()};
+void reset_login(const Clients& clients, Client& client) {
+  client.login = {.user = clients.access.users.find(acl::kDefaultUser), .is_accepted = clients.access.users.is_open()};
 }
 
-std::optional<std::string_view> log_in(Server& server, Client& client, std::string_view name,
+std::optional<std::string_view> log_in(Clients& clients, Client& client, std::string_view name,
                                        std::string_view password) {
-  const UserTable& users = server.access.users;
+  const UserTable& users = clients.access.users;
   std::string hash = acl::hash_password(password);
   const auto is_right = [&] {
     const SharedUser user = users.find(name);
     return user && user->credentials.accept(hash);
   };
-  if (!is_right()) wait_for_users(server, client);
+  if (!is_right()) wait_for_users(clients, client);
   if (!is_right()) {
-    note_refused_login(server, client, name);
-    const bool is_certain =
-        knows_users(server) || (!server.identity.founded() && name == acl::kDefaultUser && !users.password().empty());
+    note_refused_login(clients, client, name);
+    const bool is_certain = knows_users(clients) || (!clients.local.identity.founded() && name == acl::kDefaultUser &&
+                                                     !users.password().empty());
     return is_certain ? kWrongPassword : kUsersUnknown;
   }
   client.login = {.user = users.find(name), .is_accepted = true, .password_hash = std::move(hash)};
@@ -87,27 +87,27 @@ std::optional<std::string_view> log_in(Server& server, Client& client, std::stri
   return std::nullopt;
 }
 
-std::optional<std::string> refusal_for_user(Server& server, const Client& client, const kv::CommandSpec& spec,
+std::optional<std::string> refusal_for_user(Clients& clients, const Client& client, const kv::CommandSpec& spec,
                                             kv::Args args, std::string_view context, std::optional<uint8_t> database) {
-  if (server.must_authenticate(client) && !spec.is(kv::kNoAuth)) return std::string(kNotAuthenticated);
+  if (clients.must_authenticate(client) && !spec.is(kv::kNoAuth)) return std::string(kNotAuthenticated);
   const acl::User& user = *client.login.user;
   if (!user.is_restricted()) return std::nullopt;
   const std::optional<Denial> denial = user.permissions.check(spec, args, database.value_or(client.database));
   if (!denial) return std::nullopt;
-  note_denial(server, client, {reason_of(denial->kind), context, std::string(denial->object), user.name});
+  note_denial(clients, client, {reason_of(denial->kind), context, std::string(denial->object), user.name});
   return acl::error_for_client(*denial);
 }
 
-void note_script_reply(Server& server, const Client& client, const replica::Request& request) {
+void note_script_reply(Clients& clients, const Client& client, const replica::Request& request) {
   if (request.outcome != replica::Outcome::kDone || request.succeeded()) return;
   for (const auto kind : {Denial::Kind::kDatabase, Denial::Kind::kCommand, Denial::Kind::kKey, Denial::Kind::kChannel})
     if (std::string_view(request.text).substr(1).starts_with(acl::error_for_script({kind})))
-      note_denial(server, client, {reason_of(kind), "lua", std::string(request.spec->name), client.login.user->name});
+      note_denial(clients, client, {reason_of(kind), "lua", std::string(request.spec->name), client.login.user->name});
 }
 
-void review_logins(Server& server, GivenPasswords passwords) {
-  for (const auto& [id, client] : server.clients) {
-    if (review_login(server, *client, passwords)) continue;
+void review_logins(Clients& clients, GivenPasswords passwords) {
+  for (const auto& [id, client] : clients.table) {
+    if (review_login(clients, *client, passwords)) continue;
     client->login.user = std::make_shared<const acl::User>();  // for commands that the connection has read already
     client->killed = true;
     if (!client->login.is_changing_users) client->stream->close();

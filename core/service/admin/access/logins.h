@@ -5,22 +5,22 @@
 
 #include <optional>
 
-#include "core/service/admin/server.h"
+#include "core/service/clients/clients.h"
 
 namespace mneme::node {
 
 // Makes the client the default user, as after connecting.
-void reset_login(const Server& server, Client& client);
+void reset_login(const Clients& clients, Client& client);
 // A refused login leaves the client as it was. Suspends if the node may not know the user yet (replication.h).
-std::optional<std::string_view> log_in(Server& server, Client& client, std::string_view name,
+std::optional<std::string_view> log_in(Clients& clients, Client& client, std::string_view name,
                                        std::string_view password);
 
 // Checks a command against the permissions of the client's user. `context`: see DenialLog.
-std::optional<std::string> refusal_for_user(Server& server, const Client& client, const kv::CommandSpec& spec,
+std::optional<std::string> refusal_for_user(Clients& clients, const Client& client, const kv::CommandSpec& spec,
                                             kv::Args args, std::string_view context = "toplevel",
                                             std::optional<uint8_t> database = {});
 // Notes it if a script has ended with a denial. Its reply is all that this node learns of the run.
-void note_script_reply(Server& server, const Client& client, const replica::Request& request);
+void note_script_reply(Clients& clients, const Client& client, const replica::Request& request);
 
 // Gives each client the current version of its user. Closes the connections of deleted users, and of subscribers that
 // have lost a channel.
@@ -28,6 +28,6 @@ void note_script_reply(Server& server, const Client& client, const replica::Requ
 // With kRecheck, a login also ends if it would now be refused. Redis keeps such logins. But a node may hear of a change
 // late, and a login that it has accepted meanwhile must not last.
 enum class GivenPasswords : uint8_t { kKeep, kRecheck };
-void review_logins(Server& server, GivenPasswords passwords);
+void review_logins(Clients& clients, GivenPasswords passwords);
 
 }  // namespace mneme::node

@@ -12,7 +12,9 @@
 
 #include <functional>
 
-#include "core/service/admin/server.h"
+#include "core/control/reconciler.h"
+#include "core/service/clients/clients.h"
+#include "core/service/notify/pubsub/notifier.h"
 
 namespace mneme::node {
 
@@ -20,21 +22,21 @@ inline constexpr char kUsersQuestion = Notifier::kFilterQuestion + 1;
 inline constexpr std::string_view kUsersUnknown = "LOADING the node does not know the cluster's users yet";
 
 // Needs a fiber of its own, from when the node is ready. Runs until cancelled.
-void follow_users(Server& server);
-[[nodiscard]] std::string answer_about_users(const Server& server);
+void follow_users(Clients& clients);
+[[nodiscard]] std::string answer_about_users(const Clients& clients);
 
-[[nodiscard]] inline bool knows_users(const Server& server) {
-  return server.access.has_started && server.access.users.revision() >= server.map.newest_users_revision();
+[[nodiscard]] inline bool knows_users(const Clients& clients) {
+  return clients.access.has_started && clients.access.users.revision() >= clients.local.map.newest_users_revision();
 }
 // Suspends until knows_users(). False: Config::request_timeout has passed since the client's commands arrived.
-bool wait_for_users(Server& server, const Client& client);
+bool wait_for_users(Clients& clients, const Client& client);
 // False for commands that show no data and change nothing, and for those that a starting node refuses anyway.
 // A node that is still in no cluster after the wait has neither data nor users, and executes the command.
-[[nodiscard]] bool needs_current_users(const Server& server, const kv::CommandSpec& spec);
+[[nodiscard]] bool needs_current_users(const LocalNode& local, const kv::CommandSpec& spec);
 
 // Commits the edits that `edit` returns for the current users, and calls it again if another change came between.
 // Fails like `edit`, Map::apply() or Reconciler::tell(). Suspends.
 using EditUsers = std::function<Result<std::vector<shard::UserEdit>>(const shard::Users&)>;
-Result<void> change_users(Server& server, const EditUsers& edit);
+Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUsers& edit);
 
 }  // namespace mneme::node

@@ -41,30 +41,30 @@ std::optional<std::string> stage_setting(Server& server, std::string_view name, 
   if (mistake)
     return fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", setting->name, *mistake);
   if (setting->needs_command.empty()) return std::nullopt;
-  return refusal_for_version(server, *commands().find(setting->needs_command), {}, 0,
-                             server.env.clock.now() + 2 * server.config.election_timeout);
+  return refusal_for_version(server.local, *commands().find(setting->needs_command), {}, 0,
+                             server.local.env.clock.now() + 2 * server.local.config.election_timeout);
 }
 
 LiveSettings current_settings(const Server& server) {
-  return {.max_memory_bytes = server.memory.limit(),
-          .password = server.access.users.password(),
-          .latency = server.latency.settings,
-          .idle_timeout_s = server.idle_clients.timeout_s(),
-          .tracked_keys = server.tracker.most_keys(),
+  return {.max_memory_bytes = server.clients.memory.limit(),
+          .password = server.clients.access.users.password(),
+          .latency = server.monitoring.latency.settings,
+          .idle_timeout_s = server.clients.idle.timeout_s(),
+          .tracked_keys = server.notify.tracker.most_keys(),
           .zone = server.zone,
           .ignored = server.ignored_settings};
 }
 
 void apply_settings(Server& server, LiveSettings next) {
-  server.memory.set_limit(next.max_memory_bytes);
-  server.access.users.set_password(std::move(next.password));
-  review_logins(server, GivenPasswords::kKeep);
-  server.latency.settings = next.latency;
-  server.idle_clients.set_timeout(next.idle_timeout_s);
-  server.tracker.set_most_keys(next.tracked_keys);
+  server.clients.memory.set_limit(next.max_memory_bytes);
+  server.clients.access.users.set_password(std::move(next.password));
+  review_logins(server.clients, GivenPasswords::kKeep);
+  server.monitoring.latency.settings = next.latency;
+  server.clients.idle.set_timeout(next.idle_timeout_s);
+  server.notify.tracker.set_most_keys(next.tracked_keys);
   server.zone = std::move(next.zone);
   server.ignored_settings = std::move(next.ignored);
-  if (next.filter) server.channels.notifier.set_filter(*next.filter);  // last, because it suspends
+  if (next.filter) server.notify.channels.notifier.set_filter(*next.filter);  // last, because it suspends
 }
 
 }  // namespace
@@ -72,7 +72,7 @@ void apply_settings(Server& server, LiveSettings next) {
 void config_get(Server& server, Client& client, kv::Args args, std::string& out) {
   std::vector<std::string> patterns(args.begin() + 2, args.end());  // in lower case, like the settings
   for (std::string& pattern : patterns) std::ranges::transform(pattern, pattern.begin(), to_lower);
-  PatternBudget budget(server.env.tuning, client.pattern_steps);
+  PatternBudget budget(server.local.env.tuning, client.pattern_steps);
   std::vector<options::Setting> found;
   for (options::Setting& setting : listed_settings()) {
     const auto pattern =

@@ -89,7 +89,8 @@ Mistake set_count(std::string_view value, LiveSettings& next) {
 
 template <bool LatencySettings::*kField>
 constexpr Setting yes_or_no(std::string_view name) {
-  return {name, [](const Server& server) { return std::string(server.latency.settings.*kField ? "yes" : "no"); },
+  return {name,
+          [](const Server& server) { return std::string(server.monitoring.latency.settings.*kField ? "yes" : "no"); },
           [](std::string_view value, LiveSettings& next) -> Mistake {
             const bool yes = equals_ignoring_case(value, "yes");
             if (!yes && !equals_ignoring_case(value, "no")) return "argument must be 'yes' or 'no'";
@@ -100,7 +101,7 @@ constexpr Setting yes_or_no(std::string_view name) {
 
 template <int64_t kLowest, int64_t LatencySettings::*kField>
 constexpr Setting integer_from(std::string_view name) {
-  return {name, [](const Server& server) { return std::to_string(server.latency.settings.*kField); },
+  return {name, [](const Server& server) { return std::to_string(server.monitoring.latency.settings.*kField); },
           [](std::string_view value, LiveSettings& next) -> Mistake {
             const auto number = kv::parse_integer(value);
             if (!number) return "argument couldn't be parsed into an integer";
@@ -133,7 +134,7 @@ std::span<const Row> rows() {
        .value = Text{&NodeFlags::listen},
        .help = "HOST:PORT to listen on; if not given, the address in --cluster or,\n"
                "after the first start, the one that the cluster knows",
-       .setting = {"bind", [](const Server& server) { return server.config.listen.host; }}},
+       .setting = {"bind", [](const Server& server) { return server.local.config.listen.host; }}},
       {.flag = "--advertise",
        .value = Text{&NodeFlags::advertise},
        .help = "HOST:PORT where others reach this node, if it differs from --listen;\n"
@@ -170,7 +171,8 @@ std::span<const Row> rows() {
        .help = "placement rule of a new cluster, such as 'bull:*:': keys with the same\n"
                "such prefix share a slot, which makes their transactions faster.\n"
                "May be repeated; give the same rules to each founder",
-       .setting = {"together", [](const Server& server) { return std::string(server.map.map().slot_rules().text()); }}},
+       .setting = {"together",
+                   [](const Server& server) { return std::string(server.local.map.map().slot_rules().text()); }}},
       {.flag = "--copies",
        .value = Number<uint32_t>{&NodeFlags::copies, 1, limits::kMaxReplicas - 1},
        .help = "replicas of each shard of a new cluster; default: 3, or the number of\n"
@@ -253,12 +255,12 @@ std::span<const Row> rows() {
       {.flag = "--max-memory",
        .value = Text{&NodeFlags::max_memory, "SIZE"},
        .help = memory_help,
-       .setting = {"maxmemory", [](const Server& server) { return std::to_string(server.memory.limit()); },
+       .setting = {"maxmemory", [](const Server& server) { return std::to_string(server.clients.memory.limit()); },
                    set_max_memory}},
       {.flag = "--max-clients",
        .value = Number<uint64_t>{&Config::max_clients, 1, 1'000'000},
        .help = "limit of client connections; the limit of open files may lower it",
-       .setting = {"maxclients", [](const Server& server) { return std::to_string(server.clients.places()); }}},
+       .setting = {"maxclients", [](const Server& server) { return std::to_string(server.clients.table.places()); }}},
       {.flag = "--client-silence",
        .value = Milliseconds{&Config::client_silence, 0, 3'600'000},
        .help = "milliseconds until a client is disconnected whose machine answers no\n"
@@ -268,13 +270,14 @@ std::span<const Row> rows() {
        .value = Number<uint32_t>{&Config::idle_timeout_s, 0, INT32_MAX},
        .help = "seconds until a client that sends no command is disconnected, unless it\n"
                "is blocked or subscribed; 0: never",
-       .setting = {"timeout", [](const Server& server) { return std::to_string(server.idle_clients.timeout_s()); },
+       .setting = {"timeout", [](const Server& server) { return std::to_string(server.clients.idle.timeout_s()); },
                    set_count<&LiveSettings::idle_timeout_s>}},
       {.flag = "--requirepass",
        .value = Text{&Config::password},
        .help = "password that clients must give; --password-file is safer, because\n"
                "other users can see the command line",
-       .setting = {"requirepass", [](const Server& server) { return server.access.users.password(); }, set_password}},
+       .setting = {"requirepass", [](const Server& server) { return server.clients.access.users.password(); },
+                   set_password}},
       {.flag = "--password-file",
        .value = Text{&NodeFlags::password_file},
        .help = "file with that password in its first line"},
@@ -308,7 +311,7 @@ std::span<const Row> rows() {
        .help = "keyspace events to publish, in Redis's letters, such as Ex",
        .check = check_events,
        .setting = {"notify-keyspace-events",
-                   [](const Server& server) { return server.channels.notifier.filter().text(); }, set_events,
+                   [](const Server& server) { return server.notify.channels.notifier.filter().text(); }, set_events,
                    "publish"}},
       {.flag = "--keyspace",
        .value = Either{&Config::led_keyspace, "all", "led"},
@@ -363,11 +366,12 @@ std::span<const Row> rows() {
       {.setting = {"databases", [](const Server&) { return std::to_string(limits::kDatabases); }}},
       {.setting = {"dir", [](const Server&) { return std::string("."); }}},
       {.setting = {"maxmemory-policy", [](const Server&) { return std::string("noeviction"); }}},
-      {.setting = {"port", [](const Server& server) { return std::to_string(server.config.listen.port); }}},
-      {.setting = {"proto-max-bulk-len",
-                   [](const Server& server) { return std::to_string(request_bounds(server).command.string_bytes); }}},
+      {.setting = {"port", [](const Server& server) { return std::to_string(server.local.config.listen.port); }}},
+      {.setting =
+           {"proto-max-bulk-len",
+            [](const Server& server) { return std::to_string(request_bounds(server.local).command.string_bytes); }}},
       {.setting = {"tracking-table-max-keys",
-                   [](const Server& server) { return std::to_string(server.tracker.most_keys()); },
+                   [](const Server& server) { return std::to_string(server.notify.tracker.most_keys()); },
                    set_count<&LiveSettings::tracked_keys>}},
   };
   return kRows;

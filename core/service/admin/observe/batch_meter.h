@@ -1,6 +1,6 @@
 // Adds the commands of one finished batch to the statistics by command, COMMANDLOG, SLOWLOG and LATENCY.
 //
-//   BatchMeter meter(server, client, taken, bytes);
+//   BatchMeter meter(latency, stats, client, taken, bytes);
 //   for (...) meter.add(spec, request);   // the requests live until finish()
 //   meter.finish();
 //
@@ -10,16 +10,17 @@
 #pragma once
 
 #include "core/replica/request.h"
-#include "core/service/admin/server.h"
+#include "core/service/admin/observe/latency.h"
+#include "core/service/clients/command_stats.h"
 
 namespace mneme::node {
 
 class BatchMeter {
  public:
   // `bytes`: of the commands for shards, as a log entry has them.
-  BatchMeter(Server& server, const Client& client, Duration taken, size_t bytes)
-      : latency_(server.latency),
-        stats_(server.stats.by_command),
+  BatchMeter(Latency& latency, CommandStats& stats, const Client& client, Duration taken, size_t bytes)
+      : latency_(latency),
+        stats_(stats),
         client_(client),
         taken_(taken),
         is_slow_(latency_.is_slow(taken) || latency_.is_spike(taken)),

@@ -42,14 +42,14 @@ void slowlog_get(Server& server, Client& /*client*/, Args args, std::string& out
   if (args.size() > 3)
     return put_error(
         out, fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try SLOWLOG HELP.", args[1]));
-  put_logged_commands(server.latency.slow_log, args.size() == 3 ? args[2] : "10", out);
+  put_logged_commands(server.monitoring.latency.slow_log, args.size() == 3 ? args[2] : "10", out);
 }
 
 // The log that the last word of COMMANDLOG names; for SLOWLOG, the slow one. Null, and an error reply: there is none.
 CommandLog* log_named_by(Server& server, Args args, std::string& out) {
-  if (args.size() == 2 || equals_ignoring_case(args.back(), "slow")) return &server.latency.slow_log;
-  if (equals_ignoring_case(args.back(), "large-request")) return &server.latency.large_requests;
-  if (equals_ignoring_case(args.back(), "large-reply")) return &server.latency.large_replies;
+  if (args.size() == 2 || equals_ignoring_case(args.back(), "slow")) return &server.monitoring.latency.slow_log;
+  if (equals_ignoring_case(args.back(), "large-request")) return &server.monitoring.latency.large_requests;
+  if (equals_ignoring_case(args.back(), "large-reply")) return &server.monitoring.latency.large_replies;
   put_error(out, "ERR type should be one of the following: slow, large-request, large-reply");
   return nullptr;
 }
@@ -70,8 +70,8 @@ void reset_log(Server& server, Client& /*client*/, Args args, std::string& out) 
 }
 
 void latency_latest(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  put_array(out, server.latency.events.size());
-  for (const auto& [event, spikes] : server.latency.events) {
+  put_array(out, server.monitoring.latency.events.size());
+  for (const auto& [event, spikes] : server.monitoring.latency.events) {
     put_array(out, 4);
     put_bulk(out, event);
     put_integer(out, spikes.samples.back().at_s);
@@ -81,8 +81,8 @@ void latency_latest(Server& server, Client& /*client*/, Args /*args*/, std::stri
 }
 
 void latency_history(Server& server, Client& /*client*/, Args args, std::string& out) {
-  const auto event = server.latency.events.find(args[2]);
-  if (event == server.latency.events.end()) return put_array(out, 0);
+  const auto event = server.monitoring.latency.events.find(args[2]);
+  if (event == server.monitoring.latency.events.end()) return put_array(out, 0);
   put_array(out, event->second.samples.size());
   for (const Spikes::Sample& sample : event->second.samples) {
     put_array(out, 2);
@@ -93,14 +93,14 @@ void latency_history(Server& server, Client& /*client*/, Args args, std::string&
 
 void latency_graph(Server& server, Client& /*client*/, Args args, std::string& out) {
   constexpr int64_t kLongestBar = 50;
-  const auto event = server.latency.events.find(args[2]);
-  if (event == server.latency.events.end())
+  const auto event = server.monitoring.latency.events.find(args[2]);
+  if (event == server.monitoring.latency.events.end())
     return put_error(out, fmt::format("ERR No samples available for event '{}'", args[2]));
   const Spikes& spikes = event->second;
   const auto [low, high] = std::ranges::minmax(spikes.samples, {}, &Spikes::Sample::ms);
   std::string text =
       fmt::format("{} - high {} ms, low {} ms (all time high {} ms)\n", args[2], high.ms, low.ms, spikes.longest_ms);
-  const int64_t now_s = server.env.clock.wall().ms / 1000;
+  const int64_t now_s = server.local.env.clock.wall().ms / 1000;
   for (const Spikes::Sample& sample : spikes.samples)
     text += fmt::format("{:>7} s ago {:>6} ms {}\n", now_s - sample.at_s, sample.ms,
                         std::string(static_cast<size_t>(sample.ms * kLongestBar / high.ms), '#'));
@@ -108,7 +108,7 @@ void latency_graph(Server& server, Client& /*client*/, Args args, std::string& o
 }
 
 void latency_reset(Server& server, Client& /*client*/, Args args, std::string& out) {
-  const size_t removed = std::erase_if(server.latency.events, [&](const auto& event) {
+  const size_t removed = std::erase_if(server.monitoring.latency.events, [&](const auto& event) {
     return args.size() == 2 || std::ranges::count(args.subspan(2), event.first) > 0;
   });
   put_integer(out, static_cast<int64_t>(removed));
@@ -137,7 +137,7 @@ void latency_histogram(Server& server, Client& /*client*/, Args args, std::strin
     if (const kv::CommandSpec* spec = commands().find(word)) wanted.insert(spec->name);
   std::string pairs;
   size_t count = 0;
-  for (const auto& [name, counts] : server.stats.by_command.all()) {
+  for (const auto& [name, counts] : server.clients.stats.by_command.all()) {
     if (args.size() > 2 && !wanted.contains(name) && !wanted.contains(name.substr(0, name.find('|')))) continue;
     ++count;
     put_bulk(pairs, name);
@@ -152,9 +152,9 @@ void latency_histogram(Server& server, Client& /*client*/, Args args, std::strin
 }
 
 void latency_doctor(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  const Latency& latency = server.latency;
-  const Readings readings = take_readings(server);
-  const Histogram& syncs = server.storage.activity.syncs.durations();
+  const Latency& latency = server.monitoring.latency;
+  const Readings readings = take_readings(server.clients);
+  const Histogram& syncs = server.local.storage.activity.syncs.durations();
   std::string text;
   if (latency.settings.threshold_ms == 0)
     text += "Spikes are not recorded; CONFIG SET latency-monitor-threshold 100 records those of 100 ms or more.\n";
@@ -166,11 +166,11 @@ void latency_doctor(Server& server, Client& /*client*/, Args /*args*/, std::stri
   text += fmt::format(
       "Each write waits for a sync on a majority. Here half of the syncs took up to {} us, 99 % up to {} us.\n",
       syncs.quantile(500'000) / 1us, syncs.quantile(990'000) / 1us);
-  if (const Duration slowest = disk_health(server).slow_sync; slowest > 0s)
+  if (const Duration slowest = disk_health(server.clients).slow_sync; slowest > 0s)
     text +=
         fmt::format("The disk is slow: a sync has taken {} ms; look for other programs that use it.\n", slowest / 1ms);
   if (readings.leaderless > 0) text += "A shard has no leader, so its commands wait; see `mneme cluster status`.\n";
-  if (server.storage.cache->counts.evicted_keys > 0)
+  if (server.local.storage.cache->counts.evicted_keys > 0)
     text += "Not all keys fit into memory, so some commands read files; a larger --max-memory avoids that.\n";
   if (!latency.slow_log.entries.empty()) text += "SLOWLOG GET shows the latest slow commands.\n";
   protocol::put_verbatim(out, "txt", text);

@@ -6,6 +6,7 @@
 #include "core/base/hash.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/table/keyspaces.h"
+#include "core/kv/table/table.h"
 #include "core/service/admin/observe/readings.h"
 #include "core/service/admin/sentinel/sentinel.h"
 #include "core/service/admin/server.h"
@@ -49,7 +50,7 @@ class Fields {
 
 template <bool is_sentinel>
 void put_server(const Server& server, Fields field) {
-  const std::string_view mode = is_sentinel ? "sentinel" : server.clustered() ? "cluster" : "standalone";
+  const std::string_view mode = is_sentinel ? "sentinel" : server.local.clustered() ? "cluster" : "standalone";
   field("redis_version", "7.2.4");
   field("redis_git_sha1", "00000000");
   field("server_name", "mneme");
@@ -57,28 +58,29 @@ void put_server(const Server& server, Fields field) {
   field("redis_mode", mode);
   field("server_mode", mode);
   field("arch_bits", 8 * sizeof(void*));
-  const uint64_t process = fold(server.identity.incarnation.value, static_cast<uint64_t>(server.started_wall_ms));
-  field("run_id",
-        fmt::format("{:016x}{:016x}{:08x}", server.identity.cluster.value, process, server.identity.node.value));
-  if (server.config.process_usage) field("process_id", server.config.process_usage().id);
+  const uint64_t process =
+      fold(server.local.identity.incarnation.value, static_cast<uint64_t>(server.monitoring.started_wall_ms));
+  field("run_id", fmt::format("{:016x}{:016x}{:08x}", server.local.identity.cluster.value, process,
+                              server.local.identity.node.value));
+  if (server.local.config.process_usage) field("process_id", server.local.config.process_usage().id);
   field("availability_zone", server.zone);
-  field("tcp_port", is_sentinel ? server.config.sentinel.port : server.config.listen.port);
-  field("server_time_usec", server.env.clock.wall().ms * 1000);
-  field("uptime_in_seconds", (server.env.clock.now() - server.started) / 1s);
-  field("uptime_in_days", (server.env.clock.now() - server.started) / 24h);
+  field("tcp_port", is_sentinel ? server.local.config.sentinel.port : server.local.config.listen.port);
+  field("server_time_usec", server.local.env.clock.wall().ms * 1000);
+  field("uptime_in_seconds", (server.local.env.clock.now() - server.monitoring.started) / 1s);
+  field("uptime_in_days", (server.local.env.clock.now() - server.monitoring.started) / 24h);
 }
 
 void put_clients(const Server& server, Fields field) {
-  field("connected_clients", server.clients.size());
-  field("maxclients", server.clients.places());
-  field("blocked_clients", blocked_clients(server));
+  field("connected_clients", server.clients.table.size());
+  field("maxclients", server.clients.table.places());
+  field("blocked_clients", blocked_clients(server.clients));
   field("pubsub_clients",
-        std::ranges::count_if(server.clients, [](const auto& one) { return one.second->is_subscribed(); }));
-  field("tracking_clients", server.tracker.clients());
+        std::ranges::count_if(server.clients.table, [](const auto& one) { return one.second->is_subscribed(); }));
+  field("tracking_clients", server.notify.tracker.clients());
   field("watching_clients",
-        std::ranges::count_if(server.clients, [](const auto& one) { return one.second->watched_keys > 0; }));
+        std::ranges::count_if(server.clients.table, [](const auto& one) { return one.second->watched_keys > 0; }));
   std::set<std::pair<uint8_t, std::string_view>> awaited, awaited_by_groups;
-  for (const auto& [id, client] : server.clients) {
+  for (const auto& [id, client] : server.clients.table) {
     if (client->waiter == nullptr || !client->waiter->is_blocked()) continue;
     for (const std::string_view key : client->waiter->command().keys) {
       awaited.emplace(client->database, key);
@@ -88,20 +90,20 @@ void put_clients(const Server& server, Fields field) {
   }
   field("total_blocking_keys", awaited.size());
   field("total_blocking_keys_on_nokey", awaited_by_groups.size());
-  const ClientPause& pause = server.pause;
+  const ClientPause& pause = server.clients.pause;
   field("paused_reason", pause.is_on() ? "client_pause" : "none");
   field("paused_actions", !pause.is_on() ? "none" : pause.holds_all() ? "all" : "write");
   field("paused_timeout_milliseconds", pause.is_on() ? pause.left() / 1ms : 0);
-  field("cluster_connections",
-        std::ranges::count_if(server.peers.connections.links(), [](const auto& link) { return link->connected; }));
+  field("cluster_connections", std::ranges::count_if(server.local.peers.connections.links(),
+                                                     [](const auto& link) { return link->connected; }));
 }
 
 void put_memory(const Server& server, Fields field) {
-  const uint64_t used = server.memory.bytes();
+  const uint64_t used = server.clients.memory.bytes();
   field("used_memory", used);
   field("used_memory_human", human(used));
-  if (server.config.process_usage) {
-    const ProcessUsage usage = server.config.process_usage();
+  if (server.local.config.process_usage) {
+    const ProcessUsage usage = server.local.config.process_usage();
     field("used_memory_rss", usage.resident_bytes);
     field("used_memory_rss_human", human(usage.resident_bytes));
     field("used_memory_peak", usage.peak_resident_bytes);
@@ -109,24 +111,25 @@ void put_memory(const Server& server, Fields field) {
     const uint64_t share = 10'000 * used / std::max<uint64_t>({usage.peak_resident_bytes, used, 1});
     field("used_memory_peak_perc", fmt::format("{}.{:02}%", share / 100, share % 100));
   }
-  field("used_memory_overhead", used - std::min(used, server.storage.cache->heap().bytes()));
-  field("used_memory_dataset", server.replicas.bytes_used());
-  field("used_memory_lua", server.storage.resources.lua->cached_bytes());
-  field("used_memory_vm_functions", server.storage.resources.lua->cached_bytes());
-  field("used_memory_scripts", take_readings(server).script_bytes);
-  field("mem_replication_backlog", server.memory.log_bytes());
-  field("mem_clients_slaves", peer_queue_bytes(server));
-  field("mem_clients_normal", server.memory.buffers.bytes());
-  field("maxmemory", server.memory.limit());
-  field("maxmemory_human", human(server.memory.limit()));
+  field("used_memory_overhead", used - std::min(used, server.local.storage.cache->heap().bytes()));
+  field("used_memory_dataset", server.local.replicas.bytes_used());
+  field("used_memory_lua", server.local.storage.resources.lua->cached_bytes());
+  field("used_memory_vm_functions", server.local.storage.resources.lua->cached_bytes());
+  field("used_memory_scripts", take_readings(server.clients).script_bytes);
+  field("mem_replication_backlog", server.clients.memory.log_bytes());
+  field("mem_clients_slaves", peer_queue_bytes(server.clients));
+  field("mem_clients_normal", server.clients.memory.buffers.bytes());
+  field("maxmemory", server.clients.memory.limit());
+  field("maxmemory_human", human(server.clients.memory.limit()));
   field("maxmemory_policy", "noeviction");
-  field("lazyfree_pending_objects", server.storage.cache->heap().has_garbage() ? 1 : 0);
-  field("lazyfreed_objects", server.storage.cache->heap().discarded_values - server.stats.discarded_values_at_reset);
+  field("lazyfree_pending_objects", server.local.storage.cache->heap().has_garbage() ? 1 : 0);
+  field("lazyfreed_objects",
+        server.local.storage.cache->heap().discarded_values - server.clients.stats.discarded_values_at_reset);
   // Of the shard here that knows most.
   size_t scripts = 0;
   size_t libraries = 0;
   size_t functions = 0;
-  for (const auto& [group, replica] : server.replicas.all()) {
+  for (const auto& [group, replica] : server.local.replicas.all()) {
     const kv::ScriptTable::Scripts& entries = replica->machine().scripts().all();
     const size_t own_libraries = kv::all_libraries(entries).size();
     const size_t own_functions = kv::all_functions(entries).size();
@@ -141,28 +144,28 @@ void put_memory(const Server& server, Fields field) {
 
 // In Redis's terms, the sorted files are the base of the append-only file, and a checkpoint is a rewrite.
 void put_persistence(const Server& server, Fields field) {
-  field("loading", server.ready ? 0 : 1);
+  field("loading", server.local.ready ? 0 : 1);
   field("rdb_changes_since_last_save", 0);  // every acknowledged write is durable
   field("rdb_last_bgsave_status", "ok");
-  field("rdb_bgsave_in_progress", server.saves.is_running() ? 1 : 0);
+  field("rdb_bgsave_in_progress", server.monitoring.saves.is_running() ? 1 : 0);
   field("aof_enabled", 1);
-  const replica::Activity& activity = server.storage.activity;
-  field("aof_rewrite_in_progress", take_readings(server).checkpointing > 0 ? 1 : 0);
+  const replica::Activity& activity = server.local.storage.activity;
+  field("aof_rewrite_in_progress", take_readings(server.clients).checkpointing > 0 ? 1 : 0);
   field("aof_rewrites", activity.checkpoints.count());
-  field("aof_last_write_status", disk_health(server).is_full ? "err" : "ok");
-  field("aof_current_size", server.storage.files.counts().bytes + activity.wal_bytes());
-  field("aof_base_size", server.storage.files.counts().bytes);
+  field("aof_last_write_status", disk_health(server.clients).is_full ? "err" : "ok");
+  field("aof_current_size", server.local.storage.files.counts().bytes + activity.wal_bytes());
+  field("aof_base_size", server.local.storage.files.counts().bytes);
   field("aof_pending_bio_fsync", activity.syncs.pending() > 0s ? 1 : 0);
 }
 
 void put_storage(const Server& server, Fields field) {
-  const kv::Cache& cache = *server.storage.cache;
-  const storage::FileStore::Counts& files = server.storage.files.counts();
-  const Readings readings = take_readings(server);
+  const kv::Cache& cache = *server.local.storage.cache;
+  const storage::FileStore::Counts& files = server.local.storage.files.counts();
+  const Readings readings = take_readings(server.clients);
   field("stored_keys", readings.keys);
   field("cached_keys", readings.cached_keys);
   field("cache_bytes", cache.bytes());
-  field("cache_limit", server.memory.limit() == 0 ? 0 : cache.limit);
+  field("cache_limit", server.clients.memory.limit() == 0 ? 0 : cache.limit);
   field("cache_unflushed_bytes", *cache.run_bytes());
   field("cache_index_bytes", cache.page_bytes());
   field("cache_lookups", cache.counts.lookups);
@@ -171,20 +174,20 @@ void put_storage(const Server& server, Fields field) {
   field("cache_evictions", cache.counts.evicted_keys);
   field("cache_page_loads", cache.counts.loaded_pages);
   field("cache_page_evictions", cache.counts.evicted_pages);
-  field("log_memory_bytes", server.memory.log_bytes());
+  field("log_memory_bytes", server.clients.memory.log_bytes());
   field("sorted_files", files.files);
   field("sorted_bytes", files.bytes);
   field("sorted_runs_max", readings.most_runs);
   field("sorted_reads", files.reads);
   field("sorted_written_bytes", files.written_bytes);
   field("compaction_debt_bytes", readings.compaction_debt_bytes);
-  const DiskHealth disk = disk_health(server);
+  const DiskHealth disk = disk_health(server.clients);
   if (disk.free_bytes) field("disk_free_bytes", *disk.free_bytes);
-  field("disk_needed_bytes", server.memory.needed_room());
-  field("disk_reserve_bytes", server.reserve.bytes());
+  field("disk_needed_bytes", server.clients.memory.needed_room());
+  field("disk_reserve_bytes", server.local.reserve.bytes());
   field("disk_full", disk.is_full ? 1 : 0);
   field("disk_slow", disk.slow_sync > 0s ? 1 : 0);
-  const replica::SyncWatch& syncs = server.storage.activity.syncs;
+  const replica::SyncWatch& syncs = server.local.storage.activity.syncs;
   field("wal_syncs", syncs.durations().count());
   field("wal_slow_syncs", syncs.slow_syncs());
   field("wal_sync_pending_ms", syncs.pending() / 1ms);
@@ -194,41 +197,41 @@ void put_storage(const Server& server, Fields field) {
 // Of all replicas on this node. Falls when a replica is removed or loads a snapshot.
 kv::Expired all_expired(const Server& server) {
   kv::Expired expired;
-  for (const auto& [group, replica] : server.replicas.all()) expired += replica->machine().expired();
+  for (const auto& [group, replica] : server.local.replicas.all()) expired += replica->machine().expired();
   return expired;
 }
 
 void put_stats(const Server& server, Fields field) {
   const kv::Expired expired = all_expired(server);
-  field("total_connections_received", server.stats.connections);
-  field("total_commands_processed", server.stats.commands);
-  field("instantaneous_ops_per_sec", server.stats.command_rate.per_second(server.env.clock.now()));
-  field("total_net_input_bytes", server.stats.received.bytes);
-  field("total_net_output_bytes", server.stats.sent.bytes);
-  field("total_reads_processed", server.stats.received.transfers);
-  field("total_writes_processed", server.stats.sent.transfers);
-  field("rejected_connections", server.stats.rejected_connections);
+  field("total_connections_received", server.clients.stats.connections);
+  field("total_commands_processed", server.clients.stats.commands);
+  field("instantaneous_ops_per_sec", server.clients.stats.command_rate.per_second(server.local.env.clock.now()));
+  field("total_net_input_bytes", server.clients.stats.received.bytes);
+  field("total_net_output_bytes", server.clients.stats.sent.bytes);
+  field("total_reads_processed", server.clients.stats.received.transfers);
+  field("total_writes_processed", server.clients.stats.sent.transfers);
+  field("rejected_connections", server.clients.stats.rejected_connections);
   for (size_t reason = 0; const std::string_view name : {"auth", "cmd", "key", "channel", "db"})
-    field(fmt::format("acl_access_denied_{}", name), server.stats.denials[reason++]);
-  field("evicted_clients", server.memory.buffers.closed() - server.stats.evicted_clients_at_reset);
-  field("expired_keys", expired.keys - std::min(expired.keys, server.stats.expired_keys_at_reset));
-  field("expired_fields", expired.fields - std::min(expired.fields, server.stats.expired_fields_at_reset));
+    field(fmt::format("acl_access_denied_{}", name), server.clients.stats.denials[reason++]);
+  field("evicted_clients", server.clients.memory.buffers.closed() - server.clients.stats.evicted_clients_at_reset);
+  field("expired_keys", expired.keys - std::min(expired.keys, server.clients.stats.expired_keys_at_reset));
+  field("expired_fields", expired.fields - std::min(expired.fields, server.clients.stats.expired_fields_at_reset));
   field("evicted_keys", 0);  // no key is ever deleted for lack of memory
-  field("keyspace_hits", server.storage.announcer.lookups.hits);
-  field("keyspace_misses", server.storage.announcer.lookups.misses);
-  field("pubsub_channels", server.channels.subscriptions.of(Topic::kChannel).size());
-  field("pubsub_patterns", server.channels.subscriptions.of(Topic::kPattern).size());
-  field("pubsubshard_channels", server.channels.subscriptions.of(Topic::kShardChannel).size());
-  field("tracking_total_keys", server.tracker.keys());
-  field("tracking_total_items", server.tracker.items());
-  field("tracking_total_prefixes", server.tracker.prefixes());
-  field("total_error_replies", server.stats.error_replies);
-  field("unknown_outcomes", server.stats.unknown_outcomes);
+  field("keyspace_hits", server.local.storage.announcer.lookups.hits);
+  field("keyspace_misses", server.local.storage.announcer.lookups.misses);
+  field("pubsub_channels", server.notify.channels.subscriptions.of(Topic::kChannel).size());
+  field("pubsub_patterns", server.notify.channels.subscriptions.of(Topic::kPattern).size());
+  field("pubsubshard_channels", server.notify.channels.subscriptions.of(Topic::kShardChannel).size());
+  field("tracking_total_keys", server.notify.tracker.keys());
+  field("tracking_total_items", server.notify.tracker.items());
+  field("tracking_total_prefixes", server.notify.tracker.prefixes());
+  field("total_error_replies", server.clients.stats.error_replies);
+  field("unknown_outcomes", server.clients.stats.unknown_outcomes);
 }
 
 size_t groups_led(const Server& server) {
   size_t led = 0;
-  for (const auto& [group, replica] : server.replicas.all()) led += server.replicas.has_leader_of(group);
+  for (const auto& [group, replica] : server.local.replicas.all()) led += server.local.replicas.has_leader_of(group);
   return led;
 }
 
@@ -255,28 +258,28 @@ void put_replication(const Server& server, Fields field) {
 }
 
 void put_consensus(const Server& server, Fields field) {
-  field("cluster_id", fmt::format("{:016x}", server.identity.cluster.value));
-  field("node_id", server.identity.node.value);
-  field("incarnation", fmt::format("{:016x}", server.identity.incarnation.value));
-  if (server.map.version() != 0) {
-    field("map_version", server.map.version());
-    field("shards", server.map.map().shards().size() - (server.map.map().cluster() ? 1 : 0));
-    field("cluster_version", server.map.map().cluster_version());
+  field("cluster_id", fmt::format("{:016x}", server.local.identity.cluster.value));
+  field("node_id", server.local.identity.node.value);
+  field("incarnation", fmt::format("{:016x}", server.local.identity.incarnation.value));
+  if (server.local.map.version() != 0) {
+    field("map_version", server.local.map.version());
+    field("shards", server.local.map.map().shards().size() - (server.local.map.map().cluster() ? 1 : 0));
+    field("cluster_version", server.local.map.map().cluster_version());
   }
-  if (server.config.monitored) {
-    const auto obstacle = server.health.obstacle();
+  if (server.local.config.monitored) {
+    const auto obstacle = server.monitoring.health.obstacle();
     field("ready", obstacle ? 0 : 1);
     if (obstacle) field("not_ready_reason", *obstacle);
   }
-  field("supported_cluster_version", server.config.cluster_version);
-  const replica::Replica* meta = server.replicas.find(shard::kMetaGroup);
-  field("groups", server.replicas.all().size());
+  field("supported_cluster_version", server.local.config.cluster_version);
+  const replica::Replica* meta = server.local.replicas.find(shard::kMetaGroup);
+  field("groups", server.local.replicas.all().size());
   field("groups_led", groups_led(server));
-  field("committed_entries", server.storage.activity.committed_entries);
-  field("elections_won", server.storage.activity.elections_won);
-  field("leader_changes", server.storage.activity.leader_changes);
+  field("committed_entries", server.local.storage.activity.committed_entries);
+  field("elections_won", server.local.storage.activity.elections_won);
+  field("leader_changes", server.local.storage.activity.leader_changes);
   field("sessions", meta ? meta->machine().sessions().size() : 0);
-  for (const auto& [group, replica] : server.replicas.all()) {
+  for (const auto& [group, replica] : server.local.replicas.all()) {
     const raft::Raft& raft = replica->raft();
     field(fmt::format("group{}", group.value),
           fmt::format("role={},term={},leader={},suspect={},epoch={},commit={},applied={},last={},persisted={},"
@@ -289,8 +292,8 @@ void put_consensus(const Server& server, Fields field) {
 }
 
 void put_cpu(const Server& server, Fields field) {
-  if (!server.config.process_usage) return;
-  const ProcessUsage usage = server.config.process_usage();
+  if (!server.local.config.process_usage) return;
+  const ProcessUsage usage = server.local.config.process_usage();
   field("used_cpu_sys", millionths(usage.cpu.system / 1us));
   field("used_cpu_user", millionths(usage.cpu.user / 1us));
   field("used_cpu_sys_main_thread", millionths(usage.reactor_cpu.system / 1us));
@@ -299,7 +302,7 @@ void put_cpu(const Server& server, Fields field) {
 }
 
 void put_command_stats(const Server& server, Fields field) {
-  for (const auto& [name, counts] : server.stats.by_command.all())
+  for (const auto& [name, counts] : server.clients.stats.by_command.all())
     field(fmt::format("cmdstat_{}", name),
           fmt::format("calls={},usec={},usec_per_call={},rejected_calls={},failed_calls={}",
                       counts->durations.count() - counts->rejected + counts->in_scripts, counts->durations.sum_us(),
@@ -307,15 +310,16 @@ void put_command_stats(const Server& server, Fields field) {
 }
 
 void put_latency_stats(const Server& server, Fields field) {
-  for (const auto& [name, counts] : server.stats.by_command.all())
+  for (const auto& [name, counts] : server.clients.stats.by_command.all())
     field(fmt::format("latency_percentiles_usec_{}", name), percentiles_us(counts->durations));
 }
 
 void put_errors(const Server& server, Fields field) {
-  for (const auto& [prefix, count] : server.stats.errors) field("errorstat_" + prefix, fmt::format("count={}", count));
+  for (const auto& [prefix, count] : server.clients.stats.errors)
+    field("errorstat_" + prefix, fmt::format("count={}", count));
 }
 
-void put_cluster(const Server& server, Fields field) { field("cluster_enabled", server.clustered() ? 1 : 0); }
+void put_cluster(const Server& server, Fields field) { field("cluster_enabled", server.local.clustered() ? 1 : 0); }
 
 // Counts the shards that this node leads, so the sum over all nodes has each key once. With
 // Config::led_keyspace, these are the shards that DBSIZE counts. A node that appears as the only server counts all its
@@ -326,10 +330,10 @@ void put_database(const Server& server, uint8_t database, Fields field) {
   size_t timed = 0;
   unsigned __int128 ttl_sum_ms = 0;
   const ShardFilter as_dbsize = server.router.shards_covered_by(*kv::store_commands().find("dbsize"));
-  for (const auto& [group, replica] : server.replicas.all()) {
-    const shard::Shard* shard = server.map.map().shard(group);
+  for (const auto& [group, replica] : server.local.replicas.all()) {
+    const shard::Shard* shard = server.local.map.map().shard(group);
     if (as_dbsize ? shard == nullptr || !as_dbsize(*shard)
-                  : !server.config.appears_standalone && !server.replicas.has_leader_of(group))
+                  : !server.local.config.appears_standalone && !server.local.replicas.has_leader_of(group))
       continue;
     const kv::Table& table = replica->machine().table();
     kv::Totals live = kv::totals_of_database(table.contents.keys, database);
@@ -341,7 +345,7 @@ void put_database(const Server& server, uint8_t database, Fields field) {
         live -= {.keys = 1, .expiring = 1, .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
     }
     // The table's log time stands still while the shard is idle.
-    const int64_t now_ms = std::max(table.log_time_ms(), server.env.clock.wall().ms - table.wall_minus_log_ms());
+    const int64_t now_ms = std::max(table.log_time_ms(), server.local.env.clock.wall().ms - table.wall_minus_log_ms());
     keys += live.keys;
     expires += live.expiring;
     timed += live.timed;
@@ -405,11 +409,11 @@ std::string text_of_sections(const Server& server, std::span<const Section> know
 }  // namespace
 
 void reset_stats(Server& server) {
-  server.stats = {.expired_keys_at_reset = all_expired(server).keys,
-                  .expired_fields_at_reset = all_expired(server).fields,
-                  .evicted_clients_at_reset = server.memory.buffers.closed(),
-                  .discarded_values_at_reset = server.storage.cache->heap().discarded_values};
-  server.storage.announcer.lookups.hits = server.storage.announcer.lookups.misses = 0;
+  server.clients.stats = {.expired_keys_at_reset = all_expired(server).keys,
+                          .expired_fields_at_reset = all_expired(server).fields,
+                          .evicted_clients_at_reset = server.clients.memory.buffers.closed(),
+                          .discarded_values_at_reset = server.local.storage.cache->heap().discarded_values};
+  server.local.storage.announcer.lookups.hits = server.local.storage.announcer.lookups.misses = 0;
 }
 
 std::string info_text(const Server& server, kv::Args sections) { return text_of_sections(server, kSections, sections); }

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/service/admin/server.h"
+#include "core/service/clients/client.h"
 
 namespace mneme::node {
 

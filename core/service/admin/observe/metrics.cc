@@ -64,7 +64,7 @@ class Exposition {
 };
 
 void expose_commands(const Server& server, Exposition& out) {
-  const Stats& stats = server.stats;
+  const Stats& stats = server.clients.stats;
   const CommandStats::ByName& used = stats.by_command.all();
   out.counter("mneme_commands_total", "Commands of this node's clients.");
   for (const auto& [name, counts] : used) out.add(counts->durations.count(), metric_label("command", name));
@@ -72,23 +72,24 @@ void expose_commands(const Server& server, Exposition& out) {
   for (const auto& [name, counts] : used) out.add(counts->rejected + counts->failed, metric_label("command", name));
   out.histogram("mneme_command_duration_seconds", "Time from reading a command to its reply, without time blocked.");
   for (const auto& [name, counts] : used) out.add(counts->durations, metric_label("command", name));
-  out.counter("mneme_slow_commands_total", "Entries added to SLOWLOG.").add(server.latency.slow_commands());
+  out.counter("mneme_slow_commands_total", "Entries added to SLOWLOG.").add(server.monitoring.latency.slow_commands());
   out.counter("mneme_unknown_outcomes_total", "Commands answered with UNCERTAIN.").add(stats.unknown_outcomes);
-  const kv::Lookups& lookups = server.storage.announcer.lookups;
+  const kv::Lookups& lookups = server.local.storage.announcer.lookups;
   out.counter("mneme_keyspace_hits_total", "Keys that reads have found.").add(lookups.hits);
   out.counter("mneme_keyspace_misses_total", "Keys that reads have not found.").add(lookups.misses);
 }
 
 void expose_clients(const Server& server, Exposition& out) {
-  const Stats& stats = server.stats;
+  const Stats& stats = server.clients.stats;
   out.counter("mneme_connections_total", "Accepted connections.").add(stats.connections);
   out.counter("mneme_rejected_connections_total", "Clients beyond the limit.").add(stats.rejected_connections);
   out.counter("mneme_access_denied_total", "Refused logins, and commands that a user may not run.");
   for (size_t i = 0; i < kDenialReasons.size(); ++i)
     out.add(stats.denials[i], metric_label("reason", kDenialReasons[i]));
-  out.gauge("mneme_clients", "Connected clients.").add(server.clients.size());
-  out.gauge("mneme_clients_limit", "The most clients that may connect.").add(server.clients.places());
-  out.gauge("mneme_blocked_clients", "Clients that wait in a command such as BLPOP.").add(blocked_clients(server));
+  out.gauge("mneme_clients", "Connected clients.").add(server.clients.table.size());
+  out.gauge("mneme_clients_limit", "The most clients that may connect.").add(server.clients.table.places());
+  out.gauge("mneme_blocked_clients", "Clients that wait in a command such as BLPOP.")
+      .add(blocked_clients(server.clients));
   out.counter("mneme_network_received_bytes_total", "Bytes from clients.").add(stats.received.bytes);
   out.counter("mneme_network_sent_bytes_total", "Bytes for clients.").add(stats.sent.bytes);
 }
@@ -108,14 +109,14 @@ void expose_loans(const Server& server, const Readings& readings, Exposition& ou
 }
 
 void expose_raft(const Server& server, const Readings& readings, Exposition& out) {
-  const replica::Activity& activity = server.storage.activity;
+  const replica::Activity& activity = server.local.storage.activity;
   out.counter("mneme_raft_committed_entries_total", "Log entries committed by all replicas here.")
       .add(activity.committed_entries);
   out.counter("mneme_raft_elections_won_total", "Times that a replica here became leader.").add(activity.elections_won);
   out.counter("mneme_raft_leader_changes_total", "Times that a replica here learnt of a new leader.")
       .add(activity.leader_changes);
   out.counter("mneme_raft_snapshots_installed_total", "Snapshots from other nodes.").add(activity.installed_snapshots);
-  out.gauge("mneme_replicas", "Replicas on this node.").add(server.replicas.all().size());
+  out.gauge("mneme_replicas", "Replicas on this node.").add(server.local.replicas.all().size());
   out.gauge("mneme_replicas_leading", "Replicas that lead their group.").add(readings.leading);
   out.gauge("mneme_replicas_leaderless", "Replicas that know no leader.").add(readings.leaderless);
   out.gauge("mneme_replicas_suspect", "Replicas that may have lost log entries.").add(readings.suspect);
@@ -127,27 +128,27 @@ void expose_raft(const Server& server, const Readings& readings, Exposition& out
 
 void expose_sickness(const Server& server, Exposition& out) {
   out.gauge("mneme_sick", "1 if the node runs, but is sick in this way.");
-  for (const auto& [state, holds] : sick_states(server)) out.add(holds, metric_label("state", state));
+  for (const auto& [state, holds] : sick_states(server.clients)) out.add(holds, metric_label("state", state));
 }
 
 void expose_digests(const Server& server, Exposition& out) {
-  std::map<NodeId, uint64_t> odd_replicas{{server.identity.node, 0}};
-  for (const auto& [group, mismatch] : server.digest_watch.mismatches())
+  std::map<NodeId, uint64_t> odd_replicas{{server.local.identity.node, 0}};
+  for (const auto& [group, mismatch] : server.monitoring.digest_watch.mismatches())
     for (const NodeId node : mismatch.odd) ++odd_replicas[node];
   out.counter("mneme_digest_comparisons_total", "Times that a replica here was compared with others.")
-      .add(server.digest_watch.comparisons());
+      .add(server.monitoring.digest_watch.comparisons());
   out.gauge("mneme_digest_mismatches", "Groups of this node in which the peer's data is not that of a majority.");
   for (const auto& [node, count] : odd_replicas) out.add(count, metric_label("peer", node.value));
 }
 
 void expose_map(const Server& server, Exposition& out) {
-  const shard::Map& map = server.map.map();
+  const shard::Map& map = server.local.map.map();
   size_t underreplicated = 0;
   size_t pending = 0;
   for (const auto& [group, shard] : map.shards()) {
     size_t voters = 0;
     for (const shard::Member& member : shard.configuration())
-      voters += member.role != shard::Role::kLearner && server.peers.liveness.seems_alive(member.replica.node);
+      voters += member.role != shard::Role::kLearner && server.local.peers.liveness.seems_alive(member.replica.node);
     underreplicated += voters < map.wanted_replicas();
     pending += shard.pending() != nullptr;
   }
@@ -156,12 +157,12 @@ void expose_map(const Server& server, Exposition& out) {
   for (const auto& [id, node] : map.nodes()) {
     if (node.state == shard::NodeState::kRemoved) continue;
     ++nodes;
-    silent += !server.peers.liveness.seems_alive(id);
+    silent += !server.local.peers.liveness.seems_alive(id);
   }
   out.gauge("mneme_node_info", "The ids of this node and its cluster.")
-      .add(1, fmt::format(R"(node="{}",cluster_id="{:016x}")", server.identity.node.value, map.cluster().value));
+      .add(1, fmt::format(R"(node="{}",cluster_id="{:016x}")", server.local.identity.node.value, map.cluster().value));
   out.gauge("mneme_cluster_version", "The version that the cluster uses.").add(map.cluster_version());
-  out.gauge("mneme_shards", "Shards of the cluster.").add(server.data_shards());
+  out.gauge("mneme_shards", "Shards of the cluster.").add(server.local.data_shards());
   out.gauge("mneme_shards_underreplicated", "Shards, and the shard map, with fewer live voters than wanted.")
       .add(underreplicated);
   out.gauge("mneme_shard_operations_pending", "Moves, splits and other changes under way.").add(pending);
@@ -170,7 +171,7 @@ void expose_map(const Server& server, Exposition& out) {
 }
 
 void expose_storage(const Server& server, const Readings& readings, Exposition& out) {
-  const replica::Storage& storage = server.storage;
+  const replica::Storage& storage = server.local.storage;
   const kv::Cache::Counts& cache = storage.cache->counts;
   out.gauge("mneme_keys", "Keys of the shards that this node leads.").add(readings.led_keys);
   out.counter("mneme_cache_lookups_total", "Lookups of keys in the cache.").add(cache.lookups);
@@ -187,16 +188,17 @@ void expose_storage(const Server& server, const Readings& readings, Exposition& 
 }
 
 void expose_disk(const Server& server, Exposition& out) {
-  const replica::SyncWatch& syncs = server.storage.activity.syncs;
-  const DiskHealth disk = disk_health(server);
+  const replica::SyncWatch& syncs = server.local.storage.activity.syncs;
+  const DiskHealth disk = disk_health(server.clients);
   out.gauge("mneme_disk_used_bytes", "Size of this node's files.");
-  out.add_part("wal", server.storage.activity.wal_bytes());
-  out.add_part("sorted", server.storage.files.counts().bytes);
+  out.add_part("wal", server.local.storage.activity.wal_bytes());
+  out.add_part("sorted", server.local.storage.files.counts().bytes);
   out.counter("mneme_disk_written_bytes_total", "Bytes of log records and of sorted files.");
   out.add_part("wal", syncs.written_bytes());
-  out.add_part("sorted", server.storage.files.counts().written_bytes);
+  out.add_part("sorted", server.local.storage.files.counts().written_bytes);
   if (disk.free_bytes) out.gauge("mneme_disk_free_bytes", "Free space for the data directory.").add(*disk.free_bytes);
-  out.gauge("mneme_disk_needed_bytes", "With less free space, writes are refused.").add(server.memory.needed_room());
+  out.gauge("mneme_disk_needed_bytes", "With less free space, writes are refused.")
+      .add(server.clients.memory.needed_room());
   out.gauge("mneme_disk_full", "1 if the disk has no room for writes.").add(disk.is_full);
   out.gauge("mneme_disk_slow", "1 if a sync is slow now, or one was lately.").add(disk.slow_sync > 0s);
   out.histogram("mneme_wal_sync_duration_seconds", "Time to write to the log and sync it.").add(syncs.durations());
@@ -205,33 +207,34 @@ void expose_disk(const Server& server, Exposition& out) {
 }
 
 void expose_memory(const Server& server, const Readings& readings, Exposition& out) {
-  kv::Cache& cache = *server.storage.cache;
+  kv::Cache& cache = *server.local.storage.cache;
   out.gauge("mneme_memory_bytes", "Memory that the node accounts for.");
   out.add_part("records", cache.heap().bytes());
   out.add_part("unflushed", *cache.run_bytes());
   out.add_part("index", cache.page_bytes());
-  out.add_part("log", server.memory.log_bytes());
+  out.add_part("log", server.clients.memory.log_bytes());
   out.add_part("sessions", readings.session_bytes);
-  out.add_part("scripts", readings.script_bytes + server.storage.resources.lua->cached_bytes());
-  out.add_part("requests", server.memory.buffers.bytes());
-  out.add_part("replies", server.memory.replies.unsent_bytes);
-  out.add_part("peers", peer_queue_bytes(server));
-  out.gauge("mneme_memory_used_bytes", "Memory that counts against the limit.").add(server.memory.bytes());
+  out.add_part("scripts", readings.script_bytes + server.local.storage.resources.lua->cached_bytes());
+  out.add_part("requests", server.clients.memory.buffers.bytes());
+  out.add_part("replies", server.clients.memory.replies.unsent_bytes);
+  out.add_part("peers", peer_queue_bytes(server.clients));
+  out.gauge("mneme_memory_used_bytes", "Memory that counts against the limit.").add(server.clients.memory.bytes());
   out.gauge("mneme_memory_full", "1 if writes are refused for lack of memory.")
-      .add((memory_flags(server) & kMemoryFull) != 0);
-  if (server.memory.limit() == 0) return;
-  out.gauge("mneme_memory_limit_bytes", "The value of --max-memory.").add(server.memory.limit());
-  if (server.ready) out.gauge("mneme_cache_limit_bytes", "The cache's share of the limit.").add(cache.limit);
+      .add((memory_flags(server.clients) & kMemoryFull) != 0);
+  if (server.clients.memory.limit() == 0) return;
+  out.gauge("mneme_memory_limit_bytes", "The value of --max-memory.").add(server.clients.memory.limit());
+  if (server.local.ready) out.gauge("mneme_cache_limit_bytes", "The cache's share of the limit.").add(cache.limit);
 }
 
 void expose_process(const Server& server, Exposition& out) {
-  const Config& config = server.config;
+  const Config& config = server.local.config;
   out.gauge("mneme_build_info", "The release of this node.").add(1, metric_label("version", MNEME_VERSION));
   if (config.certificate_expiry)
     out.gauge("mneme_tls_certificate_expiry_timestamp_seconds",
               "When the certificate or one of its authorities expires, in Unix time.")
         .add(config.certificate_expiry());
-  out.gauge("process_start_time_seconds", "When the node started, in Unix time.").add(server.started_wall_ms / 1000);
+  out.gauge("process_start_time_seconds", "When the node started, in Unix time.")
+      .add(server.monitoring.started_wall_ms / 1000);
   if (config.max_descriptors != 0) out.gauge("process_max_fds", "The limit of open files.").add(config.max_descriptors);
   if (!config.process_usage) return;
   const ProcessUsage usage = config.process_usage();
@@ -242,17 +245,17 @@ void expose_process(const Server& server, Exposition& out) {
 }  // namespace
 
 std::string metrics_text(const Server& server) {
-  const Readings readings = take_readings(server);
+  const Readings readings = take_readings(server.clients);
   Exposition out;
   expose_commands(server, out);
   expose_clients(server, out);
   expose_loans(server, readings, out);
   out.gauge("mneme_last_backup_timestamp_seconds", "When the last complete backup began; 0: none is known.")
-      .add(static_cast<uint64_t>(server.map.map().last_backup_ms() / 1000));
+      .add(static_cast<uint64_t>(server.local.map.map().last_backup_ms() / 1000));
   expose_raft(server, readings, out);
   expose_sickness(server, out);
   expose_digests(server, out);
-  if (server.map.version() != 0) expose_map(server, out);
+  if (server.local.map.version() != 0) expose_map(server, out);
   expose_storage(server, readings, out);
   expose_disk(server, out);
   expose_memory(server, readings, out);

@@ -45,7 +45,7 @@ void Monitors::add(Client& client) {
 }
 
 void begin_monitoring(Server& server, Client& client, kv::Args /*args*/, std::string& out) {
-  server.monitors.add(client);
+  server.monitoring.monitors.add(client);
   protocol::put_ok(out);
 }
 

@@ -20,9 +20,9 @@ int64_t oldest_lock_ms(const replica::Replica& replica, Instant now) {
   return oldest != nullptr ? std::max<int64_t>(replica.clock().known(now).ms - oldest->at_ms, 0) : 0;
 }
 
-Readings take_readings(const Server& server) {
+Readings take_readings(const Clients& clients) {
   Readings all;
-  for (const auto& [group, replica] : server.replicas.all()) {
+  for (const auto& [group, replica] : clients.local.replicas.all()) {
     const raft::Raft& raft = replica->raft();
     const kv::StateMachine& machine = replica->machine();
     all.leaderless += !raft.status().leader;
@@ -39,7 +39,7 @@ Readings take_readings(const Server& server) {
     ++all.leading;
     all.locked_keys += machine.store().loans.locks.all().size();
     all.debts += machine.store().loans.debts().size();
-    all.oldest_lock_ms = std::max(all.oldest_lock_ms, oldest_lock_ms(*replica, server.env.clock.now()));
+    all.oldest_lock_ms = std::max(all.oldest_lock_ms, oldest_lock_ms(*replica, clients.local.env.clock.now()));
     if (group != shard::kMetaGroup) all.led_keys += machine.table().totals().keys;
     for (const ReplicaId member : raft.memberships().now().members())
       if (member != replica->id())
@@ -48,34 +48,34 @@ Readings take_readings(const Server& server) {
   return all;
 }
 
-DiskHealth disk_health(const Server& server) {
-  const replica::SyncWatch& syncs = server.storage.activity.syncs;
-  const uint64_t free_bytes = server.env.disk.free_bytes();
-  return {.is_full = (memory_flags(server) & kDiskFull) != 0 || syncs.lacks_space(),
-          .slow_sync = syncs.slowest(server.env.clock.now()),
+DiskHealth disk_health(const Clients& clients) {
+  const replica::SyncWatch& syncs = clients.local.storage.activity.syncs;
+  const uint64_t free_bytes = clients.local.env.disk.free_bytes();
+  return {.is_full = (memory_flags(clients) & kDiskFull) != 0 || syncs.lacks_space(),
+          .slow_sync = syncs.slowest(clients.local.env.clock.now()),
           .free_bytes = free_bytes != UINT64_MAX ? std::optional(free_bytes) : std::nullopt};
 }
 
-std::vector<SickState> sick_states(const Server& server) {
-  const Symptoms& own = server.peers.sickness.own();
+std::vector<SickState> sick_states(const Clients& clients) {
+  const Symptoms& own = clients.local.peers.sickness.own();
   return {{"disk_stalled", own.disk_stalled},
-          {"disk_full", disk_health(server).is_full},
+          {"disk_full", disk_health(clients).is_full},
           {"disk_slow", own.disk_slow && !own.disk_stalled},
           {"starved", own.starved},
-          {"halted",
-           std::ranges::any_of(server.replicas.all(), [](const auto& one) { return one.second->halt() != nullptr; })},
+          {"halted", std::ranges::any_of(clients.local.replicas.all(),
+                                         [](const auto& one) { return one.second->halt() != nullptr; })},
           {"link_broken", own.cut_links != 0}};
 }
 
-size_t blocked_clients(const Server& server) {
-  size_t blocked = server.pause.waiting();
-  for (const auto& [id, client] : server.clients) blocked += client->waiter != nullptr && client->waiter->is_blocked();
+size_t blocked_clients(const Clients& clients) {
+  size_t blocked = clients.pause.waiting();
+  for (const auto& [id, client] : clients.table) blocked += client->waiter != nullptr && client->waiter->is_blocked();
   return blocked;
 }
 
-size_t peer_queue_bytes(const Server& server) {
+size_t peer_queue_bytes(const Clients& clients) {
   size_t bytes = 0;
-  for (const auto& link : server.peers.connections.links()) bytes += link->outbox.bytes();
+  for (const auto& link : clients.local.peers.connections.links()) bytes += link->outbox.bytes();
   return bytes;
 }
 

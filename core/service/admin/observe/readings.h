@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/service/admin/server.h"
+#include "core/service/clients/clients.h"
 
 namespace mneme::node {
 
@@ -31,7 +31,7 @@ struct Readings {
   size_t debts = 0;
   int64_t oldest_lock_ms = 0;
 };
-[[nodiscard]] Readings take_readings(const Server& server);
+[[nodiscard]] Readings take_readings(const Clients& clients);
 
 // For how long the replica has had its oldest lock; 0: it has none.
 [[nodiscard]] int64_t oldest_lock_ms(const replica::Replica& replica, Instant now);
@@ -41,18 +41,18 @@ struct DiskHealth {
   Duration slow_sync{0};               // see SyncWatch::slowest(); 0: the disk is not slow
   std::optional<uint64_t> free_bytes;  // nothing: unknown
 };
-[[nodiscard]] DiskHealth disk_health(const Server& server);
+[[nodiscard]] DiskHealth disk_health(const Clients& clients);
 
 // A way in which a running node can be sick (core/transport/symptoms.h), by its name in MNEME.STATUS and the metrics.
 struct SickState {
   std::string_view name;
   bool holds = false;
 };
-[[nodiscard]] std::vector<SickState> sick_states(const Server& server);
+[[nodiscard]] std::vector<SickState> sick_states(const Clients& clients);
 
-[[nodiscard]] size_t blocked_clients(const Server& server);
+[[nodiscard]] size_t blocked_clients(const Clients& clients);
 // The memory of messages that wait to be sent to other nodes.
-[[nodiscard]] size_t peer_queue_bytes(const Server& server);
+[[nodiscard]] size_t peer_queue_bytes(const Clients& clients);
 
 // A number of at least 0 with six decimals: 2500 gives "0.002500".
 [[nodiscard]] inline std::string millionths(int64_t count) {

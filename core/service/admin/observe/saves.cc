@@ -36,14 +36,14 @@ namespace {
 void save_now(Server& server, Client& client, kv::Args /*args*/, std::string& out) {
   constexpr Duration kPause = 10ms;
   constexpr Duration kLongestSave = 10min;
-  if (!server.ready) return protocol::put_error(out, kStarting);
-  server.saves.begin();
-  for (const Instant deadline = server.env.clock.now() + kLongestSave; server.saves.is_running();) {
-    if (server.env.clock.now() >= deadline || client.killed || client.stream->has_ended())
+  if (!server.local.ready) return protocol::put_error(out, kStarting);
+  server.monitoring.saves.begin();
+  for (const Instant deadline = server.local.env.clock.now() + kLongestSave; server.monitoring.saves.is_running();) {
+    if (server.local.env.clock.now() >= deadline || client.killed || client.stream->has_ended())
       return protocol::put_error(out, "ERR the checkpoints are not complete yet; see the node's log, and INFO storage");
-    server.env.clock.sleep_for(server.env.scheduler, kPause);
+    server.local.env.clock.sleep_for(server.local.env.scheduler, kPause);
   }
-  server.saves.last_s();
+  server.monitoring.saves.last_s();
   protocol::put_ok(out);
 }
 
@@ -51,13 +51,13 @@ template <bool as_rewrite>
 void save_in_background(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
   if (args.size() > 2 || (args.size() == 2 && !kv::has_option(args, 1, "schedule")))
     return protocol::put_error(out, kv::kSyntaxError);
-  if (!server.ready) return protocol::put_error(out, kStarting);
-  server.saves.begin();
+  if (!server.local.ready) return protocol::put_error(out, kStarting);
+  server.monitoring.saves.begin();
   protocol::put_simple(out, as_rewrite ? "Background append only file rewriting started" : "Background saving started");
 }
 
 void get_last_save(Server& server, Client& /*client*/, kv::Args /*args*/, std::string& out) {
-  protocol::put_integer(out, server.saves.last_s());
+  protocol::put_integer(out, server.monitoring.saves.last_s());
 }
 
 }  // namespace

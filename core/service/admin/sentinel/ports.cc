@@ -13,12 +13,12 @@ std::optional<std::string> refusal_on_sentinel_port(const kv::CommandSpec& spec)
 }
 
 void follow_sentinel_ports(Server& server) {
-  while (!server.map.map().rules().sentinel_ports) server.map.wait_for_change(server.map.version());
-  for (;; server.env.clock.sleep_for(server.env.scheduler, server.env.tuning.member_pause)) {
-    for (const std::string& answer : server.peers.broadcast.ask({&kSentinelPortQuestion, 1})) {
+  while (!server.local.map.map().rules().sentinel_ports) server.local.map.wait_for_change(server.local.map.version());
+  for (;; server.local.env.clock.sleep_for(server.local.env.scheduler, server.local.env.tuning.member_pause)) {
+    for (const std::string& answer : server.local.peers.broadcast.ask({&kSentinelPortQuestion, 1})) {
       Reader reader(answer);
       const auto node = reader.id<NodeId>();
-      if (reader.ok() && server.map.map().node(node) != nullptr)
+      if (reader.ok() && server.local.map.map().node(node) != nullptr)
         server.sentinel_ports[node] = as_text(reader.raw(reader.remaining()));
     }
   }
@@ -26,11 +26,11 @@ void follow_sentinel_ports(Server& server) {
 
 std::string answer_about_sentinel_port(const Server& server) {
   std::string answer;
-  Writer(answer).id(server.identity.node);
-  env::Address address = server.config.sentinel;
-  const shard::Node* self = server.map.map().node(server.identity.node);
+  Writer(answer).id(server.local.identity.node);
+  env::Address address = server.local.config.sentinel;
+  const shard::Node* self = server.local.map.map().node(server.local.identity.node);
   if (address.host.empty() || self == nullptr) return answer;
-  if (is_unspecified(address) || address.host == server.config.listen.host) {
+  if (is_unspecified(address) || address.host == server.local.config.listen.host) {
     const auto advertised = env::parse_address(self->client_address);
     if (!advertised) return answer;
     address.host = advertised->host;

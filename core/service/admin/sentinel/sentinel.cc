@@ -24,16 +24,16 @@ bool is_listed(const shard::Node& node) {
 
 // A broken connection shows the end of a process long before its silence does.
 bool is_reachable(const Server& server, NodeId node) {
-  if (node == server.identity.node || !server.peers.liveness.is_neighbour(node)) return true;
-  return server.peers.liveness.is_heard(node) &&
-         std::ranges::any_of(server.peers.connections.links(),
+  if (node == server.local.identity.node || !server.local.peers.liveness.is_neighbour(node)) return true;
+  return server.local.peers.liveness.is_heard(node) &&
+         std::ranges::any_of(server.local.peers.connections.links(),
                              [&](const auto& link) { return link->node == node && link->connected; });
 }
 
 // Null: there is none that this node can reach.
 const shard::Node* first_leader(const Server& server) {
-  const shard::Map& map = server.map.map();
-  const replica::Replica* here = server.replicas.find(map.owner_of(0));
+  const shard::Map& map = server.local.map.map();
+  const replica::Replica* here = server.local.replicas.find(map.owner_of(0));
   const shard::Shard* shard = map.shard(map.owner_of(0));
   const NodeId id = here != nullptr    ? here->raft().status().leader.node()
                     : shard != nullptr ? shard->last_report.leader
@@ -45,20 +45,20 @@ const shard::Node* first_leader(const Server& server) {
 // Null: this node has no address for clients.
 const shard::Node* current_master(const Server& server) {
   if (const shard::Node* leader = first_leader(server)) return leader;
-  const shard::Node* self = server.map.map().node(server.identity.node);
+  const shard::Node* self = server.local.map.map().node(server.local.identity.node);
   return self != nullptr && is_listed(*self) ? self : nullptr;
 }
 
 // Nothing: this node is the master.
 std::optional<Endpoint> other_master(const Server& server) {
-  const shard::Node* leader = server.ready ? first_leader(server) : nullptr;
-  if (leader == nullptr || leader->id == server.identity.node) return std::nullopt;
+  const shard::Node* leader = server.local.ready ? first_leader(server) : nullptr;
+  if (leader == nullptr || leader->id == server.local.identity.node) return std::nullopt;
   return endpoint_of(leader->client_address);
 }
 
 std::vector<const shard::Node*> nodes_but(const Server& server, NodeId left_out) {
   std::vector<const shard::Node*> nodes;
-  for (const auto& [id, node] : server.map.map().nodes())
+  for (const auto& [id, node] : server.local.map.map().nodes())
     if (id != left_out && is_listed(node)) nodes.push_back(&node);
   return nodes;
 }
@@ -86,7 +86,7 @@ void put_description(std::string& out, Description description, const Descriptio
 
 void put_master(const Server& server, const shard::Node& master, std::string& out) {
   const size_t others = nodes_but(server, master.id).size();
-  put_description(out, describe(server, master, server.config.master_name, "master"),
+  put_description(out, describe(server, master, server.local.config.master_name, "master"),
                   {{"role-reported", "master"},
                    {"num-slaves", std::to_string(others)},
                    {"num-other-sentinels", std::to_string(others)},
@@ -118,7 +118,7 @@ void put_replicas(const Server& server, const shard::Node& master, std::string& 
 }
 
 void put_sentinels(const Server& server, const shard::Node& /*master*/, std::string& out) {
-  const auto others = nodes_but(server, server.identity.node);
+  const auto others = nodes_but(server, server.local.identity.node);
   put_array(out, others.size());
   for (const shard::Node* node : others)
     put_description(out, describe(server, *node, cluster_node_id(node->id, node->incarnation), "sentinel"), {});
@@ -126,7 +126,7 @@ void put_sentinels(const Server& server, const shard::Node& /*master*/, std::str
 
 void put_sentinel_ports(const Server& server, const shard::Node& /*master*/, std::string& out) {
   std::vector<shard::Node> others;
-  for (const shard::Node* node : nodes_but(server, server.identity.node))
+  for (const shard::Node* node : nodes_but(server, server.local.identity.node))
     if (const auto port = server.sentinel_ports.find(node->id);
         port != server.sentinel_ports.end() && endpoint_of(port->second))
       others.emplace_back(*node).client_address = port->second;
@@ -149,10 +149,10 @@ void put_quorum(const Server& server, const shard::Node& /*master*/, std::string
 // For a sub-command whose argument, if it has one, is the master's name.
 template <void (*put)(const Server&, const shard::Node&, std::string&)>
 void about_master(Server& server, Client& /*client*/, Args args, std::string& out) {
-  if (args.size() > 2 && args[2] != server.config.master_name)
-    return put_error(out,
-                     fmt::format("ERR No such master with that name; --master-name is {}", server.config.master_name));
-  if (!server.ready) return put_error(out, kStarting);  // clients then ask the next node
+  if (args.size() > 2 && args[2] != server.local.config.master_name)
+    return put_error(
+        out, fmt::format("ERR No such master with that name; --master-name is {}", server.local.config.master_name));
+  if (!server.local.ready) return put_error(out, kStarting);  // clients then ask the next node
   const shard::Node* master = current_master(server);
   master != nullptr ? put(server, *master, out)
                     : put_error(out, "ERR this node has no address for clients; give it --advertise");
@@ -163,9 +163,10 @@ void about_master(Server& server, Client& /*client*/, Args args, std::string& ou
 void get_master_address(Server& server, Client& client, Args args, std::string& out) {
   constexpr Duration kLeadOfOthers = 25ms;
   const shard::Node* leader = first_leader(server);
-  if (leader != nullptr && leader->id == server.identity.node && !nodes_but(server, leader->id).empty())
-    server.env.clock.sleep_for(server.env.scheduler, kLeadOfOthers);
-  args[2] == server.config.master_name ? about_master<put_address>(server, client, args, out) : put_null_array(out);
+  if (leader != nullptr && leader->id == server.local.identity.node && !nodes_but(server, leader->id).empty())
+    server.local.env.clock.sleep_for(server.local.env.scheduler, kLeadOfOthers);
+  args[2] == server.local.config.master_name ? about_master<put_address>(server, client, args, out)
+                                             : put_null_array(out);
 }
 
 void list_sentinels(Server& server, Client& client, Args args, std::string& out) {
@@ -174,12 +175,12 @@ void list_sentinels(Server& server, Client& client, Args args, std::string& out)
 }
 
 void get_own_id(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  put_bulk(out, cluster_node_id(server.identity.node, server.identity.incarnation));
+  put_bulk(out, cluster_node_id(server.local.identity.node, server.local.identity.incarnation));
 }
 
 // Not to subscribers of patterns: an application that listens to * expects only its own messages.
 void publish_switch(Server& server, std::string_view from, std::string_view to) {
-  const Subscriptions::ByName& channels = server.channels.subscriptions.of(Topic::kChannel);
+  const Subscriptions::ByName& channels = server.notify.channels.subscriptions.of(Topic::kChannel);
   const auto listeners = channels.find(kSwitchChannel);
   if (listeners == channels.end()) return;
   const Endpoint before = endpoint_of(from).value_or(Endpoint());
@@ -188,8 +189,8 @@ void publish_switch(Server& server, std::string_view from, std::string_view to) 
   put_push(message, 3);
   put_bulk(message, "message");
   put_bulk(message, kSwitchChannel);
-  put_bulk(message,
-           fmt::format("{} {} {} {} {}", server.config.master_name, before.host, before.port, after.host, after.port));
+  put_bulk(message, fmt::format("{} {} {} {} {}", server.local.config.master_name, before.host, before.port, after.host,
+                                after.port));
   for (const auto& [id, subscriber] : listeners->second) subscriber->push(message);
 }
 
@@ -198,7 +199,7 @@ void publish_switch(Server& server, std::string_view from, std::string_view to) 
 }  // namespace sentinel
 
 std::optional<Endpoint> master_in_info(const Server& server) {
-  return server.config.sentinel.host.empty() ? std::nullopt : sentinel::other_master(server);
+  return server.local.config.sentinel.host.empty() ? std::nullopt : sentinel::other_master(server);
 }
 
 // As in INFO, all offsets are 0, and a master lists no replicas.
@@ -208,7 +209,7 @@ void put_role(const Server& server, const Client& client, std::string& out) {
     put_array(out, 2);
     put_bulk(out, "sentinel");
     put_array(out, 1);
-    put_bulk(out, server.config.master_name);
+    put_bulk(out, server.local.config.master_name);
   } else if (const std::optional<Endpoint> master = sentinel::other_master(server)) {
     put_array(out, 5);
     put_bulk(out, "slave");
@@ -225,10 +226,10 @@ void put_role(const Server& server, const Client& client, std::string& out) {
 }
 
 std::string master_summary(const Server& server) {
-  const shard::Node* master = server.ready ? sentinel::current_master(server) : nullptr;
+  const shard::Node* master = server.local.ready ? sentinel::current_master(server) : nullptr;
   if (master == nullptr) return {};
   const size_t others = sentinel::nodes_but(server, master->id).size();
-  return fmt::format("name={},status=ok,address={},slaves={},sentinels={}", server.config.master_name,
+  return fmt::format("name={},status=ok,address={},slaves={},sentinels={}", server.local.config.master_name,
                      master->client_address, others, others + 1);
 }
 
@@ -241,8 +242,8 @@ void announce_masters(Server& server) {
       announced = leader->client_address;
     }
     // Nothing announces that a connection to the leader is made.
-    const Duration wait = leader != nullptr ? kLongestWait : server.config.heartbeat_interval;
-    server.replicas.wait_for_change(server.env.clock.timers(), server.env.clock.now() + wait);
+    const Duration wait = leader != nullptr ? kLongestWait : server.local.config.heartbeat_interval;
+    server.local.replicas.wait_for_change(server.local.env.clock.timers(), server.local.env.clock.now() + wait);
   }
 }
 

@@ -187,7 +187,7 @@ void put_named(const Server& server, Args names, void (*describe)(std::string&, 
     if (spec != nullptr && !texts.contains(spec->name)) describe(texts[spec->name], *spec);
     bytes += parts.emplace_back(spec != nullptr ? texts[spec->name] : unknown).size();
   }
-  if (bytes > server.env.tuning.reply_bytes) {
+  if (bytes > server.local.env.tuning.reply_bytes) {
     out.clear();
     return put_error(out, kReplyTooLong);
   }
@@ -269,7 +269,7 @@ void command_list(Server& server, Client& client, Args args, std::string& out) {
   if (args.size() != 2 && !has_filter("pattern") && !has_filter("aclcat")) return put_error(out, kSyntaxError);
   const std::string_view pattern = has_filter("pattern") ? args[4] : "*";
   const acl::Categories categories = has_filter("aclcat") ? acl::find_category(args[4]) : ~acl::Categories();
-  PatternBudget budget(server.env.tuning, client.pattern_steps);
+  PatternBudget budget(server.local.env.tuning, client.pattern_steps);
   std::vector<std::string_view> names;
   for (const CommandSpec* spec : commands().all())
     if (!spec->is(kInternal) && budget.matches(pattern, spec->name) && (acl::categories_of(*spec) & categories) != 0)

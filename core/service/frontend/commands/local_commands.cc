@@ -52,7 +52,8 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
   std::string_view name;
   for (; at < args.size(); ++at) {
     if (equals_ignoring_case(args[at], "auth") && at + 2 < args.size()) {
-      if (const auto refusal = log_in(server, client, args[at + 1], args[at + 2])) return put_error(out, *refusal);
+      if (const auto refusal = log_in(server.clients, client, args[at + 1], args[at + 2]))
+        return put_error(out, *refusal);
       at += 2;
       continue;
     }
@@ -64,7 +65,7 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
     }
     return put_error(out, fmt::format("ERR Syntax error in HELLO option '{}'", args[at]));
   }
-  if (server.must_authenticate(client))
+  if (server.clients.must_authenticate(client))
     return put_error(
         out,
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
@@ -82,7 +83,7 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
   put_bulk(out, "id");
   put_integer(out, static_cast<int64_t>(client.id));
   put_bulk(out, "mode");
-  put_bulk(out, client.is_on_sentinel_port ? "sentinel" : server.clustered() ? "cluster" : "standalone");
+  put_bulk(out, client.is_on_sentinel_port ? "sentinel" : server.local.clustered() ? "cluster" : "standalone");
   put_bulk(out, "role");
   put_bulk(out, client.is_on_sentinel_port ? "sentinel" : master_in_info(server) ? "replica" : "master");
   put_bulk(out, "modules");
@@ -106,7 +107,7 @@ void ping(Server& server, Client& client, Args args, std::string& out) {
     put_bulk(out, "pong");
     return put_bulk(out, args.size() == 2 ? args[1] : "");
   }
-  if (!server.ready) return put_error(out, kStarting);  // load balancers send it to learn whether data is served
+  if (!server.local.ready) return put_error(out, kStarting);  // load balancers send it to learn whether data is served
   args.size() == 2 ? put_bulk(out, args[1]) : put_simple(out, "PONG");
 }
 
@@ -121,13 +122,13 @@ void select(Server& /*server*/, Client& client, Args args, std::string& out) {
 
 void auth(Server& server, Client& client, Args args, std::string& out) {
   if (args.size() > 3) return put_error(out, kv::kSyntaxError);
-  const auto is_needless = [&] { return args.size() == 2 && server.access.users.is_open(); };
-  if (is_needless() && !wait_for_users(server, client)) return put_error(out, kUsersUnknown);
+  const auto is_needless = [&] { return args.size() == 2 && server.clients.access.users.is_open(); };
+  if (is_needless() && !wait_for_users(server.clients, client)) return put_error(out, kUsersUnknown);
   if (is_needless())
     return put_error(out,
                      "ERR AUTH <password> called without any password configured for the default user. Are you sure "
                      "your configuration is correct?");
-  if (const auto refusal = log_in(server, client, args.size() == 2 ? acl::kDefaultUser : args[1], args.back()))
+  if (const auto refusal = log_in(server.clients, client, args.size() == 2 ? acl::kDefaultUser : args[1], args.back()))
     return put_error(out, *refusal);
   put_ok(out);
 }
@@ -194,14 +195,15 @@ void memory_report(Server& server, Client& /*client*/, Args /*args*/, std::strin
 }
 
 void memory_stats(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  const Readings readings = take_readings(server);
-  const std::pair<std::string_view, uint64_t> parts[] = {{"total.allocated", server.memory.bytes()},
-                                                         {"replication.backlog", server.memory.log_bytes()},
-                                                         {"clients.slaves", peer_queue_bytes(server)},
-                                                         {"clients.normal", server.memory.buffers.bytes()},
-                                                         {"lua.caches", server.storage.resources.lua->cached_bytes()},
-                                                         {"keys.count", readings.keys},
-                                                         {"dataset.bytes", server.replicas.bytes_used()}};
+  const Readings readings = take_readings(server.clients);
+  const std::pair<std::string_view, uint64_t> parts[] = {
+      {"total.allocated", server.clients.memory.bytes()},
+      {"replication.backlog", server.clients.memory.log_bytes()},
+      {"clients.slaves", peer_queue_bytes(server.clients)},
+      {"clients.normal", server.clients.memory.buffers.bytes()},
+      {"lua.caches", server.local.storage.resources.lua->cached_bytes()},
+      {"keys.count", readings.keys},
+      {"dataset.bytes", server.local.replicas.bytes_used()}};
   put_map(out, std::size(parts));
   for (const auto& [name, bytes] : parts) {
     put_bulk(out, name);
@@ -210,7 +212,7 @@ void memory_stats(Server& server, Client& /*client*/, Args /*args*/, std::string
 }
 
 void time(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
-  const int64_t ms = server.env.clock.wall().ms;
+  const int64_t ms = server.local.env.clock.wall().ms;
   put_array(out, 2);
   put_bulk(out, std::to_string(ms / 1000));
   put_bulk(out, std::to_string(ms % 1000 * 1000));
@@ -221,10 +223,10 @@ void status(Server& server, Client& /*client*/, Args /*args*/, std::string& out)
 // Calls fn(topology), unless the node has no shard map or clients must not see one.
 template <class Fn>
 void with_topology(const Server& server, std::string& out, Fn fn) {
-  if (!server.clustered()) return put_error(out, "ERR This instance has cluster support disabled");
-  if (server.shards() == nullptr) return put_error(out, kStarting);
+  if (!server.local.clustered()) return put_error(out, "ERR This instance has cluster support disabled");
+  if (server.local.shards() == nullptr) return put_error(out, kStarting);
   // redis-py does not ask a node for its keys if the slot map lists that node as a replica of some slot.
-  fn(server.topology(/*replicas=*/!server.config.led_keyspace));
+  fn(server.local.topology(/*replicas=*/!server.local.config.led_keyspace));
 }
 
 // A client that has asked for the slots gets MOVED instead of having its commands forwarded.
@@ -242,12 +244,12 @@ void cluster_info(Server& server, Client& /*client*/, Args /*args*/, std::string
 
 void cluster_myid(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
   with_topology(server, out, [&](const Topology&) {
-    put_bulk(out, cluster_node_id(server.identity.node, server.identity.incarnation));
+    put_bulk(out, cluster_node_id(server.local.identity.node, server.local.identity.incarnation));
   });
 }
 
 void cluster_keyslot(Server& server, Client& /*client*/, Args args, std::string& out) {
-  put_integer(out, server.map.map().slot_rules().slot_of(args[2]));
+  put_integer(out, server.local.map.map().slot_rules().slot_of(args[2]));
 }
 
 template <bool readonly>
@@ -341,7 +343,7 @@ const kv::CommandSpec& no_op_for(const kv::CommandSpec& spec) {
 
 void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, Args args, std::string& out) {
   // The user may have changed while the command waited for earlier ones.
-  if (const auto refusal = refusal_for_user(server, client, spec, args)) return put_error(out, *refusal);
+  if (const auto refusal = refusal_for_user(server.clients, client, spec, args)) return put_error(out, *refusal);
   const size_t begin = out.size();
   std::get<kv::LocalFunction>(spec.execute)(server, client, args, out);
   // Errors quote the client's words, and a line end in them would end the reply too early.
@@ -356,13 +358,13 @@ bool bound_local_reply(Server& server, const kv::CommandSpec& spec, size_t earli
   if (reply.size() <= replica::ReplyMemory::kShortBytes || reply.starts_with('-') || reply.starts_with('>') ||
       spec.is(kv::kLongReply))
     return true;
-  if (earlier > server.env.tuning.reply_bytes) {
+  if (earlier > server.local.env.tuning.reply_bytes) {
     reuse(reply, 0);
     put_error(reply, kv::kReplyTooLong);
     return false;
   }
-  if (server.memory.replies.has_room(spec, reply.size(), earlier)) return true;
-  server.memory.replies.refuse(spec, reply);
+  if (server.clients.memory.replies.has_room(spec, reply.size(), earlier)) return true;
+  server.clients.memory.replies.refuse(spec, reply);
   return false;
 }
 

@@ -36,9 +36,9 @@ template <Topic topic>
 void subscribe(Server& server, Client& client, kv::Args args, std::string& out) {
   const kv::Args names = args.subspan(1);
   if (!are_short(topic, names, out)) return;
-  if (!server.channels.subscriptions.has_room_for(names))
+  if (!server.notify.channels.subscriptions.has_room_for(names))
     return protocol::put_error(out, fmt::format("OOM the subscriptions of this node would exceed {} bytes",
-                                                server.env.tuning.subscription_bytes));
+                                                server.local.env.tuning.subscription_bytes));
   for (const std::string_view name : names) {
     client.subscriber->add(topic, name);
     confirm(*client.subscriber, topic, "subscribe", name, out);
@@ -63,7 +63,8 @@ void list_channels(Server& server, Client& /*client*/, kv::Args args, std::strin
     return protocol::put_error(
         out, fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try PUBSUB HELP.", args[1]));
   if (!are_short(Topic::kPattern, args.subspan(2), out)) return;
-  const auto names = server.channels.pubsub.list(topic, args.size() == 3 ? args[2] : "*", server.map.map().rules());
+  const auto names =
+      server.notify.channels.pubsub.list(topic, args.size() == 3 ? args[2] : "*", server.local.map.map().rules());
   if (!names) return protocol::put_error(out, names.error().message);
   protocol::put_array(out, names->size());
   for (const std::string& name : *names) protocol::put_bulk(out, name);
@@ -72,7 +73,7 @@ void list_channels(Server& server, Client& /*client*/, kv::Args args, std::strin
 template <Topic topic>
 void count_subscribers(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
   const kv::Args names = args.subspan(2);
-  const std::vector<uint64_t> counts = server.channels.pubsub.count_subscribers(topic, names);
+  const std::vector<uint64_t> counts = server.notify.channels.pubsub.count_subscribers(topic, names);
   protocol::put_array(out, 2 * names.size());
   for (size_t i = 0; i < names.size(); ++i) {
     protocol::put_bulk(out, names[i]);
@@ -81,7 +82,7 @@ void count_subscribers(Server& server, Client& /*client*/, kv::Args args, std::s
 }
 
 void count_patterns(Server& server, Client& /*client*/, kv::Args /*args*/, std::string& out) {
-  const auto names = server.channels.pubsub.list(Topic::kPattern, "*", server.map.map().rules());
+  const auto names = server.notify.channels.pubsub.list(Topic::kPattern, "*", server.local.map.map().rules());
   names ? protocol::put_integer(out, std::ssize(*names)) : protocol::put_error(out, names.error().message);
 }
 

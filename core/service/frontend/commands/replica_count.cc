@@ -68,7 +68,7 @@ std::string question_about(Server& server, const std::vector<const shard::Shard*
 
 // The least number of replicas of any shard of the question. Suspends.
 int64_t ask_for_copies(Server& server, const std::string& question, size_t shards) {
-  std::vector<std::string> answers = server.peers.broadcast.ask(question);
+  std::vector<std::string> answers = server.local.peers.broadcast.ask(question);
   answers.push_back(*answer_about_replicas(server, question));
   int64_t least = std::ssize(answers);
   for (size_t i = 0; i < shards; ++i)
@@ -78,7 +78,7 @@ int64_t ask_for_copies(Server& server, const std::string& question, size_t shard
 }
 
 int64_t count_replicas(Server& server, const Client& client, WaitArguments wanted, bool may_wait) {
-  const std::shared_ptr<const shard::Map> map = server.map.shared();
+  const std::shared_ptr<const shard::Map> map = server.local.map.shared();
   const std::vector<const shard::Shard*> shards = written_shards(*map, client.written_slots);
   // A write is acknowledged when a majority has it.
   int64_t count = client.written_slots != 0 ? INT64_MAX : 0;
@@ -88,7 +88,7 @@ int64_t count_replicas(Server& server, const Client& client, WaitArguments wante
   if ((wanted.replicas > 0 && count >= wanted.replicas) || (wanted.replicas <= 0 && map->nodes().size() == 1))
     return count;
 
-  Env& env = server.env;
+  Env& env = server.local.env;
   const Instant deadline = !may_wait || wanted.timeout == 0s ? kNever : env.clock.now() + wanted.timeout;
   (void)fiber::with_deadline(env.scheduler, env.clock.timers(), deadline, [&]() -> Result<void> {
     std::string question;
@@ -112,7 +112,7 @@ void count_at_once(Server& server, Client& client, kv::Args args, std::string& o
 void put_replica_count(Server& server, Client& client, kv::Args args, bool may_wait, std::string& out) {
   const Result<WaitArguments> wanted = parse_wait(args);
   if (!wanted) return protocol::put_error(out, wanted.error().message);
-  if (!server.ready) return protocol::put_error(out, kStarting);
+  if (!server.local.ready) return protocol::put_error(out, kStarting);
   const int64_t count = count_replicas(server, client, *wanted, may_wait);
   if (args.size() == 4) {
     protocol::put_array(out, 2);
@@ -125,7 +125,7 @@ Result<std::string> answer_about_replicas(const Server& server, std::string_view
   Reader in(question.substr(1));
   std::string answer;
   while (in.ok() && !in.at_end()) {
-    const replica::Replica* here = server.replicas.find(in.id<GroupId>());
+    const replica::Replica* here = server.local.replicas.find(in.id<GroupId>());
     const auto index = in.id<LogIndex>();
     answer += static_cast<char>(here != nullptr &&
                                 std::min(here->raft().status().commit, here->raft().log().persisted()) >= index);

@@ -16,9 +16,10 @@ namespace {
 
 Result<uint64_t> parse_target(const Server& server, std::string_view text) {
   const auto id = static_cast<uint64_t>(TRY(kv::checked_integer(text)));
-  if (const Client* target = server.clients.find(id); target != nullptr && target->subscriber != nullptr) return id;
+  if (const Client* target = server.clients.table.find(id); target != nullptr && target->subscriber != nullptr)
+    return id;
   const NodeId node = ClientTable::node_of(id);
-  if (node == server.identity.node || server.map.map().node(node) == nullptr)
+  if (node == server.local.identity.node || server.local.map.map().node(node) == nullptr)
     return rejected("ERR The client ID you want redirect to does not exist");
   return rejected(fmt::format(
       "ERR The client ID you want redirect to is of node {}; open both connections to the same node, or use RESP3",
@@ -84,15 +85,15 @@ Result<void> check_mode(const TrackingMode& mode, const TrackingMode* old) {
 Result<void> switch_tracking(Server& server, Client& client, Args args) {
   TrackingMode mode = TRY(parse_mode(server, args));
   if (has_option(args, 2, "off")) {
-    server.tracker.turn_off(client);
+    server.notify.tracker.turn_off(client);
     return {};
   }
   if (!has_option(args, 2, "on")) return rejected(kv::kSyntaxError);
   if (mode.broadcasts && mode.prefixes.empty()) mode.prefixes.emplace();
   TRY(check_mode(mode, client.tracking != nullptr ? &client.tracking->mode : nullptr));
-  if (server.tracker.turn_on(client, std::move(mode))) return {};
-  return rejected(
-      fmt::format("OOM the tracked prefixes of this node would exceed {} bytes", server.env.tuning.tracked_bytes));
+  if (server.notify.tracker.turn_on(client, std::move(mode))) return {};
+  return rejected(fmt::format("OOM the tracked prefixes of this node would exceed {} bytes",
+                              server.local.env.tuning.tracked_bytes));
 }
 
 void client_tracking(Server& server, Client& client, Args args, std::string& out) {

@@ -8,8 +8,8 @@
 #include "core/kv/commands/streams/id.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
-#include "core/service/admin/access/logins.h"
 #include "core/service/elements.h"
+#include "core/service/notify/blocking/waiters.h"
 
 namespace mneme::node {
 
@@ -28,21 +28,25 @@ std::string id_before(std::string_view text) {
 
 }  // namespace
 
-Waiter::Waiter(Server& server, Client& client, Request& request, const BlockingCommand& command)
-    : server_(server),
+Waiter::Waiter(const LocalNode& local, Router& router, Waiters& waiters, Client& client, Request& request,
+               const BlockingCommand& command, CheckUser check_user)
+    : local_(local),
+      router_(router),
+      waiters_(waiters),
+      check_user_(std::move(check_user)),
       client_(client),
       request_(request),
       command_(command),
-      route_(route_of(*request.spec, request.args(), server.map.map().slot_rules())),
+      route_(route_of(*request.spec, request.args(), local.map.map().slot_rules())),
       deadline_(now() + command.timeout),
       time_out_at_(deadline_),
-      woken_(server.env.scheduler) {
+      woken_(local.env.scheduler) {
   client_.waiter = this;
 }
 
 Waiter::~Waiter() {
   client_.waiter = nullptr;
-  for (const Place& place : places_) server_.waiters.remove(place.request.waiter);
+  for (const Place& place : places_) waiters_.remove(place.request.waiter);
 }
 
 void Waiter::run() {
@@ -56,10 +60,10 @@ bool Waiter::is_blocked() const {
 }
 
 bool Waiter::prepare() {
-  if (const size_t most = server_.env.tuning.awaited_bytes; command_.awaited_bytes() > most)
+  if (const size_t most = local_.env.tuning.awaited_bytes; command_.awaited_bytes() > most)
     return finish_with_error(fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", most));
   if (!command_.reads_streams()) {
-    request_.settle(Outcome::kDone, server_.waiters.reply_without_keys(request_));
+    request_.settle(Outcome::kDone, waiters_.reply_without_keys(request_));
     if (!is_null_reply(request_.text)) return true;
   }
   if (command_.source == WaitSource::kStream && resolve_last_ids()) return true;
@@ -75,7 +79,7 @@ bool Waiter::resolve_last_ids() {
   for (size_t i = 0; i < command_.keys.size(); ++i)
     if (command_.ids[i] == "$" || command_.ids[i] == "+")
       reads.emplace_back(std::vector<std::string>{"mneme.lastid", std::string(command_.keys[i])});
-  server_.router.read(reads, request_.meta.database);
+  router_.read(reads, request_.meta.database);
   const auto failed = std::ranges::find_if_not(reads, &Request::succeeded);
   if (failed != reads.end()) {
     request_.settle(failed->outcome, failed->text);
@@ -96,8 +100,7 @@ bool Waiter::resolve_last_ids() {
 bool Waiter::step() {
   if (unblocked_ == Unblock::kError) return finish_with_error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
   if (unblocked_ || client_.killed) return finish_with_null();
-  if (route_.spread != Spread::kSlot && server_.data_shards() > 1 &&
-      !server_.map.map().rules().cross_shard_transactions)
+  if (route_.spread != Spread::kSlot && local_.data_shards() > 1 && !local_.map.map().rules().cross_shard_transactions)
     return finish_with_error(kv::kCrossSlot);
   if (has_turn_) return attempt();
   make_places();
@@ -110,17 +113,16 @@ bool Waiter::step() {
   if (now() >= time_out_at_) return time_out();
   const Instant until = std::min(next_renewal(), time_out_at_);
   const Instant since = now();
-  woken_.wait_until(server_.env.clock.timers(), until,
+  woken_.wait_until(local_.env.clock.timers(), until,
                     [&] { return has_turn_ || unblocked_ || next_renewal() < until; });
   waited_ += now() - since;
   return false;
 }
 
 bool Waiter::attempt() {
-  if (const auto refusal = refusal_for_user(server_, client_, *request_.spec, request_.args()))
-    return finish_with_error(*refusal);
+  if (const auto refusal = check_user_()) return finish_with_error(*refusal);
   is_attempting_ = true;
-  server_.router.try_once(request_);
+  router_.try_once(request_);
   is_attempting_ = false;
   end_turn();
   if (request_.outcome == Outcome::kNotDone) {
@@ -141,7 +143,7 @@ bool Waiter::attempt() {
 // So a waiter that has made no attempt reads the keys.
 bool Waiter::time_out() {
   if (has_found_nothing_) return finish_with_null();
-  if (now() >= deadline_ + server_.config.request_timeout && time_out_at_ != deadline_) {
+  if (now() >= deadline_ + local_.config.request_timeout && time_out_at_ != deadline_) {
     request_.settle(Outcome::kNotDone, "no leader has served the command in time");
     return true;
   }
@@ -152,7 +154,7 @@ bool Waiter::time_out() {
       const std::vector<std::string_view> words = counting_read(command_.source, awaited);
       reads.emplace_back(*kv::store_commands().find(words[0]), words);
     }
-    server_.router.read(reads, request_.meta.database);
+    router_.read(reads, request_.meta.database);
     if (std::ranges::all_of(reads, [](const Request& read) { return read.text == ":0\r\n"; }))
       return finish_with_null();
     has_wrong_type =
@@ -184,9 +186,9 @@ bool Waiter::unblock(Unblock how) {
 
 // Keeps the places unless a split has divided the keys of one. The new places then inherit the client's rank.
 void Waiter::make_places() {
-  if (std::exchange(map_version_, server_.map.version()) == server_.map.version() && !places_.empty()) return;
+  if (std::exchange(map_version_, local_.map.version()) == local_.map.version() && !places_.empty()) return;
   std::map<GroupId, std::vector<AwaitedKey>> by_shard;
-  for (const AwaitedKey& awaited : keys_) by_shard[server_.map.map().owner_of_key(awaited.key)].push_back(awaited);
+  for (const AwaitedKey& awaited : keys_) by_shard[local_.map.map().owner_of_key(awaited.key)].push_back(awaited);
   if (by_shard.size() == places_.size()) return;
   std::map<std::string, uint64_t> arrivals;
   for (const Place& place : places_)
@@ -194,8 +196,8 @@ void Waiter::make_places() {
   const bool was_blocked = is_blocked();
   drop_places();
   for (auto& [group, keys] : by_shard) {
-    const uint16_t slot = server_.map.map().slot_rules().slot_of(keys.front().key);
-    places_.push_back({.request = {.waiter = server_.waiters.add(*this),
+    const uint16_t slot = local_.map.map().slot_rules().slot_of(keys.front().key);
+    places_.push_back({.request = {.waiter = waiters_.add(*this),
                                    .database = request_.meta.database,
                                    .source = command_.source,
                                    .count = command_.count,
@@ -211,7 +213,7 @@ void Waiter::make_places() {
 void Waiter::drop_places() {
   for (Place& place : places_) {
     leave(place);
-    server_.waiters.remove(place.request.waiter);
+    waiters_.remove(place.request.waiter);
   }
   places_.clear();
 }
@@ -219,30 +221,29 @@ void Waiter::drop_places() {
 Instant Waiter::next_renewal() const { return std::ranges::min_element(places_, {}, &Place::renew_at)->renew_at; }
 
 void Waiter::renew(Place& place) {
-  if (place.leader && !place.is_answered) server_.router.note_failure(place.request.group, place.leader, {});
-  const Router::Destination to = server_.router.destination_of(place.slot);
+  if (place.leader && !place.is_answered) router_.note_failure(place.request.group, place.leader, {});
+  const Router::Destination to = router_.destination_of(place.slot);
   if (to.leader != place.leader) leave(place);
   place.leader = to.leader;
   place.request.group = to.group;
   place.request.epoch = to.epoch;
   place.is_answered = false;
-  place.renew_at = now() + server_.config.heartbeat_interval;
-  if (place.leader && !server_.waiters.send(place.leader, place.request)) retry_soon(place);
+  place.renew_at = now() + local_.config.heartbeat_interval;
+  if (place.leader && !waiters_.send(place.leader, place.request)) retry_soon(place);
 }
 
 void Waiter::leave(Place& place) {
-  if (const NodeId leader = std::exchange(place.leader, {}))
-    server_.waiters.send(leader, {.waiter = place.request.waiter});
+  if (const NodeId leader = std::exchange(place.leader, {})) waiters_.send(leader, {.waiter = place.request.waiter});
 }
 
 void Waiter::retry_soon(Place& place) {
-  place.pause = std::min(std::max(2 * place.pause, kShortestWaiterPause), server_.config.heartbeat_interval);
+  place.pause = std::min(std::max(2 * place.pause, kShortestWaiterPause), local_.config.heartbeat_interval);
   place.renew_at = now() + place.pause;
 }
 
 void Waiter::end_turn() {
   has_turn_ = false;
-  if (std::exchange(has_claim_, false)) server_.waiters.release(request_);
+  if (std::exchange(has_claim_, false)) waiters_.release(request_);
 }
 
 void Waiter::take(NodeId from, const WaitNotice& notice) {
@@ -254,17 +255,17 @@ void Waiter::take(NodeId from, const WaitNotice& notice) {
     case WaitNotice::Kind::kQueued:
       place.request.is_blocked = true;
       place.pause = Duration(0);
-      place.renew_at = now() + server_.config.election_timeout;
+      place.renew_at = now() + local_.config.election_timeout;
       return;
     case WaitNotice::Kind::kTurn:
       if (has_turn_ || notice.turn == place.request.used_turn) return;
       place.request.used_turn = notice.turn;
       has_turn_ = true;
       has_claim_ = is_blocked() && command_.count != 0;
-      if (has_claim_) server_.waiters.claim(request_);
+      if (has_claim_) waiters_.claim(request_);
       break;
     case WaitNotice::Kind::kRefused:
-      server_.router.note_failure(place.request.group, from, notice.leader);
+      router_.note_failure(place.request.group, from, notice.leader);
       retry_soon(place);
       break;
   }
@@ -273,7 +274,7 @@ void Waiter::take(NodeId from, const WaitNotice& notice) {
 
 void Waiter::follow_leader() {
   for (Place& place : places_) {
-    const Router::Destination to = server_.router.destination_of(place.slot);
+    const Router::Destination to = router_.destination_of(place.slot);
     if (to.leader == place.leader && to.group == place.request.group && to.epoch == place.request.epoch) continue;
     place.renew_at = now();
     woken_.notify_one();

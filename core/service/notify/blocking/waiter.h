@@ -1,6 +1,6 @@
 // One blocking command, such as BLPOP, on the node of its client.
 //
-//   Waiter(server, client, request, command).run();   // suspends; then `request` is settled
+//   Waiter(..., request, command, check_user).run();   // suspends; then `request` is settled
 //
 // The waiter keeps a place in the queues of each of its shards' leaders (wait_queues.h), and makes one attempt in each
 // turn that it gets. An attempt is the client's command, which the state machine executes without waiting. The waiter
@@ -15,15 +15,22 @@
 #include <optional>
 #include <vector>
 
-#include "core/service/admin/server.h"
+#include "core/service/clients/client.h"
+#include "core/service/local_node.h"
 #include "core/service/notify/blocking/blocking_command.h"
+#include "core/service/routing/router.h"
 
 namespace mneme::node {
 
+class Waiters;
+
 class Waiter {
  public:
+  // Before each attempt, because the user may lose a permission meanwhile. Returns the error for the client, if any.
+  using CheckUser = std::function<std::optional<std::string>()>;
   // `command` refers to the words of `request`. All references outlive the Waiter.
-  Waiter(Server& server, Client& client, replica::Request& request, const BlockingCommand& command);
+  Waiter(const LocalNode& local, Router& router, Waiters& waiters, Client& client, replica::Request& request,
+         const BlockingCommand& command, CheckUser check_user);
   ~Waiter();
   Waiter(const Waiter&) = delete;
   Waiter& operator=(const Waiter&) = delete;
@@ -70,9 +77,12 @@ class Waiter {
   void leave(Place& place);
   void retry_soon(Place& place);
   void end_turn();
-  Instant now() const { return server_.env.clock.now(); }
+  Instant now() const { return local_.env.clock.now(); }
 
-  Server& server_;
+  const LocalNode& local_;
+  Router& router_;
+  Waiters& waiters_;
+  const CheckUser check_user_;
   Client& client_;
   replica::Request& request_;
   const BlockingCommand command_;

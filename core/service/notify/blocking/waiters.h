@@ -61,7 +61,7 @@ class Waiters {
   std::multiset<std::string, std::less<>> claimed_keys_;
   uint64_t releases_ = 0;
   fiber::Condition released_;
-  std::unique_ptr<kv::Table> empty_table_;  // null until it is needed
+  std::unique_ptr<kv::Store> empty_table_;  // null until it is needed
 };
 
 }  // namespace mneme::node

@@ -6,7 +6,7 @@
 #include "core/fiber/scope.h"
 #include "core/protocol/reply.h"
 #include "core/replica/observer.h"
-#include "core/service/admin/server.h"
+#include "core/service/clients/client.h"
 
 namespace mneme::node {
 

@@ -94,7 +94,7 @@ Result<void> compare_series(const MetricSeries& shown, const MetricSeries& truth
 MetricSeries series_of_replicas(const node::Server& server) {
   MetricSeries truth;
   auto at_least = [&](const std::string& name, uint64_t value) { truth[name] = std::max(truth[name], value); };
-  for (const auto& [group, replica] : server.replicas.all()) {
+  for (const auto& [group, replica] : server.local.replicas.all()) {
     const raft::Status& status = replica->raft().status();
     auto lag = [&](LogIndex index) { return status.commit.value - std::min(status.commit, index).value; };
     const bool leads = status.role == raft::Role::kLeader;
@@ -116,10 +116,10 @@ MetricSeries series_of_replicas(const node::Server& server) {
 
 MetricSeries series_of_map(const node::Server& server) {
   MetricSeries truth;
-  const shard::Map& map = server.map.map();
+  const shard::Map& map = server.local.map.map();
   for (const auto& [group, shard] : map.shards()) {
     const auto voters = std::ranges::count_if(shard.configuration(), [&](const shard::Member& member) {
-      return member.role != shard::Role::kLearner && server.peers.liveness.seems_alive(member.replica.node);
+      return member.role != shard::Role::kLearner && server.local.peers.liveness.seems_alive(member.replica.node);
     });
     truth["mneme_shards"] += group != shard::kMetaGroup;
     truth["mneme_shards_underreplicated"] += std::cmp_less(voters, map.wanted_replicas());
@@ -128,7 +128,7 @@ MetricSeries series_of_map(const node::Server& server) {
   for (const auto& [id, node] : map.nodes()) {
     const bool is_member = node.state != shard::NodeState::kRemoved;
     truth["mneme_nodes"] += is_member;
-    truth["mneme_nodes_silent"] += is_member && !server.peers.liveness.seems_alive(id);
+    truth["mneme_nodes_silent"] += is_member && !server.local.peers.liveness.seems_alive(id);
   }
   return truth;
 }
@@ -136,11 +136,11 @@ MetricSeries series_of_map(const node::Server& server) {
 Result<void> compare_info(const node::Server& server, MetricSeries& series) {
   const std::string info = node::info_text(server, {});
   std::vector<std::pair<std::string_view, uint64_t>> fields{
-      {"loading", !server.ready},
+      {"loading", !server.local.ready},
       {"aof_current_size",
        series[R"(mneme_disk_used_bytes{part="wal"})"] + series[R"(mneme_disk_used_bytes{part="sorted"})"]},
-      {"uptime_in_seconds", (server.env.clock.now() - server.started) / 1s}};
-  if (server.config.monitored) fields.emplace_back("ready", !server.health.obstacle());
+      {"uptime_in_seconds", (server.local.env.clock.now() - server.monitoring.started) / 1s}};
+  if (server.local.config.monitored) fields.emplace_back("ready", !server.monitoring.health.obstacle());
   for (const auto& [field, name] : kFieldsWithSeries) fields.emplace_back(field, series[std::string(name)]);
   for (const auto& [field, value] : fields)
     if (!info.contains(fmt::format("{}:{}\r\n", field, value)))
@@ -162,11 +162,12 @@ std::string members_in_status(const raft::Raft& raft) {
 }
 
 Result<void> compare_status(const node::Server& server, MetricSeries& series) {
-  std::string pattern = fmt::format(R"({{"node":{},...,"ready":{},...)", server.identity.node, server.ready);
-  if (server.ready) {
+  std::string pattern =
+      fmt::format(R"({{"node":{},...,"ready":{},...)", server.local.identity.node, server.local.ready);
+  if (server.local.ready) {
     pattern += fmt::format(R"("disk_full":{},"disk_slow":{},..."full":{},...)", series["mneme_disk_full"] != 0,
                            series["mneme_disk_slow"] != 0, series["mneme_memory_full"] != 0);
-    for (const auto& [group, replica] : server.replicas.all()) {
+    for (const auto& [group, replica] : server.local.replicas.all()) {
       const raft::View view = raft::view_of(replica->raft());
       pattern += fmt::format(
           R"({{"group":{},..."term":{},"leader":{},"suspect":{},..."log_last":{},"persisted":{},"commit":{},..."members":[{}]}}...)",
@@ -174,9 +175,9 @@ Result<void> compare_status(const node::Server& server, MetricSeries& series) {
           members_in_status(replica->raft()));
     }
   } else {
-    for (const node::Member& founder : server.config.cluster)
+    for (const node::Member& founder : server.local.config.cluster)
       pattern += fmt::format(R"({{"node":{},"address":"{}","heard":{}...)", founder.id, env::to_string(founder.address),
-                             founder.id == server.identity.node ? "true" : "");
+                             founder.id == server.local.identity.node ? "true" : "");
   }
   const std::string status = node::status_json(server);
   if (reply_matches(pattern + "]}", status)) return {};
@@ -187,12 +188,12 @@ Result<void> compare_status(const node::Server& server, MetricSeries& series) {
 uint32_t brief_states_of(const node::Server& server) {
   enum : uint8_t { kJointMap = 1, kJointReplica = 2, kJoiningNode = 4 };
   uint32_t states = 0;
-  for (const auto& [group, shard] : server.map.map().shards())
+  for (const auto& [group, shard] : server.local.map.map().shards())
     for (const shard::Member& member : shard.configuration())
       if (member.role == shard::Role::kIncoming || member.role == shard::Role::kOutgoing) states |= kJointMap;
-  for (const auto& [group, replica] : server.replicas.all())
+  for (const auto& [group, replica] : server.local.replicas.all())
     if (replica->raft().memberships().now().joint()) states |= kJointReplica;
-  for (const auto& [id, node] : server.map.map().nodes())
+  for (const auto& [id, node] : server.local.map.map().nodes())
     if (node.state == shard::NodeState::kJoining) states |= kJoiningNode;
   return states;
 }
@@ -229,10 +230,10 @@ Result<MetricSeries> parse_metrics(std::string_view text, const MetricSeries& be
 Result<MetricSeries> check_shown_state(const node::Server& server, const MetricSeries& before) {
   MetricSeries series = TRY(parse_metrics(node::metrics_text(server), before));
   TRY(compare_series(series, series_of_replicas(server)));
-  if (server.map.version() != 0) TRY(compare_series(series, series_of_map(server)));
+  if (server.local.map.version() != 0) TRY(compare_series(series, series_of_map(server)));
   TRY(compare_info(server, series));
   TRY(compare_status(server, series));
-  if (server.shards() != nullptr) TRY(check_slot_views(server.topology(!server.config.led_keyspace)));
+  if (server.local.shards() != nullptr) TRY(check_slot_views(server.local.topology(!server.local.config.led_keyspace)));
   return series;
 }
 
@@ -258,7 +259,7 @@ class KvMonitor final : public RunPart {
     const node::Server* server = node_on(machine);
     if (server == nullptr) return {};
     Scrape& before = last_;
-    Scrape now{.boots = world_.machine(machine).boots(), .at = server->env.clock.now()};
+    Scrape now{.boots = world_.machine(machine).boots(), .at = server->local.env.clock.now()};
     if (before.boots != now.boots) before = now;
     now.series = TRY(check_shown_state(*server, before.series));
     TRY(check_readiness(*server, before, now));
@@ -289,9 +290,9 @@ class KvMonitor final : public RunPart {
     if (series["mneme_raft_elections_won_total"] < series["mneme_replicas_leading"] ||
         series["mneme_raft_leader_changes_total"] < series["mneme_replicas"])
       return fail(ErrorCode::kUnavailable, "the metrics count fewer elections or leaders than the replicas have");
-    if (!server->config.monitored) return {};
+    if (!server->local.config.monitored) return {};
     // Only an operator may be able to replace a lost node.
-    if (const auto obstacle = server->health.obstacle(); obstacle && !obstacle->contains(" is lost"))
+    if (const auto obstacle = server->monitoring.health.obstacle(); obstacle && !obstacle->contains(" is lost"))
       return fail(ErrorCode::kUnavailable, "the node is not ready in a cluster at rest: " + *obstacle);
     return check_census(env, *server);
   }
@@ -306,28 +307,28 @@ class KvMonitor final : public RunPart {
 
   // A node needs a moment to notice a new voter, so only those of an earlier scrape count.
   static Result<void> check_readiness(const node::Server& server, const Scrape& before, Scrape& now) {
-    const bool is_ready = !server.health.obstacle();
-    if (is_ready && !server.ready) return corrupt("the node is ready before its replicas are open");
-    const bool has_noticed = now.at - before.at > node::Health::kGraceTimeouts * server.config.election_timeout;
-    for (const auto& [group, replica] : server.replicas.all()) {
-      const shard::Shard* shard = server.map.map().shard(group);
-      const shard::Member* own = shard ? member_on(shard->configuration(), server.identity.node) : nullptr;
+    const bool is_ready = !server.monitoring.health.obstacle();
+    if (is_ready && !server.local.ready) return corrupt("the node is ready before its replicas are open");
+    const bool has_noticed = now.at - before.at > node::Health::kGraceTimeouts * server.local.config.election_timeout;
+    for (const auto& [group, replica] : server.local.replicas.all()) {
+      const shard::Shard* shard = server.local.map.map().shard(group);
+      const shard::Member* own = shard ? member_on(shard->configuration(), server.local.identity.node) : nullptr;
       if (own == nullptr || own->role == shard::Role::kLearner) continue;
       now.voters[group] = replica;
       const auto old = before.voters.find(group);
       if (!is_ready || !has_noticed || old == before.voters.end() || old->second.lock() != replica) continue;
       if (replica->raft().status().suspect ||
-          !has_majority(*shard, [&](NodeId id) { return server.peers.liveness.is_heard(id); }))
+          !has_majority(*shard, [&](NodeId id) { return server.local.peers.liveness.is_heard(id); }))
         return corrupt("the node is ready, but in group {} it is suspect or hears no majority", group);
     }
     return {};
   }
 
   Result<void> check_census(Env& env, node::Server& server) const {
-    const bool asks_all = cluster_.is_fully_connected() && server.map.map().cluster_version() == kClusterVersion;
+    const bool asks_all = cluster_.is_fully_connected() && server.local.map.map().cluster_version() == kClusterVersion;
     const size_t expected = asks_all ? cluster_.serving().size() : 1;
-    const auto promise = server.census.request();
-    if (server.census.request() != promise) return corrupt("two requests do not share one census");
+    const auto promise = server.monitoring.census.request();
+    if (server.monitoring.census.request() != promise) return corrupt("two requests do not share one census");
     const auto findings =
         TRY(with_timeout(env, 10s, [&]() -> Result<node::Census::Findings> { return promise->wait(); }));
     const auto complete = std::ranges::count_if(findings.reports, [](const std::string& report) {

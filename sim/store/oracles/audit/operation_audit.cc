@@ -129,7 +129,7 @@ class OperationAudit : public ClusterView {
       return fail(ErrorCode::kUnavailable, command_ + " was accepted but not carried out");
     return player_.repeat([&, version = map_.version()]() -> Result<void> {
       for (const uint32_t n : cluster_.serving())
-        if (!node_on(n) || node_on(n)->map.version() < version)
+        if (!node_on(n) || node_on(n)->local.map.version() < version)
           return fail(ErrorCode::kUnavailable, "a node keeps an old shard map");
       return error_of(
           play("MNEME.OPERATION {0} -> ['id' :{0} 'group' :{1} ... 'outcome' 'done' 'child' :...] | "
@@ -179,7 +179,7 @@ class OperationAudit : public ClusterView {
   bool stays_slow(NodeId node) const {
     const uint32_t n = nodes_.machine_of(node);
     return 12 * world_.machine(n).options().disk.sync_ns >= time_of(KvOption::election_timeout) &&
-           node_on(n) != nullptr && node_on(n)->peers.sickness.own().disk_slow;
+           node_on(n) != nullptr && node_on(n)->local.peers.sickness.own().disk_slow;
   }
   // Whether all nodes are up. Otherwise a group may have no voter to spare.
   bool is_complete() const {

@@ -59,7 +59,7 @@ class MachineClaims : public ClusterView {
     const node::Server* server = node();
     if (!server) return;
     const size_t most = cluster_.tuning().peer_queue_bytes;
-    for (const auto& link : server->peers.connections.links()) {
+    for (const auto& link : server->local.peers.connections.links()) {
       if (link->outbox.bytes() <= most) continue;
       const std::string frames = link->outbox.frames();
       if (std::exchange(checked_queues_[link->node], frames.size()) == frames.size()) continue;
@@ -147,9 +147,9 @@ class ReplicaClaims final : public replica::RaftObserver {
     const node::Server* node = machine_.node();
     if (node == nullptr) return;
     const auto [term, at] = std::exchange(transfer_, {replica_.raft().status().term, machine_.clock().now()});
-    if (term != transfer_.first || transfer_.second - at >= 2 * node->config.election_timeout) return;
-    if (node->peers.sickness.own().severity() > 0 || node->peers.sickness.own().lagging ||
-        node->health.obstacle().value_or("").starts_with("stopping") ||
+    if (term != transfer_.first || transfer_.second - at >= 2 * node->local.config.election_timeout) return;
+    if (node->local.peers.sickness.own().severity() > 0 || node->local.peers.sickness.own().lagging ||
+        node->monitoring.health.obstacle().value_or("").starts_with("stopping") ||
         !replica_.raft().memberships().now().votes(replica_.id()))
       return;
     machine_.report("availability", "repeats a transfer of its leadership without a pause for writes",
@@ -187,7 +187,7 @@ class ClusterClaims final : public RunPart {
 
   std::unique_ptr<replica::RaftObserver> observer_of(const replica::Replica& replica, const raft::Config& config) {
     const auto found = std::ranges::find_if(machines_, [&](const MachineClaims& machine) {
-      return machine.node() && machine.node()->storage.cache == replica.machine().table().cache();
+      return machine.node() && machine.node()->local.storage.cache == replica.machine().table().cache();
     });
     if (found == machines_.end()) return nullptr;
     MachineClaims& machine = *found;

@@ -51,7 +51,7 @@ Violation Durability::started(const replica::Replica& replica) {
   if (!log_) {
     log_.emplace(tree_);
     first_written_ = replica.log_writer().log().segments().back().number;
-    if (!node_.ready)
+    if (!node_.local.ready)
       for (const auto& [id, group] : log_->groups()) unopened_.insert(id);
     if (auto wrong = check_needs()) return wrong;
   }
@@ -102,8 +102,8 @@ Violation Durability::check_anchors(const std::string& claim,
 }
 
 Violation Durability::check_log() const {
-  if (!knows_log() || node_.replicas.all().empty()) return {};
-  const wal::Log& log = node_.replicas.all().begin()->second->log_writer().log();
+  if (!knows_log() || node_.local.replicas.all().empty()) return {};
+  const wal::Log& log = node_.local.replicas.all().begin()->second->log_writer().log();
   if (log.failed()) return {};
   if (log.durable_sequence() > log_->sequence())
     return fmt::format("counts {} frames as synced, but {} are", log.durable_sequence(), log_->sequence());
@@ -118,7 +118,7 @@ Violation Durability::check_log() const {
       files > log.segments().size() + kOtherFiles)
     return fmt::format("counts {} segments, but its log has {} files", log.segments().size(), files);
   for (const wal::LaggingGroup& lagging : log.lagging_groups()) {
-    const replica::Replica* replica = node_.replicas.find(lagging.group);
+    const replica::Replica* replica = node_.local.replicas.find(lagging.group);
     const DurableLog::Group* group = log_->find(lagging.group);
     if (!replica || !group || replica->checkpointer().id() != group->checkpoint_id) continue;
     if (group->entries.empty() || group->entries.front().segment > log.segments().front().number)
@@ -202,8 +202,8 @@ Violation Durability::check_manifest(const std::string& path, const std::shared_
 // --- The node
 
 Violation Durability::check_node() {
-  if (std::exchange(was_ready_, node_.ready) != node_.ready) {
-    if (node_.ready && !unopened_.empty() && knows_log())
+  if (std::exchange(was_ready_, node_.local.ready) != node_.local.ready) {
+    if (node_.local.ready && !unopened_.empty() && knows_log())
       return fmt::format("has started without its replica of group {}", unopened_.begin()->value);
     if (auto wrong = check_identity()) return wrong;
   }
@@ -211,33 +211,33 @@ Violation Durability::check_node() {
 }
 
 Violation Durability::check_identity() {
-  const node::Identity& own = node_.identity;
+  const node::Identity& own = node_.local.identity;
   for (const char* path : {"identity", "identity-copy"}) {
     if (is_damaged(path) || own.data_format != node::kDataFormat) continue;
     const Bytes bytes = durable_bytes(find_durable(tree_, path));
     const auto stored = node::decode_identity(bytes);
-    if (!stored || stored->incarnation != own.incarnation || (node_.ready && bytes != node::encode(own)))
+    if (!stored || stored->incarnation != own.incarnation || (node_.local.ready && bytes != node::encode(own)))
       return fmt::format("acts under an identity that a power loss can take from the file {}", path);
   }
   const std::optional<node::Identity>& earlier = obligations_.identity;
   if (earlier && (earlier->incarnation != own.incarnation || earlier->node != own.node ||
                   earlier->cluster != own.cluster || earlier->members != own.members))
     return "has started with another identity than before";
-  if (node_.ready) obligations_.identity = own;
+  if (node_.local.ready) obligations_.identity = own;
   return {};
 }
 
 Violation Durability::check_map() {
-  const uint64_t saved = node_.map.saved_version();
-  if (node_.ready && node_.map.version() < obligations_.map_version && !is_damaged("map"))
-    return fmt::format("has version {} of the shard map, but had saved version {}", node_.map.version(),
+  const uint64_t saved = node_.local.map.saved_version();
+  if (node_.local.ready && node_.local.map.version() < obligations_.map_version && !is_damaged("map"))
+    return fmt::format("has version {} of the shard map, but had saved version {}", node_.local.map.version(),
                        obligations_.map_version);
   if (std::exchange(checked_map_version_, saved) == saved || is_damaged("map")) return {};
-  if (node_.ready) obligations_.map_version = saved;
+  if (node_.local.ready) obligations_.map_version = saved;
   const Bytes bytes = durable_bytes(find_durable(tree_, "map"));
   if (constexpr size_t kAround = kMapHeaderBytes + kMapChecksumBytes; bytes.size() > kAround) {
     const auto map = shard::Map::decode(as_text(bytes).substr(kMapHeaderBytes, bytes.size() - kAround));
-    if (map && map->version() >= saved && map->users().revision >= node_.map.saved_users_revision()) return {};
+    if (map && map->version() >= saved && map->users().revision >= node_.local.map.saved_users_revision()) return {};
   }
   return fmt::format("counts version {} of the shard map as saved, but a power loss can take it", saved);
 }

@@ -4,6 +4,7 @@
 // Recount reads private members (core/base/recount.h) and changes nothing. Use it between the turns of the node's
 // fibers.
 
+#include "core/kv/table/demand.h"
 #include "sim/store/oracles/growth.h"
 #include "sim/store/oracles/parts.h"
 
@@ -18,11 +19,12 @@ constexpr size_t kAroundSubscription = 256;
 class Recount {
  public:
   // `is_at_rest`: no fiber holds memory of its own, and eviction has had its time.
-  Recount(const node::Server& node, bool is_at_rest) : node_(node), tuning_(node.env.tuning), is_at_rest_(is_at_rest) {
-    if (!node.ready) return;
-    for (const auto& [group, replica] : node.replicas.all()) count_replica(*replica);
-    count_cache(*node.storage.cache);
-    count_files(node.storage.files);
+  Recount(const node::Server& node, bool is_at_rest)
+      : node_(node), tuning_(node.local.env.tuning), is_at_rest_(is_at_rest) {
+    if (!node.local.ready) return;
+    for (const auto& [group, replica] : node.local.replicas.all()) count_replica(*replica);
+    count_cache(*node.local.storage.cache);
+    count_files(node.local.storage.files);
     count_clients();
     count_peers();
   }
@@ -65,11 +67,12 @@ class Recount {
     }
     compare("applied entries", replica.raft().status().applied.value, replica.machine().applied().value);
     compare("bytes of applied entries", checkpointer.log_bytes(), bytes);
-    bound("entries in memory that a checkpoint covers", covered, node_.config.keep_entries);
-    bound("bytes of entries in memory that a checkpoint covers", covered_bytes, node_.config.checkpoint_log_bytes);
+    bound("entries in memory that a checkpoint covers", covered, node_.local.config.keep_entries);
+    bound("bytes of entries in memory that a checkpoint covers", covered_bytes,
+          node_.local.config.checkpoint_log_bytes);
     if (!checkpointer.asked_ && !checkpointer.taking() && !replica.machine().waiting())
       bound("bytes of entries for which no checkpoint is planned", bytes - covered_bytes,
-            node_.config.checkpoint_log_bytes - 1);
+            node_.local.config.checkpoint_log_bytes - 1);
   }
 
   void count_sessions(const kv::SessionTable& sessions) {
@@ -109,10 +112,10 @@ class Recount {
 
   void count_clients() {
     size_t buffered = 0, unsent = 0, name_bytes = 0, message_bytes = 0, names = 0, listed = 0;
-    for (const node::Buffers::Share* share : node_.memory.buffers.by_progress_) buffered += share->bytes_;
-    compare("bytes of unfinished requests", node_.memory.buffers.bytes(), buffered);
-    bound("bytes of unfinished requests", buffered, node_.config.max_buffered_bytes);
-    for (const auto& [id, client] : node_.clients) {
+    for (const node::Buffers::Share* share : node_.clients.memory.buffers.by_progress_) buffered += share->bytes_;
+    compare("bytes of unfinished requests", node_.clients.memory.buffers.bytes(), buffered);
+    bound("bytes of unfinished requests", buffered, node_.local.config.max_buffered_bytes);
+    for (const auto& [id, client] : node_.clients.table) {
       const node::Subscriber* subscriber = client->subscriber;
       if (!subscriber) continue;
       unsent += subscriber->unsent_bytes_;
@@ -123,25 +126,26 @@ class Recount {
         for (const std::string& name : subscriber->names(topic)) name_bytes += 2 * name.size() + kAroundSubscription;
     }
     for (const node::Topic topic : node::kTopics)
-      for (const auto& [name, subscribers] : node_.channels.subscriptions.of(topic)) listed += subscribers.size();
-    compare("bytes of unsent replies", node_.memory.replies.unsent_bytes, unsent);
+      for (const auto& [name, subscribers] : node_.notify.channels.subscriptions.of(topic))
+        listed += subscribers.size();
+    compare("bytes of unsent replies", node_.clients.memory.replies.unsent_bytes, unsent);
     compare("subscriptions", names, listed);
-    compare("bytes of subscriptions", node_.channels.subscriptions.name_bytes_, name_bytes);
-    compare("bytes of messages", node_.channels.subscriptions.message_bytes_, message_bytes);
+    compare("bytes of subscriptions", node_.notify.channels.subscriptions.name_bytes_, name_bytes);
+    compare("bytes of messages", node_.notify.channels.subscriptions.message_bytes_, message_bytes);
     bound("bytes of subscriptions", name_bytes, tuning_.subscription_bytes);
-    bound("connections above the limit of clients", node_.clients.unplaced(), tuning_.unplaced_connections);
-    items_ += node_.clients.size();
+    bound("connections above the limit of clients", node_.clients.table.unplaced(), tuning_.unplaced_connections);
+    items_ += node_.clients.table.size();
   }
 
   void count_peers() {
     constexpr size_t kInboundConnections = 2;  // the newest, and the one before it
     size_t bytes = 0;
-    for (const auto& received : node_.map.received_) bytes += received.change->size();
-    compare("bytes of changes of the shard map", node_.map.received_bytes_, bytes);
+    for (const auto& received : node_.local.map.received_) bytes += received.change->size();
+    compare("bytes of changes of the shard map", node_.local.map.received_bytes_, bytes);
     bound("bytes of changes of the shard map", bytes, tuning_.map_change_bytes);
-    bound("earlier shard maps", node_.map.earlier_.size(), tuning_.earlier_maps);
-    bound("incoming snapshots", node_.peers.snapshots.receiving_, tuning_.snapshot_transfers);
-    for (const auto& link : node_.peers.connections.links())
+    bound("earlier shard maps", node_.local.map.earlier_.size(), tuning_.earlier_maps);
+    bound("incoming snapshots", node_.local.peers.snapshots.receiving_, tuning_.snapshot_transfers);
+    for (const auto& link : node_.local.peers.connections.links())
       bound("control connections from one peer", link->inbound.size(), kInboundConnections);
   }
 
@@ -153,14 +157,14 @@ class Recount {
     compare("bytes of a unit in the slow lane", cache.slow_unit_bytes, 0);
     for (const kv::Evictor* evictor : cache.evictors_) count_table(evictor->contents_);
     // Garbage, and collections that are being loaded, belong to no table.
-    if (cache.heap_.bytes() < heap_bytes_ || (!cache.heap_.has_garbage() && node_.storage.loader.fibers() == 0))
+    if (cache.heap_.bytes() < heap_bytes_ || (!cache.heap_.has_garbage() && node_.local.storage.loader.fibers() == 0))
       compare("bytes of records", cache.heap_.bytes(), heap_bytes_);
     size_t run_bytes = 0, event_bytes = 0;
     for (const storage::MemoryRun* run : runs_) run_bytes += run->bytes();
     // A flush or a scan may hold runs that no table has any more.
     if (*cache.run_bytes() < run_bytes || is_at_rest_)
       compare("bytes of runs in memory", *cache.run_bytes(), run_bytes);
-    for (const kv::Event& event : node_.storage.announcer.events.events_) {
+    for (const kv::Event& event : node_.local.storage.announcer.events.events_) {
       bound("bytes of keyspace events before another one", event_bytes, tuning_.event_bytes - 1);
       event_bytes += event.bytes();
     }
@@ -235,7 +239,7 @@ class Recount {
     const kv::Fields* fields = record.fields();
     if (fields == nullptr) return;
     heap_bytes_ += kv::Fields::kBytes;
-    if (!rules_of(node_.config.cluster_version).paged_values)
+    if (!rules_of(node_.local.config.cluster_version).paged_values)
       bound("paged values, which its release cannot read", fields->generation.is_paged(), 0);
     for (const kv::FieldTree& tree : fields->trees()) {
       const bool has_deadlines = fields->type() == kv::Type::kHash && &tree != fields->trees().data();
@@ -289,11 +293,12 @@ class Recount {
 
   void compare(std::string_view what, uint64_t counted, uint64_t truth) {
     if (counted == truth || finding_) return;
-    finding_ = {"account", fmt::format("n{} counts {} {}, but has {}", node_.identity.node, counted, what, truth)};
+    finding_ = {"account",
+                fmt::format("n{} counts {} {}, but has {}", node_.local.identity.node, counted, what, truth)};
   }
 
   void bound(std::string_view what, uint64_t amount, uint64_t most) {
-    if (!finding_) finding_ = sim::beyond("resources", node_.identity.node.value, what, amount, most);
+    if (!finding_) finding_ = sim::beyond("resources", node_.local.identity.node.value, what, amount, most);
   }
 
   const node::Server& node_;

@@ -1,0 +1,35 @@
+// What a node keeps only for its operators.
+#pragma once
+
+#include "core/service/admin/census.h"
+#include "core/service/admin/health.h"
+#include "core/service/admin/observe/digest_watch.h"
+#include "core/service/admin/observe/latency.h"
+#include "core/service/admin/observe/monitor.h"
+#include "core/service/admin/observe/saves.h"
+#include "core/service/clients/clients.h"
+
+namespace mneme::node {
+
+struct Monitoring {
+  Monitoring(const LocalNode& local, Clients& clients)
+      : started(local.env.clock.now()),
+        started_wall_ms(local.env.clock.wall().ms),
+        latency(local.env.clock),
+        health(local.env, local.config, local.identity, local.map, local.replicas, local.peers.liveness),
+        census(local.env.scheduler),
+        digest_watch(local.env, local.config, local.identity, local.map, local.replicas, local.peers.broadcast),
+        saves(local.env, local.replicas),
+        monitors(local.env, clients.table, local.storage.announcer, clients.stats, latency) {}
+
+  Instant started;
+  int64_t started_wall_ms;  // tells this process from earlier ones, for run_id
+  Latency latency;
+  Health health;
+  Census census;
+  DigestWatch digest_watch;
+  Saves saves;
+  Monitors monitors;
+};
+
+}  // namespace mneme::node

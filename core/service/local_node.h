@@ -1,0 +1,50 @@
+// This node, as all layers of core/service see it: the parts below them, and facts about its cluster.
+#pragma once
+
+#include <string_view>
+
+#include "core/cluster/config.h"
+#include "core/cluster/identity.h"
+#include "core/cluster/map_cache.h"
+#include "core/env/env.h"
+#include "core/replica/disk/disk_reserve.h"
+#include "core/replica/replica_table.h"
+#include "core/service/topology.h"
+#include "core/transport/peers.h"
+
+namespace mneme::node {
+
+// The error for a command that a node cannot execute while it starts.
+inline constexpr std::string_view kStarting = "LOADING the node is starting, or its cluster is being formed";
+
+struct LocalNode {
+  Env& env;
+  const Config& config;
+  const Identity& identity;
+  MapCache& map;  // version 0: the node has no shard map yet
+  replica::ReplicaTable& replicas;
+  replica::Storage& storage;
+  replica::DiskReserve& reserve;
+  Peers& peers;
+  bool ready = false;  // false: the replicas are not open yet, so data commands get kStarting
+
+  // The shard map for cluster clients. Null if they need none, because there is one node with one
+  // shard, and while there is no map yet.
+  const shard::Map* shards() const {
+    return map.map().nodes().size() > 1 || map.map().shards().size() > 2 ? &map.map() : nullptr;
+  }
+  size_t data_shards() const { return std::max<size_t>(map.map().shards().size(), 2) - 1; }  // all but the meta group
+  // Whether to tell clients that this is a cluster. A node that starts for the first time has no map yet, but must not
+  // deny the cluster: clients would believe it and give up.
+  bool clustered() const {
+    if (config.appears_standalone) return false;
+    if (map.version() != 0) return shards() != nullptr;
+    return config.cluster.size() > 1 || config.shards > 1 || !config.join.empty() || config.founders.size() > 1;
+  }
+  // What cluster clients are shown. shards() must not be null. `replicas`: see Topology.
+  Topology topology(bool replicas = false) const {
+    return {*shards(), identity.node, [this](NodeId node) { return peers.liveness.seems_alive(node); }, replicas};
+  }
+};
+
+}  // namespace mneme::node

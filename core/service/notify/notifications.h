@@ -1,0 +1,25 @@
+// The parts of a node that wake or notify clients: blocking commands, channels with keyspace events, and CLIENT
+// TRACKING.
+#pragma once
+
+#include "core/service/local_node.h"
+#include "core/service/notify/blocking/waiters.h"
+#include "core/service/notify/pubsub/channels.h"
+#include "core/service/notify/tracking/tracker.h"
+
+namespace mneme::node {
+
+struct Notifications {
+  Notifications(const LocalNode& local, Router& router, const ClientTable& clients)
+      : waiters(local.env, local.config, local.identity, local.replicas, local.peers),
+        channels(local.env, local.config, local.map, local.replicas, local.storage.announcer.events,
+                 local.peers.broadcast),
+        tracker(local.env, local.config, local.identity, local.map, local.replicas, local.storage.announcer, router,
+                clients) {}
+
+  Waiters waiters;
+  Channels channels;
+  Tracker tracker;
+};
+
+}  // namespace mneme::node
