@@ -38,7 +38,7 @@ enum class Site : uint32_t {
   kEagerRewrite = 113,       // LogTruncator: free the oldest segment although the log is short
   kQueuedReply = 114,        // node: queue replies that the connection would accept at once
   kLateJoin = 115,           // Joiner: wait up to 40 ms for the commands of further clients
-  kSlowLoan = 116,           // wait before a RUN or a RETURN; LoanSettler: do not ask the coordinator
+  kSlowLoan = 116,           // wait before a COMMIT or an UNLOCK; CommitResolver: do not ask the coordinator
   // BUGGIFY sites that override a preference: a choice that is usually best, but that nothing may rely on.
   kAnyFirstLeader = 150,  // ReplicaManager: other replicas than the parent's leader stand first in a split child
   kAnyTransferee = 151,   // a leader hands over to another voter than the best one

@@ -85,7 +85,7 @@ enum CommandFlag : uint64_t {
   kVersion4 = uint64_t{1} << 46,            // see kVersion2
   kNoOpBeforeVersion4 = uint64_t{1} << 47,  // with kVersion4: is answered with OK until then
   kCallsFunction = uint64_t{1} << 50,       // with kNamesScript: its second word is the name of a function
-  kLoanStep = uint64_t{1} << 49,            // a command of loans/messages.h, which no lock stops
+  kCommitStep = uint64_t{1} << 49,          // a command of transactions/messages.h, which no lock stops
   kDrains = uint64_t{1} << 51,              // with kDenyOom: adds little, and workers need it on a full disk
 
   // The remaining flags are for local commands.

@@ -179,7 +179,7 @@ void Node::serve(Connection& connection) {
 Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Census::kQuestion)) return report_json(server_);
   if (question.starts_with(DigestWatch::kQuestion)) return server_.monitoring.digest_watch.answer(question);
-  if (question.starts_with(LoanSettler::kQuestion)) return server_.loan_settler.answer(question);
+  if (question.starts_with(CommitResolver::kQuestion)) return server_.resolver.answer(question);
   if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_.local, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_.clients);
   if (question.starts_with(kClientsQuestion)) return answer_about_clients(server_, question);
@@ -272,9 +272,9 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     peers_.open();
     server_.local.ready = true;
     manager_.start(scope);
-    scope.spawn("joiner", [this] { router_.run_joiner(); });
+    scope.spawn("joiner", [this] { router_.run_batcher(); });
     router_.coordinator().start(scope);
-    scope.spawn("loans", [this] { return server_.loan_settler.run(); });
+    scope.spawn("loans", [this] { return server_.resolver.run(); });
     reconciler_.start(scope);
     scope.spawn("rescue", [this] { rescue_halted_replicas(server_.local); });
     scope.spawn("users", [this] { follow_users(server_.clients); });

@@ -79,7 +79,7 @@ class Call {
 
   const GroupId group;
   const kv::Origin origin;
-  std::vector<Request*> requests;  // only the Joiner changes them (core/service/routing/batcher.h)
+  std::vector<Request*> requests;  // only the Batcher changes them (core/service/routing/batcher.h)
   const bool writes;               // the batch must go through the log
   Epoch epoch;                     // the shard's epoch in the map by which the batch was routed
   uint32_t cluster_version = 0;    // in that map
@@ -106,7 +106,7 @@ class Call {
     size_t reply_bytes = 0;
     int64_t now_ms = 0;             // log time when the batch was first served; 0: not yet
     bool awaits_time = false;       // a key was due to expire
-    uint64_t last_grant = 0;        // of the shard's locks at that time
+    uint64_t last_lock_id = 0;      // of the shard's locks at that time
     Instant locked_until = kNever;  // set when the next unit has met a lock
     std::shared_ptr<kv::Demand> demand;
     uint64_t wasted_work = 0;        // in attempts of the next unit

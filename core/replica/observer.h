@@ -51,8 +51,8 @@ class Observer {
   virtual void frame_refused(NodeId /*node*/, NodeId /*peer*/, const Error& /*why*/) {}
   // The node reports to its operators that the replicas of the group differ at `index`.
   virtual void digests_differ(NodeId /*node*/, GroupId /*group*/, LogIndex /*index*/) {}
-  // The lender has told the loan to wait, so the loan keeps its locks meanwhile.
-  virtual void loan_waits(const kv::LoanId& /*loan*/, GroupId /*lender*/) {}
+  // The participant has told the transaction to wait, so the transaction keeps its locks meanwhile.
+  virtual void transaction_waits(const kv::TransactionId& /*transaction*/, GroupId /*participant*/) {}
   // The feeds of CLIENT TRACKING have reported a change to the node's tracker. Null: any key may have changed.
   virtual void change_reported(NodeId /*node*/, const kv::ChangeList::Change* /*change*/) {}
   // The state at index `applied` answered the reads of a batch from position `begin` up to `end`.

@@ -39,7 +39,7 @@ Read ReadServer::answer_reads(Call& call, kv::Lane* lane) {
   uint64_t unit_begun = meter.total();
   kv::StateReader reader(
       applier_.machine(),
-      {.now_ms = reads.now_ms, .cluster_version = call.cluster_version, .last_grant = reads.last_grant});
+      {.now_ms = reads.now_ms, .cluster_version = call.cluster_version, .last_lock_id = reads.last_lock_id});
   for (size_t position = reads.answered; position < call.requests.size(); ++position) {
     Request& request = *call.requests[position];
     if (!unit) unit.emplace(meter, terms);
@@ -196,7 +196,7 @@ bool ReadServer::serve(Call& call, kv::Lane* lane) {
   // Any time after the call began is right. A fixed one ends the waiting for keys that expire meanwhile.
   if (reads.now_ms == 0) {
     reads.now_ms = time_.now();
-    reads.last_grant = machine().store().loans.locks.last_grant();
+    reads.last_lock_id = machine().store().commits.locks.last_lock_id();
   }
   if (call.answers_at_once) {
     answer_at_once(call);

@@ -61,7 +61,7 @@ struct Request {
   uint16_t slot = kv::kNoSlot;     // the owner of this slot executes the request
   GroupId group;                   // if set, this group executes it instead
   bool atomic_over_slots = false;  // its unit must be atomic over several slots
-  bool may_borrow = false;         // its unit may need keys of other shards
+  bool may_cross_shards = false;   // its unit may need keys of other shards
 
   Outcome outcome = Outcome::kPending;
   std::string text;     // kDone: the canonical reply; kNotDone, kUnknown: the reason, for the client

@@ -7,7 +7,7 @@
 // cache makes room for it. It waits in place for the Loader. With only one lane, only one unit at a time holds much
 // memory. The fiber exists only while there is a task.
 //
-// A unit that has borrowed its keys needs no state machine and no files. It pauses in its client's fiber, with a Turn.
+// A unit on its coordinator needs no state machine and no files. It pauses in its client's fiber, with a Turn.
 #pragma once
 
 #include <deque>

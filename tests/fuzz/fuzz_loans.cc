@@ -1,5 +1,5 @@
-// Fuzz target for the words of loans (core/kv/loans): whatever decodes is encoded as the same bytes, and a shard
-// answers any command of a loan with one well-formed reply.
+// Fuzz target for the words of transactions (core/kv/transactions): whatever decodes is encoded as the same bytes, and
+// a shard answers any command of a transaction with one well-formed reply.
 //
 // The first byte of an input chooses a command, or the shard's state as checkpoints have it. The rest is the word.
 #include <array>
@@ -21,7 +21,7 @@ namespace {
 enum Choice : uint8_t { kLend, kAwait, kFetch, kRun, kReturn, kResolve, kForget, kBarrier, kState };
 constexpr std::array kCommands{"mneme.lend",   "mneme.await",   "mneme.fetch", "mneme.run",
                                "mneme.return", "mneme.resolve", "mneme.paid",  "mneme.barrier"};
-constexpr LoanId kLoan{GroupId(2), 0, NodeId(1), 1};
+constexpr TransactionId kLoan{GroupId(2), 0, NodeId(1), 1};
 
 template <class... Message>
 void check_words(std::string_view bytes) {
@@ -32,9 +32,9 @@ void check_words(std::string_view bytes) {
 }
 
 void check_state(std::string_view bytes) {
-  LoanState state;
+  CommitState state;
   if (!state.decode(bytes)) return;
-  LoanState again;
+  CommitState again;
   require(again.decode(state.encoded()) && again.digest() == state.digest(), "a state survives a checkpoint");
 }
 
@@ -43,7 +43,7 @@ void check_reply(const std::string& reply) {
   require(length && *length == reply.size(), "one well-formed reply is made");
 }
 
-// On a shard that has lent a short hash and a long list.
+// On a shard that has locked a short hash and a long list.
 void check_command(Choice choice, std::string_view word) {
   Driver shard;
   shard.cluster_version = first_version_with(&Rules::cross_shard_transactions);
@@ -51,8 +51,8 @@ void check_command(Choice choice, std::string_view word) {
   Words push{"RPUSH", "list"};
   push.resize(200, std::string(80, 'x'));
   shard.run(push);
-  const Words lend{"mneme.lend", encode_word(Claim{kLoan, 1}), "hash", "list"};
-  require(shard.run(lend).starts_with('$'), "the keys are lent");
+  const Words prepare{"mneme.lend", encode_word(Claim{kLoan, 1}), "hash", "list"};
+  require(shard.run(prepare).starts_with('$'), "the keys are lent");
   Words words{kCommands[choice], std::string(word)};
   if (choice == kLend || choice == kAwait || choice == kRun || choice == kReturn) words.emplace_back("hash");
   check_reply(choice == kFetch ? shard.read(words, shard.now, Sender::kNode) : shard.run(words));
@@ -65,7 +65,7 @@ void check_command(Choice choice, std::string_view word) {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (size == 0) return 0;
   const std::string_view word = as_text({data + 1, size - 1});
-  check_words<LoanId, Claim, LendReply, Await, Fetch, FetchReply, Repayments, Commit, CommitReply, Return,
+  check_words<TransactionId, Claim, PrepareReply, Await, Fetch, FetchReply, KeyReleases, Commit, CommitReply, Unlock,
               BarrierChange, BarrierReply>(word);
   if (data[0] < kState)
     check_command(static_cast<Choice>(data[0]), word);
@@ -84,19 +84,19 @@ std::vector<std::string> fuzz::corpus() {
   append_change(0, {}, hash, 0, changes);
   append_change(1, {}, string, 0, changes);
   append_change(2, {}, {}, 0, changes);
-  const Repayments repayments{{"hash", 1, changes}, {"list", 1, changes}};
+  const KeyReleases releases{{"hash", 1, changes}, {"list", 1, changes}};
   const WantedPart window{.key = "list", .extent = WantedPart::Extent::kWindow, .offset = 50, .count = 10};
-  LoanState state;
-  (void)state.locks.lend(kLoan, 5, std::array<std::string_view, 1>{"key"}, 1);
+  CommitState state;
+  (void)state.locks.prepare(kLoan, 5, std::array<std::string_view, 1>{"key"}, 1);
   state.locks.reserve("key", 3, 1);
   state.locks.raise_barrier(1, {100, true});
-  state.add_debt(kLoan, encode_word(repayments));
+  state.add_record(kLoan, encode_word(releases));
   return {
       input(kLend, encode_word(Claim{kLoan, 2})),
       input(kAwait, encode_word(Await{{kLoan, 2}, 1})),
       input(kFetch, encode_word(Fetch{kLoan, 100, 100'000, {{.key = "hash"}, {.key = "list"}, window}, {{"name"}}})),
-      input(kRun, encode_word(Commit{kLoan, repayments, {kLoan}, {{std::string(40, 'a'), "return 1"}}, ""})),
-      input(kReturn, encode_word(Return{kLoan, 1, repayments})),
+      input(kRun, encode_word(Commit{kLoan, releases, {kLoan}, {{std::string(40, 'a'), "return 1"}}, ""})),
+      input(kReturn, encode_word(Unlock{kLoan, 1, releases})),
       input(kResolve, encode_word(kLoan)),
       input(kForget, encode_word(kLoan)),
       input(kBarrier, encode_word(BarrierChange{1, 100, true})),

@@ -18,7 +18,7 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> keyspace_commands();
 [[nodiscard]] std::span<const CommandSpec> lcs_commands();
 [[nodiscard]] std::span<const CommandSpec> list_commands();
-[[nodiscard]] std::span<const CommandSpec> loan_commands();  // in core/kv/loans
+[[nodiscard]] std::span<const CommandSpec> commit_commands();  // in core/kv/transactions
 [[nodiscard]] std::span<const CommandSpec> object_commands();
 [[nodiscard]] std::span<const CommandSpec> position_commands();
 [[nodiscard]] std::span<const CommandSpec> restore_commands();

@@ -38,7 +38,7 @@ Executor::Attempt::Attempt(Executor& executor, const Meter::Terms& metered, cons
       overruns_before_(unit_.overruns) {
   table_.lookups = {};
   table_.expired = {};
-  unit_.replies_of_loan.reset();
+  unit_.committed_replies.reset();
 }
 
 Executor::Attempt::~Attempt() {

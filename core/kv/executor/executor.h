@@ -70,7 +70,7 @@ class Executor {
     uint64_t read_work() const { return terms_.read_work; }
     bool has_script_overrun() const { return unit_.overruns != overruns_before_; }
     // See RunningUnit.
-    std::optional<std::string_view> replies_of_loan() const { return unit_.replies_of_loan; }
+    std::optional<std::string_view> committed_replies() const { return unit_.committed_replies; }
 
    private:
     bool goes_on() const;

@@ -15,20 +15,20 @@ bool has_fixed_slot(std::string_view pattern) {
   return close != std::string_view::npos && close > open + 1 && close < pattern.find('*');
 }
 
-Refusal lock_before(const Store& store, const CommandSpec& spec, Args args, uint64_t last_grant) {
-  const Locks& locks = store.loans.locks;
-  if (spec.is(kLoanStep)) return {};
+Refusal lock_before(const Store& store, const CommandSpec& spec, Args args, uint64_t last_lock_id) {
+  const Locks& locks = store.commits.locks;
+  if (spec.is(kCommitStep)) return {};
   const bool changes_keys = spec.is(kWrite) && !spec.is(kInternal) && (spec.first_key != 0 || concerns_all_keys(spec));
   if (changes_keys && locks.stops_writes(store.log_time_ms())) return {Refusal::kLocked};
   Refusal found;
   for_each_key(spec, args, [&](std::string_view key) {
-    if (const Lock* lock = found ? nullptr : locks.find(key)) found = {Refusal::kLocked, lock->grant};
+    if (const Lock* lock = found ? nullptr : locks.find(key)) found = {Refusal::kLocked, lock->lock_id};
   });
   if (found) return found;
   const bool computes_keys = spec.traits.find_lookup != nullptr && !spec.traits.find_lookup(args).empty();
   const Lock* oldest = computes_keys || concerns_all_keys(spec) ? locks.oldest() : nullptr;
-  if (oldest == nullptr || (oldest->grant > last_grant && !computes_keys)) return {};
-  return {Refusal::kLocked, oldest->grant};
+  if (oldest == nullptr || (oldest->lock_id > last_lock_id && !computes_keys)) return {};
+  return {Refusal::kLocked, oldest->lock_id};
 }
 
 }  // namespace mneme::kv

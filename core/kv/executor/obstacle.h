@@ -1,7 +1,7 @@
-// Decides whether a shard can execute a command now, or whether loans (loan.h) stand in its way.
+// Decides whether a shard can execute a command now, or whether a lock or a key of another shard stands in its way.
 //
 // apply() never waits for a lock. It refuses the unit, and defers the later commands of the same client in the batch.
-// The client's node then waits outside the log, or borrows the keys (core/service/routing/router.h).
+// The client's node then waits outside the log, or coordinates a two-phase commit (core/service/routing/router.h).
 #pragma once
 
 #include <optional>
@@ -14,7 +14,7 @@ namespace mneme::kv {
 
 class Store;
 
-// True for commands that read or replace all keys of a shard or slot. No loan can serve them.
+// True for commands that read or replace all keys of a shard or slot. No coordinator can serve them.
 [[nodiscard]] bool concerns_all_keys(const CommandSpec& spec);
 
 // Whether the hash tag of a pattern of SORT decides the slot of all keys that the pattern can name.
@@ -31,8 +31,8 @@ bool has_all_keys(const CommandSpec& spec, Args args, Fn is_here) {
   return has_all;
 }
 
-// The lock or barrier that stops the command. A command about all keys ignores the grants after `last_grant`.
+// The lock or barrier that stops the command. A command about all keys ignores the locks after `last_lock_id`.
 [[nodiscard]] Refusal lock_before(const Store& store, const CommandSpec& spec, Args args,
-                                  uint64_t last_grant = UINT64_MAX);
+                                  uint64_t last_lock_id = UINT64_MAX);
 
 }  // namespace mneme::kv

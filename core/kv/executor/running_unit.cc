@@ -64,7 +64,7 @@ void RunningUnit::publish(Publication publication) {
   effects.messages.push_back(std::move(publication));
 }
 
-bool RunningUnit::may_borrow() const {
+bool RunningUnit::may_cross_shards() const {
   return rules().cross_shard_transactions && !table.is_private && table.shard->slots.size() < kSlots;
 }
 

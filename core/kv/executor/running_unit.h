@@ -29,7 +29,7 @@ class RunningUnit {
   void execute(const CommandSpec& spec, Args args, std::string& out);
   void publish(Publication publication);
   // True if the unit may end with Refusal::kNeedsOtherShards.
-  bool may_borrow() const;
+  bool may_cross_shards() const;
   // The log time in microseconds that TIME shows to the current script. With Rules::distinct_script_times, each script
   // that asks gets a later one than all before it.
   int64_t script_time_us();
@@ -60,8 +60,8 @@ class RunningUnit {
   bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
   size_t overruns = 0;              // scripts of the entry that have exceeded their budget
   Refusal obstacle;                 // that a script has met; the unit must be undone
-  // Set by the RUN of a loan that commits: what the session keeps in place of its reply. A view of the arguments.
-  std::optional<std::string_view> replies_of_loan;
+  // Set by a successful COMMIT: what the session keeps in place of its reply. A view of the arguments.
+  std::optional<std::string_view> committed_replies;
   Effects effects;    // of this attempt
   ValueSet compiled;  // the scripts for whose compilation this attempt has paid
 

@@ -4,43 +4,43 @@
 
 namespace mneme::kv {
 
-void LoanState::add_debt(const LoanId& loan, std::string repayments) {
-  const auto [debt, is_new] = debts_.emplace(loan, std::make_shared<const std::string>(std::move(repayments)));
-  if (is_new) debts_digest_ += xxh3(*debt->second, loan.number);
+void CommitState::add_record(const TransactionId& transaction, std::string releases) {
+  const auto [record, is_new] = records_.emplace(transaction, std::make_shared<const std::string>(std::move(releases)));
+  if (is_new) records_digest_ += xxh3(*record->second, transaction.number);
 }
 
-void LoanState::forget(const LoanId& loan) {
-  if (const auto debt = debts_.extract(loan)) debts_digest_ -= xxh3(*debt.mapped(), loan.number);
+void CommitState::forget(const TransactionId& transaction) {
+  if (const auto record = records_.extract(transaction)) records_digest_ -= xxh3(*record.mapped(), transaction.number);
 }
 
-bool LoanState::resolve(const LoanId& loan) {
-  if (debts_.contains(loan)) return true;
-  if (loan.round == round_) ++round_;
+bool CommitState::resolve(const TransactionId& transaction) {
+  if (records_.contains(transaction)) return true;
+  if (transaction.round == round_) ++round_;
   return false;
 }
 
-uint64_t LoanState::digest() const { return locks.digest() + debts_digest_ + (round_ != 0 ? mix(round_) : 0); }
+uint64_t CommitState::digest() const { return locks.digest() + records_digest_ + (round_ != 0 ? mix(round_) : 0); }
 
-std::string LoanState::encoded() const {
+std::string CommitState::encoded() const {
   std::string bytes;
   locks.encode(bytes);
   Writer writer(bytes);
   writer.u64(round_);
-  writer.u32(static_cast<uint32_t>(debts_.size()));
-  for (const auto& [loan, repayments] : debts_) {
-    loan.encode(bytes);
-    writer.blob(*repayments);
+  writer.u32(static_cast<uint32_t>(records_.size()));
+  for (const auto& [transaction, releases] : records_) {
+    transaction.encode(bytes);
+    writer.blob(*releases);
   }
   return bytes;
 }
 
-bool LoanState::decode(std::string_view bytes) {
+bool CommitState::decode(std::string_view bytes) {
   Reader in(bytes);
   locks.decode(in);
   round_ = in.u64();
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
-    const LoanId loan = LoanId::decode(in);
-    add_debt(loan, std::string(in.blob()));
+    const TransactionId transaction = TransactionId::decode(in);
+    add_record(transaction, std::string(in.blob()));
   }
   return in.ok() && in.at_end();
 }

@@ -14,14 +14,15 @@ constexpr size_t kMaxBarriers = 64;
 void encode_lock(std::string_view key, const Lock& lock, std::string& out) {
   Writer writer(out);
   writer.blob(key);
-  lock.loan.encode(out);
+  lock.transaction.encode(out);
   writer.u64(lock.age);
-  writer.u64(lock.grant);
+  writer.u64(lock.lock_id);
   writer.i64(lock.at_ms);
 }
 
 uint64_t hash_of_lock(std::string_view key, const Lock& lock) {
-  return fold(fold(fold(xxh3(key, lock.loan.number), lock.age), lock.grant), static_cast<uint64_t>(lock.at_ms));
+  return fold(fold(fold(xxh3(key, lock.transaction.number), lock.age), lock.lock_id),
+              static_cast<uint64_t>(lock.at_ms));
 }
 
 uint64_t hash_of_reservation(std::string_view key, Age age, int64_t until_ms) {
@@ -35,49 +36,49 @@ const Lock* Locks::find(std::string_view key) const {
   return found != locks_.end() ? &found->second : nullptr;
 }
 
-bool Locks::has_lent_to(const LoanId& loan) const {
-  return std::ranges::any_of(locks_, [&](const auto& one) { return one.second.loan == loan; });
+bool Locks::has_locks_of(const TransactionId& transaction) const {
+  return std::ranges::any_of(locks_, [&](const auto& one) { return one.second.transaction == transaction; });
 }
 
 const Lock* Locks::oldest() const {
-  const auto found = std::ranges::min_element(locks_, {}, [](const auto& one) { return one.second.grant; });
+  const auto found = std::ranges::min_element(locks_, {}, [](const auto& one) { return one.second.lock_id; });
   return found != locks_.end() ? &found->second : nullptr;
 }
 
-// --- Loans
+// --- Transactions
 
-LendVerdict Locks::judge(const LoanId& loan, Age age, Keys keys, int64_t now_ms) const {
+PrepareVerdict Locks::judge(const TransactionId& transaction, Age age, Keys keys, int64_t now_ms) const {
   if (std::ranges::any_of(barriers_, [&](const auto& one) { return one.second.until_ms > now_ms; }))
-    return LendVerdict::kGiveWay;
-  LendVerdict verdict = LendVerdict::kTake;
+    return PrepareVerdict::kGiveWay;
+  PrepareVerdict verdict = PrepareVerdict::kTake;
   bool is_reserved_for_command = false;
   for (const std::string_view key : keys) {
     const Lock* lock = find(key);
-    if (lock != nullptr && lock->loan == loan) continue;
-    if (lock != nullptr && lock->age <= age) return LendVerdict::kGiveWay;
-    if (lock != nullptr) verdict = LendVerdict::kWait;
+    if (lock != nullptr && lock->transaction == transaction) continue;
+    if (lock != nullptr && lock->age <= age) return PrepareVerdict::kGiveWay;
+    if (lock != nullptr) verdict = PrepareVerdict::kWait;
     for (auto next = reservations_.lower_bound({std::string(key), 0});
          next != reservations_.end() && next->first.first == key && next->first.second < age; ++next) {
       if (lock == nullptr && next->second <= now_ms) continue;
-      if (next->first.second != kAgeOfPlainCommand) return LendVerdict::kGiveWay;
+      if (next->first.second != kAgeOfPlainCommand) return PrepareVerdict::kGiveWay;
       is_reserved_for_command = true;
     }
   }
   if (!is_reserved_for_command) return verdict;
-  // The command may also need a key that this loan has locked.
-  return has_lent_to(loan) ? verdict : LendVerdict::kWait;
+  // The command may also need a key that this transaction has locked.
+  return has_locks_of(transaction) ? verdict : PrepareVerdict::kWait;
 }
 
-LendVerdict Locks::lend(const LoanId& loan, Age age, Keys keys, int64_t now_ms) {
+PrepareVerdict Locks::prepare(const TransactionId& transaction, Age age, Keys keys, int64_t now_ms) {
   newest_age_ = std::max(newest_age_, age);
-  const LendVerdict verdict = judge(loan, age, keys, now_ms);
-  if (verdict == LendVerdict::kTake) ++last_grant_;
+  const PrepareVerdict verdict = judge(transaction, age, keys, now_ms);
+  if (verdict == PrepareVerdict::kTake) ++last_lock_id_;
   for (const std::string_view key : keys) {
-    if (verdict != LendVerdict::kTake) {
+    if (verdict != PrepareVerdict::kTake) {
       reserve(key, age, now_ms);
     } else if (find(key) == nullptr) {
       end_reservation(key, age);
-      add_lock(key, {loan, age, last_grant_, now_ms});
+      add_lock(key, {transaction, age, last_lock_id_, now_ms});
     }
   }
   return verdict;
@@ -148,7 +149,7 @@ bool Locks::stops_writes(int64_t now_ms) const {
 
 void Locks::split(uint16_t at, const shard::SlotRules& rules, Locks& to) {
   to.barriers_ = barriers_;
-  to.last_grant_ = last_grant_;
+  to.last_lock_id_ = last_lock_id_;
   to.newest_age_ = newest_age_;
   for (auto next = reservations_.begin(); next != reservations_.end();)
     next = rules.slot_of(next->first.first) >= at ? erase_reservation(next) : std::next(next);
@@ -161,7 +162,7 @@ void Locks::split(uint16_t at, const shard::SlotRules& rules, Locks& to) {
 }
 
 uint64_t Locks::digest() const {
-  uint64_t digest = newest_age_ != 0 ? fold(fold(sum_, last_grant_), newest_age_) : sum_;
+  uint64_t digest = newest_age_ != 0 ? fold(fold(sum_, last_lock_id_), newest_age_) : sum_;
   for (const auto& [id, barrier] : barriers_)
     digest = fold(fold(digest, id), 2 * static_cast<uint64_t>(barrier.until_ms) + (barrier.stops_writes ? 1 : 0));
   return digest;
@@ -169,7 +170,7 @@ uint64_t Locks::digest() const {
 
 void Locks::encode(std::string& out) const {
   Writer writer(out);
-  writer.u64(last_grant_);
+  writer.u64(last_lock_id_);
   writer.u64(newest_age_);
   writer.u32(static_cast<uint32_t>(locks_.size()));
   for (const auto& [key, lock] : locks_) encode_lock(key, lock, out);
@@ -188,11 +189,11 @@ void Locks::encode(std::string& out) const {
 }
 
 void Locks::decode(Reader& in) {
-  last_grant_ = in.u64();
+  last_lock_id_ = in.u64();
   newest_age_ = in.u64();
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
     const std::string_view key = in.blob();
-    add_lock(key, {LoanId::decode(in), in.u64(), in.u64(), in.i64()});
+    add_lock(key, {TransactionId::decode(in), in.u64(), in.u64(), in.i64()});
   }
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
     const std::string_view key = in.blob();

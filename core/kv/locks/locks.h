@@ -1,11 +1,11 @@
-// The locked keys of a shard, and who is next for each. Replicated state; see loan.h.
+// The locked keys of a shard, and who is next for each. Replicated state; see two_phase_commit.h.
 //
 // A lock is on a name, in all databases. While it lasts, the key's time stands still (EntryClock::log_time_of()).
 //
-// Reservations prevent starvation. A unit that is refused reserves its keys, and younger loans then cannot lock these.
-// A reservation ends when its unit gets the key, or kReservedMs after the key became free.
+// Reservations prevent starvation. A unit that is refused reserves its keys, and younger transactions then cannot lock
+// these. A reservation ends when its unit gets the key, or kReservedMs after the key became free.
 //
-// A barrier refuses all LENDs for a stated time, so the shard soon has no locks. Only barriers time out.
+// A barrier refuses all PREPAREs for a stated time, so the shard soon has no locks. Only barriers time out.
 #pragma once
 
 #include <map>
@@ -19,10 +19,10 @@
 namespace mneme::kv {
 
 struct Lock {
-  LoanId loan;
+  TransactionId transaction;
   Age age = 0;
-  uint64_t grant = 0;  // numbers the LENDs of a shard; a split child continues the count
-  int64_t at_ms = 0;   // log time of that LEND
+  uint64_t lock_id = 0;  // numbers the PREPAREs of a shard; a split child continues the count
+  int64_t at_ms = 0;     // log time of that PREPARE
 };
 
 struct Barrier {
@@ -30,8 +30,8 @@ struct Barrier {
   bool stops_writes = false;
 };
 
-// What a loan must do about some keys. The values are part of the reply to LEND.
-enum class LendVerdict : uint8_t { kTake, kWait, kGiveWay };
+// What a transaction must do about some keys. The values are part of the reply to PREPARE.
+enum class PrepareVerdict : uint8_t { kTake, kWait, kGiveWay };
 
 class Locks {
  public:
@@ -41,14 +41,14 @@ class Locks {
   const std::map<std::string, Lock, std::less<>>& all() const { return locks_; }
   bool is_idle() const { return locks_.empty() && reservations_.empty() && barriers_.empty(); }
   const Lock* find(std::string_view key) const;  // null: the key is free
-  const Lock* oldest() const;                    // by grant; null: there is none
-  bool has_lent_to(const LoanId& loan) const;
-  uint64_t last_grant() const { return last_grant_; }
-  Age newest_age() const { return newest_age_; }  // that a LEND has had
+  const Lock* oldest() const;                    // by lock id; null: there is none
+  bool has_locks_of(const TransactionId& transaction) const;
+  uint64_t last_lock_id() const { return last_lock_id_; }
+  Age newest_age() const { return newest_age_; }  // that a PREPARE has had
 
-  LendVerdict judge(const LoanId& loan, Age age, Keys keys, int64_t now_ms) const;
-  // Locks all keys, or reserves all. Keys that the loan has already keep their grant.
-  LendVerdict lend(const LoanId& loan, Age age, Keys keys, int64_t now_ms);
+  PrepareVerdict judge(const TransactionId& transaction, Age age, Keys keys, int64_t now_ms) const;
+  // Locks all keys, or reserves all. Keys that the transaction has already keep their lock id.
+  PrepareVerdict prepare(const TransactionId& transaction, Age age, Keys keys, int64_t now_ms);
   void unlock(std::string_view key, int64_t now_ms);  // the key is locked
   void reserve(std::string_view key, Age age, int64_t now_ms);
   void end_reservation(std::string_view key, Age age);
@@ -62,7 +62,7 @@ class Locks {
   // Moves the keys with slots from `at` on to `to`, which is new.
   void split(uint16_t at, const shard::SlotRules& rules, Locks& to);
 
-  uint64_t digest() const;  // 0 if the shard has never had a loan or a barrier
+  uint64_t digest() const;  // 0 if the shard has never had a transaction or a barrier
   void encode(std::string& out) const;
   void decode(Reader& in);  // into a new object; check in.ok() afterwards
 
@@ -76,7 +76,7 @@ class Locks {
   std::map<std::string, Lock, std::less<>> locks_;
   Reservations reservations_;
   std::map<uint64_t, Barrier> barriers_;
-  uint64_t last_grant_ = 0;
+  uint64_t last_lock_id_ = 0;
   Age newest_age_ = 0;
   uint64_t sum_ = 0;  // of the hashes of all locks and reservations
 };

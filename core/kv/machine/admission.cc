@@ -40,33 +40,33 @@ Refusal Admission::check_slots() const {
   bool all_served = true;
   bool has_lookups_here = true;
   bool may_cross = true;
-  bool can_borrow = store_.rules->cross_shard_transactions;
+  bool can_cross_shards = store_.rules->cross_shard_transactions;
   visit([&](const CommandSpec* spec, Args args) {
     all_served = all_served && (spec != nullptr ? serves(store_, *spec, args) : store_.shard->begun());
     if (spec != nullptr && spec->traits.find_lookup != nullptr)
       has_lookups_here &= has_all_keys(*spec, args, [this](std::string_view key) { return store_.serves(key); });
     // Each shard executes its part of a command about all keys, such as DBSIZE.
     if (is_single) may_cross = meta_.session && spec != nullptr && !spec->is(kAllKeys);
-    can_borrow = can_borrow && (spec == nullptr || !(spec->is(kAllKeys) || concerns_all_keys(*spec)));
+    can_cross_shards = can_cross_shards && (spec == nullptr || !(spec->is(kAllKeys) || concerns_all_keys(*spec)));
   });
-  if (all_served && (can_borrow ? has_lookups_here : !may_cross)) return {};
+  if (all_served && (can_cross_shards ? has_lookups_here : !may_cross)) return {};
   const SlotUse used = slots();
   const bool first_is_here =
       store_.shard->begun() && (used.slot() == kNoSlot || store_.shard->slots.contains(used.slot()));
-  if (can_borrow && first_is_here) return {Refusal::kNeedsOtherShards};
+  if (can_cross_shards && first_is_here) return {Refusal::kNeedsOtherShards};
   if (may_cross && used.several() && first_is_here) return {Refusal::kCrossSlot};
   return {all_served ? Refusal::kNone : Refusal::kWrongShard};
 }
 
 Refusal Admission::check_locks() const {
-  Locks& locks = store_.loans.locks;
+  Locks& locks = store_.commits.locks;
   Refusal obstacle;
   visit([&](const CommandSpec* spec, Args args) {
     if (spec != nullptr && !obstacle) obstacle = lock_before(store_, *spec, args);
   });
   if (obstacle && obstacle.number == 0) return obstacle;
   visit([&](const CommandSpec* spec, Args args) {
-    if (spec == nullptr || spec->is(kLoanStep)) return;
+    if (spec == nullptr || spec->is(kCommitStep)) return;
     for_each_key(*spec, args, [&](std::string_view key) {
       obstacle ? locks.reserve(key, kAgeOfPlainCommand, store_.log_time_ms())
                : locks.end_reservation(key, kAgeOfPlainCommand);

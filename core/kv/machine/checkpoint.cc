@@ -19,18 +19,18 @@ storage::MergeOutput output_for(const Summary& summary, storage::FileStore& stor
   return output;
 }
 
-Result<void> load_loans(StateMachine& machine, storage::MergeCursor& cursor) {
+Result<void> load_commits(StateMachine& machine, storage::MergeCursor& cursor) {
   std::string state;
   uint32_t parts = 0;
-  TRY(cursor.seek(kLoanEntries));
-  while (cursor.valid() && cursor.entry().key.starts_with(kLoanEntries)) {
+  TRY(cursor.seek(kCommitEntries));
+  while (cursor.valid() && cursor.entry().key.starts_with(kCommitEntries)) {
     if (cursor.entry().kind == storage::EntryKind::kValue) {
       state += cursor.entry().value;
       ++parts;
     }
     TRY(cursor.next());
   }
-  return parts > 0 ? machine.saver.restore_loans(state, parts) : Result<void>();
+  return parts > 0 ? machine.saver.restore_commits(state, parts) : Result<void>();
 }
 
 }  // namespace
@@ -85,7 +85,7 @@ Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& 
     TRY(cursor.seek(kMapEntry));
     if (cursor.valid() && cursor.entry().key == kMapEntry) TRY(machine.saver.restore_map(cursor.entry().value));
   }
-  if (summary->has_pages) TRY(load_loans(machine, cursor));  // both came with one cluster version
+  if (summary->has_pages) TRY(load_commits(machine, cursor));  // both came with one cluster version
   if (summary->sessions > 0) {
     TRY(cursor.seek(kSessionEntries));
     for (std::optional<uint64_t> id; cursor.valid() && (id = decode_session_key(cursor.entry().key));) {

@@ -6,7 +6,7 @@
 //   auto machine = TRY(load(manifest, store, cache, ...));
 //
 // A flush is the state at exactly one log index: it writes the runs that were sealed when it began, and no later one.
-// Loading reads only the sessions, scripts, loans and shard map, so it takes no longer for a large shard.
+// Loading reads only the sessions, scripts, locks and shard map, so it takes no longer for a large shard.
 #pragma once
 
 #include <memory>

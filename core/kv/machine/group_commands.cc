@@ -109,7 +109,7 @@ Result<void> shard_divide(Args args, const MachineCall& call) {
 }
 
 void convert_collection(Args args, RunningUnit& unit, std::string& out) {
-  if (unit.table.serves(args[1]) && unit.table.loans.locks.find(args[1]) == nullptr) unit.table.convert(args[1]);
+  if (unit.table.serves(args[1]) && unit.table.commits.locks.find(args[1]) == nullptr) unit.table.convert(args[1]);
   protocol::put_ok(out);
 }
 

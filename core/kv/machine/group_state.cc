@@ -35,7 +35,7 @@ uint64_t GroupState::digest() const {
   if (sessions_.forgotten()) digest = fold(digest, sessions_.forgotten().value);
   if (scripts_.digest() != 0) digest = fold(digest, scripts_.digest());
   if (scripts_.last_time_us != 0) digest = fold(digest, static_cast<uint64_t>(scripts_.last_time_us));
-  if (const uint64_t loans = table_->loans.digest(); loans != 0) digest = fold(digest, loans);
+  if (const uint64_t commits = table_->commits.digest(); commits != 0) digest = fold(digest, commits);
   return digest;
 }
 

@@ -89,7 +89,7 @@ void StateMachine::begin_entry(LogIndex index, const BatchReader& reader) {
   table().rules = &reader.header().rules();
   table().may_have_pages |= table().rules->paged_values;
   table().collection_limit = table().rules->paged_values ? 0 : reader.header().limits.collection_kib * limits::kKiB;
-  if (!table().loans.locks.is_idle()) table().loans.locks.expire(table().log_time_ms());
+  if (!table().commits.locks.is_idle()) table().commits.locks.expire(table().log_time_ms());
 }
 
 void StateMachine::apply_units(BatchReader& reader, bool is_long, ReplySink& sink, Lane* lane) {

@@ -32,7 +32,7 @@ class StateReader {
     int64_t now_ms = 0;  // the caller's estimate of log time; ignored if the state's log time is later
     uint32_t cluster_version = kClusterVersion;  // of the batch
     bool heeds_locks = true;
-    uint64_t last_grant = UINT64_MAX;  // see lock_before()
+    uint64_t last_lock_id = UINT64_MAX;  // see lock_before()
   };
   struct Command {
     const CommandSpec& spec;  // has the flag kRead

@@ -8,33 +8,34 @@
 
 namespace mneme::kv {
 
-void StateSaver::save_loans(bool has_other_runs) {
-  const uint64_t digest = table_.loans.digest();
-  if (std::exchange(saved_loans_.digest, digest) == digest && !has_other_runs) return;
-  const std::string state = digest != 0 ? table_.loans.encoded() : std::string();
+void StateSaver::save_commits(bool has_other_runs) {
+  const uint64_t digest = table_.commits.digest();
+  if (std::exchange(saved_commits_.digest, digest) == digest && !has_other_runs) return;
+  const std::string state = digest != 0 ? table_.commits.encoded() : std::string();
   const size_t part_bytes = table_.tuning->staged_bytes;
   const auto parts = static_cast<uint32_t>((state.size() + part_bytes - 1) / part_bytes);
-  for (uint32_t part = 0; part < std::max(parts, saved_loans_.parts); ++part) {
+  for (uint32_t part = 0; part < std::max(parts, saved_commits_.parts); ++part) {
     const uint32_t big_endian = std::byteswap(part);
     const std::string_view number(reinterpret_cast<const char*>(&big_endian), sizeof big_endian);
     if (part < parts)
-      table_.contents.entries().add({kLoanEntries, number},
+      table_.contents.entries().add({kCommitEntries, number},
                                     {std::string_view(state).substr(part * part_bytes, part_bytes)});
     else
-      table_.contents.entries().add({kLoanEntries, number}, {}, storage::EntryKind::kTombstone);
+      table_.contents.entries().add({kCommitEntries, number}, {}, storage::EntryKind::kTombstone);
   }
-  saved_loans_.parts = parts;
+  saved_commits_.parts = parts;
 }
 
-Result<void> StateSaver::restore_loans(std::string_view encoded, uint32_t parts) {
-  if (!table_.loans.decode(encoded)) return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its locks are not valid");
-  saved_loans_ = {table_.loans.digest(), parts};
+Result<void> StateSaver::restore_commits(std::string_view encoded, uint32_t parts) {
+  if (!table_.commits.decode(encoded))
+    return fail(ErrorCode::kCorrupt, "checkpoint is damaged: its locks are not valid");
+  saved_commits_ = {table_.commits.digest(), parts};
   return {};
 }
 
 Frozen StateSaver::freeze(Summary& summary) {
   CHECK(!table_.clock.in_entry());
-  save_loans(saved_lineage_ != table_.committed().runs.lineage());
+  save_commits(saved_lineage_ != table_.committed().runs.lineage());
   std::set<uint64_t> changed = sessions_.take_changed();
   std::set<std::string> changed_scripts = scripts_.take_changed();
   // FLUSHALL has dropped all runs, or a split has given this machine those of another.

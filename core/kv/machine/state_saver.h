@@ -22,14 +22,14 @@ class StateSaver {
   // Gives a new group the state of a checkpoint, except for the sessions and the shard map. Call mark_saved() after
   // these were restored from `files`.
   void restore(const std::shared_ptr<const Summary>& summary, std::shared_ptr<const storage::Version> files);
-  Result<void> restore_map(std::string_view encoded);                    // kCorrupt, kUnsupported
-  Result<void> restore_loans(std::string_view encoded, uint32_t parts);  // kCorrupt
+  Result<void> restore_map(std::string_view encoded);                      // kCorrupt, kUnsupported
+  Result<void> restore_commits(std::string_view encoded, uint32_t parts);  // kCorrupt
   void mark_saved();
   // For a split child, which shares the runs of its parent.
-  void inherit(const StateSaver& parent) { saved_loans_ = parent.saved_loans_; }
+  void inherit(const StateSaver& parent) { saved_commits_ = parent.saved_commits_; }
 
  private:
-  void save_loans(bool has_other_runs);
+  void save_commits(bool has_other_runs);
 
   GroupState& state_;
   Table& table_;
@@ -37,10 +37,10 @@ class StateSaver {
   ScriptTable& scripts_;
   uint64_t saved_lineage_ = 0;  // Runs::lineage() of the runs that have what was saved
   uint64_t saved_map_bytes_ = 0;
-  struct SavedLoans {
+  struct SavedCommits {
     uint64_t digest = 0;
     uint32_t parts = 0;
-  } saved_loans_;
+  } saved_commits_;
 };
 
 }  // namespace mneme::kv

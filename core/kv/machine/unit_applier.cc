@@ -55,7 +55,7 @@ UnitApplier::Step UnitApplier::admit(BatchReader& reader, ReplySink& sink, Lane*
   }
   const Admission admission(table_, reader, meta_, args_);
   Refusal refusal = machine_.has_all_slots() ? Refusal() : admission.check_slots();
-  if (!refusal && !table_.loans.locks.is_idle()) refusal = admission.check_locks();
+  if (!refusal && !table_.commits.locks.is_idle()) refusal = admission.check_locks();
   // A unit that crosses slots or is locked now may have been executed before, so look in the session first.
   if (meta_.session && !refusal.is(Refusal::kWrongShard))
     return admit_to_session(reader, sink, lane, admission.slots().first_key(), refusal);
@@ -130,9 +130,9 @@ UnitApplier::Step UnitApplier::execute(BatchReader& reader, ReplySink& sink, Lan
       sink.reply(entry_->position, Execution::kExecuted, replies.text(nth));
   }
   if (kept == nullptr || ending == Ending::kObstacle) return Step::kApplied;
-  if (first == nullptr || !first->is(kLoanStep))
+  if (first == nullptr || !first->is(kCommitStep))
     *kept = encode_for_session(replies, *table_.rules, tuning.kept_reply_bytes);
-  else if (const auto committed = attempt.replies_of_loan())
+  else if (const auto committed = attempt.committed_replies())
     *kept = committed->size() <= tuning.kept_reply_bytes ? *committed : std::string_view();
   return Step::kApplied;
 }

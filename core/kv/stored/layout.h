@@ -7,7 +7,7 @@
 //   head     'k' space, key                              kind u8, expiry varint, version varint, the bytes of the Value
 //   script   'l' SHA-1 in hexadecimal                    ScriptTable::encode(); also the entries of libraries
 //   map      'm'                                         shard::Map::encode()
-//   loans    'o' part u32                                a part of LoanState::encoded() (core/kv/locks/commit_state.h)
+//   commits  'o' part u32                                a part of CommitState::encoded() (locks/commit_state.h)
 //   scan     'p' space, scan position u32, key           kind u8, expiry varint
 //   session  's' id u64                                  SessionTable::encode()
 //   expiry   'x' expiry u64, space, key                  empty; or the end as a varint, if it differs
@@ -48,7 +48,7 @@ inline constexpr std::string_view kPageEntries = "g";
 inline constexpr std::string_view kHeadEntries = "k";
 inline constexpr std::string_view kScriptEntries = "l";
 inline constexpr std::string_view kMapEntry = "m";
-inline constexpr std::string_view kLoanEntries = "o";
+inline constexpr std::string_view kCommitEntries = "o";
 inline constexpr std::string_view kScanEntries = "p";
 inline constexpr std::string_view kSessionEntries = "s";
 inline constexpr std::string_view kExpiryEntries = "x";

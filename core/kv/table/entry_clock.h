@@ -46,7 +46,7 @@ class EntryClock {
   uint64_t version() const { return version_; }                          // of that entry
   uint64_t version_base() const { return version_base_; }                // version minus log index
   int64_t log_time_ms() const { return log_time_ms_; }
-  // The time by which the key and its fields expire: that of its lock (loans/locks.h), or else log time.
+  // The time by which the key and its fields expire: that of its lock (locks/locks.h), or else log time.
   int64_t log_time_of(std::string_view key) const {
     const Lock* lock = locks != nullptr && !locks->all().empty() ? locks->find(key) : nullptr;
     return lock != nullptr ? lock->at_ms : log_time_ms_;

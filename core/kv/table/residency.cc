@@ -11,7 +11,7 @@ namespace mneme::kv {
 
 namespace {
 
-// Null: a miss must undo the unit. A table of borrowed keys has no files to wait for.
+// Null: a miss must undo the unit. A table of copies has no files to wait for.
 Lane* lane_for_loading(const UnitContext& context) { return context.is_private ? nullptr : context.meter.lane(); }
 
 }  // namespace

@@ -153,7 +153,7 @@ class Store : public UnitContext {
 
   const Tuning* tuning = nullptr;  // never null in a Table
 
-  LoanState loans;  // an undo does not change it
+  CommitState commits;  // an undo does not change it
 
   // The state machine sets the rest.
   const ScriptTable* scripts = nullptr;

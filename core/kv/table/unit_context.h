@@ -24,7 +24,7 @@ struct UnitContext {
   RecentChanges recent_changes;
   // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
   uint64_t collection_limit = 0;
-  // The table has only copies of borrowed keys, so any other key is a miss (loans/private_run.h).
+  // The table has only a coordinator's copies of keys, so any other key is a miss (transactions/private_run.h).
   bool is_private = false;
   bool may_have_pages = false;  // see Summary
   uint64_t loading_work = 0;    // of all that was read from files on demand (work.h); differs between replicas

@@ -1,6 +1,7 @@
-// What a unit has done to a borrowed key: the coordinator computes it, and the lender applies it.
+// What a unit has done to a fetched key: the coordinator computes it, and the participant applies it.
 //
-// A Repayment has one change for each database in which the key was written. Times are the lender's. Little-endian:
+// A KeyRelease has one change for each database in which the key was written. Times are the participant's.
+// Little-endian:
 //
 //   database u8, action u8 (0 erase, 1 replace, 2 edit); unless it erases:
 //   kind u8, expiry i64, the blob of a whole string, number of fields u32

@@ -69,7 +69,7 @@ Excerpt read_excerpt(Store& store, const WantedPart& wanted, uint64_t margin_byt
   using Extent = WantedPart::Extent;
   const std::string& key = wanted.key;
   store.database = wanted.database;
-  Excerpt excerpt{.grant = store.loans.locks.find(key)->grant,
+  Excerpt excerpt{.lock_id = store.commits.locks.find(key)->lock_id,
                   .has_changed = !wanted.token.empty() && has_changed_since(store, key, wanted.token)};
   const std::optional<Head> head = store.head(key);
   if (!head) return excerpt;

@@ -1,4 +1,4 @@
-// The lender's side of FETCH (messages.h): reads parts of locked values.
+// The participant's side of FETCH (messages.h): reads parts of locked values.
 //
 // Parts are named by fields and ranks, never by pages, whose borders differ between replicas.
 #pragma once

@@ -14,23 +14,23 @@ template <class Self>
 auto members_of(Self& m) {
   using T = std::remove_const_t<Self>;
   // clang-format off
-  if constexpr (std::is_same_v<T, LoanId>) return std::tie(m.home.value, m.round, m.coordinator.value, m.number);
-  if constexpr (std::is_same_v<T, Claim>) return std::tie(m.loan, m.age);
-  if constexpr (std::is_same_v<T, LendReply>) return std::tie(m.verdict, m.newest_age, m.round, m.log_time_ms, m.wall_minus_log_ms, m.script_time_us);
-  if constexpr (std::is_same_v<T, Await>) return std::tie(m.claim, m.grant, m.keeps_locks);
+  if constexpr (std::is_same_v<T, TransactionId>) return std::tie(m.primary.value, m.round, m.coordinator.value, m.number);
+  if constexpr (std::is_same_v<T, Claim>) return std::tie(m.transaction, m.age);
+  if constexpr (std::is_same_v<T, PrepareReply>) return std::tie(m.verdict, m.newest_age, m.round, m.log_time_ms, m.wall_minus_log_ms, m.script_time_us);
+  if constexpr (std::is_same_v<T, Await>) return std::tie(m.claim, m.lock_id, m.keeps_locks);
   if constexpr (std::is_same_v<T, WantedPart>) return std::tie(m.database, m.key, m.extent, m.token, m.order, m.number, m.name, m.offset, m.count);
   if constexpr (std::is_same_v<T, WantedScript>) return std::tie(m.name, m.is_function, m.needs_source);
-  if constexpr (std::is_same_v<T, Fetch>) return std::tie(m.loan, m.margin_bytes, m.most_bytes, m.parts, m.scripts);
+  if constexpr (std::is_same_v<T, Fetch>) return std::tie(m.transaction, m.margin_bytes, m.most_bytes, m.parts, m.scripts);
   if constexpr (std::is_same_v<T, Window>) return std::tie(m.order, m.first_rank, m.fields);
-  if constexpr (std::is_same_v<T, Excerpt>) return std::tie(m.grant, m.has_changed, m.exists, m.kind, m.expire_at_ms, m.bytes, m.withheld_size, m.windows);
+  if constexpr (std::is_same_v<T, Excerpt>) return std::tie(m.lock_id, m.has_changed, m.exists, m.kind, m.expire_at_ms, m.bytes, m.withheld_size, m.windows);
   if constexpr (std::is_same_v<T, ScriptEntry>) return std::tie(m.name, m.value);
   if constexpr (std::is_same_v<T, FetchReply>) return std::tie(m.excerpts, m.scripts);
-  if constexpr (std::is_same_v<T, Repayment>) return std::tie(m.key, m.grant, m.changes);
-  if constexpr (std::is_same_v<T, Commit>) return std::tie(m.loan, m.repayments, m.paid, m.scripts, m.replies);
-  if constexpr (std::is_same_v<T, CommitReply>) return std::tie(m.loan, m.round, m.is_returned);
-  if constexpr (std::is_same_v<T, Return>) return std::tie(m.loan, m.reserving, m.repayments);
+  if constexpr (std::is_same_v<T, KeyRelease>) return std::tie(m.key, m.lock_id, m.changes);
+  if constexpr (std::is_same_v<T, Commit>) return std::tie(m.transaction, m.releases, m.finished, m.scripts, m.replies);
+  if constexpr (std::is_same_v<T, CommitReply>) return std::tie(m.transaction, m.round, m.is_unlocked);
+  if constexpr (std::is_same_v<T, Unlock>) return std::tie(m.transaction, m.reserving, m.releases);
   if constexpr (std::is_same_v<T, BarrierChange>) return std::tie(m.id, m.duration_ms, m.stops_writes);
-  if constexpr (std::is_same_v<T, BarrierReply>) return std::tie(m.until_ms, m.slots, m.oldest_grant);
+  if constexpr (std::is_same_v<T, BarrierReply>) return std::tie(m.until_ms, m.slots, m.oldest_lock_id);
   // clang-format on
 }
 
@@ -39,7 +39,7 @@ constexpr uint8_t highest_of(bool) { return 1; }
 constexpr uint8_t highest_of(uint8_t /*database*/) { return limits::kDatabases - 1; }
 constexpr uint8_t highest_of(Kind) { return static_cast<uint8_t>(kLastKind); }
 constexpr uint8_t highest_of(Order) { return static_cast<uint8_t>(Order::kByValue); }
-constexpr uint8_t highest_of(LendVerdict) { return static_cast<uint8_t>(LendVerdict::kGiveWay); }
+constexpr uint8_t highest_of(PrepareVerdict) { return static_cast<uint8_t>(PrepareVerdict::kGiveWay); }
 constexpr uint8_t highest_of(WantedPart::Extent) { return static_cast<uint8_t>(WantedPart::Extent::kWindow); }
 
 template <class T>
@@ -107,16 +107,16 @@ std::optional<Message> decode_word(std::string_view bytes) {
   template std::string encode_word(const Message&); \
   template std::optional<Message> decode_word(std::string_view)
 // NOLINTEND(bugprone-macro-parentheses)
-MNEME_WORD(LoanId);
+MNEME_WORD(TransactionId);
 MNEME_WORD(Claim);
-MNEME_WORD(LendReply);
+MNEME_WORD(PrepareReply);
 MNEME_WORD(Await);
 MNEME_WORD(Fetch);
 MNEME_WORD(FetchReply);
-MNEME_WORD(Repayments);
+MNEME_WORD(KeyReleases);
 MNEME_WORD(Commit);
 MNEME_WORD(CommitReply);
-MNEME_WORD(Return);
+MNEME_WORD(Unlock);
 MNEME_WORD(BarrierChange);
 MNEME_WORD(BarrierReply);
 #undef MNEME_WORD

@@ -1,15 +1,16 @@
-// The internal commands of loans (loan.h), and their replies. Each struct is one word of a command, or one bulk string
-// of a reply, with its fields in their order: integers little-endian, strings and lists with a u32 length in front.
+// The internal commands of two-phase commit (core/kv/locks/two_phase_commit.h), and their replies. Each struct is one
+// word of a command, or one bulk string of a reply, with its fields in their order: integers little-endian, strings and
+// lists with a u32 length in front. The commands have released names, which differ from those of their steps.
 //
-//   command                             reply
-//   mneme.lend Claim key ...            LendReply
-//   mneme.await Await key ...           OK, when the keys could be lent and the grant has ended; a read
-//   mneme.fetch Fetch                   FetchReply; a read of keys that the loan has locked
-//   mneme.run Commit [first key]        CommitReply. With a session, another reply means that the unit was not run
-//   mneme.return Return first key       OK
-//   mneme.resolve LoanId                1 if the loan has a debt; 0: its keys may be unlocked as they are
-//   mneme.paid LoanId ...               OK
-//   mneme.barrier BarrierChange         BarrierReply
+//   step      command                         reply
+//   PREPARE   mneme.lend Claim key ...        PrepareReply
+//   AWAIT     mneme.await Await key ...       OK, when the keys could be locked and the named lock has ended; a read
+//   FETCH     mneme.fetch Fetch               FetchReply; a read of keys that the transaction has locked
+//   COMMIT    mneme.run Commit [first key]    CommitReply. With a session, another reply means that it has not run
+//   UNLOCK    mneme.return Unlock first key   OK
+//   RESOLVE   mneme.resolve TransactionId     1 if it has a commit record; 0: its keys may be unlocked as they are
+//   FORGET    mneme.paid TransactionId ...    OK
+//   BARRIER   mneme.barrier BarrierChange     BarrierReply
 //
 // A shard that lacks one of the keys, or one of the locks that FETCH needs, replies with an error and changes nothing.
 // The string views of a decoded struct point into its bytes. decode() returns nothing if those are malformed.
@@ -26,12 +27,12 @@
 namespace mneme::kv {
 
 struct Claim {
-  LoanId loan;
+  TransactionId transaction;
   Age age = 0;
 };
 
-struct LendReply {
-  LendVerdict verdict = LendVerdict::kTake;
+struct PrepareReply {
+  PrepareVerdict verdict = PrepareVerdict::kTake;
   Age newest_age = 0;
   uint64_t round = 0;
   int64_t log_time_ms = 0;
@@ -41,8 +42,8 @@ struct LendReply {
 
 struct Await {
   Claim claim;
-  uint64_t grant = 0;        // of a lock that a plain command has met; 0: a barrier, or nothing
-  bool keeps_locks = false;  // the loan does meanwhile, so it also ends the wait if it must give way
+  uint64_t lock_id = 0;      // of a lock that a plain command has met; 0: a barrier, or nothing
+  bool keeps_locks = false;  // the transaction does meanwhile, so it also ends the wait if it must give way
 };
 
 // --- Fetching
@@ -74,7 +75,7 @@ struct WantedScript {
 };
 
 struct Fetch {
-  LoanId loan;
+  TransactionId transaction;
   uint64_t margin_bytes = 0;  // of the fields on each side of a window
   uint64_t most_bytes = 0;    // of the reply; beyond that FETCH is refused
   std::vector<WantedPart> parts;
@@ -88,9 +89,9 @@ struct Window {
   std::string fields;  // name and value of each, as blobs
 };
 
-// The answer to a WantedPart. Its times are the lender's.
+// The answer to a WantedPart. Its times are the participant's.
 struct Excerpt {
-  uint64_t grant = 0;
+  uint64_t lock_id = 0;
   bool has_changed = false;  // since the token
   bool exists = false;
   Kind kind = Kind::kString;
@@ -110,34 +111,34 @@ struct FetchReply {
   std::vector<ScriptEntry> scripts;  // those that the shard has
 };
 
-// --- Committing and returning
+// --- Committing and unlocking
 
-// One key on its way back to its lender.
-struct Repayment {
+// One key that its participant must change and unlock.
+struct KeyRelease {
   std::string_view key;
-  uint64_t grant = 0;        // 0: any lock of the loan; only without changes
+  uint64_t lock_id = 0;      // 0: any lock of the transaction; only without changes
   std::string_view changes;  // see changes.h; empty: none
 };
-using Repayments = std::vector<Repayment>;
+using KeyReleases = std::vector<KeyRelease>;
 
 struct Commit {
-  LoanId loan;
-  Repayments repayments;
-  std::vector<LoanId> paid;          // as in PAID
-  std::vector<ScriptEntry> scripts;  // that the home should know from now on, as after EVAL
-  std::string_view replies;          // for the session, as KeptReplies has them
+  TransactionId transaction;
+  KeyReleases releases;
+  std::vector<TransactionId> finished;  // as in FORGET
+  std::vector<ScriptEntry> scripts;     // that the primary should know from now on, as after EVAL
+  std::string_view replies;             // for the session, as KeptReplies has them
 };
 
 struct CommitReply {
-  LoanId loan;
-  uint64_t round = 0;       // of the home; the loan has committed if this is its own
-  std::string is_returned;  // a byte for each Repayment: 1 if the key is the home's, so RUN has returned it
+  TransactionId transaction;
+  uint64_t round = 0;       // of the primary; the transaction has committed if this is its own
+  std::string is_unlocked;  // a byte for each KeyRelease: 1 if the key is the primary's, so COMMIT has unlocked it
 };
 
-struct Return {
-  LoanId loan;
+struct Unlock {
+  TransactionId transaction;
   Age reserving = 0;  // the unit will ask for the keys again; 0: it will not
-  Repayments repayments;
+  KeyReleases releases;
 };
 
 // --- Barriers
@@ -149,12 +150,12 @@ struct BarrierChange {
 };
 
 struct BarrierReply {
-  int64_t until_ms = 0;       // 0: the barrier does not stand
-  uint64_t slots = 0;         // the number that the shard has
-  uint64_t oldest_grant = 0;  // 0: the shard has no locks
+  int64_t until_ms = 0;         // 0: the barrier does not stand
+  uint64_t slots = 0;           // the number that the shard has
+  uint64_t oldest_lock_id = 0;  // 0: the shard has no locks
 };
 
-// For all structs above but the parts of others, and for Repayments and LoanId.
+// For all structs above but the parts of others, and for KeyReleases and TransactionId.
 template <class Message>
 [[nodiscard]] std::string encode_word(const Message& message);
 template <class Message>

@@ -15,25 +15,25 @@ namespace {
 // The table never commits. So nothing reaches its runs, and its journal can show each value before and after.
 class PrivateTable final : private Lane, private KeyCopies {
  public:
-  PrivateTable(const Resources& resources, const PrivateUnit& unit, const Borrowed& borrowed, const Pauses* pauses)
+  PrivateTable(const Resources& resources, const PrivateUnit& unit, const FetchedKeys& fetched, const Pauses* pauses)
       : table_(resources.cache),
         executor_(table_, scripts_, *resources.lua, no_demand_, this),
         unit_(unit),
-        borrowed_(borrowed),
+        fetched_(fetched),
         pauses_(pauses) {
     table_.rules = &rules_of(unit.cluster_version);
-    scripts_.last_time_us = borrowed.clock.script_time_us - 1;
+    scripts_.last_time_us = fetched.clock.script_time_us - 1;
     table_.shard = &no_slots_;
     table_.is_private = true;
-    table_.clock = EntryClock(0, LogIndex(), 0, borrowed.clock.wall_minus_log_ms);
-    table_.begin_entry(LogIndex(1), borrowed.clock.log_time_ms);
-    for (const auto& [name, value] : borrowed.values) {
+    table_.clock = EntryClock(0, LogIndex(), 0, fetched.clock.wall_minus_log_ms);
+    table_.begin_entry(LogIndex(1), fetched.clock.log_time_ms);
+    for (const auto& [name, value] : fetched.values) {
       const HashedKey key = hashed(name);
       value.install(table_, key);
       has_watched_key_changed_ |= value.has_changed();
       installed_.push_back(table_.contents.keys.record_of(key));
     }
-    for (const auto& [name, value] : borrowed.scripts) scripts_.set(name, value);
+    for (const auto& [name, value] : fetched.scripts) scripts_.set(name, value);
     before_unit_ = table_.journal.savepoint();
   }
 
@@ -71,19 +71,19 @@ class PrivateTable final : private Lane, private KeyCopies {
   void wait_for(const std::shared_ptr<Demand>& /*demand*/) override { CHECK(!table_.is_private); }  // it has no files
   uint64_t take_work() { return table_.meter.total() - std::exchange(reported_work_, table_.meter.total()); }
 
-  HashedKey hashed(const Borrowed::Name& name) const {
+  HashedKey hashed(const FetchedKeys::Name& name) const {
     return HashedKey(name.first, table_.contents.keys.spaces[name.second], table_.slot_rules);
   }
 
-  // Corrects a reply of KEYS by the present state of the borrowed keys, so that the unit sees its own writes.
-  std::string with_borrowed_keys(const std::string& listed, std::string_view pattern) {
+  // Corrects a reply of KEYS by the present state of the fetched keys, so that the unit sees its own writes.
+  std::string with_fetched_keys(const std::string& listed, std::string_view pattern) {
     auto reply = protocol::parse_reply(listed);
     if (!reply || reply->kind != protocol::Reply::Kind::kArray) return listed;
     std::vector<std::string_view> names;
     for (const protocol::Reply& one : reply->elements)
-      if (!borrowed_.values.contains({one.text, table_.database})) names.push_back(one.text);
+      if (!fetched_.values.contains({one.text, table_.database})) names.push_back(one.text);
     GlobBudget budget = glob_budget(*table_.tuning);
-    for (const auto& [name, value] : borrowed_.values)
+    for (const auto& [name, value] : fetched_.values)
       if (name.second == table_.database && glob_matches(pattern, name.first, &budget) && table_.head(name.first))
         names.push_back(name.first);
     table_.meter.spend(budget.steps);
@@ -97,7 +97,7 @@ class PrivateTable final : private Lane, private KeyCopies {
     const size_t begin = reply.size();
     ListingCall call{table_.database, {args.begin(), args.end()}};
     if (const auto known = unit_.listings.find(call); known != unit_.listings.end())
-      reply += spec.traits.gather != Gather::kCursor ? with_borrowed_keys(known->second, args[1]) : known->second;
+      reply += spec.traits.gather != Gather::kCursor ? with_fetched_keys(known->second, args[1]) : known->second;
     else if (!result_.wanted_listing)
       result_.wanted_listing = std::move(call);
     table_.meter.spend(work_of_keeping(reply.size() - begin));
@@ -111,7 +111,7 @@ class PrivateTable final : private Lane, private KeyCopies {
       const HashedKey key(miss.key, miss.space, table_.slot_rules);
       result_.wanted.push_back(wanted_for(miss));
       if (table_.contents.keys.record_of(key) != nullptr) continue;
-      BorrowedValue(0).install(table_, key);
+      ValueCopy(0).install(table_, key);
       has_guessed = true;
     }
     return has_guessed;
@@ -119,19 +119,19 @@ class PrivateTable final : private Lane, private KeyCopies {
 
   WantedPart wanted_for(const Miss& miss) const {
     const uint8_t database = table_.contents.keys.spaces.database_of(miss.space);
-    const auto known = borrowed_.values.find({miss.key, database});
-    return known != borrowed_.values.end() ? known->second.wanted_for(miss, database) : WantedPart{database, miss.key};
+    const auto known = fetched_.values.find({miss.key, database});
+    return known != fetched_.values.end() ? known->second.wanted_for(miss, database) : WantedPart{database, miss.key};
   }
 
   // Each window has some fields beside the wanted one, so many windows take more than their whole tree.
   void join_windows(std::vector<WantedPart>& wanted) const {
-    using Tree = std::pair<Borrowed::Name, Order>;
+    using Tree = std::pair<FetchedKeys::Name, Order>;
     std::map<Tree, uint64_t> windows;
     for (const WantedPart& part : wanted)
       if (part.extent == WantedPart::Extent::kWindow) ++windows[{{part.key, part.database}, part.order}];
     std::erase_if(windows, [this](const auto& one) {
       const auto& [name, order] = one.first;
-      return !borrowed_.values.at(name).is_covered_by(order, one.second, table_.tuning->page_bytes / 2);
+      return !fetched_.values.at(name).is_covered_by(order, one.second, table_.tuning->page_bytes / 2);
     });
     std::erase_if(wanted, [&](const WantedPart& part) {
       return windows.contains({{part.key, part.database}, part.order});
@@ -146,12 +146,12 @@ class PrivateTable final : private Lane, private KeyCopies {
 
   void note_changes(std::map<std::string, std::string>& changes) {
     std::vector<std::optional<KnownValue>> after;
-    for (const auto& [name, value] : borrowed_.values) {
+    for (const auto& [name, value] : fetched_.values) {
       const Record* record = table_.contents.keys.record_of(hashed(name));
       after.push_back(record != installed_[after.size()] ? std::optional(KnownValue::of(record)) : std::nullopt);
     }
     table_.journal.undo(before_unit_);
-    for (size_t at = 0; const auto& [name, value] : borrowed_.values) {
+    for (size_t at = 0; const auto& [name, value] : fetched_.values) {
       if (after[at])
         append_change(name.second, KnownValue::of(installed_[at]), *after[at], -value.shift_ms(), changes[name.first]);
       ++at;
@@ -164,7 +164,7 @@ class PrivateTable final : private Lane, private KeyCopies {
   std::shared_ptr<Demand> no_demand_;
   Executor executor_;
   const PrivateUnit& unit_;
-  const Borrowed& borrowed_;
+  const FetchedKeys& fetched_;
   const Pauses* pauses_;  // may be null
   uint64_t reported_work_ = 0;
   std::vector<const Record*> installed_;  // in the order of borrowed_.values
@@ -175,9 +175,9 @@ class PrivateTable final : private Lane, private KeyCopies {
 
 }  // namespace
 
-PrivateResult run_privately(const Resources& resources, const PrivateUnit& unit, const Borrowed& borrowed,
+PrivateResult run_privately(const Resources& resources, const PrivateUnit& unit, const FetchedKeys& fetched,
                             const Pauses* pauses) {
-  return std::make_unique<PrivateTable>(resources, unit, borrowed, pauses)->run();
+  return std::make_unique<PrivateTable>(resources, unit, fetched, pauses)->run();
 }
 
 }  // namespace mneme::kv

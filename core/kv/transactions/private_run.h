@@ -1,9 +1,10 @@
-// Runs a unit on the coordinator of its loan (loan.h), in a table that has only copies of the borrowed keys.
+// Runs a unit on its coordinator (core/kv/locks/two_phase_commit.h), in a table that has only copies of the fetched
+// keys.
 //
-//   PrivateResult result = run_privately(resources, unit, borrowed);
+//   PrivateResult result = run_privately(resources, unit, fetched);
 //   if (result.is_slow) ...           // run again with Pauses
 //   if (result.wanted_listing) ...    // send it to all shards, add the reply to the unit, and run again
-//   if (!result.wanted.empty()) ...   // borrow or fetch these, and run again
+//   if (!result.wanted.empty()) ...   // lock or fetch these, and run again
 //
 // The result depends only on the arguments, so names that a script computes from TIME or random numbers stay the same
 // from one run to the next. A run has no effect, and suspends only in its Pauses.
@@ -44,16 +45,16 @@ struct PrivateUnit {
   uint64_t pick = 0;  // random
   Meter::Budget budget;
   WantedEffects wanted_effects;
-  std::map<ListingCall, std::string> listings;  // with their replies, from before the loan
+  std::map<ListingCall, std::string> listings;  // with their replies, from before the transaction
 };
 
-// What a loan has gathered so far.
-struct Borrowed {
+// What a transaction has gathered so far.
+struct FetchedKeys {
   using Name = std::pair<std::string, uint8_t>;  // key and database
 
-  std::map<Name, BorrowedValue> values;
+  std::map<Name, ValueCopy> values;
   std::map<std::string, std::string> scripts;  // entries of a ScriptTable
-  LendReply clock;                             // has the times that the unit sees
+  PrepareReply clock;                          // has the times that the unit sees
 };
 
 struct PrivateResult {
@@ -74,7 +75,7 @@ struct Pauses {
   std::function<void()> throw_if_cancelled;
 };
 
-[[nodiscard]] PrivateResult run_privately(const Resources& resources, const PrivateUnit& unit, const Borrowed& borrowed,
-                                          const Pauses* pauses = nullptr);
+[[nodiscard]] PrivateResult run_privately(const Resources& resources, const PrivateUnit& unit,
+                                          const FetchedKeys& fetched, const Pauses* pauses = nullptr);
 
 }  // namespace mneme::kv

@@ -72,14 +72,14 @@ class SparseTreeBuilder {
 
 }  // namespace
 
-std::string BorrowedValue::shifted_field(Order order, FieldView field) const {
+std::string ValueCopy::shifted_field(Order order, FieldView field) const {
   const Type type = type_of(head_.kind);
   if (type == Type::kHash && order == Order::kByValue) return shifted_deadline(field, shift_ms_);
   std::string buffer;
   return std::string(type == Type::kStream ? shifted_value(head_.kind, field, shift_ms_, buffer) : field.value);
 }
 
-void BorrowedValue::shift_head() {
+void ValueCopy::shift_head() {
   head_.expire_at_ms = shifted_expiry(head_.expire_at_ms, shift_ms_);
   const auto shifted = [this](Order order, std::string_view packed) {
     std::string bytes;
@@ -100,11 +100,11 @@ void BorrowedValue::shift_head() {
   }
 }
 
-bool BorrowedValue::add(Excerpt excerpt) {
-  if ((grant() != 0 && excerpt.grant != grant()) || (excerpt.exists && !is_valid_head(excerpt))) return false;
+bool ValueCopy::add(Excerpt excerpt) {
+  if ((lock_id() != 0 && excerpt.lock_id != lock_id()) || (excerpt.exists && !is_valid_head(excerpt))) return false;
   const std::vector<Window> windows = std::move(excerpt.windows);
   has_changed_ |= excerpt.has_changed;
-  if (grant() == 0 || head_.withheld_size != 0) {
+  if (lock_id() == 0 || head_.withheld_size != 0) {
     head_ = std::move(excerpt);
     shift_head();
   }
@@ -120,7 +120,7 @@ bool BorrowedValue::add(Excerpt excerpt) {
   return true;
 }
 
-void BorrowedValue::build(FieldTree& tree, Order order, ElementSums sums, Heap& heap) const {
+void ValueCopy::build(FieldTree& tree, Order order, ElementSums sums, Heap& heap) const {
   if (sums.count == 0) return;
   SparseTreeBuilder builder(heap);
   uint64_t next = 0;
@@ -135,7 +135,7 @@ void BorrowedValue::build(FieldTree& tree, Order order, ElementSums sums, Heap& 
   tree.root = std::move(builder).finish(sums);
 }
 
-void BorrowedValue::install(Table& table, const HashedKey& key) const {
+void ValueCopy::install(Table& table, const HashedKey& key) const {
   if (!head_.exists) return table.journal.erase(key, nullptr);
   const uint64_t withheld = head_.withheld_size;
   if (!is_large(head_.kind) && withheld == 0)
@@ -155,7 +155,7 @@ void BorrowedValue::install(Table& table, const HashedKey& key) const {
   table.journal.write(key, nullptr, {kind, head.encoded(), head_.expire_at_ms}, fields.release());
 }
 
-bool BorrowedValue::is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const {
+bool ValueCopy::is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const {
   constexpr uint64_t kLeastFields = 2;  // the neighbours
   const CollectionHead head = CollectionHead::decode(head_.bytes);
   const ElementSums sums = order == Order::kByName || head_.kind == Kind::kLargeSortedSet ? head.sums : head.deadlines;
@@ -163,7 +163,7 @@ bool BorrowedValue::is_covered_by(Order order, uint64_t windows, uint64_t window
          windows * std::max(window_bytes, kLeastFields * sums.bytes / std::max<uint64_t>(sums.count, 1)) >= sums.bytes;
 }
 
-WantedPart BorrowedValue::wanted_for(const Miss& miss, uint8_t database) const {
+WantedPart ValueCopy::wanted_for(const Miss& miss, uint8_t database) const {
   if (head_.withheld_size != 0 || !miss.pages) return {database, miss.key, WantedPart::Extent::kString};
   const WantedPages& pages = *miss.pages;
   uint64_t number = pages.key.number;

@@ -1,6 +1,6 @@
-// What the coordinator of a loan has fetched of one key in one database.
+// What the coordinator of a transaction has fetched of one key in one database.
 //
-//   BorrowedValue value(shift_ms);
+//   ValueCopy value(shift_ms);
 //   value.add(excerpt);          // at least one
 //   value.install(table, key);   // for each attempt of the unit
 //
@@ -22,20 +22,20 @@ class Table;
 struct HashedKey;
 struct Miss;
 
-class BorrowedValue {
+class ValueCopy {
  public:
-  // `shift_ms`: the unit's log time minus the lender's.
-  explicit BorrowedValue(int64_t shift_ms) : shift_ms_(shift_ms) {}
+  // `shift_ms`: the unit's log time minus the participant's.
+  explicit ValueCopy(int64_t shift_ms) : shift_ms_(shift_ms) {}
 
-  // False: the excerpt is malformed, or of another grant than the earlier ones.
+  // False: the excerpt is malformed, or of another lock id than the earlier ones.
   [[nodiscard]] bool add(Excerpt excerpt);
-  uint64_t grant() const { return head_.grant; }
+  uint64_t lock_id() const { return head_.lock_id; }
   bool has_changed() const { return has_changed_; }  // since its token of WATCH
   int64_t shift_ms() const { return shift_ms_; }
 
   // Writes the value, or an absent record, in the table's running unit.
   void install(Table& table, const HashedKey& key) const;
-  // What the lender must send for this miss.
+  // What the participant must send for this miss.
   WantedPart wanted_for(const Miss& miss, uint8_t database) const;
   // True if so many windows around single fields would have about as many fields as the whole tree.
   bool is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const;

@@ -90,10 +90,12 @@ Result<std::shared_ptr<kv::StateMachine>> take_slots(SurvivingReplica& replica, 
   return machine;
 }
 
-// The new cluster settles the locks and debts that have survived, as any cluster does
+// The new cluster settles the locks and commit records that have survived, as any cluster does
 // (core/service/transactions/resolver.h).
 void note_torn_transactions(Plan& plan) {
-  const auto has_lent = [](const auto& machine) { return machine && machine->store().loans.locks.last_grant() != 0; };
+  const auto has_lent = [](const auto& machine) {
+    return machine && machine->store().commits.locks.last_lock_id() != 0;
+  };
   const auto is_complete = [](const ShardReport& shard) { return shard.verdict == Verdict::kComplete; };
   if (std::ranges::any_of(plan.machines, has_lent) && !std::ranges::all_of(plan.report.shards, is_complete))
     plan.report.warnings.emplace_back(

@@ -6,7 +6,7 @@
 //                                      checkpoint, unless its last one covers the index
 //   MNEME.BACKUP PIN group index       the manifest of a checkpoint that covers the index; null: there is none yet
 //   MNEME.BACKUP READ file offset n    n bytes of a file of that manifest; `file` is its place there, from 0
-//   MNEME.BACKUP PAUSE ms              stops the writes of all shards for at most so long, and waits for all loans
+//   MNEME.BACKUP PAUSE ms              stops the writes of all shards for at most so long, and waits for all locks
 //   MNEME.BACKUP RESUME                ends this connection's pause; an error if it has already ended
 //   MNEME.BACKUP DONE ms               notes in the shard map that a backup, which began so long ago, is complete
 //

@@ -97,10 +97,10 @@ Json group_json(const replica::Replica& replica, Instant now) {
                           {"commit", raft.status().commit.value},
                           {"applied", machine.applied().value}});
   if (machine.table().restore_mark.is_open) out["restoring"] = true;
-  if (const kv::Lock* oldest = machine.store().loans.locks.oldest())
-    out["locks"] = json_object({{"keys", machine.store().loans.locks.all().size()},
+  if (const kv::Lock* oldest = machine.store().commits.locks.oldest())
+    out["locks"] = json_object({{"keys", machine.store().commits.locks.all().size()},
                                 {"oldest_ms", oldest_lock_ms(replica, now)},
-                                {"home", oldest->loan.home.value}});
+                                {"home", oldest->transaction.primary.value}});
   out["checkpoint"] = replica.checkpointer().index().value;
   out["bytes"] = machine.bytes_used();
   out["members"] = members(raft);

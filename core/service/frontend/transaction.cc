@@ -123,14 +123,14 @@ void Transaction::discard(Args /*args*/) {
 
 // Checks a command of a transaction that the state machine executes. `slot`: see refuse_in_transaction().
 //
-// Without loans, a transaction on several data shards must have its keys in one slot. If it has a sequence
+// Without two-phase commit, a transaction on several data shards must have its keys in one slot. If it has a sequence
 // number, that is not checked here, but by the shard that has its first slot: only that shard knows whether an earlier
 // attempt was executed before a split.
 std::optional<std::string_view> Transaction::refuse_queued(const kv::CommandSpec& spec, Args args,
                                                            uint16_t& slot) const {
-  const bool has_loans = clients_.local.map.map().rules().cross_shard_transactions;
+  const bool has_two_phase_commit = clients_.local.map.map().rules().cross_shard_transactions;
   const size_t data_shards = numbering_.has_number() ? 1 : clients_.local.data_shards();
-  if (auto why = refuse_in_transaction(spec, args, data_shards, has_loans, slot)) return why;
+  if (auto why = refuse_in_transaction(spec, args, data_shards, has_two_phase_commit, slot)) return why;
   // The only data shard executes the transaction, and would count keys that another node answers for.
   const ShardFilter covers = router_.shards_covered_by(spec);
   const shard::Shard* shard = covers ? clients_.local.map.map().shard(clients_.local.map.map().owner_of(0)) : nullptr;
@@ -154,7 +154,8 @@ void Transaction::queue(const kv::CommandSpec& spec, Args args) {
   if (!spec.is(kv::kLocal)) {
     std::optional<std::string_view> why = refuse_queued(spec, args, slot_);
     if (why == kv::kCrossSlot) {
-      if (const auto late = await_loans(clients_.local, client_.last_active + clients_.local.config.request_timeout))
+      if (const auto late =
+              await_cross_shard(clients_.local, client_.last_active + clients_.local.config.request_timeout))
         return refuse(*late);
       why = refuse_queued(spec, args, slot_);
     }

@@ -35,7 +35,7 @@ bool may_share_read(const Request* request) { return is_plain_command_on_keys(*r
 
 }  // namespace
 
-struct Joiner::Batch {
+struct Batcher::Batch {
   Batch(fiber::Scheduler& scheduler, GroupId group, const kv::Origin& origin, std::span<Request* const> requests)
       : call(scheduler, group, origin, {requests.begin(), requests.end()}) {}
 
@@ -47,13 +47,13 @@ struct Joiner::Batch {
   NodeId asked;  // 0: not sent
 };
 
-bool Joiner::fits(size_t commands, size_t bytes) const {
+bool Batcher::fits(size_t commands, size_t bytes) const {
   bytes += kv::kBatchHeaderBytes;
   return commands <= env_.tuning.batch_commands && bytes <= env_.tuning.long_request_bytes &&
          !kv::needs_staging(bytes, map_.map().rules(), env_.tuning);
 }
 
-std::shared_ptr<Joiner::Batch> Joiner::open(GroupId group, std::span<Request* const> requests) {
+std::shared_ptr<Batcher::Batch> Batcher::open(GroupId group, std::span<Request* const> requests) {
   auto batch = std::make_shared<Batch>(env_.scheduler, group, dispatcher_.next_origin(), requests);
   batch->call.epoch = dispatcher_.epoch_of(group);
   if (!batch->call.writes && dispatcher_.has_ready_follower(group) &&
@@ -64,7 +64,7 @@ std::shared_ptr<Joiner::Batch> Joiner::open(GroupId group, std::span<Request* co
   return batch;
 }
 
-void Joiner::run() {
+void Batcher::run() {
   for (uint64_t turn = 0;; ++turn) {
     opened_.wait_until([this] { return !unsent_.empty(); });
     // Simulated clients hardly ever send at the same moment.
@@ -79,7 +79,7 @@ void Joiner::run() {
   }
 }
 
-void Joiner::send(Batch& batch) {
+void Batcher::send(Batch& batch) {
   replica::Call& call = batch.call;
   const bool is_shared = batch.members.size() > 1 || !batch.orphans.empty();
   if (is_shared) env_.trace.reached(call.writes ? Probe::writes_joined : Probe::reads_joined);
@@ -90,7 +90,7 @@ void Joiner::send(Batch& batch) {
   call.on_settled = [this, &batch] { settled(batch); };
 }
 
-void Joiner::settled(Batch& batch) {
+void Batcher::settled(Batch& batch) {
   if (batch.place == Dispatcher::Place::kLeader) dispatcher_.note_outcome(batch.call, batch.asked);
   for (Member* member : batch.members)
     if (--member->unsettled_ == 0) member->settled_.notify_one();
@@ -98,9 +98,9 @@ void Joiner::settled(Batch& batch) {
 
 // --- Member
 
-Joiner::Member::Member(Joiner& joiner, std::span<Request* const> requests, bool joins_reads)
-    : joiner_(joiner), settled_(joiner.env_.scheduler) {
-  const shard::Map& map = joiner.map_.map();
+Batcher::Member::Member(Batcher& batcher, std::span<Request* const> requests, bool joins_reads)
+    : batcher_(batcher), settled_(batcher.env_.scheduler) {
+  const shard::Map& map = batcher.map_.map();
   if (!map.rules().shared_batches) {
     rest_.assign(requests.begin(), requests.end());
     return;
@@ -118,16 +118,16 @@ Joiner::Member::Member(Joiner& joiner, std::span<Request* const> requests, bool 
 }
 
 // NOLINTNEXTLINE(bugprone-exception-escape): only if memory is exhausted, which ends the node anyway
-Joiner::Member::~Member() { give_up(/*only_here=*/false); }
+Batcher::Member::~Member() { give_up(/*only_here=*/false); }
 
-void Joiner::Member::join(Part& part, bool joins_reads) {
+void Batcher::Member::join(Part& part, bool joins_reads) {
   const std::span<Request* const> requests(part.requests.data(), part.requests.size());
   const bool writes = replica::writes(requests);
   if ((!writes && !joins_reads) || !std::ranges::all_of(requests, writes ? may_share_entry : may_share_read)) return;
   size_t bytes = 0;
   for (const Request* request : requests) bytes += kv::BatchBuilder::encoded_size(request->args());
-  if (!joiner_.fits(requests.size(), bytes)) return;
-  Shard& shard = joiner_.shards_[part.group];
+  if (!batcher_.fits(requests.size(), bytes)) return;
+  Shard& shard = batcher_.shards_[part.group];
   if (!writes && shard.lone_reads > 0) {
     shard.lone_reads -= std::min(shard.lone_reads, requests.size());
     return;
@@ -135,14 +135,14 @@ void Joiner::Member::join(Part& part, bool joins_reads) {
   std::weak_ptr<Batch>& open = writes ? shard.writes : shard.reads;
   part.batch = open.lock();
   // A batch has one epoch, which must be that of the map by which each of its parts was routed.
-  if (part.batch && part.batch->call.epoch == joiner_.dispatcher_.epoch_of(part.group) &&
-      joiner_.fits(part.batch->call.requests.size() + requests.size(), part.batch->bytes + bytes)) {
+  if (part.batch && part.batch->call.epoch == batcher_.dispatcher_.epoch_of(part.group) &&
+      batcher_.fits(part.batch->call.requests.size() + requests.size(), part.batch->bytes + bytes)) {
     std::vector<Request*>& all = part.batch->call.requests;
     part.position = all.size();
     if (writes) requests.front()->meta.flags |= kv::kNextClient;
     all.insert(all.end(), requests.begin(), requests.end());
   } else {
-    open = part.batch = joiner_.open(part.group, requests);
+    open = part.batch = batcher_.open(part.group, requests);
   }
   part.batch->bytes += bytes;
   part.batch->members.push_back(this);
@@ -150,13 +150,13 @@ void Joiner::Member::join(Part& part, bool joins_reads) {
   ++unsettled_;
 }
 
-Joiner::Member::Summary Joiner::Member::wait(Instant deadline) {
-  Env& env = joiner_.env_;
+Batcher::Member::Summary Batcher::Member::wait(Instant deadline) {
+  Env& env = batcher_.env_;
   const auto wait_until = [&](Instant at) {
     return unsettled_ == 0 || settled_.wait_until(env.clock.timers(), at, [this] { return unsettled_ == 0; });
   };
   Summary summary;
-  if (reads_here_ && !wait_until(std::min(deadline, env.clock.now() + joiner_.config_.heartbeat_interval / 4))) {
+  if (reads_here_ && !wait_until(std::min(deadline, env.clock.now() + batcher_.config_.heartbeat_interval / 4))) {
     const size_t before = unsettled_;
     give_up(/*only_here=*/true);
     summary.has_reads_left = unsettled_ < before;
@@ -174,7 +174,7 @@ Joiner::Member::Summary Joiner::Member::wait(Instant deadline) {
     summary.has_reads_left |= part.requests.back()->outcome == Outcome::kNotDone;
     if (deferred == part.requests.end()) continue;
     env.trace.reached(Probe::joined_read_deferred);
-    size_t& lone_reads = joiner_.shards_[part.group].lone_reads;
+    size_t& lone_reads = batcher_.shards_[part.group].lone_reads;
     lone_reads += kLoneReadsForDeferred * static_cast<size_t>(part.requests.end() - deferred);
     lone_reads = std::min(lone_reads, kLoneReadsForDeferred * env.tuning.batch_commands);
   }
@@ -182,24 +182,24 @@ Joiner::Member::Summary Joiner::Member::wait(Instant deadline) {
 }
 
 // Ends the wait for batches that are not settled.
-void Joiner::Member::give_up(bool only_here) {
+void Batcher::Member::give_up(bool only_here) {
   for (Part& part : parts_) {
     if (unsettled_ == 0) return;
     if (!part.batch || part.batch->call.outcome != Outcome::kPending) continue;
     const bool is_here = part.batch->place == Dispatcher::Place::kHere;
     if (is_here)
-      joiner_.shards_[part.group].reads_here_from = joiner_.env_.clock.now() + joiner_.config_.election_timeout;
+      batcher_.shards_[part.group].reads_here_from = batcher_.env_.clock.now() + batcher_.config_.election_timeout;
     if (is_here || !only_here) leave(part);
   }
 }
 
-void Joiner::Member::leave(Part& part) {
+void Batcher::Member::leave(Part& part) {
   const std::shared_ptr<Batch> batch = std::exchange(part.batch, nullptr);
   batch->members.erase(std::ranges::find(batch->members, this));
   --unsettled_;
   if (batch->members.empty() && batch->asked)
     return batch->call.settle(Dispatcher::outcome_without_answer(batch->call), Dispatcher::kNoAnswer);
-  if (!batch->members.empty()) joiner_.env_.trace.reached(Probe::joined_batch_left);
+  if (!batch->members.empty()) batcher_.env_.trace.reached(Probe::joined_batch_left);
   size_t position = part.position;
   for (Request* request : part.requests) {
     Request& orphan = batch->orphans.emplace_back(*request->spec, request->args(), request->meta);

@@ -1,7 +1,7 @@
 // Joins what the clients of a node send to one shard in the same turn of the reactor. A node then pays for a forward, a
 // log entry or a read index once for each shard and turn, however many connections it has.
 //
-//   Joiner::Member member(joiner, requests, true);   // takes the parts that it can join
+//   Batcher::Member member(batcher, requests, true); // takes the parts that it can join
 //   ...                                              // the caller sends member.rest() by itself
 //   member.wait(deadline);                           // suspends; then each request that was taken has its outcome
 //
@@ -27,7 +27,7 @@
 
 namespace mneme::node {
 
-class Joiner {
+class Batcher {
   struct Batch;
 
  public:
@@ -36,7 +36,7 @@ class Joiner {
    public:
     // The requests are routed, and outlive the Member. Without `joins_reads` it takes only parts that write. Does not
     // suspend.
-    Member(Joiner& joiner, std::span<replica::Request* const> requests, bool joins_reads);
+    Member(Batcher& batcher, std::span<replica::Request* const> requests, bool joins_reads);
     ~Member();
     Member(const Member&) = delete;
     Member& operator=(const Member&) = delete;
@@ -50,7 +50,7 @@ class Joiner {
     Summary wait(Instant deadline);
 
    private:
-    friend Joiner;
+    friend Batcher;
     struct Part {
       GroupId group;
       boost::container::small_vector<replica::Request*, 4> requests = {};
@@ -62,7 +62,7 @@ class Joiner {
     void give_up(bool only_here);
     void leave(Part& part);
 
-    Joiner& joiner_;
+    Batcher& batcher_;
     std::vector<Part> parts_;
     std::vector<replica::Request*> rest_;
     size_t unsettled_ = 0;     // parts
@@ -70,8 +70,8 @@ class Joiner {
     fiber::Condition settled_;
   };
 
-  // All references outlive the Joiner.
-  Joiner(Env& env, const Config& config, const MapCache& map, Dispatcher& dispatcher)
+  // All references outlive the Batcher.
+  Batcher(Env& env, const Config& config, const MapCache& map, Dispatcher& dispatcher)
       : env_(env), config_(config), map_(map), dispatcher_(dispatcher), opened_(env.scheduler) {}
 
   // The fiber that sends the batches, after all fibers that were ready have run. Runs until cancelled.

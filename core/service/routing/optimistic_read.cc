@@ -19,35 +19,35 @@ Request about_keys_of(const Request& part, std::initializer_list<std::string_vie
 
 }  // namespace
 
-SteadyRead::SteadyRead(Request& whole, const shard::Map& map) : scatter_(whole, map.slot_rules(), &map) {}
+OptimisticRead::OptimisticRead(Request& whole, const shard::Map& map) : scatter_(whole, map.slot_rules(), &map) {}
 
-void SteadyRead::first_round(std::vector<Request*>& requests) {
+void OptimisticRead::first_round(std::vector<Request*>& requests) {
   for (Request& part : scatter_.parts()) {
     requests.push_back(&tokens_.emplace_back(about_keys_of(part, {"mneme.watch"})));
     requests.push_back(&part);
   }
 }
 
-SteadyRead::Result SteadyRead::result_of(const Request& request) {
+OptimisticRead::Result OptimisticRead::result_of(const Request& request) {
   if (request.outcome != replica::Outcome::kDone || request.refusal.is(kv::Refusal::kWrongShard))
     return Result::kFailed;
   return request.is_deferred() || request.refusal.is_obstacle() ? Result::kChanged : Result::kDone;
 }
 
-SteadyRead::Result SteadyRead::result_of_first_round() {
+OptimisticRead::Result OptimisticRead::result_of_first_round() {
   Result result = Result::kDone;
   for (size_t at = 0; const Request& part : scatter_.parts())
     result = std::max({result, result_of(tokens_[at++]), result_of(part)});
   return result;
 }
 
-void SteadyRead::second_round(std::vector<Request*>& requests) {
+void OptimisticRead::second_round(std::vector<Request*>& requests) {
   if (result_of_first_round() != Result::kDone) return;
   for (size_t at = 0; const Request& part : scatter_.parts())
     requests.push_back(&checks_.emplace_back(about_keys_of(part, {"mneme.steady", bulk_reply_of(tokens_[at++])})));
 }
 
-SteadyRead::Result SteadyRead::finish(size_t reply_bytes) {
+OptimisticRead::Result OptimisticRead::finish(size_t reply_bytes) {
   Result result = result_of_first_round();
   for (const Request& check : checks_)
     result = std::max({result, result_of(check), check.text == ":1\r\n" ? Result::kDone : Result::kChanged});

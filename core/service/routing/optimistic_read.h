@@ -1,6 +1,6 @@
 // Reads keys of several shards as of one moment, without locks: MGET, EXISTS and TOUCH.
 //
-//   SteadyRead read(request, map);
+//   OptimisticRead read(request, map);
 //   read.first_round(requests);    // send them. Each shard: a token for its keys, then its part of the command
 //   read.second_round(requests);   // send them. Each shard: whether those keys have changed since
 //   read.finish(reply_bytes);      // kDone: the request has its reply
@@ -13,9 +13,9 @@
 
 namespace mneme::node {
 
-class SteadyRead {
+class OptimisticRead {
  public:
-  SteadyRead(replica::Request& whole, const shard::Map& map);  // `whole` outlives this object
+  OptimisticRead(replica::Request& whole, const shard::Map& map);  // `whole` outlives this object
 
   void first_round(std::vector<replica::Request*>& requests);   // appends them
   void second_round(std::vector<replica::Request*>& requests);  // the same; none if the first has failed

@@ -23,8 +23,8 @@ using replica::Request;
 namespace {
 
 constexpr Duration kFirstPause = Backoff::kFirstPause;
-// A unit that has lost its keys so often borrows them, because the oldest loan always gets them.
-constexpr size_t kConflictsBeforeLoan = 3;
+// A unit that has lost its keys so often locks them, because the oldest transaction always gets them.
+constexpr size_t kConflictsBeforeLocking = 3;
 
 constexpr std::string_view kLockedKeys = "a transaction over several shards has its keys";
 constexpr std::string_view kScanNeedsUpgrade =
@@ -67,12 +67,12 @@ Router::Router(Env& env, const Config& config, const Identity& identity, replica
       map_(map),
       liveness_(liveness),
       dispatcher_(dispatcher),
-      joiner_(env, config, map, dispatcher_),
+      batcher_(env, config, map, dispatcher_),
       calls_(env, map, dispatcher_),
       coordinator_(env, config, identity, map, calls_, storage, replicas.forwards().reply_memory,
                    [this](Request& listing) { execute(std::array{&listing}, Reads::kLeader); }) {}
 
-bool Router::has_loans() const { return map_.map().rules().cross_shard_transactions; }
+bool Router::has_two_phase_commit() const { return map_.map().rules().cross_shard_transactions; }
 
 // Goes by the shard map and not by the roles of the replicas here. The map names one master for each shard also during
 // an election, so the sum over all nodes lacks no shard.
@@ -103,20 +103,20 @@ Router::Work Router::route(std::span<Request* const> requests) const {
       }
       request.slot = transaction.slot() == kv::kNoSlot ? uint16_t{0} : transaction.slot();
       request.atomic_over_slots = transaction.several();
-      request.may_borrow = transaction.several() || computes;
-      work.has_waves |= request.may_borrow;
+      request.may_cross_shards = transaction.several() || computes;
+      work.has_waves |= request.may_cross_shards;
       work.sent.push_back(&request);
       continue;
     }
     Route route = route_of(*request.spec, request.args(), map_.map().slot_rules());
     const bool is_read = request.spec->is(kv::kRead);
-    if (route.spread == Spread::kSlots && has_loans() && (is_read || config_.appears_standalone)) {
+    if (route.spread == Spread::kSlots && has_two_phase_commit() && (is_read || config_.appears_standalone)) {
       route.spread = Spread::kAtomicOverSlots;
       if (is_read && request.meta.session) request.meta = {.database = request.meta.database};  // a retry reads again
     }
-    request.may_borrow = route.spread == Spread::kAtomicOverSlots || computes_keys(&request) ||
-                         (route.spread == Spread::kSlots && one_data_shard);
-    work.has_waves |= request.may_borrow;
+    request.may_cross_shards = route.spread == Spread::kAtomicOverSlots || computes_keys(&request) ||
+                               (route.spread == Spread::kSlots && one_data_shard);
+    work.has_waves |= request.may_cross_shards;
     // A single shard executes commands over several slots as they are, except those of a session: after a split, a
     // retry is cut into parts, which would not find their replies.
     if (one_data_shard && route.spread == Spread::kSlots && !request.meta.session) route.spread = Spread::kSlot;
@@ -142,12 +142,12 @@ Router::Work Router::route(std::span<Request* const> requests) const {
   return work;
 }
 
-// With several data shards and no loans, settles the requests that must be atomic over several slots with an error.
-// Called before each attempt, because a cluster's only data shard may have been split since the last one. A request
-// with a session is sent all the same, to the shard that has its first slot: if it was executed before the split, the
-// session there still has its reply.
+// With several data shards and no two-phase commit, settles the requests that must be atomic over several slots with an
+// error. Called before each attempt, because a cluster's only data shard may have been split since the last one. A
+// request with a session is sent all the same, to the shard that has its first slot: if it was executed before the
+// split, the session there still has its reply.
 void Router::refuse_crossing(const std::vector<Request*>& requests) const {
-  if (map_.map().shards().size() <= 2 || has_loans()) return;
+  if (map_.map().shards().size() <= 2 || has_two_phase_commit()) return;
   for (Request* request : requests) {
     if (!request->atomic_over_slots || request->meta.session) continue;
     request->settle(Outcome::kDone, {});
@@ -198,12 +198,12 @@ void Router::run(Work& work, Instant& deadline) {
 
 Router::Next Router::attempt_wave(Work& work, const std::vector<Request*>& unfinished, bool is_first,
                                   Instant& deadline) {
-  if (!work.has_waves || !has_loans() || map_.map().shards().size() <= 2)
+  if (!work.has_waves || !has_two_phase_commit() || map_.map().shards().size() <= 2)
     return attempt_batches(work, unfinished, is_first, deadline);
   const auto [way, size] = next_wave(unfinished, map_.map(), config_.appears_standalone, env_.tuning.loan_units);
   const Requests wave = Requests(unfinished).first(size);
-  if (way == Wave::Way::kLoan) return borrow(wave, deadline);
-  if (way == Wave::Way::kSteadyReads) return attempt_steady_reads(work, wave, is_first, deadline);
+  if (way == Wave::Way::kCoordinator) return coordinate(wave, deadline);
+  if (way == Wave::Way::kOptimisticReads) return attempt_optimistic_reads(work, wave, is_first, deadline);
   const Next next = attempt_batches(work, {wave.begin(), wave.end()}, is_first, deadline);
   const auto is_done = [](const Request* request) { return request->outcome == Outcome::kDone; };
   return std::ranges::all_of(wave, is_done) ? Next::kNewTimeout : next;
@@ -216,7 +216,7 @@ Router::Next Router::attempt_batches(Work& work, const std::vector<Request*>& re
   const auto [costly, has_reads_left] =
       is_first && !work.tries_once
           ? attempt_first(requests, work.reads, deadline)
-          : Joiner::Member::Summary{attempt_all(requests, Dispatcher::Place::kLeader, deadline)};
+          : Batcher::Member::Summary{attempt_all(requests, Dispatcher::Place::kLeader, deadline)};
   if (costly && !work.tries_once) deadline = deadline + let_others_pass(costly, sent_at);
   const bool has_deferred = take_back_deferred(requests);
   std::optional<Next> next;
@@ -234,54 +234,55 @@ Router::Next Router::overcome(Work& work, Requests unit, kv::Refusal obstacle, I
   for (Request* request : unit) request->settle(Outcome::kNotDone, kLockedKeys);
   if (obstacle.is(kv::Refusal::kNeedsOtherShards)) {
     const bool has_old_map = map_.map().shards().size() <= 2;
-    return has_old_map ? Next::kPause : borrow(unit, deadline);
+    return has_old_map ? Next::kPause : coordinate(unit, deadline);
   }
-  if (obstacle.number != 0 && std::exchange(work.last_grant, obstacle.number) != obstacle.number) ++work.conflicts;
+  if (obstacle.number != 0 && std::exchange(work.last_lock_id, obstacle.number) != obstacle.number) ++work.conflicts;
   const bool is_of_client = !unit.back()->spec->is(kv::kInternal);
-  if (work.conflicts > kConflictsBeforeLoan && has_loans() && is_of_client && can_borrow(unit)) {
-    if (coordinator_.execute(unit, deadline)) return after_loan(unit);
-    for (Request* request : unit) request->settle(Outcome::kNotDone, kLockedKeys);  // too large; it needs no loan
+  if (work.conflicts > kConflictsBeforeLocking && has_two_phase_commit() && is_of_client && can_cross_shards(unit)) {
+    if (coordinator_.execute(unit, deadline)) return after_coordinator(unit);
+    for (Request* request : unit)
+      request->settle(Outcome::kNotDone, kLockedKeys);  // too large; it needs no coordinator
     work.conflicts = 0;
   }
   const GroupId group = unit.front()->group ? unit.front()->group : map_.map().owner_of(unit.front()->slot);
-  return calls_.await(group, {.grant = obstacle.number}, {}, deadline) ? Next::kRetry : Next::kPause;
+  return calls_.await(group, {.lock_id = obstacle.number}, {}, deadline) ? Next::kRetry : Next::kPause;
 }
 
-Router::Next Router::borrow(Requests unit, Instant deadline) {
-  if (first_unit_of(unit).size() < unit.size()) {  // several units share the loan
+Router::Next Router::coordinate(Requests unit, Instant deadline) {
+  if (first_unit_of(unit).size() < unit.size()) {  // several units share the commit
     if (!coordinator_.execute(unit, std::min(deadline, env_.clock.now() + config_.election_timeout)))
       for (Request* request : unit) request->settle(Outcome::kNotDone, "earlier commands took too long");
-    return unit.front()->outcome == Outcome::kNotDone ? Next::kRetry : after_loan(unit);
+    return unit.front()->outcome == Outcome::kNotDone ? Next::kRetry : after_coordinator(unit);
   }
   const Request& first = *unit.front();
   const bool is_divisible = !first.atomic_over_slots && !(first.meta.flags & kv::kInTransaction) &&
                             route_of(*first.spec, first.args(), map_.map().slot_rules()).spread == Spread::kSlots;
-  if (coordinator_.execute(unit, deadline)) return after_loan(unit);
+  if (coordinator_.execute(unit, deadline)) return after_coordinator(unit);
   if (is_divisible)  // it was routed as a whole, and then the only data shard was split
     execute_together(unit, Reads::kLeader, deadline);
   else
     ++coordinator_.counts.refused;
-  return after_loan(unit);
+  return after_coordinator(unit);
 }
 
-Router::Next Router::after_loan(Requests unit) {
+Router::Next Router::after_coordinator(Requests unit) {
   return unit.front()->outcome == Outcome::kDone ? Next::kNewTimeout : Next::kPause;
 }
 
 // A read that must be repeated is followed by the later ones, which would otherwise show an earlier state.
-Router::Next Router::attempt_steady_reads(Work& work, Requests reads, bool is_first, Instant deadline) {
-  if (work.conflicts == kConflictsBeforeLoan) {
-    if (coordinator_.execute(reads.first(1), deadline)) return after_loan(reads);
-    ++work.conflicts;  // too large for a loan
+Router::Next Router::attempt_optimistic_reads(Work& work, Requests reads, bool is_first, Instant deadline) {
+  if (work.conflicts == kConflictsBeforeLocking) {
+    if (coordinator_.execute(reads.first(1), deadline)) return after_coordinator(reads);
+    ++work.conflicts;  // too large for the coordinator
   }
-  std::deque<SteadyRead> steady;
+  std::deque<OptimisticRead> optimistic;
   for (Request* read : work.conflicts > 0 ? reads.first(1) : reads) {
     read->settle(Outcome::kNotDone, "its keys kept changing, or a shard has not answered");
-    steady.emplace_back(*read, map_.map());
+    optimistic.emplace_back(*read, map_.map());
   }
-  for (const auto round : {&SteadyRead::first_round, &SteadyRead::second_round}) {
+  for (const auto round : {&OptimisticRead::first_round, &OptimisticRead::second_round}) {
     std::vector<Request*> requests;
-    for (SteadyRead& read : steady) (read.*round)(requests);
+    for (OptimisticRead& read : optimistic) (read.*round)(requests);
     bool may_go_on = !is_first || attempt_first(requests, work.reads, deadline).has_reads_left;
     for (Backoff backoff;; may_go_on = false) {
       if (std::erase_if(requests, is_finished) > 0) backoff = {};  // a busy leader takes a few parts at a time
@@ -289,10 +290,10 @@ Router::Next Router::attempt_steady_reads(Work& work, Requests reads, bool is_fi
       attempt_all(requests, Dispatcher::Place::kLeader, deadline);
     }
   }
-  for (SteadyRead& read : steady) {
-    const SteadyRead::Result result = read.finish(env_.tuning.reply_bytes);
-    if (result == SteadyRead::Result::kFailed) return Next::kPause;
-    if (result == SteadyRead::Result::kDone) continue;
+  for (OptimisticRead& read : optimistic) {
+    const OptimisticRead::Result result = read.finish(env_.tuning.reply_bytes);
+    if (result == OptimisticRead::Result::kFailed) return Next::kPause;
+    if (result == OptimisticRead::Result::kDone) continue;
     env_.trace.reached(Probe::read_repeated_for_change);
     ++work.conflicts;
     return Next::kRetry;
@@ -381,7 +382,7 @@ void Router::execute(std::span<Request* const> requests, Reads reads) {
     const kv::CommandSpec& spec = *request->spec;
     if (request->meta.flags & kv::kInTransaction) return false;
     return spec.traits.gather == kv::Gather::kCursor ||
-           (spec.is(kv::kAllKeys) && spec.is(kv::kWrite) && kv::concerns_all_keys(spec) && has_loans() &&
+           (spec.is(kv::kAllKeys) && spec.is(kv::kWrite) && kv::concerns_all_keys(spec) && has_two_phase_commit() &&
             map_.map().shards().size() > 2);
   };
   auto next = requests.begin();
@@ -420,11 +421,11 @@ Router::Destination Router::destination_of(uint16_t slot) {
   return {group, dispatcher_.epoch_of(group), dispatcher_.leader_of(group)};
 }
 
-Joiner::Member::Summary Router::attempt_first(const std::vector<Request*>& requests, Reads reads, Instant deadline) {
-  Joiner::Member member(joiner_, requests, reads == Reads::kJoined);
+Batcher::Member::Summary Router::attempt_first(const std::vector<Request*>& requests, Reads reads, Instant deadline) {
+  Batcher::Member member(batcher_, requests, reads == Reads::kJoined);
   const auto place = reads == Reads::kHere ? Dispatcher::Place::kHere : Dispatcher::Place::kLeader;
   const GroupId costly = attempt_all(member.rest(), place, deadline);
-  Joiner::Member::Summary summary = member.wait(deadline);
+  Batcher::Member::Summary summary = member.wait(deadline);
   if (costly) summary.costly = costly;
   return summary;
 }

@@ -5,11 +5,11 @@
 // 1. A command over several slots or all shards is cut into parts, which are requests too (scatter.h). SCAN asks one
 //    shard after the other (scan.h).
 // 2. Requests for the same shard travel as one batch, in their order. Different shards work at the same time.
-// 3. At the first attempt, cheap commands share their batch with those of other clients (joiner.h).
+// 3. At the first attempt, cheap commands share their batch with those of other clients (batcher.h).
 // 4. If this node leads the shard, its own replica gets the batch. Otherwise the batch is forwarded to the leader's
 //    node. If no leader is known, the router waits for one (dispatcher.h).
-// 5. A unit with keys of several shards borrows them (loans/coordinator.h), or reads them twice (steady_read.h).
-//    waves.h says which requests of a pipeline may overlap. A unit that has met a lock waits here.
+// 5. A unit with keys of several shards goes to the Coordinator (core/service/transactions), or reads them twice
+//    (optimistic_read.h). waves.h says which requests of a pipeline may overlap. A unit that has met a lock waits here.
 // 6. Only requests that were certainly not executed (kNotDone) are sent again, with a newer map if there is one.
 #pragma once
 
@@ -43,13 +43,13 @@ class Router {
 
   // Which replica answers reads. All are linearizable.
   enum class Reads : uint8_t {
-    kJoined,  // the one that the Joiner chooses; otherwise the leader
+    kJoined,  // the one that the Batcher chooses; otherwise the leader
     kLeader,
     kHere,  // the replica of this node if it has one, even if it must read files
   };
 
-  // The Joiner's fiber, without which execute() gets no answers. Runs until cancelled.
-  void run_joiner() { joiner_.run(); }
+  // The Batcher's fiber, without which execute() gets no answers. Runs until cancelled.
+  void run_batcher() { batcher_.run(); }
 
   // Suspends until the outcome of every request is known or config.request_timeout has passed.
   void execute(std::span<replica::Request* const> requests, Reads reads = Reads::kJoined);
@@ -82,14 +82,15 @@ class Router {
     Reads reads = Reads::kLeader;
     bool tries_once = false;
     bool has_waves = false;
-    // How often the first unfinished unit has lost its keys to loans or writes, and the last lock that it has met.
+    // How often the first unfinished unit has lost its keys to transactions or writes, and the last lock that it has
+    // met.
     size_t conflicts = 0;
-    uint64_t last_grant = 0;
+    uint64_t last_lock_id = 0;
   };
   // What an attempt calls for.
   enum class Next : uint8_t { kPause, kRetry, kNewTimeout };
 
-  bool has_loans() const;
+  bool has_two_phase_commit() const;
   ShardFilter shards_covered_by(const replica::Request& request) const;
   Work route(std::span<replica::Request* const> requests) const;
   void refuse_crossing(const std::vector<replica::Request*>& requests) const;
@@ -104,11 +105,11 @@ class Router {
   void clear_shards(replica::Request& request, Instant deadline);
   Next attempt_wave(Work& work, const std::vector<replica::Request*>& unfinished, bool is_first, Instant& deadline);
   Next attempt_batches(Work& work, const std::vector<replica::Request*>& requests, bool is_first, Instant& deadline);
-  Next attempt_steady_reads(Work& work, Requests reads, bool is_first, Instant deadline);
+  Next attempt_optimistic_reads(Work& work, Requests reads, bool is_first, Instant deadline);
   Next overcome(Work& work, Requests unit, kv::Refusal obstacle, Instant deadline);
-  Next borrow(Requests unit, Instant deadline);
-  static Next after_loan(Requests unit);
-  Joiner::Member::Summary attempt_first(const std::vector<replica::Request*>& requests, Reads reads, Instant deadline);
+  Next coordinate(Requests unit, Instant deadline);
+  static Next after_coordinator(Requests unit);
+  Batcher::Member::Summary attempt_first(const std::vector<replica::Request*>& requests, Reads reads, Instant deadline);
   // Returns the group of a costly batch (Call::was_costly); 0: none.
   GroupId attempt_all(const std::vector<replica::Request*>& requests, Dispatcher::Place place, Instant deadline);
   Duration let_others_pass(GroupId costly, Instant sent_at);  // returns the time that it took
@@ -119,7 +120,7 @@ class Router {
   MapCache& map_;
   const Liveness& liveness_;
   Dispatcher& dispatcher_;
-  Joiner joiner_;
+  Batcher batcher_;
   ShardCalls calls_;
   Coordinator coordinator_;
 };

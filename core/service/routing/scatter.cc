@@ -63,18 +63,18 @@ Route route_of(const CommandSpec& spec, Args args, const shard::SlotRules& rules
   return route;
 }
 
-std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, Args args, size_t shards, bool has_loans,
-                                                      uint16_t& slot) {
-  const Route route = route_of(spec, args, {});  // slots matter only without loans, and so without placement rules
+std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, Args args, size_t shards,
+                                                      bool has_two_phase_commit, uint16_t& slot) {
+  const Route route = route_of(spec, args, {});  // slots matter only before placement rules exist
   switch (route.spread) {
     case Spread::kSlot:
       if (route.slot == kv::kNoSlot) return {};
-      if (shards > 1 && !has_loans && slot != kv::kNoSlot && slot != route.slot) return kv::kCrossSlot;
+      if (shards > 1 && !has_two_phase_commit && slot != kv::kNoSlot && slot != route.slot) return kv::kCrossSlot;
       slot = route.slot;
       return {};
     case Spread::kSlots:
     case Spread::kAtomicOverSlots:
-      if (shards > 1 && !has_loans) return kv::kCrossSlot;
+      if (shards > 1 && !has_two_phase_commit) return kv::kCrossSlot;
       slot = route.slot;
       return {};
     case Spread::kScan:

@@ -3,7 +3,7 @@
 // Pure. The router asks route_of() for each command. Most commands have all keys in one slot; the shard that owns it
 // executes them as they are. A Scatter cuts the others:
 //
-//   over slots    MSET, DEL, UNLINK: one part per slot. MGET, EXISTS, TOUCH: see steady_read.h
+//   over slots    MSET, DEL, UNLINK: one part per slot. MGET, EXISTS, TOUCH: see optimistic_read.h
 //   over shards   DBSIZE, KEYS, RANDOMKEY, RANGE, FLUSHALL, FLUSHDB, SWAPDB, SCRIPT: one part per shard
 //
 // Parts are per slot, not per shard, because a session finds its replies by (session, sequence, slot). A retry after a
@@ -61,10 +61,11 @@ struct Route {
 
 // Checks whether the command can be part of a transaction whose keys are in `slot` (kNoSlot: no key yet). Returns the
 // text of an error if not; otherwise updates `slot`. Not for commands with kNoMulti. With several data shards and
-// without loans, all its keys must be in one slot. A shard may be split while commands are queued, so EXEC must check
-// again.
+// without two-phase commit, all its keys must be in one slot. A shard may be split while commands are queued, so EXEC
+// must check again.
 [[nodiscard]] std::optional<std::string_view> refuse_in_transaction(const kv::CommandSpec& spec, kv::Args args,
-                                                                    size_t shards, bool has_loans, uint16_t& slot);
+                                                                    size_t shards, bool has_two_phase_commit,
+                                                                    uint16_t& slot);
 
 // The outcome of the whole command. kDone: all parts are. kNotDone: no part of a write was executed, or some part of a
 // read was not. Otherwise kUnknown. No part may be kPending.

@@ -39,7 +39,7 @@ std::string unconfirmed(uint32_t version) {
 
 }  // namespace
 
-std::optional<std::string> await_loans(const LocalNode& local, Instant deadline) {
+std::optional<std::string> await_cross_shard(const LocalNode& local, Instant deadline) {
   if (!local.ready) return std::string(kStarting);
   while (is_about_to_rise(local)) {
     if (local.env.clock.now() >= deadline) return unconfirmed(first_version_with(&Rules::cross_shard_transactions));
@@ -51,13 +51,13 @@ std::optional<std::string> await_loans(const LocalNode& local, Instant deadline)
 std::optional<std::string> refusal_for_version(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args,
                                                uint8_t database, Instant deadline) {
   // In the first moments of a new cluster, a command such as RENAME would get CROSSSLOT, and a transaction would have
-  // no budget. A read over several shards could last until loans begin, and see half of one.
+  // no budget. A read over several shards could last until cross-shard transactions begin, and see half of one.
   if (!spec.is(kv::kLocal) && !args.empty() && local.data_shards() > 1 && is_about_to_rise(local)) {
     const Spread spread = route_of(spec, args, local.map.map().slot_rules()).spread;
     if (spread == Spread::kAtomicOverSlots || (spread == Spread::kSlots && spec.is(kv::kRead)))
-      if (auto refusal = await_loans(local, deadline)) return refusal;
+      if (auto refusal = await_cross_shard(local, deadline)) return refusal;
   }
-  if (spec.traits.transaction == kv::TransactionEffect::kExecutes) await_loans(local, deadline);
+  if (spec.traits.transaction == kv::TransactionEffect::kExecutes) await_cross_shard(local, deadline);
   const uint32_t of_database = database != 0 && !spec.is(kv::kLocal) ? first_version_with(&Rules::databases) : 1;
   const uint32_t needed = std::max(kv::needed_version(spec, args), of_database);
   if (needed == 1) return std::nullopt;

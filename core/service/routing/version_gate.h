@@ -16,6 +16,6 @@ std::optional<std::string> refusal_for_version(const LocalNode& local, const kv:
                                                uint8_t database, Instant deadline);
 // For keys of several slots in a transaction. Waits while a new cluster is about to allow them, and returns the text of
 // an error if `deadline` passes.
-std::optional<std::string> await_loans(const LocalNode& local, Instant deadline);
+std::optional<std::string> await_cross_shard(const LocalNode& local, Instant deadline);
 
 }  // namespace mneme::node

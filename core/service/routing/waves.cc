@@ -18,19 +18,19 @@ GroupId group_of(const Request& request, const shard::Map& map) {
 Wave::Way way_of(Requests unit, const shard::Map& map) {
   const Request& first = *unit.front();
   // Only the shard knows whether a numbered unit is a retry.
-  if (!first.may_borrow || first.meta.session) return Wave::Way::kBatches;
-  const auto is_at_home = [&map, home = group_of(first, map)](std::string_view key) {
-    return map.owner_of_key(key) == home;
+  if (!first.may_cross_shards || first.meta.session) return Wave::Way::kBatches;
+  const auto is_at_home = [&map, primary = group_of(first, map)](std::string_view key) {
+    return map.owner_of_key(key) == primary;
   };
   const auto stays_at_home = [&](const Request* one) { return kv::has_all_keys(*one->spec, one->args(), is_at_home); };
-  if (std::ranges::all_of(unit, stays_at_home) || !can_borrow(unit)) return Wave::Way::kBatches;
+  if (std::ranges::all_of(unit, stays_at_home) || !can_cross_shards(unit)) return Wave::Way::kBatches;
   const bool is_divisible_read = first.spec->is(kv::kRead) && first.spec->traits.gather != kv::Gather::kNone &&
                                  !(first.meta.flags & kv::kInTransaction);
-  return is_divisible_read ? Wave::Way::kSteadyReads : Wave::Way::kLoan;
+  return is_divisible_read ? Wave::Way::kOptimisticReads : Wave::Way::kCoordinator;
 }
 
-// A WATCH aborts all units of a loan, and after a failure one of them may be the cause.
-bool may_share_loan(const Request& request) {
+// A WATCH aborts all units that share a commit, and after a failure one of them may be the cause.
+bool may_share_commit(const Request& request) {
   return !(request.meta.flags & kv::kInTransaction) && request.outcome == replica::Outcome::kPending;
 }
 
@@ -43,13 +43,13 @@ Requests first_unit_of(Requests requests) {
   return {requests.begin(), last != requests.end() ? last + 1 : last};
 }
 
-bool can_borrow(Requests unit) {
+bool can_cross_shards(Requests unit) {
   return std::ranges::none_of(unit, [](const Request* request) {
     return request->spec->is(kv::kAllKeys) || request->spec->is(kv::kMeta) || kv::concerns_all_keys(*request->spec);
   });
 }
 
-Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order, size_t loan_units) {
+Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order, size_t most_sharing) {
   Wave wave;
   bool has_one_group = true;
   bool needs_one_group = false;
@@ -58,12 +58,12 @@ Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order, s
     const Request& next = *unit.front();
     const Wave::Way way = way_of(unit, map);
     if (wave.size > 0 && way != wave.way) break;
-    if (wave.size > 0 && way == Wave::Way::kLoan &&
-        (wave.size == loan_units || !may_share_loan(*requests.front()) || !may_share_loan(next)))
+    if (wave.size > 0 && way == Wave::Way::kCoordinator &&
+        (wave.size == most_sharing || !may_share_commit(*requests.front()) || !may_share_commit(next)))
       break;
     if (way == Wave::Way::kBatches) {
       has_one_group &= group_of(next, map) == group_of(*requests.front(), map);
-      needs_one_group |= next.may_borrow || (keeps_all_order && !next.group);
+      needs_one_group |= next.may_cross_shards || (keeps_all_order && !next.group);
       if (needs_one_group && !has_one_group) break;
     }
     wave = {way, wave.size + unit.size()};

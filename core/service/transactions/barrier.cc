@@ -32,9 +32,9 @@ bool ClusterBarrier::raise(Instant deadline) {
     const Replies replies = send(terms_, deadline);
     for (const auto& [group, reply] : replies)
       if (ends_ms_.try_emplace(group, reply.until_ms).first->second != reply.until_ms) return false;
-    const auto locked = std::ranges::find_if(replies, [](const auto& one) { return one.second.oldest_grant != 0; });
+    const auto locked = std::ranges::find_if(replies, [](const auto& one) { return one.second.oldest_lock_id != 0; });
     if (locked == replies.end() && has_stood(replies)) return true;
-    if (locked != replies.end() ? !calls_.await(locked->first, {.grant = locked->second.oldest_grant}, {}, deadline)
+    if (locked != replies.end() ? !calls_.await(locked->first, {.lock_id = locked->second.oldest_lock_id}, {}, deadline)
                                 : !backoff.sleep(env_, deadline))
       return false;
   }

@@ -1,4 +1,4 @@
-// A barrier on all shards (core/kv/locks/locks.h). While it stands, no loan is under way anywhere.
+// A barrier on all shards (core/kv/locks/locks.h). While it stands, no two-phase commit is under way anywhere.
 //
 //   ClusterBarrier barrier(env, map, calls, {id, duration_ms, stops_writes});
 //   if (barrier.raise(deadline)) ...   // each transaction has all of its effects, or none

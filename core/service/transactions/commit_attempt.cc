@@ -13,44 +13,44 @@ using replica::Request;
 
 namespace {
 
-// Bounds the keys of a LEND, and the wanted parts of a FETCH after its first. Further parts are missed again.
+// Bounds the keys of a PREPARE, and the wanted parts of a FETCH after its first. Further parts are missed again.
 constexpr size_t kMaxWantedBytes = limits::kMaxValueBytes / 2;
 constexpr size_t kBytesOfWantedPart = 48;
 
 }  // namespace
 
-kv::Repayments Loan::repayments(bool with_changes) const {
-  kv::Repayments all;
-  for (const auto& [key, grant] : grants_) {
+kv::KeyReleases CommitAttempt::releases(bool with_changes) const {
+  kv::KeyReleases all;
+  for (const auto& [key, lock_id] : lock_ids_) {
     const auto changed = with_changes ? changes_.find(key) : changes_.end();
-    all.push_back({key, grant, changed != changes_.end() ? std::string_view(changed->second) : std::string_view()});
+    all.push_back({key, lock_id, changed != changes_.end() ? std::string_view(changed->second) : std::string_view()});
   }
   return all;
 }
 
-void Loan::plan(const OwnerOfKey& owner_of) {
-  if (!knows_home_) askings_[id_.home] = {.fetch = {.scripts = wanted_scripts_}, .lends = true};
+void CommitAttempt::plan(const OwnerOfKey& owner_of) {
+  if (!knows_primary_) askings_[id_.primary] = {.fetch = {.scripts = wanted_scripts_}, .prepares = true};
   for (kv::WantedPart& part : std::exchange(wanted_, {})) {
     const GroupId group = owner_of(part.key);
     Asking& asking = askings_[group];
-    const auto [grant, is_new] = grants_.try_emplace(part.key);
+    const auto [lock_id, is_new] = lock_ids_.try_emplace(part.key);
     key_bytes_ += is_new ? part.key.size() + kBytesOfWantedPart : 0;
-    if (grant->second == 0) asking.keys.push_back(part.key);
-    asking.lends |= grant->second == 0 || !shifts_ms_.contains(group);
+    if (lock_id->second == 0) asking.keys.push_back(part.key);
+    asking.prepares |= lock_id->second == 0 || !shifts_ms_.contains(group);
     asking.fetch.parts.push_back(std::move(part));
   }
   // A unit that keeps missing walks through a large value, so the windows grow.
   const size_t margin_bytes = context_.tuning.page_bytes / 4 << std::min<size_t>(gatherings_ / 2, 8);
   for (auto& [group, asking] : askings_) {
-    asking.fetch.loan = id_;
+    asking.fetch.transaction = id_;
     asking.fetch.margin_bytes = margin_bytes;
     asking.fetch.most_bytes = context_.most_bytes - fetched_bytes_;
   }
 }
 
 // In one batch, so only the replica that answers reads the values.
-void Loan::add_requests(const Asking& asking, std::deque<Request>& requests) const {
-  if (asking.lends) {
+void CommitAttempt::add_requests(const Asking& asking, std::deque<Request>& requests) const {
+  if (asking.prepares) {
     std::vector<std::string> words{"mneme.lend", kv::encode_word(kv::Claim{id_, age_})};
     words.insert(words.end(), asking.keys.begin(), asking.keys.end());
     requests.emplace_back(words);
@@ -58,11 +58,11 @@ void Loan::add_requests(const Asking& asking, std::deque<Request>& requests) con
   requests.emplace_back(std::vector<std::string>{"mneme.fetch", kv::encode_word(asking.fetch)});
 }
 
-// The unit sees the clock of the first lender. If another lender's wall clock nearly agrees, times are converted by the
-// wall clocks, so EXPIRETIME returns what EXPIREAT has set. Otherwise durations are kept.
-void Loan::note_clock(GroupId group, const kv::LendReply& reply) {
+// The unit sees the clock of the first participant. If another participant's wall clock nearly agrees, times are
+// converted by the wall clocks, so EXPIRETIME returns what EXPIREAT has set. Otherwise durations are kept.
+void CommitAttempt::note_clock(GroupId group, const kv::PrepareReply& reply) {
   constexpr int64_t kAgreeingMs = 20;
-  kv::LendReply& own = borrowed_.clock;
+  kv::PrepareReply& own = fetched_.clock;
   if (shifts_ms_.empty()) own = reply;
   const int64_t by_durations = own.log_time_ms - reply.log_time_ms;
   const int64_t by_wall = reply.wall_minus_log_ms - own.wall_minus_log_ms;
@@ -71,20 +71,20 @@ void Loan::note_clock(GroupId group, const kv::LendReply& reply) {
     own.script_time_us = std::max(own.script_time_us, reply.script_time_us + 1000 * shift_ms);
 }
 
-Loan::Answer Loan::take(GroupId group, const Asking& asking, std::deque<Request>& requests) {
-  if (asking.lends) {
-    const auto reply = reply_of<kv::LendReply>(requests.front());
+CommitAttempt::Answer CommitAttempt::take(GroupId group, const Asking& asking, std::deque<Request>& requests) {
+  if (asking.prepares) {
+    const auto reply = reply_of<kv::PrepareReply>(requests.front());
     if (!reply) return Answer::kAskAgain;
     context_.news.newest_age = std::max(context_.news.newest_age, reply->newest_age);
     context_.news.note_round(group, reply->round);
-    if (reply->verdict != kv::LendVerdict::kTake)
-      return reply->verdict == kv::LendVerdict::kWait ? Answer::kWait : Answer::kGiveWay;
+    if (reply->verdict != kv::PrepareVerdict::kTake)
+      return reply->verdict == kv::PrepareVerdict::kWait ? Answer::kWait : Answer::kGiveWay;
     note_clock(group, *reply);
   }
   return take_fetched(group, asking.fetch, requests.back());
 }
 
-Loan::Answer Loan::take_fetched(GroupId group, const kv::Fetch& fetch, Request& request) {
+CommitAttempt::Answer CommitAttempt::take_fetched(GroupId group, const kv::Fetch& fetch, Request& request) {
   auto reply = reply_of<kv::FetchReply>(request);
   if (!reply) return request.refusal.is_over_budget() ? Answer::kTooLong : Answer::kAskAgain;
   fetched_bytes_ += request.text.size();
@@ -93,19 +93,19 @@ Loan::Answer Loan::take_fetched(GroupId group, const kv::Fetch& fetch, Request& 
   if (reply->excerpts.size() != fetch.parts.size()) return Answer::kBroken;
   for (size_t at = 0; const kv::WantedPart& part : fetch.parts) {
     kv::Excerpt& excerpt = reply->excerpts[at++];
-    uint64_t& grant = grants_[part.key];
-    if (grant != 0 && grant != excerpt.grant) return Answer::kBroken;
-    grant = excerpt.grant;
-    const auto value = borrowed_.values.try_emplace({part.key, part.database}, shifts_ms_.at(group)).first;
+    uint64_t& lock_id = lock_ids_[part.key];
+    if (lock_id != 0 && lock_id != excerpt.lock_id) return Answer::kBroken;
+    lock_id = excerpt.lock_id;
+    const auto value = fetched_.values.try_emplace({part.key, part.database}, shifts_ms_.at(group)).first;
     if (!value->second.add(std::move(excerpt))) return Answer::kBroken;
     if (part.extent == kv::WantedPart::Extent::kWindow) context_.probes.reached(Probe::loan_fetched_window);
   }
-  for (kv::ScriptEntry& entry : reply->scripts) borrowed_.scripts[entry.name] = std::move(entry.value);
-  knows_home_ |= group == id_.home;
+  for (kv::ScriptEntry& entry : reply->scripts) fetched_.scripts[entry.name] = std::move(entry.value);
+  knows_primary_ |= group == id_.primary;
   return Answer::kTaken;
 }
 
-void Loan::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts) {
+void CommitAttempt::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts) {
   size_t wanted_bytes = 0;
   std::set<std::tuple<std::string, uint8_t, kv::WantedPart::Extent, kv::Order, uint64_t, uint64_t, int64_t, uint64_t>>
       seen;
@@ -115,7 +115,7 @@ void Loan::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript>
              .second)
       return true;
     const bool is_first = wanted_bytes == 0;  // may name the longest member
-    wanted_bytes += part.name.size() + (grants_.contains(part.key) ? part.key.size() + kBytesOfWantedPart : 0);
+    wanted_bytes += part.name.size() + (lock_ids_.contains(part.key) ? part.key.size() + kBytesOfWantedPart : 0);
     return !is_first && wanted_bytes > context_.tuning.wanted_bytes;
   });
   ++gatherings_;
@@ -123,15 +123,15 @@ void Loan::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript>
   wanted_scripts_ = std::move(scripts);
 }
 
-std::optional<ShardBatches> Loan::ask(const OwnerOfKey& owner_of) {
+std::optional<ShardBatches> CommitAttempt::ask(const OwnerOfKey& owner_of) {
   plan(owner_of);
-  if (grants_.size() > context_.tuning.loan_keys || key_bytes_ > kMaxWantedBytes) return std::nullopt;
+  if (lock_ids_.size() > context_.tuning.loan_keys || key_bytes_ > kMaxWantedBytes) return std::nullopt;
   ShardBatches batches;
   for (const auto& [group, asking] : askings_) add_requests(asking, batches[group]);
   return batches;
 }
 
-Loan::Answer Loan::take(ShardBatches& answered) {
+CommitAttempt::Answer CommitAttempt::take(ShardBatches& answered) {
   Answer worst = Answer::kTaken;
   for (auto& [group, asking] : std::exchange(askings_, {})) {
     const Answer answer = take(group, asking, answered.at(group));
@@ -142,12 +142,12 @@ Loan::Answer Loan::take(ShardBatches& answered) {
   return worst;
 }
 
-Request Loan::commit(std::map<std::string, std::string> changes, kv::Commit rest,
-                     std::optional<std::string_view> first_key, const kv::CommandMeta& meta) {
+Request CommitAttempt::commit(std::map<std::string, std::string> changes, kv::Commit rest,
+                              std::optional<std::string_view> first_key, const kv::CommandMeta& meta) {
   changes_ = std::move(changes);
   if (!changes_.empty() || meta.session) state_ = State::kInDoubt;
-  rest.loan = id_;
-  rest.repayments = repayments(/*with_changes=*/true);
+  rest.transaction = id_;
+  rest.releases = releases(/*with_changes=*/true);
   const std::string word = kv::encode_word(rest);
   std::vector<std::string_view> words{"mneme.run", word};
   if (first_key) words.push_back(*first_key);
@@ -157,25 +157,25 @@ Request Loan::commit(std::map<std::string, std::string> changes, kv::Commit rest
   return run;
 }
 
-Loan::State Loan::take_commit(const Request& run) {
+CommitAttempt::State CommitAttempt::take_commit(const Request& run) {
   if (run.outcome == replica::Outcome::kUnknown) return state_;
   state_ = State::kOpen;
-  if (auto reply = reply_of<kv::CommitReply>(run); reply && reply->loan == id_) {
-    context_.news.note_round(id_.home, reply->round);
-    is_returned_ = std::move(reply->is_returned);
+  if (auto reply = reply_of<kv::CommitReply>(run); reply && reply->transaction == id_) {
+    context_.news.note_round(id_.primary, reply->round);
+    is_unlocked_ = std::move(reply->is_unlocked);
     state_ = reply->round == id_.round ? State::kCommitted : State::kOldRound;
   }
   return state_;
 }
 
-Returning Loan::give_back(kv::Age reserving) const {
-  if (state_ == State::kInDoubt) return {};  // the lenders will ask the home
-  kv::Return all{id_, reserving};
-  for (size_t at = 0; const kv::Repayment& one : repayments(state_ == State::kCommitted)) {
-    if (at >= is_returned_.size() || is_returned_[at] == 0) all.repayments.push_back(one);
+Unlocking CommitAttempt::unlock(kv::Age reserving) const {
+  if (state_ == State::kInDoubt) return {};  // the participants will ask the primary
+  kv::Unlock all{id_, reserving};
+  for (size_t at = 0; const kv::KeyRelease& one : releases(state_ == State::kCommitted)) {
+    if (at >= is_unlocked_.size() || is_unlocked_[at] == 0) all.releases.push_back(one);
     ++at;
   }
-  return Returning(std::move(all));
+  return Unlocking(std::move(all));
 }
 
 }  // namespace mneme::node

@@ -1,16 +1,16 @@
-// One attempt of a unit to borrow its keys and to commit: the coordinator's part in core/kv/locks/two_phase_commit.h.
+// One attempt of a unit to lock its keys and to commit: the coordinator's part in core/kv/locks/two_phase_commit.h.
 //
 // Pure: it makes requests and judges their replies. The caller sends them, and has all timeouts (coordinator.h).
 //
-//   loan.want(parts, scripts);
+//   attempt.want(parts, scripts);
 //   do {
-//     auto batches = loan.ask(owner_of);        // LEND and FETCH; send them
-//     answer = loan.take(*batches);
+//     auto batches = attempt.ask(owner_of);       // PREPARE and FETCH; send them
+//     answer = attempt.take(*batches);
 //   } while (answer == kWait || answer == kAskAgain);
-//   ... run_privately(loan.borrowed()), and want() whatever that misses ...
-//   Request run = loan.commit(changes, ...);    // send it to the home
-//   loan.take_commit(run);
-//   Returning returning = loan.give_back(0);    // allowed at any step, and always the last
+//   ... run_privately(attempt.fetched()), and want() whatever that misses ...
+//   Request run = attempt.commit(changes, ...);   // send it to the primary
+//   attempt.take_commit(run);
+//   Unlocking unlocking = attempt.unlock(0);      // allowed at any step, and always the last
 //
 // tests/golden/loans has scripts that show each rule.
 #pragma once
@@ -23,8 +23,8 @@
 
 namespace mneme::node {
 
-// What the coordinator has learnt from the replies to LEND and RUN.
-struct LenderNews {
+// What the coordinator has learnt from the replies to PREPARE and COMMIT.
+struct ParticipantNews {
   kv::Age newest_age = 0;
   std::map<GroupId, uint64_t> rounds;  // those above 0
 
@@ -33,77 +33,79 @@ struct LenderNews {
   }
 };
 
-class Loan {
+class CommitAttempt {
  public:
   struct Context {
     const Tuning& tuning;
     Probes& probes;
-    LenderNews& news;
-    size_t most_bytes;  // that the loan may fetch
+    ParticipantNews& news;
+    size_t most_bytes;  // that the transaction may fetch
   };
-  Loan(const Context& context, const kv::LoanId& id, kv::Age age) : context_(context), id_(id), age_(age) {}
+  CommitAttempt(const Context& context, const kv::TransactionId& id, kv::Age age)
+      : context_(context), id_(id), age_(age) {}
 
-  // Begins to lock the keys of the parts, and to fetch these. Only the first call may ask the home for scripts.
+  // Begins to lock the keys of the parts, and to fetch these. Only the first call may ask the primary for scripts.
   void want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts = {});
-  // The requests for all that is still wanted. Nothing: the loan has too many keys.
+  // The requests for all that is still wanted. Nothing: the transaction has too many keys.
   std::optional<ShardBatches> ask(const OwnerOfKey& owner_of);
   // The worst is last.
   enum class Answer : uint8_t {
     kTaken,
-    kWait,      // for a younger loan, at obstacle()
-    kAskAgain,  // the lender at obstacle() has not answered, or was split
-    kGiveWay,   // to an older loan or a barrier, at obstacle()
+    kWait,      // for a younger transaction, at obstacle()
+    kAskAgain,  // the participant at obstacle() has not answered, or was split
+    kGiveWay,   // to an older transaction or a barrier, at obstacle()
     kBroken,    // a lock is lost
     kTooLong,   // the values exceed Context::most_bytes
     kTooLarge,  // for the caller: another limit is exceeded
   };
   Answer take(ShardBatches& answered);
 
-  // `changes`: by key. `rest`: without loan and repayments. The session of `meta` keeps its replies at `first_key`.
+  // `changes`: by key. `rest`: without transaction and releases. The session of `meta` keeps its replies at
+  // `first_key`.
   replica::Request commit(std::map<std::string, std::string> changes, kv::Commit rest,
                           std::optional<std::string_view> first_key, const kv::CommandMeta& meta);
   enum class State : uint8_t {
-    kOpen,     // the loan has no effect
-    kInDoubt,  // RUN may commit at any time
+    kOpen,     // the transaction has no effect
+    kInDoubt,  // COMMIT may commit at any time
     kCommitted,
-    kOldRound,  // the home has refused RUN, and LenderNews has its round
+    kOldRound,  // the primary has refused COMMIT, and ParticipantNews has its round
   };
   State take_commit(const replica::Request& run);
 
-  // Has no keys while the loan is in doubt. Refers to this object. `reserving`: see kv::Return.
-  Returning give_back(kv::Age reserving) const;
+  // Has no keys while the transaction is in doubt. Refers to this object. `reserving`: see kv::Unlock.
+  Unlocking unlock(kv::Age reserving) const;
 
   struct Obstacle {
     GroupId group;
     std::vector<std::string> keys;
   };
   const Obstacle& obstacle() const { return obstacle_; }
-  const kv::LoanId& id() const { return id_; }
-  kv::Borrowed& borrowed() { return borrowed_; }
+  const kv::TransactionId& id() const { return id_; }
+  kv::FetchedKeys& fetched() { return fetched_; }
 
  private:
-  // What one lender is asked for in a round.
+  // What one participant is asked for in a round.
   struct Asking {
     std::vector<std::string> keys;  // that it must lock first
     kv::Fetch fetch;
-    bool lends = false;
+    bool prepares = false;
   };
 
   void plan(const OwnerOfKey& owner_of);
-  kv::Repayments repayments(bool with_changes) const;  // one for each key that may be locked
+  kv::KeyReleases releases(bool with_changes) const;  // one for each key that may be locked
   void add_requests(const Asking& asking, std::deque<replica::Request>& requests) const;
   Answer take(GroupId group, const Asking& asking, std::deque<replica::Request>& requests);
   Answer take_fetched(GroupId group, const kv::Fetch& fetch, replica::Request& request);
-  void note_clock(GroupId group, const kv::LendReply& reply);
+  void note_clock(GroupId group, const kv::PrepareReply& reply);
 
   const Context context_;
-  const kv::LoanId id_;
+  const kv::TransactionId id_;
   const kv::Age age_;
-  std::map<std::string, uint64_t, std::less<>> grants_;  // of all keys that may be locked; 0: not known
-  size_t key_bytes_ = 0;                                 // of those
-  std::map<GroupId, int64_t> shifts_ms_;                 // the unit's log time minus that of each lender
-  bool knows_home_ = false;                              // the home has answered
-  kv::Borrowed borrowed_;
+  std::map<std::string, uint64_t, std::less<>> lock_ids_;  // of all keys that may be locked; 0: not known
+  size_t key_bytes_ = 0;                                   // of those
+  std::map<GroupId, int64_t> shifts_ms_;                   // the unit's log time minus that of each participant
+  bool knows_primary_ = false;                             // the primary has answered
+  kv::FetchedKeys fetched_;
   size_t fetched_bytes_ = 0;
   replica::ReplyMemory::Share held_;  // for those
   size_t gatherings_ = 0;
@@ -113,7 +115,7 @@ class Loan {
   Obstacle obstacle_;
   State state_ = State::kOpen;
   std::map<std::string, std::string> changes_;
-  std::string is_returned_;  // see kv::CommitReply
+  std::string is_unlocked_;  // see kv::CommitReply
 };
 
 }  // namespace mneme::node

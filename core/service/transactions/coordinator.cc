@@ -24,7 +24,7 @@ constexpr unsigned kNodeBitsOfAge = 16;
 
 // The named keys of a unit, each with its token of WATCH, if any.
 std::vector<kv::WantedPart> named_parts(std::span<Request* const> unit) {
-  std::map<kv::Borrowed::Name, std::string_view> tokens;
+  std::map<kv::FetchedKeys::Name, std::string_view> tokens;
   for (const Request* request : unit) {
     kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
       std::string_view& token = tokens[{std::string(key), request->meta.database}];
@@ -45,7 +45,7 @@ std::optional<std::string_view> first_key_of(std::span<Request* const> unit) {
   return first;
 }
 
-// Simulated loans are so short that faults and splits hardly ever meet one.
+// Simulated transactions are so short that faults and splits hardly ever meet one.
 void rarely_dawdle(Env& env, const Config& config, uint64_t cause) {
   if (env.random.rarely(Site::kSlowLoan, cause))
     env.clock.sleep_for(env.scheduler, env.random.draw_below(config.election_timeout / 2, Site::kSlowLoan, cause, 0));
@@ -53,7 +53,7 @@ void rarely_dawdle(Env& env, const Config& config, uint64_t cause) {
 
 }  // namespace
 
-// What stays the same over all loans of a unit.
+// What stays the same over all attempts of a unit.
 struct Coordinator::Unit {
   void settle(Outcome outcome, std::string_view text) const {
     for (Request* request : requests) request->settle(outcome, text);
@@ -66,30 +66,30 @@ struct Coordinator::Unit {
   kv::PrivateUnit runnable;
   std::optional<std::string_view> first_key;
   std::vector<kv::WantedPart> parts;
-  Duration longest_step;  // for which a loan keeps its locks while it waits for a lender
-  Loan::Obstacle obstacle;
+  Duration longest_step;  // for which a transaction keeps its locks while it waits for a participant
+  CommitAttempt::Obstacle obstacle;
   size_t listed_bytes = 0;
   bool is_slow = false;
   bool is_large = false;
   bool has_had_turn = false;
 };
 
-// The loan is open while a fiber has a pointer to this object.
-struct Coordinator::OpenLoan {
-  OpenLoan(fiber::Scheduler& scheduler, std::set<uint64_t>& all, const Loan::Context& context, const kv::LoanId& id,
-           kv::Age age)
-      : all(all), loan(context, id, age), closed(std::make_shared<fiber::Condition>(scheduler)) {
+// The transaction is open while a fiber has a pointer to this object.
+struct Coordinator::OpenAttempt {
+  OpenAttempt(fiber::Scheduler& scheduler, std::set<uint64_t>& all, const CommitAttempt::Context& context,
+              const kv::TransactionId& id, kv::Age age)
+      : all(all), attempt(context, id, age), closed(std::make_shared<fiber::Condition>(scheduler)) {
     all.insert(id.number);
   }
-  ~OpenLoan() {
-    all.erase(loan.id().number);
+  ~OpenAttempt() {
+    all.erase(attempt.id().number);
     closed->notify_all();
   }
-  OpenLoan(const OpenLoan&) = delete;
-  OpenLoan& operator=(const OpenLoan&) = delete;
+  OpenAttempt(const OpenAttempt&) = delete;
+  OpenAttempt& operator=(const OpenAttempt&) = delete;
 
   std::set<uint64_t>& all;
-  Loan loan;
+  CommitAttempt attempt;
   std::shared_ptr<fiber::Condition> closed;
   std::unique_ptr<KeyQueues::Place> large_turn;  // may be null
 };
@@ -141,24 +141,24 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) 
   place.wait(deadline);
   for (Backoff backoff; scope_ != nullptr && env_.clock.now() + Backoff::kFirstPause < unit.deadline;
        ++counts.restarts) {
-    std::shared_ptr<OpenLoan> open = open_loan(unit);
-    const kv::LoanId id = open->loan.id();
+    std::shared_ptr<OpenAttempt> open = open_attempt(unit);
+    const kv::TransactionId id = open->attempt.id();
     const std::shared_ptr<fiber::Condition> closed = open->closed;
-    const Ending ending = attempt(unit, std::exchange(open, nullptr));
+    const Ending ending = make_attempt(unit, std::exchange(open, nullptr));
     if (ending == Ending::kSettled || ending == Ending::kRefused) return ending == Ending::kSettled;
     // Without locks, so a shard that has no majority blocks no keys of others meanwhile.
-    const Loan::Obstacle obstacle = std::exchange(unit.obstacle, {});
+    const CommitAttempt::Obstacle obstacle = std::exchange(unit.obstacle, {});
     if (obstacle.group && !calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys, unit.deadline)) break;
     if (ending == Ending::kRestartLater && !backoff.sleep(env_, unit.deadline)) break;
     // Otherwise the next attempt could meet the locks of this one, and leave its own for the attempt after it.
     closed->wait_until(env_.clock.timers(), unit.deadline, [&] { return !is_open(id); });
   }
-  unit.settle(Outcome::kNotDone, "its keys could not be borrowed in time");
+  unit.settle(Outcome::kNotDone, "its keys could not be locked in time");
   return true;
 }
 
-// Suspends until a large loan has its turn.
-std::shared_ptr<Coordinator::OpenLoan> Coordinator::open_loan(Unit& unit) {
+// Suspends until a large transaction has its turn.
+std::shared_ptr<Coordinator::OpenAttempt> Coordinator::open_attempt(Unit& unit) {
   auto turn = unit.is_large ? std::make_unique<KeyQueues::Place>(large_turns_, std::set<uint64_t>{0}) : nullptr;
   if (turn && std::exchange(unit.has_had_turn, true)) {
     turn->wait(unit.deadline);
@@ -168,39 +168,40 @@ std::shared_ptr<Coordinator::OpenLoan> Coordinator::open_loan(Unit& unit) {
     unit.longest_step = config_.request_timeout / 2;
     unit.deadline = std::max(unit.deadline, env_.clock.now() + 2 * config_.request_timeout);
   }
-  const GroupId home = unit.first_key ? map_.map().owner_of_key(*unit.first_key) : map_.map().owner_of(0);
-  const auto round = news_.rounds.find(home);
-  const kv::LoanId id{home, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
-  const Loan::Context context{env_.tuning, env_.trace, news_, unit.is_large ? most_fetched_bytes() : large_bytes()};
-  auto open = std::make_shared<OpenLoan>(env_.scheduler, open_, context, id, unit.age);
+  const GroupId primary = unit.first_key ? map_.map().owner_of_key(*unit.first_key) : map_.map().owner_of(0);
+  const auto round = news_.rounds.find(primary);
+  const kv::TransactionId id{primary, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
+  const CommitAttempt::Context context{env_.tuning, env_.trace, news_,
+                                       unit.is_large ? most_fetched_bytes() : large_bytes()};
+  auto open = std::make_shared<OpenAttempt>(env_.scheduler, open_, context, id, unit.age);
   open->large_turn = std::move(turn);
   return open;
 }
 
-Coordinator::Ending Coordinator::attempt(Unit& unit, const std::shared_ptr<OpenLoan>& open) {
-  Loan& loan = open->loan;
+Coordinator::Ending Coordinator::make_attempt(Unit& unit, const std::shared_ptr<OpenAttempt>& open) {
+  CommitAttempt& attempt = open->attempt;
   UnitScripts scripts(unit.requests, script_cache_, env_.tuning.eval_script_bytes);
-  loan.want(unit.parts, scripts.wanted());
-  Loan::Answer gathered = gather(unit, loan);
-  if (gathered != Loan::Answer::kTaken) return stop(unit, open, gathered);
-  auto learnt = scripts.complete(loan.borrowed().scripts, calls_, map_.map(), unit.end_of_step(env_.clock.now()));
-  if (!learnt) return stop(unit, open, Loan::Answer::kBroken);
+  attempt.want(unit.parts, scripts.wanted());
+  CommitAttempt::Answer gathered = gather(unit, attempt);
+  if (gathered != CommitAttempt::Answer::kTaken) return stop(unit, open, gathered);
+  auto learnt = scripts.complete(attempt.fetched().scripts, calls_, map_.map(), unit.end_of_step(env_.clock.now()));
+  if (!learnt) return stop(unit, open, CommitAttempt::Answer::kBroken);
   for (;;) {
-    kv::PrivateResult result = run(unit, loan.borrowed());
+    kv::PrivateResult result = run(unit, attempt.fetched());
     if (result.is_slow) continue;
     if (result.wanted_listing) return add_listing(unit, open, std::move(*result.wanted_listing));
     if (result.over_budget) {
-      give_back(open, 0);
+      unlock(open, 0);
       return refuse(unit, result.over_budget);
     }
     if (result.wanted.empty()) return commit(unit, open, std::move(result), std::move(*learnt));
-    loan.want(std::move(result.wanted));
-    gathered = gather(unit, loan);
-    if (gathered != Loan::Answer::kTaken) return stop(unit, open, gathered);
+    attempt.want(std::move(result.wanted));
+    gathered = gather(unit, attempt);
+    if (gathered != CommitAttempt::Answer::kTaken) return stop(unit, open, gathered);
   }
 }
 
-kv::PrivateResult Coordinator::run(Unit& unit, const kv::Borrowed& borrowed) {
+kv::PrivateResult Coordinator::run(Unit& unit, const kv::FetchedKeys& fetched) {
   const auto spend = [this](uint64_t work) {
     storage_.tidy();
     env_.clock.spend(Duration(work));
@@ -213,7 +214,7 @@ kv::PrivateResult Coordinator::run(Unit& unit, const kv::Borrowed& borrowed) {
   std::optional<replica::SlowLane::Turn> turn;
   if (unit.is_slow) turn.emplace(storage_.slow_lane);
   unit.runnable.wanted_effects = storage_.announcer.wanted(/*is_responsible=*/true);
-  kv::PrivateResult result = kv::run_privately(storage_.resources, unit.runnable, borrowed, turn ? &pauses : nullptr);
+  kv::PrivateResult result = kv::run_privately(storage_.resources, unit.runnable, fetched, turn ? &pauses : nullptr);
   turn.reset();
   unit.is_slow |= result.is_slow;
   spend(result.work);
@@ -222,27 +223,28 @@ kv::PrivateResult Coordinator::run(Unit& unit, const kv::Borrowed& borrowed) {
 }
 
 // kWait, kAskAgain: the time for this step is over.
-Loan::Answer Coordinator::gather(const Unit& unit, Loan& loan) {
+CommitAttempt::Answer Coordinator::gather(const Unit& unit, CommitAttempt& attempt) {
   const Instant deadline = unit.end_of_step(env_.clock.now());
   for (Backoff backoff;;) {
-    std::optional<ShardBatches> batches = loan.ask(calls_.owners());
-    if (!batches) return Loan::Answer::kTooLarge;
+    std::optional<ShardBatches> batches = attempt.ask(calls_.owners());
+    if (!batches) return CommitAttempt::Answer::kTooLarge;
     calls_.send(*batches, deadline);
-    const Loan::Answer answer = loan.take(*batches);
-    if (answer == Loan::Answer::kAskAgain && backoff.sleep(env_, deadline)) continue;
-    if (answer != Loan::Answer::kWait) return answer;
-    const auto& [lender, keys] = loan.obstacle();
+    const CommitAttempt::Answer answer = attempt.take(*batches);
+    if (answer == CommitAttempt::Answer::kAskAgain && backoff.sleep(env_, deadline)) continue;
+    if (answer != CommitAttempt::Answer::kWait) return answer;
+    const auto& [participant, keys] = attempt.obstacle();
     ++counts.waits;
     env_.trace.reached(Probe::loan_waited);
-    if (config_.observer != nullptr) config_.observer->loan_waits(loan.id(), lender);
-    const kv::Await await{.claim = {loan.id(), unit.age}, .keeps_locks = true};
-    if (!calls_.await(lender, await, keys, deadline) || env_.clock.now() >= deadline) return answer;
+    if (config_.observer != nullptr) config_.observer->transaction_waits(attempt.id(), participant);
+    const kv::Await await{.claim = {attempt.id(), unit.age}, .keeps_locks = true};
+    if (!calls_.await(participant, await, keys, deadline) || env_.clock.now() >= deadline) return answer;
   }
 }
 
-// A listing waits for all locks, so the loan ends first.
-Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::ListingCall call) {
-  give_back(open, 0);
+// A listing waits for all locks, so the transaction ends first.
+Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<OpenAttempt>& open,
+                                             kv::ListingCall call) {
+  unlock(open, 0);
   Request listing(call.words);
   listing.meta.database = call.database;
   listing.covers_all_shards = true;
@@ -256,18 +258,18 @@ Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<O
   return Ending::kRestart;
 }
 
-Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenLoan>& open, Loan::Answer why) {
-  const bool gives_way = why == Loan::Answer::kGiveWay;
-  give_back(open, gives_way ? unit.age : 0);
-  if (why == Loan::Answer::kTooLong && !std::exchange(unit.is_large, true)) return Ending::kRestart;
-  if (why >= Loan::Answer::kTooLong)
-    return refuse(unit, over_limit(why == Loan::Answer::kTooLong ? most_fetched_bytes() : most_bytes()));
-  if (why == Loan::Answer::kBroken) return Ending::kRestartLater;
-  unit.obstacle = open->loan.obstacle();
+Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenAttempt>& open, CommitAttempt::Answer why) {
+  const bool gives_way = why == CommitAttempt::Answer::kGiveWay;
+  unlock(open, gives_way ? unit.age : 0);
+  if (why == CommitAttempt::Answer::kTooLong && !std::exchange(unit.is_large, true)) return Ending::kRestart;
+  if (why >= CommitAttempt::Answer::kTooLong)
+    return refuse(unit, over_limit(why == CommitAttempt::Answer::kTooLong ? most_fetched_bytes() : most_bytes()));
+  if (why == CommitAttempt::Answer::kBroken) return Ending::kRestartLater;
+  unit.obstacle = open->attempt.obstacle();
   if (gives_way)
     env_.trace.reached(Probe::loan_gave_way);
   else
-    unit.longest_step *= 2;  // the lender may only be slow
+    unit.longest_step *= 2;  // the participant may only be slow
   return Ending::kRestart;
 }
 
@@ -277,50 +279,51 @@ Coordinator::Ending Coordinator::refuse(Unit& unit, const kv::Refusal& refusal) 
   return Ending::kRefused;
 }
 
-Coordinator::Ending Coordinator::commit(Unit& unit, const std::shared_ptr<OpenLoan>& open, kv::PrivateResult result,
+Coordinator::Ending Coordinator::commit(Unit& unit, const std::shared_ptr<OpenAttempt>& open, kv::PrivateResult result,
                                         std::vector<kv::ScriptEntry> scripts) {
-  const kv::LoanId& id = open->loan.id();
+  const kv::TransactionId& id = open->attempt.id();
   const kv::CommandMeta& meta = unit.requests.front()->meta;
   size_t bytes = 0;
   for (const auto& [key, changes] : result.changes) bytes += key.size() + changes.size();
-  if (bytes > most_bytes()) return stop(unit, open, Loan::Answer::kTooLarge);
+  if (bytes > most_bytes()) return stop(unit, open, CommitAttempt::Answer::kTooLarge);
   const std::string kept = meta.session
                                ? kv::encode_for_session(result.replies, rules_of(unit.runnable.cluster_version),
                                                         env_.tuning.kept_reply_bytes)
                                : "";
-  std::vector<kv::LoanId> paid;
-  if (auto some = paid_.extract(id.home)) paid = std::move(some.mapped());
-  Request run = open->loan.commit(std::move(result.changes),
-                                  {.paid = std::move(paid), .scripts = std::move(scripts), .replies = kept},
-                                  unit.first_key, meta);
+  std::vector<kv::TransactionId> finished;
+  if (auto some = finished_.extract(id.primary)) finished = std::move(some.mapped());
+  Request run = open->attempt.commit(std::move(result.changes),
+                                     {.finished = std::move(finished), .scripts = std::move(scripts), .replies = kept},
+                                     unit.first_key, meta);
   rarely_dawdle(env_, config_, 2 * id.number);
-  // Fetching may have taken most of a large loan's time, and a RUN without an answer leaves the client in doubt.
+  // Fetching may have taken most of a large transaction's time, and a COMMIT without an answer leaves the client in
+  // doubt.
   Duration least_wait =
       unit.is_large ? replica::timeouts_for(std::array{&run}) * config_.request_timeout : config_.election_timeout;
   // The commands of a pipeline have a short deadline for sharing their locks, which must not bound their commit.
   if (unit.requests.size() > 1 && !(meta.flags & kv::kInTransaction))
     least_wait = std::max(least_wait, config_.request_timeout);
-  calls_.send(id.home, {&run}, std::max(unit.deadline, env_.clock.now() + least_wait));
+  calls_.send(id.primary, {&run}, std::max(unit.deadline, env_.clock.now() + least_wait));
 
-  const Loan::State state = open->loan.take_commit(run);
-  give_back(open, state == Loan::State::kOldRound ? unit.age : 0);
+  const CommitAttempt::State state = open->attempt.take_commit(run);
+  unlock(open, state == CommitAttempt::State::kOldRound ? unit.age : 0);
   switch (state) {
-    case Loan::State::kCommitted: deliver(unit, open->loan.borrowed(), result); break;
-    case Loan::State::kInDoubt: unit.settle(Outcome::kUnknown, run.text); break;
-    case Loan::State::kOldRound: return Ending::kRestart;
-    case Loan::State::kOpen:
+    case CommitAttempt::State::kCommitted: deliver(unit, open->attempt.fetched(), result); break;
+    case CommitAttempt::State::kInDoubt: unit.settle(Outcome::kUnknown, run.text); break;
+    case CommitAttempt::State::kOldRound: return Ending::kRestart;
+    case CommitAttempt::State::kOpen:
       if (!meta.session) return Ending::kRestartLater;
       unit.settle(Outcome::kNotDone, "the session has not admitted the command");
   }
   return Ending::kSettled;
 }
 
-void Coordinator::deliver(Unit& unit, const kv::Borrowed& borrowed, kv::PrivateResult& result) {
+void Coordinator::deliver(Unit& unit, const kv::FetchedKeys& fetched, kv::PrivateResult& result) {
   env_.trace.reached(Probe::loan_committed);
   const size_t units = unit.requests.front()->meta.flags & kv::kInTransaction ? 1 : unit.requests.size();
   counts.committed += units;
-  if (borrowed.values.size() > 1)
-    counts.crossings.add(borrowed.values.begin()->first.first, borrowed.values.rbegin()->first.first, units);
+  if (fetched.values.size() > 1)
+    counts.crossings.add(fetched.values.begin()->first.first, fetched.values.rbegin()->first.first, units);
   size_t reply_bytes = 0;
   for (size_t at = 0; Request * request : unit.requests) {
     request->settle(Outcome::kDone, result.replies.text(at));
@@ -332,20 +335,20 @@ void Coordinator::deliver(Unit& unit, const kv::Borrowed& borrowed, kv::PrivateR
   storage_.announcer.announce(result.effects, /*is_responsible=*/true, unit.requests.back()->connection);
 }
 
-void Coordinator::give_back(const std::shared_ptr<OpenLoan>& open, kv::Age reserving) {
+void Coordinator::unlock(const std::shared_ptr<OpenAttempt>& open, kv::Age reserving) {
   scope_->spawn("loan return", [this, open, reserving] {
-    const kv::LoanId& id = open->loan.id();
+    const kv::TransactionId& id = open->attempt.id();
     rarely_dawdle(env_, config_, 2 * id.number + 1);
-    Returning returning = open->loan.give_back(reserving);
+    Unlocking unlocking = open->attempt.unlock(reserving);
     const Duration timeout = open->large_turn ? config_.request_timeout : config_.election_timeout;
-    const bool is_returned = calls_.give_back(returning, env_.clock.now() + timeout);
-    if (is_returned && returning.pays_debt()) paid_[id.home].push_back(id);
+    const bool is_unlocked = calls_.unlock(unlocking, env_.clock.now() + timeout);
+    if (is_unlocked && unlocking.has_changes()) finished_[id.primary].push_back(id);
   });
 }
 
-void Coordinator::report_paid_debts() {
+void Coordinator::report_finished() {
   ShardBatches batches;
-  for (const auto& [home, loans] : std::exchange(paid_, {})) batches[home].push_back(paid_request(loans));
+  for (const auto& [primary, ids] : std::exchange(finished_, {})) batches[primary].push_back(forget_request(ids));
   if (!batches.empty()) calls_.send(batches, env_.clock.now() + config_.election_timeout);
 }
 

@@ -1,4 +1,4 @@
-// Counts which prefixes of keys most often need loans, so that an operator can give them a placement rule.
+// Counts which prefixes of keys most often cross shards, so that an operator can give them a placement rule.
 #pragma once
 
 #include <algorithm>

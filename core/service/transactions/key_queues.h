@@ -1,10 +1,10 @@
 // Lets the units of one node take turns at their keys, so that only one of them competes at the shards.
 //
 //   KeyQueues::Place place(queues, key_hashes);
-//   place.wait(deadline);   // then borrow; the next unit goes on when `place` is destroyed
+//   place.wait(deadline);   // then lock; the next unit goes on when `place` is destroyed
 //
-// This only saves refused LENDs. A unit goes on without its turn if its queues do not move, because the first unit may
-// be waiting for a shard that this one does not need.
+// This only saves refused PREPAREs. A unit goes on without its turn if its queues do not move, because the first unit
+// may be waiting for a shard that this one does not need.
 #pragma once
 
 #include <deque>

@@ -1,12 +1,13 @@
-// Completes the loans whose coordinators have not: the part of the shards' leaders in core/kv/locks/two_phase_commit.h.
+// Completes the transactions whose coordinators have not: the part of the shards' leaders in
+// core/kv/locks/two_phase_commit.h.
 //
 // Four times in an election timeout, it looks at the shards that this node leads. For what has stayed since the last
 // look:
-//   a lock   It asks the coordinator. Unless the loan is open there, it sends RESOLVE to the home, and returns the keys
-//            unchanged if the home has no debt.
-//   a debt   It sends RETURN to the owners of the keys, and then PAID.
+//   a lock            It asks the coordinator. Unless the transaction is open there, it sends RESOLVE to the primary,
+//                     and unlocks the keys unchanged if the primary has no commit record.
+//   a commit record   It sends UNLOCK to the owners of the keys, and then FORGET.
 //
-// The coordinator's answer only protects loans that take long. Safety does not depend on it.
+// The coordinator's answer only protects transactions that take long. Safety does not depend on it.
 #pragma once
 
 #include <set>
@@ -16,13 +17,13 @@
 
 namespace mneme::node {
 
-class LoanSettler {
+class CommitResolver {
  public:
-  static constexpr char kQuestion = 'O';  // for Broadcast; a LoanId follows, and the answer is kOpen or empty
+  static constexpr char kQuestion = 'O';  // for Broadcast; a TransactionId follows, and the answer is kOpen or empty
 
-  // All references outlive the LoanSettler.
-  LoanSettler(Env& env, const Config& config, const Identity& identity, const replica::ReplicaTable& replicas,
-              ShardCalls& calls, Coordinator& coordinator, Broadcast& broadcast)
+  // All references outlive the CommitResolver.
+  CommitResolver(Env& env, const Config& config, const Identity& identity, const replica::ReplicaTable& replicas,
+                 ShardCalls& calls, Coordinator& coordinator, Broadcast& broadcast)
       : env_(env),
         config_(config),
         identity_(identity),
@@ -40,19 +41,19 @@ class LoanSettler {
 
   struct Task {
     GroupId group;
-    kv::LoanId loan;
-    bool is_debt = false;
+    kv::TransactionId transaction;
+    bool is_record = false;
 
     auto operator<=>(const Task&) const = default;
   };
 
   std::set<Task> find_tasks() const;
   void start_tasks(fiber::Scope& scope, std::vector<Task> due);
-  const kv::LoanState* state_of(GroupId group) const;
+  const kv::CommitState* state_of(GroupId group) const;
   Instant deadline() const { return env_.clock.now() + config_.request_timeout; }
-  bool is_open(const kv::LoanId& loan);
-  void settle_locks(const Task& task);
-  void pay_debt(const Task& task);
+  bool is_open(const kv::TransactionId& transaction);
+  void resolve_locks(const Task& task);
+  void finish_commit(const Task& task);
 
   Env& env_;
   const Config& config_;

@@ -34,11 +34,11 @@ UnitScripts::UnitScripts(std::span<replica::Request* const> unit, kv::ScriptTabl
 std::optional<std::vector<kv::ScriptEntry>> UnitScripts::complete(std::map<std::string, std::string>& entries,
                                                                   ShardCalls& calls, const shard::Map& map,
                                                                   Instant deadline) {
-  std::vector<std::string> new_at_home;
+  std::vector<std::string> new_at_primary;
   kv::Fetch search{.most_bytes = limits::kMaxReplyBytes};
   for (const kv::WantedScript& wanted : wanted_) {
     if (wanted.is_function || entries.contains(wanted.name)) continue;
-    new_at_home.push_back(wanted.name);
+    new_at_primary.push_back(wanted.name);
     if (!evaluated_.contains(wanted.name)) search.scripts.push_back(wanted);
   }
   ShardBatches batches;
@@ -63,7 +63,7 @@ std::optional<std::vector<kv::ScriptEntry>> UnitScripts::complete(std::map<std::
   cache_.commit();
   cache_.take_changed();
   std::vector<kv::ScriptEntry> learnt;
-  for (const std::string& sha : new_at_home) {
+  for (const std::string& sha : new_at_primary) {
     if (evaluated_.contains(sha))
       learnt.push_back({sha, std::string(evaluated_.at(sha))});
     else if (entries.contains(sha))

@@ -1,8 +1,8 @@
 // Finds the scripts and functions that a unit calls, when the unit runs on its coordinator.
 //
 //   UnitScripts scripts(unit, cache);
-//   loan.want(parts, scripts.wanted());   // asks the home
-//   commit.scripts = scripts.complete(borrowed.scripts, ...);
+//   attempt.want(parts, scripts.wanted());   // asks the primary
+//   commit.scripts = scripts.complete(fetched.scripts, ...);
 //
 // The node's cache only saves sending a source. Whether EVALSHA knows a script is decided by the shards.
 #pragma once
@@ -21,8 +21,8 @@ class UnitScripts {
   UnitScripts(std::span<replica::Request* const> unit, kv::ScriptTable& cache, size_t cache_bytes);
 
   const std::vector<kv::WantedScript>& wanted() const { return wanted_; }
-  // `entries` has the home's reply. Asks the other shards for the scripts that it lacks, and fills in all sources.
-  // Returns those that the home should learn. Nothing: a script is unknown, and a shard has not answered. Suspends.
+  // `entries` has the primary's reply. Asks the other shards for the scripts that it lacks, and fills in all sources.
+  // Returns those that the primary should learn. Nothing: a script is unknown, and a shard has not answered. Suspends.
   std::optional<std::vector<kv::ScriptEntry>> complete(std::map<std::string, std::string>& entries, ShardCalls& calls,
                                                        const shard::Map& map, Instant deadline);
 

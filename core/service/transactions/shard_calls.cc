@@ -31,12 +31,12 @@ void ShardCalls::send(ShardBatches& batches, Instant deadline) {
   CHECK(ended.has_value());
 }
 
-bool ShardCalls::give_back(Returning& returning, Instant deadline) {
-  for (Backoff backoff; !returning.is_done();) {
-    ShardBatches batches = returning.ask(owners());
+bool ShardCalls::unlock(Unlocking& unlocking, Instant deadline) {
+  for (Backoff backoff; !unlocking.is_done();) {
+    ShardBatches batches = unlocking.ask(owners());
     send(batches, deadline);
-    returning.take(batches);
-    if (!returning.is_done() && !backoff.sleep(env_, deadline)) return false;
+    unlocking.take(batches);
+    if (!unlocking.is_done() && !backoff.sleep(env_, deadline)) return false;
   }
   return true;
 }

@@ -1,4 +1,4 @@
-// Sends the commands of loans (core/kv/transactions/messages.h) to the leaders of several shards at once.
+// Sends the commands of two-phase commit (core/kv/transactions/messages.h) to the leaders of several shards at once.
 #pragma once
 
 #include <string>
@@ -24,8 +24,8 @@ class ShardCalls {
   }
   replica::Request send(GroupId group, replica::Request request, Instant deadline);
 
-  // True: all owners have confirmed their RETURN.
-  bool give_back(Returning& returning, Instant deadline);
+  // True: all owners have confirmed their UNLOCK.
+  bool unlock(Unlocking& unlocking, Instant deadline);
   // Waits for a change at a shard, for about a heartbeat interval at most. False: the shard has not answered.
   bool await(GroupId group, const kv::Await& await, std::span<const std::string> keys, Instant deadline);
 

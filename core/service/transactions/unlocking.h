@@ -1,12 +1,13 @@
-// Takes the keys of a loan back to their owners, also through splits. Pure.
+// Sends the changes of a transaction to the owners of its keys, which unlock them, also through splits. Pure.
 //
-//   while (!returning.is_done()) {
-//     ShardBatches batches = returning.ask(owner_of);   // send them
-//     returning.take(batches);
+//   while (!unlocking.is_done()) {
+//     ShardBatches batches = unlocking.ask(owner_of);   // send them
+//     unlocking.take(batches);
 //   }
-//   if (returning.pays_debt()) ...                      // send paid_request() to the home
+//   if (unlocking.has_changes()) ...                    // send forget_request() to the primary
 //
-// The coordinator does so (loan.h). If it fails, the leaders of the home and of the lenders do (settler.h).
+// The coordinator does so (commit_attempt.h). If it fails, the leaders of the primary and of the participants do
+// (resolver.h).
 #pragma once
 
 #include <deque>
@@ -22,32 +23,33 @@ namespace mneme::node {
 using ShardBatches = std::map<GroupId, std::deque<replica::Request>>;  // the batch for each group
 using OwnerOfKey = std::function<GroupId(std::string_view key)>;       // may be out of date
 
-class Returning {
+class Unlocking {
  public:
-  Returning() = default;               // has no keys
-  explicit Returning(kv::Return all);  // the bytes of its views outlive this object
-  // For a home: its debt, if it has one.
-  static Returning of_debt(const kv::LoanState& home, const kv::LoanId& loan);
-  // For a lender that has sent resolve_request() to the home: its keys, unchanged, if the reply allows that.
-  static Returning of_locks(const kv::Locks& lender, const kv::LoanId& loan, const replica::Request& resolved);
+  Unlocking() = default;               // has no keys
+  explicit Unlocking(kv::Unlock all);  // the bytes of its views outlive this object
+  // For a primary: its commit record, if it has one.
+  static Unlocking of_record(const kv::CommitState& primary, const kv::TransactionId& transaction);
+  // For a participant that has sent resolve_request() to the primary: its keys, unchanged, if the reply allows that.
+  static Unlocking of_locks(const kv::Locks& participant, const kv::TransactionId& transaction,
+                            const replica::Request& resolved);
 
-  bool is_done() const { return left_.repayments.empty() && asked_.empty(); }
-  bool pays_debt() const { return pays_debt_; }
+  bool is_done() const { return left_.releases.empty() && asked_.empty(); }
+  bool has_changes() const { return has_changes_; }
 
   ShardBatches ask(const OwnerOfKey& owner_of);
   void take(const ShardBatches& answered);
 
  private:
-  Returning(const kv::LoanId& loan, std::shared_ptr<const std::string> repayments);
+  Unlocking(const kv::TransactionId& transaction, std::shared_ptr<const std::string> releases);
 
-  kv::Return left_;
-  std::map<GroupId, kv::Repayments> asked_;
+  kv::Unlock left_;
+  std::map<GroupId, kv::KeyReleases> asked_;
   std::shared_ptr<const std::string> bytes_;  // of the views; null: the caller has them
-  bool pays_debt_ = false;
+  bool has_changes_ = false;
 };
 
-[[nodiscard]] replica::Request resolve_request(const kv::LoanId& loan);
-[[nodiscard]] replica::Request paid_request(const std::vector<kv::LoanId>& loans);
+[[nodiscard]] replica::Request resolve_request(const kv::TransactionId& transaction);
+[[nodiscard]] replica::Request forget_request(const std::vector<kv::TransactionId>& transactions);
 
 // The bulk string with which the request was answered; empty after any other outcome or reply.
 [[nodiscard]] std::string_view bulk_reply_of(const replica::Request& request);

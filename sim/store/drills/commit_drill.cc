@@ -33,7 +33,7 @@ class CommitDrill {
       for (const auto& [slot, group] : shards_.owners().by_first_slot)
         TRY(with_network([&](fiber::Scope&) { return settle(group); }));
     for (const auto& [slot, group] : shards_.owners().by_first_slot)
-      TRY(demand(shards_.loans_of(group).locks.all().empty() && shards_.loans_of(group).debts().empty(),
+      TRY(demand(shards_.loans_of(group).locks.all().empty() && shards_.loans_of(group).records().empty(),
                  "group {} keeps locks or commit records for good", group));
     return send_plainly(judge_.model.reads_of_all(generator_));
   }
@@ -98,7 +98,7 @@ class CommitDrill {
 
   Result<void> work() {
     constexpr int kSeries = 40;
-    node::LenderNews news;
+    node::ParticipantNews news;
     for (int nth = 0; nth < kSeries; ++nth) {
       sleep_for(env_, 1ms * draw(0, 500));
       generator_.begin_turn(draw(0, UINT32_MAX));
@@ -157,94 +157,97 @@ class CommitDrill {
     return {};
   }
 
-  Result<void> transact(const types::Commands& commands, node::LenderNews& news) {
+  Result<void> transact(const types::Commands& commands, node::ParticipantNews& news) {
     const auto requests = std::make_shared<Requests>(requests_of(commands));
     if (requests->empty()) return {};
     const std::vector<kv::WantedPart> keys = keys_of(*requests);
     const kv::Age age = ++last_number_;
     for (int attempts = 0; attempts < 4; ++attempts, sleep_for(env_, 1ms * draw(1, 90))) {
       const GroupId primary = known_(keys[0].key);
-      node::Loan loan({env_.tuning, env_.trace, news, limits::kMiB},
-                      {primary, news.rounds[primary], NodeId(1), ++last_number_}, age);
+      node::CommitAttempt transaction({env_.tuning, env_.trace, news, limits::kMiB},
+                                      {primary, news.rounds[primary], NodeId(1), ++last_number_}, age);
       const int64_t began_ms = judge_.now_ms();
-      loan.want(keys);
-      std::optional<kv::PrivateResult> result = TRY(prepare(loan, *requests));
-      const bool may_have_committed = result && commit(loan, std::move(*result), requests, began_ms);
+      transaction.want(keys);
+      std::optional<kv::PrivateResult> result = TRY(prepare(transaction, *requests));
+      const bool may_have_committed = result && commit(transaction, std::move(*result), requests, began_ms);
       if (strikes()) return {};  // the coordinator dies
-      release(loan.id(), loan.give_back(may_have_committed ? 0 : age));
+      release(transaction.id(), transaction.unlock(may_have_committed ? 0 : age));
       if (may_have_committed) break;
     }
     return {};
   }
 
   // Nothing: the transaction must begin again.
-  Result<std::optional<kv::PrivateResult>> prepare(node::Loan& loan, const Requests& requests) {
-    using Answer = node::Loan::Answer;
+  Result<std::optional<kv::PrivateResult>> prepare(node::CommitAttempt& transaction, const Requests& requests) {
+    using Answer = node::CommitAttempt::Answer;
     kv::PrivateUnit unit{.cluster_version = kClusterVersion};
     for (const Request& request : requests) {
       unit.commands.push_back({request.args(), request.meta});
-      if (request.spec->is(kv::kScript)) loan.borrowed().scripts[script::sha1_hex(request.words[1])] = request.words[1];
+      if (request.spec->is(kv::kScript))
+        transaction.fetched().scripts[script::sha1_hex(request.words[1])] = request.words[1];
     }
     const kv::Pauses none{[](uint64_t) {}, [] {}};
     for (int refusals = 0; refusals < 4;) {
-      node::ShardBatches batches = loan.ask(known_).value();
+      node::ShardBatches batches = transaction.ask(known_).value();
       exchange(batches);
-      const Answer answer = loan.take(batches);
+      const Answer answer = transaction.take(batches);
       if (answer > Answer::kAskAgain) break;
       if (answer == Answer::kWait)
-        if (const Violation wrong = shards_.spec().waits(loan.id(), loan.obstacle().group))
+        if (const Violation wrong = shards_.spec().waits(transaction.id(), transaction.obstacle().group))
           return corrupt("{}", *wrong);
       if (answer != Answer::kTaken) {
         ++refusals;
         continue;
       }
-      kv::PrivateResult result = kv::run_privately(resources_, unit, loan.borrowed(), &none);
+      kv::PrivateResult result = kv::run_privately(resources_, unit, transaction.fetched(), &none);
       if (result.wanted.empty()) return result;
-      loan.want(std::move(result.wanted));
+      transaction.want(std::move(result.wanted));
     }
     return std::nullopt;
   }
 
   // False: the transaction has no effect.
-  bool commit(node::Loan& loan, kv::PrivateResult result, const std::shared_ptr<Requests>& requests, int64_t began_ms) {
-    // The coordinator of a transaction that only reads does not keep its locks for a late RUN.
+  bool commit(node::CommitAttempt& transaction, kv::PrivateResult result, const std::shared_ptr<Requests>& requests,
+              int64_t began_ms) {
+    // The coordinator of a transaction that only reads does not keep its locks for a late COMMIT.
     const auto applied = [=, this, replies = std::move(result.replies), only_reads = result.changes.empty()](
                              const Request& run, bool is_late) -> Result<void> {
       const auto reply = node::reply_of<kv::CommitReply>(run);
-      if (!reply || reply->round != reply->loan.round || (is_late && only_reads)) return {};
+      if (!reply || reply->round != reply->transaction.round || (is_late && only_reads)) return {};
       env_.trace.reached(Probe::loan_committed);
       for (size_t at = 0; at < replies.size(); ++at) (*requests)[at].text = replies.text(at);
       return judge(*requests, began_ms);
     };
-    const Request run =
-        call(loan.id().home, loan.commit(std::move(result.changes), {}, keys_of(*requests)[0].key, {}), applied);
-    const node::Loan::State state = loan.take_commit(run);
-    return state == node::Loan::State::kCommitted || state == node::Loan::State::kInDoubt;
+    const Request run = call(transaction.id().primary,
+                             transaction.commit(std::move(result.changes), {}, keys_of(*requests)[0].key, {}), applied);
+    const node::CommitAttempt::State state = transaction.take_commit(run);
+    return state == node::CommitAttempt::State::kCommitted || state == node::CommitAttempt::State::kInDoubt;
   }
 
-  void release(const kv::LoanId& loan, node::Returning returning) {
-    for (int attempts = 0; attempts < 4 && !returning.is_done(); ++attempts) {
-      node::ShardBatches batches = returning.ask(known_);
+  void release(const kv::TransactionId& transaction, node::Unlocking unlocking) {
+    for (int attempts = 0; attempts < 4 && !unlocking.is_done(); ++attempts) {
+      node::ShardBatches batches = unlocking.ask(known_);
       exchange(batches);
-      returning.take(batches);
+      unlocking.take(batches);
     }
-    if (returning.is_done() && returning.pays_debt()) call(loan.home, node::paid_request({loan}));
+    if (unlocking.is_done() && unlocking.has_changes()) call(transaction.primary, node::forget_request({transaction}));
   }
 
   // --- The leaders of the shards
 
   Result<void> settle(GroupId group) {
-    const kv::LoanState& state = shards_.loans_of(group);
-    std::set<kv::LoanId> holders;
-    for (const auto& [key, lock] : state.locks.all()) holders.insert(lock.loan);
-    for (const kv::LoanId& loan : holders)
-      scope_->spawn("resolve", [this, &state, loan] {
-        const Request resolved = call(loan.home, node::resolve_request(loan));
-        release(loan, node::Returning::of_locks(state.locks, loan, resolved));
+    const kv::CommitState& state = shards_.loans_of(group);
+    std::set<kv::TransactionId> holders;
+    for (const auto& [key, lock] : state.locks.all()) holders.insert(lock.transaction);
+    for (const kv::TransactionId& transaction : holders)
+      scope_->spawn("resolve", [this, &state, transaction] {
+        const Request resolved = call(transaction.primary, node::resolve_request(transaction));
+        release(transaction, node::Unlocking::of_locks(state.locks, transaction, resolved));
       });
-    for (const auto& record : state.debts())
-      scope_->spawn("resend",
-                    [this, &state, loan = record.first] { release(loan, node::Returning::of_debt(state, loan)); });
+    for (const auto& record : state.records())
+      scope_->spawn("resend", [this, &state, transaction = record.first] {
+        release(transaction, node::Unlocking::of_record(state, transaction));
+      });
     return {};
   }
 

@@ -22,8 +22,8 @@ Result<void> CommitShards::apply(GroupId group, std::deque<replica::Request>& re
   Shard& shard = shards_.at(group);
   if (machine_.draw(0, 3) == 0) TRY(poll_feed(shard));
   const kv::StateMachine& state = shard.memory.machine();
-  const kv::LoanState& loans = state.table().loans;
-  const uint64_t last_lock_id = loans.locks.last_grant();
+  const kv::CommitState& commits = state.table().commits;
+  const uint64_t last_lock_id = commits.locks.last_lock_id();
   std::vector<replica::Request*> batch(requests.size());
   std::ranges::transform(requests, batch.begin(), [](replica::Request& request) { return &request; });
   raft::Entry entry;
@@ -32,12 +32,12 @@ Result<void> CommitShards::apply(GroupId group, std::deque<replica::Request>& re
   entry.index = state.applied();
   if (machine_.world().trace().recording())
     machine_.tell(fmt::format("group {} applies {} at index {}: round {}, {} locks, {} commit records", group,
-                              requests[0].words[0], entry.index, loans.round(), loans.locks.all().size(),
-                              loans.debts().size()));
+                              requests[0].words[0], entry.index, commits.round(), commits.locks.all().size(),
+                              commits.records().size()));
   machine_.world().trace().fold_decision(state.digest());
-  for (const auto& [key, lock] : loans.locks.all())
-    if (lock.grant > last_lock_id) shard.unreported.insert(key);
-  const Violation wrong = spec_.applied(group, entry, {loans, state.shard(), state.table().log_time_ms()});
+  for (const auto& [key, lock] : commits.locks.all())
+    if (lock.lock_id > last_lock_id) shard.unreported.insert(key);
+  const Violation wrong = spec_.applied(group, entry, {commits, state.shard(), state.table().log_time_ms()});
   return demand(!wrong, "{}", wrong.value_or(""));
 }
 
@@ -65,11 +65,11 @@ Result<void> CommitShards::split_at(std::string_view key) {
 }
 
 Result<void> CommitShards::restart(GroupId group) {
-  kv::LoanState& loans = shards_.at(group).memory.machine().table().loans;
-  kv::LoanState stored;
-  TRY(demand(stored.decode(loans.encoded()) && stored.digest() == loans.digest(),
+  kv::CommitState& commits = shards_.at(group).memory.machine().table().commits;
+  kv::CommitState stored;
+  TRY(demand(stored.decode(commits.encoded()) && stored.digest() == commits.digest(),
              "group {} has other locks or commit records after a restart", group));
-  loans = std::move(stored);
+  commits = std::move(stored);
   return {};
 }
 

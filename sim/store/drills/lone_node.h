@@ -171,7 +171,7 @@ class LoneNode {
     bool has_one = false;
     for (const auto& [group, shard] : server_->local.map.map().shards()) has_one |= shard.operation.has_value();
     for (const auto& [group, replica] : server_->local.replicas.all())
-      has_one |= !replica->machine().table().loans.locks.is_idle();
+      has_one |= !replica->machine().table().commits.locks.is_idle();
     return has_one;
   }
 

@@ -46,7 +46,7 @@ class KvBounds final : public RunPart {
  private:
   size_t loans_of(uint32_t machine) const {
     const node::Server* server = cluster_.service(machine);
-    return server == nullptr ? 0 : 1 + server->router.coordinator().open_loans() + server->loan_settler.tasks();
+    return server == nullptr ? 0 : 1 + server->router.coordinator().open_attempts() + server->resolver.tasks();
   }
 
   void note(const std::optional<Finding>& finding) const {

@@ -19,25 +19,26 @@ struct CommitSpec::Step {
   void add(std::string_view name, std::span<const std::string_view> args) {
     if (name == "lend")
       prepares.push_back({kv::decode_word<kv::Claim>(args[1]).value(), {args.begin() + 2, args.end()}});
-    if (name == "return") releases.push_back(kv::decode_word<kv::Return>(args[1]).value());
-    if (name == "resolve") resolved.push_back(kv::decode_word<kv::LoanId>(args[1]).value());
+    if (name == "return") releases.push_back(kv::decode_word<kv::Unlock>(args[1]).value());
+    if (name == "resolve") resolved.push_back(kv::decode_word<kv::TransactionId>(args[1]).value());
     if (name == "barrier") barriers.push_back(kv::decode_word<kv::BarrierChange>(args[1]).value());
     if (name == "divide") split = kv::SplitRequest::decode(args[1]).value();
     if (name == "paid")
-      for (const std::string_view word : args.subspan(1)) paid.insert(kv::decode_word<kv::LoanId>(word).value());
+      for (const std::string_view word : args.subspan(1))
+        finished.insert(kv::decode_word<kv::TransactionId>(word).value());
     if (name != "run") return;
     const kv::Commit& commit = commits.emplace_back(kv::decode_word<kv::Commit>(args[1]).value());
-    paid.insert(commit.paid.begin(), commit.paid.end());
+    finished.insert(commit.finished.begin(), commit.finished.end());
   }
 
   bool owns(std::string_view key) const { return after.shard.slots.contains(after.shard.rules.slot_of(key)); }
 
   // Of `messages`, the first part that may end this lock; null: none.
-  static const kv::Repayment* release_in(const auto& messages, std::string_view key, const kv::Lock& lock) {
+  static const kv::KeyRelease* release_in(const auto& messages, std::string_view key, const kv::Lock& lock) {
     for (const auto& message : messages)
-      for (const kv::Repayment& one : message.repayments)
-        if (message.loan == lock.loan && one.key == key &&
-            (one.grant == lock.grant || (one.grant == 0 && one.changes.empty())))
+      for (const kv::KeyRelease& one : message.releases)
+        if (message.transaction == lock.transaction && one.key == key &&
+            (one.lock_id == lock.lock_id || (one.lock_id == 0 && one.changes.empty())))
           return &one;
     return nullptr;
   }
@@ -52,9 +53,9 @@ struct CommitSpec::Step {
   size_t commands = 0;
   std::vector<Prepare> prepares;
   std::vector<kv::Commit> commits;
-  std::vector<kv::Return> releases;
-  std::vector<kv::LoanId> resolved;
-  std::set<kv::LoanId> paid;
+  std::vector<kv::Unlock> releases;
+  std::vector<kv::TransactionId> resolved;
+  std::set<kv::TransactionId> finished;
   std::vector<kv::BarrierChange> barriers;
   std::optional<kv::SplitRequest> split;
   bool is_barred = false;  // throughout the entry
@@ -71,9 +72,9 @@ Violation CommitSpec::applied(GroupId group, const raft::Entry& entry, const Aft
   if (!wrong) wrong = check_commits(shard, step);
   if (!wrong) wrong = check_unlocks(shard, step);
   if (!wrong) wrong = check_locks(shard, step);
-  shard.locks = after.loans.locks.all();
-  shard.last_lock_id = after.loans.locks.last_grant();
-  shard.round = after.loans.round();
+  shard.locks = after.commits.locks.all();
+  shard.last_lock_id = after.commits.locks.last_lock_id();
+  shard.round = after.commits.round();
   if (!wrong) wrong = check_forgetting(shard, step);
   return wrong ? fmt::format("at index {}, group {} {}", entry.index, group, *wrong) : wrong;
 }
@@ -98,8 +99,8 @@ Violation CommitSpec::check_barriers(Shard& shard, Step& step) {
     else
       shard.barriers.try_emplace(id, now_ms + static_cast<int64_t>(duration_ms), stops_writes);
   }
-  const kv::Locks& locks = step.after.loans.locks;
-  const bool stands = locks.judge({}, 0, {}, now_ms) == kv::LendVerdict::kGiveWay;
+  const kv::Locks& locks = step.after.commits.locks;
+  const bool stands = locks.judge({}, 0, {}, now_ms) == kv::PrepareVerdict::kGiveWay;
   if (stands == shard.barriers.empty()) return stands ? "has a barrier that has ended" : "has lost a barrier";
   const bool stops_writes =
       std::ranges::any_of(shard.barriers, [](const auto& one) { return one.second.stops_writes; });
@@ -108,7 +109,7 @@ Violation CommitSpec::check_barriers(Shard& shard, Step& step) {
 }
 
 Violation CommitSpec::check_round(const Shard& shard, const Step& step) {
-  const uint64_t round = step.after.loans.round();
+  const uint64_t round = step.after.commits.round();
   if (round < shard.round || round > shard.round + step.resolved.size())
     return fmt::format("goes from round {} to {} with {} RESOLVE", shard.round, round, step.resolved.size());
   // The only command of an entry is never deferred.
@@ -119,20 +120,20 @@ Violation CommitSpec::check_round(const Shard& shard, const Step& step) {
 }
 
 Violation CommitSpec::check_commits(Shard& shard, const Step& step) {
-  for (const auto& [loan, record] : step.after.loans.debts()) {
-    if (shard.records.contains(loan)) continue;
-    const auto run = std::ranges::find(step.commits, loan, &kv::Commit::loan);
-    if (run == step.commits.end() || loan.home != step.group) return "has a commit record without its RUN";
-    if (loan.round < shard.round || loan.round > step.after.loans.round())
-      return fmt::format("commits a transaction of round {} in round {}", loan.round, shard.round);
-    kv::Repayments foreign;
-    for (const kv::Repayment& one : run->repayments) {
-      const LockName name(one.key, one.grant);
+  for (const auto& [transaction, record] : step.after.commits.records()) {
+    if (shard.records.contains(transaction)) continue;
+    const auto run = std::ranges::find(step.commits, transaction, &kv::Commit::transaction);
+    if (run == step.commits.end() || transaction.primary != step.group) return "has a commit record without its RUN";
+    if (transaction.round < shard.round || transaction.round > step.after.commits.round())
+      return fmt::format("commits a transaction of round {} in round {}", transaction.round, shard.round);
+    kv::KeyReleases foreign;
+    for (const kv::KeyRelease& one : run->releases) {
+      const LockName name(one.key, one.lock_id);
       if (!is_locked(name) && !shard.applied_early.contains(name))
         return fmt::format("commits a transaction that has lost its lock on {:?}", one.key);
       if (step.owns(one.key) || one.changes.empty()) continue;
       foreign.push_back(one);
-      shard.records[loan].push_back(name);
+      shard.records[transaction].push_back(name);
       committed_[name] = xxh3(one.changes);
     }
     if (*record != kv::encode_word(foreign)) return "has a commit record with other changes than its RUN";
@@ -145,49 +146,52 @@ Violation CommitSpec::check_commits(Shard& shard, const Step& step) {
 
 Violation CommitSpec::check_unlocks(const Shard& shard, const Step& step) {
   for (const auto& [key, lock] : shard.locks) {
-    const kv::Lock* now = step.after.loans.locks.find(key);
-    if (now != nullptr && now->grant == lock.grant) {
-      if (now->loan == lock.loan && now->age == lock.age && now->at_ms == lock.at_ms) continue;
+    const kv::Lock* now = step.after.commits.locks.find(key);
+    if (now != nullptr && now->lock_id == lock.lock_id) {
+      if (now->transaction == lock.transaction && now->age == lock.age && now->at_ms == lock.at_ms) continue;
       return fmt::format("changes its lock on {:?}", key);
     }
-    if (Step::release_in(step.commits, key, lock) != nullptr && lock.loan.round >= shard.round) continue;
-    const kv::Repayment* release = Step::release_in(step.releases, key, lock);
+    if (Step::release_in(step.commits, key, lock) != nullptr && lock.transaction.round >= shard.round) continue;
+    const kv::KeyRelease* release = Step::release_in(step.releases, key, lock);
     if (release == nullptr)
-      return fmt::format("has lost lock {} on {:?} without a valid RUN or RETURN", lock.grant, key);
-    const auto change = committed_.extract({key, lock.grant});
+      return fmt::format("has lost lock {} on {:?} without a valid RUN or RETURN", lock.lock_id, key);
+    const auto change = committed_.extract({key, lock.lock_id});
     if (change && change.mapped() != xxh3(release->changes))
-      return fmt::format("unlocks {:?} without the change that group {} has committed", key, lock.loan.home);
+      return fmt::format("unlocks {:?} without the change that group {} has committed", key, lock.transaction.primary);
     if (!change && !release->changes.empty())
-      shards_[lock.loan.home].applied_early[{key, lock.grant}] = xxh3(release->changes);
+      shards_[lock.transaction.primary].applied_early[{key, lock.lock_id}] = xxh3(release->changes);
   }
   return {};
 }
 
 Violation CommitSpec::check_locks(const Shard& shard, const Step& step) {
-  const kv::Locks& locks = step.after.loans.locks;
-  if (locks.last_grant() < shard.last_lock_id) return fmt::format("will give lock id {} again", shard.last_lock_id);
+  const kv::Locks& locks = step.after.commits.locks;
+  if (locks.last_lock_id() < shard.last_lock_id) return fmt::format("will give lock id {} again", shard.last_lock_id);
   for (const auto& [key, lock] : locks.all()) {
     if (!step.owns(key)) return fmt::format("has a lock on {:?}, a key of another shard", key);
-    if (const auto old = shard.locks.find(key); old != shard.locks.end() && old->second.grant == lock.grant) continue;
-    const auto asks = [&](const Step::Prepare& one) { return one.claim.loan == lock.loan && one.keys.contains(key); };
+    if (const auto old = shard.locks.find(key); old != shard.locks.end() && old->second.lock_id == lock.lock_id)
+      continue;
+    const auto asks = [&](const Step::Prepare& one) {
+      return one.claim.transaction == lock.transaction && one.keys.contains(key);
+    };
     if (std::ranges::none_of(step.prepares, asks)) return fmt::format("locks {:?} without a LEND", key);
-    if (lock.grant <= shard.last_lock_id || lock.grant > locks.last_grant())
-      return fmt::format("locks {:?} with id {}, which is not unique", key, lock.grant);
+    if (lock.lock_id <= shard.last_lock_id || lock.lock_id > locks.last_lock_id())
+      return fmt::format("locks {:?} with id {}, which is not unique", key, lock.lock_id);
     if (step.is_barred) return fmt::format("locks {:?} while a barrier stands", key);
   }
   for (const Step::Prepare& prepare : step.prepares)
-    may_wait_[{prepare.claim.loan, step.group}] |= std::ranges::none_of(prepare.keys, [&](std::string_view key) {
+    may_wait_[{prepare.claim.transaction, step.group}] |= std::ranges::none_of(prepare.keys, [&](std::string_view key) {
       const kv::Lock* lock = locks.find(key);
-      return lock != nullptr && lock->grant <= shard.last_lock_id && lock->age < prepare.claim.age;
+      return lock != nullptr && lock->lock_id <= shard.last_lock_id && lock->age < prepare.claim.age;
     });
   return {};
 }
 
 Violation CommitSpec::check_forgetting(Shard& shard, const Step& step) const {
-  const auto is_forgotten = [&](const auto& record) { return !step.after.loans.debts().contains(record.first); };
+  const auto is_forgotten = [&](const auto& record) { return !step.after.commits.records().contains(record.first); };
   for (const auto& record : shard.records) {
     if (!is_forgotten(record)) continue;
-    if (!step.paid.contains(record.first)) return "drops a commit record without PAID";
+    if (!step.finished.contains(record.first)) return "drops a commit record without PAID";
     for (const LockName& name : record.second)
       if (committed_.contains(name)) return fmt::format("drops a commit record before {:?} has its change", name.first);
   }
@@ -198,15 +202,15 @@ Violation CommitSpec::check_forgetting(Shard& shard, const Step& step) const {
 bool CommitSpec::is_locked(const LockName& name) const {
   return std::ranges::any_of(shards_, [&](const auto& shard) {
     const auto lock = shard.second.locks.find(name.first);
-    return lock != shard.second.locks.end() && lock->second.grant == name.second;
+    return lock != shard.second.locks.end() && lock->second.lock_id == name.second;
   });
 }
 
-Violation CommitSpec::waits(const kv::LoanId& loan, GroupId participant) const {
-  const auto known = may_wait_.find({loan, participant});
+Violation CommitSpec::waits(const kv::TransactionId& transaction, GroupId participant) const {
+  const auto known = may_wait_.find({transaction, participant});
   if (has_missed_entry_ || known == may_wait_.end() || known->second) return {};
   return fmt::format("a transaction of n{} keeps its locks while it waits for an older one in group {}",
-                     loan.coordinator, participant);
+                     transaction.coordinator, participant);
 }
 
 }  // namespace mneme::sim

@@ -3,13 +3,14 @@
 //
 // An entry may refuse or defer any of its commands. So most rules say which commands can justify a change of state:
 //
-//   lock      A key is locked only by a LEND that names it, in the shard that has it, and while no barrier stands.
-//             A lock id is never given again, not even by a split child; otherwise a late RETURN would act twice.
-//   unlock    A lock ends only by a RUN or RETURN for this lock. In a split it follows its key.
-//   commit    A commit record comes only from a RUN at the primary, in the transaction's round, while the transaction
+//   lock      A key is locked only by a PREPARE that names it, in the shard that has it, and while no barrier stands.
+//             A lock id is never given again, not even by a split child; otherwise a late UNLOCK would act twice.
+//   unlock    A lock ends only by a COMMIT or UNLOCK for this lock. In a split it follows its key.
+//   commit    A commit record comes only from a COMMIT at the primary, in the transaction's round, while the
+//   transaction
 //             has all its locks. It has exactly the changes for other shards.
 //   atomic    A participant applies only committed changes, and never unlocks a key without them.
-//   forget    A commit record ends only by PAID, when all its changes are applied.
+//   forget    A commit record ends only by FORGET, when all its changes are applied.
 //   round     Only RESOLVE ends a round. After it, its transaction has a commit record or can never get one.
 //   barrier   A barrier stands from its first command until it is lifted or its time is over, also in a split child.
 //   wait-die  No transaction waits for an older one. Timeouts end such a deadlock, so clients would only be slow.
@@ -28,14 +29,14 @@ class CommitSpec {
  public:
   // A shard after an entry.
   struct After {
-    const kv::LoanState& loans;
+    const kv::CommitState& commits;
     const kv::ShardState& shard;
     int64_t log_time_ms;
   };
 
   // Once for each entry, in the order of its log. If an entry is left out, nothing is judged from then on.
   Violation applied(GroupId group, const raft::Entry& entry, const After& after);
-  Violation waits(const kv::LoanId& loan, GroupId participant) const;
+  Violation waits(const kv::TransactionId& transaction, GroupId participant) const;
   bool has_missed_entry() const { return has_missed_entry_; }
 
  private:
@@ -47,9 +48,9 @@ class CommitSpec {
     uint64_t last_lock_id = 0;
     std::map<uint64_t, kv::Barrier> barriers;
     uint64_t round = 0;
-    std::map<kv::LoanId, std::vector<LockName>> records;  // each with the locks for which it has changes
+    std::map<kv::TransactionId, std::vector<LockName>> records;  // each with the locks for which it has changes
     // Changes that participants have applied before this primary showed their record. Its leader can send them while
-    // the entry with the RUN still waits for a file, so they are judged when the next entry ends.
+    // the entry with the COMMIT still waits for a file, so they are judged when the next entry ends.
     std::map<LockName, uint64_t> applied_early;
   };
 
@@ -63,8 +64,9 @@ class CommitSpec {
   bool is_locked(const LockName& name) const;
 
   std::map<GroupId, Shard> shards_;
-  std::map<LockName, uint64_t> committed_;                   // the hashes of changes that are not applied yet
-  std::map<std::pair<kv::LoanId, GroupId>, bool> may_wait_;  // false: each of its LENDs there has met an older lock
+  std::map<LockName, uint64_t> committed_;  // the hashes of changes that are not applied yet
+  std::map<std::pair<kv::TransactionId, GroupId>, bool>
+      may_wait_;  // false: each of its PREPAREs there has met an older lock
   bool has_missed_entry_ = false;
 };
 

@@ -201,16 +201,16 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
     slot.deferred = deferred;
     if (const auto replica = replicas_[{node, group}].lock()) {
       const kv::Table& table = replica->machine().table();
-      slot.has_locks = !table.loans.locks.all().empty();
+      slot.has_locks = !table.commits.locks.all().empty();
       if (after_first_apply) after_first_apply(group, entry, table);
-      if (auto wrong = commit_spec_.applied(group, entry, {table.loans, *table.shard, table.log_time_ms()}))
+      if (auto wrong = commit_spec_.applied(group, entry, {table.commits, *table.shard, table.log_time_ms()}))
         violate(group, "locks", *wrong);
     }
   }
   compare_digest(node, group, entry.index, digest);
 }
 
-void KvOracle::loan_waits(const kv::LoanId& loan, GroupId lender) {
+void KvOracle::transaction_waits(const kv::TransactionId& loan, GroupId lender) {
   if (auto wrong = commit_spec_.waits(loan, lender)) violate(lender, "locks", *wrong);
 }
 

@@ -48,7 +48,7 @@ class KvOracle final : public KvReplicas {
   void shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) override;
   void frame_refused(NodeId node, NodeId peer, const Error& why) override;
   void digests_differ(NodeId node, GroupId group, LogIndex index) override;
-  void loan_waits(const kv::LoanId& loan, GroupId lender) override;
+  void transaction_waits(const kv::TransactionId& loan, GroupId lender) override;
   void change_reported(NodeId node, const kv::ChangeList::Change* change) override;
   void read_served(NodeId node, GroupId group, const kv::Origin& origin, const Rules& rules, LogIndex applied,
                    size_t begin, size_t end) override;

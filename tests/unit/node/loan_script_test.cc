@@ -1,15 +1,15 @@
-// Plays the scripts of tests/golden/loans on the pure parts of loans, and compares the output with the one in the file.
-// MNEME_REWRITE_GOLDEN=1 writes the output instead; review the diff.
+// Plays the scripts of tests/golden/loans on the pure parts of transactions, and compares the output with the one in
+// the file. MNEME_REWRITE_GOLDEN=1 writes the output instead; review the diff.
 //
 // Shard 1 has the key b, and shard 2 has c, d and a, in the order of their slots. Nothing happens by itself.
 //
 //   begin LOAN COMMAND; ...   a coordinator begins a transaction; LOAN is a letter, and A is the oldest
 //   deliver [N...]            executes these messages, also again; without numbers, all whose senders wait
 //   time-out N                the sender stops waiting for the message, which can still be delivered
-//   give-up LOAN              the coordinator ends the loan
-//   crash LOAN                the coordinator forgets the loan
-//   resolve SHARD LOAN        a lender asks the home
-//   pay SHARD LOAN            a home pays its debt
+//   give-up LOAN              the coordinator ends the transaction
+//   crash LOAN                the coordinator forgets the transaction
+//   resolve SHARD LOAN        a participant asks the primary
+//   pay SHARD LOAN            a primary pays its commit record
 //   client COMMAND            a plain command at the shard of its first key
 //   split SHARD KEY           a new shard gets the slots from that of KEY on; senders know that after `learn`
 //   barrier SHARD MS          raises a barrier that stops writes
@@ -31,9 +31,9 @@ namespace {
 
 using kv::testing::Driver;
 using kv::testing::Words;
-using node::Loan;
-using node::Returning;
+using node::CommitAttempt;
 using node::ShardBatches;
+using node::Unlocking;
 using replica::Outcome;
 using replica::Request;
 
@@ -44,10 +44,10 @@ Words words_in(const std::string& text) {
 
 std::string in_line(const std::string& reply) { return fmt::to_string(fmt::join(words_in(reply), " ")); }
 
-std::string describe(const kv::Repayments& repayments) {
+std::string describe(const kv::KeyReleases& releases) {
   std::string text;
-  for (const auto& [key, grant, changes] : repayments)
-    text += fmt::format(" {}@{}{}", key, grant, changes.empty() ? "" : "(changed)");
+  for (const auto& [key, lock_id, changes] : releases)
+    text += fmt::format(" {}@{}{}", key, lock_id, changes.empty() ? "" : "(changed)");
   return text;
 }
 
@@ -55,15 +55,16 @@ std::string describe(const Request& request) {
   const kv::Args args = request.args();
   const std::string name(args[0].substr(std::size("mneme")));
   if (name == "lend") return fmt::format("lend {}", fmt::join(args.subspan(2), " "));
-  if (name == "return") return name + describe(kv::decode_word<kv::Return>(args[1])->repayments);
+  if (name == "return") return name + describe(kv::decode_word<kv::Unlock>(args[1])->releases);
   const auto commit = name == "run" ? kv::decode_word<kv::Commit>(args[1]) : std::nullopt;
-  return commit ? fmt::format("run in round {}:{}", commit->loan.round, describe(commit->repayments)) : name;
+  return commit ? fmt::format("run in round {}:{}", commit->transaction.round, describe(commit->releases)) : name;
 }
 
 std::string describe_reply(const Request& request) {
   constexpr std::array kVerdicts{"take", "wait", "give way"};
   if (!request.text.starts_with('$')) return in_line(request.text);
-  if (const auto lent = node::reply_of<kv::LendReply>(request)) return kVerdicts.at(std::to_underlying(lent->verdict));
+  if (const auto lent = node::reply_of<kv::PrepareReply>(request))
+    return kVerdicts.at(std::to_underlying(lent->verdict));
   if (const auto run = node::reply_of<kv::CommitReply>(request)) return fmt::format("round {}", run->round);
   return "values";
 }
@@ -87,8 +88,8 @@ class LoanScript : Probes {
         {"time-out", [&] { time_out(messages_.at(std::stoull(words.at(1)) - 1)); }},
         {"give-up", [&] { end_loan(words.at(1)); }},
         {"crash", [&] { forget_messages_of(words.at(1)); }},
-        {"resolve", [&] { resolve(group(), units_.at(words.at(2)).loan.id()); }},
-        {"pay", [&] { pay(group(), units_.at(words.at(2)).loan.id()); }},
+        {"resolve", [&] { resolve(group(), units_.at(words.at(2)).transaction.id()); }},
+        {"pay", [&] { pay(group(), units_.at(words.at(2)).transaction.id()); }},
         {"client",
          [&] {
            as_client({words.begin() + 1, words.end()});
@@ -115,7 +116,7 @@ class LoanScript : Probes {
   using Owners = std::map<uint16_t, GroupId>;  // by first slot
   struct Unit {
     std::deque<Request> commands;
-    Loan loan;
+    CommitAttempt transaction;
   };
   // The messages that a sender waits for together.
   struct Exchange {
@@ -138,7 +139,7 @@ class LoanScript : Probes {
 
   // --- Shards
 
-  const kv::LoanState& state_of(GroupId group) { return shards_.at(group).machine().table().loans; }
+  const kv::CommitState& state_of(GroupId group) { return shards_.at(group).machine().table().commits; }
 
   void add_shard(std::unique_ptr<kv::StateMachine> machine) {
     const GroupId group(shards_.size() + 1);
@@ -158,14 +159,14 @@ class LoanScript : Probes {
   }
 
   void print_state() {
-    const auto name = [](const kv::LoanId& loan) { return static_cast<char>(loan.number); };
+    const auto name = [](const kv::TransactionId& transaction) { return static_cast<char>(transaction.number); };
     for (const auto& [group, shard] : shards_) {
-      const kv::LoanState& state = state_of(group);
+      const kv::CommitState& state = state_of(group);
       std::string line = fmt::format("{}: round {}", group.value, state.round());
       for (const auto& [key, lock] : state.locks.all())
-        line += fmt::format(", {}@{} lent to {}", key, lock.grant, name(lock.loan));
-      for (const auto& [loan, debt] : state.debts())
-        line += fmt::format(", debt of {}:{}", name(loan), describe(*kv::decode_word<kv::Repayments>(*debt)));
+        line += fmt::format(", {}@{} lent to {}", key, lock.lock_id, name(lock.transaction));
+      for (const auto& [transaction, record] : state.records())
+        line += fmt::format(", debt of {}:{}", name(transaction), describe(*kv::decode_word<kv::KeyReleases>(*record)));
       print(line);
     }
   }
@@ -240,77 +241,80 @@ class LoanScript : Probes {
         parts.push_back({0, std::string(key)});
       });
     }
-    const GroupId home = by(known_)(parts.at(0).key);
+    const GroupId primary = by(known_)(parts.at(0).key);
     const uint64_t number = static_cast<uint8_t>(name[0]);
-    Loan loan({kRealTuning, *this, news_, limits::kMiB}, {home, news_.rounds[home], NodeId(1), number}, number);
-    loan.want(std::move(parts));
+    CommitAttempt transaction({kRealTuning, *this, news_, limits::kMiB},
+                              {primary, news_.rounds[primary], NodeId(1), number}, number);
+    transaction.want(std::move(parts));
     REQUIRE(!units_.contains(name));
-    units_.emplace(name, Unit{std::move(commands), std::move(loan)});
+    units_.emplace(name, Unit{std::move(commands), std::move(transaction)});
     gather(name);
   }
 
   void gather(const std::string& name) {
-    Loan& loan = units_.at(name).loan;
-    send(name, loan.ask(by(known_)).value(), [this, name, &loan](ShardBatches& answered) {
-      const Loan::Answer answer = loan.take(answered);
-      if (answer == Loan::Answer::kTaken) return run_unit(name);
-      answer <= Loan::Answer::kAskAgain ? gather(name) : end_loan(name);
+    CommitAttempt& transaction = units_.at(name).transaction;
+    send(name, transaction.ask(by(known_)).value(), [this, name, &transaction](ShardBatches& answered) {
+      const CommitAttempt::Answer answer = transaction.take(answered);
+      if (answer == CommitAttempt::Answer::kTaken) return run_unit(name);
+      answer <= CommitAttempt::Answer::kAskAgain ? gather(name) : end_loan(name);
     });
   }
 
   void run_unit(const std::string& name) {
-    Loan& loan = units_.at(name).loan;
+    CommitAttempt& transaction = units_.at(name).transaction;
     kv::PrivateUnit unit{.cluster_version = first_version_with(&Rules::cross_shard_transactions)};
     for (const Request& request : units_.at(name).commands) unit.commands.push_back({request.args()});
-    kv::PrivateResult result = kv::run_privately(kv::testing::new_resources(), unit, loan.borrowed());
+    kv::PrivateResult result = kv::run_privately(kv::testing::new_resources(), unit, transaction.fetched());
     if (!result.wanted.empty()) {
-      loan.want(std::move(result.wanted));
+      transaction.want(std::move(result.wanted));
       return gather(name);
     }
     const std::string replies = in_line(result.replies.buffer());
-    send(name, loan.id().home, loan.commit(std::move(result.changes), {}, {}, {}),
-         [this, name, replies, &loan](const Request& run) {
-           const Loan::State state = loan.take_commit(run);
-           print(name + (state == Loan::State::kCommitted ? " replies " + replies
-                         : state == Loan::State::kInDoubt ? " is in doubt"
-                                                          : " has no effect"));
+    send(name, transaction.id().primary, transaction.commit(std::move(result.changes), {}, {}, {}),
+         [this, name, replies, &transaction](const Request& run) {
+           const CommitAttempt::State state = transaction.take_commit(run);
+           print(name + (state == CommitAttempt::State::kCommitted ? " replies " + replies
+                         : state == CommitAttempt::State::kInDoubt ? " is in doubt"
+                                                                   : " has no effect"));
            end_loan(name);
          });
   }
 
   void end_loan(const std::string& name) {
     forget_messages_of(name);
-    const Loan& loan = units_.at(name).loan;
-    give_back(name, loan.id(), loan.give_back(0));
+    const CommitAttempt& transaction = units_.at(name).transaction;
+    unlock(name, transaction.id(), transaction.unlock(0));
   }
 
-  void give_back(const std::string& sender, const kv::LoanId& loan, Returning returning) {
-    if (returning.is_done()) {
-      if (returning.pays_debt()) send(sender, loan.home, node::paid_request({loan}), [](const Request&) {});
+  void unlock(const std::string& sender, const kv::TransactionId& transaction, Unlocking unlocking) {
+    if (unlocking.is_done()) {
+      if (unlocking.has_changes())
+        send(sender, transaction.primary, node::forget_request({transaction}), [](const Request&) {});
       return;
     }
-    ShardBatches batches = returning.ask(by(known_));
-    send(sender, std::move(batches), [this, sender, loan, returning](ShardBatches& answered) mutable {
-      returning.take(answered);
-      give_back(sender, loan, returning);
+    ShardBatches batches = unlocking.ask(by(known_));
+    send(sender, std::move(batches), [this, sender, transaction, unlocking](ShardBatches& answered) mutable {
+      unlocking.take(answered);
+      unlock(sender, transaction, unlocking);
     });
   }
 
-  void resolve(GroupId lender, const kv::LoanId& loan) {
-    send(std::to_string(lender.value), loan.home, node::resolve_request(loan),
-         [this, lender, loan](const Request& resolved) {
-           give_back(std::to_string(lender.value), loan, Returning::of_locks(state_of(lender).locks, loan, resolved));
+  void resolve(GroupId participant, const kv::TransactionId& transaction) {
+    send(std::to_string(participant.value), transaction.primary, node::resolve_request(transaction),
+         [this, participant, transaction](const Request& resolved) {
+           unlock(std::to_string(participant.value), transaction,
+                  Unlocking::of_locks(state_of(participant).locks, transaction, resolved));
          });
   }
 
-  void pay(GroupId home, const kv::LoanId& loan) {
-    give_back(std::to_string(home.value), loan, Returning::of_debt(state_of(home), loan));
+  void pay(GroupId primary, const kv::TransactionId& transaction) {
+    unlock(std::to_string(primary.value), transaction, Unlocking::of_record(state_of(primary), transaction));
   }
 
   std::map<GroupId, Driver> shards_;
   Owners owners_;
   Owners known_;
-  node::LenderNews news_;
+  node::ParticipantNews news_;
   std::map<std::string, Unit> units_;
   std::deque<Exchange> exchanges_;
   std::deque<Message> messages_;

@@ -123,9 +123,9 @@ bool ScriptHost::call(Args args, std::string& reply) {
 bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
   const Table& table = unit_.table;
   const auto serves = [&](std::string_view key) { return table.serves(key); };
-  if (unit_.may_borrow() && (lists_names(spec) || !has_all_keys(spec, args, serves)))
+  if (unit_.may_cross_shards() && (lists_names(spec) || !has_all_keys(spec, args, serves)))
     unit_.obstacle = {Refusal::kNeedsOtherShards};
-  else if (!table.loans.locks.is_idle())
+  else if (!table.commits.locks.is_idle())
     unit_.obstacle = lock_before(table, spec, args);
   return static_cast<bool>(unit_.obstacle);
 }

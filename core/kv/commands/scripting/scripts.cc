@@ -54,7 +54,7 @@ void eval_known(Args args, RunningUnit& unit, std::string& out) {
   script::Invocation invocation{.seed = unit.table.pick, .dialect = dialect_of(unit)};
   if (args[1].size() == kShaDigits && !parse_invocation(args, invocation, out)) return;
   const auto* known = find_script(unit.scripts, args[1]);
-  if (known == nullptr && unit.may_borrow() && args[1].size() == kShaDigits)
+  if (known == nullptr && unit.may_cross_shards() && args[1].size() == kShaDigits)
     unit.obstacle = {Refusal::kNeedsOtherShards};  // may be elsewhere
   if (known == nullptr) return put_error(out, kUnknownScript);
   invocation.sha = known->first;

@@ -16,7 +16,7 @@ void raise_to_lag(uint64_t& most, LogIndex commit, LogIndex reached) {
 }  // namespace
 
 int64_t oldest_lock_ms(const replica::Replica& replica, Instant now) {
-  const kv::Lock* oldest = replica.machine().store().loans.locks.oldest();
+  const kv::Lock* oldest = replica.machine().store().commits.locks.oldest();
   return oldest != nullptr ? std::max<int64_t>(replica.clock().known(now).ms - oldest->at_ms, 0) : 0;
 }
 
@@ -37,8 +37,8 @@ Readings take_readings(const Clients& clients) {
     all.script_bytes += machine.scripts().bytes();
     if (raft.status().role != raft::Role::kLeader) continue;
     ++all.leading;
-    all.locked_keys += machine.store().loans.locks.all().size();
-    all.debts += machine.store().loans.debts().size();
+    all.locked_keys += machine.store().commits.locks.all().size();
+    all.debts += machine.store().commits.records().size();
     all.oldest_lock_ms = std::max(all.oldest_lock_ms, oldest_lock_ms(*replica, clients.local.env.clock.now()));
     if (group != shard::kMetaGroup) all.led_keys += machine.table().totals().keys;
     for (const ReplicaId member : raft.memberships().now().members())

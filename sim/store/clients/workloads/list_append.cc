@@ -74,7 +74,7 @@ class ListAppend final : public Workload {
     const uint64_t way = turn.draw(12);
     KeyAccesses accesses = draw_accesses(turn, way < 2 ? 1 : 2 + turn.draw(3));
     if (way < 2) return record(turn, accesses, [&] { return in_array(caller.call(accesses[0].command())); });
-    if (!TRY(can_borrow(turn, caller))) return {};
+    if (!TRY(can_cross_shards(turn, caller))) return {};
     if (way < 5) return record(turn, accesses, [&] { return caller.transact(commands_of_accesses(accesses)); });
     if (way < 8) return record(turn, accesses, [&] { return evaluate(turn, caller, accesses); });
     if (way == 8) return record(turn, accesses, [&] { return transact_with_retries(turn, caller, accesses); });
@@ -120,7 +120,7 @@ class ListAppend final : public Workload {
     return accesses;
   }
 
-  static Result<bool> can_borrow(const Turn& turn, Caller& caller) {
+  static Result<bool> can_cross_shards(const Turn& turn, Caller& caller) {
     if (turn.env.tuning.loan_keys == 1) return false;
     return has_version_4(caller);
   }

@@ -174,10 +174,10 @@ class KvRest : public ClusterView {
 
   size_t loans_at(uint32_t n) const {
     const node::Server* server = cluster_.service(n);
-    size_t loans = server != nullptr ? server->router.coordinator().open_loans() : 0;
+    size_t loans = server != nullptr ? server->router.coordinator().open_attempts() : 0;
     for (const auto& replica : replicas_of(n)) {
-      const kv::LoanState& state = replica->machine().table().loans;
-      loans += replica->leads() ? state.locks.all().size() + state.debts().size() : 0;
+      const kv::CommitState& state = replica->machine().table().commits;
+      loans += replica->leads() ? state.locks.all().size() + state.records().size() : 0;
     }
     return loans;
   }

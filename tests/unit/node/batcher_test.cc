@@ -10,7 +10,7 @@ using namespace mneme::node;
 
 namespace {
 
-constexpr int kRounds = 20;  // the Joiner's pause is drawn, so not every round is joined
+constexpr int kRounds = 20;  // the Batcher's pause is drawn, so not every round is joined
 
 // Connections to a node that waits for further clients before it sends a batch.
 std::vector<Talker> clients_of_late_node(Cluster& cluster, uint64_t node, size_t count) {
