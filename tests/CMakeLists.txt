@@ -165,6 +165,7 @@ add_test(NAME sim_seed_parts COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/seed_
 add_test(NAME sim_seed_kinds COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/seed_kinds.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_summary COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/summary.py $<TARGET_FILE:mneme>)
 add_test(NAME script_bootstrap COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/scripts/bootstrap.py)
+add_test(NAME script_progress COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/scripts/progress.py)
 add_test(NAME sim_command_line
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/command_line.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_saved_input COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/saved_input.py $<TARGET_FILE:mneme>)

@@ -20,7 +20,7 @@ def inputs_of_release():
 
 def main():
     core = sorted(f"libmneme_{folder.name}.a" for folder in (ROOT / "core").iterdir() if folder.is_dir())
-    if subprocess.run(["ninja", *([] if sys.stdout.isatty() else ["--quiet"]), *core], cwd=COVERAGE).returncode != 0:
+    if subprocess.run([ROOT / "script/ninja", *core], cwd=COVERAGE).returncode != 0:
         return 1
     # Of an inline function, the linker keeps the first copy, which must be one that counts.
     return subprocess.run(["clang++-19", "-fprofile-instr-generate", "-o", COVERAGE / "mneme",
