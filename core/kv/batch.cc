@@ -68,6 +68,7 @@ bool may_follow(const CommandMeta* before, const CommandMeta& meta) {
 }  // namespace
 
 BatchBuilder::BatchBuilder(const BatchHeader& header) {
+  payload_.reserve(kBatchHeaderBytes + kBatchCommandBytes + 4 * kLengthBytes);  // the shortest batches
   Writer out(payload_);
   const uint8_t version = header.rules().unit_budgets ? kBatchVersion : 2;
   const bool has_audience = version >= 3 && !header.audience.empty();

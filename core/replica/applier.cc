@@ -148,7 +148,7 @@ void Applier::reply(size_t position, kv::Execution /*outcome*/, std::string_view
   } else if (!memory.has_room(*request.spec, reply.size(), reply_bytes_)) {
     memory.refuse(*request.spec, request.text);
   } else {
-    request.text = reply;
+    request.text += reply;
     if (request.spec->is(kv::kScript)) kv::mark_script_error(request.text, replying_->rules());
     request.held = memory.hold(reply.size());
   }

@@ -5,6 +5,7 @@ All values are small and cached. Both nodes share one core, and the load generat
 """
 import argparse
 import os
+import shutil
 import statistics
 import subprocess
 import time
@@ -14,6 +15,7 @@ from pathlib import Path
 from common import MNEME, ROOT, Cluster, Figure, Problem, Report, Workspace, run, start_node
 from cpu_load import PIPELINE, REST, Command, Server, compare_cpu, encoded
 from data_types import RATE_LIMITER
+from instructions import instructions_per_command
 from sharding import warm_cluster
 from storage import field_of
 from values import CHANCE, SHORT_TURNS, below, digits, filling
@@ -81,7 +83,7 @@ def built(commit: str, report: Report) -> tuple[str, str]:
     tree = Path(ROOT, "build", "against", name)
     binary = tree / "build" / "release" / "mneme"
     if not binary.exists():
-        report.say(f"  building {name}, which takes up to ten minutes")
+        report.say(f"  building {name}")
         tree.mkdir(parents=True, exist_ok=True)
         for step in (["git", "-C", ROOT, "archive", "--output", str(tree / "source.tar"), name],
                      ["tar", "-xf", "source.tar"], ["cmake", "--preset", "release"],
@@ -125,9 +127,25 @@ def compare_clusters(report: Report, flags: argparse.Namespace, commit: str, oth
                               details={"range": f"{min(ratios):.2f} to {max(ratios):.2f}"}))
 
 
+def compare_instructions(report: Report, commit: str, other: str) -> None:
+    if not shutil.which("valgrind"):
+        return report.say("  instructions are not counted, because valgrind is missing")
+    data = [encoded(command) for command in small_values()]
+    loads = {}
+    for name, command in ROWS.items():
+        pipeline, count = (ONE_AT_A_TIME, 1024) if "no pipeline" in name else (PIPELINE, 4096)
+        loads[name] = [encoded(command(i)) for i in range(count)], pipeline
+    ours, theirs = (instructions_per_command(binary, data, loads) for binary in (MNEME, other))
+    for name in ROWS:
+        report.add(Figure("against", f"instructions: {name}", f"x {commit}", ours[name] / theirs[name], 1.0, True,
+                          {"ours": ours[name], "theirs": theirs[name]}))
+
+
 def measure(report: Report, flags: argparse.Namespace) -> None:
     commit, other = built(flags.against, report)
     CHANCE.seed(0)
+    if flags.only in "instructions":
+        compare_instructions(report, commit, other)
     if flags.only in "three nodes":
         compare_clusters(report, flags, commit, other)
     with Workspace() as space:

@@ -145,16 +145,16 @@ void Executor::Attempt::run_with_guesses(const CommandSpec& spec, Args args, std
   }
 }
 
-Executor::Ending Executor::Attempt::ending() const {
+Executor::Ending Executor::Attempt::end() {
   const bool is_exceeded = table_.meter.exceeded() != Meter::Limit::kNone;
-  if (unit_.must_wait() || (was_stopped_ && !is_exceeded)) return Ending::kRepeat;
+  if (unit_.must_wait() || (was_stopped_ && !is_exceeded)) return ending_ = Ending::kRepeat;
   // Where a unit is stopped depends on the pauses, so only its budget counts.
-  if (is_exceeded) return Ending::kOverBudget;
-  return unit_.obstacle ? Ending::kObstacle : Ending::kDone;
+  if (is_exceeded) return ending_ = Ending::kOverBudget;
+  return ending_ = unit_.obstacle ? Ending::kObstacle : Ending::kDone;
 }
 
 void Executor::Attempt::finish(bool wants_changed_keys) {
-  const Ending how = ending();
+  const Ending how = ending_;
   Effects& effects = unit_.effects;
   if (how == Ending::kObstacle || how == Ending::kOverBudget) {
     const Refusal refusal = how == Ending::kObstacle ? unit_.obstacle : table_.meter.overrun();

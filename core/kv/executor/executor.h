@@ -8,7 +8,7 @@
 //
 //   Executor::Attempt attempt(executor, terms);
 //   attempt.execute(args, meta);                 // for each command of the unit
-//   const Executor::Ending ending = attempt.ending();
+//   const Executor::Ending ending = attempt.end();
 //   attempt.finish(wants_changed_keys);          // commits or undoes
 //   ... attempt.replies(), attempt.effects() ... // unless the ending is kRepeat
 //
@@ -60,7 +60,7 @@ class Executor {
     Attempt& operator=(const Attempt&) = delete;
 
     void execute(Args args, const CommandMeta& meta);
-    Ending ending() const;  // before finish()
+    Ending end();  // after the last command
     // Undoes the unit unless its ending is kDone. Otherwise commits it, but leaves the writes to copies in the journal.
     void finish(bool wants_changed_keys);
 
@@ -87,6 +87,7 @@ class Executor {
     Terms terms_;
     const size_t overruns_before_;
     size_t write_reply_bytes_ = 0;
+    Ending ending_ = Ending::kRepeat;
     bool was_stopped_ = false;
     bool is_finished_ = false;
   };

@@ -108,7 +108,7 @@ UnitApplier::Step UnitApplier::execute(BatchReader& reader, ReplySink& sink, Lan
     attempt.execute(args_, meta_);
   } while (next_of_unit(reader));
 
-  const Ending ending = attempt.ending();
+  const Ending ending = attempt.end();
   if (ending == Ending::kRepeat) {
     const bool is_exceeded = meter.exceeded() != Meter::Limit::kNone;
     attempt.finish(/*wants_changed_keys=*/false);

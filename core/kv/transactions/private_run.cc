@@ -52,7 +52,7 @@ class PrivateTable final : private Lane, private KeyCopies {
     Executor::Attempt attempt(executor_, {unit_.budget, table_.tuning->slow_work, lane, table_.tuning->turn_work},
                               {.seed = unit_.pick});
     for (const auto& [args, meta] : unit_.commands) attempt.execute(args, meta);
-    const Executor::Ending ending = attempt.ending();
+    const Executor::Ending ending = attempt.end();
     result_.is_slow = attempt.was_stopped() && table_.meter.needs_lane();
     attempt.finish(/*wants_changed_keys=*/false);
     for (const Miss& miss : table_.residency.take_misses()) result_.wanted.push_back(wanted_for(miss));

@@ -104,7 +104,9 @@ void ClientBatch::let_others_run(const kv::CommandSpec& spec) {
   if (!spec.is(kv::kFast) && ++slow_commands_ > kSlowCommandsAtOnce) server_.local.env.scheduler.yield();
 }
 
-ClientRequest& ClientBatch::add(ClientRequest&& request) {
+ClientRequest& ClientBatch::add(ClientRequest&& request) { return enlist(requests_.emplace_back(std::move(request))); }
+
+ClientRequest& ClientBatch::enlist(ClientRequest& request) {
   request.protocol = client_.protocol;
   request.silent = !output_.expect_reply() && !request.text.starts_with('>');  // but for pushes
   request.command = std::exchange(command_, nullptr);
@@ -112,14 +114,14 @@ ClientRequest& ClientBatch::add(ClientRequest&& request) {
     request.words.assign(command_args_.begin(), command_args_.end());
     if (!input_.holds(command_args_)) request.keep_args();
   }
-  return requests_.emplace_back(std::move(request));
+  return request;
 }
 
 ClientRequest& ClientBatch::add_command(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {
   bytes_ += kv::BatchBuilder::encoded_size(args);
-  ClientRequest request = request_of(client_, spec, args, meta);
+  ClientRequest& request = requests_.emplace_back(client_, spec, args, meta);
   if (!input_.holds(args)) request.keep_args();
-  return add(std::move(request));
+  return enlist(request);
 }
 
 void ClientBatch::add_for_shard(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {

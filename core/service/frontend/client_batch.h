@@ -65,6 +65,7 @@ class ClientBatch {
   void execute();  // leaves the batch empty
 
  private:
+  ClientRequest& enlist(ClientRequest& request);  // the last of requests_
   ClientRequest& add_command(const kv::CommandSpec& spec, kv::Args args, const kv::CommandMeta& meta);
   void track(ClientRequest& request);                // for a client that caches
   void let_others_run(const kv::CommandSpec& spec);  // before a local command

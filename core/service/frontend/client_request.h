@@ -14,6 +14,13 @@ inline constexpr size_t kKeptRequests = 16;  // memory for more is freed after e
 // NOLINTNEXTLINE(bugprone-exception-escape): moving a small_vector never allocates
 struct ClientRequest : replica::Request {
   using Request::Request;
+  ClientRequest() = default;
+  // For the client's latest command, in its database. Does not copy the bytes of `args`.
+  ClientRequest(const Client& client, const kv::CommandSpec& spec, kv::Args args, const kv::CommandMeta& numbered = {})
+      : Request(spec, args, numbered) {
+    meta.database = client.database;
+    set_origin(client);
+  }
 
   // Marks the request as the client's latest command.
   void set_origin(const Client& client) {
@@ -37,15 +44,6 @@ struct ClientRequest : replica::Request {
   std::optional<size_t> transaction;
   SharedUser script_user;  // owns the bytes of meta.permissions
 };
-
-// The request for the client's latest command, in its database. Does not copy the bytes of `args`.
-inline ClientRequest request_of(const Client& client, const kv::CommandSpec& spec, kv::Args args,
-                                const kv::CommandMeta& meta) {
-  ClientRequest request(spec, args, meta);
-  request.meta.database = client.database;
-  request.set_origin(client);
-  return request;
-}
 
 // For the requests of a transaction.
 inline bool is_for_shard(const ClientRequest& request) { return !request.spec->is(kv::kLocal); }

@@ -141,7 +141,7 @@ bool RespSession::is_paused(const kv::CommandSpec& spec, Args args) const {
 }
 
 void RespSession::dispatch_after_pause(const kv::CommandSpec& spec, Args args) {
-  ClientRequest kept = request_of(client_, spec, args, {});
+  ClientRequest kept(client_, spec, args);
   kept.keep_args();  // reading invalidates `args`
   batch_.execute();
   if (!output_.send(*scope_)) client_.killed = true;
@@ -224,7 +224,7 @@ void RespSession::block(const kv::CommandSpec& spec, Args args) {
   batch_.execute();
   if (!output_.send(*scope_)) client_.killed = true;
   const Instant begun = server_.local.env.clock.now();
-  ClientRequest request = request_of(client_, spec, args, {});
+  ClientRequest request(client_, spec, args);
   request.keep_args();  // reading invalidates `args`
   Waiter waiter(server_.local, server_.router, server_.notify.waiters, client_, request,
                 *BlockingCommand::parse(spec, request.args()),
@@ -240,7 +240,7 @@ void RespSession::block(const kv::CommandSpec& spec, Args args) {
 void RespSession::await_replicas(const kv::CommandSpec& spec, Args args) {
   batch_.execute();
   if (!output_.send(*scope_)) client_.killed = true;
-  ClientRequest request = request_of(client_, spec, args, {});
+  ClientRequest request(client_, spec, args);
   request.keep_args();
   std::string reply;
   watch_client_during([&] { put_replica_count(server_, client_, request.args(), /*may_wait=*/true, reply); }, [] {});
