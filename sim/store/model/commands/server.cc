@@ -1,4 +1,6 @@
 // The model of the commands about databases, scripts and messages.
+#include <fmt/ranges.h>
+
 #include "sim/store/model/commands/deadlines.h"
 
 namespace mneme::sim::types {
@@ -50,6 +52,7 @@ Expected manage_scripts(Call& c) {
 
 Expected run_script(Call& c) {
   c.state.may_have_script |= c[1] == "return";
+  if (c[1].contains("error_reply")) return Expected::error(fmt::to_string(fmt::join(c.from(3), " ")));
   if (c[1].starts_with("return")) return {};
   if (c[1] != kRunCommandsLua) {  // DUMP and RESTORE
     if (c.stored(3) == nullptr) return {};
@@ -98,6 +101,11 @@ Rows server_rows() {
       {kWrites, 3, "SWAPDB <database> <database>", change_databases},
       {kWrites, 3, "SCRIPT (FLUSH|LOAD return|LOAD return)", manage_scripts},
       {kWrites, 4, "EVAL return[--<next><long>] 0", run_script},  // each evicts others
+      // These errors resemble refusals of the store.
+      {kWrites, 1,
+       "EVAL `return\tredis.error_reply(table.concat(ARGV,string.char(32)))` 0 ERR (session expired|command exceeded "
+       "the limit of 5)",
+       run_script, kCurrent},
   };
   return kRows;
 }
