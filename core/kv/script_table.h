@@ -1,7 +1,7 @@
 // The Lua scripts that a shard knows, by their SHA-1. Replicated state, so EVALSHA has one outcome on all replicas.
 //
 // A script of SCRIPT LOAD stays until SCRIPT FLUSH. A script of EVAL stays until later ones need its room; clients then
-// get NOSCRIPT and send it again. Tuning has both bounds. The libraries of FUNCTION LOAD (commands/libraries.h) have
+// get NOSCRIPT and send it again. Tuning has both bounds. The libraries of FUNCTION LOAD (scripting/libraries.h) have
 // entries here, too, which count as loaded scripts. Their names have a colon. Like a Table, this one is changed by
 // units, each of which ends with commit() or undo().
 #pragma once

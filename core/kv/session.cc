@@ -10,7 +10,7 @@ namespace mneme::kv {
 
 namespace {
 
-// Seeds of the digest's hashes: part of the checkpoint format, like those in table/totals.cc.
+// Seeds of the digest's hashes: part of the checkpoint format, like those in stored/totals.cc.
 constexpr uint64_t kSessionSeed = 0x6d6e656d652e7331;
 constexpr uint64_t kReplySeed = 0x6d6e656d652e7031;
 // Approximate memory of the containers around a reply.

@@ -1,4 +1,4 @@
-// Hears which keys the replicas of a node change, so that clients can wait for keys (core/service/blocking).
+// Hears which keys the replicas of a node change, so that clients can wait for keys (notify/blocking).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The cluster's users, as the shard map keeps them. The map does not interpret their rules; core/service/access does.
+// The cluster's users, as the shard map keeps them. The map does not interpret their rules; core/service/admin does.
 //
 // Users are in the map because every node needs them, also without a majority, and every node has and saves the map.
 #pragma once

@@ -74,7 +74,8 @@ class Upgrade:
             self.install(node, old)
         self.cluster.start(OLD_VERSION)
         addresses = [f"127.0.0.1:{node.port}" for node in self.nodes]
-        self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses, ["--no-loans"])
+        flags = ["--no-loans"] if OLD_VERSION < 4 else []
+        self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses, flags)
 
     def install(self, node, release):
         node.command = [release.binary, *self.arguments[node], *release.flags]

@@ -1,4 +1,4 @@
-// The keys that the last entries of a shard have changed, for nodes whose clients cache (core/service/tracking).
+// The keys that the last entries of a shard have changed, for nodes whose clients cache (notify/tracking).
 //
 // This is no replicated state. A replica records only while somebody asks: the first call of after() turns recording
 // on, and it ends when a change has to be dropped that nobody has asked for.

@@ -28,7 +28,7 @@
 //                                          FROM: only those that take replicas from that node. TO: preferably to
 //                                          this one
 //
-// MNEME.MAP and MNEME.STATUS are described in status.h, and MNEME.CENSUS in census/census.h.
+// MNEME.MAP and MNEME.STATUS are described in status.h, and MNEME.CENSUS in census.h.
 //
 // With DRYRUN as the last word, the commands that begin an operation or reply +OK change nothing. +OK then means that
 // the command would be accepted.

@@ -46,6 +46,6 @@ namespace mneme::node {
 
 std::string status_json(const Server& server);
 std::string map_json(const Server& server);
-std::string report_json(const Server& server);  // for a census; see census/census.h
+std::string report_json(const Server& server);  // for a census; see census.h
 
 }  // namespace mneme::node

@@ -7,8 +7,7 @@
 //             A lock id is never given again, not even by a split child; otherwise a late UNLOCK would act twice.
 //   unlock    A lock ends only by a COMMIT or UNLOCK for this lock. In a split it follows its key.
 //   commit    A commit record comes only from a COMMIT at the primary, in the transaction's round, while the
-//   transaction
-//             has all its locks. It has exactly the changes for other shards.
+//             transaction has all its locks. It has exactly the changes for other shards.
 //   atomic    A participant applies only committed changes, and never unlocks a key without them.
 //   forget    A commit record ends only by FORGET, when all its changes are applied.
 //   round     Only RESOLVE ends a round. After it, its transaction has a commit record or can never get one.
@@ -65,8 +64,8 @@ class CommitSpec {
 
   std::map<GroupId, Shard> shards_;
   std::map<LockName, uint64_t> committed_;  // the hashes of changes that are not applied yet
-  std::map<std::pair<kv::TransactionId, GroupId>, bool>
-      may_wait_;  // false: each of its PREPAREs there has met an older lock
+  // False: each PREPARE of the transaction at that shard has met an older lock.
+  std::map<std::pair<kv::TransactionId, GroupId>, bool> may_wait_;
   bool has_missed_entry_ = false;
 };
 

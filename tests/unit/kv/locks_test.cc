@@ -1,4 +1,4 @@
-// Tests who gets a key next (core/kv/locks/locks.h), and the rounds of a primary (state.h).
+// Tests who gets a key next (core/kv/locks/locks.h), and the rounds of a primary (commit_state.h).
 #include <array>
 
 #include "core/base/hash.h"

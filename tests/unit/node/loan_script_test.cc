@@ -1,5 +1,5 @@
-// Plays the scripts of tests/golden/loans on the pure parts of transactions, and compares the output with the one in
-// the file. MNEME_REWRITE_GOLDEN=1 writes the output instead; review the diff.
+// Plays the scripts of tests/golden/loans on the pure parts of two-phase commit, and compares the output with the one
+// in the file. MNEME_REWRITE_GOLDEN=1 writes the output instead; review the diff.
 //
 // Shard 1 has the key b, and shard 2 has c, d and a, in the order of their slots. Nothing happens by itself.
 //
@@ -9,7 +9,7 @@
 //   give-up LOAN              the coordinator ends the transaction
 //   crash LOAN                the coordinator forgets the transaction
 //   resolve SHARD LOAN        a participant asks the primary
-//   pay SHARD LOAN            a primary pays its commit record
+//   pay SHARD LOAN            a primary sends the changes of its commit record
 //   client COMMAND            a plain command at the shard of its first key
 //   split SHARD KEY           a new shard gets the slots from that of KEY on; senders know that after `learn`
 //   barrier SHARD MS          raises a barrier that stops writes

@@ -8,6 +8,7 @@
 
 #include "core/base/limits.h"
 #include "core/kv/errors.h"
+#include "core/kv/refusal_sentences.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
 #include "tests/unit/kv/support.h"
@@ -60,7 +61,10 @@ struct Divided {
   // Returns the reply to the whole command, or "malformed" if a part's reply is.
   std::string gather(const std::vector<std::string>& replies, uint64_t pick = 0) {
     REQUIRE(replies.size() == scatter.parts().size());
-    for (size_t i = 0; i < replies.size(); ++i) scatter.parts()[i].settle(Outcome::kDone, replies[i]);
+    for (size_t i = 0; i < replies.size(); ++i) {
+      scatter.parts()[i].settle(Outcome::kDone, replies[i]);
+      scatter.parts()[i].refusal = kv::refusal_in_reply(replies[i]);
+    }
     scatter.finish(pick);
     CHECK(whole.outcome == Outcome::kDone);
     return whole.text.find("reply to") == std::string::npos ? whole.text : "malformed";

@@ -70,8 +70,8 @@ TEST_CASE("core reads a command's row instead of testing for its name", "[tidy]"
       "client/call.cc",  // the library does not link the rows of connections, and also refuses commands without a row
       "kv/internal.cc",  // decodes the command that it has encoded
       "kv/machine/prefetcher.cc",  // guesses the key to save the lookup of the row; a wrong guess changes no result
-      "kv/commands/scripting/script_host.cc",  // a script can store an error's text, so these lists are fixed for each
-                                               // cluster version
+      // A script can store an error's text, so its lists are fixed for each cluster version.
+      "kv/commands/scripting/script_host.cc",
   };
   const CoreSources sources = read_core();
   REQUIRE(sources.commands.contains("client|id"));

@@ -169,7 +169,7 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
   const CommandFlaw flaw = store_commands().flaw_of(args, bounds);
   bool has_wrong_arity = flaw == CommandFlaw::kWrongArity;
   for (const CommandSpec& row : kAlsoInScripts) {
-    if (!equals_ignoring_case(args[0], row.name) || !rules.has_commands_of(version_of_command(row))) continue;
+    if (!equals_ignoring_case(args[0], row.name) || (row.is(kVersion4) && !rules.valkey_scripts)) continue;
     if (row.arity == std::ssize(args)) return &row;
     has_wrong_arity = true;
   }

@@ -1,4 +1,4 @@
-// SUBSCRIBE, UNSUBSCRIBE, their relatives and PUBSUB. PUBLISH is part of a connection's batch: session/client_batch.h.
+// SUBSCRIBE, UNSUBSCRIBE, their relatives and PUBSUB. PUBLISH is part of a connection's batch: client_batch.h.
 #include <fmt/format.h>
 
 #include <algorithm>
