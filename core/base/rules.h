@@ -1,8 +1,8 @@
 // What each cluster version changes, with a named field for each behaviour. No other code compares a version with a
 // number; tests/unit/tidy checks that.
 //
-//   if (store.rules->paged_values) ...         // in apply: by the version in the log entry, so an old log replays as
-//   it ran if (map.slot_rules().shared_batches) ...        // elsewhere: by the version in the node's shard map
+//   if (store.rules->paged_values) ...    // in apply: by the entry's version, so an old log replays as it ran
+//   if (map.rules().shared_batches) ...   // elsewhere: by the version in the node's shard map
 //
 // The leader of the meta group raises the map's version when all nodes support a higher one, so a cluster is upgraded
 // node by node. Whatever changes a result of apply, a file that peers exchange or a message needs a field here. A new

@@ -62,14 +62,15 @@ std::string encode_for_session(const UnitReplies& replies, const Rules& rules, s
   return kept;
 }
 
-// Sessions keep no other refusals, so any other sentence is a script's, also in the sessions of earlier releases.
+// Only these refusals undo a unit that has begun. Any other sentence is taken for a reply, since scripts of earlier
+// releases may have stored it.
 Refusal refusal_in_session(std::string_view kept) {
-  Refusal refusal{Refusal::kReplyNotKept};
-  for (Reader replies(kept); !replies.at_end();) {
-    refusal = refusal_in_reply(replies.blob());
-    if (!refusal.is_over_budget() && !refusal.is(Refusal::kDiskFull)) return {};
-  }
-  return refusal;
+  if (kept.empty()) return {Refusal::kReplyNotKept};
+  for (Reader replies(kept); !replies.at_end();)
+    if (const Refusal refusal = refusal_in_reply(replies.blob());
+        !refusal.is_over_budget() && !refusal.is(Refusal::kDiskFull))
+      return {};
+  return refusal_in_reply(Reader(kept).blob());
 }
 
 }  // namespace mneme::kv

@@ -25,7 +25,7 @@ class ScriptTable {
   };
   using Scripts = std::map<std::string, Script, std::less<>>;
 
-  int64_t last_time_us = 0;  // that TIME has shown to a script of a committed unit; not part of digest()
+  int64_t last_time_us = 0;  // that TIME has shown to a script of a committed unit; GroupState hashes it
 
   const Scripts& all() const { return scripts_; }
   uint64_t digest() const { return digest_; }

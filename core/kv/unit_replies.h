@@ -44,10 +44,14 @@ class UnitReplies {
     return buffer_;
   }
 
-  // Keeps little memory, because a node may have thousands of shards.
-  void clear() {
+  // After clear(). A node may have thousands of shards.
+  void shrink() {
     reuse(buffer_, 32 * limits::kKiB);
     reuse(ends_, limits::kKiB);
+  }
+  void clear() {
+    buffer_.clear();
+    ends_.clear();
     if (has_refusal()) refusals_.clear();
     is_uniform_ = false;
   }

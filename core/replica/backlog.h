@@ -3,8 +3,8 @@
 // An entry waits here while it needs keys from files, a flush or the slow lane. Raft goes on meanwhile, and so do all
 // other replicas. Whatever an entry waits for wakes the replica. No function suspends.
 //
-//   backlog.add(entry);     // from Raft's Ready
-//   TRY(backlog.apply());   // in each turn
+//   backlog.add(entry);                    // from Raft's Ready
+//   TRY(backlog.apply(stops_at_unlock));   // in each turn
 #pragma once
 
 #include <deque>

@@ -53,9 +53,12 @@ void for_each_content_part(const replica::Call& call, Put put) {
     return put_blob(std::string_view(call.reason).substr(0, limits::kMaxReasonBytes));
   }
   put_number(static_cast<uint32_t>(call.requests.size()));
-  for (const Request* request : call.requests)
-    request->refusal&& call.rules().typed_refusals ? put_blob(encode_refusal(request->refusal))
-                                                   : put_blob(request->text);
+  for (const Request* request : call.requests) {
+    if (request->refusal && call.rules().typed_refusals)
+      put_blob(encode_refusal(request->refusal));
+    else
+      put_blob(request->text);
+  }
   for (uint32_t position = 0; position < call.requests.size(); ++position) {
     for (const kv::Publication& message : call.requests[position]->published) {
       put_number(position);

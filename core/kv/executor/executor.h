@@ -6,7 +6,7 @@
 //   executor.begin_entry();
 //   executor.set_listeners(audience, wanted);
 //
-//   Executor::Attempt attempt(executor, terms);
+//   Executor::Attempt attempt(executor, metered, terms);
 //   attempt.execute(args, meta);                 // for each command of the unit
 //   const Executor::Ending ending = attempt.end();
 //   attempt.finish(wants_changed_keys);          // commits or undoes
@@ -32,6 +32,7 @@ class Executor {
       : unit_(table, scripts, lua, demand, copies) {}
 
   void begin_entry() { unit_.begin_entry(); }
+  void end_entry() { replies_.shrink(); }
   // For the next attempts. `audience`: see core/kv/audience.h.
   void set_listeners(std::string_view audience, const WantedEffects& wanted);
   // Between attempts, these have the events of Table::sweep(), and the caller clears them.

@@ -50,8 +50,8 @@ class UnitApplier;
 
 class StateMachine : public GroupState {
  public:
-  // `shard`: initial shard state, which must be the same on all replicas of the group; by default the group waits for
-  // mneme.begin. So must be the fields of the cache's Tuning that are not Local.
+  // `shard`: the initial state; by default the group waits for mneme.begin. All replicas of the group need the same,
+  // and the same values in the fields of Tuning that are not Local.
   explicit StateMachine(const Resources& resources, ShardState shard = {});
   ~StateMachine();
 

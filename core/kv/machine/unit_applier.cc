@@ -23,6 +23,7 @@ void UnitApplier::end_entry() {
   table_.recent_changes.writer = 0;
   if (entry_->budget.has_many_values()) had_values_cached = entry_->budget.has_loaded_little();
   entry_.reset();
+  executor.end_entry();
   reuse(args_, kKeptCommandArgs);
 }
 

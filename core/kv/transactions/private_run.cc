@@ -167,7 +167,7 @@ class PrivateTable final : private Lane, private KeyCopies {
   const FetchedKeys& fetched_;
   const Pauses* pauses_;  // may be null
   uint64_t reported_work_ = 0;
-  std::vector<const Record*> installed_;  // in the order of borrowed_.values
+  std::vector<const Record*> installed_;  // in the order of fetched_.values
   size_t before_unit_ = 0;
   bool has_watched_key_changed_ = false;
   PrivateResult result_;

@@ -326,8 +326,15 @@ void Coordinator::deliver(Unit& unit, const kv::FetchedKeys& fetched, kv::Privat
     counts.crossings.add(fetched.values.begin()->first.first, fetched.values.rbegin()->first.first, units);
   size_t reply_bytes = 0;
   for (size_t at = 0; Request * request : unit.requests) {
-    request->settle(Outcome::kDone, result.replies.text(at));
+    const std::string_view reply = result.replies.text(at);
+    request->settle(Outcome::kDone, {});
     request->refusal = result.replies.refusal(at++);
+    if (!reply_memory_.has_room(*request->spec, reply.size(), reply_bytes))
+      reply_memory_.refuse(*request->spec, request->text);
+    else if (unit.requests.size() == 1)
+      request->text = std::move(result.replies.buffer());
+    else
+      request->text = reply;
     if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text, map_.map().rules());
     reply_memory_.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
   }
