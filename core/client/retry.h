@@ -18,7 +18,7 @@ struct RetryPolicy {
 
 // Calls `step` until its Result is not kUnavailable, or the timeout has passed. Returns the last Result. Suspends.
 template <class Step>
-auto retry(const Dialer& dialer, const RetryPolicy& policy, Step step) -> decltype(step()) {
+auto retry(const Dialer& dialer, const RetryPolicy& policy, const Step& step) -> decltype(step()) {
   constexpr Duration kPause = 100ms;
   for (Instant deadline = kNever;; dialer.clock.sleep_for(dialer.scheduler, kPause)) {
     auto result = step();

@@ -84,8 +84,8 @@ class Meter final : public env::Network, sim::Event {
   void charge(Count kind, size_t bytes) {
     if (server == nullptr) return;
     const double before = busy_ns();
-    const uint64_t syncs = server->storage.activity.syncs.durations().count();
-    const uint64_t applied = server->storage.cache->counts.applied_bytes;
+    const uint64_t syncs = server->local.storage.activity.syncs.durations().count();
+    const uint64_t applied = server->local.storage.cache->counts.applied_bytes;
     counts[kind] += static_cast<double>(bytes);
     counts[kCalls] += static_cast<double>(1 + syncs - std::exchange(syncs_, syncs));
     counts[kAppliedBytes] += static_cast<double>(applied - std::exchange(applied_, applied));
@@ -157,7 +157,7 @@ class Trial {
 
   // No more keys than the first load writes, so that most reads find a value.
   void choose_keys() {
-    const shard::Map& map = meters_[0].server->map.map();
+    const shard::Map& map = meters_[0].server->local.map.map();
     keys_.resize(static_cast<size_t>(nodes_) + 1);
     for (uint64_t number = 0; number < std::min<uint64_t>(kKeys, 500 * static_cast<uint64_t>(nodes_)); ++number) {
       std::string key = fmt::format("key:{:012}", number);

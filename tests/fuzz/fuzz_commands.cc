@@ -90,6 +90,7 @@ class TwoReplicas {
     resident_.cluster_version = kLeastVersionInBatch;
     for (const Words& words : commands)
       resident_.cluster_version = std::max(resident_.cluster_version, needed_version(*spec_of(words), views(words)));
+    evicting_.cluster_version = resident_.cluster_version;  // of its reads
     Batch batch = resident_.batch();
     if (as_transaction) batch.transaction(commands);
     for (const Words& words : commands) {

@@ -4,6 +4,8 @@
 #include <bit>
 #include <numeric>
 
+#include "core/kv/pages/prefetch.h"
+
 namespace mneme::kv {
 
 namespace {

@@ -3,6 +3,7 @@
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/table/deadlines.h"
 #include "core/kv/table/residency.h"
+#include "core/kv/table/table.h"
 
 namespace mneme::kv {
 

@@ -1,6 +1,7 @@
 #include "core/service/clients/idle_clients.h"
 
 #include "core/service/clients/client.h"
+#include "core/service/clients/client_table.h"
 
 namespace mneme::node {
 

@@ -5,6 +5,7 @@
 #include "core/kv/machine/checkpoint.h"
 #include "core/kv/stored/verify.h"
 #include "core/kv/table/keyspaces.h"
+#include "core/kv/table/table.h"
 #include "sim/world/world.h"
 
 namespace mneme::sim {
