@@ -21,7 +21,7 @@ import harness
 PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
 NODE_MODULES = PROGRAMS.parents[2] / "build/apps/node_modules"
 PYTHON = "/usr/bin/python3"  # Debian's, which sees Debian's packages
-INTERPRETERS = {".py": PYTHON, ".rb": "/usr/bin/ruby", ".js": "node"}
+INTERPRETERS = {".py": PYTHON, ".rb": "/usr/bin/ruby", ".js": "node", ".php": "php"}
 
 
 @dataclasses.dataclass
