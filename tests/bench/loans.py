@@ -1,6 +1,12 @@
-"""Measures transactions over shards on three nodes: latency, rates, fairness, and pauses in failures and backups."""
+"""Measures transactions over shards on three nodes: latency, rates, fairness, and pauses in failures and backups.
+
+The figures of 30 contending clients, for any binary and without a build:
+
+    MNEME_BENCH_BINARY=/usr/bin/mneme python3 tests/bench/main.py loans --only contended --turns 1 --scale 0.3
+"""
 import argparse
 import binascii
+import contextlib
 import itertools
 import json
 import os
@@ -8,15 +14,23 @@ import pathlib
 import selectors
 import socket
 import statistics
+import sys
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from common import MNEME, Cluster, Figure, Problem, Report, Workspace, ask, run
 from sharding import SLOTS, Prober, warm_cluster
 
+APPS = pathlib.Path(__file__).resolve().parents[1] / "apps"
+sys.path.append(str(APPS))
+from applications import Deployment  # noqa: E402
+from backlog import Backlog, Case  # noqa: E402
+
 SHARDS = 16
-BULLMQ = pathlib.Path(__file__).resolve().parents[1] / "apps/bullmq_throughput.js"
+CONTENDERS = 30
+BULLMQ = APPS / "bullmq_throughput.js"
+ECHO_END = b"ECHO end\r\n"
 END = b"$3\r\nend\r\n"
 Request = Callable[[int], bytes]  # for the number of a client or variant
 
@@ -34,15 +48,21 @@ def transfer(source: str, target: str) -> bytes:
 def latencies(ports: Sequence[int], clients: int, request: Request, seconds: float,
               variants: int = 1) -> list[list[float]]:
     """Each client goes round its variants of the request, one at a time. Returns the seconds of each, by client."""
-    requests = [itertools.cycle([request(variants * client + one) + b"ECHO end\r\n" for one in range(variants)])
+    requests = [itertools.cycle([request(variants * client + one) for one in range(variants)])
                 for client in range(clients)]
+    return latencies_of(ports, requests, seconds)
+
+
+def latencies_of(ports: Sequence[int], requests: Sequence[Iterator[bytes]], seconds: float) -> list[list[float]]:
+    """Like latencies(), with an endless source of requests for each client."""
+    clients = len(requests)
     taken: list[list[float]] = [[] for _ in requests]
     streams = [socket.create_connection(("127.0.0.1", ports[client % len(ports)])) for client in range(clients)]
     sent_at, replies = [time.monotonic()] * clients, [b""] * clients
     with selectors.DefaultSelector() as selector:
         for client, stream in enumerate(streams):
             selector.register(stream, selectors.EVENT_READ, client)
-            stream.sendall(next(requests[client]))
+            stream.sendall(next(requests[client]) + ECHO_END)
         end = time.monotonic() + seconds
         while selector.get_map():
             ready = selector.select(20)
@@ -60,7 +80,7 @@ def latencies(ports: Sequence[int], clients: int, request: Request, seconds: flo
                 taken[client].append(now - sent_at[client])
                 sent_at[client], replies[client] = now, b""
                 if now < end:
-                    streams[client].sendall(next(requests[client]))
+                    streams[client].sendall(next(requests[client]) + ECHO_END)
                 else:
                     selector.unregister(streams[client])
                     streams[client].close()
@@ -170,8 +190,68 @@ def bullmq(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
                       details={"16/s": ours, "1/s": theirs}))
 
 
+def beside_one_shard(cluster: Cluster, turns: int, measured: Callable[[Cluster], float]) -> list[float]:
+    """Measures the cluster and a new one with one shard in turns. Returns the median of each."""
+    single = warm_cluster(cluster.space, 1)
+    pairs = [(measured(cluster), measured(single)) for _ in range(turns)]
+    return [statistics.median(side) for side in zip(*pairs)]
+
+
+def contended_rate(flags: argparse.Namespace, cluster: Cluster, name: str, target: float,
+                   requests: Iterator[bytes]) -> Figure:
+    generator = []  # CPU time of this process per second
+
+    def rate(side: Cluster) -> float:
+        begin, cpu_before = time.monotonic(), time.process_time()
+        taken = latencies_of(side.ports, [requests] * CONTENDERS, 3 * flags.scale)
+        seconds = time.monotonic() - begin
+        generator.append((time.process_time() - cpu_before) / seconds)
+        return sum(map(len, taken)) / seconds
+
+    ours, theirs = beside_one_shard(cluster, flags.turns, rate)
+    return Figure("loans", f"{name}, {CONTENDERS} clients", "x one shard", ours / theirs, target,
+                  details={"16/s": ours, "1/s": theirs, "generator's CPU": f"{max(generator):.0%}"})
+
+
+def contended_index(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    requests = (b"MULTI\r\nHSET object:%d name value\r\nZADD index %d %d\r\nEXEC\r\n" % (number, number, number)
+                for number in itertools.count())
+    report.add(contended_rate(flags, cluster, "MULTI with one index", 0.35, requests))
+
+
+def contended_counter(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    script = b"return redis.call('SET', 'item:' .. redis.call('INCR', KEYS[1]), 'value')"
+    requests = itertools.repeat(b'EVAL "%s" 1 counter\r\n' % script)
+    report.add(contended_rate(flags, cluster, "script with a counter", 0.3, requests))
+
+
+def cpu_per_job(flags: argparse.Namespace, cluster: Cluster, library: str, target: float, push: bool = False) -> Figure:
+    def microseconds(side: Cluster) -> float:
+        # After a failure Deployment prints its log, which must not mix with the output of --json.
+        with contextlib.redirect_stdout(sys.stderr), Deployment() as deployment:
+            backlog = Backlog(Case(library.lower(), jobs=int(5000 * flags.scale)), side, deployment)
+            try:
+                return backlog.run(push)["server_cpu_us_per_job"]
+            except Problem as problem:
+                raise Problem(f"{library}: {problem}; errors: {backlog.distinct_errors()}")
+
+    ours, theirs = beside_one_shard(cluster, flags.turns, microseconds)
+    return Figure("loans", f"{library}, server CPU per job", "x one shard", ours / theirs, target, at_most=True,
+                  details={"16 shards us": ours, "one us": theirs})
+
+
+def contended_bullmq(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    report.add(cpu_per_job(flags, cluster, "BullMQ", 5))
+
+
+def contended_sidekiq(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
+    """Sidekiq moves delayed jobs with one thread per process, so only producers make 30 transactions contend."""
+    report.add(cpu_per_job(flags, cluster, "Sidekiq", 2.5, push=True))
+
+
 def measure(report: Report, flags: argparse.Namespace) -> None:
-    for part in (compare, fight, backup, death, bullmq):
+    for part in (compare, fight, backup, death, bullmq,
+                 contended_index, contended_counter, contended_bullmq, contended_sidekiq):
         if flags.only not in part.__name__:
             continue
         try:
