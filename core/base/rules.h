@@ -54,7 +54,14 @@ struct Rules {
   bool clients_of_all_nodes = version >= 4;  // for CLIENT LIST, KILL and PAUSE
 
   bool scripts_on_full_disk = version >= 5;
-  bool typed_refusals = version >= 5;  // between nodes and in sessions; see core/kv/refusal_sentences.h
+  bool typed_refusals = version >= 5;           // between nodes and in sessions; see core/kv/refusal_sentences.h
+  bool effects_at_participants = version >= 5;  // changes carry their events, writer and time (transactions/changes.h)
+  bool brief_fetches = version >= 5;            // a participant withholds long fields that nobody has asked for
+  bool atomic_multi_key_writes = version >= 5;  // MSET, DEL and UNLINK
+  bool ordered_commands = version >= 5;         // those for all shards (core/kv/locks/command_order.h)
+  bool databases_in_changes = version >= 5;     // for CLIENT TRACKING
+  bool scripts_use_unit_budget = version >= 5;  // instead of fixed caps (scripting/script_host.h)
+  bool info_in_scripts = version >= 5;
   bool sentinel_ports = version >= 5;  // nodes tell each other theirs
 
   // `needed`: as a row of the command table names it.

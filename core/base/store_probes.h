@@ -122,6 +122,12 @@ namespace mneme {
   X(joined_read_deferred)            \
   X(joined_batch_left)               \
   X(loan_committed)                  \
+  X(group_committed)                 \
+  X(group_dissolved)                 \
+  X(group_had_guest)                 \
+  X(hot_key_reserved)                \
+  X(ordered_command_applied)         \
+  X(ordered_command_adopted)         \
   X(loan_waited)                     \
   X(loan_gave_way)                   \
   X(loan_fetched_window)             \

@@ -51,10 +51,11 @@ struct Effects {
   std::vector<Publication> messages;
   ScriptCalls script_calls;
   Lookups lookups;
+  std::string exceeded_limit;  // the error of a script or unit that has been undone for a limit
 
   bool is_empty() const {
     return changed_keys.empty() && !has_changed_all && events.size() == 0 && messages.empty() &&
-           script_calls.counts.empty() && lookups.hits + lookups.misses == 0;
+           script_calls.counts.empty() && lookups.hits + lookups.misses == 0 && exceeded_limit.empty();
   }
   void clear() {
     constexpr size_t kKeptKeys = 64;
@@ -64,6 +65,7 @@ struct Effects {
     reuse(messages, 0);
     if (!script_calls.counts.empty()) script_calls.clear();
     lookups = {};
+    exceeded_limit.clear();
   }
 };
 

@@ -22,7 +22,7 @@ void UnitEvents::add(EventClass type, std::string_view name, std::string_view ke
     ++dropped_;
     return;
   }
-  events_.push_back({name, std::string(key), database, filter_->by_key(), filter_->by_event()});
+  events_.push_back({std::string(name), std::string(key), database, filter_->by_key(), filter_->by_event(), type});
   bytes_ += events_.back().bytes();
 }
 

@@ -50,11 +50,12 @@ class EventFilter {
 };
 
 struct Event {
-  std::string_view name;  // of static storage
+  std::string name;
   std::string key;
   uint8_t database = 0;
   bool by_key = false;  // as the filter was when the event happened
   bool by_event = false;
+  EventClass type = EventClass::kGeneric;
 
   size_t bytes() const { return sizeof(Event) + key.size(); }
 };
@@ -70,6 +71,7 @@ class UnitEvents {
   void add(EventClass type, std::string_view name, std::string_view key, uint8_t database);
   void retract(std::string_view name, std::string_view key);  // if that is the last event
   size_t size() const { return events_.size(); }
+  const std::vector<Event>& all() const { return events_; }
   void undo(size_t kept);  // all but the first `kept`
 
  private:

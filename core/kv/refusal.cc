@@ -21,9 +21,15 @@ std::string_view sentence_pattern(Refusal::Reason reason) {
     case Refusal::kOverMemory:
       return "ERR command exceeded the limit of {} bytes of memory, and had no effect; ask for less at once, or raise "
              "--max-memory on all nodes";
-    case Refusal::kOverCrossShardLimit:
-      return "ERR command exceeded the limit of {} keys or {} bytes for keys of several shards, and had no effect; "
-             "give the keys one hash tag, as in {{jobs}}:waiting and {{jobs}}:active";
+    case Refusal::kOverLockedKeys:
+      return "ERR command exceeded the limit of {} locks for keys of several shards, and had no effect; "
+             "keep the keys in one shard with a placement rule (--together) or a hash tag";
+    case Refusal::kOverFetchedBytes:
+      return "ERR command exceeded the limit of {} bytes of reads for keys of several shards, and had no effect; "
+             "keep the keys in one shard with a placement rule (--together) or a hash tag";
+    case Refusal::kOverCommitRecord:
+      return "ERR command exceeded the limit of {} bytes of writes for keys of several shards, and had no effect; "
+             "keep the keys in one shard with a placement rule (--together) or a hash tag";
     case Refusal::kDiskFull: return kDiskIsFull;
     case Refusal::kUnknownSession: return "EXPIRED session {} is unknown";
     case Refusal::kAcknowledged: return "EXPIRED the reply to number {} of session {} was acknowledged";

@@ -21,16 +21,18 @@ struct Refusal {
 
     kWrongShard,
     kCrossSlot,
-    kOverWork,             // the limit (meter.h)
-    kOverMemory,           // the limit in bytes
-    kOverCrossShardLimit,  // the limits in keys and in bytes
+    kOverWork,        // the limit (meter.h)
+    kOverMemory,      // the limit in bytes
+    kOverLockedKeys,  // the limit of a cross-shard transaction
     kDiskFull,
-    kUnknownSession,  // the session
-    kAcknowledged,    // the sequence number and the session
-    kSessionFull,     // the session
-    kReplyNotKept,    // of a retry. Unlike all others, this command has had its effect
+    kUnknownSession,    // the session
+    kAcknowledged,      // the sequence number and the session
+    kSessionFull,       // the session
+    kReplyNotKept,      // of a retry. Unlike all others, this command has had its effect
+    kOverFetchedBytes,  // the limit of a cross-shard transaction
+    kOverCommitRecord,  // the same
   };
-  static constexpr Reason kLastReason = kReplyNotKept;
+  static constexpr Reason kLastReason = kOverCommitRecord;
 
   Reason reason = kNone;
   uint64_t number = 0;

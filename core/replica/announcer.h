@@ -7,7 +7,9 @@
 
 #include <functional>
 
+#include "core/env/env.h"
 #include "core/kv/effects.h"
+#include "core/replica/limit_log.h"
 
 namespace mneme::replica {
 
@@ -22,7 +24,7 @@ class ScriptWatcher {
 
 class Announcer {
  public:
-  Announcer(size_t max_event_bytes, size_t& event_bytes) : events(max_event_bytes, event_bytes) {}
+  Announcer(Env& env, size_t& event_bytes) : events(env.tuning.event_bytes, event_bytes), clock_(env.clock) {}
 
   kv::WantedEffects wanted(bool is_responsible) const {
     return {is_responsible && events.filter.is_on() ? &events.filter : nullptr,
@@ -32,15 +34,20 @@ class Announcer {
   // the stream on which a client of this node has sent the unit; 0: there is none.
   void announce(kv::Effects& effects, bool is_responsible, uint64_t connection) {
     if (is_responsible) lookups += effects.lookups;
+    if (is_responsible && !effects.exceeded_limit.empty()) limits.add(effects.exceeded_limit, clock_.now());
     if (effects.events.size() > 0) events.commit_from(effects.events);
     if (script_watcher != nullptr && !effects.script_calls.counts.empty())
       script_watcher->called(effects.script_calls, is_responsible, connection);
   }
 
   kv::EventQueue events;
+  LimitLog limits;
   kv::Lookups lookups;                      // keyspace hits and misses, as in Redis
   ScriptWatcher* script_watcher = nullptr;  // may be null
   std::function<void()> on_recent_changes;  // an entry has added to a shard's kv::RecentChanges; may be empty
+
+ private:
+  env::Clock& clock_;
 };
 
 }  // namespace mneme::replica

@@ -15,6 +15,7 @@
 #include "core/replica/disk/disk_watch.h"
 #include "core/replica/flush_queue.h"
 #include "core/replica/loader.h"
+#include "core/replica/memory_account.h"
 #include "core/replica/slow_lane.h"
 #include "core/replica/write_pressure.h"
 #include "core/storage/file_store.h"
@@ -27,7 +28,7 @@ class Storage {
       : disk(env),
         files(disk, env.scheduler, env.tuning, std::move(options)),
         cache(std::make_shared<kv::Cache>(env.tuning, &files, &env.trace)),
-        announcer(env.tuning.event_bytes, cache->event_bytes),
+        announcer(env, cache->event_bytes),
         loader(env, [this] { tidy_after_load(); }),
         slow_lane(env, loader, [this] { tidy(); }),
         activity(env),
@@ -77,6 +78,7 @@ class Storage {
   SlowLane slow_lane;
   Activity activity;
   Budgets budgets;
+  MemoryAccount account;
   WritePressure pressure;
   FlushQueue flush_queue;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review

@@ -41,8 +41,10 @@ void is_steady(Args args, Reading& reading, std::string& out) {
 }
 
 void check_token(Args args, RunningUnit& unit, std::string& out) {
-  const bool has_changed =
-      unit.copies != nullptr ? unit.copies->has_watched_key_changed() : has_changed_since(unit.table, args[1], args[2]);
+  // The time of a cross-shard transaction may be later than that of the key's lock, so the key may have expired since.
+  const bool has_changed = unit.copies != nullptr ? unit.copies->has_watched_key_changed() ||
+                                                        (args[2].ends_with('\1') && !unit.table.head(args[1]))
+                                                  : has_changed_since(unit.table, args[1], args[2]);
   // After a miss, the later commands run to gather their own misses.
   unit.is_aborted = has_changed && !unit.must_wait();
   protocol::put_ok(out);

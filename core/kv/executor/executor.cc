@@ -66,6 +66,13 @@ void Executor::Attempt::execute(Args args, const CommandMeta& meta) {
   replies_.end_reply(table_.refusal);
 }
 
+UnitReplies Executor::Attempt::take_replies() {
+  terms_.seed += replies_.size();
+  write_reply_bytes_ = 0;
+  unit_.overruns = 0;
+  return std::exchange(replies_, {});
+}
+
 void Executor::Attempt::dispatch(Args args, const CommandMeta& meta, std::string& out) {
   const Tuning& tuning = *table_.tuning;
   const CommandSpec* spec = store_commands().check(args, out, Sender::kNode);
@@ -161,6 +168,7 @@ void Executor::Attempt::finish(bool wants_changed_keys) {
     put_refusal(replies_.replace_all(refusal), refusal);
   }
   if (how != Ending::kDone) unit_.undo();
+  if (how == Ending::kOverBudget) effects.exceeded_limit = sentence_of(replies_.refusal(0));
   if (unit_.is_aborted) protocol::put_null_array(replies_.replace_all());
   effects.lookups = table_.lookups;
   if (wants_changed_keys)

@@ -61,6 +61,8 @@ class Executor {
     Attempt& operator=(const Attempt&) = delete;
 
     void execute(Args args, const CommandMeta& meta);
+    // Takes the replies so far. Later commands are of another client, so they begin with fresh limits on replies.
+    UnitReplies take_replies();
     Ending end();  // after the last command
     // Undoes the unit unless its ending is kDone. Otherwise commits it, but leaves the writes to copies in the journal.
     void finish(bool wants_changed_keys);
@@ -71,6 +73,7 @@ class Executor {
     uint64_t read_work() const { return terms_.read_work; }
     bool has_script_overrun() const { return unit_.overruns != overruns_before_; }
     // See RunningUnit.
+    int64_t last_script_time_us() const { return unit_.last_script_time_us(); }
     std::optional<std::string_view> committed_replies() const { return unit_.committed_replies; }
 
    private:

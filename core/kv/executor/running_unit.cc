@@ -76,6 +76,12 @@ int64_t RunningUnit::script_time_us() {
   return script_time_us_;
 }
 
+void RunningUnit::pass_script_time(int64_t wall_us) {
+  const int64_t log_us = std::clamp<int64_t>(wall_us, 0, limits::kMaxTimeMs * 1000) - table.wall_minus_log_ms() * 1000;
+  if (log_us <= (table.log_time_ms() + kMaxScriptTimeLeadMs) * 1000)
+    script_time_us_ = std::max(script_time_us_, log_us);
+}
+
 void RunningUnit::commit() {
   table.journal.commit();
   scripts.commit();

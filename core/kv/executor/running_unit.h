@@ -33,6 +33,9 @@ class RunningUnit {
   // The log time in microseconds that TIME shows to the current script. With Rules::distinct_script_times, each script
   // that asks gets a later one than all before it.
   int64_t script_time_us();
+  int64_t last_script_time_us() const { return script_time_us_; }  // of this attempt; 0: no script has asked
+  // A script has seen this time of day on its coordinator, so later scripts here must see a later one.
+  void pass_script_time(int64_t wall_us);
 
   // If true, the replies since the first missing piece are wrong, or absent.
   bool must_wait() const { return table.residency.has_missed() || (demand_ && demand_->wanted() > 0); }

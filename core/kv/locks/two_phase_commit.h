@@ -56,4 +56,8 @@ struct TransactionId {
 using Age = uint64_t;
 inline constexpr Age kAgeOfPlainCommand = 0;  // such a command holds no lock, so it may always go first
 
+// A script's TIME follows the clock of another shard only if that is at most so far ahead. Otherwise one wrong wall
+// clock could stop TIME on all shards for hours.
+inline constexpr int64_t kMaxScriptTimeLeadMs = 1000;
+
 }  // namespace mneme::kv

@@ -111,7 +111,7 @@ class Store : public UnitContext {
   // For commands that compute the names of keys: they must not use a key of another shard.
   bool serves(std::string_view key) const { return is_private || shard->slots.contains(slot_rules.slot_of(key)); }
 
-  // Keyspace notifications, after the write. `name` has static storage. The store itself adds `new` and `expired`.
+  // Keyspace notifications, after the write. The store itself adds `new` and `expired`.
   void notify(EventClass type, std::string_view name, std::string_view key) { notify(type, name, key, database); }
   void notify(EventClass type, std::string_view name, std::string_view key, uint8_t in_database) {
     if (events != nullptr) events->add(type, name, key, in_database);

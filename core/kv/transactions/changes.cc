@@ -1,6 +1,7 @@
 #include "core/kv/transactions/changes.h"
 
 #include <map>
+#include <set>
 
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/table/deadlines.h"
@@ -9,7 +10,7 @@ namespace mneme::kv {
 
 namespace {
 
-enum class ChangeAction : uint8_t { kErase, kReplace, kEdit };
+enum class ChangeAction : uint8_t { kErase, kReplace, kEdit, kEvent, kOrigin };
 
 struct FieldChange {
   FieldView field;
@@ -38,6 +39,7 @@ std::optional<std::vector<FieldChange>> difference_of(const KnownValue& before, 
   std::map<std::string_view, size_t> places;
   for (size_t place = 0; place < before.elements.size(); ++place) places[before.elements[place].name] = place;
   std::vector<FieldChange> changes;
+  if (before.elements.empty()) changes.reserve(after.elements.size());
   size_t last_place = 0;
   for (const auto& [name, value, deadline_ms] : after.elements) {
     const auto old = places.extract(name);
@@ -59,13 +61,17 @@ std::optional<std::vector<FieldChange>> edit_of(const KnownValue& before, const 
   return changes && !changes->empty() ? changes : std::nullopt;  // WATCH must see a write that changes nothing
 }
 
+bool has_expired(const Table& table, std::string_view key, const FieldChange& change) {
+  return change.deadline_ms != 0 && change.deadline_ms <= table.clock.log_time_of(key);
+}
+
 void apply_field_change(Table& table, std::string_view key, Kind kind, const FieldChange& change) {
   const auto& [name, value] = change.field;
   const Type type = type_of(kind);
   if (type == Type::kString) {
     const StringPatch patch{leading_number(name), value};
     table.patch(key, {&patch, 1});
-  } else if (change.is_removed || (change.deadline_ms != 0 && change.deadline_ms <= table.clock.log_time_of(key))) {
+  } else if (change.is_removed || has_expired(table, key, change)) {
     table.erase_field(key, name);
   } else if (change.deadline_ms != 0) {
     table.set_timed_field(key, name, value, change.deadline_ms);
@@ -93,12 +99,8 @@ void apply_fields(Table& table, std::string_view key, Kind kind, bool replaces, 
   }
 }
 
-// False: the change is malformed.
-bool apply_change(Table& table, std::string_view key, Reader& in) {
-  const uint8_t database = in.u8();
-  const auto action = static_cast<ChangeAction>(in.u8());
-  if (!in.ok() || database >= limits::kDatabases || action > ChangeAction::kEdit) return false;
-  table.database = database;
+// False: the change is malformed. Sets `drops_fields` if it has fields whose time is over.
+bool apply_value(Table& table, std::string_view key, ChangeAction action, Reader& in, bool& drops_fields) {
   if (action == ChangeAction::kErase) {
     if (!table.head(key)) table.put(key, {});  // the unit has made and deleted the key, which WATCH must see
     table.erase(key);
@@ -121,8 +123,46 @@ bool apply_change(Table& table, std::string_view key, Reader& in) {
   } else {
     apply_fields(table, key, kind, action == ChangeAction::kReplace, changes);
     table.set_expiry(key, expire_at_ms);
+    drops_fields = std::ranges::any_of(changes, [&](const FieldChange& one) { return has_expired(table, key, one); });
   }
   return true;
+}
+
+// The unit's own events come as notes. But its coordinator has not seen a key that had expired and was still stored, so
+// the events of that removal stay.
+void keep_only_expiry(UnitEvents& events, size_t first) {
+  const std::span added = std::span(events.all()).subspan(first);
+  size_t kept = 0;
+  if (!added.empty() && added[0].type == EventClass::kExpired) kept = 1;
+  if (!added.empty() && added[0].type == EventClass::kHash) kept = 1;
+  if (added.size() > kept && added[kept].type == EventClass::kGeneric) ++kept;
+  events.undo(first + kept);
+}
+
+// False: the change is malformed. Adds the database to `with_dropped_fields`.
+bool apply_change(RunningUnit& unit, std::string_view key, Reader& in, std::set<uint8_t>& with_dropped_fields) {
+  Table& table = unit.table;
+  const uint8_t database = in.u8();
+  const auto action = static_cast<ChangeAction>(in.u8());
+  if (!in.ok() || database >= limits::kDatabases || action > ChangeAction::kOrigin) return false;
+  table.database = database;
+  if (action == ChangeAction::kEvent) {
+    const auto type = static_cast<EventClass>(in.u8());
+    table.notify(type, in.blob(), key);
+    return in.ok();
+  }
+  if (action == ChangeAction::kOrigin) {
+    table.recent_changes.writer = in.u64();
+    if (const int64_t wall_us = in.i64(); wall_us != 0) unit.pass_script_time(wall_us);
+    return in.ok();
+  }
+  const size_t events = unit.effects.events.size();
+  const bool was_absent = table.events != nullptr && !table.head(key);
+  bool drops_fields = false;
+  const bool is_valid = apply_value(table, key, action, in, drops_fields);
+  was_absent ? keep_only_expiry(unit.effects.events, events) : unit.effects.events.undo(events);
+  if (drops_fields) with_dropped_fields.insert(database);
+  return is_valid;
 }
 
 }  // namespace
@@ -143,6 +183,7 @@ KnownValue KnownValue::of(const Record* record) {
         {std::string(field.name), std::string(field.value), deadline != deadlines.end() ? deadline->second : 0});
   };
   if (Fields* fields = record->fields()) {
+    if (!fields->may_have_gaps) known.elements.reserve(fields->size());
     if (is_timed(value.kind)) visit_loaded(fields->tree(Order::kByValue).root, add_deadline);
     visit_loaded(fields->tree(Order::kByName).root, add_element);
   } else {
@@ -181,8 +222,31 @@ void append_change(uint8_t database, const KnownValue& before, const KnownValue&
   append_change(database, between, after, shift_ms, out);
 }
 
-void apply_changes(Table& table, std::string_view key, std::string_view changes) {
-  for (Reader in(changes); !in.at_end() && apply_change(table, key, in);) table.journal.end_command();
+void append_event(const Event& event, std::string& out) {
+  Writer writer(out);
+  writer.u8(event.database);
+  writer.u8(static_cast<uint8_t>(ChangeAction::kEvent));
+  writer.u8(static_cast<uint8_t>(event.type));
+  writer.blob(event.name);
+}
+
+void append_origin(uint64_t writer, int64_t script_wall_us, std::string& out) {
+  Writer note(out);
+  note.u8(0);
+  note.u8(static_cast<uint8_t>(ChangeAction::kOrigin));
+  note.u64(writer);
+  note.i64(script_wall_us);
+}
+
+void apply_changes(RunningUnit& unit, std::string_view key, std::string_view changes) {
+  Table& table = unit.table;
+  std::set<uint8_t> with_dropped_fields;
+  for (Reader in(changes); !in.at_end() && apply_change(unit, key, in, with_dropped_fields);)
+    table.journal.end_command();
+  for (const uint8_t database : with_dropped_fields) {
+    table.database = database;
+    table.notify_removal(EventClass::kHash, "hexpired", key);
+  }
 }
 
 }  // namespace mneme::kv

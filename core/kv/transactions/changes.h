@@ -6,11 +6,17 @@
 //   database u8, action u8 (0 erase, 1 replace, 2 edit); unless it erases:
 //   kind u8, expiry i64, the blob of a whole string, number of fields u32
 //   each field: name blob, 1 if it is removed u8, value blob, deadline i64
+//
+// With Rules::effects_at_participants, notes follow. So the shard announces the effects, in the order of its log:
+//
+//   database u8, 3, the class of an event u8, its name blob
+//   0, 4, the writer (core/kv/table/recent_changes.h) u64, the latest TIME of a script in microseconds or 0 i64
 #pragma once
 
 #include <string>
 #include <vector>
 
+#include "core/kv/executor/running_unit.h"
 #include "core/kv/table/table.h"
 
 namespace mneme::kv {
@@ -38,7 +44,10 @@ struct KnownValue {
 void append_change(uint8_t database, const KnownValue& before, const KnownValue& after, int64_t shift_ms,
                    std::string& out);
 
+void append_event(const Event& event, std::string& out);
+void append_origin(uint64_t writer, int64_t script_wall_us, std::string& out);
+
 // Misses, throws and suspends like the functions of Store. Skips what is malformed.
-void apply_changes(Table& table, std::string_view key, std::string_view changes);
+void apply_changes(RunningUnit& unit, std::string_view key, std::string_view changes);
 
 }  // namespace mneme::kv

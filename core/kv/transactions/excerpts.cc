@@ -12,15 +12,25 @@ namespace {
 
 class WindowReader {
  public:
-  WindowReader(Store& store, const LargeValue& value, uint64_t margin_bytes, int64_t& bytes_left, Excerpt& excerpt)
-      : store_(store), value_(value), margin_bytes_(margin_bytes), bytes_left_(bytes_left), excerpt_(excerpt) {}
+  WindowReader(Store& store, const LargeValue& value, ExcerptForm form, int64_t& bytes_left, Excerpt& excerpt)
+      : store_(store),
+        value_(value),
+        margin_bytes_(form.margin_bytes),
+        is_brief_(form.is_brief && value.fields->type() == Type::kHash),
+        bytes_left_(bytes_left),
+        excerpt_(excerpt) {}
 
-  // Queues and ranges are mostly used at their ends.
+  // Queues and ranges are mostly used at their ends. A hash of a few fields is an object, such as a job with its
+  // payload.
   void read_first() {
+    constexpr int64_t kFieldsOfObject = 32;
     const Type type = value_.fields->type();
     const auto size = static_cast<int64_t>(value_.fields->size());
     if (value_.fields->sums().bytes <= 4 * margin_bytes_) {
       for (const Order order : {Order::kByName, Order::kByValue}) read(order, 0, 2 * size);
+    } else if (is_brief_ && size <= kFieldsOfObject &&
+               value_.fields->sums().bytes <= store_.tuning->whole_string_bytes) {
+      send(Order::kByName, {0, value_.fields->size()}, [](int64_t, std::string_view) { return false; });
     } else if (type != Type::kHash && type != Type::kSet) {
       for (const int64_t end : {int64_t{0}, size}) read(order_of_ranks(type), end, end);
     }
@@ -31,12 +41,12 @@ class WindowReader {
     if (value_.fields->tree(wanted.order).size() == 0) return;
     const auto place = value_.pager->lower_bound(value_, wanted.order, {wanted.number, wanted.name});
     const int64_t begin = static_cast<int64_t>(place) + std::clamp(wanted.offset, -kFar, kFar);
-    read(wanted.order, begin, begin + static_cast<int64_t>(std::min<uint64_t>(wanted.count, kFar)));
+    read(wanted.order, begin, begin + static_cast<int64_t>(std::min<uint64_t>(wanted.count, kFar)), wanted.name);
   }
 
  private:
   // With at least one more field on each side, which proves that nothing lies between.
-  void read(Order order, int64_t begin, int64_t end) {
+  void read(Order order, int64_t begin, int64_t end, std::string_view wanted_name = {}) {
     const ElementSums& sums = value_.fields->tree(order).root.link.sums;
     if (sums.count == 0) return;
     const auto margin =
@@ -44,13 +54,22 @@ class WindowReader {
     const auto rank = [&](int64_t any) {
       return static_cast<size_t>(std::clamp<int64_t>(any, 0, static_cast<int64_t>(sums.count)));
     };
-    const RankSpan ranks{rank(begin - margin), rank(end + margin)};
+    send(order, {rank(begin - margin), rank(end + margin)},
+         [&](int64_t at, std::string_view name) { return (at >= begin && at < end) || name == wanted_name; });
+  }
+
+  void send(Order order, RankSpan ranks, const auto& is_wanted) {
     Writer fields(excerpt_.windows.emplace_back(Window{order, ranks.begin}).fields);
+    auto next = static_cast<int64_t>(ranks.begin);
     value_.pager->visit(value_, order, ranks, Viewed::kInPassing, [&](FieldTree::Item item) {
-      fields.blob(item.field->name());
-      fields.blob(item.field->value());
-      bytes_left_ -= static_cast<int64_t>(item.field->bytes());
-      store_.meter.spend(kWorkOfVisit + work_of_reading(item.field->bytes()));
+      const auto [name, value] = item.field->view();
+      const bool withholds =
+          !is_wanted(next++, name) && is_brief_ && order == Order::kByName && value.size() > margin_bytes_;
+      fields.blob(name);
+      withholds ? fields.u32(Window::kWithheld) : fields.blob(value);
+      const uint64_t bytes = item.field->bytes() - (withholds ? value.size() : 0);
+      bytes_left_ -= static_cast<int64_t>(bytes);
+      store_.meter.spend(kWorkOfVisit + work_of_reading(bytes));
       store_.meter.check();
       return bytes_left_ >= 0;
     });
@@ -59,16 +78,20 @@ class WindowReader {
   Store& store_;
   const LargeValue value_;
   const uint64_t margin_bytes_;
+  const bool is_brief_;
   int64_t& bytes_left_;
   Excerpt& excerpt_;
 };
 
 }  // namespace
 
-Excerpt read_excerpt(Store& store, const WantedPart& wanted, uint64_t margin_bytes, int64_t& bytes_left) {
+Excerpt read_excerpt(Store& store, const WantedPart& wanted, ExcerptForm form, int64_t& bytes_left) {
   using Extent = WantedPart::Extent;
   const std::string& key = wanted.key;
   store.database = wanted.database;
+  // Margins grow for a unit that walks through a value, which says nothing about its further keys.
+  if (wanted.extent == Extent::kFirst)
+    form.margin_bytes = std::min<uint64_t>(form.margin_bytes, store.tuning->page_bytes / 4);
   Excerpt excerpt{.lock_id = store.commits.locks.find(key)->lock_id,
                   .has_changed = !wanted.token.empty() && has_changed_since(store, key, wanted.token)};
   const std::optional<Head> head = store.head(key);
@@ -77,7 +100,7 @@ Excerpt read_excerpt(Store& store, const WantedPart& wanted, uint64_t margin_byt
   excerpt.kind = head->kind;
   excerpt.expire_at_ms = head->expire_at_ms;
   // Many commands replace or delete a string without reading it.
-  if (is_whole_string(head->kind) && head->size > 8 * margin_bytes && wanted.extent != Extent::kString) {
+  if (is_whole_string(head->kind) && head->size > 8 * form.margin_bytes && wanted.extent != Extent::kString) {
     excerpt.withheld_size = head->size;
     return excerpt;
   }
@@ -88,7 +111,7 @@ Excerpt read_excerpt(Store& store, const WantedPart& wanted, uint64_t margin_byt
   if (!is_large(head->kind)) return excerpt;
   const LargeValue large = store.collection(key, type_of(head->kind)).value_or(CollectionView()).large();
   if (large.fields == nullptr) return excerpt;  // after a miss
-  WindowReader windows(store, large, margin_bytes, bytes_left, excerpt);
+  WindowReader windows(store, large, form, bytes_left, excerpt);
   wanted.extent == Extent::kWindow ? windows.read_wanted(wanted) : windows.read_first();
   return excerpt;
 }

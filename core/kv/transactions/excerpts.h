@@ -8,8 +8,13 @@
 
 namespace mneme::kv {
 
+struct ExcerptForm {
+  uint64_t margin_bytes = 0;  // see Fetch
+  bool is_brief = false;      // of a hash's field that is longer than the margin and not wanted, only the name is sent
+};
+
 // Misses, throws and suspends like a read command. Deducts the size of the result from `bytes_left`, and may stop early
 // once that is negative.
-[[nodiscard]] Excerpt read_excerpt(Store& store, const WantedPart& wanted, uint64_t margin_bytes, int64_t& bytes_left);
+[[nodiscard]] Excerpt read_excerpt(Store& store, const WantedPart& wanted, ExcerptForm form, int64_t& bytes_left);
 
 }  // namespace mneme::kv

@@ -5,7 +5,7 @@
 //   step      command                         reply
 //   PREPARE   mneme.lend Claim key ...        PrepareReply
 //   AWAIT     mneme.await Await key ...       OK, when the keys could be locked and the named lock has ended; a read
-//   FETCH     mneme.fetch Fetch               FetchReply; a read of keys that the transaction has locked
+//   FETCH     mneme.fetch Fetch [brief]       FetchReply; a read of keys that the transaction has locked
 //   COMMIT    mneme.run Commit [first key]    CommitReply. With a session, another reply means that it has not run
 //   UNLOCK    mneme.return Unlock first key   OK
 //   RESOLVE   mneme.resolve TransactionId     1 if it has a commit record; 0: its keys may be unlocked as they are
@@ -84,6 +84,9 @@ struct Fetch {
 
 // Consecutive fields of one tree.
 struct Window {
+  // In place of the length of a value that a brief FETCH has not sent, because it is long and was not wanted.
+  static constexpr uint32_t kWithheld = UINT32_MAX;
+
   Order order = Order::kByName;
   uint64_t first_rank = 0;
   std::string fields;  // name and value of each, as blobs

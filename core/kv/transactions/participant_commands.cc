@@ -29,8 +29,8 @@ void prepare_keys(Args args, RunningUnit& unit, std::string& out) {
   if (!serves_keys(table, keys)) return table.refuse({Refusal::kWrongShard}, out);
   Locks& locks = table.commits.locks;
   const PrepareVerdict verdict = locks.prepare(claim->transaction, claim->age, keys, table.log_time_ms());
-  // The keys may change long before their UNLOCK arrives.
-  if (verdict == PrepareVerdict::kTake)
+  // Replicas of earlier releases report a key as changed when it is locked, and all must report the same.
+  if (verdict == PrepareVerdict::kTake && !unit.rules().effects_at_participants)
     for (const std::string_view key : keys)
       table.recent_changes.add(table.clock, key, table.tuning->recent_change_bytes);
   protocol::put_bulk(out,
@@ -71,10 +71,12 @@ void fetch_parts(Args args, Reading& reading, std::string& out) {
         lock == nullptr || lock->transaction != fetch->transaction)
       return store.refuse({Refusal::kWrongShard}, out);
   FetchReply reply;
-  auto bytes_left = static_cast<int64_t>(std::min<uint64_t>(fetch->most_bytes, limits::kMaxReplyBytes));
+  const uint64_t most_bytes = std::min<uint64_t>(fetch->most_bytes, limits::kMaxReplyBytes);
+  const ExcerptForm form{std::min(fetch->margin_bytes, most_bytes), /*is_brief=*/args.size() > 2};
+  auto bytes_left = static_cast<int64_t>(most_bytes);
   for (const WantedPart& wanted : fetch->parts) {
-    reply.excerpts.push_back(read_excerpt(store, wanted, std::min(fetch->margin_bytes, fetch->most_bytes), bytes_left));
-    if (bytes_left < 0) return store.refuse({Refusal::kOverMemory, fetch->most_bytes}, out);
+    reply.excerpts.push_back(read_excerpt(store, wanted, form, bytes_left));
+    if (bytes_left < 0) return store.refuse({Refusal::kOverMemory, most_bytes}, out);
   }
   for (const WantedScript& wanted : fetch->scripts) add_script_entries(*store.scripts, wanted, reply.scripts);
   protocol::put_bulk(out, encode_word(reply));
@@ -90,10 +92,8 @@ bool is_still_locked(const Table& table, const TransactionId& transaction, const
 bool release_keys(RunningUnit& unit, const TransactionId& transaction, const KeyReleases& releases) {
   Table& table = unit.table;
   table.meter.lift_budget();  // the transaction has committed, so no limit may refuse it
-  const size_t events = unit.savepoint().events;
   for (const KeyRelease& release : releases)
-    if (is_still_locked(table, transaction, release)) apply_changes(table, release.key, release.changes);
-  if (table.events != nullptr) table.events->undo(events);  // the coordinator has those of the unit
+    if (is_still_locked(table, transaction, release)) apply_changes(unit, release.key, release.changes);
   if (unit.must_wait()) return false;
   for (const KeyRelease& release : releases)
     if (is_still_locked(table, transaction, release)) table.commits.locks.unlock(release.key, table.log_time_ms());
@@ -174,7 +174,7 @@ std::span<const CommandSpec> commit_commands() {
   static constexpr CommandSpec kRows[] = {
     {"mneme.await", -2, kStep | kRead, 2, -1, 1, "mneme", "0.2.0", "Waits until keys are no longer locked", await_keys},
     {"mneme.barrier", 2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Stops cross-shard transactions for a while, or admits them again", change_barrier},
-    {"mneme.fetch", 2, kStep | kRead | kLongArgument | kLongReply | kReturnsAnyValue | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Returns parts of locked keys", fetch_parts},
+    {"mneme.fetch", -2, kStep | kRead | kLongArgument | kLongReply | kReturnsAnyValue | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Returns parts of locked keys", fetch_parts},
     {"mneme.paid", -2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Drops finished commit records", forget_records},
     {"mneme.lend", -2, kStep | kWrite, 2, -1, 1, "mneme", "0.2.0", "Locks keys for a transaction", prepare_keys},
     {"mneme.resolve", 2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Ends a transaction unless it has committed", resolve_transaction},

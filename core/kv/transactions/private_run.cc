@@ -27,43 +27,70 @@ class PrivateTable final : private Lane, private KeyCopies {
     table_.is_private = true;
     table_.clock = EntryClock(0, LogIndex(), 0, fetched.clock.wall_minus_log_ms);
     table_.begin_entry(LogIndex(1), fetched.clock.log_time_ms);
-    for (const auto& [name, value] : fetched.values) {
-      const HashedKey key = hashed(name);
-      value.install(table_, key);
-      has_watched_key_changed_ |= value.has_changed();
-      installed_.push_back(table_.contents.keys.record_of(key));
-    }
-    for (const auto& [name, value] : fetched.scripts) scripts_.set(name, value);
-    before_unit_ = table_.journal.savepoint();
   }
 
   PrivateResult run() {
-    execute();
+    install();
+    if (!result_.is_slow) execute();
+    if (!result_.is_slow && result_.wanted.empty() && !result_.wanted_listing && !result_.over_budget) note_changes();
     result_.work = take_work();
-    if (!result_.is_slow && result_.wanted.empty() && !result_.wanted_listing && !result_.over_budget)
-      note_changes(result_.changes);
     return std::move(result_);
   }
 
  private:
+  void install() {
+    for (const auto& [name, value] : fetched_.values) {
+      const HashedKey key = hashed(name);
+      value.install(table_, key);
+      has_watched_key_changed_ |= value.has_changed();
+      installed_.push_back(table_.contents.keys.record_of(key));
+      spend_outside_unit(kWorkOfVisit * value.fields());
+      result_.is_slow = pauses_ == nullptr && table_.meter.total() > table_.tuning->slow_work;
+      if (result_.is_slow) return;
+    }
+    for (const auto& [name, value] : fetched_.scripts) scripts_.set(name, value);
+    before_unit_ = table_.journal.savepoint();
+  }
+
+  void spend_outside_unit(uint64_t work) {
+    table_.meter.spend_aside(work);
+    if (pauses_ == nullptr || table_.meter.total() - reported_work_ < table_.tuning->turn_work) return;
+    pause();
+    throw_if_cancelled();
+  }
+
   void execute() {
-    executor_.set_listeners(unit_.audience, unit_.wanted_effects);
     Lane* const lane = pauses_ != nullptr ? this : nullptr;
     Executor::Attempt attempt(executor_, {unit_.budget, table_.tuning->slow_work, lane, table_.tuning->turn_work},
                               {.seed = unit_.pick});
-    for (const auto& [args, meta] : unit_.commands) attempt.execute(args, meta);
+    for (const PrivateUnit::Command& command : unit_.commands) {
+      if (command.begins_member) end_member(attempt);
+      if (result_.bytes > unit_.most_changed_bytes) {  // of the members' replies
+        result_.over_budget = {Refusal::kOverMemory, unit_.most_changed_bytes};
+        break;
+      }
+      executor_.set_listeners(command.audience, unit_.wanted_effects);
+      attempt.execute(command.args, command.meta);
+    }
     const Executor::Ending ending = attempt.end();
     result_.is_slow = attempt.was_stopped() && table_.meter.needs_lane();
     attempt.finish(/*wants_changed_keys=*/false);
+    script_time_us_ = attempt.last_script_time_us();
+    end_member(attempt);
     for (const Miss& miss : table_.residency.take_misses()) result_.wanted.push_back(wanted_for(miss));
     join_windows(result_.wanted);
-    result_.replies = std::move(attempt.replies());
-    result_.effects = std::move(attempt.effects());
-    // In a transaction, a costly read is refused by itself. Commands of a pipeline can each get a budget of their own.
-    const bool is_transaction = !unit_.commands.empty() && (unit_.commands.front().meta.flags & kInTransaction) != 0;
+    // In a transaction, a costly read is refused by itself.
+    const bool is_transaction =
+        !unit_.is_shared && !unit_.commands.empty() && (unit_.commands.front().meta.flags & kInTransaction) != 0;
     if (!result_.wanted.empty() || (is_transaction && ending != Executor::Ending::kOverBudget)) return;
-    for (size_t nth = 0; nth < result_.replies.size() && !result_.over_budget; ++nth)
-      if (result_.replies.refusal(nth).is_over_budget()) result_.over_budget = result_.replies.refusal(nth);
+    for (const auto& [replies, effects] : result_.members)
+      for (size_t nth = 0; nth < replies.size() && !result_.over_budget; ++nth)
+        if (replies.refusal(nth).is_over_budget()) result_.over_budget = replies.refusal(nth);
+  }
+
+  void end_member(Executor::Attempt& attempt) {
+    result_.members.push_back({attempt.take_replies(), std::exchange(attempt.effects(), {})});
+    result_.bytes += result_.members.back().replies.buffer().size();
   }
 
   void pause() override { pauses_->pause(take_work()); }  // Lane
@@ -144,18 +171,66 @@ class PrivateTable final : private Lane, private KeyCopies {
                         .count = UINT64_MAX});
   }
 
-  void note_changes(std::map<std::string, std::string>& changes) {
-    std::vector<std::optional<KnownValue>> after;
-    for (const auto& [name, value] : fetched_.values) {
-      const Record* record = table_.contents.keys.record_of(hashed(name));
-      after.push_back(record != installed_[after.size()] ? std::optional(KnownValue::of(record)) : std::nullopt);
-    }
-    table_.journal.undo(before_unit_);
+  // Before the changes are computed, which takes several times their size.
+  size_t least_changed_bytes() const {
+    constexpr size_t kEncodedFieldBytes = 17;
+    size_t bytes = 0;
     for (size_t at = 0; const auto& [name, value] : fetched_.values) {
-      if (after[at])
-        append_change(name.second, KnownValue::of(installed_[at]), *after[at], -value.shift_ms(), changes[name.first]);
+      const Record* before = installed_[at++];
+      const Record* after = table_.contents.keys.record_of(hashed(name));
+      if (after == before || !is_key(after) || after->fields() == nullptr) continue;
+      const auto encoded = [](const Record& record) {
+        const ElementSums sums = record.collection().sums;
+        return sums.bytes - sums.count * bytes_of_element(0) + sums.count * kEncodedFieldBytes;
+      };
+      const size_t kept = is_key(before) && before->fields() == after->fields() ? encoded(*before) : 0;
+      bytes += encoded(*after) - std::min(kept, encoded(*after));
+    }
+    return bytes;
+  }
+
+  void note_changes() {
+    size_t bytes = least_changed_bytes();
+    if (bytes <= unit_.most_changed_bytes) bytes = compare_values();
+    if (bytes > unit_.most_changed_bytes) result_.over_budget = {Refusal::kOverCommitRecord, unit_.most_changed_bytes};
+    result_.bytes += bytes;
+    if (table_.rules->effects_at_participants) add_notes();
+  }
+
+  // Returns the bytes of the changes.
+  size_t compare_values() {
+    std::map<size_t, KnownValue> written;  // by their place in installed_
+    for (size_t at = 0; const auto& [name, value] : fetched_.values) {
+      const Record* record = table_.contents.keys.record_of(hashed(name));
+      if (record != installed_[at]) written.emplace_hint(written.end(), at, KnownValue::of(record));
+      spend_outside_unit(kWorkOfStep);
       ++at;
     }
+    table_.journal.undo(before_unit_);
+    size_t bytes = 0;
+    for (size_t at = 0; const auto& [name, value] : fetched_.values) {
+      const Record* before = installed_[at];
+      const auto after = written.extract(at++);
+      if (!after) continue;
+      std::string& changes = result_.changes[name.first];
+      bytes += name.first.size() - changes.size();
+      append_change(name.second, KnownValue::of(after.mapped().exists ? before : nullptr), after.mapped(),
+                    -value.shift_ms(), changes);
+      bytes += changes.size();
+      spend_outside_unit(kWorkOfComputedKey + work_of_copying(changes.size()));
+    }
+    return bytes;
+  }
+
+  void add_notes() {
+    for (auto& [replies, effects] : result_.members) {
+      for (const Event& event : effects.events.all()) append_event(event, result_.changes[event.key]);
+      effects.events.undo(0);
+    }
+    const uint64_t writer = unit_.commands.empty() ? 0 : unit_.commands.back().meta.writer();
+    const int64_t wall_us = script_time_us_ != 0 ? script_time_us_ + 1000 * table_.wall_minus_log_ms() : 0;
+    if (writer == 0 && wall_us == 0) return;
+    for (auto& [key, changes] : result_.changes) append_origin(writer, wall_us, changes);
   }
 
   const ShardState no_slots_;
@@ -169,6 +244,7 @@ class PrivateTable final : private Lane, private KeyCopies {
   uint64_t reported_work_ = 0;
   std::vector<const Record*> installed_;  // in the order of fetched_.values
   size_t before_unit_ = 0;
+  int64_t script_time_us_ = 0;  // the latest that a script has seen; 0: none
   bool has_watched_key_changed_ = false;
   PrivateResult result_;
 };

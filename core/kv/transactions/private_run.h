@@ -37,13 +37,16 @@ struct PrivateUnit {
   struct Command {
     Args args;
     CommandMeta meta;
+    std::string_view audience = {};
+    bool begins_member = false;  // the earlier commands are of another client
   };
 
   std::vector<Command> commands;
-  std::string_view audience;
+  bool is_shared = false;  // the commands are several units, which should rather run alone than meet a limit
   uint32_t cluster_version = 0;
   uint64_t pick = 0;  // random
   Meter::Budget budget;
+  size_t most_changed_bytes = SIZE_MAX;
   WantedEffects wanted_effects;
   std::map<ListingCall, std::string> listings;  // with their replies, from before the transaction
 };
@@ -64,9 +67,14 @@ struct PrivateResult {
   bool is_slow = false;                       // the same; the run has taken Tuning::slow_work without Pauses
   uint64_t work = 0;                          // since the last pause
 
-  UnitReplies replies;
+  // What one client gets. With Rules::effects_at_participants, its events are in the changes instead.
+  struct Member {
+    UnitReplies replies;
+    Effects effects;
+  };
+  std::vector<Member> members;
   std::map<std::string, std::string> changes;  // by key; see changes.h
-  Effects effects;
+  size_t bytes = 0;                            // of the changes and the replies
 };
 
 // As those of a Lane (core/kv/lane.h). Only one unit of a node may be suspended at a time.

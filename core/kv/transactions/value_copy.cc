@@ -1,5 +1,7 @@
 #include "core/kv/transactions/value_copy.h"
 
+#include <forward_list>
+
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/table/deadlines.h"
 #include "core/kv/table/residency.h"
@@ -31,12 +33,21 @@ class SparseTreeBuilder {
   explicit SparseTreeBuilder(Heap& heap) : heap_(heap) {}
 
   void add_gap(uint64_t count) {
-    OwnedFieldKey bound = OwnedFieldKey::of(last_key_);
-    if (!pages_.empty()) bound.name += '\0';  // the least key above the last one
-    add_page({.state = TreePage::State::kGap, .link = {.sums = {.count = count}}}, bound.view());
+    add_page({.state = TreePage::State::kGap, .link = {.sums = {.count = count}}}, above_last().view());
+    is_known_above_last_ = false;
+  }
+  // A gap for exactly this key. Leaves on both sides, which may be empty, show that no other names lie there.
+  void add_withheld(FieldKey key) {
+    const OwnedFieldKey above = above_last();
+    if (lacks_leaf() && (above.number != key.number || above.name != key.name)) add_page({}, above.view());
+    add_page({.state = TreePage::State::kGap, .link = {.sums = {.count = 1}}}, key);
+    last_key_ = key;
+    is_known_above_last_ = true;
   }
   void add_field(FieldKey key, FieldView field) {
-    if (pages_.empty() || pages_.back().is_gap() || pages_.back().items.size() >= heap_.tree_node_items)
+    if (lacks_leaf())
+      add_page({}, above_last().view());
+    else if (pages_.back().is_gap() || pages_.back().items.size() >= heap_.tree_node_items)
       add_page({}, key);
     Field* const made = Field::make(heap_, field.name, field.value);
     pages_.back().items.push_back({key.number, made});
@@ -45,6 +56,7 @@ class SparseTreeBuilder {
     last_key_ = key;
   }
   TreePage finish(ElementSums sums) && {
+    if (lacks_leaf()) add_page({}, above_last().view());
     ElementSums unknown = sums;
     for (const TreePage& page : pages_) unknown -= page.link.sums;
     if (const auto gap = std::ranges::find_if(pages_, &TreePage::is_gap); gap != pages_.end())
@@ -60,6 +72,12 @@ class SparseTreeBuilder {
   }
 
  private:
+  bool lacks_leaf() const { return pages_.empty() || (pages_.back().is_gap() && is_known_above_last_); }
+  OwnedFieldKey above_last() const {
+    OwnedFieldKey bound = OwnedFieldKey::of(last_key_);
+    if (!pages_.empty()) bound.name += '\0';  // the least such key
+    return bound;
+  }
   void add_page(TreePage page, FieldKey bound) {
     bounds_.push_back(pages_.empty() ? TreePage::Item() : TreePage::make_bound(heap_, bound));
     pages_.push_back(std::move(page));
@@ -69,7 +87,40 @@ class SparseTreeBuilder {
   std::vector<TreePage> pages_;
   std::vector<TreePage::Item> bounds_;
   FieldKey last_key_;
+  bool is_known_above_last_ = false;  // the last gap is a withheld field
 };
+
+struct FetchedField {
+  FieldView view;
+  bool is_withheld = false;
+
+  static FetchedField take(Reader& in) {
+    const std::string_view name = in.blob();
+    const uint32_t length = in.u32();
+    if (length == Window::kWithheld) return {{name}, true};
+    return {{name, as_text(in.raw(length))}};
+  }
+};
+
+// Where a field lies in its window. Of two with the same rank, that with its value comes first.
+struct FieldPlace {
+  uint64_t order;  // twice the rank, plus 1 if it is withheld
+  std::string_view rest;
+};
+
+std::vector<FieldPlace> places_in(std::span<const Window> windows, Order order, size_t most) {
+  std::vector<FieldPlace> places;
+  places.reserve(most);
+  for (const Window& window : windows) {
+    Reader in(window.fields);
+    for (uint64_t rank = window.first_rank; window.order == order && !in.at_end(); ++rank) {
+      const std::string_view rest = std::string_view(window.fields).substr(window.fields.size() - in.remaining());
+      places.push_back({2 * rank + (FetchedField::take(in).is_withheld ? 1 : 0), rest});
+    }
+  }
+  if (!std::ranges::is_sorted(places, {}, &FieldPlace::order)) std::ranges::stable_sort(places, {}, &FieldPlace::order);
+  return places;
+}
 
 }  // namespace
 
@@ -103,20 +154,18 @@ void ValueCopy::shift_head() {
 
 bool ValueCopy::add(Excerpt excerpt) {
   if ((lock_id() != 0 && excerpt.lock_id != lock_id()) || (excerpt.exists && !is_valid_head(excerpt))) return false;
-  const std::vector<Window> windows = std::move(excerpt.windows);
+  std::vector<Window> windows = std::move(excerpt.windows);
   has_changed_ |= excerpt.has_changed;
   if (lock_id() == 0 || head_.withheld_size != 0) {
     head_ = std::move(excerpt);
     shift_head();
   }
-  for (const Window& window : windows) {
-    Reader in(window.fields);
-    for (uint64_t rank = window.first_rank; !in.at_end(); ++rank) {
-      const FieldView field{in.blob(), in.blob()};
-      if (!in.ok()) return false;
-      KnownFields& known = known_[static_cast<size_t>(window.order)];
-      if (!known.contains(rank)) known[rank] = {std::string(field.name), shifted_field(window.order, field)};
+  for (Window& window : windows) {
+    for (Reader in(window.fields); !in.at_end(); ++fields_) {
+      const bool may_be_withheld = type_of(head_.kind) == Type::kHash && window.order == Order::kByName;
+      if ((FetchedField::take(in).is_withheld && !may_be_withheld) || !in.ok()) return false;
     }
+    windows_.push_back(std::move(window));
   }
   return true;
 }
@@ -125,11 +174,17 @@ void ValueCopy::build(FieldTree& tree, Order order, ElementSums sums, Heap& heap
   if (sums.count == 0) return;
   SparseTreeBuilder builder(heap);
   uint64_t next = 0;
-  for (const auto& [rank, field] : known_[static_cast<size_t>(order)]) {
-    if (rank >= sums.count) break;
+  const Type type = type_of(head_.kind);
+  const bool has_times = shift_ms_ != 0 && (type == Type::kStream || (type == Type::kHash && order == Order::kByValue));
+  std::forward_list<std::string> shifted;
+  for (const FieldPlace& place : places_in(windows_, order, fields_)) {
+    const uint64_t rank = place.order / 2;
+    if (rank < next || rank >= sums.count) continue;
     if (rank > next) builder.add_gap(rank - next);
-    const FieldView view{field.first, field.second};
-    builder.add_field(key_of(type_of(head_.kind), order, view), view);
+    Reader in(place.rest);
+    auto [view, is_withheld] = FetchedField::take(in);
+    if (has_times) view.value = shifted.emplace_front(shifted_field(order, view));
+    is_withheld ? builder.add_withheld(key_of(type, order, view)) : builder.add_field(key_of(type, order, view), view);
     next = rank + 1;
   }
   if (next < sums.count) builder.add_gap(sums.count - next);

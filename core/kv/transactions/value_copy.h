@@ -29,9 +29,11 @@ class ValueCopy {
 
   // False: the excerpt is malformed, or of another lock id than the earlier ones.
   [[nodiscard]] bool add(Excerpt excerpt);
+  bool exists() const { return head_.exists; }
   uint64_t lock_id() const { return head_.lock_id; }
   bool has_changed() const { return has_changed_; }  // since its token of WATCH
   int64_t shift_ms() const { return shift_ms_; }
+  size_t fields() const { return fields_; }  // in all windows
 
   // Writes the value, or an absent record, in the table's running unit.
   void install(Table& table, const HashedKey& key) const;
@@ -41,16 +43,15 @@ class ValueCopy {
   bool is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const;
 
  private:
-  using KnownFields = std::map<uint64_t, std::pair<std::string, std::string>>;  // by rank
-
   void shift_head();
   std::string shifted_field(Order order, FieldView field) const;
   void build(FieldTree& tree, Order order, ElementSums sums, Heap& heap) const;
 
   int64_t shift_ms_;
   bool has_changed_ = false;
-  Excerpt head_;  // without windows; all times are the unit's
-  std::array<KnownFields, 2> known_;
+  Excerpt head_;                 // without windows; all times are the unit's
+  std::vector<Window> windows_;  // as they have arrived, so they may overlap
+  size_t fields_ = 0;
 };
 
 }  // namespace mneme::kv

@@ -88,7 +88,13 @@ ShardFilter Router::shards_covered_by(const Request& request) const {
   return request.covers_all_shards ? ShardFilter() : shards_covered_by(*request.spec);
 }
 
-Router::Work Router::route(std::span<Request* const> requests) const {
+// For MSET, DEL and UNLINK on several shards.
+bool Router::is_atomic_write(const Request& request) const {
+  const size_t keys = (request.words.size() - 1) / static_cast<size_t>(request.spec->key_step);
+  return map_.map().rules().atomic_multi_key_writes && !request.meta.session && keys <= limits::kMaxCommandArgs;
+}
+
+Router::Work Router::route(std::span<Request* const> requests, bool divides) const {
   Work work;
   kv::SlotUse transaction;
   bool computes = false;  // that transaction
@@ -114,12 +120,12 @@ Router::Work Router::route(std::span<Request* const> requests) const {
       route.spread = Spread::kAtomicOverSlots;
       if (is_read && request.meta.session) request.meta = {.database = request.meta.database};  // a retry reads again
     }
-    request.may_cross_shards = route.spread == Spread::kAtomicOverSlots || computes_keys(&request) ||
-                               (route.spread == Spread::kSlots && one_data_shard);
+    const bool stays_whole =
+        route.spread == Spread::kSlots && (one_data_shard || (!divides && is_atomic_write(request)));
+    request.may_cross_shards = route.spread == Spread::kAtomicOverSlots || computes_keys(&request) || stays_whole;
     work.has_waves |= request.may_cross_shards;
-    // A single shard executes commands over several slots as they are, except those of a session: after a split, a
-    // retry is cut into parts, which would not find their replies.
-    if (one_data_shard && route.spread == Spread::kSlots && !request.meta.session) route.spread = Spread::kSlot;
+    // A command of a session is always cut into parts. Otherwise a retry might be, and would not find its replies.
+    if (stays_whole && !request.meta.session) route.spread = Spread::kSlot;
     request.slot = route.slot == kv::kNoSlot ? uint16_t{0} : route.slot;
     request.atomic_over_slots = route.spread == Spread::kAtomicOverSlots;
     switch (route.spread) {
@@ -198,15 +204,35 @@ void Router::run(Work& work, Instant& deadline) {
 
 Router::Next Router::attempt_wave(Work& work, const std::vector<Request*>& unfinished, bool is_first,
                                   Instant& deadline) {
+  if (coordinator_.has_hints())
+    if (const std::optional<Next> next = follow_hints(unfinished, deadline)) return *next;
   if (!work.has_waves || !has_two_phase_commit() || map_.map().shards().size() <= 2)
     return attempt_batches(work, unfinished, is_first, deadline);
   const auto [way, size] = next_wave(unfinished, map_.map(), config_.appears_standalone, env_.tuning.loan_units);
   const Requests wave = Requests(unfinished).first(size);
-  if (way == Wave::Way::kCoordinator) return coordinate(wave, deadline);
+  if (way == Wave::Way::kCoordinator) return coordinate(wave, deadline, Coordinator::Need::kLocks);
   if (way == Wave::Way::kOptimisticReads) return attempt_optimistic_reads(work, wave, is_first, deadline);
   const Next next = attempt_batches(work, {wave.begin(), wave.end()}, is_first, deadline);
   const auto is_done = [](const Request* request) { return request->outcome == Outcome::kDone; };
   return std::ranges::all_of(wave, is_done) ? Next::kNewTimeout : next;
+}
+
+// Gives the coordinator the first units although they name keys of only one shard, if that is likely to be faster. If
+// it fails, they go their usual way. Nothing: there are no such units.
+std::optional<Router::Next> Router::follow_hints(Requests unfinished, Instant& deadline) {
+  using Need = Coordinator::Need;
+  size_t size = 0;
+  Need need = Need::kGuest;
+  while (size < std::min(unfinished.size(), env_.tuning.loan_units) && unfinished[size]->outcome == Outcome::kPending) {
+    const Requests unit = first_unit_of(unfinished.subspan(size));
+    const std::optional<Need> own = coordinator_.need_of(unit);
+    if (!own || !can_cross_shards(unit) || way_of(unit, map_.map()) != Wave::Way::kBatches) break;
+    need = std::min(need, *own);
+    size += unit.size();
+  }
+  // A guest would cut its pipeline into round trips.
+  if (size == 0 || (need == Need::kGuest && size < unfinished.size())) return std::nullopt;
+  return coordinate_briefly(unfinished.first(size), deadline, need);
 }
 
 Router::Next Router::attempt_batches(Work& work, const std::vector<Request*>& requests, bool is_first,
@@ -230,11 +256,11 @@ Router::Next Router::attempt_batches(Work& work, const std::vector<Request*>& re
   return next.value_or(has_deferred ? Next::kNewTimeout : has_reads_left ? Next::kRetry : Next::kPause);
 }
 
-Router::Next Router::overcome(Work& work, Requests unit, kv::Refusal obstacle, Instant deadline) {
+Router::Next Router::overcome(Work& work, Requests unit, kv::Refusal obstacle, Instant& deadline) {
   for (Request* request : unit) request->settle(Outcome::kNotDone, kLockedKeys);
   if (obstacle.is(kv::Refusal::kNeedsOtherShards)) {
     const bool has_old_map = map_.map().shards().size() <= 2;
-    return has_old_map ? Next::kPause : coordinate(unit, deadline);
+    return has_old_map ? Next::kPause : coordinate(unit, deadline, Coordinator::Need::kComputed);
   }
   if (obstacle.number != 0 && std::exchange(work.last_lock_id, obstacle.number) != obstacle.number) ++work.conflicts;
   const bool is_of_client = !unit.back()->spec->is(kv::kInternal);
@@ -248,20 +274,28 @@ Router::Next Router::overcome(Work& work, Requests unit, kv::Refusal obstacle, I
   return calls_.await(group, {.lock_id = obstacle.number}, {}, deadline) ? Next::kRetry : Next::kPause;
 }
 
-Router::Next Router::coordinate(Requests unit, Instant deadline) {
-  if (first_unit_of(unit).size() < unit.size()) {  // several units share the commit
-    if (!coordinator_.execute(unit, std::min(deadline, env_.clock.now() + config_.election_timeout)))
-      for (Request* request : unit) request->settle(Outcome::kNotDone, "earlier commands took too long");
-    return unit.front()->outcome == Outcome::kNotDone ? Next::kRetry : after_coordinator(unit);
-  }
+// For units that have another way: one by one, or within their shard.
+Router::Next Router::coordinate_briefly(Requests units, Instant& deadline, Coordinator::Need need) {
+  const Instant planned = std::min(deadline, env_.clock.now() + config_.election_timeout);
+  Instant until = planned;
+  if (!coordinator_.execute(units, until, need))
+    for (Request* request : units) request->settle(Outcome::kNotDone, "earlier commands took too long");
+  deadline = deadline + (until - planned);
+  return units.front()->outcome == Outcome::kNotDone ? Next::kRetry : after_coordinator(units);
+}
+
+Router::Next Router::coordinate(Requests unit, Instant& deadline, Coordinator::Need need) {
+  if (first_unit_of(unit).size() < unit.size()) return coordinate_briefly(unit, deadline, need);
   const Request& first = *unit.front();
+  if (coordinator_.execute(unit, deadline, need)) return after_coordinator(unit);
   const bool is_divisible = !first.atomic_over_slots && !(first.meta.flags & kv::kInTransaction) &&
                             route_of(*first.spec, first.args(), map_.map().slot_rules()).spread == Spread::kSlots;
-  if (coordinator_.execute(unit, deadline)) return after_coordinator(unit);
-  if (is_divisible)  // it was routed as a whole, and then the only data shard was split
-    execute_together(unit, Reads::kLeader, deadline);
-  else
-    ++coordinator_.counts.refused;
+  if (is_divisible) {
+    deadline = env_.clock.now() + replica::timeouts_for(unit) * config_.request_timeout;
+    execute_together(unit, Reads::kLeader, deadline, /*divides=*/true);
+  } else {
+    coordinator_.note_refusal(first.refusal);
+  }
   return after_coordinator(unit);
 }
 
@@ -366,8 +400,8 @@ void Router::scan(Request& request, Instant deadline) {
   scan->answer(request.text);
 }
 
-void Router::execute_together(Requests requests, Reads reads, Instant& deadline) {
-  Work work = route(requests);
+void Router::execute_together(Requests requests, Reads reads, Instant& deadline, bool divides) {
+  Work work = route(requests, divides);
   work.reads = reads;
   run(work, deadline);
   for (Scatter& scatter : work.scatters) scatter.finish(mix(dispatcher_.last_request()), env_.tuning.reply_bytes);

@@ -92,22 +92,26 @@ class Router {
 
   bool has_two_phase_commit() const;
   ShardFilter shards_covered_by(const replica::Request& request) const;
-  Work route(std::span<replica::Request* const> requests) const;
+  bool is_atomic_write(const replica::Request& request) const;
+  // `divides`: an MSET, DEL or UNLINK has been too large for one commit.
+  Work route(std::span<replica::Request* const> requests, bool divides = false) const;
   void refuse_crossing(const std::vector<replica::Request*>& requests) const;
   // One call per group, in the order in which the groups first occur.
   std::list<replica::Call> calls_for(const std::vector<replica::Request*>& requests);
   void follow_splits(Work& work, std::vector<replica::Request*>& unfinished);
 
   // These functions suspend. run() and scan() try again until `deadline`; the others make one attempt.
-  void execute_together(Requests requests, Reads reads, Instant& deadline);
+  void execute_together(Requests requests, Reads reads, Instant& deadline, bool divides = false);
   void run(Work& work, Instant& deadline);  // moves it after costly units
   void scan(replica::Request& request, Instant deadline);
   void clear_shards(replica::Request& request, Instant deadline);
   Next attempt_wave(Work& work, const std::vector<replica::Request*>& unfinished, bool is_first, Instant& deadline);
   Next attempt_batches(Work& work, const std::vector<replica::Request*>& requests, bool is_first, Instant& deadline);
   Next attempt_optimistic_reads(Work& work, Requests reads, bool is_first, Instant deadline);
-  Next overcome(Work& work, Requests unit, kv::Refusal obstacle, Instant deadline);
-  Next coordinate(Requests unit, Instant deadline);
+  Next overcome(Work& work, Requests unit, kv::Refusal obstacle, Instant& deadline);
+  std::optional<Next> follow_hints(Requests unfinished, Instant& deadline);
+  Next coordinate_briefly(Requests units, Instant& deadline, Coordinator::Need need);
+  Next coordinate(Requests unit, Instant& deadline, Coordinator::Need need);
   static Next after_coordinator(Requests unit);
   Batcher::Member::Summary attempt_first(const std::vector<replica::Request*>& requests, Reads reads, Instant deadline);
   // Returns the group of a costly batch (Call::was_costly); 0: none.

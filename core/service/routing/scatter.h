@@ -3,7 +3,8 @@
 // Pure. The router asks route_of() for each command. Most commands have all keys in one slot; the shard that owns it
 // executes them as they are. A Scatter cuts the others:
 //
-//   over slots    MSET, DEL, UNLINK: one part per slot. MGET, EXISTS, TOUCH: see optimistic_read.h
+//   over slots    MSET, DEL, UNLINK with a session, or too large for a two-phase commit: one part per slot.
+//                 MGET, EXISTS, TOUCH: see optimistic_read.h
 //   over shards   DBSIZE, KEYS, RANDOMKEY, RANGE, FLUSHALL, FLUSHDB, SWAPDB, SCRIPT: one part per shard
 //
 // Parts are per slot, not per shard, because a session finds its replies by (session, sequence, slot). A retry after a

@@ -15,6 +15,13 @@ GroupId group_of(const Request& request, const shard::Map& map) {
   return request.group ? request.group : map.owner_of(request.slot);
 }
 
+// A WATCH aborts all units that share a commit, and after a failure one of them may be the cause.
+bool may_share_wave(const Request& request) {
+  return !request.spec->is(kv::kInternal) && request.outcome == replica::Outcome::kPending;
+}
+
+}  // namespace
+
 Wave::Way way_of(Requests unit, const shard::Map& map) {
   const Request& first = *unit.front();
   // Only the shard knows whether a numbered unit is a retry.
@@ -28,13 +35,6 @@ Wave::Way way_of(Requests unit, const shard::Map& map) {
                                  !(first.meta.flags & kv::kInTransaction);
   return is_divisible_read ? Wave::Way::kOptimisticReads : Wave::Way::kCoordinator;
 }
-
-// A WATCH aborts all units that share a commit, and after a failure one of them may be the cause.
-bool may_share_commit(const Request& request) {
-  return !(request.meta.flags & kv::kInTransaction) && request.outcome == replica::Outcome::kPending;
-}
-
-}  // namespace
 
 Requests first_unit_of(Requests requests) {
   const auto last = std::ranges::find_if(requests, [](const Request* request) {
@@ -59,7 +59,7 @@ Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order, s
     const Wave::Way way = way_of(unit, map);
     if (wave.size > 0 && way != wave.way) break;
     if (wave.size > 0 && way == Wave::Way::kCoordinator &&
-        (wave.size == most_sharing || !may_share_commit(*requests.front()) || !may_share_commit(next)))
+        (wave.size >= most_sharing || !may_share_wave(*requests.front()) || !may_share_wave(next)))
       break;
     if (way == Wave::Way::kBatches) {
       has_one_group &= group_of(next, map) == group_of(*requests.front(), map);

@@ -30,6 +30,7 @@ struct Wave {
 // `requests` are routed, and not empty. `most_sharing`: how many may share a commit.
 [[nodiscard]] Wave next_wave(Requests requests, const shard::Map& map, bool keeps_all_order, size_t most_sharing);
 
+[[nodiscard]] Wave::Way way_of(Requests unit, const shard::Map& map);  // by its named keys
 // The first request, or its whole transaction.
 [[nodiscard]] Requests first_unit_of(Requests requests);
 // False if a command of the unit concerns all keys of a shard or slot.

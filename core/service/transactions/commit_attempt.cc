@@ -6,6 +6,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
+#include "core/kv/stored/totals.h"
 
 namespace mneme::node {
 
@@ -13,8 +14,11 @@ using replica::Request;
 
 namespace {
 
-// Bounds the keys of a PREPARE, and the wanted parts of a FETCH after its first. Further parts are missed again.
-constexpr size_t kMaxWantedBytes = limits::kMaxValueBytes / 2;
+// Of the keys in one round. Longer entries would hold up their shards.
+constexpr size_t kKeyBytesOfRound = limits::kMiB;
+// That the keys of a transaction may always have together.
+constexpr size_t kLeastKeyBytes = limits::kMaxValueBytes / 2;
+constexpr size_t kBytesOfFetchedField = 48;  // in the coordinator's tree
 constexpr size_t kBytesOfWantedPart = 48;
 
 }  // namespace
@@ -29,14 +33,17 @@ kv::KeyReleases CommitAttempt::releases(bool with_changes) const {
 }
 
 void CommitAttempt::plan(const OwnerOfKey& owner_of) {
-  if (!knows_primary_) askings_[id_.primary] = {.fetch = {.scripts = wanted_scripts_}, .prepares = true};
-  for (kv::WantedPart& part : std::exchange(wanted_, {})) {
+  if (!knows_primary_ && gatherings_ > 0)
+    askings_[id_.primary] = {.fetch = {.scripts = wanted_scripts_}, .prepares = true};
+  for (size_t bytes = 0; !wanted_.empty() && bytes < kKeyBytesOfRound; wanted_.pop_front()) {
+    kv::WantedPart& part = wanted_.front();
+    bytes += part.key.size() + kBytesOfWantedPart;
     const GroupId group = owner_of(part.key);
     Asking& asking = askings_[group];
     const auto [lock_id, is_new] = lock_ids_.try_emplace(part.key);
     key_bytes_ += is_new ? part.key.size() + kBytesOfWantedPart : 0;
     if (lock_id->second == 0) asking.keys.push_back(part.key);
-    asking.prepares |= lock_id->second == 0 || !shifts_ms_.contains(group);
+    asking.prepares |= lock_id->second == 0 || !clocks_.has(group);
     asking.fetch.parts.push_back(std::move(part));
   }
   // A unit that keeps missing walks through a large value, so the windows grow.
@@ -44,7 +51,7 @@ void CommitAttempt::plan(const OwnerOfKey& owner_of) {
   for (auto& [group, asking] : askings_) {
     asking.fetch.transaction = id_;
     asking.fetch.margin_bytes = margin_bytes;
-    asking.fetch.most_bytes = context_.most_bytes - fetched_bytes_;
+    asking.fetch.most_bytes = context_.most_bytes - std::min(context_.most_bytes, fetched_bytes_);
   }
 }
 
@@ -55,54 +62,60 @@ void CommitAttempt::add_requests(const Asking& asking, std::deque<Request>& requ
     words.insert(words.end(), asking.keys.begin(), asking.keys.end());
     requests.emplace_back(words);
   }
-  requests.emplace_back(std::vector<std::string>{"mneme.fetch", kv::encode_word(asking.fetch)});
+  std::vector<std::string> fetch{"mneme.fetch", kv::encode_word(asking.fetch)};
+  if (context_.rules.brief_fetches) fetch.emplace_back("brief");
+  requests.emplace_back(fetch);
 }
 
-// The unit sees the clock of the first participant. If another participant's wall clock nearly agrees, times are
-// converted by the wall clocks, so EXPIRETIME returns what EXPIREAT has set. Otherwise durations are kept.
-void CommitAttempt::note_clock(GroupId group, const kv::PrepareReply& reply) {
-  constexpr int64_t kAgreeingMs = 20;
-  kv::PrepareReply& own = fetched_.clock;
-  if (shifts_ms_.empty()) own = reply;
-  const int64_t by_durations = own.log_time_ms - reply.log_time_ms;
-  const int64_t by_wall = reply.wall_minus_log_ms - own.wall_minus_log_ms;
-  const int64_t shift_ms = std::abs(by_wall - by_durations) <= kAgreeingMs ? by_wall : by_durations;
-  if (shifts_ms_.try_emplace(group, shift_ms).second && gatherings_ == 1)
-    own.script_time_us = std::max(own.script_time_us, reply.script_time_us + 1000 * shift_ms);
-}
-
-CommitAttempt::Answer CommitAttempt::take(GroupId group, const Asking& asking, std::deque<Request>& requests) {
-  if (asking.prepares) {
-    const auto reply = reply_of<kv::PrepareReply>(requests.front());
-    if (!reply) return Answer::kAskAgain;
-    context_.news.newest_age = std::max(context_.news.newest_age, reply->newest_age);
-    context_.news.note_round(group, reply->round);
-    if (reply->verdict != kv::PrepareVerdict::kTake)
-      return reply->verdict == kv::PrepareVerdict::kWait ? Answer::kWait : Answer::kGiveWay;
-    note_clock(group, *reply);
+CommitAttempt::Answer CommitAttempt::take(GroupId group, const Asking& asking, std::deque<Request>& requests,
+                                          ShardClocks::RoundTrip trip) {
+  if (!asking.prepares) return take_fetched(group, asking.fetch, requests.back());
+  const auto reply = reply_of<kv::PrepareReply>(requests.front());
+  if (!reply) return Answer::kAskAgain;
+  context_.news.newest_age = std::max(context_.news.newest_age, reply->newest_age);
+  context_.news.note_round(group, reply->round);
+  if (reply->verdict != kv::PrepareVerdict::kTake) {
+    for (const std::string& key : asking.keys) refused_keys_.push_back(kv::hash_of_key(key));
+    return reply->verdict == kv::PrepareVerdict::kWait ? Answer::kWait : Answer::kGiveWay;
   }
-  return take_fetched(group, asking.fetch, requests.back());
+  clocks_.add(group, *reply, trip);
+  const Answer answer = take_fetched(group, asking.fetch, requests.back());
+  // An absent key holds no time. If it moved the clock, a script that names keys after its TIME would never have all.
+  const auto exists = [this](const kv::WantedPart& part) {
+    const auto value = fetched_.values.find({part.key, part.database});
+    return part.extent == kv::WantedPart::Extent::kFirst && value != fetched_.values.end() && value->second.exists();
+  };
+  if (gatherings_ <= 1 || std::ranges::any_of(asking.fetch.parts, exists)) clocks_.advance(group, *reply);
+  fetched_.clock = clocks_.now();
+  return answer;
 }
 
 CommitAttempt::Answer CommitAttempt::take_fetched(GroupId group, const kv::Fetch& fetch, Request& request) {
+  const auto too_long = [this](size_t limit) {
+    exceeded_ = {kv::Refusal::kOverFetchedBytes, limit};
+    return Answer::kTooLong;
+  };
+  if (request.refusal.is_over_budget())
+    return too_long(fetch.most_bytes > limits::kMaxReplyBytes ? limits::kMaxReplyBytes : context_.most_bytes);
   auto reply = reply_of<kv::FetchReply>(request);
-  if (!reply) return request.refusal.is_over_budget() ? Answer::kTooLong : Answer::kAskAgain;
+  if (!reply) return Answer::kAskAgain;
+  if (fetched_bytes_ + request.text.size() > context_.most_bytes) return too_long(context_.most_bytes);
   fetched_bytes_ += request.text.size();
-  held_.add(std::move(request.held));
-  if (fetched_bytes_ > context_.most_bytes) return Answer::kTooLong;
   if (reply->excerpts.size() != fetch.parts.size()) return Answer::kBroken;
   for (size_t at = 0; const kv::WantedPart& part : fetch.parts) {
     kv::Excerpt& excerpt = reply->excerpts[at++];
     uint64_t& lock_id = lock_ids_[part.key];
     if (lock_id != 0 && lock_id != excerpt.lock_id) return Answer::kBroken;
     lock_id = excerpt.lock_id;
-    const auto value = fetched_.values.try_emplace({part.key, part.database}, shifts_ms_.at(group)).first;
+    const auto value = fetched_.values.try_emplace({part.key, part.database}, clocks_.shift_ms(group)).first;
+    const size_t fields = value->second.fields();
     if (!value->second.add(std::move(excerpt))) return Answer::kBroken;
+    fetched_bytes_ += kBytesOfFetchedField * (value->second.fields() - fields);
     if (part.extent == kv::WantedPart::Extent::kWindow) context_.probes.reached(Probe::loan_fetched_window);
   }
   for (kv::ScriptEntry& entry : reply->scripts) fetched_.scripts[entry.name] = std::move(entry.value);
-  knows_primary_ |= group == id_.primary;
-  return Answer::kTaken;
+  knows_primary_ |= group == id_.primary && gatherings_ > 0;
+  return fetched_bytes_ > context_.most_bytes ? too_long(context_.most_bytes) : Answer::kTaken;
 }
 
 void CommitAttempt::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts) {
@@ -119,22 +132,28 @@ void CommitAttempt::want(std::vector<kv::WantedPart> parts, std::vector<kv::Want
     return !is_first && wanted_bytes > context_.tuning.wanted_bytes;
   });
   ++gatherings_;
-  wanted_ = std::move(parts);
+  wanted_.assign(std::make_move_iterator(parts.begin()), std::make_move_iterator(parts.end()));
   wanted_scripts_ = std::move(scripts);
 }
 
 std::optional<ShardBatches> CommitAttempt::ask(const OwnerOfKey& owner_of) {
   plan(owner_of);
-  if (lock_ids_.size() > context_.tuning.loan_keys || key_bytes_ > kMaxWantedBytes) return std::nullopt;
+  const size_t most_key_bytes = std::max(kLeastKeyBytes, 2 * kBytesOfWantedPart * context_.most_keys);
+  if (lock_ids_.size() > context_.most_keys || key_bytes_ > most_key_bytes) {
+    const size_t of_this_length = most_key_bytes / (key_bytes_ / lock_ids_.size());
+    exceeded_ = {kv::Refusal::kOverLockedKeys, std::min(context_.most_keys, of_this_length)};
+    return std::nullopt;
+  }
   ShardBatches batches;
   for (const auto& [group, asking] : askings_) add_requests(asking, batches[group]);
   return batches;
 }
 
-CommitAttempt::Answer CommitAttempt::take(ShardBatches& answered) {
+CommitAttempt::Answer CommitAttempt::take(ShardBatches& answered, ShardClocks::RoundTrip trip) {
+  refused_keys_.clear();
   Answer worst = Answer::kTaken;
   for (auto& [group, asking] : std::exchange(askings_, {})) {
-    const Answer answer = take(group, asking, answered.at(group));
+    const Answer answer = take(group, asking, answered.at(group), trip);
     if (answer > worst) obstacle_ = {group, std::move(asking.keys)};
     worst = std::max(worst, answer);
     if (answer != Answer::kTaken) std::ranges::move(asking.fetch.parts, std::back_inserter(wanted_));

@@ -6,7 +6,7 @@
 //   do {
 //     auto batches = attempt.ask(owner_of);       // PREPARE and FETCH; send them
 //     answer = attempt.take(*batches);
-//   } while (answer == kWait || answer == kAskAgain);
+//   } while (answer == kWait || answer == kAskAgain || (answer == kTaken && attempt.wants_more()));
 //   ... run_privately(attempt.fetched()), and want() whatever that misses ...
 //   Request run = attempt.commit(changes, ...);   // send it to the primary
 //   attempt.take_commit(run);
@@ -19,6 +19,7 @@
 #include <optional>
 
 #include "core/kv/transactions/private_run.h"
+#include "core/service/transactions/shard_clocks.h"
 #include "core/service/transactions/unlocking.h"
 
 namespace mneme::node {
@@ -40,13 +41,18 @@ class CommitAttempt {
     Probes& probes;
     ParticipantNews& news;
     size_t most_bytes;  // that the transaction may fetch
+    size_t most_keys = tuning.loan_keys;
+    const Rules& rules = kNewestRules;
   };
   CommitAttempt(const Context& context, const kv::TransactionId& id, kv::Age age)
       : context_(context), id_(id), age_(age) {}
 
   // Begins to lock the keys of the parts, and to fetch these. Only the first call may ask the primary for scripts.
   void want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts = {});
-  // The requests for all that is still wanted. Nothing: the transaction has too many keys.
+  // Before want(): asks only for this key, so a refusal leaves no lock behind.
+  void want_first(kv::WantedPart part) { wanted_.push_back(std::move(part)); }
+  bool wants_more() const { return !wanted_.empty(); }
+  // The requests for what is still wanted, or for a part of very many keys. Nothing: the transaction has too many.
   std::optional<ShardBatches> ask(const OwnerOfKey& owner_of);
   // The worst is last.
   enum class Answer : uint8_t {
@@ -58,7 +64,8 @@ class CommitAttempt {
     kTooLong,   // the values exceed Context::most_bytes
     kTooLarge,  // for the caller: another limit is exceeded
   };
-  Answer take(ShardBatches& answered);
+  Answer take(ShardBatches& answered, ShardClocks::RoundTrip trip = {});
+  void allow(size_t most_bytes) { context_.most_bytes = most_bytes; }  // after kTooLong, the attempt may then go on
 
   // `changes`: by key. `rest`: without transaction and releases. The session of `meta` keeps its replies at
   // `first_key`.
@@ -80,6 +87,11 @@ class CommitAttempt {
     std::vector<std::string> keys;
   };
   const Obstacle& obstacle() const { return obstacle_; }
+  const std::vector<uint64_t>& refused_keys() const { return refused_keys_; }  // their hashes, in the last take()
+  const kv::Refusal& exceeded() const { return exceeded_; }                    // after kTooLong, or nothing from ask()
+  size_t key_bytes() const { return key_bytes_; }
+  size_t fetched_bytes() const { return fetched_bytes_; }
+  size_t participants() const { return clocks_.participants(); }
   const kv::TransactionId& id() const { return id_; }
   kv::FetchedKeys& fetched() { return fetched_; }
 
@@ -94,25 +106,25 @@ class CommitAttempt {
   void plan(const OwnerOfKey& owner_of);
   kv::KeyReleases releases(bool with_changes) const;  // one for each key that may be locked
   void add_requests(const Asking& asking, std::deque<replica::Request>& requests) const;
-  Answer take(GroupId group, const Asking& asking, std::deque<replica::Request>& requests);
+  Answer take(GroupId group, const Asking& asking, std::deque<replica::Request>& requests, ShardClocks::RoundTrip trip);
   Answer take_fetched(GroupId group, const kv::Fetch& fetch, replica::Request& request);
-  void note_clock(GroupId group, const kv::PrepareReply& reply);
 
-  const Context context_;
+  Context context_;
   const kv::TransactionId id_;
   const kv::Age age_;
   std::map<std::string, uint64_t, std::less<>> lock_ids_;  // of all keys that may be locked; 0: not known
   size_t key_bytes_ = 0;                                   // of those
-  std::map<GroupId, int64_t> shifts_ms_;                   // the unit's log time minus that of each participant
-  bool knows_primary_ = false;                             // the primary has answered
+  ShardClocks clocks_;
+  bool knows_primary_ = false;  // the primary has answered
   kv::FetchedKeys fetched_;
   size_t fetched_bytes_ = 0;
-  replica::ReplyMemory::Share held_;  // for those
   size_t gatherings_ = 0;
-  std::vector<kv::WantedPart> wanted_;
+  std::deque<kv::WantedPart> wanted_;
   std::vector<kv::WantedScript> wanted_scripts_;
   std::map<GroupId, Asking> askings_;  // between ask() and take()
   Obstacle obstacle_;
+  std::vector<uint64_t> refused_keys_;
+  kv::Refusal exceeded_;
   State state_ = State::kOpen;
   std::map<std::string, std::string> changes_;
   std::string is_unlocked_;  // see kv::CommitReply

@@ -22,27 +22,34 @@ namespace {
 
 constexpr unsigned kNodeBitsOfAge = 16;
 
-// The named keys of a unit, each with its token of WATCH, if any.
-std::vector<kv::WantedPart> named_parts(std::span<Request* const> unit) {
-  std::map<kv::FetchedKeys::Name, std::string_view> tokens;
-  for (const Request* request : unit) {
-    kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
-      std::string_view& token = tokens[{std::string(key), request->meta.database}];
-      if (request->spec->is(kv::kInternal)) token = request->words.back();
-    });
-  }
-  std::vector<kv::WantedPart> parts;
-  parts.reserve(tokens.size());
-  for (const auto& [name, token] : tokens)
-    parts.push_back({.database = name.second, .key = name.first, .token = std::string(token)});
-  return parts;
+// A group that has given way so often may have a member whose key stays locked.
+constexpr size_t kConflictsOfGroup = 3;
+
+// A script without named keys queues with the other calls of that script.
+std::vector<uint64_t> queues_of(std::span<Request* const> unit, std::span<const kv::WantedPart> parts) {
+  std::vector<uint64_t> hashes;
+  for (const kv::WantedPart& part : parts) hashes.push_back(kv::hash_of_key(part.key));
+  if (parts.empty() && unit.front()->spec->is(kv::kScript)) hashes.push_back(CrossingScripts::name_of(*unit.front()));
+  return hashes;
 }
 
-std::optional<std::string_view> first_key_of(std::span<Request* const> unit) {
-  std::optional<std::string_view> first;
-  for (const Request* request : unit)
-    kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) { first = first.value_or(key); });
-  return first;
+void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> requests, const Rules& rules,
+                  replica::ReplyMemory& memory) {
+  size_t reply_bytes = 0;
+  for (size_t at = 0; Request * request : requests) {
+    const std::string_view reply = member.replies.text(at);
+    request->settle(Outcome::kDone, {});
+    request->refusal = member.replies.refusal(at++);
+    if (!memory.has_room(*request->spec, reply.size(), reply_bytes))
+      memory.refuse(*request->spec, request->text);
+    else if (requests.size() == 1)
+      request->text = std::move(member.replies.buffer());
+    else
+      request->text = reply;
+    if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text, rules);
+    memory.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
+  }
+  requests.front()->published = std::move(member.effects.messages);
 }
 
 // Simulated transactions are so short that faults and splits hardly ever meet one.
@@ -55,43 +62,52 @@ void rarely_dawdle(Env& env, const Config& config, uint64_t cause) {
 
 // What stays the same over all attempts of a unit.
 struct Coordinator::Unit {
-  void settle(Outcome outcome, std::string_view text) const {
-    for (Request* request : requests) request->settle(outcome, text);
-  }
-  Instant end_of_step(Instant now) const { return std::min(deadline, now + longest_step); }
+  Instant end_of_step(Instant now) const { return std::min(place.deadline, now + longest_step); }
 
   std::span<Request* const> requests;
-  Instant deadline;
+  Need need;
+  std::vector<kv::WantedPart> parts;
+  KeyQueues::Place& place;
+  Duration longest_step;  // for which a transaction keeps its locks while it waits for a participant
   kv::Age age = 0;
   kv::PrivateUnit runnable;
-  std::optional<std::string_view> first_key;
-  std::vector<kv::WantedPart> parts;
-  Duration longest_step;  // for which a transaction keeps its locks while it waits for a participant
   CommitAttempt::Obstacle obstacle;
   size_t listed_bytes = 0;
+  size_t conflicts = 0;    // of its groups
+  bool had_group = false;  // in its last attempt, so the obstacle may be another member's
+  bool has_turn = false;   // the keys for which it has waited are free
   bool is_slow = false;
   bool is_large = false;
-  bool has_had_turn = false;
+  bool has_been_large = false;
 };
 
 // The transaction is open while a fiber has a pointer to this object.
 struct Coordinator::OpenAttempt {
-  OpenAttempt(fiber::Scheduler& scheduler, std::set<uint64_t>& all, const CommitAttempt::Context& context,
-              const kv::TransactionId& id, kv::Age age)
-      : all(all), attempt(context, id, age), closed(std::make_shared<fiber::Condition>(scheduler)) {
-    all.insert(id.number);
+  OpenAttempt(fiber::Scheduler& scheduler, std::set<uint64_t>& all, TransactionMemory& memory, uint64_t number)
+      : all(all), number(number), share(memory), closed(std::make_shared<fiber::Condition>(scheduler)) {
+    all.insert(number);
   }
   ~OpenAttempt() {
-    all.erase(attempt.id().number);
+    all.erase(number);
     closed->notify_all();
   }
   OpenAttempt(const OpenAttempt&) = delete;
   OpenAttempt& operator=(const OpenAttempt&) = delete;
 
   std::set<uint64_t>& all;
-  CommitAttempt attempt;
+  const uint64_t number;
+  TransactionMemory::Share share;
+  std::unique_ptr<CommitAttempt> attempt;  // null until it has its share
   std::shared_ptr<fiber::Condition> closed;
-  std::unique_ptr<KeyQueues::Place> large_turn;  // may be null
+};
+
+// The parts of the current attempt.
+struct Coordinator::Try {
+  Unit& unit;
+  CommitGroup& group;
+  const std::shared_ptr<OpenAttempt>& open;
+  CommitAttempt& attempt;
+  std::optional<std::string_view> primary_key;
 };
 
 Coordinator::Coordinator(Env& env, const Config& config, const Identity& identity, const MapCache& map,
@@ -105,146 +121,250 @@ Coordinator::Coordinator(Env& env, const Config& config, const Identity& identit
       reply_memory_(reply_memory),
       list_(std::move(list)),
       queues_(env, 2 * config.heartbeat_interval),
-      large_turns_(env, config.request_timeout),
+      memory_(env, storage),
       last_number_(env.random.draw(Site::kRequestNumbers, identity.node.value, 2)) {}
 
-size_t Coordinator::most_bytes() const {
-  return std::min<size_t>(env_.tuning.loan_bytes, storage_.read_budget.bytes / 4);
+std::optional<Coordinator::Need> Coordinator::need_of(std::span<Request* const> unit) const {
+  bool has_hosts = false;
+  bool is_cheap = true;
+  bool has_crossed = false;
+  for (const Request* request : unit) {
+    const kv::CommandSpec& spec = *request->spec;
+    has_crossed |= !crossing_scripts_.is_empty() && crossing_scripts_.has(*request);
+    is_cheap &= spec.is_cheap() || spec.is(kv::kBlocking) || spec.is(kv::kScript);
+    if (is_cheap && spec.is(kv::kWrite) && !queues_.is_empty())
+      kv::for_each_key(spec, request->args(),
+                       [&](std::string_view key) { has_hosts |= queues_.has_hosts(kv::hash_of_key(key)); });
+  }
+  if (!(has_crossed || (has_hosts && is_cheap)) || !may_share_commit(unit)) return std::nullopt;
+  return has_crossed ? Need::kComputed : Need::kGuest;
 }
 
-// A sorted set has each member in two trees.
-size_t Coordinator::most_fetched_bytes() const {
-  return std::min<size_t>(2 * env_.tuning.loan_bytes, storage_.read_budget.bytes / 4);
-}
-
-bool Coordinator::execute(std::span<Request* const> requests, Instant deadline) {
+bool Coordinator::execute(std::span<Request* const> requests, Instant& deadline, Need need) {
+  std::vector<kv::WantedPart> parts = named_parts(requests);
+  KeyQueues::Place place(queues_, queues_of(requests, parts), deadline, need == Need::kGuest);
+  if (may_share_commit(requests)) place.shared_requests = requests;
+  if (!place.wait()) return true;
+  // The UNLOCKs of the group before leave first, and clients that are ready can still join.
+  env_.scheduler.yield();
   const kv::Age ticks = (news_.newest_age >> kNodeBitsOfAge) + 1;
   news_.newest_age = ticks << kNodeBitsOfAge | identity_.node.value % (1U << kNodeBitsOfAge);
   Unit unit{.requests = requests,
-            .deadline = deadline,
+            .need = need,
+            .parts = std::move(parts),
+            .place = place,
+            .longest_step = config_.election_timeout / 2,
             .age = news_.newest_age,
-            .runnable = {.cluster_version = map_.map().cluster_version(),
-                         .pick = mix(++last_number_),
-                         .budget = storage_.read_budget},
-            .first_key = first_key_of(requests),
-            .parts = named_parts(requests),
-            .longest_step = config_.election_timeout / 2};
-  if (requests.size() > 1 && !(requests.front()->meta.flags & kv::kInTransaction))
-    unit.runnable.budget.work = unit.runnable.budget.base_work = env_.tuning.loan_work;
-  for (const Request* request : requests) {
-    unit.runnable.commands.push_back({request->args(), request->meta});
-    if (!request->audience.empty()) unit.runnable.audience = request->audience;
-  }
-  std::set<uint64_t> hashes;
-  for (const kv::WantedPart& part : unit.parts) hashes.insert(kv::hash_of_key(part.key));
-  KeyQueues::Place place(queues_, std::move(hashes));
-  place.wait(deadline);
-  for (Backoff backoff; scope_ != nullptr && env_.clock.now() + Backoff::kFirstPause < unit.deadline;
+            .runnable = {.cluster_version = map_.map().cluster_version(), .pick = mix(++last_number_)}};
+  const Ending ending = keep_attempting(unit);
+  deadline = place.deadline;
+  if (ending == Ending::kTimeout)
+    for (Request* request : requests) request->settle(Outcome::kNotDone, "its keys could not be locked in time");
+  return ending != Ending::kRefused;
+}
+
+void Coordinator::note_refusal(const kv::Refusal& refusal) {
+  ++counts.refused;
+  storage_.announcer.limits.add(kv::sentence_of(refusal), env_.clock.now());
+}
+
+Coordinator::Ending Coordinator::keep_attempting(Unit& unit) {
+  const KeyQueues::Place& place = unit.place;
+  if (place.is_guest() && !(place.is_first() && place.has_hosts())) return Ending::kTimeout;
+  for (Backoff backoff; scope_ != nullptr && env_.clock.now() + Backoff::kFirstPause < place.deadline;
        ++counts.restarts) {
-    std::shared_ptr<OpenAttempt> open = open_attempt(unit);
-    const kv::TransactionId id = open->attempt.id();
-    const std::shared_ptr<fiber::Condition> closed = open->closed;
-    const Ending ending = make_attempt(unit, std::exchange(open, nullptr));
-    if (ending == Ending::kSettled || ending == Ending::kRefused) return ending == Ending::kSettled;
-    // Without locks, so a shard that has no majority blocks no keys of others meanwhile.
-    const CommitAttempt::Obstacle obstacle = std::exchange(unit.obstacle, {});
-    if (obstacle.group && !calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys, unit.deadline)) break;
-    if (ending == Ending::kRestartLater && !backoff.sleep(env_, unit.deadline)) break;
-    // Otherwise the next attempt could meet the locks of this one, and leave its own for the attempt after it.
-    closed->wait_until(env_.clock.timers(), unit.deadline, [&] { return !is_open(id); });
+    auto open = std::make_shared<OpenAttempt>(env_.scheduler, open_, memory_, ++last_number_);
+    const Ending ending = open_attempt(unit, open);
+    if (ending != Ending::kRestart && ending != Ending::kRestartLater) return ending;
+    if (place.is_guest() && place.shared_requests.empty()) break;
+    const kv::TransactionId id = open->attempt->id();
+    const std::shared_ptr<fiber::Condition> closed = std::exchange(open, nullptr)->closed;
+    if (!await_obstacle(unit, id)) break;
+    if (ending == Ending::kRestartLater && !backoff.sleep(env_, place.deadline)) break;
+    // Otherwise the next attempt could meet the locks of this one, and leave its own for the attempt after it. But a
+    // shard that only another member needs must not hold this unit up.
+    const Instant until = unit.had_group ? env_.clock.now() + config_.heartbeat_interval : place.deadline;
+    closed->wait_until(env_.clock.timers(), until, [&] { return !is_open(id); });
   }
-  unit.settle(Outcome::kNotDone, "its keys could not be locked in time");
+  return Ending::kTimeout;
+}
+
+// Without locks, so a shard that has no majority blocks no keys of others meanwhile. False: the time is over.
+bool Coordinator::await_obstacle(Unit& unit, const kv::TransactionId& id) {
+  const CommitAttempt::Obstacle obstacle = std::exchange(unit.obstacle, {});
+  if (!obstacle.group) return true;
+  const Instant begun = env_.clock.now();
+  const bool has_answered = calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys,
+                                         unit.had_group ? unit.end_of_step(begun) : unit.place.deadline);
+  unit.has_turn = env_.clock.now() < begun + config_.heartbeat_interval;
+  return has_answered || unit.had_group;
+}
+
+Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<OpenAttempt>& open) {
+  constexpr int kTimeoutsOfQueue = 8;  // as for the longest request (core/replica/long_requests.h)
+  const Instant begun = env_.clock.now();
+  const bool is_new_in_queue = unit.is_large && !unit.has_been_large;
+  if (!open->share.wait(unit.is_large,
+                        is_new_in_queue ? begun + kTimeoutsOfQueue * config_.request_timeout : unit.place.deadline))
+    return Ending::kTimeout;
+  unit.place.deadline = unit.place.deadline + (env_.clock.now() - begun);
+
+  CommitGroup group(queues_, unit.place, unit.requests, {env_.tuning.loan_units, memory_.small_bytes() / 2});
+  unit.had_group = group.members() > 1;
+  const std::optional<std::string_view> key = group.primary_key();
+  const GroupId primary = key ? map_.map().owner_of_key(*key) : map_.map().owner_of(0);
+  const auto round = news_.rounds.find(primary);
+  const kv::TransactionId id{primary, round != news_.rounds.end() ? round->second : 0, identity_.node, open->number};
+  const CommitAttempt::Context context{env_.tuning,           env_.trace,          news_,
+                                       memory_.small_bytes(), memory_.most_keys(), map_.map().rules()};
+  open->attempt = std::make_unique<CommitAttempt>(context, id, unit.age);
+  Try one{unit, group, open, *open->attempt, key};
+  if (unit.is_large) give_room(one);
+  return meets_hot_key(one) ? Ending::kRestart : make_attempt(one);
+}
+
+// For a transaction that is large from now on.
+void Coordinator::give_room(Try& one) {
+  one.attempt.allow(memory_.most_fetched_bytes());
+  if (std::exchange(one.unit.has_been_large, true)) return;
+  one.unit.longest_step = config_.request_timeout / 2;
+  one.unit.place.deadline = std::max(one.unit.place.deadline, env_.clock.now() + 2 * config_.request_timeout);
+}
+
+// True: another transaction has the key or is next, so the unit has reserved it, and has no lock.
+bool Coordinator::meets_hot_key(Try& one) {
+  Unit& unit = one.unit;
+  const kv::WantedPart* hot = std::exchange(unit.has_turn, false) ? nullptr : hot_keys_.hottest(unit.parts);
+  if (hot == nullptr) return false;
+  one.attempt.want_first(*hot);
+  const Answer answer = ask(one.attempt, unit.end_of_step(env_.clock.now()));
+  const bool is_taken = answer == Answer::kWait || answer == Answer::kGiveWay;
+  hot_keys_.note_turn(unit.parts, !is_taken);
+  if (!is_taken) return false;
+  env_.trace.reached(Probe::hot_key_reserved);
+  queues_.touch(kv::hash_of_key(hot->key));
+  unit.obstacle = one.attempt.obstacle();
   return true;
 }
 
-// Suspends until a large transaction has its turn.
-std::shared_ptr<Coordinator::OpenAttempt> Coordinator::open_attempt(Unit& unit) {
-  auto turn = unit.is_large ? std::make_unique<KeyQueues::Place>(large_turns_, std::set<uint64_t>{0}) : nullptr;
-  if (turn && std::exchange(unit.has_had_turn, true)) {
-    turn->wait(unit.deadline);
-  } else if (turn) {
-    constexpr int kTimeoutsOfQueue = 8;  // as for the longest request (core/replica/long_requests.h)
-    turn->wait(env_.clock.now() + kTimeoutsOfQueue * config_.request_timeout);
-    unit.longest_step = config_.request_timeout / 2;
-    unit.deadline = std::max(unit.deadline, env_.clock.now() + 2 * config_.request_timeout);
-  }
-  const GroupId primary = unit.first_key ? map_.map().owner_of_key(*unit.first_key) : map_.map().owner_of(0);
-  const auto round = news_.rounds.find(primary);
-  const kv::TransactionId id{primary, round != news_.rounds.end() ? round->second : 0, identity_.node, ++last_number_};
-  const CommitAttempt::Context context{env_.tuning, env_.trace, news_,
-                                       unit.is_large ? most_fetched_bytes() : large_bytes()};
-  auto open = std::make_shared<OpenAttempt>(env_.scheduler, open_, context, id, unit.age);
-  open->large_turn = std::move(turn);
-  return open;
-}
+Coordinator::Ending Coordinator::make_attempt(Try& one) {
+  kv::PrivateUnit& runnable = one.unit.runnable;
+  runnable.commands = one.group.commands();
+  runnable.is_shared = count_units(one.group.requests()) > 1;
+  runnable.budget = storage_.read_budget;
+  if (runnable.is_shared) runnable.budget.work = runnable.budget.base_work = env_.tuning.loan_work;
+  runnable.most_changed_bytes = memory_.most_changed_bytes();
 
-Coordinator::Ending Coordinator::make_attempt(Unit& unit, const std::shared_ptr<OpenAttempt>& open) {
-  CommitAttempt& attempt = open->attempt;
-  UnitScripts scripts(unit.requests, script_cache_, env_.tuning.eval_script_bytes);
-  attempt.want(unit.parts, scripts.wanted());
-  CommitAttempt::Answer gathered = gather(unit, attempt);
-  if (gathered != CommitAttempt::Answer::kTaken) return stop(unit, open, gathered);
-  auto learnt = scripts.complete(attempt.fetched().scripts, calls_, map_.map(), unit.end_of_step(env_.clock.now()));
-  if (!learnt) return stop(unit, open, CommitAttempt::Answer::kBroken);
+  UnitScripts scripts(one.group.requests(), script_cache_, env_.tuning.eval_script_bytes);
+  one.attempt.want(one.unit.had_group ? named_parts(one.group.requests()) : one.unit.parts, scripts.wanted());
+  if (const Answer gathered = gather(one); gathered != Answer::kTaken) return stop(one, gathered);
+  auto learnt =
+      scripts.complete(one.attempt.fetched().scripts, calls_, map_.map(), one.unit.end_of_step(env_.clock.now()));
+  if (!learnt) return stop(one, Answer::kBroken);
   for (;;) {
-    kv::PrivateResult result = run(unit, attempt.fetched());
+    kv::PrivateResult result = run(one);
     if (result.is_slow) continue;
-    if (result.wanted_listing) return add_listing(unit, open, std::move(*result.wanted_listing));
-    if (result.over_budget) {
-      unlock(open, 0);
-      return refuse(unit, result.over_budget);
-    }
-    if (result.wanted.empty()) return commit(unit, open, std::move(result), std::move(*learnt));
-    attempt.want(std::move(result.wanted));
-    gathered = gather(unit, attempt);
-    if (gathered != CommitAttempt::Answer::kTaken) return stop(unit, open, gathered);
+    if (result.wanted_listing) return add_listing(one, std::move(*result.wanted_listing));
+    if (result.over_budget) return refuse(one, result.over_budget);
+    if (result.wanted.empty()) return commit(one, std::move(result), std::move(*learnt));
+    one.attempt.want(std::exchange(result, {}).wanted);
+    if (const Answer gathered = gather(one); gathered != Answer::kTaken) return stop(one, gathered);
   }
 }
 
-kv::PrivateResult Coordinator::run(Unit& unit, const kv::FetchedKeys& fetched) {
-  const auto spend = [this](uint64_t work) {
+// The caller must get memory for the result before it suspends.
+kv::PrivateResult Coordinator::run(Try& one) {
+  Unit& unit = one.unit;
+  const auto spend = [&](uint64_t work) {
     storage_.tidy();
     env_.clock.spend(Duration(work));
+    unit.place.touch();
   };
   const kv::Pauses pauses{[&](uint64_t work) {
                             spend(work);
                             env_.scheduler.yield();
                           },
                           [this] { env_.scheduler.throw_if_cancelled(); }};
+  const Instant begun = env_.clock.now();
   std::optional<replica::SlowLane::Turn> turn;
-  if (unit.is_slow) turn.emplace(storage_.slow_lane);
+  if (unit.is_slow) {
+    env_.scheduler.yield();
+    turn.emplace(storage_.slow_lane);
+  }
   unit.runnable.wanted_effects = storage_.announcer.wanted(/*is_responsible=*/true);
-  kv::PrivateResult result = kv::run_privately(storage_.resources, unit.runnable, fetched, turn ? &pauses : nullptr);
-  turn.reset();
-  unit.is_slow |= result.is_slow;
+  kv::PrivateResult result =
+      kv::run_privately(storage_.resources, unit.runnable, one.attempt.fetched(), turn ? &pauses : nullptr);
   spend(result.work);
-  if (result.work > env_.tuning.turn_work) env_.scheduler.yield();
+  if (unit.is_slow) {  // computing is no outage
+    unit.place.deadline = unit.place.deadline + (env_.clock.now() - begun);
+    unit.place.pass_time();
+  }
+  unit.is_slow |= result.is_slow;
   return result;
 }
 
+Coordinator::Answer Coordinator::ask(CommitAttempt& attempt, Instant deadline) {
+  std::optional<ShardBatches> batches = attempt.ask(calls_.owners());
+  if (!batches) return Answer::kTooLarge;
+  const Instant sent = env_.clock.now();
+  calls_.send(*batches, deadline);
+  return attempt.take(*batches, {sent, env_.clock.now()});
+}
+
+// False: the transaction has become large, and must wait for its turn.
+bool Coordinator::hold(Try& one, size_t result_bytes) {
+  if (!one.open->share.hold(one.attempt.fetched_bytes() + one.attempt.key_bytes() + result_bytes)) return false;
+  if (one.open->share.is_large()) give_room(one);
+  return true;
+}
+
 // kWait, kAskAgain: the time for this step is over.
-CommitAttempt::Answer Coordinator::gather(const Unit& unit, CommitAttempt& attempt) {
-  const Instant deadline = unit.end_of_step(env_.clock.now());
+Coordinator::Answer Coordinator::gather(Try& one) {
+  Unit& unit = one.unit;
+  TransactionMemory::Share& share = one.open->share;
+  Instant begun = env_.clock.now();
   for (Backoff backoff;;) {
-    std::optional<ShardBatches> batches = attempt.ask(calls_.owners());
-    if (!batches) return CommitAttempt::Answer::kTooLarge;
-    calls_.send(*batches, deadline);
-    const CommitAttempt::Answer answer = attempt.take(*batches);
-    if (answer == CommitAttempt::Answer::kAskAgain && backoff.sleep(env_, deadline)) continue;
-    if (answer != CommitAttempt::Answer::kWait) return answer;
-    const auto& [participant, keys] = attempt.obstacle();
-    ++counts.waits;
-    env_.trace.reached(Probe::loan_waited);
-    if (config_.observer != nullptr) config_.observer->transaction_waits(attempt.id(), participant);
-    const kv::Await await{.claim = {attempt.id(), unit.age}, .keeps_locks = true};
-    if (!calls_.await(participant, await, keys, deadline) || env_.clock.now() >= deadline) return answer;
+    const Instant deadline = unit.end_of_step(begun);
+    const Answer answer = ask(one.attempt, deadline);
+    hot_keys_.note_refusal(one.attempt.refused_keys());
+    if (answer == Answer::kTaken) {
+      unit.place.touch();
+      if (!hold(one, 0)) return Answer::kTooLong;
+      const Duration taken = env_.clock.now() - std::exchange(begun, env_.clock.now());
+      if (share.is_large()) unit.place.deadline = unit.place.deadline + taken;
+      if (!one.attempt.wants_more()) return answer;
+    } else if (answer == Answer::kTooLong && !share.is_large() && share.enlarge()) {
+      give_room(one);
+    } else if (answer == Answer::kWait) {
+      const auto& [participant, keys] = one.attempt.obstacle();
+      ++counts.waits;
+      env_.trace.reached(Probe::loan_waited);
+      if (config_.observer != nullptr) config_.observer->transaction_waits(one.attempt.id(), participant);
+      const kv::Await await{.claim = {one.attempt.id(), unit.age}, .keeps_locks = true};
+      if (!calls_.await(participant, await, keys, deadline) || env_.clock.now() >= deadline) return answer;
+    } else if (answer != Answer::kAskAgain || !backoff.sleep(env_, deadline)) {
+      return answer;
+    }
   }
 }
 
+// False: the group has only one member.
+bool Coordinator::dissolve(Try& one) {
+  if (one.group.members() == 1) return false;
+  env_.trace.reached(Probe::group_dissolved);
+  one.group.dissolve();
+  one.unit.is_slow = one.unit.is_large = false;
+  return true;
+}
+
 // A listing waits for all locks, so the transaction ends first.
-Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<OpenAttempt>& open,
-                                             kv::ListingCall call) {
-  unlock(open, 0);
+Coordinator::Ending Coordinator::add_listing(Try& one, kv::ListingCall call) {
+  Unit& unit = one.unit;
+  if (unit.listed_bytes > memory_.most_changed_bytes())
+    return refuse(one, {kv::Refusal::kOverFetchedBytes, memory_.most_changed_bytes()});
+  unlock(one.open, 0);
+  if (dissolve(one)) return Ending::kRestart;
+  unit.place.shared_requests = {};  // the listing would be too old for later members
   Request listing(call.words);
   listing.meta.database = call.database;
   listing.covers_all_shards = true;
@@ -253,19 +373,21 @@ Coordinator::Ending Coordinator::add_listing(Unit& unit, const std::shared_ptr<O
   list_(listing);
   if (listing.outcome != Outcome::kDone) return Ending::kRestartLater;
   unit.listed_bytes += listing.text.size();
-  if (unit.listed_bytes > most_bytes()) return refuse(unit, over_limit(most_bytes()));
-  unit.runnable.listings[std::move(call)] = std::move(listing.text);
+  if (unit.listed_bytes <= memory_.most_changed_bytes())
+    unit.runnable.listings[std::move(call)] = std::move(listing.text);
   return Ending::kRestart;
 }
 
-Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenAttempt>& open, CommitAttempt::Answer why) {
-  const bool gives_way = why == CommitAttempt::Answer::kGiveWay;
-  unlock(open, gives_way ? unit.age : 0);
-  if (why == CommitAttempt::Answer::kTooLong && !std::exchange(unit.is_large, true)) return Ending::kRestart;
-  if (why >= CommitAttempt::Answer::kTooLong)
-    return refuse(unit, over_limit(why == CommitAttempt::Answer::kTooLong ? most_fetched_bytes() : most_bytes()));
-  if (why == CommitAttempt::Answer::kBroken) return Ending::kRestartLater;
-  unit.obstacle = open->attempt.obstacle();
+Coordinator::Ending Coordinator::stop(Try& one, Answer why) {
+  Unit& unit = one.unit;
+  const bool needs_turn = why == Answer::kTooLong && !one.open->share.is_large();
+  if (why >= Answer::kTooLong && !needs_turn) return refuse(one, one.attempt.exceeded());
+  const bool gives_way = why == Answer::kGiveWay && !(unit.had_group && ++unit.conflicts > kConflictsOfGroup);
+  unlock(one.open, gives_way ? unit.age : 0);
+  unit.is_large |= needs_turn;
+  if (needs_turn || (!gives_way && dissolve(one))) return Ending::kRestart;
+  if (why == Answer::kBroken) return Ending::kRestartLater;
+  unit.obstacle = one.attempt.obstacle();
   if (gives_way)
     env_.trace.reached(Probe::loan_gave_way);
   else
@@ -273,81 +395,82 @@ Coordinator::Ending Coordinator::stop(Unit& unit, const std::shared_ptr<OpenAtte
   return Ending::kRestart;
 }
 
-Coordinator::Ending Coordinator::refuse(Unit& unit, const kv::Refusal& refusal) {
-  unit.settle(Outcome::kDone, {});
-  for (Request* request : unit.requests) request->refuse(refusal);
+Coordinator::Ending Coordinator::refuse(Try& one, const kv::Refusal& refusal) {
+  unlock(one.open, 0);
+  one.unit.place.pass_time();
+  if (dissolve(one)) return Ending::kRestart;
+  crossing_scripts_.note(one.unit.requests, /*have_crossed=*/false);
+  one.group.settle(Outcome::kDone, {});
+  for (Request* request : one.unit.requests) request->refuse(refusal);
   return Ending::kRefused;
 }
 
-Coordinator::Ending Coordinator::commit(Unit& unit, const std::shared_ptr<OpenAttempt>& open, kv::PrivateResult result,
-                                        std::vector<kv::ScriptEntry> scripts) {
-  const kv::TransactionId& id = open->attempt.id();
+Coordinator::Ending Coordinator::commit(Try& one, kv::PrivateResult result, std::vector<kv::ScriptEntry> scripts) {
+  Unit& unit = one.unit;
+  const kv::TransactionId& id = one.attempt.id();
   const kv::CommandMeta& meta = unit.requests.front()->meta;
-  size_t bytes = 0;
-  for (const auto& [key, changes] : result.changes) bytes += key.size() + changes.size();
-  if (bytes > most_bytes()) return stop(unit, open, CommitAttempt::Answer::kTooLarge);
-  const std::string kept = meta.session
-                               ? kv::encode_for_session(result.replies, rules_of(unit.runnable.cluster_version),
-                                                        env_.tuning.kept_reply_bytes)
-                               : "";
+  if (!hold(one, result.bytes)) return stop(one, Answer::kTooLong);
+  const std::string kept =
+      meta.session ? kv::encode_for_session(result.members.front().replies, rules_of(unit.runnable.cluster_version),
+                                            env_.tuning.kept_reply_bytes)
+                   : "";
+  size_t bytes = one.attempt.key_bytes() + kept.size() + limits::kMiB;  // with room for the rest of the command
+  for (const auto& [key, changes] : result.changes) bytes += changes.size();
+  for (const kv::ScriptEntry& script : scripts) bytes += script.value.size();
+  if (bytes > limits::kMaxLargeCommandBytes)
+    return refuse(one, {kv::Refusal::kOverCommitRecord, limits::kMaxLargeCommandBytes});
   std::vector<kv::TransactionId> finished;
   if (auto some = finished_.extract(id.primary)) finished = std::move(some.mapped());
-  Request run = open->attempt.commit(std::move(result.changes),
-                                     {.finished = std::move(finished), .scripts = std::move(scripts), .replies = kept},
-                                     unit.first_key, meta);
+  Request run = one.attempt.commit(std::move(result.changes),
+                                   {.finished = std::move(finished), .scripts = std::move(scripts), .replies = kept},
+                                   one.primary_key, meta);
+  one.group.settle(Outcome::kUnknown, "its commit was interrupted");  // if this fiber is cancelled
+  if (result.work > env_.tuning.turn_work) env_.scheduler.yield();
   rarely_dawdle(env_, config_, 2 * id.number);
-  // Fetching may have taken most of a large transaction's time, and a COMMIT without an answer leaves the client in
-  // doubt.
-  Duration least_wait =
-      unit.is_large ? replica::timeouts_for(std::array{&run}) * config_.request_timeout : config_.election_timeout;
-  // The commands of a pipeline have a short deadline for sharing their locks, which must not bound their commit.
-  if (unit.requests.size() > 1 && !(meta.flags & kv::kInTransaction))
-    least_wait = std::max(least_wait, config_.request_timeout);
-  calls_.send(id.primary, {&run}, std::max(unit.deadline, env_.clock.now() + least_wait));
+  // A COMMIT without an answer leaves the client in doubt. Fetching may have taken most of a large transaction's time,
+  // and the deadline of a group is only that of its first member.
+  const Duration least_wait = one.open->share.is_large() || unit.runnable.is_shared
+                                  ? replica::timeouts_for(std::array{&run}) * config_.request_timeout
+                                  : config_.election_timeout;
+  calls_.send(id.primary, {&run}, std::max(unit.place.deadline, env_.clock.now() + least_wait));
 
-  const CommitAttempt::State state = open->attempt.take_commit(run);
-  unlock(open, state == CommitAttempt::State::kOldRound ? unit.age : 0);
+  const CommitAttempt::State state = one.attempt.take_commit(run);
+  unlock(one.open, state == CommitAttempt::State::kOldRound ? unit.age : 0);
+  one.group.settle(Outcome::kNotDone, "the primary has not admitted the command");
   switch (state) {
-    case CommitAttempt::State::kCommitted: deliver(unit, open->attempt.fetched(), result); break;
-    case CommitAttempt::State::kInDoubt: unit.settle(Outcome::kUnknown, run.text); break;
+    case CommitAttempt::State::kCommitted: deliver(one, result); break;
+    case CommitAttempt::State::kInDoubt: one.group.settle(Outcome::kUnknown, run.text); break;
     case CommitAttempt::State::kOldRound: return Ending::kRestart;
     case CommitAttempt::State::kOpen:
       if (!meta.session) return Ending::kRestartLater;
-      unit.settle(Outcome::kNotDone, "the session has not admitted the command");
   }
   return Ending::kSettled;
 }
 
-void Coordinator::deliver(Unit& unit, const kv::FetchedKeys& fetched, kv::PrivateResult& result) {
+void Coordinator::deliver(Try& one, kv::PrivateResult& result) {
   env_.trace.reached(Probe::loan_committed);
-  const size_t units = unit.requests.front()->meta.flags & kv::kInTransaction ? 1 : unit.requests.size();
+  if (one.group.members() > 1) env_.trace.reached(Probe::group_committed);
+  if (one.group.has_guest()) env_.trace.reached(Probe::group_had_guest);
+  const size_t units = count_units(one.group.requests());
   counts.committed += units;
-  if (fetched.values.size() > 1)
-    counts.crossings.add(fetched.values.begin()->first.first, fetched.values.rbegin()->first.first, units);
-  size_t reply_bytes = 0;
-  for (size_t at = 0; Request * request : unit.requests) {
-    const std::string_view reply = result.replies.text(at);
-    request->settle(Outcome::kDone, {});
-    request->refusal = result.replies.refusal(at++);
-    if (!reply_memory_.has_room(*request->spec, reply.size(), reply_bytes))
-      reply_memory_.refuse(*request->spec, request->text);
-    else if (unit.requests.size() == 1)
-      request->text = std::move(result.replies.buffer());
-    else
-      request->text = reply;
-    if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text, map_.map().rules());
-    reply_memory_.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
+  ++counts.commits;
+  if (const auto& values = one.attempt.fetched().values; values.size() > 1)
+    counts.crossings.add(values.begin()->first.first, values.rbegin()->first.first, units);
+  if (one.unit.need == Need::kComputed) crossing_scripts_.note(one.unit.requests, one.attempt.participants() > 1);
+  one.unit.place.pass_time();
+  for (size_t at = 0; kv::PrivateResult::Member & member : result.members) {
+    const std::span<Request* const> requests = one.group.requests_of(at++);
+    give_replies(member, requests, map_.map().rules(), reply_memory_);
+    storage_.announcer.announce(member.effects, /*is_responsible=*/true, requests.back()->connection);
   }
-  unit.requests.front()->published = std::move(result.effects.messages);
-  storage_.announcer.announce(result.effects, /*is_responsible=*/true, unit.requests.back()->connection);
 }
 
 void Coordinator::unlock(const std::shared_ptr<OpenAttempt>& open, kv::Age reserving) {
   scope_->spawn("loan return", [this, open, reserving] {
-    const kv::TransactionId& id = open->attempt.id();
+    const kv::TransactionId& id = open->attempt->id();
     rarely_dawdle(env_, config_, 2 * id.number + 1);
-    Unlocking unlocking = open->attempt.unlock(reserving);
-    const Duration timeout = open->large_turn ? config_.request_timeout : config_.election_timeout;
+    Unlocking unlocking = open->attempt->unlock(reserving);
+    const Duration timeout = open->share.is_large() ? config_.request_timeout : config_.election_timeout;
     const bool is_unlocked = calls_.unlock(unlocking, env_.clock.now() + timeout);
     if (is_unlocked && unlocking.has_changes()) finished_[id.primary].push_back(id);
   });

@@ -7,10 +7,9 @@
 // The client gets its reply when the primary has committed. The keys are unlocked in the background; whatever that
 // leaves undone, the leaders of the shards complete (resolver.h).
 //
-// A short command may move megabytes, which are copied several times on their way. So a transaction that finds more
-// than a 32nd of its limit begins again as a large one, and the large transactions of a node take turns.
-//
-// A slow unit pauses as on a replica, so it has the same budget.
+// A unit queues for its keys (key_queues.h), waits for memory (transaction_memory.h), and then makes attempts
+// (commit_attempt.h), each together with the units behind it (commit_group.h). A slow unit pauses as on a replica, so
+// it has the same budget.
 #pragma once
 
 #include <functional>
@@ -19,9 +18,12 @@
 
 #include "core/replica/storage.h"
 #include "core/service/transactions/commit_attempt.h"
+#include "core/service/transactions/commit_group.h"
+#include "core/service/transactions/contention.h"
 #include "core/service/transactions/crossings.h"
 #include "core/service/transactions/key_queues.h"
 #include "core/service/transactions/script_sources.h"
+#include "core/service/transactions/transaction_memory.h"
 
 namespace mneme::node {
 
@@ -35,10 +37,21 @@ class Coordinator {
 
   void start(fiber::Scope& scope) { scope_ = &scope; }
 
-  // `unit`: one request or a transaction, none of which concerns all keys. kNotDone: the time is over; or the unit has
-  // a session that does not admit it, so sending it to its shard gives the reply.
-  // False: the unit exceeds a limit of cross-shard transactions, and has the error as its reply.
-  bool execute(std::span<replica::Request* const> unit, Instant deadline);
+  // Why a unit comes here.
+  enum class Need : uint8_t {
+    kLocks,     // it names keys of several shards, or has lost its keys too often
+    kComputed,  // its script has computed such a key, now or last time
+    kGuest,     // it writes a key for which others queue here, and its reservation would stall them
+  };
+  // For a unit that names keys of only one shard. Nothing: it is best sent there.
+  std::optional<Need> need_of(std::span<replica::Request* const> unit) const;
+  bool has_hints() const { return !queues_.is_empty() || !crossing_scripts_.is_empty(); }  // for need_of()
+
+  // `unit`: one or more units of a client, none of which concerns all keys. kNotDone: the time is over; or the unit has
+  // a session that does not admit it, so sending it to its shard gives the reply; or it is a guest that found no group.
+  // False: the unit exceeds a limit, and has the error as its reply. Moves `deadline` by the time in a busy queue.
+  bool execute(std::span<replica::Request* const> unit, Instant& deadline, Need need = Need::kLocks);
+  void note_refusal(const kv::Refusal& refusal);  // that the client gets
 
   // False: this node will neither commit the transaction nor unlock its keys.
   bool is_open(const kv::TransactionId& id) const { return open_.contains(id.number); }
@@ -48,35 +61,39 @@ class Coordinator {
 
   struct Counts {
     uint64_t committed = 0;
+    uint64_t commits = 0;   // fewer, because units share them
     uint64_t waits = 0;     // for a younger transaction
     uint64_t restarts = 0;  // of a unit, after it has unlocked its keys
     uint64_t refused = 0;   // for a limit
     Crossings crossings;
   } counts;
-  size_t large_bytes() const { return most_bytes() / 32; }
+  size_t large_bytes() const { return memory_.small_bytes(); }
   size_t open_attempts() const { return open_.size(); }
 
  private:
   struct Unit;
   struct OpenAttempt;
-  enum class Ending : uint8_t { kSettled, kRefused, kRestart, kRestartLater };
+  struct Try;
+  using Answer = CommitAttempt::Answer;
+  enum class Ending : uint8_t { kSettled, kRefused, kRestart, kRestartLater, kTimeout };
 
-  std::shared_ptr<OpenAttempt> open_attempt(Unit& unit);
-  Ending make_attempt(Unit& unit, const std::shared_ptr<OpenAttempt>& open);
-  kv::PrivateResult run(Unit& unit, const kv::FetchedKeys& fetched);
-  CommitAttempt::Answer gather(const Unit& unit, CommitAttempt& attempt);
-  Ending commit(Unit& unit, const std::shared_ptr<OpenAttempt>& open, kv::PrivateResult result,
-                std::vector<kv::ScriptEntry> scripts);
-  Ending add_listing(Unit& unit, const std::shared_ptr<OpenAttempt>& open, kv::ListingCall call);
-  Ending stop(Unit& unit, const std::shared_ptr<OpenAttempt>& open, CommitAttempt::Answer why);
-  static Ending refuse(Unit& unit, const kv::Refusal& refusal);
-  kv::Refusal over_limit(size_t bytes) const {
-    return {kv::Refusal::kOverCrossShardLimit, env_.tuning.loan_keys, bytes};
-  }
-  void deliver(Unit& unit, const kv::FetchedKeys& fetched, kv::PrivateResult& result);
+  Ending keep_attempting(Unit& unit);
+  bool await_obstacle(Unit& unit, const kv::TransactionId& id);
+  Ending open_attempt(Unit& unit, const std::shared_ptr<OpenAttempt>& open);
+  bool meets_hot_key(Try& one);
+  Ending make_attempt(Try& one);
+  Answer ask(CommitAttempt& attempt, Instant deadline);
+  Answer gather(Try& one);
+  kv::PrivateResult run(Try& one);
+  Ending commit(Try& one, kv::PrivateResult result, std::vector<kv::ScriptEntry> scripts);
+  Ending add_listing(Try& one, kv::ListingCall call);
+  Ending stop(Try& one, Answer why);
+  Ending refuse(Try& one, const kv::Refusal& refusal);
+  bool dissolve(Try& one);
+  bool hold(Try& one, size_t result_bytes);
+  void give_room(Try& one);
+  void deliver(Try& one, kv::PrivateResult& result);
   void unlock(const std::shared_ptr<OpenAttempt>& open, kv::Age reserving);
-  size_t most_bytes() const;  // that a unit writes
-  size_t most_fetched_bytes() const;
 
   Env& env_;
   const Config& config_;
@@ -88,7 +105,9 @@ class Coordinator {
   Lister list_;
   fiber::Scope* scope_ = nullptr;
   KeyQueues queues_;
-  KeyQueues large_turns_;  // has a single queue
+  TransactionMemory memory_;
+  HotKeys hot_keys_;
+  CrossingScripts crossing_scripts_;
   ParticipantNews news_;
   kv::ScriptTable script_cache_;
   uint64_t last_number_;  // begins at random, because locks may name the transactions of an earlier process

@@ -4,37 +4,126 @@
 
 namespace mneme::node {
 
-KeyQueues::Place::Place(KeyQueues& queues, std::set<uint64_t> keys)
-    : queues_(queues), keys_(std::move(keys)), moved_(queues.env_.scheduler) {
-  for (const uint64_t key : keys_) queues_.by_key_[key].places.push_back(this);
+KeyQueues::Place::Place(KeyQueues& queues, std::vector<uint64_t> keys, Instant deadline, bool is_guest)
+    : deadline(deadline),
+      queues_(queues),
+      keys_(std::move(keys)),
+      ticket_(++queues.last_ticket_),
+      timeout_(deadline - queues.env_.clock.now()),
+      is_guest_(is_guest),
+      moved_(queues.env_.scheduler) {
+  std::ranges::sort(keys_);
+  keys_.erase(std::ranges::unique(keys_).begin(), keys_.end());
+  queues_.by_ticket_[ticket_] = this;
+  for (const uint64_t key : keys_) {
+    Queue& queue = queues_.by_key_[key];
+    queue.places[ticket_] = this;
+    queue.hosts += is_guest_ ? 0 : 1;
+  }
 }
 
-KeyQueues::Place::~Place() {
-  for (const uint64_t key : keys_) {
-    const auto queue = queues_.by_key_.find(key);
-    std::erase(queue->second.places, this);
-    queue->second.moved_at = queues_.env_.clock.now();
-    if (queue->second.places.empty())
-      queues_.by_key_.erase(queue);
-    else
-      queue->second.places.front()->moved_.notify_one();
+void KeyQueues::Place::leave() {
+  queues_.by_ticket_.erase(ticket_);
+  const Instant now = queues_.env_.clock.now();
+  for (const uint64_t key : std::exchange(keys_, {})) {
+    const auto found = queues_.by_key_.find(key);
+    Queue& queue = found->second;
+    const bool was_first = queue.first() == this;
+    queue.places.erase(ticket_);
+    queue.hosts -= is_guest_ ? 0 : 1;
+    if (queue.places.empty()) {
+      queues_.by_key_.erase(found);
+    } else if (was_first) {
+      queue.moved_at = now;
+      queue.first()->moved_.notify_one();
+    }
   }
 }
 
 bool KeyQueues::Place::is_first() const {
-  return std::ranges::all_of(keys_, [this](uint64_t key) { return queues_.by_key_.at(key).places.front() == this; });
+  return std::ranges::all_of(keys_, [this](uint64_t key) { return queues_.by_key_.at(key).first() == this; });
 }
 
-void KeyQueues::Place::wait(Instant deadline) {
+bool KeyQueues::Place::has_hosts() const {
+  return std::ranges::any_of(keys_, [this](uint64_t key) { return queues_.has_hosts(key); });
+}
+
+bool KeyQueues::Place::wait() {
   env::Clock& clock = queues_.env_.clock;
-  for (Instant moved_at = clock.now(); !is_first();) {
+  for (Instant moved_at = clock.now();;) {
+    moved_.wait_until([this] { return state_ != State::kAboard; });
+    if (state_ == State::kServed) return false;
     for (const uint64_t key : keys_)
-      if (const Queue& queue = queues_.by_key_.at(key); queue.places.front() != this)
+      if (const Queue& queue = queues_.by_key_.at(key); queue.first() != this)
         moved_at = std::max(moved_at, queue.moved_at);
     const Instant until = std::min(deadline, moved_at + queues_.longest_stall_);
-    if (clock.now() >= until) return;
-    moved_.wait_until(clock.timers(), until, [this] { return is_first(); });
+    if (is_first() || clock.now() >= until) break;
+    moved_.wait_until(clock.timers(), until, [this] { return state_ != State::kWaiting || is_first(); });
   }
+  state_ = State::kRunning;
+  return true;
+}
+
+void KeyQueues::Place::touch() const {
+  if (queues_.by_ticket_.size() > 1)
+    for (const uint64_t key : keys_) queues_.touch(key);
+}
+
+void KeyQueues::Place::pass_time() const {
+  const Instant now = queues_.env_.clock.now();
+  for (const uint64_t key : keys_) {
+    const auto& places = queues_.by_key_.at(key).places;
+    for (auto next = places.upper_bound(ticket_); next != places.end(); ++next)
+      next->second->deadline = std::max(next->second->deadline, now + next->second->timeout_);
+  }
+}
+
+// Not if one of its other keys is in use, because the whole group would wait for that.
+bool KeyQueues::Place::can_follow(const Place& first) const {
+  return state_ == State::kWaiting && !shared_requests.empty() && std::ranges::all_of(keys_, [&](uint64_t key) {
+           return std::ranges::binary_search(first.keys_, key) ||
+                  queues_.by_key_.at(key).first()->state_ == State::kWaiting;
+         });
+}
+
+std::vector<KeyQueues::Place*> KeyQueues::Place::followers(size_t most) const {
+  std::vector<Place*> all;
+  for (const uint64_t key : keys_) {
+    const size_t end = all.size() + most;
+    for (const auto& [ticket, place] : queues_.by_key_.at(key).places) {
+      if (all.size() == end) break;
+      if (place->state_ == State::kWaiting) all.push_back(place);
+    }
+  }
+  std::ranges::sort(all, {}, &Place::ticket_);
+  all.erase(std::ranges::unique(all).begin(), all.end());
+  std::erase_if(all, [this](const Place* place) { return !place->can_follow(*this); });
+  return all;
+}
+
+uint64_t KeyQueues::Place::board() {
+  state_ = State::kAboard;
+  return ticket_;
+}
+
+void KeyQueues::Place::alight(bool is_served) {
+  state_ = is_served ? State::kServed : State::kWaiting;
+  if (is_served) leave();
+  moved_.notify_one();
+}
+
+bool KeyQueues::has_hosts(uint64_t key) const {
+  const auto queue = by_key_.find(key);
+  return queue != by_key_.end() && queue->second.hosts > 0;
+}
+
+size_t KeyQueues::length(uint64_t key) const { return by_key_.at(key).places.size(); }
+
+void KeyQueues::touch(uint64_t key) { by_key_.at(key).moved_at = env_.clock.now(); }
+
+KeyQueues::Place* KeyQueues::find(uint64_t ticket) const {
+  const auto found = by_ticket_.find(ticket);
+  return found != by_ticket_.end() ? found->second : nullptr;
 }
 
 }  // namespace mneme::node

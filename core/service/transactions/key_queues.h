@@ -1,18 +1,22 @@
-// Lets the units of one node take turns at their keys, so that only one of them competes at the shards.
+// Lets the units of one node queue for their keys, so that only the first competes at the shards. That one takes the
+// others along (commit_group.h).
 //
-//   KeyQueues::Place place(queues, key_hashes);
-//   place.wait(deadline);   // then lock; the next unit goes on when `place` is destroyed
+//   KeyQueues::Place place(queues, key_hashes, deadline);
+//   place.wait();        // until it is first, or another unit has served it
+//   place.touch();       // whenever its attempt gets on
+//   place.pass_time();   // after its commit; the next unit goes on when `place` is destroyed
 //
-// This only saves refused PREPAREs. A unit goes on without its turn if its queues do not move, because the first unit
-// may be waiting for a shard that this one does not need.
+// A unit goes on without its turn if its queues do not move, because the first unit may be waiting for a shard that
+// this one does not need. Waiting behind units that commit is no outage, so it does not count against a unit's timeout.
 #pragma once
 
-#include <deque>
 #include <map>
-#include <set>
+#include <span>
+#include <vector>
 
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
+#include "core/replica/request.h"
 
 namespace mneme::node {
 
@@ -22,30 +26,63 @@ class KeyQueues {
 
   class Place {
    public:
-    Place(KeyQueues& queues, std::set<uint64_t> keys);
-    ~Place();
+    // `is_guest`: the unit has all its keys in one shard, and queues only because others want them.
+    Place(KeyQueues& queues, std::vector<uint64_t> keys, Instant deadline, bool is_guest = false);
+    ~Place() { leave(); }
     Place(const Place&) = delete;
     Place& operator=(const Place&) = delete;
 
-    void wait(Instant deadline);  // suspends
+    // Suspends. True: the caller runs its unit, unless the deadline has passed. False: the requests are settled.
+    bool wait();
+    bool is_first() const;
+    bool is_guest() const { return is_guest_; }
+    bool has_hosts() const;  // a unit that is no guest queues for one of the keys
+    void touch() const;
+    void pass_time() const;  // the timeouts of the units behind begin again
+
+    // The waiting places that could share a commit with this one, in their order; at most `most` of each queue.
+    std::vector<Place*> followers(size_t most) const;
+    uint64_t board();  // wait() does not end before alight(). Returns the ticket for KeyQueues::find()
+    void alight(bool is_served);
+
+    Instant deadline;
+    std::span<replica::Request* const> shared_requests;  // empty: the unit goes alone
 
    private:
-    bool is_first() const;
+    enum class State : uint8_t { kWaiting, kRunning, kAboard, kServed };
+
+    bool can_follow(const Place& first) const;
+    void leave();
 
     KeyQueues& queues_;
-    const std::set<uint64_t> keys_;
+    std::vector<uint64_t> keys_;  // ascending
+    const uint64_t ticket_;
+    const Duration timeout_;
+    const bool is_guest_;
+    State state_ = State::kWaiting;
     fiber::Condition moved_;
   };
 
+  bool is_empty() const { return by_ticket_.empty(); }
+  bool has_hosts(uint64_t key) const;
+  size_t length(uint64_t key) const;
+  void touch(uint64_t key);
+  Place* find(uint64_t ticket) const;  // null: its fiber was cancelled
+
  private:
   struct Queue {
-    std::deque<Place*> places;
-    Instant moved_at{INT64_MIN};  // when a place last ended
+    std::map<uint64_t, Place*> places;  // by ticket
+    size_t hosts = 0;
+    Instant moved_at{INT64_MIN};
+
+    Place* first() const { return places.begin()->second; }
   };
 
   Env& env_;
   const Duration longest_stall_;
   std::map<uint64_t, Queue> by_key_;
+  std::map<uint64_t, Place*> by_ticket_;
+  uint64_t last_ticket_ = 0;
 };
 
 }  // namespace mneme::node

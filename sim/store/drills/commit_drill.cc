@@ -210,8 +210,8 @@ class CommitDrill {
   bool commit(node::CommitAttempt& transaction, kv::PrivateResult result, const std::shared_ptr<Requests>& requests,
               int64_t began_ms) {
     // The coordinator of a transaction that only reads does not keep its locks for a late COMMIT.
-    const auto applied = [=, this, replies = std::move(result.replies), only_reads = result.changes.empty()](
-                             const Request& run, bool is_late) -> Result<void> {
+    const auto applied = [=, this, replies = std::move(result.members.front().replies),
+                          only_reads = result.changes.empty()](const Request& run, bool is_late) -> Result<void> {
       const auto reply = node::reply_of<kv::CommitReply>(run);
       if (!reply || reply->round != reply->transaction.round || (is_late && only_reads)) return {};
       env_.trace.reached(Probe::loan_committed);

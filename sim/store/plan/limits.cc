@@ -74,7 +74,7 @@ namespace {
   X(library_read_bytes, "bytes", 16, 512, "replies in one read of the client library")                                 \
   X(swept_keys, "", 1, 4, "expired keys that an entry removes, besides two for each command")                          \
   X(staged_bytes, "bytes", 24, 256, "part of a long batch in one entry")                                               \
-  X(loan_units, "", 1, 3, "commands of a pipeline that share a cross-shard transaction")                               \
+  X(loan_units, "", 1, 3, "commands of any clients that share a cross-shard transaction")                               \
   X(wanted_bytes, "bytes", 256, 2048, "names of the fields that such a transaction fetches in one round")              \
   X(turn_work, "", 100, 100000, "work of units before other fibers run")                                               \
   X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
@@ -228,6 +228,7 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.audience_bytes = 24;  // one channel, or one word
   tuning.event_bytes = 200;
   tuning.loan_bytes = 1500;
+  tuning.fetched_bytes = 3000;
   tuning.loan_keys = 5;
   tuning.loan_work = 5'000'000;
   tuning.backup_pin = 2s;

@@ -24,7 +24,6 @@ TEST_CASE("only a whole sentence is a refusal, and no script can send one to an 
   const Rules& older = rules_of(first_version_with(&Rules::typed_refusals) - 1);
   for (uint64_t seed = 1; seed <= 2000; ++seed) {
     const auto reason = static_cast<Refusal::Reason>(1 + seed % Refusal::kLastReason);
-    if (reason == Refusal::kOverCrossShardLimit) continue;  // never leaves the client's node
     const std::string sentence = sentence_of({reason, mix(seed) >> seed % 64, seed});
     INFO(sentence);
     REQUIRE(sentence_of(refusal_in_reply(error(sentence))) == sentence);

@@ -269,7 +269,7 @@ class LoanScript : Probes {
       transaction.want(std::move(result.wanted));
       return gather(name);
     }
-    const std::string replies = in_line(result.replies.buffer());
+    const std::string replies = in_line(result.members.front().replies.buffer());
     send(name, transaction.id().primary, transaction.commit(std::move(result.changes), {}, {}, {}),
          [this, name, replies, &transaction](const Request& run) {
            const CommitAttempt::State state = transaction.take_commit(run);

@@ -1,0 +1,134 @@
+#include "core/service/transactions/commit_group.h"
+
+#include <algorithm>
+
+#include "core/kv/stored/totals.h"
+
+namespace mneme::node {
+
+using replica::Outcome;
+using replica::Request;
+
+namespace {
+
+size_t bytes_of_requests(std::span<Request* const> requests) {
+  size_t bytes = 0;
+  for (const Request* request : requests) bytes += kv::BatchBuilder::encoded_size(request->args());
+  return bytes;
+}
+
+}  // namespace
+
+bool may_share_commit(std::span<Request* const> unit) {
+  return std::ranges::none_of(unit, [](const Request* one) {
+    return one->spec->is(kv::kInternal) || one->meta.session || one->meta.writer() != 0;
+  });
+}
+
+size_t count_units(std::span<Request* const> requests) {
+  return static_cast<size_t>(std::ranges::count_if(requests, [](const Request* one) {
+    return !(one->meta.flags & kv::kInTransaction) || (one->meta.flags & kv::kFirstOfTransaction);
+  }));
+}
+
+std::vector<kv::WantedPart> named_parts(std::span<Request* const> requests) {
+  std::map<std::pair<std::string_view, uint8_t>, std::string_view> tokens;
+  for (const Request* request : requests) {
+    kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
+      std::string_view& token = tokens[{key, request->meta.database}];
+      if (request->spec->is(kv::kInternal)) token = request->words.back();
+    });
+  }
+  std::vector<kv::WantedPart> parts;
+  parts.reserve(tokens.size());
+  for (const auto& [name, token] : tokens)
+    parts.push_back({.database = name.second, .key = std::string(name.first), .token = std::string(token)});
+  return parts;
+}
+
+CommitGroup::CommitGroup(KeyQueues& queues, KeyQueues::Place& first, std::span<Request* const> requests, Bounds bounds)
+    : queues_(queues), first_(first), requests_(requests.begin(), requests.end()), has_guest_(first.is_guest()) {
+  if (first.shared_requests.empty()) return;
+  Bounds taken{count_units(requests), bytes_of_requests(requests)};
+  for (KeyQueues::Place* place : first.followers(bounds.units)) {
+    const Bounds with{taken.units + count_units(place->shared_requests),
+                      taken.bytes + bytes_of_requests(place->shared_requests)};
+    if (with.units > bounds.units || with.bytes > bounds.bytes) continue;
+    taken = with;
+    add(*place);
+  }
+}
+
+void CommitGroup::add(KeyQueues::Place& place) {
+  followers_.push_back({place.board(), requests_.size(), place.shared_requests});
+  has_guest_ |= place.is_guest();
+  const auto kept = [this](std::string_view text) {
+    return text.empty() ? std::string_view() : texts_.emplace_front(text);
+  };
+  for (const Request* original : place.shared_requests) {
+    Request& copy = copies_.emplace_back(*original->spec, original->args(), original->meta);
+    copy.keep_args();
+    copy.meta.permissions = kept(original->meta.permissions);
+    copy.audience = kept(original->audience);
+    copy.connection = original->connection;
+    requests_.push_back(&copy);
+  }
+}
+
+CommitGroup::~CommitGroup() {
+  for (const Follower& follower : followers_) {
+    KeyQueues::Place* place = queues_.find(follower.ticket);
+    if (place == nullptr) continue;
+    const Outcome outcome = requests_[follower.first_request]->outcome;
+    const bool is_served = outcome == Outcome::kDone || outcome == Outcome::kUnknown;
+    for (size_t at = 0; is_served && at < follower.originals.size(); ++at) {
+      Request& copy = *requests_[follower.first_request + at];
+      Request& original = *follower.originals[at];
+      original.outcome = outcome;
+      original.text = std::move(copy.text);
+      original.refusal = copy.refusal;
+      original.published = std::move(copy.published);
+      original.held = std::move(copy.held);
+    }
+    place->alight(is_served);
+  }
+}
+
+std::span<Request* const> CommitGroup::requests_of(size_t member) const {
+  const size_t begin = member == 0 ? 0 : followers_[member - 1].first_request;
+  const size_t end = member < followers_.size() ? followers_[member].first_request : requests_.size();
+  return requests().subspan(begin, end - begin);
+}
+
+std::vector<kv::PrivateUnit::Command> CommitGroup::commands() const {
+  std::vector<kv::PrivateUnit::Command> all;
+  all.reserve(requests_.size());
+  for (const Request* request : requests_) all.push_back({request->args(), request->meta, request->audience});
+  for (const Follower& follower : followers_) all[follower.first_request].begins_member = true;
+  return all;
+}
+
+// Of several such keys the highest, because other nodes wait for the lowest (contention.h), and should not be woken
+// before the UNLOCKs have left.
+std::optional<std::string_view> CommitGroup::primary_key() const {
+  std::optional<std::pair<size_t, std::string_view>> best;
+  for (const Request* request : requests_of(0)) {
+    kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
+      if (best && followers_.empty()) return;
+      best = std::max(best, std::optional(std::pair(queues_.length(kv::hash_of_key(key)), key)));
+    });
+  }
+  return best ? std::optional(best->second) : std::nullopt;
+}
+
+void CommitGroup::settle(Outcome outcome, std::string_view text) const {
+  for (Request* request : requests_) request->settle(outcome, text);
+}
+
+void CommitGroup::dissolve() {
+  first_.shared_requests = {};
+  for (const Follower& follower : followers_)
+    if (KeyQueues::Place* place = queues_.find(follower.ticket)) place->shared_requests = {};
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,72 @@
+// The units that share one attempt, with one set of locks and one commit record (group commit).
+//
+// A hot key is locked for two consensus rounds, so units that took turns would get only a few hundred commits a second.
+// Instead the first unit of a queue takes along those that wait for its keys. They run in order on the same copies.
+//
+//   CommitGroup group(queues, place, requests, bounds);   // before the first PREPARE, which sets the time
+//   ... lock the keys, run group.commands(), and settle group.requests() ...
+//
+// The destructor gives each further member its outcome, or returns it to its queue if it has none. The group has copies
+// of their requests, so any member's fiber may be cancelled. No function suspends.
+#pragma once
+
+#include <deque>
+#include <forward_list>
+#include <optional>
+
+#include "core/kv/transactions/private_run.h"
+#include "core/service/transactions/key_queues.h"
+
+namespace mneme::node {
+
+// False for a unit that must go alone. A failed WATCH would abort all members, and a commit record has one session
+// and one writer.
+[[nodiscard]] bool may_share_commit(std::span<replica::Request* const> unit);
+// Commands outside of transactions, and transactions.
+[[nodiscard]] size_t count_units(std::span<replica::Request* const> requests);
+// The named keys in ascending order, each with its token of WATCH, if any.
+[[nodiscard]] std::vector<kv::WantedPart> named_parts(std::span<replica::Request* const> requests);
+
+class CommitGroup {
+ public:
+  struct Bounds {
+    size_t units;
+    size_t bytes;  // of the requests
+  };
+  // `first` and its `requests` outlive the group.
+  CommitGroup(KeyQueues& queues, KeyQueues::Place& first, std::span<replica::Request* const> requests, Bounds bounds);
+  ~CommitGroup();
+  CommitGroup(const CommitGroup&) = delete;
+  CommitGroup& operator=(const CommitGroup&) = delete;
+
+  size_t members() const { return 1 + followers_.size(); }
+  bool has_guest() const { return has_guest_; }
+  std::span<replica::Request* const> requests() const { return requests_; }
+  std::span<replica::Request* const> requests_of(size_t member) const;
+  std::vector<kv::PrivateUnit::Command> commands() const;
+  // The key whose shard is the primary. For several members it is one that most of them need anyway.
+  std::optional<std::string_view> primary_key() const;
+
+  void settle(replica::Outcome outcome, std::string_view text) const;
+  // One of the members may have made the attempt fail, so from now on each goes alone.
+  void dissolve();
+
+ private:
+  struct Follower {
+    uint64_t ticket;
+    size_t first_request;
+    std::span<replica::Request* const> originals;  // valid while its place exists
+  };
+
+  void add(KeyQueues::Place& place);
+
+  KeyQueues& queues_;
+  KeyQueues::Place& first_;
+  std::vector<replica::Request*> requests_;
+  std::vector<Follower> followers_;
+  std::deque<replica::Request> copies_;
+  std::forward_list<std::string> texts_;  // their permissions and audiences
+  bool has_guest_ = false;
+};
+
+}  // namespace mneme::node

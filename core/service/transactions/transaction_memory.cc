@@ -1,0 +1,79 @@
+#include "core/service/transactions/transaction_memory.h"
+
+#include <algorithm>
+
+namespace mneme::node {
+
+namespace {
+
+constexpr uint64_t kLargeQueue = 0;
+constexpr uint64_t kSmallQueue = 1;
+constexpr size_t kCopiesOfChanges = 4;  // in the result, the commit record, its entry and the UNLOCK
+// That a transaction may write on all but the smallest nodes.
+constexpr size_t kUsualChangedBytes = 32 * limits::kMiB;
+
+}  // namespace
+
+TransactionMemory::TransactionMemory(Env& env, replica::Storage& storage)
+    : env_(env), storage_(storage), queues_(env, 24h), freed_(env.scheduler) {
+  storage.account.watch(replica::Consumer::kTransactions, [this] { return large_bytes_; });
+}
+
+// Each node may get the commit records of all coordinators at once, so the smallest budget counts.
+size_t TransactionMemory::most_changed_bytes() const {
+  const size_t usual = std::min<size_t>(kUsualChangedBytes, storage_.read_budget.bytes / 4);
+  return std::min(env_.tuning.loan_bytes, std::max(usual, storage_.budgets.smallest() / 16));
+}
+
+size_t TransactionMemory::most_fetched_bytes() const {
+  return std::min<size_t>(env_.tuning.fetched_bytes, storage_.read_budget.bytes / 4);
+}
+
+size_t TransactionMemory::most_keys() const {
+  constexpr size_t kBudgetOfKey = 4 * limits::kKiB;
+  return std::min(env_.tuning.loan_keys, std::max(limits::kMaxCommandArgs, storage_.budgets.smallest() / kBudgetOfKey));
+}
+
+size_t TransactionMemory::small_bytes() const { return most_changed_bytes() / 32; }
+
+TransactionMemory::Share::~Share() {
+  if (turn_) {
+    turn_->pass_time();
+    all_.large_bytes_ = 0;
+  }
+  all_.freed_.notify_one();
+}
+
+bool TransactionMemory::Share::wait(bool is_large, Instant deadline) {
+  if (is_large) {
+    turn_.emplace(all_.queues_, std::vector{kLargeQueue}, deadline).wait();
+    if (!turn_->is_first()) turn_.reset();
+    return turn_.has_value();
+  }
+  const size_t bytes = std::min(all_.small_bytes() / 32, all_.storage_.account.budget / 512);
+  if (!all_.queues_.has_hosts(kSmallQueue) && reserved_.try_resize(bytes)) return true;
+  KeyQueues::Place place(all_.queues_, {kSmallQueue}, deadline);
+  place.wait();
+  if (!all_.freed_.wait_until(all_.env_.clock.timers(), place.deadline, [&] { return reserved_.try_resize(bytes); }))
+    return false;
+  place.pass_time();
+  return true;
+}
+
+bool TransactionMemory::Share::enlarge() {
+  if (!turn_ && !all_.queues_.has_hosts(kLargeQueue))
+    turn_.emplace(all_.queues_, std::vector{kLargeQueue}, all_.env_.clock.now());
+  return turn_.has_value();
+}
+
+bool TransactionMemory::Share::hold(size_t bytes) {
+  const size_t with_copies = kCopiesOfChanges * bytes;
+  if (!turn_ && bytes <= all_.small_bytes() && reserved_.try_resize(std::max(with_copies, reserved_.bytes())))
+    return true;
+  if (!enlarge()) return false;
+  all_.large_bytes_ = with_copies;
+  all_.storage_.ask_for_review();  // so that the cache makes room
+  return true;
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,58 @@
+// The limits of cross-shard transactions, and their part of the node's memory account.
+//
+//   TransactionMemory::Share share(memory);
+//   share.wait(is_large, deadline);   // before the first lock
+//   if (!share.hold(bytes)) ...       // unlock, and begin again as a large transaction
+//
+// A short command may move megabytes, which are copied several times on their way. Small transactions reserve that from
+// the account. One large transaction at a time may exceed it, up to the limits. No transaction waits for memory while
+// it has locks.
+#pragma once
+
+#include <optional>
+
+#include "core/replica/storage.h"
+#include "core/service/transactions/key_queues.h"
+
+namespace mneme::node {
+
+class TransactionMemory {
+ public:
+  // All references outlive this object.
+  TransactionMemory(Env& env, replica::Storage& storage);
+
+  size_t most_changed_bytes() const;
+  size_t most_fetched_bytes() const;
+  size_t most_keys() const;
+  size_t small_bytes() const;  // that a small transaction may fetch, write and return
+
+  class Share {
+   public:
+    explicit Share(TransactionMemory& all)
+        : all_(all), reserved_(all.storage_.account, replica::Consumer::kTransactions) {}
+    ~Share();
+    Share(const Share&) = delete;
+    Share& operator=(const Share&) = delete;
+
+    // Suspends; beyond the deadline while earlier transactions end. False: the time is over.
+    [[nodiscard]] bool wait(bool is_large, Instant deadline);
+    // These do not suspend. False: the transaction is large, and another large one is open.
+    [[nodiscard]] bool hold(size_t bytes);
+    [[nodiscard]] bool enlarge();
+    bool is_large() const { return turn_.has_value(); }
+
+   private:
+    TransactionMemory& all_;
+    replica::MemoryAccount::Reservation reserved_;
+    std::optional<KeyQueues::Place> turn_;
+  };
+
+ private:
+  Env& env_;
+  replica::Storage& storage_;
+  KeyQueues queues_;  // one for large transactions, and one for small ones that wait for room
+  fiber::Condition freed_;
+  size_t large_bytes_ = 0;  // of the open large transaction
+};
+
+}  // namespace mneme::node
