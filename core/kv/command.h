@@ -87,6 +87,7 @@ enum CommandFlag : uint64_t {
   kCallsFunction = uint64_t{1} << 50,       // with kNamesScript: its second word is the name of a function
   kCommitStep = uint64_t{1} << 49,          // a command of transactions/messages.h, which no lock stops
   kDrains = uint64_t{1} << 51,              // with kDenyOom: adds little, and workers need it on a full disk
+  kOrdered = uint64_t{1} << 53,  // with kAllKeys: all shards execute such commands in one order (command_order.h)
 
   // The remaining flags are for local commands.
   // Waits for the earlier commands of its pipeline: it shows or resets their effects, or changes which messages the

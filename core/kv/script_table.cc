@@ -12,11 +12,13 @@ ScriptTable::Script ScriptTable::exchange(const std::string& sha, Script script)
     old = std::move(node.mapped());
     digest_ -= xxh3(*old.source, old.order);
     (old.order == 0 ? loaded_bytes_ : evaluated_bytes_) -= bytes_of_script(*old.source);
+    if (!is_script(sha)) library_bytes_ -= bytes_of_script(*old.source);
     by_order_.erase(old.order);
   }
   if (script.source) {
     digest_ += xxh3(*script.source, script.order);
     (script.order == 0 ? loaded_bytes_ : evaluated_bytes_) += bytes_of_script(*script.source);
+    if (!is_script(sha)) library_bytes_ += bytes_of_script(*script.source);
     if (script.order != 0) by_order_.emplace(script.order, sha);
     scripts_.emplace(sha, std::move(script));
   }

@@ -43,6 +43,7 @@ class ScriptTable {
   }
   void erase(std::string name) { replace(std::move(name), {}); }
   size_t loaded_bytes() const { return loaded_bytes_; }
+  size_t library_bytes() const { return library_bytes_; }  // of those
   static size_t bytes_of_script(std::string_view source) {
     return 512 + source.size();
   }  // with the containers around it
@@ -64,6 +65,7 @@ class ScriptTable {
   std::map<uint64_t, std::string> by_order_;  // of the scripts of EVAL
   uint64_t digest_ = 0;
   size_t loaded_bytes_ = 0;
+  size_t library_bytes_ = 0;
   size_t evaluated_bytes_ = 0;
   std::vector<std::pair<std::string, Script>> replaced_;  // by the running unit
   std::set<std::string> changed_;

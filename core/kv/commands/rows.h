@@ -19,6 +19,7 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> lcs_commands();
 [[nodiscard]] std::span<const CommandSpec> list_commands();
 [[nodiscard]] std::span<const CommandSpec> commit_commands();  // in core/kv/transactions
+[[nodiscard]] std::span<const CommandSpec> order_commands();
 [[nodiscard]] std::span<const CommandSpec> object_commands();
 [[nodiscard]] std::span<const CommandSpec> position_commands();
 [[nodiscard]] std::span<const CommandSpec> restore_commands();

@@ -19,7 +19,9 @@ bool CommitState::resolve(const TransactionId& transaction) {
   return false;
 }
 
-uint64_t CommitState::digest() const { return locks.digest() + records_digest_ + (round_ != 0 ? mix(round_) : 0); }
+uint64_t CommitState::digest() const {
+  return locks.digest() + order.digest() + records_digest_ + (round_ != 0 ? mix(round_) : 0);
+}
 
 std::string CommitState::encoded() const {
   std::string bytes;
@@ -31,6 +33,7 @@ std::string CommitState::encoded() const {
     transaction.encode(bytes);
     writer.blob(*releases);
   }
+  if (order.last() != 0) order.encode(bytes);
   return bytes;
 }
 
@@ -42,6 +45,7 @@ bool CommitState::decode(std::string_view bytes) {
     const TransactionId transaction = TransactionId::decode(in);
     add_record(transaction, std::string(in.blob()));
   }
+  if (in.ok() && !in.at_end()) order.decode(in);
   return in.ok() && in.at_end();
 }
 

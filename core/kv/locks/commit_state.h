@@ -10,12 +10,14 @@
 //   number of barriers u32. Each: id u64, end i64, whether it stops writes u8
 //   round u64
 //   number of commit records u32. Each: transaction, a blob with its KeyReleases (messages.h)
+//   the CommandOrder, once it has had a command
 #pragma once
 
 #include <map>
 #include <memory>
 #include <string>
 
+#include "core/kv/locks/command_order.h"
 #include "core/kv/locks/locks.h"
 
 namespace mneme::kv {
@@ -26,6 +28,7 @@ class CommitState {
   using CommitRecords = std::map<TransactionId, std::shared_ptr<const std::string>>;
 
   Locks locks;
+  CommandOrder order;
 
   uint64_t round() const { return round_; }
   const CommitRecords& records() const { return records_; }

@@ -31,6 +31,8 @@ auto members_of(Self& m) {
   if constexpr (std::is_same_v<T, Unlock>) return std::tie(m.transaction, m.reserving, m.releases);
   if constexpr (std::is_same_v<T, BarrierChange>) return std::tie(m.id, m.duration_ms, m.stops_writes);
   if constexpr (std::is_same_v<T, BarrierReply>) return std::tie(m.until_ms, m.slots, m.oldest_lock_id);
+  if constexpr (std::is_same_v<T, OrderedCommand>) return std::tie(m.cluster, m.database, m.words);
+  if constexpr (std::is_same_v<T, OrderedReply>) return std::tie(m.slots, m.reply);
   // clang-format on
 }
 
@@ -119,6 +121,8 @@ MNEME_WORD(CommitReply);
 MNEME_WORD(Unlock);
 MNEME_WORD(BarrierChange);
 MNEME_WORD(BarrierReply);
+MNEME_WORD(OrderedCommand);
+MNEME_WORD(OrderedReply);
 #undef MNEME_WORD
 
 }  // namespace mneme::kv

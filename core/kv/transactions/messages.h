@@ -12,6 +12,13 @@
 //   FORGET    mneme.paid TransactionId ...    OK
 //   BARRIER   mneme.barrier BarrierChange     BarrierReply
 //
+// Commands for all shards (core/kv/locks/command_order.h):
+//
+//   ORDER     mneme.order OrderedCommand          its number; 0: too many are pending
+//   TURN      mneme.turn number                   1 if no earlier command is pending; a read that waits for that
+//   APPLY     mneme.apply number OrderedCommand   OrderedReply
+//   DONE      mneme.done number                   OK
+//
 // A shard that lacks one of the keys, or one of the locks that FETCH needs, replies with an error and changes nothing.
 // The string views of a decoded struct point into its bytes. decode() returns nothing if those are malformed.
 #pragma once
@@ -156,6 +163,19 @@ struct BarrierReply {
   int64_t until_ms = 0;         // 0: the barrier does not stand
   uint64_t slots = 0;           // the number that the shard has
   uint64_t oldest_lock_id = 0;  // 0: the shard has no locks
+};
+
+// --- Commands for all shards
+
+struct OrderedCommand {
+  uint64_t cluster = 0;
+  uint8_t database = 0;
+  std::vector<std::string_view> words;
+};
+
+struct OrderedReply {
+  uint64_t slots = 0;      // the number that the shard has
+  std::string_view reply;  // empty: it is no longer known
 };
 
 // For all structs above but the parts of others, and for KeyReleases and TransactionId.

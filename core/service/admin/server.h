@@ -22,8 +22,14 @@ struct Server {
 
   Clients clients{local};
   Notifications notify{local, router, clients.table};
-  CommitResolver resolver{local.env,      local.config,         local.identity,       local.replicas,
-                          router.calls(), router.coordinator(), local.peers.broadcast};
+  CommitResolver resolver{local.env,
+                          local.config,
+                          local.identity,
+                          local.replicas,
+                          router.calls(),
+                          router.coordinator(),
+                          router.ordered_commands(),
+                          local.peers.broadcast};
   Monitoring monitoring{local, clients};
 
   std::string zone = local.config.rack;                      // that clients are told

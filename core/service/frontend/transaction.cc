@@ -35,6 +35,7 @@ ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args) {
   const size_t grown = bytes_ + kv::BatchBuilder::encoded_size(args);
   if (requests_.size() >= bounds.transaction_commands || grown > bounds.transaction_bytes) return nullptr;
   bytes_ = grown;
+  if (!for_all_shards_ && !spec.is(kv::kLocal)) for_all_shards_ = is_for_all_shards(spec);
   ClientRequest& request = requests_.emplace_back(spec, args, kv::CommandMeta{.database = database()});
   request.keep_args();
   return &request;
@@ -55,6 +56,7 @@ void Transaction::clear() {
   bytes_ = 0;
   watched_.clear();
   lacks_guard_ = false;
+  for_all_shards_.reset();
   slot_ = kv::kNoSlot;
 }
 
@@ -130,6 +132,9 @@ std::optional<std::string_view> Transaction::refuse_queued(const kv::CommandSpec
                                                            uint16_t& slot) const {
   const bool has_two_phase_commit = clients_.local.map.map().rules().cross_shard_transactions;
   const size_t data_shards = numbering_.has_number() ? 1 : clients_.local.data_shards();
+  // The first command for a shard decides whether all concern all shards, or none does.
+  if (data_shards > 1 && for_all_shards_.value_or(is_for_all_shards(spec)))
+    return is_for_all_shards(spec) ? std::nullopt : std::optional(kMixedWithAllShards);
   if (auto why = refuse_in_transaction(spec, args, data_shards, has_two_phase_commit, slot)) return why;
   // The only data shard executes the transaction, and would count keys that another node answers for.
   const ShardFilter covers = router_.shards_covered_by(spec);

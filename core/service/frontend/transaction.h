@@ -69,6 +69,7 @@ class Transaction {
   size_t bytes_ = 0;                                   // of `requests_`, when they are encoded
   std::set<std::pair<uint8_t, std::string>> watched_;  // the database and key of each guard
   bool lacks_guard_ = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
+  std::optional<bool> for_all_shards_;                 // of the first request that is not local
   uint16_t slot_ = kv::kNoSlot;                        // hash slot of the commands' keys
   uint8_t database_ = 0;                               // set by MULTI; a queued SELECT changes it
 };

@@ -336,19 +336,44 @@ Router::Next Router::attempt_optimistic_reads(Work& work, Requests reads, bool i
 }
 
 ClusterBarrier Router::make_barrier(Duration duration, bool stops_writes) {
-  return {env_, map_, calls_, {dispatcher_.next_origin().request, static_cast<uint64_t>(duration / 1ms), stops_writes}};
+  return {env_, map_, calls_, {calls_.new_id(), static_cast<uint64_t>(duration / 1ms), stops_writes}};
 }
 
-// FLUSHALL, FLUSHDB and SWAPDB. Without the barrier, a concurrent RENAME could take a key past them.
-void Router::clear_shards(Request& request, Instant deadline) {
-  for (Backoff backoff;;) {
-    ClusterBarrier barrier = make_barrier(std::min<Duration>(config_.request_timeout, 10s), /*stops_writes=*/false);
-    const bool is_raised = barrier.raise(std::min(deadline, env_.clock.now() + config_.election_timeout));
-    if (is_raised) execute_together(std::array{&request}, Reads::kLeader, deadline);
-    barrier.lift(env_.clock.now() + config_.election_timeout);
-    if (is_raised) return;
-    if (!backoff.sleep(env_, deadline)) return request.settle(Outcome::kNotDone, "not all shards have answered");
+// Each shard decides by itself whether a command of a session is a retry, so such a command gets no number.
+void Router::change_all_shards(Request& request, Instant deadline) {
+  if (map_.map().rules().ordered_commands && !request.meta.session) return ordered_.execute(request, deadline);
+  const auto scatter = [&] { execute_together(std::array{&request}, Reads::kLeader, deadline); };
+  if (!ordered_.with_all_shards(*request.spec, deadline, scatter))
+    request.settle(Outcome::kNotDone, "not all shards have answered");
+}
+
+// For a transaction whose commands all concern all shards. It has one outcome, but others may come between its
+// commands.
+void Router::execute_one_by_one(Requests transaction, Reads reads) {
+  bool has_written = false;
+  for (Request* request : transaction) {
+    const uint8_t flags = std::exchange(request->meta.flags, 0);
+    execute(std::array{request}, reads);
+    request->meta.flags = flags;
+    if (request->outcome == Outcome::kDone) {
+      has_written |= request->spec->is(kv::kWrite);
+      continue;
+    }
+    const Outcome outcome = has_written ? Outcome::kUnknown : request->outcome;
+    for (Request* one : transaction) one->settle(outcome, "not all shards have answered");
+    return;
   }
+}
+
+// Such a unit takes several round trips, so the requests behind it wait for its end.
+bool Router::goes_alone(Requests unit) const {
+  const Request& first = *unit.front();
+  const kv::CommandSpec& spec = *first.spec;
+  const bool is_sharded = map_.map().shards().size() > 2;
+  if (first.meta.flags & kv::kInTransaction)
+    return is_sharded && !first.meta.session &&
+           std::ranges::all_of(unit, [](const Request* one) { return is_for_all_shards(*one->spec); });
+  return spec.traits.gather == kv::Gather::kCursor || (spec.is(kv::kOrdered) && is_sharded && has_two_phase_commit());
 }
 
 // The pause begins when the leader has caught up, because the replica here may be faster.
@@ -411,22 +436,24 @@ void Router::execute(std::span<Request* const> requests, Reads reads) {
   const int timeouts = replica::timeouts_for(requests);
   if (timeouts > 1) env_.scheduler.yield();  // parsing took long, and so will encoding
   Instant deadline = env_.clock.now() + timeouts * config_.request_timeout;
-  // These take several round trips, so the requests behind them wait for their end.
-  const auto goes_alone = [this](const Request* request) {
-    const kv::CommandSpec& spec = *request->spec;
-    if (request->meta.flags & kv::kInTransaction) return false;
-    return spec.traits.gather == kv::Gather::kCursor ||
-           (spec.is(kv::kAllKeys) && spec.is(kv::kWrite) && kv::concerns_all_keys(spec) && has_two_phase_commit() &&
-            map_.map().shards().size() > 2);
+  const auto is_lone = [&](Request* const& request) {
+    const uint8_t flags = request->meta.flags;
+    return is_for_all_shards(*request->spec) && (!(flags & kv::kInTransaction) || (flags & kv::kFirstOfTransaction)) &&
+           goes_alone(first_unit_of({&request, std::to_address(requests.end())}));
   };
   auto next = requests.begin();
   while (next != requests.end()) {
-    if (goes_alone(*next)) {
-      Request& request = **next++;
-      request.spec->is(kv::kWrite) ? clear_shards(request, deadline) : scan(request, deadline);
-    } else {
-      const auto end = std::find_if(next, requests.end(), goes_alone);
+    if (const auto end = std::find_if(next, requests.end(), is_lone); end != next) {
       execute_together({std::exchange(next, end), end}, reads, deadline);
+    } else {
+      const Requests unit = first_unit_of({next, requests.end()});
+      Request& first = *unit.front();
+      next += std::ssize(unit);
+      if (first.meta.flags & kv::kInTransaction)
+        execute_one_by_one(unit, reads);
+      else
+        first.spec->is(kv::kWrite) ? change_all_shards(first, deadline) : scan(first, deadline);
+      if (first.outcome == Outcome::kDone) deadline = std::max(deadline, env_.clock.now() + config_.request_timeout);
     }
     if (next != requests.end() && env_.clock.now() + kFirstPause >= deadline) break;
   }

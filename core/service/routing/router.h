@@ -30,6 +30,7 @@
 #include "core/service/routing/waves.h"
 #include "core/service/transactions/barrier.h"
 #include "core/service/transactions/coordinator.h"
+#include "core/service/transactions/ordered_commands.h"
 #include "core/transport/dispatcher.h"
 #include "core/transport/forwarding.h"
 #include "core/transport/liveness.h"
@@ -61,6 +62,7 @@ class Router {
   ClusterBarrier make_barrier(Duration duration, bool stops_writes);
   ShardCalls& calls() { return calls_; }
   Coordinator& coordinator() { return coordinator_; }
+  OrderedCommands& ordered_commands() { return ordered_; }
   // The shards that a command over shards covers on this node.
   ShardFilter shards_covered_by(const kv::CommandSpec& spec) const;
 
@@ -91,6 +93,7 @@ class Router {
   enum class Next : uint8_t { kPause, kRetry, kNewTimeout };
 
   bool has_two_phase_commit() const;
+  bool goes_alone(Requests unit) const;
   ShardFilter shards_covered_by(const replica::Request& request) const;
   bool is_atomic_write(const replica::Request& request) const;
   // `divides`: an MSET, DEL or UNLINK has been too large for one commit.
@@ -104,7 +107,8 @@ class Router {
   void execute_together(Requests requests, Reads reads, Instant& deadline, bool divides = false);
   void run(Work& work, Instant& deadline);  // moves it after costly units
   void scan(replica::Request& request, Instant deadline);
-  void clear_shards(replica::Request& request, Instant deadline);
+  void change_all_shards(replica::Request& request, Instant deadline);
+  void execute_one_by_one(Requests transaction, Reads reads);
   Next attempt_wave(Work& work, const std::vector<replica::Request*>& unfinished, bool is_first, Instant& deadline);
   Next attempt_batches(Work& work, const std::vector<replica::Request*>& requests, bool is_first, Instant& deadline);
   Next attempt_optimistic_reads(Work& work, Requests reads, bool is_first, Instant deadline);
@@ -127,6 +131,7 @@ class Router {
   Batcher batcher_;
   ShardCalls calls_;
   Coordinator coordinator_;
+  OrderedCommands ordered_{env_, config_, map_, calls_};
 };
 
 }  // namespace mneme::node

@@ -78,10 +78,7 @@ std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, A
       slot = route.slot;
       return {};
     case Spread::kScan:
-    case Spread::kShards:
-      if (shards <= 1) return {};
-      return "ERR Command not allowed inside a transaction: it concerns all shards, and a transaction is executed by "
-             "one";
+    case Spread::kShards: return shards > 1 ? std::optional(kMixedWithAllShards) : std::nullopt;
     case Spread::kMeta: return kv::kNotInTransaction;
   }
   return {};

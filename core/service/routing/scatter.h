@@ -60,6 +60,13 @@ struct Route {
 // `args` passed check() as a client's command, and the state machine executes it. Allocates nothing.
 [[nodiscard]] Route route_of(const kv::CommandSpec& spec, kv::Args args, const shard::SlotRules& rules);
 
+[[nodiscard]] inline bool is_for_all_shards(const kv::CommandSpec& spec) {
+  return spec.is(kv::kAllKeys) || spec.traits.gather == kv::Gather::kCursor;
+}
+inline constexpr std::string_view kMixedWithAllShards =
+    "ERR Command not allowed inside a transaction: with several shards, a command about all keys cannot stand beside "
+    "WATCH or commands on single keys";
+
 // Checks whether the command can be part of a transaction whose keys are in `slot` (kNoSlot: no key yet). Returns the
 // text of an error if not; otherwise updates `slot`. Not for commands with kNoMulti. With several data shards and
 // without two-phase commit, all its keys must be in one slot. A shard may be split while commands are queued, so EXEC

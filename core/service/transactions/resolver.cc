@@ -14,6 +14,8 @@ std::set<CommitResolver::Task> CommitResolver::find_tasks() const {
     const kv::CommitState& commits = replica->machine().store().commits;
     for (const auto& [key, lock] : commits.locks.all()) tasks.insert({group, lock.transaction, false});
     for (const auto& [transaction, releases] : commits.records()) tasks.insert({group, transaction, true});
+    if (const auto& pending = commits.order.pending(); !pending.empty())
+      tasks.insert({.group = group, .command = pending.begin()->first});
   }
   return tasks;
 }
@@ -29,7 +31,10 @@ void CommitResolver::start_tasks(fiber::Scope& scope, std::vector<Task> due) {
     }
     running_.insert(task);
     scope.spawn("settle loan", [this, task] {
-      task.is_record ? finish_commit(task) : resolve_locks(task);
+      if (task.command != 0)
+        finish_command(task);
+      else
+        task.is_record ? finish_commit(task) : resolve_locks(task);
       running_.erase(task);
     });
   }
@@ -94,6 +99,18 @@ void CommitResolver::finish_commit(const Task& task) {
   if (!calls_.unlock(unlocking, deadline())) return;
   env_.trace.reached(Probe::debt_paid_by_home);
   calls_.send(task.group, forget_request({task.transaction}), deadline());
+}
+
+void CommitResolver::finish_command(const Task& task) {
+  const auto pending = [&]() -> std::shared_ptr<const std::string> {
+    const kv::CommitState* meta = state_of(task.group);
+    return meta != nullptr && meta->order.pending().contains(task.command) ? meta->order.pending().at(task.command)
+                                                                           : nullptr;
+  };
+  // The client's node needs a while for a long command, and a second sender would only slow it down.
+  if (pending() && pending()->size() > limits::kReadChunkBytes)
+    env_.clock.sleep_for(env_.scheduler, 2 * config_.request_timeout);
+  if (const auto command = pending()) ordered_.adopt(task.command, *command);
 }
 
 }  // namespace mneme::node

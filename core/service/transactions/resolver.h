@@ -6,6 +6,7 @@
 //   a lock            It asks the coordinator. Unless the transaction is open there, it sends RESOLVE to the primary,
 //                     and unlocks the keys unchanged if the primary has no commit record.
 //   a commit record   It sends UNLOCK to the owners of the keys, and then FORGET.
+//   a pending command In the meta group: it has all shards execute the command (ordered_commands.h).
 //
 // The coordinator's answer only protects transactions that take long. Safety does not depend on it.
 #pragma once
@@ -13,6 +14,7 @@
 #include <set>
 
 #include "core/service/transactions/coordinator.h"
+#include "core/service/transactions/ordered_commands.h"
 #include "core/transport/broadcast.h"
 
 namespace mneme::node {
@@ -23,13 +25,14 @@ class CommitResolver {
 
   // All references outlive the CommitResolver.
   CommitResolver(Env& env, const Config& config, const Identity& identity, const replica::ReplicaTable& replicas,
-                 ShardCalls& calls, Coordinator& coordinator, Broadcast& broadcast)
+                 ShardCalls& calls, Coordinator& coordinator, OrderedCommands& ordered, Broadcast& broadcast)
       : env_(env),
         config_(config),
         identity_(identity),
         replicas_(replicas),
         calls_(calls),
         coordinator_(coordinator),
+        ordered_(ordered),
         broadcast_(broadcast) {}
 
   Result<void> run();  // until it is cancelled
@@ -43,6 +46,7 @@ class CommitResolver {
     GroupId group;
     kv::TransactionId transaction;
     bool is_record = false;
+    uint64_t command = 0;  // the number of a pending one
 
     auto operator<=>(const Task&) const = default;
   };
@@ -54,6 +58,7 @@ class CommitResolver {
   bool is_open(const kv::TransactionId& transaction);
   void resolve_locks(const Task& task);
   void finish_commit(const Task& task);
+  void finish_command(const Task& task);
 
   Env& env_;
   const Config& config_;
@@ -61,6 +66,7 @@ class CommitResolver {
   const replica::ReplicaTable& replicas_;
   ShardCalls& calls_;
   Coordinator& coordinator_;
+  OrderedCommands& ordered_;
   Broadcast& broadcast_;
   std::set<Task> running_;
   Task first_without_room_;

@@ -9,13 +9,14 @@
 
 namespace mneme::node {
 
-// All functions but owners() suspend, at most until their deadline.
+// All functions with a deadline suspend, at most until their deadline.
 class ShardCalls {
  public:
   // All references outlive this object.
   ShardCalls(Env& env, const MapCache& map, Dispatcher& dispatcher) : env_(env), map_(map), dispatcher_(dispatcher) {}
 
   OwnerOfKey owners() const;  // by this node's map
+  uint64_t new_id() { return dispatcher_.next_origin().request; }
 
   // Sends a batch again while it was certainly not executed. Each request then has its outcome.
   void send(ShardBatches& batches, Instant deadline);

@@ -227,6 +227,7 @@ void KvModel::split(GroupId id, const kv::ShardState& state) {
   child.forgotten_ = forgotten_;
   child.sessions_ = sessions_;
   child.barriers_ = barriers_;
+  child.last_flush_ = last_flush_;
   for (const auto& [key, versions] : keys_)
     if (child.shard_.slots.contains(shard_.rules.slot_of(key))) child.put(key, versions.back());
 }
@@ -235,7 +236,14 @@ types::Expected KvModel::execute(const Command& args, uint8_t database, size_t p
   const std::string_view name = args[0];
   if (name == "SESSION" || name == "mneme.touch") return manage_sessions(args, position, times.applied);
   if (name == "mneme.barrier") change_barrier(args[1]);
-  if (name.starts_with("mneme.")) {
+  if (name == "mneme.apply") {
+    const kv::OrderedCommand command = *kv::decode_word<kv::OrderedCommand>(args[2]);
+    const uint64_t number = std::stoull(std::string(args[1]));
+    if (command.words[0] == "FLUSHDB" && number > last_flush_ && !is_barred({command.words}, times)) {
+      last_flush_ = number;
+      execute(command.words, command.database, position, times);
+    }
+  } else if (name.starts_with("mneme.")) {
     if (const auto child = change_shard(shard_, args)) split(kv::SplitRequest::decode(args[1])->child, *child);
   } else if (name == "FLUSHDB" &&
              (args.size() == 1 || (args.size() == 2 && (args[1] == "SYNC" || args[1] == "ASYNC")))) {

@@ -129,6 +129,7 @@ class KvModel {
   uint64_t forgotten_ = 0;                // the highest id of a session that was removed
   kv::ShardState shard_;
   std::map<uint64_t, kv::Barrier> barriers_;
+  uint64_t last_flush_ = 0;  // its number among the commands for all shards
   bool defers_client_ = false;
   std::vector<std::pair<GroupId, KvModel>> children_;
   std::vector<Answer> answers_;

@@ -84,7 +84,11 @@ Result<void> install(std::span<const CompiledLibrary> libraries, Policy policy, 
       if (find_function(table.all(), function.name))
         return refuse(fmt::format("ERR Function {} already exists", function.name));
     add_library(table, {library.name, library.sha, library.code}, library.functions);
-    if (const size_t most = unit.table.tuning->loaded_script_bytes; table.loaded_bytes() > most)
+    const size_t most = unit.table.tuning->loaded_script_bytes;
+    // Shards may differ in their scripts, but must agree on their libraries.
+    if (unit.rules().ordered_commands && table.library_bytes() > most)
+      return refuse(fmt::format("ERR libraries exceed {} bytes; remove some with FUNCTION DELETE", most));
+    if (!unit.rules().ordered_commands && table.loaded_bytes() > most)
       return refuse(fmt::format(
           "ERR libraries and loaded scripts exceed {} bytes; remove some with FUNCTION DELETE or SCRIPT FLUSH", most));
   }
@@ -245,7 +249,7 @@ void call_function(Args args, RunningUnit& unit, std::string& out) {
 }
 
 constexpr uint64_t kCalls = kScript | kNamesScript | kCallsFunction | kNumKeys | kNoScript | kVersion4;
-constexpr uint64_t kChanges = kWrite | kNoScript | kAllKeys | kVersion4;
+constexpr uint64_t kChanges = kWrite | kNoScript | kAllKeys | kOrdered | kVersion4;
 constexpr uint64_t kShows = kNoScript | kLongReply | kVersion4;
 constexpr acl::Categories kChanging = acl::categories({"scripting", "write"});
 // clang-format off

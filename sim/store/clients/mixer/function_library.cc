@@ -12,7 +12,7 @@ constexpr std::string_view kVersionError = "needs cluster version";
 Result<bool> is_done_everywhere(Caller& caller, const Words& command) {
   const protocol::Reply reply = TRY(caller.call(command, {.error = ""}));
   if (!is_error(reply)) return true;
-  if (reply.text.contains(kVersionError) || reply.text.contains("loaded scripts exceed") ||
+  if (reply.text.contains(kVersionError) || reply.text.starts_with("ERR libraries") ||
       (command[1] == "DELETE" && reply.text.contains("Library not found")))
     return false;
   return corrupt("no fault explains FUNCTION {} -> {}", command[1], reply.text);

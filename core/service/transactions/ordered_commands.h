@@ -1,0 +1,39 @@
+// Executes the commands that change all shards, such as FLUSHDB and FUNCTION LOAD, in one order
+// (core/kv/locks/command_order.h). Once a command has its number, all shards will execute it, also if this node dies.
+//
+// Commands on keys run under a barrier; otherwise a concurrent RENAME could take a key past them. All functions
+// suspend.
+#pragma once
+
+#include <functional>
+
+#include "core/service/transactions/barrier.h"
+
+namespace mneme::node {
+
+class OrderedCommands {
+ public:
+  // All references outlive this object.
+  OrderedCommands(Env& env, const Config& config, const MapCache& map, ShardCalls& calls)
+      : env_(env), config_(config), map_(map), calls_(calls) {}
+
+  // Settles the request. Goes on beyond `deadline` while shard after shard takes a long command.
+  void execute(replica::Request& request, Instant deadline);
+  // For the meta group's leader: one attempt to complete the first pending command.
+  void adopt(uint64_t number, std::string_view command);
+  // Calls fn() if all shards answer; for a command on keys while no shard has a lock. False: not before `deadline`.
+  bool with_all_shards(const kv::CommandSpec& spec, Instant deadline, const std::function<void()>& fn);
+
+ private:
+  bool do_all_answer(Instant deadline);
+  void order(replica::Request& request, Instant deadline);
+  // Returns the command's reply, which may be empty. Nothing: some shard has not confirmed it.
+  std::optional<std::string> complete(uint64_t number, std::string_view command, Instant deadline);
+
+  Env& env_;
+  const Config& config_;
+  const MapCache& map_;
+  ShardCalls& calls_;
+};
+
+}  // namespace mneme::node
