@@ -79,9 +79,10 @@ bool Permissions::allows_channel(std::string_view name, bool is_pattern) const {
                              [&](const Selector& one) { return one.allows_channel(name, is_pattern, budget); });
 }
 
-bool Permissions::allows_reading(std::string_view key) const {
+bool Permissions::allows_reading(std::string_view key, std::optional<uint8_t> database) const {
   kv::GlobBudget budget;
-  return std::ranges::any_of(selectors_, [&](const Selector& one) { return one.allows_reading(key, budget); });
+  return std::ranges::any_of(selectors_,
+                             [&](const Selector& one) { return one.allows_reading(key, database, budget); });
 }
 
 bool Permissions::allows_everything() const { return std::ranges::any_of(selectors_, &Selector::allows_everything); }

@@ -26,7 +26,8 @@ class Permissions {
   std::optional<Denial> check(const kv::CommandSpec& spec, kv::Args args, uint8_t database = 0,
                               uint64_t* work = nullptr) const;
   bool allows_channel(std::string_view name, bool is_pattern) const;
-  bool allows_reading(std::string_view key) const;  // by the patterns alone
+  // By patterns and databases alone. Without a database: in all of them.
+  bool allows_reading(std::string_view key, std::optional<uint8_t> database) const;
   bool allows_everything() const;
 
   std::span<const Selector> selectors() const { return selectors_; }  // the root first

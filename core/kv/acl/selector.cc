@@ -142,7 +142,8 @@ Result<void> Selector::set_databases(std::string_view list) {
   return {};
 }
 
-bool Selector::allows_reading(std::string_view key, kv::GlobBudget& budget) const {
+bool Selector::allows_reading(std::string_view key, std::optional<uint8_t> database, kv::GlobBudget& budget) const {
+  if (databases_ && (!database || (*databases_ >> *database & 1) == 0)) return false;
   return std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
     return (pattern.access & kReading) != 0 && kv::glob_matches(pattern.glob, key, &budget);
   });

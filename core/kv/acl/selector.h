@@ -43,7 +43,7 @@ class Selector {
                               kv::GlobBudget& budget) const;
   // A pattern of PSUBSCRIBE must equal an allowed one.
   bool allows_channel(std::string_view name, bool is_pattern, kv::GlobBudget& budget) const;
-  bool allows_reading(std::string_view key, kv::GlobBudget& budget) const;  // by its patterns alone
+  bool allows_reading(std::string_view key, std::optional<uint8_t> database, kv::GlobBudget& budget) const;
   bool allows_everything() const;
 
   // The rules that make this selector from a new one, and their parts.

@@ -3,10 +3,11 @@
 #include <algorithm>
 
 #include "core/base/bytes.h"
+#include "core/base/limits.h"
 
 namespace mneme::kv {
 
-std::string ChangeList::encode() const {
+std::string ChangeList::encode(bool with_databases) const {
   std::string bytes;
   Writer out(bytes);
   out.id(last);
@@ -15,7 +16,8 @@ std::string ChangeList::encode() const {
   for (const Change& change : changes) {
     out.id(change.index);
     out.u64(change.writer);
-    out.u8(change.key ? 0 : 1);
+    const int scope_of_key = with_databases && change.database ? 2 + *change.database : 0;
+    out.u8(change.key ? scope_of_key : 1);
     out.blob(change.key.value_or(""));
   }
   return bytes;
@@ -26,17 +28,20 @@ std::optional<ChangeList> ChangeList::decode(std::string_view bytes) {
   ChangeList list{in.id<LogIndex>(), in.u32(), in.u8() != 0};
   while (in.ok() && !in.at_end()) {
     Change& change = list.changes.emplace_back(Change{in.id<LogIndex>(), in.u64()});
-    const bool is_of_all = in.u8() != 0;
-    if (const std::string_view key = in.blob(); !is_of_all) change.key = key;
+    const uint8_t scope = in.u8();
+    if (scope >= 2 && scope < 2 + limits::kDatabases) change.database = scope - 2;
+    if (const std::string_view key = in.blob(); scope != 1) change.key = key;
   }
   return in.ok() ? std::optional(std::move(list)) : std::nullopt;
 }
 
-void RecentChanges::add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes) {
+void RecentChanges::add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes,
+                        std::optional<uint8_t> database) {
   if (!is_on()) return;
   std::deque<Kept>& kept = *kept_;
   bytes_ +=
-      kept.emplace_back(Kept{{clock.index(), writer, std::optional<std::string>(key)}, clock.log_time_ms()}).bytes();
+      kept.emplace_back(Kept{{clock.index(), writer, std::optional<std::string>(key), database}, clock.log_time_ms()})
+          .bytes();
   // The newest change stays whatever its age, because log time leaps when an idle shard gets an entry.
   while (bytes_ > max_bytes || (kept.size() > 1 && kept.front().at_ms + kKeptMs < clock.log_time_ms())) {
     if (kept.front().change.index > asked_up_to_) {

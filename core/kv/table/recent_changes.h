@@ -17,12 +17,14 @@
 namespace mneme::kv {
 
 // The changes of the entries between two indexes. Encoded, little-endian: last u64, slots u32, is complete u8; then for
-// each change: index u64, writer u64, is of all keys u8, the key with a u32 length.
+// each change: index u64, writer u64, scope u8, the key with a u32 length. The scope is 1 for all keys, 0 for a key
+// in some database, and 2 plus the database if the reader has asked for that.
 struct ChangeList {
   struct Change {
     LogIndex index;
-    uint64_t writer = 0;             // CommandMeta::writer() of the unit
-    std::optional<std::string> key;  // nothing: a whole database was replaced
+    uint64_t writer = 0;                   // CommandMeta::writer() of the unit
+    std::optional<std::string> key;        // nothing: a whole database was replaced
+    std::optional<uint8_t> database = {};  // nothing: not known
   };
 
   LogIndex last;
@@ -30,7 +32,7 @@ struct ChangeList {
   bool is_complete = false;  // false: `changes` is empty, and any key may have changed
   std::vector<Change> changes;
 
-  [[nodiscard]] std::string encode() const;
+  [[nodiscard]] std::string encode(bool with_databases = false) const;
   static std::optional<ChangeList> decode(std::string_view bytes);
 };
 
@@ -40,7 +42,8 @@ class RecentChanges {
 
   bool is_on() const { return complete_after_.has_value(); }
   // For a committed write of the current entry. Does nothing unless is_on(), which it may end.
-  void add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes);
+  void add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes,
+           std::optional<uint8_t> database = {});
   // The changes of the entries after `index`, up to the last one that has ended. Leaves `slots` to the caller.
   ChangeList after(LogIndex index, const EntryClock& clock);
   size_t bytes() const { return bytes_; }

@@ -226,14 +226,18 @@ void RespSession::block(const kv::CommandSpec& spec, Args args) {
   const Instant begun = server_.local.env.clock.now();
   ClientRequest request(client_, spec, args);
   request.keep_args();  // reading invalidates `args`
-  Waiter waiter(server_.local, server_.router, server_.notify.waiters, client_, request,
-                *BlockingCommand::parse(spec, request.args()),
-                [&] { return refusal_for_user(server_.clients, client_, spec, request.args()); });
+  if (client_.tracking != nullptr) request.meta.sequence = client_.tracking->writer;
+  Waiter waiter(
+      server_.local, server_.router, server_.notify.waiters, client_, request,
+      *BlockingCommand::parse(spec, request.args()),
+      [&] { return refusal_for_user(server_.clients, client_, spec, request.args()); }, server_.notify.tracker);
   watch_client_during([&] { waiter.run(); }, [&] { waiter.unblock(Waiter::Unblock::kTimeout); });
   batch_.measure_from(begun + waiter.waited());
   // A client that has only closed its sending side must not take this for a timeout.
   if (client_.killed && is_null_reply(request.text)) return;
-  batch_.add(std::move(request));
+  replica::Request& added = batch_.add(std::move(request));
+  if (client_.tracking != nullptr && !is_null_reply(added.text))
+    server_.notify.tracker.after_requests(client_, std::array{&added});
   batch_.execute();
 }
 

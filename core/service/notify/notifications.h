@@ -14,8 +14,7 @@ struct Notifications {
       : waiters(local.env, local.config, local.identity, local.replicas, local.peers),
         channels(local.env, local.config, local.map, local.replicas, local.storage.announcer.events,
                  local.peers.broadcast),
-        tracker(local.env, local.config, local.identity, local.map, local.replicas, local.storage.announcer, router,
-                clients) {}
+        tracker(local.env, local.config, local.identity, local.map, local.replicas, local.storage, router, clients) {}
 
   Waiters waiters;
   Channels channels;

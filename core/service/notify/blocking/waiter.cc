@@ -29,11 +29,12 @@ std::string id_before(std::string_view text) {
 }  // namespace
 
 Waiter::Waiter(const LocalNode& local, Router& router, Waiters& waiters, Client& client, Request& request,
-               const BlockingCommand& command, CheckUser check_user)
+               const BlockingCommand& command, CheckUser check_user, Tracker& tracker)
     : local_(local),
       router_(router),
       waiters_(waiters),
       check_user_(std::move(check_user)),
+      tracker_(tracker),
       client_(client),
       request_(request),
       command_(command),
@@ -121,10 +122,14 @@ bool Waiter::step() {
 
 bool Waiter::attempt() {
   if (const auto refusal = check_user_()) return finish_with_error(*refusal);
+  if (client_.tracking != nullptr) tracker_.before_request(client_, request_);
   is_attempting_ = true;
   router_.try_once(request_);
   is_attempting_ = false;
   end_turn();
+  // Invalidations wait for a reply with data, but not while the client is blocked.
+  if (client_.tracking != nullptr && (request_.outcome == Outcome::kNotDone || is_null_reply(request_.text)))
+    tracker_.after_requests(client_, {});
   if (request_.outcome == Outcome::kNotDone) {
     for (Place& place : places_) {
       place.request.used_turn = 0;  // a leader that misses the leave must not conclude that the keys were empty

@@ -18,6 +18,7 @@
 #include "core/service/clients/client.h"
 #include "core/service/local_node.h"
 #include "core/service/notify/blocking/blocking_command.h"
+#include "core/service/notify/tracking/tracker.h"
 #include "core/service/routing/router.h"
 
 namespace mneme::node {
@@ -30,7 +31,7 @@ class Waiter {
   using CheckUser = std::function<std::optional<std::string>()>;
   // `command` refers to the words of `request`. All references outlive the Waiter.
   Waiter(const LocalNode& local, Router& router, Waiters& waiters, Client& client, replica::Request& request,
-         const BlockingCommand& command, CheckUser check_user);
+         const BlockingCommand& command, CheckUser check_user, Tracker& tracker);
   ~Waiter();
   Waiter(const Waiter&) = delete;
   Waiter& operator=(const Waiter&) = delete;
@@ -83,6 +84,7 @@ class Waiter {
   Router& router_;
   Waiters& waiters_;
   const CheckUser check_user_;
+  Tracker& tracker_;
   Client& client_;
   replica::Request& request_;
   const BlockingCommand command_;

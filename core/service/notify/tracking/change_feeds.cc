@@ -21,6 +21,13 @@ std::optional<kv::ChangeList> changes_in(const replica::Request& read) {
 
 }  // namespace
 
+replica::Request ChangeFeeds::read_for(const shard::Shard& shard, LogIndex after) const {
+  std::vector<std::string> words{"mneme.changes", std::to_string(after.value),
+                                 std::to_string(shard.slots.ranges().front().begin)};
+  if (map_.map().rules().databases_in_changes) words.emplace_back("databases");
+  return replica::Request(words);
+}
+
 Duration ChangeFeeds::poll() {
   const Instant begun = env_.clock.now();
   const std::shared_ptr<const shard::Map> map = map_.shared();
@@ -32,8 +39,7 @@ Duration ChangeFeeds::poll() {
     if (shard.slots.empty()) continue;
     const LogIndex reported = feeds_[group].reported.value_or(LogIndex(INT64_MAX));
     shards.push_back(&shard);
-    pending.push_back(&reads.emplace_back(std::vector<std::string>{
-        "mneme.changes", std::to_string(reported.value), std::to_string(shard.slots.ranges().front().begin)}));
+    pending.push_back(&reads.emplace_back(read_for(shard, reported)));
     remote_shards += replicas_.find(group) == nullptr ? 1 : 0;
   }
   router_.execute(pending, Router::Reads::kHere);
@@ -50,6 +56,32 @@ Duration ChangeFeeds::poll() {
   }
   return remote_shards == 0 ? kLongestPollPause
                             : std::clamp(remote_shards * kPausePerRemoteShard, kShortestPollPause, kLongestPollPause);
+}
+
+bool ChangeFeeds::catch_up_with(const std::set<GroupId>& groups) {
+  const std::shared_ptr<const shard::Map> map = map_.shared();
+  std::deque<replica::Request> reads;
+  std::vector<replica::Request*> pending;
+  std::vector<LogIndex> asked;
+  for (const GroupId group : groups) {
+    const auto feed = feeds_.find(group);
+    if (feed == feeds_.end() || !feed->second.reported || map->shard(group) == nullptr) return false;
+    pending.push_back(&reads.emplace_back(read_for(*map->shard(group), asked.emplace_back(*feed->second.reported))));
+  }
+  router_.execute(pending, Router::Reads::kHere);
+  for (size_t at = 0; const GroupId group : groups) {
+    const std::optional<kv::ChangeList> list = changes_in(reads[at]);
+    if (!list || list->slots != map->shard(group)->slots.size() || feeds_[group].reported < asked[at++]) return false;
+    take(feeds_[group], *list);
+  }
+  return true;
+}
+
+std::set<GroupId> ChangeFeeds::shards_with_locks() const {
+  std::set<GroupId> groups;
+  for (const auto& [group, replica] : replicas_.all())
+    if (!replica->machine().store().commits.locks.all().empty()) groups.insert(group);
+  return groups;
 }
 
 void ChangeFeeds::follow_replicas() {

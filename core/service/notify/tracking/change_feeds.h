@@ -9,6 +9,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 
 #include "core/cluster/map_cache.h"
 #include "core/kv/table/recent_changes.h"
@@ -32,7 +33,10 @@ class ChangeFeeds {
   // Returns the pause before the next call. Suspends, for as long as a request may take.
   Duration poll();
   void follow_replicas();
-  // The node is alone, so follow_replicas() has every write before its client gets the reply.
+  // Reports all writes to these shards that have been acknowledged. Suspends like poll(). False: one has not answered.
+  bool catch_up_with(const std::set<GroupId>& groups);
+  std::set<GroupId> shards_with_locks() const;  // of the replicas on this node
+  // The node is alone, so follow_replicas() has every write within a shard before its client gets the reply.
   bool has_no_lag() const { return map_.map().nodes().size() == 1; }
   // All shards are confirmed for this time. Nothing: one has never been.
   std::optional<Instant> confirmed_at() const;
@@ -43,6 +47,7 @@ class ChangeFeeds {
     std::optional<Instant> confirmed_at;
   };
 
+  replica::Request read_for(const shard::Shard& shard, LogIndex after) const;
   void take(Feed& feed, const kv::ChangeList& list);
 
   Env& env_;

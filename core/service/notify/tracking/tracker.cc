@@ -37,18 +37,27 @@ void push_changed_keys(const Client& to, const Tracking& tracking) {
   }
 }
 
+bool may_read_somewhere(const acl::User& user, std::string_view key) {
+  for (uint8_t database = 0; database < uint8_t{limits::kDatabases}; ++database)
+    if (user.permissions.allows_reading(key, database)) return true;
+  return false;
+}
+
 }  // namespace
 
 Tracker::Tracker(Env& env, const Config& config, const Identity& identity, const MapCache& map,
-                 const replica::ReplicaTable& replicas, replica::Announcer& announcer, Router& router,
+                 const replica::ReplicaTable& replicas, replica::Storage& storage, Router& router,
                  const ClientTable& clients)
     : env_(env),
-      announcer_(announcer),
+      map_(map),
+      announcer_(storage.announcer),
+      untold_bytes_(storage.account, replica::Consumer::kTracking),
       clients_(clients),
       feeds_(env, map, replicas, router, listener_for(config, identity)),
       woken_(env.scheduler),
       wanted_(env.scheduler),
       polled_(env.scheduler) {
+  storage.account.watch(replica::Consumer::kTracking, [this] { return bytes(); });
   announcer_.on_recent_changes = [this] {
     has_news_ = true;
     if (!by_client_.empty()) woken_.notify_one();
@@ -129,7 +138,7 @@ bool Tracker::turn_on(Client& client, TrackingMode mode) {
 }
 
 void Tracker::turn_off(Client& client) {
-  const Tracking* tracking = std::exchange(client.tracking, nullptr);
+  Tracking* tracking = std::exchange(client.tracking, nullptr);
   if (tracking == nullptr) return;
   for (const std::string& prefix : tracking->mode.prefixes) {
     const auto listed = prefixes_.find(prefix);
@@ -137,6 +146,7 @@ void Tracker::turn_off(Client& client) {
     if (listed->second.empty()) prefixes_.erase(listed);
     prefix_bytes_ -= 2 * (kBytesOfTrackedText + prefix.size());
   }
+  forget_keys(*tracking);
   by_client_.erase(client.id);
   untold_.erase(client.id);
   if (!by_client_.empty()) return;
@@ -160,9 +170,31 @@ void Tracker::before_request(Client& client, const replica::Request& request) {
   kv::for_each_key(spec, request.args(), [&](std::string_view key) { track(client.id, key); });
 }
 
-// A client must not find its old value in its cache after its own write, so that does not wait for the feeds.
+// A broadcast cannot be sent ahead, because the feeds would repeat it. And the keys of a cross-shard transaction change
+// after its reply, even on a node that is alone.
+void Tracker::await_own_writes(const Client& client, std::span<replica::Request* const> requests) {
+  const TrackingMode& mode = client.tracking->mode;
+  if (mode.skips_own_writes) return;
+  std::set<GroupId> groups;
+  bool may_have_crossed = false;
+  for (const replica::Request* request : requests) {
+    if (!request->spec->is(kv::kWrite) || request->outcome != replica::Outcome::kDone) continue;
+    may_have_crossed = true;
+    if (feeds_.has_no_lag()) break;
+    kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
+      const auto after = mode.prefixes.upper_bound(key);
+      if (after != mode.prefixes.begin() && key.starts_with(*std::prev(after)))
+        groups.insert(map_.map().owner_of_key(key));
+    });
+  }
+  if (may_have_crossed && feeds_.has_no_lag()) groups = feeds_.shards_with_locks();
+  if (!groups.empty() && !feeds_.catch_up_with(groups)) drop_all_of(client.id);
+}
+
+// A client must not find its old value in its cache after its own write, so that does not wait for the next poll.
 void Tracker::after_requests(Client& client, std::span<replica::Request* const> requests) {
   Tracking& tracking = *client.tracking;
+  await_own_writes(client, requests);
   has_news_ |= feeds_.has_no_lag();  // a replica that does not record its changes announces none
   catch_up();
   for (const replica::Request* request : feeds_.has_no_lag() ? requests.first(0) : requests) {
@@ -242,7 +274,11 @@ void Tracker::note_change(const kv::ChangeList::Change& change) {
     for (const uint64_t client : found->second) {
       const acl::User& user = *clients_.find(client)->login.user;
       const bool is_own = change.writer != 0 && by_client_.at(client).writer == change.writer;
-      if (!is_own && (!user.is_restricted() || user.permissions.allows_reading(key))) note_key(client, key);
+      if (is_own) continue;
+      if (!user.is_restricted() || user.permissions.allows_reading(key, change.database))
+        note_key(client, key);
+      else if (!change.database && may_read_somewhere(user, key))
+        drop_all_of(client);
     }
     if (text.empty()) return;
     text.remove_suffix(1);
@@ -253,8 +289,23 @@ void Tracker::note_key(uint64_t client, std::string_view key) {
   Tracking& tracking = by_client_.at(client);
   untold_.insert(client);
   if (tracking.must_drop_all || !tracking.changed_keys.emplace(key).second) return;
-  tracking.changed_bytes += kBytesOfTrackedText + key.size();
-  tracking.must_drop_all = tracking.changed_bytes > 2 * env_.tuning.recent_change_bytes;
+  const size_t bytes = kBytesOfTrackedText + key.size();
+  if (tracking.changed_bytes + bytes > 2 * env_.tuning.recent_change_bytes ||
+      !untold_bytes_.try_resize(untold_bytes_.bytes() + bytes))
+    return drop_all_of(client);
+  tracking.changed_bytes += bytes;
+}
+
+void Tracker::forget_keys(Tracking& tracking) {
+  tracking.changed_keys.clear();
+  untold_bytes_.resize(untold_bytes_.bytes() - std::exchange(tracking.changed_bytes, 0));
+}
+
+void Tracker::drop_all_of(uint64_t client) {
+  Tracking& tracking = by_client_.at(client);
+  forget_keys(tracking);
+  tracking.must_drop_all = true;
+  untold_.insert(client);
 }
 
 // `has_changed`: a database was replaced, of which Redis tells even the clients without keys.
@@ -264,8 +315,7 @@ void Tracker::drop_all(bool has_changed) {
   key_bytes_ = 0;
   for (auto& [client, tracking] : by_client_) {
     if (!std::exchange(tracking.may_have_keys, false) && !has_changed && !tracking.mode.broadcasts) continue;
-    tracking.must_drop_all = true;
-    untold_.insert(client);
+    drop_all_of(client);
   }
 }
 
@@ -289,8 +339,7 @@ void Tracker::tell(Client& client) {
   } else if (to->protocol == 3 || (tracking.mode.target != 0 && to->is_subscribed())) {
     tracking.must_drop_all ? push_invalidation(*to, "_\r\n") : push_changed_keys(*to, tracking);
   }
-  tracking.changed_keys.clear();
-  tracking.changed_bytes = 0;
+  forget_keys(tracking);
   tracking.must_drop_all = false;
 }
 

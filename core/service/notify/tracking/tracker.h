@@ -59,8 +59,7 @@ class Tracker {
 
   // All references outlive the Tracker.
   Tracker(Env& env, const Config& config, const Identity& identity, const MapCache& map,
-          const replica::ReplicaTable& replicas, replica::Announcer& announcer, Router& router,
-          const ClientTable& clients);
+          const replica::ReplicaTable& replicas, replica::Storage& storage, Router& router, const ClientTable& clients);
   ~Tracker() { announcer_.on_recent_changes = nullptr; }
   Tracker(const Tracker&) = delete;
   Tracker& operator=(const Tracker&) = delete;
@@ -72,7 +71,7 @@ class Tracker {
   [[nodiscard]] bool turn_on(Client& client, TrackingMode mode);
   void turn_off(Client& client);  // also if it is not on
 
-  // Both only for a client that tracks.
+  // Both only for a client that tracks. The second may suspend.
   void before_request(Client& client, const replica::Request& request);
   void after_requests(Client& client, std::span<replica::Request* const> requests);
 
@@ -93,18 +92,23 @@ class Tracker {
   ChangeFeeds::Listener listener_for(const Config& config, const Identity& identity);
   void keep_polling();
   void catch_up();
+  void await_own_writes(const Client& client, std::span<replica::Request* const> requests);
   Instant overdue_at() const;
   void track(uint64_t client, std::string_view key);
   void invalidate(ClientsByText::iterator tracked, uint64_t writer);
   void evict(std::string_view after);
   void note_change(const kv::ChangeList::Change& change);
   void note_key(uint64_t client, std::string_view key);
+  void forget_keys(Tracking& tracking);  // that it has not been told yet
+  void drop_all_of(uint64_t client);
   void drop_all(bool has_changed);
   void tell_clients();
   void tell(Client& client);
 
   Env& env_;
+  const MapCache& map_;
   replica::Announcer& announcer_;
+  replica::MemoryAccount::Reservation untold_bytes_;  // Tracking::changed_bytes of all clients
   const ClientTable& clients_;
   ChangeFeeds feeds_;
   std::map<uint64_t, Tracking> by_client_;
