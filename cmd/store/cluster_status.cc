@@ -258,6 +258,7 @@ std::vector<std::string> troubles(const Survey& all) {
   add_recovery_trouble(all.map, out);
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);
   std::ranges::move(stuck_locks(all), std::back_inserter(out));
+  if (std::string refusals = repeated_refusals(all); !refusals.empty()) out.push_back(std::move(refusals));
   for (const std::string& sentence : all.plan)
     if (!is_plan_of_change(sentence)) out.push_back(sentence.substr(sentence.find(' ') + 1));
   return out;

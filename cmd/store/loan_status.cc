@@ -87,4 +87,18 @@ std::vector<std::string> stuck_locks(const Survey& all) {
   return sentences;
 }
 
+std::string repeated_refusals(const Survey& all) {
+  constexpr uint64_t kRepeated = 3;
+  uint64_t sum = 0;
+  std::pair<uint64_t, std::string> most;
+  for (const auto& [id, own] : all.nodes) {
+    const Json refused = own.value("over_limit", Json::object());
+    sum += refused.value("count", uint64_t{0});
+    most = std::max(most, std::pair(refused.value("count", uint64_t{0}), refused.value("error", "")));
+  }
+  if (sum < kRepeated) return {};
+  return fmt::format("{} recent commands have exceeded a limit, so an application may be stuck: {}", grouped(sum),
+                     printable(most.second));
+}
+
 }  // namespace mneme::cmd

@@ -18,4 +18,7 @@ std::string loans_text(const Json& loans);
 // A sentence for each shard whose keys have been locked for seconds.
 std::vector<std::string> stuck_locks(const Survey& all);
 
+// A sentence if commands keep exceeding a limit, within a shard or across shards; otherwise empty.
+std::string repeated_refusals(const Survey& all);
+
 }  // namespace mneme::cmd

@@ -120,6 +120,7 @@ inline constexpr size_t kRememberedCreations = 4096;       // of keys in a shard
 inline constexpr size_t kMaxLoadedScriptBytes = 8 * kMiB;  // that a shard keeps for SCRIPT LOAD; then it refuses more
 inline constexpr size_t kMaxEvalScriptBytes = 4 * kMiB;    // that a shard keeps for EVAL; then it forgets the oldest
 inline constexpr uint64_t kMaxScriptWork = 512 * kMiB;     // of the commands that one script calls; see core/kv/work.h
+inline constexpr size_t kMaxScriptReplyBytes = 2 * kMaxReplyBytes;  // of a script, and of each command that it calls
 inline constexpr size_t kMaxScriptListings = 255;  // commands about all keys in one script; each runs the script again
 inline constexpr size_t kMaxScriptOverruns =
     2;  // scripts of one batch that exceed their budget; later ones are refused

@@ -204,6 +204,7 @@ struct Tuning {
   Local<size_t> wanted_bytes = limits::kMaxValueBytes / 4;  // of the names of the fields in one FETCH
   Local<size_t> sexp_answer_bytes = limits::kMaxSexpFrameBytes;
   Local<size_t> fetched_bytes = 1024 * limits::kMiB;  // that a cross-shard transaction may read, if the memory allows
+  Replicated<size_t> script_heap_bytes = 1024 * limits::kMiB;  // that Lua may have, if the budget allows
 };
 
 }  // namespace mneme

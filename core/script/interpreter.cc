@@ -60,10 +60,15 @@ void put_script_error(lua_State* lua, std::string_view sha, std::string& out) {
   put_line(out, '-', fmt::format("{} script: {}, on {}.", text, sha, place));
 }
 
-std::string limit_of(Stop stop, uint64_t work) {
+std::string limit_of(Stop stop, uint64_t work, const RunLimits& allowed = {}) {
   if (stop == Stop::kOutOfWork) return fmt::format("{} units of work", work);
-  if (stop == Stop::kOutOfMemory) return fmt::format("{} MiB of memory", kHeapBytes / limits::kMiB);
-  return fmt::format("{} MiB for its reply", kMaxResultBytes / limits::kMiB);
+  if (stop == Stop::kOutOfMemory) return fmt::format("{} MiB of memory", allowed.heap_bytes / limits::kMiB);
+  return fmt::format("{} MiB for its reply", allowed.result_bytes / limits::kMiB);
+}
+
+std::string_view remedy_for(Stop stop) {
+  return stop == Stop::kOutOfWork ? "; this limit is for the Lua code between two commands, so look for an endless loop"
+                                  : "; ask for less at once, or raise --max-memory on all nodes";
 }
 
 void push_list(lua_State* lua, std::span<const std::string_view> texts) {
@@ -89,7 +94,8 @@ int append_bytecode(lua_State*, const void* bytes, size_t size, void* bytecode) 
 
 class Interpreter::Engine {
  public:
-  Engine(size_t cache_bytes, Dialect dialect) : dialect_(dialect), cache_(cache_bytes) {
+  Engine(size_t cache_bytes, size_t heap_capacity, Dialect dialect)
+      : dialect_(dialect), sandbox_(heap_capacity), cache_(cache_bytes) {
     state_.digits = dialect == Dialect::kRedis70 ? NumberText::kExactDigits : NumberText::kFewestDigits;
     state_.dialect = dialect;
     const Stop stop = sandbox_.enter(kDefaultWork, nullptr, [this](lua_State* lua) {
@@ -107,6 +113,7 @@ class Interpreter::Engine {
   }
 
   Dialect dialect() const { return dialect_; }
+  size_t heap_capacity() const { return sandbox_.heap_capacity(); }
 
   const CompiledScript* find_or_compile(std::string_view sha, std::string_view source, bool is_library,
                                         Compilation& costs, std::string& error_reply) {
@@ -136,7 +143,7 @@ class Interpreter::Engine {
       ~Trim() { engine.trim(); }
     } const trim{*this};
     state_.run = {.host = &host, .random = mix(invocation.seed)};
-    sandbox_.restore(script.image);
+    sandbox_.restore(script.image, invocation.limits);
     const Stop stop = sandbox_.enter(work, &host, [&](lua_State* lua) {
       if (invocation.function) {
         lua_State* callbacks = lua_tothread(lua, -1);
@@ -229,8 +236,8 @@ Interpreter::Interpreter(uint64_t work, size_t cache_bytes) : work_(work), cache
 Interpreter::~Interpreter() = default;
 
 Interpreter::Engine& Interpreter::engine(Dialect dialect) {
-  if (engine_ && engine_->dialect() != dialect) engine_.reset();
-  if (!engine_) engine_ = std::make_unique<Engine>(cache_bytes_, dialect);
+  if (engine_ && (engine_->dialect() != dialect || engine_->heap_capacity() < heap_capacity_)) engine_.reset();
+  if (!engine_) engine_ = std::make_unique<Engine>(cache_bytes_, heap_capacity_, dialect);
   return *engine_;
 }
 
@@ -249,6 +256,7 @@ const std::vector<Function>* Interpreter::compile_library(std::string_view sha, 
 }
 
 Ending Interpreter::run(const Invocation& invocation, Host& host, std::string& out) {
+  heap_capacity_ = std::max(heap_capacity_, invocation.limits.heap_bytes);
   const CompiledScript* script =
       engine(invocation.dialect)
           .find_or_compile(invocation.sha, invocation.source, invocation.function.has_value(), last_compilation_, out);
@@ -264,7 +272,10 @@ Ending Interpreter::run(const Invocation& invocation, Host& host, std::string& o
   if (stop == Stop::kNone) return Ending::kReturned;
   out.resize(size_before);
   if (stop == Stop::kAbandoned) return Ending::kAbandoned;
-  put_line(out, '-', fmt::format("ERR Script exceeded the limit of {} and had no effect", limit_of(stop, work_)));
+  put_line(
+      out, '-',
+      fmt::format("ERR Script exceeded the limit of {} and had no effect{}", limit_of(stop, work_, invocation.limits),
+                  invocation.limits.renews_work ? remedy_for(stop) : ""));
   return Ending::kOverBudget;
 }
 

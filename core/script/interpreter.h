@@ -17,6 +17,8 @@
 #include <string_view>
 #include <vector>
 
+#include "core/script/vm/costs.h"
+
 namespace mneme::script {
 
 // Each function may suspend, and may throw. The script then ends as if it were abandoned, and run() throws.
@@ -52,6 +54,13 @@ struct Function {
   uint8_t flags = 0;  // one bit for each of kFlagNames
 };
 
+// Of one run. The defaults are the least, and hold for all entries before cluster version 5.
+struct RunLimits {
+  size_t heap_bytes = kHeapBytes;  // below 2 GiB
+  size_t result_bytes = kMaxResultBytes;
+  bool renews_work = false;  // after each command, so the Interpreter's work only ends loops that call none
+};
+
 struct Invocation {
   std::string_view sha;  // sha1_hex(source)
   std::string_view source;
@@ -61,6 +70,7 @@ struct Invocation {
   Dialect dialect = Dialect::kRedis70;
   // If set, `source` is a library, whose function at this position is called. Its `sha` must differ from the script's.
   std::optional<size_t> function;
+  RunLimits limits = {};
 };
 
 enum class Ending : uint8_t {
@@ -112,6 +122,7 @@ class Interpreter {
 
   uint64_t work_;
   size_t cache_bytes_;
+  size_t heap_capacity_ = kHeapBytes;  // the most that a run has been allowed
   Compilation last_compilation_;
   std::unique_ptr<Engine> engine_;
 };

@@ -14,7 +14,8 @@ using replica::Request;
 
 namespace {
 
-constexpr size_t kMaxForwardReplyBytes = 3 * limits::kMaxReplyBytes + limits::kMaxPublishedBytes;
+constexpr size_t kMaxForwardReplyBytes =
+    2 * limits::kMaxReplyBytes + limits::kMaxScriptReplyBytes + limits::kMaxPublishedBytes;
 constexpr size_t kMaxReplies = limits::kMaxBatchBytes / kv::kBatchCommandBytes;  // no batch has more commands
 constexpr size_t kBytesAroundPiece = 128;  // more than the frame's header and authentication code
 

@@ -41,8 +41,8 @@ bool is_short_name(std::string_view name, std::string& out) {
 }
 
 bool exceeds_reply(const Store& store, const CollectionView& view) {
-  return store.rules->unit_budgets && view.bytes > store.tuning->reply_bytes && view.size() == view.ranks() &&
-         view.bytes > store.tuning->reply_bytes + view.size() * (bytes_of_element(0) - kLeastFieldBytes);
+  return store.rules->unit_budgets && view.bytes > store.max_reply_bytes() && view.size() == view.ranks() &&
+         view.bytes > store.max_reply_bytes() + view.size() * (bytes_of_element(0) - kLeastFieldBytes);
 }
 
 void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
@@ -109,7 +109,7 @@ void random_fields(Args args, Reading& reading, std::string& out, const FieldFor
 
   const auto wanted = static_cast<size_t>(std::abs(*count));
   const size_t returned = *count < 0 && size > 0 ? wanted : std::min(wanted, size);
-  if (returned > reading.store.tuning->reply_bytes / kLeastFieldBytes) return put_error(out, kReplyTooLong);
+  if (returned > reading.store.max_reply_bytes() / kLeastFieldBytes) return put_error(out, kReplyTooLong);
   const ReplyBound bound(reading, out);
   (with_values ? put_pairs : put_array)(out, returned);
   auto put = [&](FieldView field) {

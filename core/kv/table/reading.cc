@@ -55,9 +55,9 @@ bool put_string(std::string& out, const Store& store, const StringValue& value, 
     put_bulk(out, value.bytes.substr(begin, size));
     return true;
   }
-  if (size > std::max(store.tuning->reply_bytes, limits::kMaxValueBytes)) {
+  if (size > std::max(store.max_reply_bytes(), limits::kMaxValueBytes)) {
     put_error(out, fmt::format("{}: the limit is {} bytes, and GETRANGE reads a part", kReplyTooLong,
-                               store.tuning->reply_bytes));
+                               store.max_reply_bytes()));
     return false;
   }
   constexpr size_t kFrameBytes = 16;

@@ -51,7 +51,7 @@ bool put_value_or_null(std::string& out, const Store& store, const std::optional
 // The bound on the size of a reply that begins at the present end of `out`.
 struct ReplyBound {
   ReplyBound(Store& store, const std::string& out)
-      : meter(&store.meter), begin(out.size()), max_bytes(store.tuning->reply_bytes) {}
+      : meter(&store.meter), begin(out.size()), max_bytes(store.max_reply_bytes()) {}
   ReplyBound(const Reading& reading, const std::string& out) : ReplyBound(reading.store, out) {}
   bool holds(const std::string& out) const { return out.size() - begin <= max_bytes; }
 

@@ -153,6 +153,9 @@ class Store : public UnitContext {
 
   const Tuning* tuning = nullptr;  // never null in a Table
 
+  size_t script_reply_bytes = 0;  // that the running script can take from one command
+  size_t max_reply_bytes() const { return std::max(tuning->reply_bytes, script_reply_bytes); }
+
   CommitState commits;  // an undo does not change it
 
   // The state machine sets the rest.

@@ -52,6 +52,7 @@ bool call_host(lua_State* lua) {
   bool goes_on = true;
   Sandbox::current().outside([&] { goes_on = state.run.host->call(state.buffers.args, state.buffers.reply); });
   if (!goes_on) Sandbox::current().stop(Stop::kAbandoned);
+  Sandbox::current().end_command();
   charge(cost::of_copying(buffers.reply.size()));
   lua_settop(lua, 0);
   push_reply(lua, buffers.reply, run.resp, buffers.translated);

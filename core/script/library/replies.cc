@@ -120,7 +120,8 @@ struct LuaToReply {
   }
 
   void require_room(size_t bytes) const {
-    if (out.size() - begin + bytes > kMaxResultBytes) Sandbox::current().stop(Stop::kResultTooLarge);
+    if (out.size() - begin + bytes > Sandbox::current().allowed().result_bytes)
+      Sandbox::current().stop(Stop::kResultTooLarge);
   }
 
   std::string_view top_text() const {

@@ -112,7 +112,8 @@ int server_set_repl(lua_State* lua) {
 int os_clock(lua_State* lua) {
   constexpr double kWorkPerSecond = 5e7;
   const uint64_t left = std::min(Sandbox::current().work_left(), Interpreter::kDefaultWork);
-  lua_pushnumber(lua, static_cast<double>(Interpreter::kDefaultWork - left) / kWorkPerSecond);
+  lua_pushnumber(
+      lua, static_cast<double>(Interpreter::kDefaultWork - left + Sandbox::current().renewed_work()) / kWorkPerSecond);
   return 1;
 }
 

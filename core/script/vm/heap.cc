@@ -16,26 +16,26 @@ namespace {
 
 constexpr uint32_t kResidentHeapBytes = 2 * limits::kMiB;  // stay mapped between runs
 
-char* map_near(char* hint) {
-  void* mapped = ::mmap(hint, kHeapBytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+char* map_near(char* hint, size_t bytes) {
+  void* mapped = ::mmap(hint, bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
   CHECK(mapped != MAP_FAILED);
   return static_cast<char*>(mapped);
 }
 
 // Tries the multiples of 4 GiB around the kernel's own choice. Cutting the range out of a larger one would fail under
 // `ulimit -v`.
-char* map_aligned() {
+char* map_aligned(size_t bytes) {
   constexpr uintptr_t kAlignment = uintptr_t{1} << 32;
   constexpr uintptr_t kMaxAttempts = 1 << 16;
-  char* mapped = map_near(nullptr);
+  char* mapped = map_near(nullptr, bytes);
   const uintptr_t middle = reinterpret_cast<uintptr_t>(mapped) / kAlignment;
   for (uintptr_t attempt = 1; Heap::offset_of(mapped) != 0; ++attempt) {
     CHECK(attempt < kMaxAttempts);
-    ::munmap(mapped, kHeapBytes);
+    ::munmap(mapped, bytes);
     const uintptr_t multiple = attempt % 2 == 0 ? middle + attempt / 2 : middle - attempt / 2;
-    mapped = map_near(std::bit_cast<char*>(multiple * kAlignment));
+    mapped = map_near(std::bit_cast<char*>(multiple * kAlignment), bytes);
   }
-  ::madvise(mapped, kHeapBytes, MADV_NOHUGEPAGE);  // most runs touch only a few pages
+  ::madvise(mapped, bytes, MADV_NOHUGEPAGE);  // most runs touch only a few pages
   return mapped;
 }
 
@@ -43,8 +43,8 @@ int bin_of(uint32_t size) { return 31 - std::countl_zero(size); }
 
 }  // namespace
 
-Heap::Heap() : base_(map_aligned()) {}
-Heap::~Heap() { ::munmap(base_, kHeapBytes); }
+Heap::Heap(size_t capacity) : capacity(capacity), base_(map_aligned(capacity + kResidentHeapBytes)) {}
+Heap::~Heap() { ::munmap(base_, capacity + kResidentHeapBytes); }
 
 // `ulimit -d` counts all writable pages, also those that were never touched.
 void Heap::make_writable() {
@@ -75,7 +75,7 @@ void* Heap::allocate(uint32_t size) {
     offset = take_hole(bin + std::countr_zero(fitting));
     if (const uint32_t rest = hole_at(offset).size - size; rest > 0) add_hole(offset + size, rest);
   } else {
-    if (size > kHeapBytes - top_) return nullptr;
+    if (size > limit - top_) return nullptr;
     top_ += size;
     if (top_ > writable_) make_writable();
   }
@@ -90,7 +90,7 @@ void Heap::release(uint32_t offset, uint32_t size) {
 }
 
 void* Heap::resize(void* block, size_t old_size, size_t new_size) {
-  if (new_size > kHeapBytes) return nullptr;
+  if (new_size > limit) return nullptr;
   const auto rounded = [](size_t size) { return static_cast<uint32_t>((size + kGranule - 1) / kGranule * kGranule); };
   const uint32_t has = rounded(old_size);
   const uint32_t needs = rounded(new_size);

@@ -1,7 +1,7 @@
 // The memory of a Lua state: one range of addresses whose content can be saved and restored.
 //
 //   | frozen: the libraries | the compiled script | blocks and holes of the current run | unused
-//   0                       frozen_                                                     top_         kHeapBytes
+//   0                       frozen_                                                     top_         limit
 //
 // After restore(), the same requests get the same offsets. The range begins at a multiple of 4 GiB, and Lua hashes only
 // the lower 32 bits of an address, so tables and functions have the same hash in every process.
@@ -11,14 +11,19 @@
 #include <cstdint>
 #include <string_view>
 
+#include "core/script/vm/costs.h"
+
 namespace mneme::script {
 
 class Heap {
  public:
-  Heap();
+  explicit Heap(size_t capacity = kHeapBytes);  // of addresses
   ~Heap();
   Heap(const Heap&) = delete;
   Heap& operator=(const Heap&) = delete;
+
+  const size_t capacity;
+  size_t limit = kHeapBytes;  // at most the capacity
 
   // As lua_Alloc: allocates if old_size is 0, and frees if new_size is 0. Returns null if there is no room.
   void* resize(void* block, size_t old_size, size_t new_size);

@@ -53,7 +53,7 @@ struct SandboxEntry {
   }
 };
 
-Sandbox::Sandbox() : stacks_(kSandboxStackBytes) {}
+Sandbox::Sandbox(size_t heap_capacity) : heap_(heap_capacity), stacks_(kSandboxStackBytes) {}
 
 // Runs the sandbox's stack until it leaves, and returns its registers.
 void* Sandbox::resume(void* registers, [[maybe_unused]] const fiber::Stack& stack, void* argument) {
@@ -73,7 +73,8 @@ void* Sandbox::resume(void* registers, [[maybe_unused]] const fiber::Stack& stac
 
 Stop Sandbox::enter(uint64_t work, Host* host, void* argument, ErasedBody body) {
   host_ = host;
-  work_left_ = work;
+  work_left_ = budget_ = work;
+  renewed_work_ = 0;
   unreported_ = 0;
   stop_ = Stop::kNone;
   begin_slice();
@@ -158,7 +159,9 @@ void Sandbox::freeze() {
   heap_.freeze();
 }
 
-void Sandbox::restore(std::string_view image) {
+void Sandbox::restore(std::string_view image, const RunLimits& allowed) {
+  allowed_ = allowed;
+  heap_.limit = allowed.heap_bytes;
   heap_.restore(image);
   code_bytes_ = image.size() - heap_.frozen_bytes();
   sets_global_ = false;
@@ -193,7 +196,7 @@ void Sandbox::collect_garbage(lua_State* lua) {
 // Lua 5.1 cannot collect when an allocation fails, so collections come more often as the heap fills.
 void Sandbox::schedule_collection() {
   const size_t live = heap_.used_bytes();
-  collect_at_ = live + std::max(kMinGarbageBytes, std::min(live, (kHeapBytes - live) / 4));
+  collect_at_ = live + std::max(kMinGarbageBytes, std::min(live, (heap_.limit - live) / 4));
 }
 
 }  // namespace mneme::script

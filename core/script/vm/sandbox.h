@@ -26,7 +26,7 @@ enum class Stop : uint8_t { kNone, kOutOfWork, kOutOfMemory, kResultTooLarge, kA
 
 class Sandbox {
  public:
-  Sandbox();
+  explicit Sandbox(size_t heap_capacity = kHeapBytes);
 
   // The sandbox that this thread has entered. Calls from Lua to the C library have no other way to find it.
   static Sandbox& current() { return *current_; }
@@ -40,7 +40,10 @@ class Sandbox {
   uint64_t take_work() { return std::exchange(slice_, slice_left_) - slice_left_ + std::exchange(unreported_, 0); }
   uint64_t work_left() const { return work_left_ + slice_left_; }  // of the budget of enter()
   std::string_view image() const { return heap_.image(); }
-  void restore(std::string_view image);
+  void restore(std::string_view image, const RunLimits& allowed = {});
+  const RunLimits& allowed() const { return allowed_; }
+  size_t heap_capacity() const { return heap_.capacity; }
+  uint64_t renewed_work() const { return renewed_work_; }
   void trim() { heap_.trim(); }
 
   // Only inside enter():
@@ -48,6 +51,12 @@ class Sandbox {
   void charge(uint64_t work) {
     if (work > slice_left_) return end_slice(work);
     slice_left_ -= work;
+  }
+  // See RunLimits::renews_work.
+  void end_command() {
+    if (!allowed_.renews_work) return;
+    renewed_work_ += budget_ - work_left();
+    work_left_ = budget_ - slice_left_;
   }
   // For work that the budget of enter() does not count, because old logs must run as they did. The host does count it.
   void charge_host(uint64_t work) {
@@ -95,6 +104,9 @@ class Sandbox {
   fiber::StackPool stacks_;
   lua_State* lua_ = nullptr;  // the main thread, which lies in the heap
   Host* host_ = nullptr;
+  RunLimits allowed_;
+  uint64_t budget_ = 0;  // of enter()
+  uint64_t renewed_work_ = 0;
   uint64_t work_left_ = 0;  // after the current slice
   uint64_t slice_ = 0;
   uint64_t slice_left_ = 0;

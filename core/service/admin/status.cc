@@ -207,6 +207,9 @@ Json own_status(const Server& server) {
   out["full"] = (memory_flags(server.clients) & kMemoryFull) != 0;
   out["older_copy"] = server.local.peers.rollback_watch.rolled_back();
   out["loans"] = loans_json(server.router.coordinator().counts);
+  const replica::LimitLog& limits = server.local.storage.announcer.limits;
+  if (const uint64_t count = limits.count(server.local.env.clock.now()))
+    out["over_limit"] = json_object({{"count", count}, {"error", json_bytes(limits.last_error())}});
   Json& groups = out["groups"] = Json::array();
   for (const auto& [group, replica] : server.local.replicas.all())
     groups.push_back(group_json(*replica, server.local.env.clock.now()));

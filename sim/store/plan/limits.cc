@@ -174,6 +174,7 @@ Tuning tuning_of(const Options& options) {
   // instead, once a split has divided their keys.
   if (options[KvOption::shards] == 1 && options[KvOption::transactions] > 0 && options[KvOption::pipelining] > 0)
     tuning.loan_keys = 1;
+  tuning.script_heap_bytes = 0;  // the least; most simulated nodes have no budget
   tuning.nominal_page_bytes = std::max(2 * tuning.page_bytes, limits::kKiB);
   // A value of thousands of chunks or parts takes long, and shows no more than one of a hundred.
   const auto value_bytes = static_cast<size_t>(options[KvOption::value_bytes]);

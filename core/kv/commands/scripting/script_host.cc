@@ -42,6 +42,24 @@ void echo_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
   args.size() == 1 ? put_simple(out, "PONG") : put_bulk(out, args[1]);
 }
 
+// All replicas must give the same reply, so it has only constants and the script's time.
+void info_in_script(Args args, RunningUnit& unit, std::string& out) {
+  const auto wants = [&](std::string_view section) {
+    return args.size() == 1 || std::ranges::any_of(args.subspan(1), [&](std::string_view word) {
+             return std::ranges::any_of(std::array<std::string_view, 4>{section, "all", "default", "everything"},
+                                        [&](std::string_view name) { return equals_ignoring_case(word, name); });
+           });
+  };
+  std::string text;
+  const auto add = [&](std::string_view section) { (text += text.empty() ? "" : "\r\n") += section; };
+  if (wants("server"))
+    add(fmt::format("# Server\r\nredis_version:7.2.4\r\nserver_name:mneme\r\narch_bits:64\r\nserver_time_usec:{}\r\n",
+                    unit.script_time_us() + unit.table.wall_minus_log_ms() * 1000));
+  if (wants("persistence")) add("# Persistence\r\nloading:0\r\n");
+  if (wants("replication")) add("# Replication\r\nrole:master\r\n");
+  put_verbatim(out, "txt", text);
+}
+
 // No replica has the effects of a script before it has ended.
 void wait_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
   out += args.size() == 3 ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
@@ -73,16 +91,27 @@ constexpr CommandSpec kAlsoInScripts[] = {
     {"wait", 3, kVersion4, 0, 0, 0, "generic", "", "", wait_in_script},
     {"waitaof", 4, kVersion4, 0, 0, 0, "generic", "", "", wait_in_script},
 };
+constexpr CommandSpec kInfoInScripts{"info", -1, kDangerous, 0, 0, 0, "server", "", "", info_in_script};
+
+// A quarter of the unit's budget, because the reply of a command and the result lie beside the heap.
+script::RunLimits limits_in(const RunningUnit& unit) {
+  if (!unit.rules().scripts_use_unit_budget) return {};
+  const size_t share = std::min<size_t>(unit.table.meter.allowed().bytes / 4, unit.table.tuning->script_heap_bytes);
+  const size_t heap = std::max(share, script::kHeapBytes);
+  return {heap, std::min(heap / 2, limits::kMaxScriptReplyBytes), /*renews_work=*/true};
+}
 
 }  // namespace
 
 ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
-    : unit_(unit),
+    : allowed(limits_in(unit)),
+      unit_(unit),
       may_write_(may_write),
       may_add_(!unit.is_on_full_disk),
       priced_before_(unit.table.meter.priced()),
       work_before_(unit.table.meter.work()) {
   unit.table.footprint = &footprint_;
+  if (allowed.result_bytes > script::kMaxResultBytes) unit.table.script_reply_bytes = allowed.result_bytes;
   // There, each further attempt costs round trips.
   if (unit.table.is_private) calls_after_miss_ = 256;
   // Unreadable permissions allow nothing.
@@ -92,13 +121,36 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
 // Flat collections must all be in memory at once. They may take three quarters of it.
 bool ScriptHost::is_over_budget() const {
   const Table& table = unit_.table;
+  if (unit_.rules().scripts_use_unit_budget) return has_run_too_long();
   return table.meter.priced() - priced_before_ > table.tuning->script_command_work ||
          (table.collection_limit != 0 && footprint_.bytes() > 3 * table.collection_limit) || has_run_too_long();
 }
 
 bool ScriptHost::has_run_too_long() const {
   const Table& table = unit_.table;
-  return unit_.rules().unit_budgets && table.meter.work() - work_before_ > table.tuning->script_total_work;
+  return unit_.rules().unit_budgets && table.meter.work() - work_before_ > allowed_work();
+}
+
+// The unit's budget bounds a script with much data. This bound ends an endless loop sooner.
+uint64_t ScriptHost::allowed_work() const {
+  constexpr uint64_t kWorkForByte = 1024;
+  const Table& table = unit_.table;
+  const uint64_t bytes = unit_.rules().scripts_use_unit_budget ? most_data_bytes_ : 0;
+  return table.tuning->script_total_work + kWorkForByte * bytes;
+}
+
+std::string ScriptHost::error_of_overrun() const {
+  if (!unit_.rules().scripts_use_unit_budget)
+    return "ERR script exceeded its budget: its commands read, write or list too much; it had no effect";
+  if (listings_ > limits::kMaxScriptListings)
+    return fmt::format(
+        "ERR script exceeded its budget of {} commands about all keys, and had no effect; let the client "
+        "call SCAN",
+        limits::kMaxScriptListings);
+  return fmt::format(
+      "ERR script exceeded its budget of {} units of work, and had no effect; look for an endless loop, "
+      "or do less in one call",
+      allowed_work());
 }
 
 bool ScriptHost::spend(uint64_t lua_work) {
@@ -115,6 +167,7 @@ bool ScriptHost::call(Args args, std::string& reply) {
   // The command has built a long reply and discarded it.
   if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong))
     unit_.table.meter.spend(0, 2 * unit_.table.tuning->reply_bytes);
+  most_data_bytes_ = std::max({most_data_bytes_, unit_.table.meter.written(), reply.size() - begin});
   if (is_over_budget()) return false;
   calls_after_miss_ = unit_.must_wait() ? calls_after_miss_ - 1 : calls_after_miss_ + 1;
   return calls_after_miss_ > 0;
@@ -173,6 +226,7 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
     if (row.arity == std::ssize(args)) return &row;
     has_wrong_arity = true;
   }
+  if (rules.info_in_scripts && equals_ignoring_case(args[0], kInfoInScripts.name)) return &kInfoInScripts;
   if (is_of_connections(args[0])) return refuse(kNotFromScript);
   const bool is_old = !unit_.rules().valkey_scripts;
   if (has_wrong_arity)

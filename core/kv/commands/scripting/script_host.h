@@ -18,7 +18,10 @@ namespace mneme::kv {
 class ScriptHost final : public script::Host {
  public:
   ScriptHost(RunningUnit& unit, bool may_write);
-  ~ScriptHost() override { unit_.table.footprint = nullptr; }
+  ~ScriptHost() override {
+    unit_.table.footprint = nullptr;
+    unit_.table.script_reply_bytes = 0;
+  }
   ScriptHost(const ScriptHost&) = delete;
   ScriptHost& operator=(const ScriptHost&) = delete;
 
@@ -29,7 +32,12 @@ class ScriptHost final : public script::Host {
 
   bool lacks_room() const { return lacks_room_; }  // the script was abandoned for a full disk
 
+  std::string error_of_overrun() const;  // after the host has abandoned the script
+
+  const script::RunLimits allowed;
+
  private:
+  uint64_t allowed_work() const;
   bool is_over_budget() const;
   bool has_run_too_long() const;
   bool meets_obstacle(const CommandSpec& spec, Args args);
@@ -51,6 +59,7 @@ class ScriptHost final : public script::Host {
   uint64_t work_before_;
   ValueSet footprint_;
   size_t listings_ = 0;
+  uint64_t most_data_bytes_ = 0;  // that the unit has written, or one command has returned
   size_t calls_after_miss_ = 16;  // that the script may still make
 };
 

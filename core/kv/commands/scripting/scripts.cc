@@ -126,7 +126,7 @@ void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& 
   if (!costs.was_cached) meter.spend_aside(kWorkOfLuaUnit * costs.work);
 }
 
-void run_script(const script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
+void run_script(script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
                 std::string& out) {
   if (read_only && traits.has_shebang && !traits.no_writes)
     return put_error(out, "ERR Can not execute a script with write flag using *_ro command.");
@@ -135,6 +135,8 @@ void run_script(const script::Invocation& invocation, script::Traits traits, boo
     return put_error(out, "ERR script not executed, because earlier scripts of the pipeline exceeded their budget");
   const RunningUnit::Savepoint savepoint = unit.savepoint();
   ScriptHost host(unit, !read_only && !traits.no_writes);
+  invocation.limits = host.allowed;
+  const size_t begin = out.size();
   const script::Ending ending = unit.lua.run(invocation, host, out);
   unit.lacks_writes = unit.must_wait();
   unit.table.refusal = {};  // one of its commands may have been refused, but the script has run
@@ -142,8 +144,8 @@ void run_script(const script::Invocation& invocation, script::Traits traits, boo
   unit.undo_to(savepoint);
   if (host.lacks_room()) return unit.table.refuse({Refusal::kDiskFull}, out);
   ++unit.overruns;
-  if (ending == script::Ending::kAbandoned)
-    put_error(out, "ERR script exceeded its budget: its commands read, write or list too much; it had no effect");
+  if (ending == script::Ending::kAbandoned) put_error(out, host.error_of_overrun());
+  if (!unit.must_wait() && !unit.obstacle) unit.effects.exceeded_limit = out.substr(begin + 1, out.size() - begin - 3);
 }
 
 std::span<const CommandSpec> script_commands() {

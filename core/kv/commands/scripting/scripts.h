@@ -13,7 +13,7 @@ namespace mneme::kv {
 bool parse_invocation(Args args, script::Invocation& invocation, std::string& out);
 // Tells the meter of the interpreter's last compilation. May suspend.
 void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& unit);
-void run_script(const script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
+void run_script(script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
                 std::string& out);
 
 }  // namespace mneme::kv

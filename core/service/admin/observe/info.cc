@@ -414,6 +414,7 @@ void reset_stats(Server& server) {
                           .evicted_clients_at_reset = server.clients.memory.buffers.closed(),
                           .discarded_values_at_reset = server.local.storage.cache->heap().discarded_values};
   server.local.storage.announcer.lookups.hits = server.local.storage.announcer.lookups.misses = 0;
+  server.local.storage.announcer.limits.clear();
 }
 
 std::string info_text(const Server& server, kv::Args sections) { return text_of_sections(server, kSections, sections); }

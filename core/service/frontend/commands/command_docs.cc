@@ -301,6 +301,7 @@ std::span<const CommandSpec> command_commands() {
     {"config|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},
     {"function|help", 2, kAnywhere, 0, 0, 0, "scripting", "7.0.0", "Lists the sub-commands", help_of_container},
     {"latency|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "server", "2.8.13", "Lists the sub-commands", help_of_container},
+    {"module|help", 2, kAnywhere, 0, 0, 0, "server", "5.0.0", "Lists the sub-commands", help_of_container},
     {"memory|help", 2, kAnywhere, 0, 0, 0, "server", "4.0.0", "Lists the sub-commands", help_of_container},
     {"mneme.backup|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
     {"slowlog|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "server", "6.2.0", "Lists the sub-commands", help_of_container},

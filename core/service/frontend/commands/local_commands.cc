@@ -211,6 +211,8 @@ void memory_stats(Server& server, Client& /*client*/, Args /*args*/, std::string
   }
 }
 
+void list_modules(Server&, Client&, Args, std::string& out) { protocol::put_array(out, 0); }
+
 void time(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
   const int64_t ms = server.local.env.clock.wall().ms;
   put_array(out, 2);
@@ -301,6 +303,8 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"ping", -1, kLocal | kFast | kForSubscribers, 0, 0, 0, "connection", "1.0.0", "Returns PONG or its argument", ping},
     {"readonly", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets this node answer reads itself; they stay linearizable", read_from_replicas<true>, {.subject = acl::categories({"connection"})}},
     {"readwrite", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets leaders answer reads again", read_from_replicas<false>, {.subject = acl::categories({"connection"})}},
+    {"module", -2, kLocal | kContainer, 0, 0, 0, "server", "4.0.0", "Commands about modules"},
+    {"module|list", 2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "4.0.0", "Lists the modules; there are none", list_modules},
     {"role", 1, kAnywhere | kNoScript | kFast | kDangerous | kForSentinels, 0, 0, 0, "server", "2.8.12", "Returns the role under which Sentinel lists this node", role, {.subject = acl::categories({"admin"})}},
     {"script|kill", 2, kAnywhere | kNoScript, 0, 0, 0, "scripting", "2.6.0", "Finds no script, because each ends within its budget", kill_script},
     {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Chooses one of the 16 databases", select, {.find_databases = acl::database_at<1>, .transaction = TransactionEffect::kSelectsDatabase}},
