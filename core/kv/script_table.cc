@@ -33,7 +33,7 @@ void ScriptTable::replace(std::string sha, Script script) {
 bool ScriptTable::load(const std::string& sha, std::string_view source, size_t max_bytes) {
   if (const auto known = scripts_.find(sha); known != scripts_.end() && known->second.order == 0) return true;
   if (loaded_bytes_ + bytes_of_script(source) > max_bytes) return false;
-  replace(sha, {std::make_shared<const std::string>(source)});
+  replace(sha, {kept(source)});
   return true;
 }
 
@@ -41,7 +41,7 @@ void ScriptTable::remember(const std::string& sha, std::string_view source, size
   if (scripts_.contains(sha)) return;
   while (!by_order_.empty() && evaluated_bytes_ + bytes_of_script(source) > max_bytes)
     replace(by_order_.begin()->second, {});
-  replace(sha, {std::make_shared<const std::string>(source), by_order_.empty() ? 1 : by_order_.rbegin()->first + 1});
+  replace(sha, {kept(source), by_order_.empty() ? 1 : by_order_.rbegin()->first + 1});
 }
 
 void ScriptTable::clear() {
@@ -63,7 +63,7 @@ std::string ScriptTable::encode(const Script& script) {
 void ScriptTable::restore(std::string_view sha, std::string_view encoded) {
   Reader in(encoded);
   const uint64_t order = in.u64();
-  exchange(std::string(sha), {std::make_shared<const std::string>(as_text(in.raw(in.remaining()))), order});
+  exchange(std::string(sha), {kept(as_text(in.raw(in.remaining()))), order});
 }
 
 }  // namespace mneme::kv

@@ -15,17 +15,20 @@
 #include <utility>
 #include <vector>
 
+#include "core/kv/shared_sources.h"
+
 namespace mneme::kv {
 
 class ScriptTable {
  public:
   struct Script {
-    std::shared_ptr<const std::string> source;  // shared by both halves of a split
-    uint64_t order = 0;                         // among the scripts of EVAL, from 1; 0: loaded
+    std::shared_ptr<const std::string> source;
+    uint64_t order = 0;  // among the scripts of EVAL, from 1; 0: loaded
   };
   using Scripts = std::map<std::string, Script, std::less<>>;
 
-  int64_t last_time_us = 0;  // that TIME has shown to a script of a committed unit; GroupState hashes it
+  SharedSources* sources = nullptr;  // may be null
+  int64_t last_time_us = 0;          // that TIME has shown to a script of a committed unit; GroupState hashes it
 
   const Scripts& all() const { return scripts_; }
   uint64_t digest() const { return digest_; }
@@ -38,9 +41,7 @@ class ScriptTable {
 
   static bool is_script(std::string_view name) { return !name.contains(':'); }
   // For the entries of libraries. set() ignores the bound.
-  void set(std::string name, std::string value) {
-    replace(std::move(name), {std::make_shared<const std::string>(std::move(value))});
-  }
+  void set(std::string name, std::string_view value) { replace(std::move(name), {kept(value)}); }
   void erase(std::string name) { replace(std::move(name), {}); }
   size_t loaded_bytes() const { return loaded_bytes_; }
   size_t library_bytes() const { return library_bytes_; }  // of those
@@ -57,6 +58,9 @@ class ScriptTable {
   void restore(std::string_view sha, std::string_view encoded);
 
  private:
+  std::shared_ptr<const std::string> kept(std::string_view source) const {
+    return sources != nullptr ? sources->share(source) : std::make_shared<const std::string>(source);
+  }
   // A Script without a source stands for none.
   Script exchange(const std::string& sha, Script script);
   void replace(std::string sha, Script script);

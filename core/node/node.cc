@@ -17,6 +17,7 @@
 #include "core/protocol/first_byte.h"
 #include "core/service/admin/access/replication.h"
 #include "core/service/admin/client_commands.h"
+#include "core/service/admin/observe/readings.h"
 #include "core/service/admin/sentinel/ports.h"
 #include "core/service/admin/sentinel/sentinel.h"
 #include "core/service/admin/server.h"
@@ -273,6 +274,8 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     server_.local.ready = true;
     manager_.start(scope);
     scope.spawn("joiner", [this] { router_.run_batcher(); });
+    server_.local.storage.account.watch(replica::Consumer::kPeers,
+                                        [this] { return peer_queue_bytes(server_.clients); });
     router_.coordinator().start(scope);
     scope.spawn("loans", [this] { return server_.resolver.run(); });
     reconciler_.start(scope);

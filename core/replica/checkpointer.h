@@ -59,6 +59,9 @@ class Checkpointer {
   size_t unsaved_bytes() const;
   // Memory of the applied entries that Raft still has.
   size_t log_bytes() const { return kept_bytes_ + applied_bytes_; }
+  // Of those, the entries that the checkpoint covers. They only save a lagging follower a snapshot.
+  size_t covered_bytes() const { return taking_ || failing_ || retired_ ? 0 : kept_bytes_; }
+  void forget_covered_above(size_t bytes);
   // True if the runs in memory have outgrown their share, and the replica has added much to them, so it must not apply
   // entries until its flush is done.
   bool is_behind() const;

@@ -14,6 +14,7 @@
 #include <numeric>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace mneme::replica {
 
@@ -66,11 +67,18 @@ class MemoryAccount {
   void watch(Consumer consumer, std::function<size_t()> gauge) {
     gauges_[std::to_underlying(consumer)] = std::move(gauge);
   }
-  // Some gauges go through all replicas, so the other functions use the values of the last call.
+  // Some gauges go through all replicas, so decisions use the values of the last call.
   void read_gauges() {
     for (size_t at = 0; at < gauges_.size(); ++at) gauged_[at] = gauges_[at] ? gauges_[at]() : 0;
   }
 
+  // The present bytes of each consumer, with its name.
+  std::vector<std::pair<std::string_view, size_t>> statement() const {
+    std::vector<std::pair<std::string_view, size_t>> lines;
+    for (size_t at = 0; at < kNames.size(); ++at)
+      lines.emplace_back(kNames[at], reserved_[at] + (gauges_[at] ? gauges_[at]() : 0));
+    return lines;
+  }
   size_t bytes(Consumer consumer) const {
     return gauged_[std::to_underlying(consumer)] + reserved_[std::to_underlying(consumer)];
   }

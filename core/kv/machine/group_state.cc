@@ -19,6 +19,7 @@ GroupState::GroupState(std::shared_ptr<Cache> cache, ShardState shard)
   CHECK(shard.valid());
   table_->shard = &shard_;
   table_->scripts = &scripts_;
+  scripts_.sources = &table_->cache()->script_sources;
   set_shard(std::move(shard));
 }
 

@@ -19,6 +19,7 @@
 #include "core/base/recount.h"
 #include "core/base/tuning.h"
 #include "core/kv/pages/heap.h"
+#include "core/kv/shared_sources.h"
 #include "core/kv/spaces.h"
 #include "core/kv/stored/totals.h"
 #include "core/storage/file_store.h"
@@ -70,6 +71,7 @@ class Cache {
   size_t pinned_keys() const { return pins_.size(); }
   bool is_pinned(Pin pin) const;
 
+  SharedSources script_sources;
   Longest longest;  // of all tables
 
   uint64_t new_lineage() { return ++lineages_; }  // see Runs::lineage()

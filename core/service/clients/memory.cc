@@ -88,6 +88,14 @@ MemoryBudget::MemoryBudget(Env& env, const Config& config, const Identity& ident
       reserve_(reserve),
       limit_(config.max_memory_bytes),
       extra_margin_(config.process_memory ? limit_ / 16 : 0) {
+  using replica::Consumer;
+  replica::MemoryAccount& account = storage.account;
+  account.watch(Consumer::kCache, [this] { return storage_.cache->bytes(); });
+  account.watch(Consumer::kLogs, [this] { return log_bytes(); });
+  account.watch(Consumer::kSessions, [this] { return session_bytes(); });
+  account.watch(Consumer::kScripts, [this] { return script_bytes(); });
+  account.watch(Consumer::kRequests, [this] { return buffers.bytes(); });
+  account.watch(Consumer::kReplies, [this] { return replies.bytes(); });
   replies.set_budget(limit_, env_.tuning);
 }
 
@@ -104,6 +112,14 @@ size_t MemoryBudget::session_bytes() const {
   return bytes;
 }
 
+size_t MemoryBudget::script_bytes() const {
+  constexpr size_t kBytesOfEntry = 192;
+  size_t bytes = storage_.cache->script_sources.bytes() + storage_.resources.lua->cached_bytes();
+  for (const auto& [group, replica] : replicas_.all())
+    bytes += kBytesOfEntry * replica->machine().scripts().all().size();
+  return bytes;
+}
+
 size_t MemoryBudget::most_unsaved_bytes() const {
   const size_t share = limit_ != 0 ? limit_ / 5 : SIZE_MAX;
   return std::max(std::min(env_.tuning.unsaved_bytes, share), kLeastUnsavedBytes);
@@ -111,24 +127,48 @@ size_t MemoryBudget::most_unsaved_bytes() const {
 
 void MemoryBudget::flush_early(bool makes_room) {
   size_t all = 0;
-  replica::Checkpointer* largest = nullptr;
+  std::vector<replica::Checkpointer*> unsaved;
   for (const auto& [group, replica] : replicas_.all()) {
     replica::Checkpointer& checkpointer = replica->checkpointer();
-    // Deletions free room only when they have reached the files.
-    if (makes_room && checkpointer.unsaved_bytes() > 0) checkpointer.ask();
-    all += checkpointer.unsaved_bytes();
-    if (largest == nullptr || checkpointer.unsaved_bytes() > largest->unsaved_bytes()) largest = &checkpointer;
+    if (checkpointer.unsaved_bytes() == 0) continue;
+    if (makes_room) checkpointer.ask();  // deletions free room only when they have reached the files
+    all += unsaved.emplace_back(&checkpointer)->unsaved_bytes();
   }
-  if (all > most_unsaved_bytes()) largest->ask();
+  if (all <= most_unsaved_bytes()) return;
+  std::ranges::stable_sort(unsaved, std::greater(), &replica::Checkpointer::unsaved_bytes);
+  for (auto largest = unsaved.begin(); all > most_unsaved_bytes(); ++largest) {
+    all -= (*largest)->unsaved_bytes();
+    (*largest)->ask();
+  }
+}
+
+// Each replica keeps some entries for lagging followers. If they are too many together, all get the same share.
+void MemoryBudget::trim_logs() {
+  size_t all = 0;
+  size_t keepers = 0;
+  for (const auto& [group, replica] : replicas_.all()) {
+    const size_t bytes = replica->checkpointer().covered_bytes();
+    if (bytes <= env_.tuning.least_share_bytes) continue;
+    all += bytes;
+    ++keepers;
+  }
+  const size_t most = most_unsaved_bytes() / 3;
+  if (all <= most) return;
+  for (const auto& [group, replica] : replicas_.all())
+    replica->checkpointer().forget_covered_above(std::max(most / keepers, env_.tuning.least_share_bytes));
 }
 
 // An idle node flushes what it has gathered, so that a restart has nothing to replay, and then gives the memory of the
 // log entries back to the system. False: call it again later.
 bool MemoryBudget::rest() {
+  constexpr size_t kRestingReplicas = 4;  // so many may keep Tuning::resting_bytes; more share these
+  const size_t share =
+      kRestingReplicas * env_.tuning.resting_bytes / std::max(replicas_.all().size(), kRestingReplicas);
+  const size_t most = std::min(env_.tuning.resting_bytes, std::max(share, env_.tuning.least_share_bytes));
   bool is_done = true;
   for (const auto& [group, replica] : replicas_.all()) {
-    if (replica->checkpointer().unsaved_bytes() >= env_.tuning.resting_bytes) replica->checkpointer().ask();
-    is_done &= replica->checkpointer().unsaved_bytes() < env_.tuning.resting_bytes && !replica->checkpointer().taking();
+    if (replica->checkpointer().unsaved_bytes() >= most) replica->checkpointer().ask();
+    is_done &= replica->checkpointer().unsaved_bytes() < most && !replica->checkpointer().taking();
   }
   if (is_done && config_.process_memory) config_.process_memory(0, 1);
   return is_done;
@@ -208,7 +248,10 @@ void MemoryBudget::set_cache_limit() {
   storage_.collection_limit_kib = static_cast<uint32_t>(std::min<size_t>(collection / limits::kKiB, UINT32_MAX));
   storage_.read_budget = replica::unit_budget(budget, env_.tuning);
   storage_.cache->reply_limit = budget == 0 ? SIZE_MAX : std::max(budget / 3, env_.tuning.reply_bytes);
+  replica::MemoryAccount& account = storage_.account;
+  account.budget = budget;
   if (budget == 0) return;
+  account.read_gauges();
   if (const size_t process = bytes(); std::exchange(adjusted_at_, measured_at_) != measured_at_) {
     const size_t target = measured_target(budget);
     if (process > target)
@@ -219,9 +262,10 @@ void MemoryBudget::set_cache_limit() {
       extra_margin_ -= std::min(extra_margin_, (low - process) / 64 + 1);
   }
   // Log entries count with their peak: the allocator keeps their memory from one flush to the next.
-  const size_t logs = std::max(log_bytes(), most_unsaved_bytes() / 2);
-  const size_t others = std::min(kFixedMargin, budget / 8 * 3) + budget / 32 + extra_margin_ + logs + session_bytes() +
-                        buffers.bytes() + replies.unsent_bytes;
+  const size_t peak_of_logs = most_unsaved_bytes() / 2;
+  const size_t below_peak = peak_of_logs - std::min(peak_of_logs, account.bytes(replica::Consumer::kLogs));
+  const size_t others =
+      std::min(kFixedMargin, budget / 8 * 3) + budget / 32 + extra_margin_ + below_peak + account.bytes_beside_cache();
   limit = std::min(limit, std::max(budget - std::min(budget, others), least_cache_limit()));
 }
 
@@ -244,6 +288,7 @@ Result<void> MemoryBudget::run() {
   Instant make_room_at{INT64_MIN};  // each flush adds a run, and reviews may follow each other at once
   size_t cached_peak = 0;           // since the last rest
   for (uint64_t rested_at = applied;;) {
+    trim_logs();
     set_cache_limit();
     bound_requests();
     note_disk(full_disk);

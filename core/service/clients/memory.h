@@ -1,9 +1,9 @@
 // Keeps a node within its budget of memory, and refuses writes for which there is no room in memory or on disk.
 //
-// The budget is Config::max_memory_bytes. The cache (core/kv/table/cache.h) gets what log entries, clients' buffers and
-// a margin leave of it. The margin covers memory that nothing counts, and grows if the process is too large all the
-// same, for example by fragmentation. Dirty records cannot be evicted, so the replica with most of them is flushed
-// early.
+// The budget is Config::max_memory_bytes. The cache (core/kv/table/cache.h) gets what the other consumers
+// (core/replica/memory_account.h) and a margin leave of it. The margin covers memory that nothing counts, and grows if
+// the process is too large all the same, for example by fragmentation. Dirty records cannot be evicted, so the replica
+// with most of them is flushed early.
 //
 // A node must apply committed entries whatever they cost, so writes are refused before they are proposed:
 //   - while the shard has no majority without voters whose disks have only the room left that flushes and compaction
@@ -83,11 +83,13 @@ class MemoryBudget {
 
  private:
   size_t session_bytes() const;
+  size_t script_bytes() const;
   size_t most_unsaved_bytes() const;
   size_t least_cache_limit();
   void bound_requests();
   void note_disk(Alarm& full);
   void flush_early(bool makes_room);
+  void trim_logs();
   bool rest();
 
   Env& env_;

@@ -14,7 +14,9 @@ struct Notifications {
       : waiters(local.env, local.config, local.identity, local.replicas, local.peers),
         channels(local.env, local.config, local.map, local.replicas, local.storage.announcer.events,
                  local.peers.broadcast),
-        tracker(local.env, local.config, local.identity, local.map, local.replicas, local.storage, router, clients) {}
+        tracker(local.env, local.config, local.identity, local.map, local.replicas, local.storage, router, clients) {
+    local.storage.account.watch(replica::Consumer::kSubscriptions, [this] { return channels.subscriptions.bytes(); });
+  }
 
   Waiters waiters;
   Channels channels;

@@ -83,7 +83,7 @@ void add_library(ScriptTable& table, const StoredLibrary& library, const std::ve
     out.blob(library.name);
     out.blob(function.name);
     out.blob(function.description.value_or(""));
-    table.set(entry_of_function(function.name), std::move(value));
+    table.set(entry_of_function(function.name), value);
   }
 }
 

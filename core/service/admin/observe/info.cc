@@ -119,6 +119,8 @@ void put_memory(const Server& server, Fields field) {
   field("mem_replication_backlog", server.clients.memory.log_bytes());
   field("mem_clients_slaves", peer_queue_bytes(server.clients));
   field("mem_clients_normal", server.clients.memory.buffers.bytes());
+  for (const auto& [consumer, bytes] : server.local.storage.account.statement())
+    field(fmt::format("mem_account_{}", consumer), bytes);
   field("maxmemory", server.clients.memory.limit());
   field("maxmemory_human", human(server.clients.memory.limit()));
   field("maxmemory_policy", "noeviction");

@@ -98,9 +98,14 @@ void expose_loans(const Server& server, const Readings& readings, Exposition& ou
   const Coordinator::Counts& counts = server.router.coordinator().counts;
   out.counter("mneme_loans_total", "Transactions, scripts and commands that have used keys of several shards.")
       .add(counts.committed);
-  out.counter("mneme_loan_waits_total", "Times that one of them waited for the keys of another, or began again.")
+  out.counter("mneme_cross_shard_commits_total",
+              "Commits across shards. Transactions that wait for the same key share one.")
+      .add(counts.commits);
+  out.counter("mneme_loan_waits_total",
+              "Times that a cross-shard transaction waited for the keys of another, or began again.")
       .add(counts.waits + counts.restarts);
-  out.counter("mneme_loans_refused_total", "Those that exceeded a limit.").add(counts.refused);
+  out.counter("mneme_loans_refused_total", "Cross-shard transactions rejected for their size or cost.")
+      .add(counts.refused);
   out.gauge("mneme_locked_keys", "Lent keys in the shards that this node leads.").add(readings.locked_keys);
   out.gauge("mneme_oldest_lock_seconds", "For how long the first of these keys has been lent.")
       .add(Duration(1ms * readings.oldest_lock_ms));
@@ -218,6 +223,9 @@ void expose_memory(const Server& server, const Readings& readings, Exposition& o
   out.add_part("requests", server.clients.memory.buffers.bytes());
   out.add_part("replies", server.clients.memory.replies.unsent_bytes);
   out.add_part("peers", peer_queue_bytes(server.clients));
+  out.gauge("mneme_memory_account_bytes", "Memory by consumer. The cache gets what the others leave of the limit.");
+  for (const auto& [consumer, bytes] : server.local.storage.account.statement())
+    out.add(bytes, metric_label("consumer", consumer));
   out.gauge("mneme_memory_used_bytes", "Memory that counts against the limit.").add(server.clients.memory.bytes());
   out.gauge("mneme_memory_full", "1 if writes are refused for lack of memory.")
       .add((memory_flags(server.clients) & kMemoryFull) != 0);

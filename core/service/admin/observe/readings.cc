@@ -34,7 +34,7 @@ Readings take_readings(const Clients& clients) {
     all.most_runs = std::max(all.most_runs, machine.table().files()->runs.size());
     all.compaction_debt_bytes += replica->checkpointer().compaction_debt_bytes();
     all.session_bytes += machine.sessions().bytes_used();
-    all.script_bytes += machine.scripts().bytes();
+    all.script_bytes = std::max(all.script_bytes, machine.scripts().bytes());  // the shards share their sources
     if (raft.status().role != raft::Role::kLeader) continue;
     ++all.leading;
     all.locked_keys += machine.store().commits.locks.all().size();
