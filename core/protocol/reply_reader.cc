@@ -63,7 +63,7 @@ ReplyParser::Step ReplyParser::read_line(std::string_view bytes, std::string_vie
 
 // Opens an aggregate. `type` is its header line, for the error message.
 ReplyParser::Step ReplyParser::enter(std::string_view type, int64_t elements) {
-  if (elements < 0 || elements > static_cast<int64_t>(limits::kMaxReplyBytes / kMinReplyBytes)) {
+  if (elements < 0 || elements > static_cast<int64_t>(limits::kMaxScriptReplyBytes / kMinReplyBytes)) {
     return bad(fmt::format("'{}' is not a valid number of elements", type));
   }
   if (depth_ == kMaxReplyDepth) return bad(fmt::format("nested deeper than {}", kMaxReplyDepth));
@@ -104,8 +104,8 @@ ReplyParser::Step ReplyParser::read_piece(std::string_view bytes) {
     case '!': {
       good = type == '$' && number == -1 && dialect_ == Dialect::kAny;
       if (good) break;
-      if (!number || *number < 0 || after > limits::kMaxReplyBytes ||
-          static_cast<size_t>(*number) > limits::kMaxReplyBytes - after) {
+      if (!number || *number < 0 || after > limits::kMaxScriptReplyBytes ||
+          static_cast<size_t>(*number) > limits::kMaxScriptReplyBytes - after) {
         break;
       }
       if (type == '=') {
@@ -157,7 +157,8 @@ ReplyParser::Step ReplyParser::next(std::string_view bytes) {
     missing_[0] = 1;
   }
   while (true) {
-    if (at_ > limits::kMaxReplyBytes) return bad(fmt::format("longer than {} bytes", limits::kMaxReplyBytes));
+    if (at_ > limits::kMaxScriptReplyBytes)
+      return bad(fmt::format("longer than {} bytes", limits::kMaxScriptReplyBytes));
     Step step = blob_ != 0 ? read_blob(bytes) : read_piece(bytes);
     if (step.progress != Progress::kDone) return step;
     if (missing_[depth_] == 0) in_pairs_ = false;

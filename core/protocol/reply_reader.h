@@ -1,7 +1,8 @@
 // Parses untrusted replies: ReplyParser finds where a reply ends, parse_reply() returns its content.
 //
 // RESP2 and RESP3 are accepted; attributes and streamed replies are errors (core/protocol/reply.h lists the types).
-// Bounds of a reply: limits::kMaxReplyBytes in total, kMaxReplyDepth nested aggregates, limits::kMaxInlineBytes a line.
+// Bounds of a reply: limits::kMaxScriptReplyBytes in total, kMaxReplyDepth nested aggregates, limits::kMaxInlineBytes a
+// line.
 #pragma once
 
 #include <array>

@@ -62,6 +62,7 @@ struct Request {
   GroupId group;                   // if set, this group executes it instead
   bool atomic_over_slots = false;  // its unit must be atomic over several slots
   bool may_cross_shards = false;   // its unit may need keys of other shards
+  bool was_coordinated = false;    // so some shards may apply its changes after the reply
 
   Outcome outcome = Outcome::kPending;
   std::string text;     // kDone: the canonical reply; kNotDone, kUnknown: the reason, for the client

@@ -68,7 +68,8 @@ std::string limit_of(Stop stop, uint64_t work, const RunLimits& allowed = {}) {
 
 std::string_view remedy_for(Stop stop) {
   return stop == Stop::kOutOfWork ? "; this limit is for the Lua code between two commands, so look for an endless loop"
-                                  : "; ask for less at once, or raise --max-memory on all nodes";
+         : stop == Stop::kOutOfMemory ? "; ask for less at once; this limit grows with --max-memory up to 1 GiB"
+                                      : "; ask for less at once; this limit grows with --max-memory up to 128 MiB";
 }
 
 void push_list(lua_State* lua, std::span<const std::string_view> texts) {

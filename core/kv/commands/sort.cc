@@ -138,7 +138,7 @@ class Sorter {
   Result<void> count_result(size_t bytes) {
     constexpr size_t kOverhead = 32;  // about what an element takes beyond its bytes
     if (options_.destination.empty()) {
-      if (result_bytes_ + bytes > reading_.store.tuning->reply_bytes) return rejected(kReplyTooLong);
+      if (result_bytes_ + bytes > reading_.store.max_reply_bytes()) return rejected(kReplyTooLong);
     } else {
       CollectionView list(Type::kList, {});
       list.bytes = result_bytes_;

@@ -64,6 +64,15 @@ void RunningUnit::publish(Publication publication) {
   effects.messages.push_back(std::move(publication));
 }
 
+// Up to 16 shards each keep Tuning::eval_script_bytes. More shards keep less, because all are in a node's memory.
+void RunningUnit::remember_script(const std::string& sha, std::string_view source) {
+  const size_t most = table.tuning->eval_script_bytes;
+  const bool is_shared = rules().scripts_use_unit_budget && !table.is_private;
+  if (scripts.all().contains(sha)) return;
+  scripts.remember(sha, source,
+                   is_shared ? std::clamp(16 * most * table.shard->slots.size() / kSlots, most / 8, most) : most);
+}
+
 bool RunningUnit::may_cross_shards() const {
   return rules().cross_shard_transactions && !table.is_private && table.shard->slots.size() < kSlots;
 }
@@ -102,6 +111,7 @@ void RunningUnit::undo() {
   undo_to({});
   scripts.undo();
   effects.script_calls.clear();
+  effects.exceeded_limit.clear();
   script_time_us_ = 0;
   overruns = committed_overruns_;
   compiled.clear();

@@ -27,6 +27,7 @@ class RunningUnit {
   void begin_command(uint8_t database, size_t position, uint64_t pick);
   // For all commands but those with a MachineFunction. `args` passed check().
   void execute(const CommandSpec& spec, Args args, std::string& out);
+  void remember_script(const std::string& sha, std::string_view source);  // after EVAL
   void publish(Publication publication);
   // True if the unit may end with Refusal::kNeedsOtherShards.
   bool may_cross_shards() const;

@@ -1,7 +1,6 @@
 #include "core/kv/transactions/changes.h"
 
 #include <map>
-#include <set>
 
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/table/deadlines.h"
@@ -139,32 +138,6 @@ void keep_only_expiry(UnitEvents& events, size_t first) {
   events.undo(first + kept);
 }
 
-// False: the change is malformed. Adds the database to `with_dropped_fields`.
-bool apply_change(RunningUnit& unit, std::string_view key, Reader& in, std::set<uint8_t>& with_dropped_fields) {
-  Table& table = unit.table;
-  const uint8_t database = in.u8();
-  const auto action = static_cast<ChangeAction>(in.u8());
-  if (!in.ok() || database >= limits::kDatabases || action > ChangeAction::kOrigin) return false;
-  table.database = database;
-  if (action == ChangeAction::kEvent) {
-    const auto type = static_cast<EventClass>(in.u8());
-    table.notify(type, in.blob(), key);
-    return in.ok();
-  }
-  if (action == ChangeAction::kOrigin) {
-    table.recent_changes.writer = in.u64();
-    if (const int64_t wall_us = in.i64(); wall_us != 0) unit.pass_script_time(wall_us);
-    return in.ok();
-  }
-  const size_t events = unit.effects.events.size();
-  const bool was_absent = table.events != nullptr && !table.head(key);
-  bool drops_fields = false;
-  const bool is_valid = apply_value(table, key, action, in, drops_fields);
-  was_absent ? keep_only_expiry(unit.effects.events, events) : unit.effects.events.undo(events);
-  if (drops_fields) with_dropped_fields.insert(database);
-  return is_valid;
-}
-
 }  // namespace
 
 KnownValue KnownValue::of(const Record* record) {
@@ -222,10 +195,11 @@ void append_change(uint8_t database, const KnownValue& before, const KnownValue&
   append_change(database, between, after, shift_ms, out);
 }
 
-void append_event(const Event& event, std::string& out) {
+void append_event(const Event& event, uint32_t number, std::string& out) {
   Writer writer(out);
   writer.u8(event.database);
   writer.u8(static_cast<uint8_t>(ChangeAction::kEvent));
+  writer.u32(number);
   writer.u8(static_cast<uint8_t>(event.type));
   writer.blob(event.name);
 }
@@ -238,12 +212,41 @@ void append_origin(uint64_t writer, int64_t script_wall_us, std::string& out) {
   note.i64(script_wall_us);
 }
 
-void apply_changes(RunningUnit& unit, std::string_view key, std::string_view changes) {
-  Table& table = unit.table;
-  std::set<uint8_t> with_dropped_fields;
-  for (Reader in(changes); !in.at_end() && apply_change(unit, key, in, with_dropped_fields);)
-    table.journal.end_command();
-  for (const uint8_t database : with_dropped_fields) {
+// False: the change is malformed.
+bool ChangeApplier::apply_next(std::string_view key, Reader& in) {
+  Table& table = unit_.table;
+  const uint8_t database = in.u8();
+  const auto action = static_cast<ChangeAction>(in.u8());
+  if (!in.ok() || database >= limits::kDatabases || action > ChangeAction::kOrigin) return false;
+  table.database = database;
+  if (action == ChangeAction::kEvent) {
+    const NotedEvent event{in.u32(), static_cast<EventClass>(in.u8()), in.blob(), key, database};
+    if (in.ok() && table.events != nullptr) events_.push_back(event);
+    return in.ok();
+  }
+  if (action == ChangeAction::kOrigin) {
+    table.recent_changes.writer = in.u64();
+    if (const int64_t wall_us = in.i64(); wall_us != 0) unit_.pass_script_time(wall_us);
+    return in.ok();
+  }
+  const size_t events = unit_.effects.events.size();
+  const bool was_absent = table.events != nullptr && !table.head(key);
+  bool drops_fields = false;
+  const bool is_valid = apply_value(table, key, action, in, drops_fields);
+  was_absent ? keep_only_expiry(unit_.effects.events, events) : unit_.effects.events.undo(events);
+  if (drops_fields) with_expired_fields_.emplace_back(key, database);
+  return is_valid;
+}
+
+void ChangeApplier::apply(std::string_view key, std::string_view changes) {
+  for (Reader in(changes); !in.at_end() && apply_next(key, in);) unit_.table.journal.end_command();
+}
+
+void ChangeApplier::add_events() {
+  Table& table = unit_.table;
+  std::ranges::stable_sort(events_, {}, &NotedEvent::number);
+  for (const NotedEvent& event : events_) table.notify(event.type, event.name, event.key, event.database);
+  for (const auto& [key, database] : with_expired_fields_) {
     table.database = database;
     table.notify_removal(EventClass::kHash, "hexpired", key);
   }

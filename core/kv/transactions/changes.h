@@ -9,7 +9,7 @@
 //
 // With Rules::effects_at_participants, notes follow. So the shard announces the effects, in the order of its log:
 //
-//   database u8, 3, the class of an event u8, its name blob
+//   database u8, 3, the number of an event in its transaction u32, its class u8, its name blob
 //   0, 4, the writer (core/kv/table/recent_changes.h) u64, the latest TIME of a script in microseconds or 0 i64
 #pragma once
 
@@ -44,10 +44,31 @@ struct KnownValue {
 void append_change(uint8_t database, const KnownValue& before, const KnownValue& after, int64_t shift_ms,
                    std::string& out);
 
-void append_event(const Event& event, std::string& out);
+void append_event(const Event& event, uint32_t number, std::string& out);
 void append_origin(uint64_t writer, int64_t script_wall_us, std::string& out);
 
-// Misses, throws and suspends like the functions of Store. Skips what is malformed.
-void apply_changes(RunningUnit& unit, std::string_view key, std::string_view changes);
+// Applies the changes of one transaction on one shard. Misses, throws and suspends like the functions of Store.
+class ChangeApplier {
+ public:
+  explicit ChangeApplier(RunningUnit& unit) : unit_(unit) {}
+
+  void apply(std::string_view key, std::string_view changes);  // skips what is malformed; the bytes outlive this object
+  void add_events();                                           // after the last key
+
+ private:
+  struct NotedEvent {
+    uint32_t number;
+    EventClass type;
+    std::string_view name;
+    std::string_view key;
+    uint8_t database;
+  };
+
+  bool apply_next(std::string_view key, Reader& in);
+
+  RunningUnit& unit_;
+  std::vector<NotedEvent> events_;
+  std::vector<std::pair<std::string_view, uint8_t>> with_expired_fields_;  // keys and databases
+};
 
 }  // namespace mneme::kv

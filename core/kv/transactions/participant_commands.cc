@@ -92,8 +92,10 @@ bool is_still_locked(const Table& table, const TransactionId& transaction, const
 bool release_keys(RunningUnit& unit, const TransactionId& transaction, const KeyReleases& releases) {
   Table& table = unit.table;
   table.meter.lift_budget();  // the transaction has committed, so no limit may refuse it
+  ChangeApplier changes(unit);
   for (const KeyRelease& release : releases)
-    if (is_still_locked(table, transaction, release)) apply_changes(unit, release.key, release.changes);
+    if (is_still_locked(table, transaction, release)) changes.apply(release.key, release.changes);
+  changes.add_events();
   if (unit.must_wait()) return false;
   for (const KeyRelease& release : releases)
     if (is_still_locked(table, transaction, release)) table.commits.locks.unlock(release.key, table.log_time_ms());
@@ -119,7 +121,7 @@ void commit_transaction(Args args, RunningUnit& unit, std::string& out) {
     if (!release_keys(unit, commit->transaction, own)) return;
     if (!owed.empty()) table.commits.add_record(commit->transaction, encode_word(owed));
     for (const auto& [sha, source] : commit->scripts)
-      if (ScriptTable::is_script(sha)) unit.scripts.remember(sha, source, table.tuning->eval_script_bytes);
+      if (ScriptTable::is_script(sha)) unit.remember_script(sha, source);
     unit.committed_replies = commit->replies;
   } else {
     table.cache()->reached(Probe::loan_of_old_round);

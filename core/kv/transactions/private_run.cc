@@ -1,6 +1,7 @@
 #include "core/kv/transactions/private_run.h"
 
 #include <ranges>
+#include <set>
 
 #include "core/base/check.h"
 #include "core/kv/executor/executor.h"
@@ -153,12 +154,14 @@ class PrivateTable final : private Lane, private KeyCopies {
   // Each window has some fields beside the wanted one, so many windows take more than their whole tree.
   void join_windows(std::vector<WantedPart>& wanted) const {
     using Tree = std::pair<FetchedKeys::Name, Order>;
-    std::map<Tree, uint64_t> windows;
+    std::map<Tree, std::set<uint64_t>> windows;  // the hashes of their places
     for (const WantedPart& part : wanted)
-      if (part.extent == WantedPart::Extent::kWindow) ++windows[{{part.key, part.database}, part.order}];
+      if (part.extent == WantedPart::Extent::kWindow)
+        windows[{{part.key, part.database}, part.order}].insert(xxh3(part.name, part.number) +
+                                                                static_cast<uint64_t>(part.offset));
     std::erase_if(windows, [this](const auto& one) {
       const auto& [name, order] = one.first;
-      return !fetched_.values.at(name).is_covered_by(order, one.second, table_.tuning->page_bytes / 2);
+      return !fetched_.values.at(name).is_covered_by(order, one.second.size(), table_.tuning->page_bytes / 2);
     });
     std::erase_if(wanted, [&](const WantedPart& part) {
       return windows.contains({{part.key, part.database}, part.order});
@@ -193,8 +196,8 @@ class PrivateTable final : private Lane, private KeyCopies {
     size_t bytes = least_changed_bytes();
     if (bytes <= unit_.most_changed_bytes) bytes = compare_values();
     if (bytes > unit_.most_changed_bytes) result_.over_budget = {Refusal::kOverCommitRecord, unit_.most_changed_bytes};
-    result_.bytes += bytes;
     if (table_.rules->effects_at_participants) add_notes();
+    for (const auto& [key, changes] : result_.changes) result_.bytes += changes.size();
   }
 
   // Returns the bytes of the changes.
@@ -223,8 +226,8 @@ class PrivateTable final : private Lane, private KeyCopies {
   }
 
   void add_notes() {
-    for (auto& [replies, effects] : result_.members) {
-      for (const Event& event : effects.events.all()) append_event(event, result_.changes[event.key]);
+    for (uint32_t number = 0; auto& [replies, effects] : result_.members) {
+      for (const Event& event : effects.events.all()) append_event(event, number++, result_.changes[event.key]);
       effects.events.undo(0);
     }
     const uint64_t writer = unit_.commands.empty() ? 0 : unit_.commands.back().meta.writer();

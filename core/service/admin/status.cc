@@ -137,6 +137,8 @@ Json loans_json(const Coordinator::Counts& counts) {
   return json_object({{"committed", counts.committed},
                       {"waits", counts.waits + counts.restarts},
                       {"refused", counts.refused},
+                      {"commits", counts.commits},
+                      {"fetched_bytes", counts.fetched_bytes},
                       {"prefixes", std::move(prefixes)}});
 }
 

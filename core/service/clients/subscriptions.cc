@@ -55,7 +55,7 @@ uint64_t Subscriptions::deliver(const kv::Publication& published) {
 bool Subscriptions::has_room_for(kv::Args names) const {
   size_t bytes = name_bytes_;
   for (const std::string_view name : names) bytes += bytes_of_subscription(name);
-  return bytes <= tuning_.subscription_bytes;
+  return bytes <= std::min(tuning_.subscription_bytes, replies_.most_unsent_bytes());
 }
 
 Subscriber::~Subscriber() {

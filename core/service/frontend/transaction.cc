@@ -20,7 +20,7 @@ namespace {
 
 std::string transaction_too_large(const Clients& clients) {
   const RequestBounds bounds = request_bounds(clients.local);
-  return fmt::format("ERR transaction exceeds maximum allowed size of {} commands or {} bytes",
+  return fmt::format("ERR transaction exceeds maximum allowed size of {} commands or {} bytes; send it in parts",
                      bounds.transaction_commands, bounds.transaction_bytes);
 }
 

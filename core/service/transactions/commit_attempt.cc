@@ -81,11 +81,14 @@ CommitAttempt::Answer CommitAttempt::take(GroupId group, const Asking& asking, s
   clocks_.add(group, *reply, trip);
   const Answer answer = take_fetched(group, asking.fetch, requests.back());
   // An absent key holds no time. If it moved the clock, a script that names keys after its TIME would never have all.
+  // Nor would one that asks for all jobs that are due, so the clock stops in the end.
+  constexpr size_t kRoundsWithClock = 8;
   const auto exists = [this](const kv::WantedPart& part) {
     const auto value = fetched_.values.find({part.key, part.database});
     return part.extent == kv::WantedPart::Extent::kFirst && value != fetched_.values.end() && value->second.exists();
   };
-  if (gatherings_ <= 1 || std::ranges::any_of(asking.fetch.parts, exists)) clocks_.advance(group, *reply);
+  if (gatherings_ <= 1 || (gatherings_ <= kRoundsWithClock && std::ranges::any_of(asking.fetch.parts, exists)))
+    clocks_.advance(group, *reply);
   fetched_.clock = clocks_.now();
   return answer;
 }

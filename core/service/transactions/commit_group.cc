@@ -86,6 +86,7 @@ CommitGroup::~CommitGroup() {
       Request& original = *follower.originals[at];
       original.outcome = outcome;
       original.text = std::move(copy.text);
+      original.was_coordinated = true;
       original.refusal = copy.refusal;
       original.published = std::move(copy.published);
       original.held = std::move(copy.held);

@@ -39,6 +39,7 @@ void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> r
   for (size_t at = 0; Request * request : requests) {
     const std::string_view reply = member.replies.text(at);
     request->settle(Outcome::kDone, {});
+    request->was_coordinated = true;
     request->refusal = member.replies.refusal(at++);
     if (!memory.has_room(*request->spec, reply.size(), reply_bytes))
       memory.refuse(*request->spec, request->text);
@@ -145,8 +146,6 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant& deadline,
   KeyQueues::Place place(queues_, queues_of(requests, parts), deadline, need == Need::kGuest);
   if (may_share_commit(requests)) place.shared_requests = requests;
   if (!place.wait()) return true;
-  // The UNLOCKs of the group before leave first, and clients that are ready can still join.
-  env_.scheduler.yield();
   const kv::Age ticks = (news_.newest_age >> kNodeBitsOfAge) + 1;
   news_.newest_age = ticks << kNodeBitsOfAge | identity_.node.value % (1U << kNodeBitsOfAge);
   Unit unit{.requests = requests,
@@ -197,6 +196,7 @@ bool Coordinator::await_obstacle(Unit& unit, const kv::TransactionId& id) {
   const bool has_answered = calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys,
                                          unit.had_group ? unit.end_of_step(begun) : unit.place.deadline);
   unit.has_turn = env_.clock.now() < begun + config_.heartbeat_interval;
+  if (!unit.has_turn) unit.place.turn_guests_away();
   return has_answered || unit.had_group;
 }
 
@@ -268,6 +268,7 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
     if (result.over_budget) return refuse(one, result.over_budget);
     if (result.wanted.empty()) return commit(one, std::move(result), std::move(*learnt));
     one.attempt.want(std::exchange(result, {}).wanted);
+    rarely_dawdle(env_, config_, mix(one.attempt.id().number + one.attempt.fetched_bytes()));
     if (const Answer gathered = gather(one); gathered != Answer::kTaken) return stop(one, gathered);
   }
 }
@@ -331,7 +332,10 @@ Coordinator::Answer Coordinator::gather(Try& one) {
       unit.place.touch();
       if (!hold(one, 0)) return Answer::kTooLong;
       const Duration taken = env_.clock.now() - std::exchange(begun, env_.clock.now());
-      if (share.is_large()) unit.place.deadline = unit.place.deadline + taken;
+      if (share.is_large()) {
+        unit.place.deadline = unit.place.deadline + taken;
+        unit.place.pass_time();
+      }
       if (!one.attempt.wants_more()) return answer;
     } else if (answer == Answer::kTooLong && !share.is_large() && share.enlarge()) {
       give_room(one);
@@ -360,10 +364,10 @@ bool Coordinator::dissolve(Try& one) {
 // A listing waits for all locks, so the transaction ends first.
 Coordinator::Ending Coordinator::add_listing(Try& one, kv::ListingCall call) {
   Unit& unit = one.unit;
-  if (unit.listed_bytes > memory_.most_changed_bytes())
+  // The units before this one must commit first, so all run alone, as after a limit.
+  if (unit.runnable.is_shared || unit.listed_bytes > memory_.most_changed_bytes())
     return refuse(one, {kv::Refusal::kOverFetchedBytes, memory_.most_changed_bytes()});
   unlock(one.open, 0);
-  if (dissolve(one)) return Ending::kRestart;
   unit.place.shared_requests = {};  // the listing would be too old for later members
   Request listing(call.words);
   listing.meta.database = call.database;
@@ -385,6 +389,7 @@ Coordinator::Ending Coordinator::stop(Try& one, Answer why) {
   const bool gives_way = why == Answer::kGiveWay && !(unit.had_group && ++unit.conflicts > kConflictsOfGroup);
   unlock(one.open, gives_way ? unit.age : 0);
   unit.is_large |= needs_turn;
+  if (!gives_way) unit.place.turn_guests_away();
   if (needs_turn || (!gives_way && dissolve(one))) return Ending::kRestart;
   if (why == Answer::kBroken) return Ending::kRestartLater;
   unit.obstacle = one.attempt.obstacle();
@@ -454,6 +459,7 @@ void Coordinator::deliver(Try& one, kv::PrivateResult& result) {
   const size_t units = count_units(one.group.requests());
   counts.committed += units;
   ++counts.commits;
+  counts.fetched_bytes += one.attempt.fetched_bytes();
   if (const auto& values = one.attempt.fetched().values; values.size() > 1)
     counts.crossings.add(values.begin()->first.first, values.rbegin()->first.first, units);
   if (one.unit.need == Need::kComputed) crossing_scripts_.note(one.unit.requests, one.attempt.participants() > 1);

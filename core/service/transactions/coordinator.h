@@ -61,10 +61,11 @@ class Coordinator {
 
   struct Counts {
     uint64_t committed = 0;
-    uint64_t commits = 0;   // fewer, because units share them
-    uint64_t waits = 0;     // for a younger transaction
-    uint64_t restarts = 0;  // of a unit, after it has unlocked its keys
-    uint64_t refused = 0;   // for a limit
+    uint64_t commits = 0;        // fewer, because units share them
+    uint64_t fetched_bytes = 0;  // for those
+    uint64_t waits = 0;          // for a younger transaction
+    uint64_t restarts = 0;       // of a unit, after it has unlocked its keys
+    uint64_t refused = 0;        // for a limit
     Crossings crossings;
   } counts;
   size_t large_bytes() const { return memory_.small_bytes(); }

@@ -18,7 +18,7 @@ KeyQueues::Place::Place(KeyQueues& queues, std::vector<uint64_t> keys, Instant d
   for (const uint64_t key : keys_) {
     Queue& queue = queues_.by_key_[key];
     queue.places[ticket_] = this;
-    queue.hosts += is_guest_ ? 0 : 1;
+    queue.hosts += is_host_ ? 1 : 0;
   }
 }
 
@@ -30,7 +30,7 @@ void KeyQueues::Place::leave() {
     Queue& queue = found->second;
     const bool was_first = queue.first() == this;
     queue.places.erase(ticket_);
-    queue.hosts -= is_guest_ ? 0 : 1;
+    queue.hosts -= is_host_ ? 1 : 0;
     if (queue.places.empty()) {
       queues_.by_key_.erase(found);
     } else if (was_first) {
@@ -57,11 +57,21 @@ bool KeyQueues::Place::wait() {
       if (const Queue& queue = queues_.by_key_.at(key); queue.first() != this)
         moved_at = std::max(moved_at, queue.moved_at);
     const Instant until = std::min(deadline, moved_at + queues_.longest_stall_);
-    if (is_first() || clock.now() >= until) break;
-    moved_.wait_until(clock.timers(), until, [this] { return state_ != State::kWaiting || is_first(); });
+    if (!is_first() && clock.now() < until) {
+      moved_.wait_until(clock.timers(), until, [this] { return state_ != State::kWaiting || is_first(); });
+      continue;
+    }
+    // The UNLOCKs of the group before leave first, and units that go on at the same moment form one group.
+    queues_.env_.scheduler.yield();
+    if (state_ == State::kWaiting) break;
   }
   state_ = State::kRunning;
   return true;
+}
+
+void KeyQueues::Place::turn_guests_away() {
+  if (std::exchange(is_host_, false))
+    for (const uint64_t key : keys_) --queues_.by_key_.at(key).hosts;
 }
 
 void KeyQueues::Place::touch() const {

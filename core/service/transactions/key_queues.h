@@ -36,7 +36,8 @@ class KeyQueues {
     bool wait();
     bool is_first() const;
     bool is_guest() const { return is_guest_; }
-    bool has_hosts() const;  // a unit that is no guest queues for one of the keys
+    bool has_hosts() const;   // a unit that is no guest queues for one of the keys
+    void turn_guests_away();  // this unit may take long
     void touch() const;
     void pass_time() const;  // the timeouts of the units behind begin again
 
@@ -59,6 +60,7 @@ class KeyQueues {
     const uint64_t ticket_;
     const Duration timeout_;
     const bool is_guest_;
+    bool is_host_ = !is_guest_;
     State state_ = State::kWaiting;
     fiber::Condition moved_;
   };

@@ -221,7 +221,7 @@ TEST_CASE("replies are bounded in depth, length and number of elements", "[proto
   CHECK(error_of("*1\r\n" + many) == "a reply of more than 1048576 elements");
 
   ReplyParser parser;
-  std::string header = "$" + std::to_string(limits::kMaxReplyBytes) + "\r\n";
+  std::string header = "$" + std::to_string(limits::kMaxScriptReplyBytes) + "\r\n";
   CHECK(parser.next(header).progress == Progress::kError);
 }
 

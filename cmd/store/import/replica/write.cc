@@ -147,11 +147,11 @@ std::string WriteParser::rehearse(const Write& write) const {
       .commands = {{args, {}}}, .cluster_version = kClusterVersion, .budget = {.bytes = limits::kMiB}};
   const kv::PrivateResult result = kv::run_privately(resources_, unit, {});
   while (resources_.cache->tidy()) continue;
-  if (result.is_slow || result.over_budget || !result.replies.text(0).starts_with('-')) return {};
+  if (result.is_slow || result.over_budget || !result.members.front().replies.text(0).starts_with('-')) return {};
   // These errors only say that the table is empty, or that the command ran in database 0.
   for (const std::string_view cause : {"no such key", "NOGROUP", "requires the key to exist", "objects are the same"})
-    if (result.replies.text(0).contains(cause)) return {};
-  return text_of_error(std::string(result.replies.text(0)));
+    if (result.members.front().replies.text(0).contains(cause)) return {};
+  return text_of_error(std::string(result.members.front().replies.text(0)));
 }
 
 }  // namespace mneme::cmd::importing

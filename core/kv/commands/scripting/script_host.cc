@@ -93,10 +93,16 @@ constexpr CommandSpec kAlsoInScripts[] = {
 };
 constexpr CommandSpec kInfoInScripts{"info", -1, kDangerous, 0, 0, 0, "server", "", "", info_in_script};
 
+// On nodes without a budget, an endless script must still end before their memory does.
+uint64_t budget_of_script(const Meter& meter) {
+  constexpr uint64_t kAssumedBytes = 1024 * limits::kMiB;
+  return meter.allowed().bytes != Meter::kNoLimit ? meter.allowed().bytes : kAssumedBytes;
+}
+
 // A quarter of the unit's budget, because the reply of a command and the result lie beside the heap.
 script::RunLimits limits_in(const RunningUnit& unit) {
   if (!unit.rules().scripts_use_unit_budget) return {};
-  const size_t share = std::min<size_t>(unit.table.meter.allowed().bytes / 4, unit.table.tuning->script_heap_bytes);
+  const size_t share = std::min<size_t>(budget_of_script(unit.table.meter) / 4, unit.table.tuning->script_heap_bytes);
   const size_t heap = std::max(share, script::kHeapBytes);
   return {heap, std::min(heap / 2, limits::kMaxScriptReplyBytes), /*renews_work=*/true};
 }
@@ -135,8 +141,10 @@ bool ScriptHost::has_run_too_long() const {
 uint64_t ScriptHost::allowed_work() const {
   constexpr uint64_t kWorkForByte = 1024;
   const Table& table = unit_.table;
-  const uint64_t bytes = unit_.rules().scripts_use_unit_budget ? most_data_bytes_ : 0;
-  return table.tuning->script_total_work + kWorkForByte * bytes;
+  constexpr uint64_t kWorkForBudgetByte = 12;  // as in core/replica/unit_budget.h
+  const uint64_t for_data =
+      std::min(kWorkForByte * most_data_bytes_, kWorkForBudgetByte * budget_of_script(table.meter));
+  return table.tuning->script_total_work + (unit_.rules().scripts_use_unit_budget ? for_data : 0);
 }
 
 std::string ScriptHost::error_of_overrun() const {
@@ -165,8 +173,12 @@ bool ScriptHost::call(Args args, std::string& reply) {
   execute(args, reply);
   if (reply.size() == begin) return false;
   // The command has built a long reply and discarded it.
-  if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong))
+  if (std::string_view(reply).substr(begin + 1).starts_with(kReplyTooLong)) {
     unit_.table.meter.spend(0, 2 * unit_.table.tuning->reply_bytes);
+    unit_.effects.exceeded_limit =
+        fmt::format("{} in a script: the limit is {} bytes, and grows with --max-memory up to {}", kReplyTooLong,
+                    unit_.table.max_reply_bytes(), limits::kMaxScriptReplyBytes);
+  }
   most_data_bytes_ = std::max({most_data_bytes_, unit_.table.meter.written(), reply.size() - begin});
   if (is_over_budget()) return false;
   calls_after_miss_ = unit_.must_wait() ? calls_after_miss_ - 1 : calls_after_miss_ + 1;

@@ -45,7 +45,7 @@ void eval_source(Args args, RunningUnit& unit, std::string& out) {
   if (!parse_invocation(args, invocation, out)) return;
   const auto traits = compile_script(sha, args[1], unit, out);
   if (!traits) return;
-  unit.scripts.remember(sha, args[1], unit.table.tuning->eval_script_bytes);
+  unit.remember_script(sha, args[1]);
   run_script(invocation, *traits, read_only, unit, out);
 }
 
@@ -66,7 +66,8 @@ void eval_known(Args args, RunningUnit& unit, std::string& out) {
 void load_script(Args args, RunningUnit& unit, std::string& out) {
   const std::string sha = script::sha1_hex(args[2]);
   if (!compile_script(sha, args[2], unit, out)) return;
-  if (unit.scripts.load(sha, args[2], unit.table.tuning->loaded_script_bytes)) return put_bulk(out, sha);
+  const size_t of_libraries = unit.rules().ordered_commands ? unit.scripts.library_bytes() : 0;
+  if (unit.scripts.load(sha, args[2], of_libraries + unit.table.tuning->loaded_script_bytes)) return put_bulk(out, sha);
   put_error(out, fmt::format("ERR loaded scripts exceed {} bytes; remove them with SCRIPT FLUSH",
                              unit.table.tuning->loaded_script_bytes));
 }

@@ -4,6 +4,7 @@
 
 #include "core/base/chance.h"
 #include "core/fiber/scope.h"
+#include "core/kv/executor/obstacle.h"
 #include "core/protocol/reply.h"
 #include "core/replica/observer.h"
 #include "core/service/clients/client.h"
@@ -57,7 +58,11 @@ Tracker::Tracker(Env& env, const Config& config, const Identity& identity, const
       woken_(env.scheduler),
       wanted_(env.scheduler),
       polled_(env.scheduler) {
-  storage.account.watch(replica::Consumer::kTracking, [this] { return bytes(); });
+  storage.account.watch(replica::Consumer::kTracking, [this, &replicas] {
+    size_t all = bytes();
+    for (const auto& [group, replica] : replicas.all()) all += replica->machine().store().recent_changes.bytes();
+    return all;
+  });
   announcer_.on_recent_changes = [this] {
     has_news_ = true;
     if (!by_client_.empty()) woken_.notify_one();
@@ -179,8 +184,12 @@ void Tracker::await_own_writes(const Client& client, std::span<replica::Request*
   bool may_have_crossed = false;
   for (const replica::Request* request : requests) {
     if (!request->spec->is(kv::kWrite) || request->outcome != replica::Outcome::kDone) continue;
-    may_have_crossed = true;
-    if (feeds_.has_no_lag()) break;
+    may_have_crossed |= request->was_coordinated;
+    if (feeds_.has_no_lag() || !mode.broadcasts) continue;
+    if (request->spec->is(kv::kScript)) groups.insert(map_.map().owner_of(request->slot));
+    if (kv::concerns_all_keys(*request->spec))
+      for (const auto& [group, shard] : map_.map().shards())
+        if (!shard.slots.empty()) groups.insert(group);
     kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
       const auto after = mode.prefixes.upper_bound(key);
       if (after != mode.prefixes.begin() && key.starts_with(*std::prev(after)))
