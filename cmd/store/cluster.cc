@@ -18,6 +18,7 @@
 #include "cmd/store/cluster_asker.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/directory_tools.h"
+#include "cmd/store/loan_status.h"
 #include "cmd/store/recover/command.h"
 #include "cmd/store/secret.h"
 #include "cmd/store/sickness.h"
@@ -101,7 +102,7 @@ int show_status(Context& context) {
   else
     print(*all, context.flags.all);
   if (!all->is_served()) return kUnavailable;
-  return sicknesses(*all).empty() ? kOk : kViolated;
+  return sicknesses(*all).empty() && repeated_refusals(*all).empty() ? kOk : kViolated;
 }
 
 size_t shards_without_all_copies(const Json& map) {

@@ -45,7 +45,7 @@ std::string_view refusal_of(std::string_view name) {
   // A script ends by itself before a node reads the next command.
   if (is_one_of(name, {"script|kill", "function|kill"})) return "NOTBUSY No scripts in execution right now.";
   if (equals_ignoring_case(name, "script|debug")) return "ERR there is no debugger for scripts; try them with EVAL_RO";
-  // A script gets the same for MODULE LIST.
+  // Scripts of old log entries get the same for MODULE LIST.
   if (is_one_of(name, {"module", "module|load", "module|loadex", "module|unload"}))
     return "ERR there are no modules; use Lua scripts";
   if (is_one_of(name, {"acl|load", "acl|save"}))

@@ -13,9 +13,12 @@ namespace mneme::replica {
 class FlushQueue {
  public:
   bool has_waiters() const { return !waiting_.empty(); }
+  bool is_flushing() const { return flushes_ > 0; }
+  uint64_t ended_flushes() const { return ended_; }
   void begin_flush() { ++flushes_; }
   void end_flush() {
     --flushes_;
+    ++ended_;
     if (waiting_.empty()) return;
     const auto next = waiting_.upper_bound(last_turn_);
     turn_ = last_turn_ = (next != waiting_.end() ? next : waiting_.begin())->first;
@@ -31,6 +34,7 @@ class FlushQueue {
 
  private:
   size_t flushes_ = 0;
+  uint64_t ended_ = 0;
   std::map<GroupId, std::function<void()>> waiting_;
   GroupId turn_;  // 0: it is taken
   GroupId last_turn_;

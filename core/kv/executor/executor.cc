@@ -144,7 +144,7 @@ void Executor::Attempt::run_with_guesses(const CommandSpec& spec, Args args, std
   for (size_t guesses = 0;; ++guesses) {
     const RunningUnit::Savepoint savepoint = unit_.savepoint();
     unit_.execute(spec, args, out);
-    if (guesses == kMostGuesses || !table_.residency.has_missed()) return;
+    if (guesses == kMostGuesses || !table_.residency.has_missed() || unit_.copies->pass_missed_members()) return;
     std::tie(unit_.overruns, table_.database, table_.pick) = before;
     unit_.undo_to(savepoint);
     if (!unit_.copies->guess_absent()) return;

@@ -16,6 +16,8 @@ class KeyCopies {
   // Takes the table's misses, and makes the missed keys absent there. False: only parts of values were missed, so the
   // same command would miss them again.
   virtual bool guess_absent() = 0;
+  // Takes the misses if all are members of hashes or sets. The command's writes before them then leave valid values.
+  virtual bool pass_missed_members() = 0;
 
  protected:
   ~KeyCopies() = default;

@@ -66,6 +66,7 @@ class Residency {
   // miss, and returns false.
   bool load_pages(const LargeValue& value, WantedPages pages, std::shared_ptr<Demand>& demand);
   bool has_missed() const { return !misses_.empty(); }
+  const std::vector<Miss>& misses() const { return misses_; }
   std::vector<Miss> take_misses() { return std::exchange(misses_, {}); }
 
   // --- Questions that do not count as a use

@@ -17,6 +17,7 @@ class WindowReader {
         value_(value),
         margin_bytes_(form.margin_bytes),
         is_brief_(form.is_brief && value.fields->type() == Type::kHash),
+        is_narrow_(form.is_narrow),
         bytes_left_(bytes_left),
         excerpt_(excerpt) {}
 
@@ -49,8 +50,8 @@ class WindowReader {
   void read(Order order, int64_t begin, int64_t end, std::string_view wanted_name = {}) {
     const ElementSums& sums = value_.fields->tree(order).root.link.sums;
     if (sums.count == 0) return;
-    const auto margin =
-        static_cast<int64_t>(std::clamp<uint64_t>(margin_bytes_ / (sums.bytes / sums.count), 1, sums.count));
+    const auto margin = static_cast<int64_t>(
+        std::clamp<uint64_t>(margin_bytes_ / (sums.bytes / sums.count), 1, is_narrow_ ? 1 : sums.count));
     const auto rank = [&](int64_t any) {
       return static_cast<size_t>(std::clamp<int64_t>(any, 0, static_cast<int64_t>(sums.count)));
     };
@@ -79,6 +80,7 @@ class WindowReader {
   const LargeValue value_;
   const uint64_t margin_bytes_;
   const bool is_brief_;
+  const bool is_narrow_;
   int64_t& bytes_left_;
   Excerpt& excerpt_;
 };
@@ -111,6 +113,11 @@ Excerpt read_excerpt(Store& store, const WantedPart& wanted, ExcerptForm form, i
   if (!is_large(head->kind)) return excerpt;
   const LargeValue large = store.collection(key, type_of(head->kind)).value_or(CollectionView()).large();
   if (large.fields == nullptr) return excerpt;  // after a miss
+  // The neighbours of a member are of no use, because its hash gives it its place. Only a unit that keeps missing gets
+  // them.
+  form.is_narrow = wanted.extent == Extent::kWindow && wanted.count == 0 && wanted.order == Order::kByName &&
+                   !wanted.name.empty() && !is_sorted_by_name(type_of(head->kind)) &&
+                   form.margin_bytes <= 2 * store.tuning->page_bytes;
   WindowReader windows(store, large, form, bytes_left, excerpt);
   wanted.extent == Extent::kWindow ? windows.read_wanted(wanted) : windows.read_first();
   return excerpt;

@@ -145,6 +145,16 @@ class PrivateTable final : private Lane, private KeyCopies {
     return has_guessed;
   }
 
+  bool pass_missed_members() override {
+    const auto is_of_member = [this](const Miss& miss) {
+      const Record* record = table_.contents.keys.record_of(HashedKey(miss.key, miss.space, table_.slot_rules));
+      return miss.pages && is_key(record) && !is_sorted_by_name(type_of(record->kind()));
+    };
+    if (!std::ranges::all_of(table_.residency.misses(), is_of_member)) return false;
+    for (const Miss& miss : table_.residency.take_misses()) result_.wanted.push_back(wanted_for(miss));
+    return true;
+  }
+
   WantedPart wanted_for(const Miss& miss) const {
     const uint8_t database = table_.contents.keys.spaces.database_of(miss.space);
     const auto known = fetched_.values.find({miss.key, database});
@@ -161,7 +171,8 @@ class PrivateTable final : private Lane, private KeyCopies {
                                                                 static_cast<uint64_t>(part.offset));
     std::erase_if(windows, [this](const auto& one) {
       const auto& [name, order] = one.first;
-      return !fetched_.values.at(name).is_covered_by(order, one.second.size(), table_.tuning->page_bytes / 2);
+      return !fetched_.values.at(name).is_covered_by(order, one.second.size(),
+                                                     table_.tuning->page_bytes / (order == Order::kByName ? 16 : 2));
     });
     std::erase_if(wanted, [&](const WantedPart& part) {
       return windows.contains({{part.key, part.database}, part.order});

@@ -39,15 +39,15 @@ Result<void> gather_oks(Replies replies, std::string& out) {
   return {};
 }
 
-Result<void> gather_all_have(Replies replies, std::string& out) {
+Result<void> gather_all_have(Replies replies, std::string& out, bool any_suffices) {
   std::vector<std::string_view> rests(replies.begin(), replies.end());
   int64_t size = 0;
   for (std::string_view& rest : rests) size = std::max(size, TRY(take_number(rest, '*')));
   protocol::put_array(out, static_cast<size_t>(size));
   for (int64_t i = 0; i < size; ++i) {
-    bool all_have = true;
-    for (std::string_view& rest : rests) all_have &= TRY(take_number(rest, ':')) == 1;
-    protocol::put_integer(out, all_have ? 1 : 0);
+    size_t having = 0;
+    for (std::string_view& rest : rests) having += TRY(take_number(rest, ':')) == 1 ? 1 : 0;
+    protocol::put_integer(out, having >= (any_suffices ? 1 : rests.size()) ? 1 : 0);
   }
   for (const std::string_view rest : rests) TRY(nothing_left(rest));
   return {};

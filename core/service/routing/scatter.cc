@@ -139,6 +139,7 @@ Scatter::Scatter(Request& whole, const shard::SlotRules& rules, const shard::Map
 
 Scatter::Scatter(Request& whole, const shard::Map& map, const ShardFilter& covers) : whole_(whole) {
   CHECK(map.cluster());
+  shards_share_scripts_ = map.rules().cross_shard_transactions;
   if (whole.spec->traits.gather == Gather::kByKey) limit_ = limit_of_range(whole.args());
   for (const auto& [group, shard] : map.shards()) {
     if (shard.slots.empty() || (covers && !covers(shard))) continue;
@@ -223,7 +224,7 @@ Result<void> Scatter::gather(std::span<const std::string_view> replies, uint64_t
     switch (whole_.spec->traits.gather) {
       case Gather::kSum: return gather_sum(replies, out);
       case Gather::kAllOk: return gather_oks(replies, out);
-      case Gather::kAllHave: return gather_all_have(replies, out);
+      case Gather::kAllHave: return gather_all_have(replies, out, shards_share_scripts_);
       case Gather::kInOrder: return gather_in_order(replies, part_of_key_, out);
       case Gather::kAny: return gather_pick(replies, pick, out);
       case Gather::kConcatenated: return gather_concatenated(replies, out);

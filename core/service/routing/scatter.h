@@ -114,6 +114,7 @@ class Scatter {
   replica::Request& whole_;
   std::deque<Part> parts_;
   std::vector<uint32_t> part_of_key_;  // MGET: for each key, the index of its part
+  bool shards_share_scripts_ = false;  // SCRIPT EXISTS: EVALSHA finds the script of any shard
   uint64_t limit_ = UINT64_MAX;        // RANGE: maximum number of pairs
 };
 

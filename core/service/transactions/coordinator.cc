@@ -54,9 +54,9 @@ void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> r
 }
 
 // Simulated transactions are so short that faults and splits hardly ever meet one.
-void rarely_dawdle(Env& env, const Config& config, uint64_t cause) {
+void rarely_dawdle(Env& env, Duration longest, uint64_t cause) {
   if (env.random.rarely(Site::kSlowLoan, cause))
-    env.clock.sleep_for(env.scheduler, env.random.draw_below(config.election_timeout / 2, Site::kSlowLoan, cause, 0));
+    env.clock.sleep_for(env.scheduler, env.random.draw_below(longest, Site::kSlowLoan, cause, 0));
 }
 
 }  // namespace
@@ -268,7 +268,7 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
     if (result.over_budget) return refuse(one, result.over_budget);
     if (result.wanted.empty()) return commit(one, std::move(result), std::move(*learnt));
     one.attempt.want(std::exchange(result, {}).wanted);
-    rarely_dawdle(env_, config_, mix(one.attempt.id().number + one.attempt.fetched_bytes()));
+    rarely_dawdle(env_, 60ms, mix(one.attempt.id().number + one.attempt.fetched_bytes()));
     if (const Answer gathered = gather(one); gathered != Answer::kTaken) return stop(one, gathered);
   }
 }
@@ -431,7 +431,7 @@ Coordinator::Ending Coordinator::commit(Try& one, kv::PrivateResult result, std:
                                    one.primary_key, meta);
   one.group.settle(Outcome::kUnknown, "its commit was interrupted");  // if this fiber is cancelled
   if (result.work > env_.tuning.turn_work) env_.scheduler.yield();
-  rarely_dawdle(env_, config_, 2 * id.number);
+  rarely_dawdle(env_, config_.election_timeout / 2, 2 * id.number);
   // A COMMIT without an answer leaves the client in doubt. Fetching may have taken most of a large transaction's time,
   // and the deadline of a group is only that of its first member.
   const Duration least_wait = one.open->share.is_large() || unit.runnable.is_shared
@@ -474,7 +474,7 @@ void Coordinator::deliver(Try& one, kv::PrivateResult& result) {
 void Coordinator::unlock(const std::shared_ptr<OpenAttempt>& open, kv::Age reserving) {
   scope_->spawn("loan return", [this, open, reserving] {
     const kv::TransactionId& id = open->attempt->id();
-    rarely_dawdle(env_, config_, 2 * id.number + 1);
+    rarely_dawdle(env_, config_.election_timeout / 2, 2 * id.number + 1);
     Unlocking unlocking = open->attempt->unlock(reserving);
     const Duration timeout = open->share.is_large() ? config_.request_timeout : config_.election_timeout;
     const bool is_unlocked = calls_.unlock(unlocking, env_.clock.now() + timeout);

@@ -62,6 +62,8 @@ void OrderedCommands::order(Request& request, Instant deadline) {
     if (number == 0 && !backoff.sleep(env_, deadline))
       return request.settle(Outcome::kNotDone, "earlier commands for all shards took too long");
   }
+  sending_.insert(number);
+  const fiber::Finally end(env_.scheduler, [&] { sending_.erase(number); });
   request.settle(Outcome::kUnknown, "not all shards have confirmed the command yet");
   while (calls_.send(shard::kMetaGroup, step_of_command("mneme.turn", number), deadline).text != ":1\r\n")
     if (env_.clock.now() + Backoff::kFirstPause >= deadline) return;

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <functional>
+#include <set>
 
 #include "core/service/transactions/barrier.h"
 
@@ -19,6 +20,7 @@ class OrderedCommands {
 
   // Settles the request. Goes on beyond `deadline` while shard after shard takes a long command.
   void execute(replica::Request& request, Instant deadline);
+  bool is_sending(uint64_t number) const { return sending_.contains(number); }  // for a client; does not suspend
   // For the meta group's leader: one attempt to complete the first pending command.
   void adopt(uint64_t number, std::string_view command);
   // Calls fn() if all shards answer; for a command on keys while no shard has a lock. False: not before `deadline`.
@@ -34,6 +36,7 @@ class OrderedCommands {
   const Config& config_;
   const MapCache& map_;
   ShardCalls& calls_;
+  std::set<uint64_t> sending_;
 };
 
 }  // namespace mneme::node

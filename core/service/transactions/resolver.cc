@@ -60,7 +60,10 @@ Result<void> CommitResolver::run() {
 
 std::string CommitResolver::answer(std::string_view question) const {
   const auto transaction = kv::decode_word<kv::TransactionId>(question.substr(1));
-  return std::string(transaction && coordinator_.is_open(*transaction) ? kOpen : "");
+  if (!transaction) return {};
+  const bool is_command = transaction->primary == shard::kMetaGroup;
+  return std::string(
+      (is_command ? ordered_.is_sending(transaction->number) : coordinator_.is_open(*transaction)) ? kOpen : "");
 }
 
 bool CommitResolver::is_open(const kv::TransactionId& transaction) {
@@ -101,16 +104,17 @@ void CommitResolver::finish_commit(const Task& task) {
   calls_.send(task.group, forget_request({task.transaction}), deadline());
 }
 
+// The client's node needs a while for a long command, and a second sender would only slow it down.
 void CommitResolver::finish_command(const Task& task) {
-  const auto pending = [&]() -> std::shared_ptr<const std::string> {
-    const kv::CommitState* meta = state_of(task.group);
-    return meta != nullptr && meta->order.pending().contains(task.command) ? meta->order.pending().at(task.command)
-                                                                           : nullptr;
-  };
-  // The client's node needs a while for a long command, and a second sender would only slow it down.
-  if (pending() && pending()->size() > limits::kReadChunkBytes)
-    env_.clock.sleep_for(env_.scheduler, 2 * config_.request_timeout);
-  if (const auto command = pending()) ordered_.adopt(task.command, *command);
+  const std::string question =
+      kQuestion + kv::encode_word(kv::TransactionId{.primary = task.group, .number = task.command});
+  const bool is_doubted = env_.random.rarely(Site::kSlowLoan, ~task.command);
+  if (!is_doubted && (ordered_.is_sending(task.command) || std::ranges::count(broadcast_.ask(question), kOpen) != 0))
+    return;
+  const kv::CommitState* meta = state_of(task.group);
+  if (meta == nullptr || !meta->order.pending().contains(task.command)) return;
+  const std::shared_ptr<const std::string> command = meta->order.pending().at(task.command);
+  ordered_.adopt(task.command, *command);
 }
 
 }  // namespace mneme::node

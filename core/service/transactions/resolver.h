@@ -6,7 +6,7 @@
 //   a lock            It asks the coordinator. Unless the transaction is open there, it sends RESOLVE to the primary,
 //                     and unlocks the keys unchanged if the primary has no commit record.
 //   a commit record   It sends UNLOCK to the owners of the keys, and then FORGET.
-//   a pending command In the meta group: it has all shards execute the command (ordered_commands.h).
+//   a pending command In the meta group: unless a node still sends it, it does so itself (ordered_commands.h).
 //
 // The coordinator's answer only protects transactions that take long. Safety does not depend on it.
 #pragma once

@@ -239,7 +239,8 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
     has_wrong_arity = true;
   }
   if (rules.info_in_scripts && equals_ignoring_case(args[0], kInfoInScripts.name)) return &kInfoInScripts;
-  if (is_of_connections(args[0])) return refuse(kNotFromScript);
+  if (is_of_connections(args[0]) || (rules.info_in_scripts && equals_ignoring_case(args[0], "module")))
+    return refuse(kNotFromScript);
   const bool is_old = !unit_.rules().valkey_scripts;
   if (has_wrong_arity)
     return refuse(is_old ? kWrongArityInScript : "ERR Wrong number of args calling command from script");

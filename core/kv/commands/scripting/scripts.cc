@@ -157,7 +157,7 @@ std::span<const CommandSpec> script_commands() {
     {"evalsha", -3, kRunsScript | kGrow | kNamesScript | kVersion2, 2, 2, 1, "scripting", "2.6.0", "Runs a known script", eval_known<false>},
     {"evalsha_ro", -3, kRunsScript | kNamesScript | kVersion2, 2, 2, 1, "scripting", "7.0.0", "Runs a known script that only reads", eval_known<true>},
     {"script", -2, kLocal | kContainer | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Commands about scripts"},
-    {"script|exists", -3, kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Tells which scripts all shards know", has_scripts, {.gather = Gather::kAllHave}},
+    {"script|exists", -3, kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Tells which scripts EVALSHA would find", has_scripts, {.gather = Gather::kAllHave}},
     {"script|flush", -2, kWrite | kNoScript | kAllKeys | kOrdered | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Forgets all scripts", flush_scripts, {.gather = Gather::kAllOk}},
     {"script|load", 3, kGrow | kDrains | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Makes a script known on all nodes", load_script, {.gather = Gather::kAny}},
     {"script|show", 3, kNoScript | kLongReply | kVersion4, 0, 0, 0, "scripting", "8.0.0", "Returns the source of a loaded script", show_script},
