@@ -134,7 +134,7 @@ Result<Reply> Connection::next_reply(const ChooseSink& choose_sink, size_t numbe
   }
 }
 
-// Bypasses ReplyParser, which needs the whole reply in the buffer and accepts only limits::kMaxReplyBytes.
+// Bypasses ReplyParser, which needs the whole reply in the buffer and accepts only limits::kMaxScriptReplyBytes.
 Result<Reply> Connection::next_long_bulk(size_t size, const Sink& sink) {
   if (!sink && size > kMaxBulkBytes)
     return fail(ErrorCode::kUnavailable,

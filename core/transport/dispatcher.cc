@@ -6,6 +6,7 @@
 #include "core/base/store_sites.h"
 #include "core/kv/table/table.h"
 #include "core/transport/backoff.h"
+#include "core/transport/slow_scripts.h"
 
 namespace mneme::node {
 
@@ -108,7 +109,10 @@ void Dispatcher::attempt(replica::Call& call, Place place, Instant deadline) {
     if (const auto held = replicas_.hold(call.group)) (void)wait_for([&] { held->leadership().wait_for_change(); });
     return;
   }
-  if (!wait_for([&] { call.wait(); })) call.settle(outcome_without_answer(call), kNoAnswer);
+  if (!wait_for([&] { call.wait(); })) {
+    wait_for_slow_script(env_, replicas_, call, config_.request_timeout);
+    call.settle(outcome_without_answer(call), kNoAnswer);
+  }
   note_outcome(call, asked);
 }
 

@@ -14,8 +14,6 @@ using replica::Request;
 
 namespace {
 
-// Of the keys in one round. Longer entries would hold up their shards.
-constexpr size_t kKeyBytesOfRound = limits::kMiB;
 // That the keys of a transaction may always have together.
 constexpr size_t kLeastKeyBytes = limits::kMaxValueBytes / 2;
 constexpr size_t kBytesOfFetchedField = 48;  // in the coordinator's tree
@@ -35,7 +33,9 @@ kv::KeyReleases CommitAttempt::releases(bool with_changes) const {
 void CommitAttempt::plan(const OwnerOfKey& owner_of) {
   if (!knows_primary_ && gatherings_ > 0)
     askings_[id_.primary] = {.fetch = {.scripts = wanted_scripts_}, .prepares = true};
-  for (size_t bytes = 0; !wanted_.empty() && bytes < kKeyBytesOfRound; wanted_.pop_front()) {
+  // Longer entries would hold up their shards.
+  const size_t bytes_of_round = context_.tuning.wanted_bytes / 2 + 8 * kBytesOfWantedPart;
+  for (size_t bytes = 0; !wanted_.empty() && bytes < bytes_of_round; wanted_.pop_front()) {
     kv::WantedPart& part = wanted_.front();
     bytes += part.key.size() + kBytesOfWantedPart;
     const GroupId group = owner_of(part.key);
@@ -142,7 +142,10 @@ void CommitAttempt::want(std::vector<kv::WantedPart> parts, std::vector<kv::Want
 std::optional<ShardBatches> CommitAttempt::ask(const OwnerOfKey& owner_of) {
   plan(owner_of);
   const size_t most_key_bytes = std::max(kLeastKeyBytes, 2 * kBytesOfWantedPart * context_.most_keys);
-  if (lock_ids_.size() > context_.most_keys || key_bytes_ > most_key_bytes) {
+  const auto is_new = [this](const kv::WantedPart& part) { return !lock_ids_.contains(part.key); };
+  const size_t later =
+      lock_ids_.size() + wanted_.size() > context_.most_keys ? std::ranges::count_if(wanted_, is_new) : 0;
+  if (lock_ids_.size() + later > context_.most_keys || key_bytes_ > most_key_bytes) {
     const size_t of_this_length = most_key_bytes / (key_bytes_ / lock_ids_.size());
     exceeded_ = {kv::Refusal::kOverLockedKeys, std::min(context_.most_keys, of_this_length)};
     return std::nullopt;

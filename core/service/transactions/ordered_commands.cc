@@ -86,7 +86,7 @@ void OrderedCommands::adopt(uint64_t number, std::string_view command) {
 std::optional<std::string> OrderedCommands::complete(uint64_t number, std::string_view command, Instant deadline) {
   const std::string digits = std::to_string(number);
   const std::string_view words[] = {"mneme.apply", digits, command};
-  const size_t at_once = std::max<size_t>(limits::kGroupCommitBytes / command.size(), 1);
+  const size_t at_once = std::max<size_t>(env_.tuning.group_commit_bytes / command.size(), 1);
   std::map<GroupId, uint64_t> confirmed_slots;
   std::string reply;
   for (Backoff backoff;;) {

@@ -29,9 +29,11 @@ size_t TransactionMemory::most_fetched_bytes() const {
   return std::min<size_t>(env_.tuning.fetched_bytes, storage_.read_budget.bytes / 4);
 }
 
+// Several steps go through all keys without a pause. With more keys, they would delay heartbeats until elections begin.
 size_t TransactionMemory::most_keys() const {
   constexpr size_t kBudgetOfKey = 4 * limits::kKiB;
-  return std::min(env_.tuning.loan_keys, std::max(limits::kMaxCommandArgs, storage_.budgets.smallest() / kBudgetOfKey));
+  const size_t affordable = storage_.budgets.smallest() / kBudgetOfKey;
+  return std::min(env_.tuning.loan_keys, std::clamp(affordable, limits::kMaxCommandArgs, 2 * limits::kMaxCommandArgs));
 }
 
 size_t TransactionMemory::small_bytes() const { return most_changed_bytes() / 32; }
