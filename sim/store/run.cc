@@ -78,6 +78,7 @@ class KvRun {
     if (hooks_.white_box) add(make_forward_watch(cluster_, oracle_));
     add(make_key_tracer(cluster_, oracle_));
     add(make_costs(cluster_));
+    if (hooks_.white_box) add(make_account_watch(cluster_));
     if (hooks_.white_box && options_[KvOption::costly] != 0) add(make_fairness(faults_, oracle_));
     add(make_bounds(cluster_, oracle_, std::max(plan_.largest_value(), longest_costly_value(options_))));
     add(make_targets(cluster_, oracle_));

@@ -71,6 +71,7 @@ constexpr Role kRoles[] = {
     {kWorkQueue, 10},
     {kBank, 10},
     {kListAppend, 10},
+    {kRivals, 10},
     {kConsumerGroup, 10},
     {kSubscribers, 5},
 };

@@ -55,6 +55,7 @@ class KvClientFactory {
       case ClientStyle::kSubscribers: return make_subscribers();
       case ClientStyle::kConnections: return make_connections();
       case ClientStyle::kListAppend: return make_list_append();
+      case ClientStyle::kRivals: return make_rivals(run_options, may_borrow);
       case ClientStyle::kCostly: return make_costly(*run_options);
       default: return make_own_keys(feature, *run_options, may_borrow);
     }

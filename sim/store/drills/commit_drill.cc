@@ -199,6 +199,7 @@ class CommitDrill {
         ++refusals;
         continue;
       }
+      if (transaction.wants_more()) continue;
       kv::PrivateResult result = kv::run_privately(resources_, unit, transaction.fetched(), &none);
       if (result.wanted.empty()) return result;
       transaction.want(std::move(result.wanted));

@@ -23,7 +23,7 @@ Result<void> CommitShards::apply(GroupId group, std::deque<replica::Request>& re
   if (machine_.draw(0, 3) == 0) TRY(poll_feed(shard));
   const kv::StateMachine& state = shard.memory.machine();
   const kv::CommitState& commits = state.table().commits;
-  const uint64_t last_lock_id = commits.locks.last_lock_id();
+  const auto locked = commits.locks.all();
   std::vector<replica::Request*> batch(requests.size());
   std::ranges::transform(requests, batch.begin(), [](replica::Request& request) { return &request; });
   raft::Entry entry;
@@ -35,8 +35,14 @@ Result<void> CommitShards::apply(GroupId group, std::deque<replica::Request>& re
                               requests[0].words[0], entry.index, commits.round(), commits.locks.all().size(),
                               commits.records().size()));
   machine_.world().trace().fold_decision(state.digest());
-  for (const auto& [key, lock] : commits.locks.all())
-    if (lock.lock_id > last_lock_id) shard.unreported.insert(key);
+  const kv::Table& table = state.table();
+  for (const auto& [key, lock] : locked)
+    for (const auto& keyspace : table.contents.keys.all()) {
+      const kv::Record* record =
+          keyspace.slots ? table.contents.keys.record_of(kv::HashedKey(key, keyspace.space, table.slot_rules))
+                         : nullptr;
+      if (kv::is_key(record) && record->version() == table.clock.version()) shard.unreported.insert(key);
+    }
   const Violation wrong = spec_.applied(group, entry, {commits, state.shard(), state.table().log_time_ms()});
   return demand(!wrong, "{}", wrong.value_or(""));
 }

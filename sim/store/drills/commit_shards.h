@@ -40,7 +40,7 @@ class CommitShards {
   struct Shard {
     MemoryShard memory;
     LogIndex reported;                 // by the feed
-    std::set<std::string> unreported;  // keys that were changed or locked since then
+    std::set<std::string> unreported;  // keys that were changed since then
   };
 
   int64_t wall_ms() const { return kEpochMs + machine_.world().now() / kMillisecond; }

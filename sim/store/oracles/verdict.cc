@@ -100,7 +100,7 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
       "liveness",    "node ended", "leak",           "conservation", "backup",    "service",    "resources",
       "descriptors", "keyspace",   "hashes",         "storage",      "replies",   "operations", "collections",
       "work queue",  "bank",       "consumer group", "subscribers",  "caches",    "functions",  "connections",
-      "data types",  "costly",     "memory",         "long turn",    "long wait", "drill"};
+      "data types",  "costly",     "memory",         "long turn",    "long wait", "drill",      "rivals"};
   if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) finding.reset();
   if (!hooks.black_box) return;
   std::vector<check::OpId> ids;

@@ -68,7 +68,7 @@ namespace mneme::sim {
   X(workload, keyspace, "percent", 0, 100, 0, 20, "clients that use MSET, MGET, SCAN, RANGE and the like")             \
   X(workload, applications, "percent", 0, 100, 25, 50, "clients of the generated workload", kSeldom, 0)                \
   X(workload, application, "any|collections|work_queue|bank|consumer_group|subscribers|caches|"  \
-    "functions|connections|list_append", 0, 9, 0, 0, "its only feature; any: each is drawn") \
+    "functions|connections|list_append|rivals", 0, 10, 0, 0, "its only feature; any: each is drawn") \
   X(workload, data_types, "percent", 0, 100, 0, 30, "clients that send generated commands of all data types")          \
   X(workload, costly, "", 0, 8, 0, 0, "clients whose commands need much time and much of the memory")                  \
   X(workload, pipelining, "percent", 0, 100, 0, 60, "clients that pipeline, except for retrying ones")                 \

@@ -84,7 +84,7 @@ std::vector<ClientStyle> draw_features(const Fate& fate) {
   // In percent of the seeds. kCaches and kFunctions are also features of the mixer that kDataTypes has.
   constexpr std::pair<ClientStyle, uint64_t> kShares[] = {{kCollections, 40},   {kWorkQueue, 50},   {kBank, 40},
                                                           {kConsumerGroup, 25}, {kSubscribers, 25}, {kConnections, 20},
-                                                          {kListAppend, 40},    {kDataTypes, 75}};
+                                                          {kListAppend, 40},    {kRivals, 40},      {kDataTypes, 75}};
   std::vector<ClientStyle> features;
   for (const auto& [feature, percent] : kShares)
     if (fate.between(0, 99, Choice::kClient, 0, 23, std::to_underlying(feature)) < percent) features.push_back(feature);

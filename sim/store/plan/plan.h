@@ -58,6 +58,7 @@ enum class ClientStyle : uint8_t {
   kFunctions,
   kConnections,
   kListAppend,
+  kRivals,
   kDataTypes,
   kCostly,
   kGenerated

@@ -14,9 +14,9 @@ namespace {
 constexpr std::string_view kCommands[] = {"GET",    "SET",   "DEL",     "CAS",    "INCRBY",
                                           "APPEND", "SETPX", "PEXPIRE", "GETSET", "SETNX"};
 constexpr std::string_view kStyles[] = {
-    "plain",     "retrying",    "session",     "library",    "library_session", "transfers",   "keyspace",
-    "hashes",    "collections", "work_queue",  "bank",       "consumer_group",  "subscribers", "caches",
-    "functions", "connections", "list_append", "data_types", "costly",          "generated"};
+    "plain",     "retrying",    "session",     "library", "library_session", "transfers",   "keyspace",
+    "hashes",    "collections", "work_queue",  "bank",    "consumer_group",  "subscribers", "caches",
+    "functions", "connections", "list_append", "rivals",  "data_types",      "costly",      "generated"};
 
 bool has_value(OpKind kind) {
   return kind != OpKind::kGet && kind != OpKind::kDel && kind != OpKind::kPexpire && kind != OpKind::kIncr;

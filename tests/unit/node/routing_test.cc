@@ -33,13 +33,13 @@ TEST_CASE("commands over all shards keep their place in a pipeline, and their da
       });
 }
 
-TEST_CASE("a script exists if all shards have it, and one without keys fits any transaction", "[node][routing]") {
+TEST_CASE("a script exists if any shard has it, and one without keys fits any transaction", "[node][routing]") {
   with_cluster([](Config&) {},
                [](Cluster& cluster) {
                  Talker client(cluster, 4);
                  const std::string sha = client.ask("SCRIPT LOAD return(1)");
                  CHECK(client.ask(fmt::format("SCRIPT EXISTS {0} x; EVALSHA {0} 1 foo", sha)) == "[1 0]; 1");
-                 CHECK(client.ask("SCRIPT FLUSH; EVAL return(1) 0; SCRIPT EXISTS " + sha) == "OK; 1; [0]");
+                 CHECK(client.ask("SCRIPT FLUSH; EVAL return(1) 0; SCRIPT EXISTS " + sha) == "OK; 1; [1]");
                  CHECK(client.ask("MULTI; EVAL return(1) 0; INCR foo; PUBLISH c m; EXEC").ends_with("[1 1 0]"));
                });
 }

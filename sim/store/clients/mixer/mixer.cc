@@ -6,7 +6,6 @@
 
 #include "core/base/store_probes.h"
 #include "sim/store/clients/mixer/waiters.h"
-#include "sim/store/model/known_faults.h"
 
 namespace mneme::sim {
 
@@ -143,7 +142,6 @@ Result<void> Mixer::turn(const Client& client, uint64_t bits) {
   if (uses(Feature::kFunctions, 4)) TRY(library_->use(client.caller));
   if (uses(Feature::kFunctions, 32) && is_alone()) TRY(library_->check_dump(client.caller));
   pass_near_deadlines(client.env, kUsualTurn);
-  served_keys_.clear();
   const Scene scene = scene_of(client);
   const std::vector<WitnessPtr> witnesses = TRY(call_witnesses(scene));
   witnesses_ = witnesses;
@@ -168,7 +166,7 @@ Scene Mixer::scene_of(const Client& client) {
   auto is_undisturbed = [=, this, is_at_rest = client.is_at_rest, before = elections()] {
     return is_alone() || (is_at_rest && elections() == before);
   };
-  return {client.env, world_->trace(), client.connect, generator_, judge_, served_keys_, is_undisturbed};
+  return {client.env, world_->trace(), client.connect, generator_, judge_, is_undisturbed};
 }
 
 Result<std::vector<WitnessPtr>> Mixer::call_witnesses(const Scene& scene) {
@@ -176,10 +174,11 @@ Result<std::vector<WitnessPtr>> Mixer::call_witnesses(const Scene& scene) {
   std::vector<WitnessPtr> witnesses;
   if (uses(Feature::kCache, 3) && !has_previous_version()) witnesses.push_back(TRY(cache_keys(scene)));
   if (uses(Feature::kWatch, is_alone() ? 2 : 4)) witnesses.push_back(TRY(watch_key(scene)));
-  const bool has_ordered_events = is_alone() || !(kEventsAcrossShardsLackOrder && generator_.server().is_sharded);
-  if (uses(Feature::kEvents, is_alone() ? 2 : 4) && scene.is_undisturbed() && has_ordered_events)
+  if (uses(Feature::kEvents, is_alone() ? 2 : 4) && scene.is_undisturbed())
     witnesses.push_back(TRY(subscribe_to_events(scene)));
   if (uses(Feature::kLimitedUser, 8) && scene.is_undisturbed()) witnesses.push_back(TRY(revoke_user(scene)));
+  if (uses(Feature::kLimitedUser, 16) && is_alone() && !has_previous_version())
+    witnesses.push_back(TRY(cache_other_database(scene)));
   generator_.publishes = uses(Feature::kMessages, 4);
   if (generator_.publishes) witnesses.push_back(TRY(subscribe_to_messages(scene)));
   judge_.ran_since(began_ms);
@@ -235,7 +234,7 @@ Result<void> Mixer::write_as_limited_user(const Client& client, bool expires) {
 
 Result<void> Mixer::write_somehow(const Client& client, bool expires) {
   if (expires) return write_and_expire(client);
-  // Several shards refuse these commands in a transaction.
+  // Several shards refuse these commands in a transaction that has keys.
   if (is_alone() && generator_.below(generator_.server().is_sharded ? 6 : 16) == 0) {
     if (generator_.below(2) == 0) TRY(write(client.caller, draw_writes()));
     const Words command = generator_.words_of("FLUSH(DB|ALL)|SWAPDB 0 5|SCRIPT (FLUSH|LOAD return)");

@@ -108,7 +108,6 @@ class Mixer {
   bool uses_transactions_;
   size_t most_writes_ = SIZE_MAX;             // in a series of this turn
   std::optional<types::Commands> forbidden_;  // while the user is limited: what draw_writes() has held back
-  types::Set served_keys_;                    // see Scene
   std::span<const WitnessPtr> witnesses_;     // of the running turn
   uint64_t transactions_ = 0;
   types::Commands unanswered_;  // of the last transaction, while its outcome is unknown

@@ -19,7 +19,6 @@ class BlockedClient {
   Result<void> block() {
     TRY(caller_.call(select_));
     id_ = std::to_string(TRY(caller_.call({"CLIENT", "ID"})).integer);
-    scene_.served_keys.insert(wait_.blocks.begin(), wait_.blocks.end());
     return caller_.send({wait_.blocks});
   }
 

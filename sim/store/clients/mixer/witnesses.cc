@@ -4,7 +4,6 @@
 
 #include "core/base/store_probes.h"
 #include "sim/store/model/event_ledger.h"
-#include "sim/store/model/known_faults.h"
 
 namespace mneme::sim {
 
@@ -128,22 +127,29 @@ class KeyCache final : public Witness {
     const bool skips_own_writes = std::ranges::count(on_, "NOLOOP") > 0;
     if (prefixes_.empty()) read_.insert(key);
     if (!is_cached(key) || scene_.generator.below(2) == 0) return {};
-    if (kBroadcastOfOwnWriteIsLate && !prefixes_.empty() && !scene_.generator.server().is_private) return {};
     TRY(reader_.call({"SELECT", kUnmodelledDatabase}));
     TRY(take_invalidations());
     has_dropped_all_ = false;
     invalidated_.clear();
+    // A full table invalidates any key, and a node of a cluster may be late with an earlier write.
+    const bool is_exact =
+        scene_.generator.server().is_private && scene_.env.tuning.tracked_bytes == kRealTuning.tracked_bytes;
+    const Words read_elsewhere{"EXISTS", *read_.insert(scene_.generator.tag() + "absent").first};
     if (on_.back() == "OPTIN") TRY(reader_.call({"CLIENT", "CACHING", "YES"}));
-    TRY(reader_.call({"GET", key}));
+    TRY(reader_.call(scene_.generator.words_of("GET <key>|XREAD BLOCK 1 STREAMS <key> 0", key),
+                     {.error = "WRONGTYPE"}));
+    if (is_exact && scene_.generator.below(2) == 0) {
+      TRY(reader_.transact({{"EXISTS", key}, read_elsewhere}));
+      TRY(take_invalidations());
+      TRY(demand(!invalidated_.contains(key), "a transaction that only reads invalidates {}", key));
+    }
     const Words write = scene_.generator.words_of("INCR <key>|EVAL `redis.call('INCR',KEYS[1])` 1 <key>", key);
-    TRY(scene_.generator.below(2) == 0 ? reader_.call(write) : reader_.transact({write}));
+    TRY(scene_.generator.below(2) == 0 ? reader_.call(write) : reader_.transact({read_elsewhere, write}));
+    if (skips_own_writes) TRY(reader_.call({"EXISTS", key}));  // waits for the key's UNLOCK
     TRY(take_invalidations());
     if (!skips_own_writes)
       return demand(has_dropped_all_ || invalidated_.contains(key), "a client still caches {} after its own {}", key,
                     write[0]);
-    // A full table invalidates any key, and a node of a cluster may be late with an earlier write.
-    const bool is_exact =
-        scene_.generator.server().is_private && scene_.env.tuning.tracked_bytes == kRealTuning.tracked_bytes;
     return demand(!is_exact || !invalidated_.contains(key), "a client with NOLOOP hears of its own {}", write[0]);
   }
 
@@ -179,6 +185,7 @@ class EventSubscriber final : public Witness {
     TRY(listener_.call({"CONFIG", "SET", "notify-keyspace-events", scene_.generator.below(2) == 0 ? "KAn" : "EAn"}));
     // Until all nodes have the setting, and the events of earlier turns have passed.
     if (!scene_.generator.server().is_private) sleep_for(scene_.env, 1s);
+    TRY(listener_.call({"DBSIZE"}));  // waits for the UNLOCKs of earlier transactions, which bring their events
     return error_of(listener_.call({"PSUBSCRIBE", "__key*__:*"}));
   }
 
@@ -189,18 +196,12 @@ class EventSubscriber final : public Witness {
 
  private:
   Result<void> compare(const types::Effects& effects) {
-    types::Set unjudged;
-    if (kEventsAcrossShardsLackOrder && scene_.generator.server().is_sharded)
-      for (const Effect& effect : effects.all)
-        if (effect.is_by_time || scene_.served_keys.contains(effect.key)) unjudged.insert(effect.key);
-    types::Effects judged = effects;
-    std::erase_if(judged.all, [&](const Effect& effect) { return unjudged.contains(effect.key); });
-    EventLedger ledger(judged);
+    EventLedger ledger(effects);
     for (Duration pause = 10ms;; pause *= 2) {
       for (const protocol::Reply& message : TRY(take_messages(listener_))) {
         const Effect event = event_of(message.elements.at(2).text, message.elements.at(3).text);
         if (std::to_string(event.database) == kUnmodelledDatabase) continue;
-        if (unjudged.contains(event.key) || !event.key.starts_with(scene_.generator.tag())) continue;
+        if (!event.key.starts_with(scene_.generator.tag())) continue;
         if (const Violation wrong = ledger.take(event))
           return corrupt("{}\n{}", *wrong, scene_.judge.history_of(event.key));
       }
@@ -284,6 +285,31 @@ class RevokedUser final : public Witness {
   const Words read_{"LINDEX", name_, "0"};
 };
 
+// Its user may read only a database in which nobody writes.
+class ForeignCache final : public Witness {
+ public:
+  ForeignCache(const Scene& scene, Caller reader) : scene_(scene), reader_(std::move(reader)) {}
+
+  Result<void> begin() {
+    TRY(reader_.call({"ACL", "SETUSER", "foreign", "on", "nopass", "+@all", "~*", "&*", "db=4"}));
+    TRY(reader_.call({"AUTH", "foreign", "any"}));
+    listener_.emplace(TRY(scene_.connect()));
+    return error_of(reader_.call(scene_.generator.words_of(TRY(redirect_to(*listener_)) + "BCAST"), {.error = "OOM"}));
+  }
+
+  Result<void> check(const types::Effects& /*effects*/) override {
+    for (const protocol::Reply& message : TRY(take_messages(*listener_)))
+      for (const std::string& key : texts_of(message.elements.at(2)))
+        return corrupt("BCAST names {} to a user who may not read its database", key);
+    return {};
+  }
+
+ private:
+  const Scene& scene_;
+  Caller reader_;
+  std::optional<Caller> listener_;
+};
+
 template <class Kind>
 Result<WitnessPtr> begin_witness(const Scene& scene) {
   auto witness = std::make_unique<Kind>(scene, TRY(scene.connect()));
@@ -296,6 +322,7 @@ Result<WitnessPtr> begin_witness(const Scene& scene) {
 Result<WitnessPtr> watch_key(const Scene& scene) { return begin_witness<KeyWatcher>(scene); }
 Result<WitnessPtr> cache_keys(const Scene& scene) { return begin_witness<KeyCache>(scene); }
 Result<WitnessPtr> subscribe_to_events(const Scene& scene) { return begin_witness<EventSubscriber>(scene); }
+Result<WitnessPtr> cache_other_database(const Scene& scene) { return begin_witness<ForeignCache>(scene); }
 Result<WitnessPtr> revoke_user(const Scene& scene) { return begin_witness<RevokedUser>(scene); }
 Result<WitnessPtr> subscribe_to_messages(const Scene& scene) { return begin_witness<MessageSubscriber>(scene); }
 

@@ -25,7 +25,6 @@ struct Scene {
   const OpenCaller& connect;  // always to the same node
   types::Generator& generator;
   ReplyJudge& judge;
-  types::Set& served_keys;  // that a waiting client has used in this turn
   // True if the turn has had no fault and no change of a leader, so no message or event may be lost.
   std::function<bool()> is_undisturbed;
 };
@@ -51,6 +50,8 @@ Result<WitnessPtr> subscribe_to_messages(const Scene& scene);
 // A user loses all rights while its connection is subscribed, blocked, in a transaction or idle. The connection must
 // get no further data. Only if the turn is undisturbed.
 Result<WitnessPtr> revoke_user(const Scene& scene);
+// BCAST must not name the keys of a database that its user may not read.
+Result<WitnessPtr> cache_other_database(const Scene& scene);
 
 // A node that tells its clients all the time to drop everything would satisfy cache_keys(). So this demands a message
 // with the name of a key that `writer` changes. kUnavailable: none has come. `mode` selects the options of tracking.

@@ -78,6 +78,7 @@ std::unique_ptr<Workload> make_subscribers();
 std::unique_ptr<Workload> make_connections();
 std::unique_ptr<Workload> make_own_keys(ClientStyle style, const Options& options, bool may_borrow);
 std::unique_ptr<Workload> make_list_append();
+std::unique_ptr<Workload> make_rivals(const Options* options, bool may_borrow);  // null: real nodes of any release
 std::unique_ptr<Workload> make_costly(const Options& options);
 uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no client sends costly commands
 

@@ -1,0 +1,136 @@
+#include "sim/store/clients/workloads/same_results.h"
+
+#include "core/base/store_probes.h"
+#include "sim/store/clients/workloads/cluster_version.h"
+
+namespace mneme::sim {
+
+namespace {
+
+Words with_keys_over_slots(Words words) {
+  words.insert(words.end(), std::begin(kKeysOverSlots), std::end(kKeysOverSlots));
+  return words;
+}
+
+// An upper bound of the difference between the wall clocks of the keys' shards.
+Result<int64_t> clock_spread_ms(const Turn& turn, Caller& caller) {
+  constexpr const char* kWallClockLua =
+      "redis.call('SET', KEYS[1], 0, 'PX', 9000) local at = redis.call('PEXPIRETIME', KEYS[1]) "
+      "redis.call('PERSIST', KEYS[1]) return at";
+  int64_t least = INT64_MAX;
+  int64_t most = INT64_MIN;
+  for (const char* key : kKeysOverSlots) {
+    const int64_t sent_ms = turn.world.now() / kMillisecond;
+    const int64_t ms = TRY(caller.call({"EVAL", kWallClockLua, "1", key})).integer;
+    most = std::max(most, ms - sent_ms);
+    least = std::min(least, ms - turn.world.now() / kMillisecond);
+  }
+  return most - least;
+}
+
+// The script learns each name from the key before, so it locks the keys one after the other.
+Result<void> check_expiries(Caller& caller) {
+  constexpr const char* kExpireLua =
+      "for _, key in ipairs(ARGV) do if redis.call('PEXPIRE', key, 600000) == 0 then return 0 end end "
+      "return redis.call('PEXPIRETIME', ARGV[1])";
+  const int64_t at = TRY(caller.call(with_keys_over_slots({"EVAL", kExpireLua, "1", kKeysOverSlots[0]}))).integer;
+  for (const char* key : kKeysOverSlots) {
+    const int64_t own = TRY(caller.call({"PEXPIRETIME", key})).integer;
+    TRY(demand(own == at, "a script has set {} to expire at {}, but it expires at {}", key, at, own));
+  }
+  return {};
+}
+
+Result<void> check_script_times(Turn& turn, Caller& first, Caller& second) {
+  constexpr const char* kStampLua =
+      "local time = redis.call('TIME') local now = time[1] * 1e6 + time[2] "
+      "for _, key in ipairs(ARGV) do local stored = redis.call('GETSET', key, string.format('%.0f', now)) "
+      "if not stored then return end "
+      "if tonumber(stored) > now then return redis.error_reply('ERR TIME is before a stored time') end end";
+  for (int rounds = 0; rounds < 4; ++rounds) {
+    const char* key = kKeysOverSlots[turn.draw(std::size(kKeysOverSlots))];
+    const Words within_shard{"EVAL", fmt::format("{} -- within a shard", kStampLua), "1", key, key};
+    TRY(first.send({with_keys_over_slots({"EVAL", kStampLua, "1", kKeysOverSlots[0]})}));
+    for (int calls = 0; calls < 3; ++calls) TRY(second.call(within_shard));
+    TRY(first.receive("EVAL", {}));
+  }
+  return {};
+}
+
+// Times hold across shards only while the wall clocks of their leaders agree.
+Result<void> check_times(Turn& turn, Caller& first, Caller& second) {
+  const auto elections = [&] { return turn.world.trace().times_reached(Probe::election_won); };
+  const auto before = elections();
+  for (const int64_t agreeing_ms : {18, 400}) {
+    if (TRY(clock_spread_ms(turn, first)) > agreeing_ms) continue;
+    Result<void> verdict = agreeing_ms < 400 ? check_expiries(first) : check_script_times(turn, first, second);
+    if (!is_corrupt(verdict))
+      TRY(std::move(verdict));
+    else
+      return elections() == before ? verdict : not_yet("a leader has changed");
+  }
+  return {};
+}
+
+Result<void> check_swaps(Turn& turn, Caller& first, Caller& second) {
+  TRY(first.call({"SELECT", "7"}));
+  TRY(second.call({"SELECT", "7"}));
+  for (const char* key : kKeysOverSlots) TRY(first.call({"SET", key, "1"}));
+  TRY(race(first, {"SWAPDB", "7", "8"}, second, turn.draw(2) == 0 ? Words{"FLUSHDB"} : Words{"SWAPDB", "8", "10"}));
+  for (const char* database : {"7", "8", "10"}) {
+    TRY(first.call({"SELECT", database}));
+    const int64_t keys = TRY(first.call(with_keys_over_slots({"EXISTS"}))).integer;
+    TRY(demand(keys % std::ssize(kKeysOverSlots) == 0, "SWAPDB has left {} of 4 keys in database {}", keys, database));
+  }
+  const protocol::Reply replies = TRY(first.transact({Words{"FLUSHDB"}, Words{"RANDOMKEY"}}));
+  return demand(!is_null(replies) && is_null(replies.elements[1]), "FLUSHDB in a transaction has left a key");
+}
+
+Result<uint64_t> fetched_bytes(Caller& caller) {
+  TRY(caller.call({"MNEME.STATUS"}));
+  std::string_view status = caller.last_reply();
+  take_until(status, "\"fetched_bytes\":");
+  return leading_number(status);
+}
+
+// A command costs what it touches, and a script is not cut off while it calls commands.
+Result<void> check_costs(const Tuning& tuning, Caller& caller) {
+  const std::string payload(std::max(4 * tuning.page_bytes, 8 * limits::kKiB), 'p');
+  TRY(caller.call(with_keys_over_slots({"DEL"})));
+  for (const char* key : kKeysOverSlots) TRY(caller.call({"HSET", key, "payload", payload, "priority", "1"}));
+  const uint64_t before = TRY(fetched_bytes(caller));
+  constexpr const char* kSumLua =
+      "local sum = 0 for _, key in ipairs(KEYS) do sum = sum + (redis.call('HGET', key, 'priority') or 0) end "
+      "return redis.call('INFO'):find('redis_version') and sum";
+  const int64_t sum = TRY(caller.call(with_keys_over_slots({"EVAL", kSumLua, "4"}))).integer;
+  const uint64_t fetched = TRY(fetched_bytes(caller)) - before;
+  TRY(demand(sum == 4 && fetched < payload.size(), "a script finds {} of 4 short fields, and fetches {} bytes", sum,
+             fetched));
+  TRY(caller.call(with_keys_over_slots({"DEL"})));
+  if (tuning.script_work > kRealTuning.script_work / 16 || tuning.script_total_work < kRealTuning.script_total_work)
+    return {};
+  return error_of(caller.call({"EVAL", "for i = 1, 3 do for j = 1, tonumber(ARGV[1]) do end redis.call('PING') end",
+                               "0", std::to_string(tuning.script_work * 2 / 5)}));
+}
+
+}  // namespace
+
+Result<void> race(Caller& first, const Words& of_first, Caller& second, const Words& of_second,
+                  std::optional<std::string_view> error) {
+  TRY(first.send({of_first}));
+  TRY(second.send({of_second}));
+  TRY(first.receive(of_first[0], {}));
+  return error_of(second.receive(of_second[0], {.error = error}));
+}
+
+Result<void> demand_same_results(Turn& turn, Workload::Machines machines) {
+  Caller first = TRY(turn.connect_to_one_of(machines));
+  Caller second = TRY(turn.connect_to_one_of(machines));
+  if (!TRY(has_version_4(first)) || !TRY(has_version_4(second))) return {};
+  for (Caller* caller : {&first, &second}) TRY(caller->call({"SELECT", kRivalsDatabase}));
+  TRY(check_times(turn, first, second));
+  TRY(check_costs(turn.env.tuning, first));
+  return check_swaps(turn, first, second);
+}
+
+}  // namespace mneme::sim

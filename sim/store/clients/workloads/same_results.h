@@ -1,0 +1,19 @@
+// Checks that a cluster at rest gives the results of one shard where faults would blur them: times, SWAPDB beside other
+// commands for all shards, and what a script may cost. Part of rivals.cc.
+#pragma once
+
+#include "sim/store/clients/workloads/workload.h"
+
+namespace mneme::sim {
+
+inline constexpr const char* kRivalsDatabase = "6";
+inline constexpr const char* kKeysOverSlots[] = {"{b}", "{c}", "{d}", "{a}"};  // one in each quarter of the slots
+
+// Sends both commands before it waits for a reply. The second may fail with `error`. Suspends.
+Result<void> race(Caller& first, const Words& of_first, Caller& second, const Words& of_second,
+                  std::optional<std::string_view> error = {});
+
+// Once in a run. Suspends.
+Result<void> demand_same_results(Turn& turn, Workload::Machines machines);
+
+}  // namespace mneme::sim
