@@ -93,8 +93,9 @@ def matrix():
             yield Case(library, kill=kill, **large)
         yield Case("laravel", shards=1, kill=kill, **large)
         yield Case("laravel", rule=True, kill=kill, **large)
-    for shards in (1, 16):
-        yield Case("bullmq", shards, jobs=100_000, drain=True)
+    yield Case("bullmq", 1, jobs=100_000, drain=True)
+    yield Case("bullmq", jobs=100_000, drain=True, rule=True)
+    yield Case("bullmq", jobs=20_000, drain=True)  # more would exceed the locks of one transaction
 
 
 class Stalled(harness.Failed):

@@ -72,6 +72,14 @@ mneme_real_test(stateful_set stateful_set.py)
 mneme_real_test(one_app ../apps/run.py rq --on three)
 mneme_real_test(apps ../apps/run.py --on three)
 mneme_real_test(apps_failover ../apps/run.py --on failover)
+foreach(library bullmq sidekiq laravel)
+  mneme_real_test(backlog_${library} ../apps/backlog.py --only ${library})
+  set_tests_properties(real_backlog_${library} PROPERTIES RUN_SERIAL ON TIMEOUT 1800)
+  mneme_nightly(apps real_backlog_${library})
+endforeach()
+mneme_real_test(same_results same_results.py)
+mneme_real_test(memory_account memory_account.py)
+set_tests_properties(real_memory_account PROPERTIES RUN_SERIAL ON TIMEOUT 900)
 
 # The tests run side by side, each with its own ports and folders (harness.py). Only these run alone, because they judge
 # times on the wall clock, or need a leader that stays in office with blocking I/O.
@@ -86,7 +94,7 @@ set_tests_properties(real_packet_loss PROPERTIES COST 50)
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
          sick_node sick_states strangers syncs typed_input)
-list(APPEND slow torture torture_itself costly_inputs costly_rows large_values upgrade_from_3)
+list(APPEND slow torture torture_itself costly_inputs costly_rows large_values memory_account upgrade_from_3)
 list(TRANSFORM slow PREPEND real_)
 mneme_nightly(nodes ${slow})
 mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring real_package real_sentinel_clients

@@ -78,10 +78,11 @@ class Patient(Node):
 class Ward(Cluster):
     """`flags_of(number)`: further flags of that node. `wrapper`: a command that runs each node."""
 
-    def __init__(self, binary, directory, flags_of=lambda number: (), disk_bytes=128 << 20, wrapper=()):
+    def __init__(self, binary, directory, flags_of=lambda number: (), disk_bytes=128 << 20, wrapper=(), shards=4):
         self.disk_bytes = disk_bytes
         hosts = [namespace.Host(next(_host_numbers)) for _ in range(3)]
-        super().__init__(binary, directory, shards=4, balance=True, addresses=[(host.address, PORT) for host in hosts],
+        super().__init__(binary, directory, shards=shards, balance=True,
+                         addresses=[(host.address, PORT) for host in hosts],
                          wrapper=lambda number: [*hosts[number - 1].wrapper, *wrapper],
                          make_node=Patient, hosts=hosts, flags_of=flags_of)
 

@@ -10,6 +10,7 @@ import threading
 import time
 
 import costly_commands
+from crowds import Crowds
 from harness import Closed, Failed
 from jobs import Jobs
 from sickness import PATIENCE, SICKNESSES, Ward
@@ -92,8 +93,9 @@ def perform(flags, directory, lines, findings):
     def flags_of(number):
         return ["--max-memory", "230mb", "--segment", "16", "--io", IO_WAYS[number - 1]]
 
-    with Ward(flags.binary, directory, flags_of, DISK_BYTES, MEMORY_CAP) as ward:
-        jobs, costly = Jobs(ward.nodes), CostlyClient(ward.nodes, flags.seed, f"{directory}/costly.log")
+    with Ward(flags.binary, directory, flags_of, DISK_BYTES, MEMORY_CAP, 16 if flags.crowds else 4) as ward:
+        jobs = Jobs(ward.nodes)
+        costly = (Crowds if flags.crowds else CostlyClient)(ward.nodes, flags.seed, f"{directory}/costly.log")
         if "costly" not in flags.without:
             costly.start()
         try:

@@ -67,6 +67,8 @@ def parse_flags():
     add("--tls", action="store_true", help="nodes, clients and tools speak TLS")
     add("--without", nargs="+", default=[], choices=kinds, metavar="KIND", help="leave out: " + ", ".join(kinds))
     add("--plant-loss", action="store_true", help="in the end all disks lose acknowledged writes, which must be found")
+    add("--crowds", action="store_true",
+        help="with --sick: crowds of large cross-shard requests in place of the costliest commands")
     add("--sick", action="store_true", help="instead: one of three nodes after the other is sick, and the others must "
         "run job queues without a gap over 5 s, under a memory cap and beside the costliest commands")
     flags = parser.parse_args()
