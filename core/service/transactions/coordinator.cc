@@ -56,7 +56,8 @@ void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> r
 // Simulated transactions are so short that faults and splits hardly ever meet one.
 void rarely_dawdle(Env& env, Duration longest, uint64_t cause) {
   if (env.random.rarely(Site::kSlowLoan, cause))
-    env.clock.sleep_for(env.scheduler, env.random.draw_below(longest, Site::kSlowLoan, cause, 0));
+    env.clock.sleep_for(env.scheduler,
+                        env.random.draw_below(std::min<Duration>(longest, 1s), Site::kSlowLoan, cause, 0));
 }
 
 }  // namespace
