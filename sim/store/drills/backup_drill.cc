@@ -73,13 +73,18 @@ class BackupDrill {
     TRY(connection_.call({"SCRIPT", "FLUSH"}));
     if (!node_.has_previous_version()) TRY(connection_.call({"FUNCTION", "FLUSH"}));
     TRY(make_mistake(nth));
-    if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
-    if (is_large && node_.has_previous_version()) {  // a flat collection may have half of the budget
+    // A node refuses all writes while its sessions take half of its budget.
+    const std::string info = TRY(connection_.call({"INFO", "memory"})).text;
+    std::string_view sessions = info;
+    take_until(sessions, "mem_account_sessions:");
+    const bool has_limit = is_large && leading_number(sessions) < kLargeFieldBytes;
+    if (has_limit) TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
+    if (has_limit && node_.has_previous_version()) {  // a flat collection may have half of the budget
       TRY(refuses(Tool::kRestore, access_, "--max-memory"));
       TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(draw(0, 1) * 3 * kLargeFieldBytes)}));
     }
     TRY(restore_with_users());
-    if (is_large) TRY(connection_.call({"CONFIG", "SET", "maxmemory", "0"}));
+    if (has_limit) TRY(connection_.call({"CONFIG", "SET", "maxmemory", "0"}));
     return node_.mixer().audit(client_);
   }
 

@@ -50,13 +50,13 @@ class AccountWatch final : public RunPart {
 
   // A checkpoint adds to these entries, and the node trims them a moment later. So only further checkpoints count.
   void check_logs(uint32_t n) {
-    constexpr uint64_t kLateCheckpoints = 8;
+    constexpr uint64_t kLateCheckpoints = 5;
     const Tuning& tuning = node_on(n)->local.env.tuning;
     size_t bytes = 0;
     for (const auto& replica : replicas_of(n))
       bytes += std::max(replica->checkpointer().covered_bytes(), tuning.least_share_bytes) - tuning.least_share_bytes;
     auto& [last_bytes, changes] = long_logs_[n];
-    changes = bytes <= tuning.unsaved_bytes + limits::kKiB ? 0 : changes + (bytes != last_bytes ? 1 : 0);
+    changes = bytes <= tuning.unsaved_bytes / 3 + limits::kKiB ? 0 : changes + (bytes != last_bytes ? 1 : 0);
     last_bytes = bytes;
     if (changes > kLateCheckpoints)
       report("memory", "n{} keeps {} bytes of entries that its checkpoints cover", n, bytes);
@@ -65,17 +65,17 @@ class AccountWatch final : public RunPart {
   void check_runs(uint32_t n, const replica::Storage& storage) {
     Crowding& crowding = crowdings_[n];
     const std::pair flush(uint64_t{world_.machine(n).boots()}, storage.flush_queue.ended_flushes());
-    // With a margin, because the share moves with the cache's limit.
-    const bool is_crowded =
-        storage.flush_queue.is_flushing() && *storage.cache->run_bytes() > storage.cache->share_of_runs() * 3 / 2;
-    if (!is_crowded || std::exchange(crowding.flush, flush) != flush) crowding.begun.clear();
-    if (!is_crowded) return;
+    if (std::exchange(crowding.flush, flush) != flush || !storage.flush_queue.is_flushing()) crowding.replicas.clear();
+    if (!storage.flush_queue.is_flushing()) return;
     size_t shards = 0;
+    size_t least_bytes = 0;  // of the runs, at any time since the first look
     for (const auto& replica : replicas_of(n)) {
       const LogIndex applied = replica->machine().applied();
-      const LogIndex begun =
-          crowding.begun.try_emplace(replica->group(), replica->machine().waiting() ? applied.next() : applied)
-              .first->second;
+      const size_t bytes = replica->machine().table().contents.runs.unflushed_bytes();
+      const Crowding::Replica now{replica->machine().waiting() ? applied.next() : applied, bytes};
+      const auto [begun, first_bytes] = crowding.replicas.try_emplace(replica->group(), now).first->second;
+      // A flush frees its runs before it ends, and later entries may have made new ones.
+      if (!replica->checkpointer().taking() || bytes == first_bytes) least_bytes += std::min(bytes, first_bytes);
       const auto& log = replica->raft().log();
       bool has_long_entry = false;
       for (LogIndex index = std::max(begun.next(), log.first()); index <= std::min(applied, log.last());
@@ -83,13 +83,21 @@ class AccountWatch final : public RunPart {
         has_long_entry |= log.at(index).payload_bytes() > storage.cache->tuning().long_request_bytes;
       shards += has_long_entry ? 1 : 0;
     }
-    if (shards > 1)
+    // With a margin, because the share moves with the cache's limit.
+    if (least_bytes <= storage.cache->share_of_runs() * 3 / 2)
+      crowding.replicas.clear();
+    else if (shards > 1)
       report("memory", "n{} applies long entries in {} shards while its changes wait for a flush", n, shards);
   }
 
   struct Crowding {
+    struct Replica {
+      LogIndex begun;
+      size_t run_bytes;
+    };
+
     std::pair<uint64_t, uint64_t> flush;  // the process, and the flushes that it has ended
-    std::map<GroupId, LogIndex> begun;    // the last entry of each replica when the crowding was first seen
+    std::map<GroupId, Replica> replicas;  // when the crowding was first seen
   };
 
   std::map<uint32_t, Crowding> crowdings_;                     // by machine

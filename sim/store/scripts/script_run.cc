@@ -233,8 +233,9 @@ class ScriptRun {
     });
   }
   Result<void> ready(ScriptNode& node) {
-    TRY(await(node, fmt::format("DEL a b c -> :0 ; INFO consensus -> '...cluster_version:{}...'",
-                                node.config().cluster_version)));
+    TRY(await(node,
+              fmt::format("DEL a -> :0 ; DEL b -> :0 ; DEL c -> :0 ; INFO consensus -> '...cluster_version:{}...'",
+                          node.config().cluster_version)));
     world_.sleep_for(500 * kMillisecond);  // until the node has saved its map, and leaders have reported
     return {};
   }

@@ -12,6 +12,7 @@
 
 #include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/same_results.h"
+#include "sim/store/plan/limits.h"
 
 namespace mneme::sim {
 
@@ -63,7 +64,8 @@ struct Contender {
 class Rivals final : public Workload {
  public:
   Rivals(const Options* options, bool may_borrow)
-      : may_borrow_(may_borrow),
+      : options_(options),
+        may_borrow_(may_borrow),
         is_newest_(options != nullptr && (*options)[KvOption::previous_release] == 0),
         has_memory_limit_(options != nullptr && (*options)[KvOption::memory] != 0) {}
 
@@ -87,7 +89,7 @@ class Rivals final : public Workload {
       if (TRY(editions_of(caller, library)).size() > 1)
         return not_yet("the shards have different editions of {}", library);
     if (has_memory_limit_ || std::exchange(has_compared_, true)) return {};
-    return demand_same_results(turn, machines);
+    return demand_same_results(turn, machines, tuning_of(*options_));
   }
 
  private:
@@ -170,6 +172,7 @@ class Rivals final : public Workload {
     return editions;
   }
 
+  const Options* options_;  // not null if is_newest_
   const bool may_borrow_;
   const bool is_newest_;  // the cluster's version, from the start
   const bool has_memory_limit_;

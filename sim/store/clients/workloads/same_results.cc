@@ -72,6 +72,28 @@ Result<void> check_times(Turn& turn, Caller& first, Caller& second) {
   return {};
 }
 
+// The key begins absent, so its first event must be that of the transaction.
+Result<void> check_events(Turn& turn, Workload::Machines machines, Caller& first, Caller& second) {
+  const auto elections = turn.world.trace().times_reached(Probe::election_won);
+  Caller listener = TRY(turn.connect_to_one_of(machines));
+  TRY(listener.call({"CONFIG", "SET", "notify-keyspace-events", "KA"}));
+  TRY(listener.call({"PSUBSCRIBE", "__keyspace@*event"}));
+  for (const char* tag : kKeysOverSlots) {
+    const std::string key = fmt::format("{}event", tag);
+    TRY(first.send({Words{"MSET", key, "1", "{b}", "0", "{a}", "0"}}));
+    for (int calls = 0; calls < 4 && TRY(second.call({"DEL", key})).integer == 0;) ++calls;
+    TRY(first.receive("MSET", {}));
+  }
+  sleep_for(turn.env, 200ms);
+  std::map<std::string, std::string> events;
+  for (const protocol::Reply& message : TRY(take_messages(listener)))
+    events[message.elements.at(2).text] += message.elements.at(3).text + " ";
+  const bool has_new_leader = turn.world.trace().times_reached(Probe::election_won) != elections;
+  for (const auto& [channel, names] : events)
+    TRY(demand(has_new_leader || names != "del set ", "{} gets `del` before `set`", channel));
+  return {};
+}
+
 Result<void> check_swaps(Turn& turn, Caller& first, Caller& second) {
   TRY(first.call({"SELECT", "7"}));
   TRY(second.call({"SELECT", "7"}));
@@ -123,13 +145,14 @@ Result<void> race(Caller& first, const Words& of_first, Caller& second, const Wo
   return error_of(second.receive(of_second[0], {.error = error}));
 }
 
-Result<void> demand_same_results(Turn& turn, Workload::Machines machines) {
+Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const Tuning& of_nodes) {
   Caller first = TRY(turn.connect_to_one_of(machines));
   Caller second = TRY(turn.connect_to_one_of(machines));
   if (!TRY(has_version_4(first)) || !TRY(has_version_4(second))) return {};
   for (Caller* caller : {&first, &second}) TRY(caller->call({"SELECT", kRivalsDatabase}));
   TRY(check_times(turn, first, second));
-  TRY(check_costs(turn.env.tuning, first));
+  TRY(check_costs(of_nodes, first));
+  TRY(check_events(turn, machines, first, second));
   return check_swaps(turn, first, second);
 }
 

@@ -14,6 +14,6 @@ Result<void> race(Caller& first, const Words& of_first, Caller& second, const Wo
                   std::optional<std::string_view> error = {});
 
 // Once in a run. Suspends.
-Result<void> demand_same_results(Turn& turn, Workload::Machines machines);
+Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const Tuning& of_nodes);
 
 }  // namespace mneme::sim
