@@ -76,7 +76,7 @@ class MemoryAccount {
   std::vector<std::pair<std::string_view, size_t>> statement() const {
     std::vector<std::pair<std::string_view, size_t>> lines;
     for (size_t at = 0; at < kNames.size(); ++at)
-      lines.emplace_back(kNames[at], reserved_[at] + (gauges_[at] ? gauges_[at]() : 0));
+      lines.emplace_back(kNames[at], reserved_[at] + (gauges_[at] ? gauges_[at]() : 0));  // NOLINT(performance-*)
     return lines;
   }
   size_t bytes(Consumer consumer) const {

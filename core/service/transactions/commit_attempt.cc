@@ -46,11 +46,13 @@ void CommitAttempt::plan(const OwnerOfKey& owner_of) {
     asking.prepares |= lock_id->second == 0 || !clocks_.has(group);
     asking.fetch.parts.push_back(std::move(part));
   }
-  // A unit that keeps missing walks through a large value, so the windows grow.
-  const size_t margin_bytes = context_.tuning.page_bytes / 4 << std::min<size_t>(gatherings_ / 2, 8);
+  // A unit that keeps missing walks through a large value, so the windows grow. Many windows share that growth.
+  const size_t growth = size_t{1} << std::min<size_t>(gatherings_ / 2, 8);
   for (auto& [group, asking] : askings_) {
     asking.fetch.transaction = id_;
-    asking.fetch.margin_bytes = margin_bytes;
+    const auto windows = static_cast<size_t>(
+        std::ranges::count(asking.fetch.parts, kv::WantedPart::Extent::kWindow, &kv::WantedPart::extent));
+    asking.fetch.margin_bytes = context_.tuning.page_bytes / 4 * std::max<size_t>(growth / (1 + windows / 4), 1);
     asking.fetch.most_bytes = context_.most_bytes - std::min(context_.most_bytes, fetched_bytes_);
   }
 }
