@@ -19,6 +19,7 @@ class NodeHeap {
   // As malloc() and free(). release() also takes blocks of malloc().
   void* allocate(size_t bytes);
   void release(void* block);
+  bool give_back_some() { return small_.give_back_some(); }
 
  private:
   NodeHeap(size_t capacity, bool is_capped) : is_capped_(is_capped), small_(capacity, is_capped) {}

@@ -83,14 +83,23 @@ SmallBlocks::Slab* SmallBlocks::take_empty() {
   return is_new ? &slabs_[opened_slabs_++] : std::exchange(closed_, closed_->next);
 }
 
+bool SmallBlocks::give_back_some() {
+  if (protects_) return false;
+  for (given_back_ = 0; spares_ > kMostSpares && given_back_ < kSlabsAtOnce;) give_back(*take_empty());
+  return spares_ > kMostSpares;
+}
+
 void SmallBlocks::give_back(Slab& slab) {
-  if (spares_ < kMostSpares || (protects_ && ::mprotect(memory_of(slab), kSlabBytes, PROT_NONE) != 0)) {
+  const bool is_large = held_slabs_ >= kSlabsOfLargeHeap || spares_ > kMostSpares;
+  const bool must_wait = !protects_ && is_large && given_back_ >= kSlabsAtOnce;
+  if (spares_ < kMostSpares || must_wait || (protects_ && ::mprotect(memory_of(slab), kSlabBytes, PROT_NONE) != 0)) {
     ++spares_;
     slab.next = std::exchange(spare_, &slab);
     return;
   }
   ::madvise(memory_of(slab), kSlabBytes, MADV_DONTNEED);
   --held_slabs_;
+  ++given_back_;
   slab.next = std::exchange(closed_, &slab);
 }
 

@@ -31,12 +31,17 @@ class SmallBlocks {
     return reinterpret_cast<uintptr_t>(block) - reinterpret_cast<uintptr_t>(base_) < capacity_;
   }
   void release(void* block);
+  // The last blocks of a large table empty thousands of slabs at once, and giving back all would stop the thread for a
+  // tenth of a second. So a large heap gives back only a few between two calls of this. True: more are left.
+  bool give_back_some();
   size_t held_bytes() const { return held_slabs_ * kSlabBytes; }  // not given back
 
  private:
   static constexpr size_t kSlabBytes = 65'536;
   static constexpr size_t kGranule = alignof(std::max_align_t);
   static constexpr size_t kMostSpares = 32;
+  static constexpr size_t kSlabsAtOnce = 64;
+  static constexpr size_t kSlabsOfLargeHeap = 4096;
 
   struct Slab {
     Slab* previous;  // in with_room_
@@ -68,6 +73,7 @@ class SmallBlocks {
   Slab* spare_ = nullptr;                                     // empty, and still held
   Slab* closed_ = nullptr;                                    // empty, and given back
   size_t spares_ = 0;
+  size_t given_back_ = 0;  // slabs since give_back_some()
   size_t held_slabs_ = 0;
   size_t opened_slabs_ = 0;  // the later ones were never used
 };

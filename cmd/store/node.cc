@@ -259,6 +259,10 @@ Result<void> take_address(const NodeFlags& flags, bool listen_given, node::Confi
   return {};
 }
 
+void keep_giving_back(Env& env, NodeHeap& heap) {
+  for (;;) env.clock.sleep_for(env.scheduler, heap.give_back_some() ? 1ms : 100ms);
+}
+
 // Takes from the data directory what the flags do not say: the node's id, and the address to listen on, which the copy
 // of the shard map has. Ignores damaged files, because run_node() reports them. Suspends.
 Result<void> complete(const NodeFlags& flags, bool listen_given, Env& env, node::Config& config) {
@@ -355,6 +359,8 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
       scope.spawn_daemon("systemd", [&] { report_to_systemd(*config.server); });
     };
     scope.spawn_daemon("admin", [&] { return admin.run(); });
+    if (NodeHeap::of_process != nullptr)
+      scope.spawn_daemon("slabs", [&] { keep_giving_back(env, *NodeHeap::of_process); });
     scope.spawn_daemon("tls", [&] { tls.watch(); });
     scope.spawn("node", [&, listening] { return node::run_node(env, config, listening, &ending); });
   });

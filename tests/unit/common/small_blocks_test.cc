@@ -46,6 +46,19 @@ TEST_CASE("freed memory is given back, although blocks of another size were allo
   for (int i = 0; i < 7000; ++i) REQUIRE(blocks.allocate(4096) != nullptr);
 }
 
+TEST_CASE("a large heap gives its memory back in small steps") {
+  SmallBlocks blocks(320 * limits::kMiB, /*protects=*/false);
+  std::vector<void*> all;
+  while (void* block = blocks.allocate(SmallBlocks::kMostBytes)) all.push_back(block);
+  size_t before = blocks.held_bytes();
+  for (void* block : all) blocks.release(block);
+  do {
+    const size_t held = blocks.held_bytes();
+    REQUIRE(std::exchange(before, held) - held <= 4 * limits::kMiB);
+  } while (blocks.give_back_some());
+  CHECK(blocks.held_bytes() < 3 * limits::kMiB);
+}
+
 TEST_CASE("other threads get no blocks, and those that they release are used again") {
   SmallBlocks blocks(limits::kMiB, /*protects=*/false);
   std::vector<void*> all;
