@@ -1,4 +1,3 @@
-#include <openssl/crypto.h>
 #include <openssl/sha.h>
 
 #include <array>
@@ -9,9 +8,14 @@
 namespace mneme::script {
 
 std::string sha1_hex(std::string_view bytes) {
-  CHECK(OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, nullptr) == 1);
   std::array<unsigned char, SHA_DIGEST_LENGTH> digest{};
-  CHECK(SHA1(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), digest.data()) != nullptr);
+  // SHA1() looks the algorithm up by name, which takes longer than hashing a short script.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+  SHA_CTX context;
+  CHECK(SHA1_Init(&context) && SHA1_Update(&context, bytes.data(), bytes.size()) &&
+        SHA1_Final(digest.data(), &context));
+#pragma GCC diagnostic pop
   constexpr std::string_view kDigits = "0123456789abcdef";
   std::string hex;
   hex.reserve(2 * digest.size());
