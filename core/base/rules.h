@@ -61,6 +61,9 @@ struct Rules {
   bool ordered_commands = version >= 5;         // those for all shards (core/kv/locks/command_order.h)
   bool databases_in_changes = version >= 5;     // for CLIENT TRACKING
   bool scripts_use_unit_budget = version >= 5;  // instead of fixed caps (scripting/script_host.h)
+  bool shared_units = version >= 5;             // transactions and scripts of several clients in one entry
+  bool scripts_as_reads = version >= 5;         // outside the log (core/kv/machine/script_reader.h)
+  bool loads_in_pings = version >= 5;           // core/transport/client_loads.h
   bool info_in_scripts = version >= 5;
   bool sentinel_ports = version >= 5;  // nodes tell each other theirs
 

@@ -125,6 +125,16 @@ namespace mneme {
   X(group_committed)                 \
   X(group_dissolved)                 \
   X(group_had_guest)                 \
+  X(lock_wait_excused)               \
+  X(units_joined)                    \
+  X(script_read)                     \
+  X(script_read_declined)            \
+  X(snapshot_read)                   \
+  X(snapshot_read_declined)          \
+  X(pop_served_at_once)              \
+  X(spare_follower_needed)           \
+  X(leaders_follow_clients)          \
+  X(tombstones_compacted)            \
   X(hot_key_reserved)                \
   X(ordered_command_applied)         \
   X(ordered_command_adopted)         \

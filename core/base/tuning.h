@@ -198,13 +198,16 @@ struct Tuning {
   Local<size_t> large_command_bytes = limits::kMaxLargeCommandBytes;  // the same from cluster version 4 on
   // That a cross-shard transaction may write and lock, if the memory allows (transactions/transaction_memory.h).
   Local<size_t> loan_bytes = 60 * limits::kMiB;
-  Local<size_t> loan_keys = limits::kMiB;
+  Local<size_t> loan_keys = 2 * limits::kMaxCommandArgs;
   Local<size_t> loan_work = 200'000'000;                    // of the units that share a commit
   Local<size_t> loan_units = 64;                            // the number of those units
   Local<size_t> wanted_bytes = limits::kMaxValueBytes / 4;  // of the names of the fields in one FETCH
   Local<size_t> sexp_answer_bytes = limits::kMaxSexpFrameBytes;
   Local<size_t> fetched_bytes = 1024 * limits::kMiB;  // that a cross-shard transaction may read, if the memory allows
   Replicated<size_t> script_heap_bytes = 1024 * limits::kMiB;  // that Lua may have, if the budget allows
+
+  Local<size_t> attracting_writes = 100;   // per second, from which leaders follow the clients
+  Local<size_t> passed_tombstones = 4096;  // in one listing, from which it counts towards a compaction
 };
 
 }  // namespace mneme

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/store_probes.h"
 #include "core/base/tuning.h"
 #include "core/cluster/incarnation.h"
 #include "core/kv/internal.h"
@@ -41,22 +42,24 @@ void Reconciler::wait(bool busy, uint64_t version) {
 
 // --- Planning
 
-// A plan depends only on the meta group's state and on the nodes that are silent or sick. If a plan was empty, there is
-// no new one until one of these changes. With Config::balance off, the planner still gives up operations that cannot
-// end.
+// A plan depends only on the meta group's state, the nodes that are silent or sick, and the hub. If a plan was empty,
+// there is no new one until one of these changes. With Config::balance off, the planner still gives up operations that
+// cannot end.
 Result<void> Reconciler::keep_planning() {
-  std::optional<std::pair<LogIndex, std::vector<NodeId>>> last_without_work;
+  std::optional<std::tuple<LogIndex, std::vector<NodeId>, NodeId>> last_without_work;
   for (;;) {
     env_.clock.sleep_for(env_.scheduler, env_.tuning.plan_interval);
     const replica::Replica* meta = replicas_.find(shard::kMetaGroup);
     if (meta != nullptr) note_slow_nodes();
     if (!meta || !meta->leads() || meta->machine().map().version() != map_.version()) continue;
-    std::pair seen(meta->machine().applied(), unhealthy_nodes());
+    std::tuple seen(meta->machine().applied(), unhealthy_nodes(), liveness_.loads.hub());
     if (last_without_work == seen) continue;
     shard::Plan plan = this->plan();
     if (!config_.balance) plan.operations.clear();
+    if (!plan.operations.empty() && liveness_.loads.hub()) env_.trace.reached(Probe::leaders_follow_clients);
     last_without_work.reset();
-    if (plan.operations.empty() && plan.give_up.empty() && seen.second.empty()) last_without_work = std::move(seen);
+    if (plan.operations.empty() && plan.give_up.empty() && std::get<1>(seen).empty())
+      last_without_work = std::move(seen);
     std::vector<shard::Command> proposals;
     for (const shard::Proposal& proposal : plan.operations) {
       env::log(env_.trace, env::Level::kNotice, "shard", "{}", proposal.reason);
@@ -119,6 +122,7 @@ std::vector<NodeId> Reconciler::unhealthy_nodes() const {
 shard::Plan Reconciler::plan(NodeId preferred) const {
   shard::PlanOptions options;
   options.preferred = preferred;
+  if (config_.balance) options.hub = liveness_.loads.hub();
   options.suspect_after_ms = static_cast<uint64_t>(config_.election_timeout / 1ms);
   std::vector<shard::Liveness> liveness;
   for (const auto& [id, node] : map_.map().nodes()) {

@@ -38,7 +38,8 @@
 //   A command:
 //        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it, 8 has permissions;
 //                from cluster version 4 on: 16 the earlier commands are of other clients;
-//                from cluster version 5 on: 32 a script that runs on a full disk (script_host.h)
+//                from cluster version 5 on: 32 a script that runs on a full disk (script_host.h); 64 a script
+//                that is tried as a read (script_reader.h), which no entry has
 //        1    1  database; other than 0 only from cluster version 2 on
 //        2    2  reserved, 0
 //        4    4  number of arguments, including the name; at least 1
@@ -110,7 +111,8 @@ enum BatchFlag : uint8_t {
   kFirstOfTransaction = 2,
   kLastOfTransaction = 4,
   kNextClient = 16,
-  kOnFullDisk = 32
+  kOnFullDisk = 32,
+  kAsRead = 64
 };
 
 // The fields of a command beside its arguments, as in the format above.
@@ -131,6 +133,7 @@ struct CommandMeta {
 class BatchBuilder {
  public:
   explicit BatchBuilder(const BatchHeader& header);
+  void reserve(size_t more_bytes) { payload_.reserve(payload_.size() + more_bytes); }
 
   // `args` passed check() (command.h). The caller keeps size() within limits::kMaxBatchBytes.
   void add(const CommandMeta& meta, Args args);

@@ -273,7 +273,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     peers_.open();
     server_.local.ready = true;
     manager_.start(scope);
-    scope.spawn("joiner", [this] { router_.run_batcher(); });
+    router_.start(scope);
     server_.local.storage.account.watch(replica::Consumer::kPeers,
                                         [this] { return peer_queue_bytes(server_.clients); });
     router_.coordinator().start(scope);

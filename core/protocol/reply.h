@@ -30,6 +30,7 @@
 // Attributes (|) and streamed replies ($?, *?) are not supported.
 #pragma once
 
+#include <algorithm>
 #include <charconv>
 #include <cstdint>
 #include <string>
@@ -62,6 +63,10 @@ inline void put_bulk(std::string& out, std::string_view bytes) {
   if (out.size() > limits::kMaxCommandBytes && out.capacity() <= kLongestReply / 2) out.reserve(kLongestReply);
   put_header(out, '$', static_cast<int64_t>(bytes.size()));
   (out += bytes) += "\r\n";
+}
+// After the first of so many elements, which begins at `begin`. Growing by doubling would copy the reply once more.
+inline void expect_alike(std::string& out, size_t begin, size_t elements) {
+  out.reserve(begin + std::min((out.size() - begin) * elements, 64 * limits::kKiB));
 }
 inline void put_null(std::string& out) { out += "_\r\n"; }
 inline void put_null_array(std::string& out) { out += "*-1\r\n"; }

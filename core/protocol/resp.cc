@@ -90,6 +90,15 @@ const char* downgrade_nested_map(int64_t pairs, const char* p, const char* end, 
 
 }  // namespace
 
+bool is_version_neutral(std::string_view canonical) {
+  constexpr int kMostPieces = 128;  // more are copied faster than they are parsed twice
+  const char* p = canonical.data();
+  const char* const end = p + canonical.size();
+  for (int pieces = 0; p != end && pieces < kMostPieces && (*p == '$' || (*p == '*' && p[1] != '-')); ++pieces)
+    p = read_piece(p, end).after;
+  return p == end;
+}
+
 void downgrade(std::string_view canonical, std::string& out) {
   const char* p = canonical.data();
   const char* const end = p + canonical.size();

@@ -1,7 +1,7 @@
 // Translates canonical replies (core/protocol/reply.h) to the RESP version of a client. Includes the other RESP
 // headers.
 //
-// Both functions read any number of complete replies and append the translation to a string that the caller owns. They
+// The translations read any number of complete replies and append to a string that the caller owns. They
 // CHECK their input, so replies from other nodes must pass reply_length() first.
 #pragma once
 
@@ -13,6 +13,9 @@
 #include "core/protocol/request.h"
 
 namespace mneme::protocol {
+
+// True for a few bulk strings, also in arrays. These need no translation.
+[[nodiscard]] bool is_version_neutral(std::string_view canonical);
 
 // To RESP2, by the table in core/protocol/reply.h.
 void downgrade(std::string_view canonical, std::string& out);

@@ -35,10 +35,12 @@ size_t Applier::prefetch(const std::deque<raft::Entry>& entries) {
   return count;
 }
 
-void Applier::prefetch(std::span<Request* const> reads) {
-  for (const Request* request : reads)
-    if (!prefetcher_.add(machine_->table(), request->args(), request->meta.database)) break;
+size_t Applier::prefetch(std::span<Request* const> reads) {
+  size_t count = 0;
+  for (bool room = true; count < reads.size() && room; ++count)
+    room = prefetcher_.add(machine_->table(), reads[count]->args(), reads[count]->meta.database);
   prefetcher_.finish();
+  return count;
 }
 
 void Applier::leave_call() {

@@ -45,7 +45,7 @@ class Applier final : private kv::ReplySink {
 
   // Prefetches the records that the first entries will touch. Returns the number of these entries.
   size_t prefetch(const std::deque<raft::Entry>& entries);
-  void prefetch(std::span<Request* const> reads);
+  size_t prefetch(std::span<Request* const> reads);  // the same
   // Applies the next entry and settles all proposals up to it, unless the machine is waiting() afterwards; then call it
   // with the same entry again. kCorrupt: as apply_entry(); ends the node.
   // With a lane: only its next unit.

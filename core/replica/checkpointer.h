@@ -97,6 +97,8 @@ class Checkpointer {
   void leave_old_segments(uint64_t most_bytes);
   // The part of leave_old_segments() that needs the replica's turn.
   void append_again();
+  // Flushes and merges all runs, if listings have lost about as much time to tombstones as that takes.
+  void review_tombstones(uint64_t& passed);
 
   // The replica was removed: nothing more is written.
   void retire();
@@ -139,6 +141,7 @@ class Checkpointer {
   std::shared_ptr<Appending> appending_again_;
   bool asked_ = false;  // for a new checkpoint
   bool spill_asked_ = false;
+  bool compacts_next_ = false;  // all runs, after the next checkpoint
   bool taking_ = false;
   bool failing_ = false;  // the last take() has found no room
   bool retired_ = false;

@@ -3,6 +3,7 @@
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
+#include "core/kv/machine/instant_reader.h"
 #include "core/kv/table/demand.h"
 #include "core/replica/unit_budget.h"
 
@@ -72,25 +73,49 @@ Read ReadServer::answer_reads(Call& call, kv::Lane* lane) {
   return has_tried_enough ? Read::kTooSlow : stop;
 }
 
+// `reply_bytes`: of the earlier requests. False: the script needs an entry.
+bool ReadServer::read_by_script(Request& script, int64_t now_ms, size_t reply_bytes) {
+  kv::StateMachine& state = applier_.machine();
+  kv::ScriptReader& reader = storage_.script_reader;
+  const uint64_t work_before = reader.work();
+  const uint64_t pick = fold(static_cast<uint64_t>(env_.clock.now().ns), work_before);
+  uint64_t read_work = 0;
+  kv::InstantReader keys(state, now_ms, pick, read_work);
+  std::optional<kv::Effects> effects =
+      reader.run({*script.spec, script.args(), script.meta, pick, storage_.announcer.wanted(/*is_responsible=*/true)},
+                 state.scripts(), keys, script.text);
+  state.table().meter.spend_aside(reader.work() - work_before);
+  const bool is_done = effects && applier_.reply_memory().has_room(*script.spec, script.text.size(), reply_bytes);
+  env_.trace.reached(is_done ? Probe::script_read : Probe::script_read_declined);
+  if (!is_done) return false;
+  effects->lookups = keys.take_lookups();
+  storage_.announcer.announce(*effects, /*is_responsible=*/true, script.connection);
+  return true;
+}
+
 void ReadServer::answer_at_once(Call& call) {
   kv::Meter& meter = applier_.machine().table().meter;
   ReplyMemory& memory = applier_.reply_memory();
   const kv::Meter::Terms terms{storage_.read_budget, std::min(env_.tuning.turn_work, env_.tuning.slow_work)};
   const uint64_t last_work = meter.total() + env_.tuning.turn_work;
   size_t reply_bytes = 0;
-  for (size_t position = 0; position < call.requests.size(); ++position) {
+  for (size_t position = 0, prefetched = 0; position < call.requests.size(); ++position) {
     Request& request = *call.requests[position];
     if (meter.total() > last_work || reply_bytes > env_.tuning.batch_reply_bytes) {
       request.defer();
       continue;
     }
-    if (position % env_.tuning.prefetched_keys == 0 && position + 1 < call.requests.size())
-      applier_.prefetch(std::span(call.requests).subspan(position));
+    if (position == prefetched && position + 1 < call.requests.size())
+      prefetched += applier_.prefetch(std::span(call.requests).subspan(position));
     kv::StateReader reader(applier_.machine(), {call.reads.now_ms, call.cluster_version});
     std::shared_ptr<kv::Demand> demand;
-    const kv::Meter::Attempt attempt(meter, terms);
-    if (read_one(reader, request, position, mix(calls_.contexts()), demand) != Read::kDone ||
-        !memory.has_room(*request.spec, request.text.size(), reply_bytes)) {
+    const auto read_by_command = [&] {
+      const kv::Meter::Attempt attempt(meter, terms);
+      return read_one(reader, request, position, mix(calls_.contexts()), demand) == Read::kDone &&
+             memory.has_room(*request.spec, request.text.size(), reply_bytes);
+    };
+    if (!(request.spec->is(kv::kScript) ? read_by_script(request, call.reads.now_ms, reply_bytes)
+                                        : read_by_command())) {
       request.defer();
       continue;
     }

@@ -8,6 +8,7 @@
 // A unit that meets a lock waits for a heartbeat interval at most, and then is refused.
 //
 // A batch of several clients never waits: the replica defers what it cannot answer at once (Call::answers_at_once).
+// Only such a batch may have scripts.
 #pragma once
 
 #include <optional>
@@ -40,6 +41,9 @@ class ReadServer : private ReplicaPart {
   // memory, or is due to expire. Only if can_peek().
   std::optional<std::string> peek(kv::Args args, uint8_t database);
   bool can_peek() const { return leads() && !machine().is_busy(); }
+  // For readers that check their result later (core/service/routing/snapshot_reads.h). Null: the machine is busy.
+  kv::GroupState* applied_state() { return machine().is_busy() ? nullptr : &applier_.machine(); }
+  int64_t now_ms() { return time_.now(); }  // the estimate of log time
   // The keys that the applied entries after `index` have changed. See kv::RecentChanges.
   kv::ChangeList changes_after(LogIndex index);
 
@@ -48,6 +52,7 @@ class ReadServer : private ReplicaPart {
   bool serve(Call& call, kv::Lane* lane = nullptr);
   kv::ReadResult answer_reads(Call& call, kv::Lane* lane);
   void answer_at_once(Call& call);
+  bool read_by_script(Request& script, int64_t now_ms, size_t reply_bytes);
   void read_in_lane(Call& call);
   bool wait_for_lock(Call& call);
 

@@ -26,6 +26,10 @@ void Request::keep_args() {
   own_bytes_ = std::move(kept);
 }
 
+size_t Request::encoded_bytes() const {
+  return kv::BatchBuilder::encoded_size(args()) + kv::BatchBuilder::encoded_size_of_permissions(meta.permissions);
+}
+
 void Request::refuse(const kv::Refusal& why) {
   std::string error;
   kv::put_refusal(error, why);
@@ -35,6 +39,7 @@ void Request::refuse(const kv::Refusal& why) {
 
 bool writes(std::span<Request* const> requests) {
   return std::ranges::any_of(requests, [](const Request* r) {
+    if (r->meta.flags & kv::kAsRead) return false;
     // Outside the log, a command about all keys would see an earlier state than the rest of its transaction.
     return !r->spec->is(kv::kRead) || r->meta.session || ((r->meta.flags & kv::kInTransaction) && r->spec->lists());
   });
@@ -42,9 +47,13 @@ bool writes(std::span<Request* const> requests) {
 
 std::string encode(std::span<Request* const> requests, const kv::BatchHeader& header) {
   kv::BatchHeader completed = header;
-  for (const Request* request : requests)
+  size_t bytes = 0;
+  for (const Request* request : requests) {
     if (!request->audience.empty()) completed.audience = request->audience;
+    bytes += request->encoded_bytes();
+  }
   kv::BatchBuilder builder(completed);
+  builder.reserve(bytes);
   for (const Request* request : requests) builder.add(request->meta, request->args());
   return std::move(builder).finish();
 }

@@ -39,6 +39,7 @@ struct Request {
 
   // Copies the bytes of the words into the request.
   void keep_args();
+  size_t encoded_bytes() const;  // in a batch
   void settle(Outcome how, std::string_view what) {
     outcome = how;
     text = what;

@@ -8,6 +8,7 @@
 
 #include "core/env/env.h"
 #include "core/kv/executor/resources.h"
+#include "core/kv/machine/script_reader.h"
 #include "core/kv/table/cache.h"
 #include "core/replica/activity.h"
 #include "core/replica/announcer.h"
@@ -73,6 +74,7 @@ class Storage {
   storage::FileStore files;
   const std::shared_ptr<kv::Cache> cache;
   const kv::Resources resources{cache};
+  kv::ScriptReader script_reader{resources};
   Announcer announcer;
   Loader loader;
   SlowLane slow_lane;

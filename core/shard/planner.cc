@@ -24,7 +24,7 @@ class Planner {
     spread();
     split();
     balance_replicas();
-    balance_leaders();
+    if (!gather_leaders()) balance_leaders();
     return std::move(plan_);
   }
 
@@ -335,6 +335,20 @@ class Planner {
       if (!best || burden(voter) < burden(*best)) best = voter;
     }
     return best;
+  }
+
+  // False: no node should lead all shards.
+  bool gather_leaders() {
+    const auto found = std::ranges::find(at_.nodes(), options_.hub, &NodeView::id);
+    if (found == at_.nodes().end() || !found->up || found->sickness > 0) return false;
+    const auto hub = static_cast<size_t>(found - at_.nodes().begin());
+    for (size_t shard = 0; shard < at_.shards().size(); ++shard)
+      if (std::ranges::count(voters(shard), hub) == 0) return false;
+    for (size_t shard = 0; shard < at_.shards().size() && !found->is_lagging; ++shard)
+      if (room(Urgency::kOther) && at_.free(hub) && at_.shards()[shard].leader != hub && may_change(shard))
+        propose(shard, {ActionKind::kTransfer, {}, found->id},
+                fmt::format("make n{0} the leader of {1}: nearly all writes arrive at n{0}", id(hub), name(shard)));
+    return true;
   }
 
   void balance_leaders() {

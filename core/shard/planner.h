@@ -6,6 +6,7 @@
 //   3. Split shards that are too large or too busy, unless the cluster has a single node or a single data shard.
 //   4. Balance the replicas over the nodes, then the leaders. A replica's weight is a constant plus its size and its
 //      load, each relative to the mean and limited, so nodes do not collect many small shards or several large ones.
+//      But a healthy node that has all shards and nearly all writers leads them all.
 //
 // Rules that keep a cluster stable:
 //   - A shard has one operation at a time. Pending operations count as done, so nothing is planned twice.
@@ -62,6 +63,7 @@ struct PlanOptions {
   uint64_t split_writes_per_second = 20'000;
   uint32_t band_permille = 50;  // nodes whose weight differs by less from the mean are balanced
   NodeId preferred;             // the first choice for replicas that leave a lost or draining node; 0: none
+  NodeId hub;                   // gets nearly all writes of clients; 0: none does
 };
 
 struct Proposal {

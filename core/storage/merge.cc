@@ -150,10 +150,12 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   const size_t most_runs = std::max(std::min(store_.tuning().most_merged_runs, affordable_runs), least_runs);
   const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_ && live_bytes >= whole_live_bytes_;
   const uint64_t percent = is_short_of_space ? kMostStoredPercentIfShort : kMostStoredPercent;
-  if (merges_.empty() && !is_whole && version.entry_bytes() > live_bytes * percent / 100 + tiny) {
+  drops_tombstones = drops_tombstones && !is_whole && !runs.empty();
+  if (merges_.empty() && !is_whole && (drops_tombstones || version.entry_bytes() > live_bytes * percent / 100 + tiny)) {
     // One entry can spill hundreds of runs, so the newest are merged first until few are left.
     if (runs.size() > most_runs) return begin_merge(version, 0, most_runs);
     store_.reached(Probe::all_runs_merged);
+    if (std::exchange(drops_tombstones, false)) store_.reached(Probe::tombstones_compacted);
     begin_merge(version, 0, runs.size());
     whole_run_id_ = merges_.back().output_id;
     whole_live_bytes_ = live_bytes;

@@ -64,6 +64,7 @@ class Compactor {
   explicit Compactor(FileStore& store) : store_(store) {}
 
   bool is_short_of_space = false;     // less dead data is then enough for a merge of all runs
+  bool drops_tombstones = false;      // asks for one merge of all runs, and is reset when that begins
   size_t affordable_runs = SIZE_MAX;  // the memory has room for the longest block of so many runs
 
   // `live_bytes`: at least the entry bytes of a single run with the same keys. Nothing: no merge is needed.

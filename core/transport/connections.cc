@@ -251,7 +251,7 @@ Result<void> Connections::write_outbox(Link& link, env::Stream& stream) {
     });
     std::string sending;
     for (;;) {
-      link.outbox.wait([&] { return !link.kept; });
+      link.outbox.wait(env_.clock, [&] { return !link.kept; });
       if (!link.kept) return {};
       link.outbox.take(sending);
       link.came.notify_all();
@@ -334,6 +334,7 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
   std::string buffer;
   protocol::PeerFrameParser parser(peer.keys.connecting);
   size_t used = 0;
+  size_t last_read = 0;
   for (;;) {
     auto step = parser.next(std::string_view(buffer).substr(used));
     if (step.progress == Progress::kError) {
@@ -354,7 +355,9 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
     else
       buffer.erase(0, used);
     used = 0;
-    Result<size_t> got = env::read_more(stream, buffer, step.need);
+    Result<size_t> got =
+        env::read_more(stream, buffer, std::max(step.need, std::min(2 * last_read, limits::kKeptPeerBufferBytes)));
+    last_read = got.value_or(0);
     if (got.value_or(0) == 0 && is_newest()) peer_closed(link);
     if (TRY(std::move(got)) == 0) return {};
     keep(link);

@@ -68,6 +68,25 @@ bool Dispatcher::has_ready_follower(GroupId group) const {
          liveness_.symptoms_of(identity_.node) == Symptoms();
 }
 
+bool Dispatcher::do_all_shards_serve() const {
+  const auto works = [this](NodeId node) {
+    return node && liveness_.is_heard(node) && !liveness_.symptoms_of(node).is_disabled();
+  };
+  for (const auto& [group, shard] : map_.map().shards()) {
+    const replica::Replica* here = replicas_.find(group);
+    int margin = 0;
+    for (const shard::Member& member : shard.configuration())
+      if (member.role != shard::Role::kLearner) margin += works(member.replica.node) ? 1 : -1;
+    if (margin <= 0 || !works(here != nullptr ? here->raft().status().leader.node() : shard.last_report.leader))
+      return false;
+  }
+  return true;
+}
+
+void Dispatcher::wait_if_computing(replica::Call& call) {
+  wait_for_slow_script(env_, replicas_, call, config_.request_timeout);
+}
+
 void Dispatcher::announce(const replica::Call& call) const {
   if (!config_.observer) return;
   for (size_t i = 0; i < call.requests.size(); ++i)
@@ -110,7 +129,7 @@ void Dispatcher::attempt(replica::Call& call, Place place, Instant deadline) {
     return;
   }
   if (!wait_for([&] { call.wait(); })) {
-    wait_for_slow_script(env_, replicas_, call, config_.request_timeout);
+    wait_if_computing(call);
     call.settle(outcome_without_answer(call), kNoAnswer);
   }
   note_outcome(call, asked);

@@ -36,12 +36,17 @@ class Dispatcher {
   // True if this node is healthy, and has a follower of the group with all keys in memory.
   bool has_ready_follower(GroupId group) const;
 
+  // True if each shard has a leader and a majority of voters that work, as far as this node can tell.
+  bool do_all_shards_serve() const;
+
   // Tells Config::observer which commands of clients the call has.
   void announce(const replica::Call& call) const;
   // Returns the node that was taken for the leader; 0: none is known, and `call` is settled. Suspends only for a batch
   // that needs staging, and not beyond `deadline`.
   NodeId send(replica::Call& call, Place place, Instant deadline);
   void note_outcome(const replica::Call& call, NodeId asked);
+  // For a call whose time is over; see slow_scripts.h. Suspends.
+  void wait_if_computing(replica::Call& call);
   // If no leader is known, waits for one but leaves the outcome at kNotDone.
   void attempt(replica::Call& call, Place place, Instant deadline);
   // Has the leader execute the requests, of which there is at least one, as one batch. Tries again until `deadline`

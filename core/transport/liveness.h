@@ -20,13 +20,17 @@
 #include "core/env/env.h"
 #include "core/replica/replica.h"
 #include "core/shard/map.h"
+#include "core/transport/client_loads.h"
 #include "core/transport/symptoms.h"
 
 namespace mneme::node {
 
 class Liveness {
  public:
-  Liveness(const Env& env, const Config& config) : env_(env), config_(config) {}
+  Liveness(const Env& env, const Config& config)
+      : loads(config.election_timeout, env.tuning.attracting_writes), env_(env), config_(config) {}
+
+  ClientLoads loads;
 
   // Call watch() when the node becomes a neighbour, and ignore() when it stops being one. Silence counts from watch().
   void watch(NodeId node);

@@ -4,6 +4,7 @@
 
 #include "core/base/store_sites.h"
 #include "core/base/tuning.h"
+#include "core/kv/table/table.h"
 
 namespace mneme::node {
 
@@ -23,6 +24,7 @@ MapGossip::MapGossip(Env& env, const Config& config, const Identity& identity, M
                      replica::ReplicaTable& replicas, std::function<uint8_t()> memory_flags)
     : env_(env),
       config_(config),
+      identity_(identity),
       map_(map),
       connections_(connections),
       liveness_(liveness),
@@ -50,6 +52,7 @@ Result<void> MapGossip::run() {
     const bool news = leads && spread_version_ != version && now >= next_news;
     const bool is_on_time = due && sickness_.review(now - next_ping);
     if (due) hand_over_.review();
+    if (due) review_loads();
     for (const auto& link : connections_.links()) {
       if (due && !link->connected) rollback_watch_.peer_left(link->node);
       if (!link->connected) continue;
@@ -70,6 +73,17 @@ Result<void> MapGossip::run() {
     }
     map_.wait_for_change(version, next_ping);
   }
+}
+
+// With more keys than memory, each node caches those of the shards that it leads, so the leaders must stay apart.
+void MapGossip::review_loads() {
+  for (const auto& link : connections_.links())
+    if (!link->kept || !liveness_.is_heard(link->node)) liveness_.loads.note_silence(link->node);
+  liveness_.loads.review(identity_.node, env_.clock.now(), [this] {
+    return map_.map().rules().loads_in_pings && std::ranges::all_of(replicas_.all(), [](const auto& one) {
+             return one.second->machine().table().contents.keys.is_resident();
+           });
+  });
 }
 
 void MapGossip::ping(Connections::Link& link) {

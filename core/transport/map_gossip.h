@@ -54,12 +54,14 @@ class MapGossip {
   };
 
   Peer& peer_of(const Connections::Link& link);
+  void review_loads();
   void ping(Connections::Link& link);
   void send_map(Connections::Link& link, Peer& peer);
   void offer_map(Connections::Link& link);
 
   Env& env_;
   const Config& config_;
+  const Identity& identity_;
   MapCache& map_;
   Connections& connections_;
   Liveness& liveness_;

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "core/base/tuning.h"
+#include "core/env/clock.h"
 #include "core/fiber/sync.h"
 #include "core/protocol/peer.h"
 #include "core/replica/reply_memory.h"
@@ -20,13 +21,17 @@ class Outbox {
       : max_bytes_(tuning.peer_queue_bytes), chunk_bytes_(tuning.long_request_bytes), filled_(scheduler) {}
 
   // Appends a frame. `put_body` appends the body to the string that it gets. Only while there is a connection. Does not
-  // suspend.
+  // suspend. `pause`: the frame may wait until so long after the previous write, for others to join it.
   template <class F>
-  void put(protocol::FrameType type, F&& put_body) {
+  void put(protocol::FrameType type, F&& put_body, Duration pause = {}) {
+    const bool was_empty = full_.empty() && last_.bytes.empty();
     std::string& bytes = open_chunk();
     const size_t frame = protocol::PeerFrameWriter::begin(bytes);
     put_body(bytes);
     writer_->end(bytes, frame, type);
+    if (bytes.size() >= chunk_bytes_) pause = {};
+    if (!was_empty && pause >= pause_) return;
+    pause_ = pause;
     filled_.notify_one();
   }
   // Before the frames of a message of about so many bytes. They then share a chunk, which does not double at their end.
@@ -67,9 +72,13 @@ class Outbox {
   }
   // Suspends until there are bytes, or wake() was called and `done` returns true.
   template <class F>
-  void wait(F&& done) {
+  void wait(env::Clock& clock, F&& done) {
     held_by_writer_ = {};
     filled_.wait_until([&] { return bytes() > 0 || done(); });
+    const auto is_urgent = [&] { return pause_ == Duration::zero() || done(); };
+    if (!is_urgent() && clock.now() < written_at_ + pause_)
+      filled_.wait_until(clock.timers(), written_at_ + pause_, is_urgent);
+    written_at_ = clock.now();
   }
   void wake() { filled_.notify_one(); }
   // Swaps the oldest chunk with `bytes`, which must be empty.
@@ -106,6 +115,8 @@ class Outbox {
   Chunk last_;
   size_t reserved_ = 0;                         // bytes of it
   replica::ReplyMemory::Share held_by_writer_;  // for those of the last take()
+  Duration pause_{0};                           // the shortest of the waiting frames
+  Instant written_at_{INT64_MIN};
   fiber::Condition filled_;
 };
 

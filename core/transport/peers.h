@@ -58,7 +58,7 @@ class Peers {
         forwarding(env, config, connections, liveness, replicas),
         broadcast(env, config, identity, map, connections, liveness),
         snapshots(env, config, connections, liveness, replicas, storage),
-        raft(connections, snapshots, replicas),
+        raft(env, config, connections, snapshots, replicas),
         env_(env),
         identity_(identity),
         observer_(config.observer) {}

@@ -1,25 +1,30 @@
 #include "core/transport/raft_transport.h"
 
+#include "core/base/store_probes.h"
 #include "core/raft/codec.h"
 
 namespace mneme::node {
 
 namespace {
+constexpr Duration kPauseOfSpare = 5ms;
 constexpr uint64_t kStaleTimeBit = uint64_t{1} << 63;  // in the term of a LogTime; see protocol/peer.h
-}
+}  // namespace
 
 void RaftTransport::send(GroupId group, const raft::Message& message, replica::LogTime time) {
   Outbox* outbox = connections_.outbox(message.to.node());
   if (!outbox) return;
   outbox->reserve(message.payload_bytes());
-  outbox->put(protocol::FrameType::kRaft, [&](std::string& out) {
+  const auto put_body = [&](std::string& out) {
     Writer writer(out);
     writer.id(group);
     writer.u32(message.to.generation());
     writer.i64(time.ms);
     writer.u64(time.begun.value | (time.stale ? kStaleTimeBit : 0));
     raft::encode(message, out);
-  });
+  };
+  const replica::Replica* sender = replicas_.find(group);
+  const bool may_wait = sender != nullptr && spare_.may_delay(message, sender->raft());
+  outbox->put(protocol::FrameType::kRaft, put_body, may_wait ? kPauseOfSpare : Duration());
 }
 
 Result<void> RaftTransport::take(NodeId from, std::string_view body) {
@@ -41,6 +46,7 @@ Result<void> RaftTransport::take(NodeId from, std::string_view body) {
   // A message never creates a replica; only the shard map does.
   replica::Replica* replica = replicas_.find(group);
   if (!replica || replica->id() != message.to || message.type == raft::MessageType::kSnapshot) return {};
+  if (spare_.note(group, message, replica->raft(), env_.clock.now())) env_.trace.reached(Probe::spare_follower_needed);
   replica->step(std::move(message), time);
   return {};
 }

@@ -4,14 +4,20 @@
 #include "core/replica/replica_table.h"
 #include "core/transport/connections.h"
 #include "core/transport/snapshots.h"
+#include "core/transport/spare_follower.h"
 
 namespace mneme::node {
 
 class RaftTransport final : public replica::Transport {
  public:
   // All references outlive the RaftTransport.
-  RaftTransport(Connections& connections, Snapshots& snapshots, const replica::ReplicaTable& replicas)
-      : connections_(connections), snapshots_(snapshots), replicas_(replicas) {}
+  RaftTransport(Env& env, const Config& config, Connections& connections, Snapshots& snapshots,
+                const replica::ReplicaTable& replicas)
+      : env_(env),
+        connections_(connections),
+        snapshots_(snapshots),
+        replicas_(replicas),
+        spare_(config.heartbeat_interval) {}
 
   void send(GroupId group, const raft::Message& message, replica::LogTime time) override;
   void send_snapshot(GroupId group, const raft::Message& message, kv::Checkpoint checkpoint) override {
@@ -22,9 +28,11 @@ class RaftTransport final : public replica::Transport {
   Result<void> take(NodeId from, std::string_view body);
 
  private:
+  Env& env_;
   Connections& connections_;
   Snapshots& snapshots_;
   const replica::ReplicaTable& replicas_;
+  SpareFollower spare_;
 };
 
 }  // namespace mneme::node

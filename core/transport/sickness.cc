@@ -15,6 +15,7 @@ constexpr int kWaitsOfWrite = 6;
 // Bit n of a report's flags.
 constexpr bool Symptoms::*kFlags[] = {&Symptoms::disk_stalled, &Symptoms::log_full, &Symptoms::disk_full,
                                       &Symptoms::disk_slow,    &Symptoms::starved,  &Symptoms::lagging};
+constexpr uint8_t kHasRates = 128;
 
 }  // namespace
 
@@ -102,11 +103,14 @@ void Sickness::put_report(NodeId to, Writer<std::string>& writer) const {
   writer.u32(static_cast<uint32_t>(std::min<size_t>(storage_.budgets.of(identity_.node) / limits::kKiB, UINT32_MAX)));
   const auto asked = reports_.find(to);
   const bool has_questions = asked != reports_.end() && !asked->second.unreachable.empty();
-  if (own_ == Symptoms() && unreachable_.empty() && !has_questions) return;
-  uint8_t flags = 0;
+  const ClientLoads::Rates rates = liveness_.loads.own();
+  uint8_t flags = rates.all > 0 && map_.map().rules().loads_in_pings ? kHasRates : 0;
+  if (flags == 0 && own_ == Symptoms() && unreachable_.empty() && !has_questions) return;
   for (size_t bit = 0; bit < std::size(kFlags); ++bit) flags |= own_.*kFlags[bit] ? 1U << bit : 0U;
   writer.u8(flags);
   writer.u8(own_.cut_links);
+  if (flags & kHasRates)
+    for (const uint32_t rate : {rates.attracting, rates.all}) writer.u32(rate);
   const auto put = [&](NodeId node, Reach reach) {
     writer.id(node);
     writer.u8(static_cast<uint8_t>(reach));
@@ -122,11 +126,14 @@ void Sickness::take_report(NodeId from, Reader& ping) {
   reports_.erase(from);
   if (!ping.at_end()) storage_.budgets.note(from, size_t{ping.u32()} * limits::kKiB);
   Symptoms symptoms;
+  ClientLoads::Rates rates;
   if (!ping.at_end()) {
     const uint8_t flags = ping.u8();
     for (size_t bit = 0; bit < std::size(kFlags); ++bit) symptoms.*kFlags[bit] = (flags >> bit & 1) != 0;
     symptoms.cut_links = ping.u8();
+    if (flags & kHasRates) rates = {ping.u32(), ping.u32()};
   }
+  liveness_.loads.note_rates(from, rates);
   liveness_.note_symptoms(from, symptoms);
   while (ping.ok() && !ping.at_end()) {
     const auto node = ping.id<NodeId>();

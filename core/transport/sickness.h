@@ -9,10 +9,11 @@
 //
 //   n1 to n3: "I do not hear n2"       n3 to n1: "I reach n2"       so the link between n1 and n2 is cut
 //
-// From cluster version 4 on, a ping ends with this report. A healthy node sends only the first line.
+// From cluster version 4 on, a ping ends with this report. An idle, healthy node sends only the first line.
 //
 //   memory budget in KiB u32 (replica::Budgets)
 //   flags u8 (kFlags in sickness.cc), cut links u8
+//   with flag 128, from cluster version 5 on: both ClientLoads::Rates, u32
 //   to the end, for each peer: node id u64, Reach u8
 #pragma once
 

@@ -32,7 +32,8 @@ void get_many(Args args, Reading& reading, std::string& out) {
   const Args keys = args.subspan(1);
   const ReplyBound bound(reading, out);
   put_array(out, keys.size());
-  for (std::string_view key : keys) {
+  for (const std::string_view& key : keys) {
+    if (&key == keys.data() + 1) expect_alike(out, bound.begin, keys.size());
     const std::optional<StringValue> value = reading.string(key);
     if (!value || !is_string(value->kind)) {
       put_null(out);

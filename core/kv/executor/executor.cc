@@ -108,6 +108,7 @@ void Executor::Attempt::write(const CommandSpec& spec, Args args, std::string& o
   const size_t begin = out.size();
   if (write_reply_bytes_ > 0) table_.meter.reserve(bytes_of_replying(write_reply_bytes_));
   run(spec, args, out);
+  replicated_reply_bytes_ += out.size() - begin;
   if (!spec.is(kScript)) write_reply_bytes_ += out.size() - begin;
 }
 

@@ -71,6 +71,9 @@ class Executor {
     Effects& effects() const { return unit_.effects; }
     bool was_stopped() const { return was_stopped_; }  // by the meter, or at a page that is not in memory
     uint64_t read_work() const { return terms_.read_work; }
+    size_t replicated_reply_bytes() const {
+      return replicated_reply_bytes_;
+    }  // not of reads, so the same on all replicas
     bool has_script_overrun() const { return unit_.overruns != overruns_before_; }
     // See RunningUnit.
     int64_t last_script_time_us() const { return unit_.last_script_time_us(); }
@@ -90,7 +93,8 @@ class Executor {
     const Meter::Attempt metered_;
     Terms terms_;
     const size_t overruns_before_;
-    size_t write_reply_bytes_ = 0;
+    size_t write_reply_bytes_ = 0;  // without scripts
+    size_t replicated_reply_bytes_ = 0;
     Ending ending_ = Ending::kRepeat;
     bool was_stopped_ = false;
     bool is_finished_ = false;

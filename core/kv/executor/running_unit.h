@@ -5,6 +5,7 @@
 #pragma once
 
 #include "core/kv/executor/key_copies.h"
+#include "core/kv/executor/key_reader.h"
 #include "core/kv/executor/obstacle.h"
 #include "core/kv/script_calls.h"
 #include "core/kv/script_table.h"
@@ -56,6 +57,7 @@ class RunningUnit {
   ScriptTable& scripts;
   script::Interpreter& lua;
   KeyCopies* const copies;          // null: the table is a shard's
+  KeyReader* reader = nullptr;      // takes the place of the table, for a script outside the log
   bool shows_script_calls = false;  // see WantedEffects
   std::string_view audience;        // of the entry; see audience.h
   std::string_view permissions;     // of the current command; see CommandMeta

@@ -48,8 +48,7 @@ const Lock* Locks::oldest() const {
 // --- Transactions
 
 PrepareVerdict Locks::judge(const TransactionId& transaction, Age age, Keys keys, int64_t now_ms) const {
-  if (std::ranges::any_of(barriers_, [&](const auto& one) { return one.second.until_ms > now_ms; }))
-    return PrepareVerdict::kGiveWay;
+  if (has_barrier(now_ms)) return PrepareVerdict::kGiveWay;
   PrepareVerdict verdict = PrepareVerdict::kTake;
   bool is_reserved_for_command = false;
   for (const std::string_view key : keys) {
@@ -138,6 +137,10 @@ int64_t Locks::raise_barrier(uint64_t id, Barrier barrier) {
 int64_t Locks::lift_barrier(uint64_t id) {
   const auto lifted = barriers_.extract(id);
   return lifted ? lifted.mapped().until_ms : 0;
+}
+
+bool Locks::has_barrier(int64_t now_ms) const {
+  return std::ranges::any_of(barriers_, [&](const auto& one) { return one.second.until_ms > now_ms; });
 }
 
 bool Locks::stops_writes(int64_t now_ms) const {

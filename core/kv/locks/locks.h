@@ -56,6 +56,7 @@ class Locks {
   // Returns the barrier's end, which a repetition does not move. 0: the shard has too many barriers.
   int64_t raise_barrier(uint64_t id, Barrier barrier);
   int64_t lift_barrier(uint64_t id);  // returns its end; 0: it has expired
+  bool has_barrier(int64_t now_ms) const;
   bool stops_writes(int64_t now_ms) const;
 
   void expire(int64_t now_ms);  // reservations and barriers; for each entry

@@ -15,6 +15,13 @@ EntryBudget::EntryBudget(const BatchHeader& header, const Table& table)
   most_bytes_ = stamped.is_cached ? unit_.bytes : unit_.bytes / kUncachedShare;
 }
 
+void EntryBudget::begin_next_client() {
+  constexpr size_t kShareOfOthers = 16;
+  const bool has_room = is_shared_ && work_ <= most_work_ / kShareOfOthers &&
+                        reply_bytes_ <= table_->tuning->reply_bytes / kShareOfOthers;
+  if (!has_room && table_->rules->shared_units) add_overrun();
+}
+
 void EntryBudget::note_reads(uint64_t read_work) {
   const uint64_t loading = table_->loading_work - std::exchange(loading_before_unit_, table_->loading_work);
   if (read_work != read_work_) read_work_ = read_work + loading;

@@ -10,6 +10,9 @@
 // cut every pipeline over two large collections into pieces, so it is all of the memory if the leader had the values in
 // its cache. All replicas decide alike. Entries without Rules::unit_budgets have no limits.
 //
+// With Rules::shared_units, a client's units begin only if those of earlier clients have used hardly any of the bounds
+// that hold for a whole entry, such as that on replies.
+//
 // Followers skip reads, so reads cannot be deferred. Instead all reads of an entry, with their loading, share the
 // budget of one unit.
 #pragma once
@@ -31,6 +34,9 @@ class EntryBudget {
     meter.move_kept_to(values_);
   }
   void add_overrun() { work_ = most_work_ + 1; }
+  void add_replies(size_t bytes) { reply_bytes_ += bytes; }
+  void exclude_other_clients() { is_shared_ = false; }
+  void begin_next_client();
 
   // The rest differs between replicas.
   uint64_t read_work() const { return read_work_; }
@@ -52,6 +58,8 @@ class EntryBudget {
   uint64_t most_work_ = Meter::kNoLimit;
   uint64_t most_bytes_ = Meter::kNoLimit;
   uint64_t work_ = 0;
+  size_t reply_bytes_ = 0;
+  bool is_shared_ = true;
   ValueSet values_;
   uint64_t read_work_ = 0;
   // Values of Table::loading_work:

@@ -12,6 +12,12 @@ namespace {
 // Capacity of args_ between turns.
 constexpr size_t kKeptPrefetchArgs = 1024;
 
+bool fits_cpu_cache(const Table& table) {
+  constexpr size_t kBytesOfSmallRecord = 128;
+  const size_t most_keys = table.tuning->prefetch_from_keys;
+  return table.totals().keys < most_keys && table.totals().entry_bytes < most_keys * kBytesOfSmallRecord;
+}
+
 }  // namespace
 
 void Prefetcher::add_key(const Table& table, const HashedKey& key) {
@@ -26,7 +32,7 @@ void Prefetcher::add_key(const Table& table, const HashedKey& key) {
 // wasted.
 bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
   constexpr size_t kMostWordsOfShortCommand = 5;
-  if (args.size() < 2 || table.totals().keys < table.tuning->prefetch_from_keys) return true;
+  if (args.size() < 2 || fits_cpu_cache(table)) return true;
   const Space space = table.contents.keys.spaces[database];
   std::string ignored;
   if (args.size() <= kMostWordsOfShortCommand && !equals_ignoring_case(args[0], "evalsha"))
@@ -39,7 +45,7 @@ bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
 }
 
 bool Prefetcher::add(const Table& table, std::string_view payload) {
-  if (table.totals().keys < table.tuning->prefetch_from_keys) return true;
+  if (fits_cpu_cache(table)) return true;
   auto reader = BatchReader::open(payload);
   if (!reader) return true;
   if (is_long(table, *reader, payload)) return false;
@@ -48,7 +54,7 @@ bool Prefetcher::add(const Table& table, std::string_view payload) {
 }
 
 size_t Prefetcher::fetch_next(const Table& table, BatchReader commands) {
-  if (table.totals().keys < table.tuning->prefetch_from_keys) return table.tuning->prefetched_keys;
+  if (fits_cpu_cache(table)) return table.tuning->prefetched_keys;
   size_t count = 0;
   for (bool room = true; room && commands.next(meta_, args_); ++count) room = add(table, args_, meta_.database);
   finish();

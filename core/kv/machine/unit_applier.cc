@@ -48,7 +48,10 @@ UnitApplier::Step UnitApplier::apply_next(BatchReader& reader, ReplySink& sink, 
 }
 
 UnitApplier::Step UnitApplier::admit(BatchReader& reader, ReplySink& sink, Lane* lane) {
-  if (meta_.flags & kNextClient) entry_->defers_client = false;
+  if (meta_.flags & kNextClient) {
+    entry_->defers_client = false;
+    entry_->budget.begin_next_client();
+  }
   if (entry_->defers_client) return refuse(reader, sink, {Refusal::kDeferred});
   if (entry_->budget.is_used_up()) {
     reached(Probe::units_deferred);
@@ -146,6 +149,8 @@ void UnitApplier::charge(const Executor::Attempt& attempt, Executor::Ending endi
   if (ending == Executor::Ending::kObstacle) return entry_->budget.add_unit(table_.meter, true);
   // After a few endless scripts the later ones are refused, which is better than running each in a later entry.
   entry_->budget.add_unit(table_.meter, !attempt.has_script_overrun());
+  entry_->budget.add_replies(attempt.replicated_reply_bytes());
+  if (attempt.has_script_overrun() || !attempt.effects().messages.empty()) entry_->budget.exclude_other_clients();
   unspilled_bytes += table_.meter.written();
   expired += table_.expired;
 }

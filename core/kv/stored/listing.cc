@@ -6,12 +6,14 @@
 namespace mneme::kv {
 
 Result<void> visit_key_entries(const storage::Layers& layers, const Ownership& ownership, std::string_view prefix,
-                               std::string_view from, storage::Pace& pace, const Listing::Visitor& visitor) {
+                               std::string_view from, storage::Pace& pace, const Listing::Visitor& visitor,
+                               int64_t* excess_tombstones) {
   const bool owns_all = ownership.is_everything();
   storage::MergeCursor cursor = layers.cursor();
   TRY(cursor.seek(from));
   while (cursor.valid() && cursor.entry().key.starts_with(prefix)) {
     const storage::Entry& entry = cursor.entry();
+    if (excess_tombstones != nullptr) *excess_tombstones += entry.kind == storage::EntryKind::kValue ? -4 : 1;
     if (entry.kind == storage::EntryKind::kValue && (owns_all || !is_foreign(entry.key, ownership))) {
       const std::optional<KeyEntry> decoded = decode_key_entry(entry);
       if (!decoded) return fail(ErrorCode::kInvalid, "a sorted file has a malformed entry");
@@ -27,7 +29,8 @@ namespace {
 
 void list_entries(Listing& listing, std::string_view prefix, std::string_view from, const Listing::Visitor& visitor) {
   if (listing.error) return;
-  auto visited = visit_key_entries(listing.layers, listing.ownership, prefix, from, listing.pace, visitor);
+  auto visited = visit_key_entries(listing.layers, listing.ownership, prefix, from, listing.pace, visitor,
+                                   &listing.excess_tombstones);
   if (!visited) listing.error = std::move(visited).error();
 }
 

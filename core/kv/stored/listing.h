@@ -37,6 +37,7 @@ struct Listing {
   // keys, and the reply must be discarded.
   uint64_t work = 0;
   uint64_t most_work = UINT64_MAX;
+  int64_t excess_tombstones = 0;  // see visit_key_entries(); differs between replicas
 
   // Each visitor returns false to stop.
   using Visitor = std::function<bool(const KeyEntry& entry)>;
@@ -57,7 +58,9 @@ struct Listing {
 
 // Visits the head, scan or expiry entries that begin with `prefix`, from the entry key `from` on, except tombstones and
 // foreign keys. Suspends. Errors: those of files; kInvalid if an entry is malformed.
+// `excess_tombstones` gets 1 for each tombstone, and loses 4 for each key.
 Result<void> visit_key_entries(const storage::Layers& layers, const Ownership& ownership, std::string_view prefix,
-                               std::string_view from, storage::Pace& pace, const Listing::Visitor& visitor);
+                               std::string_view from, storage::Pace& pace, const Listing::Visitor& visitor,
+                               int64_t* excess_tombstones = nullptr);
 
 }  // namespace mneme::kv

@@ -223,7 +223,11 @@ Result<void> Demand::run(Job& job, Table& table, storage::Pace& pace) {
     return miss->pages ? load_pages(*miss, table, pace) : Result<void>();
   }
   if (std::holds_alternative<Expiries>(job)) return load_expiries(table, pace);
-  return list(std::get<Listings>(job), pace);
+  TRY(list(std::get<Listings>(job), pace));
+  for (const ListCommand& command : std::get<Listings>(job))
+    if (std::cmp_greater_equal(command.listing.excess_tombstones, table.tuning->passed_tombstones))
+      table.passed_tombstones += static_cast<uint64_t>(command.listing.excess_tombstones);
+  return {};
 }
 
 Result<void> Demand::list(Listings& commands, storage::Pace& pace) {

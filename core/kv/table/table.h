@@ -60,6 +60,7 @@ class Table final : public Store {
   Residency residency;
   // Gets the large collections that collection() returns, whether or not they had to be loaded. May be null.
   ValueSet* footprint = nullptr;
+  uint64_t passed_tombstones = 0;   // by listings that found little else; the replica then compacts
   std::optional<Miss> loaded_flat;  // the last flat collection that was read from files; its leader converts it
 
   // --- Store

@@ -67,7 +67,7 @@ void publish_batch(std::span<ClientRequest> requests, PubSub& pubsub) {
 
 void append_replies(std::span<ClientRequest> requests, ClientOutput& output) {
   const auto append = [&](ClientRequest& request, int version) {
-    output.append(request.text, version);
+    output.take(request.text, version);
     if (request.text.size() > replica::ReplyMemory::kShortBytes) reuse(request.text, 0);
   };
   for (size_t i = 0; i < requests.size(); ++i) {
@@ -183,6 +183,7 @@ void ClientBatch::execute() {
   for (replica::Request* request : pending)
     if (request->spec->is(kv::kScript)) request->audience = audience;
   server_.notify.waiters.let_turns_finish(pending);
+  if (replica::writes(pending)) server_.local.peers.liveness.loads.note_write(client_.redirected);
   if (!pending.empty())
     server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kJoined);
   if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());

@@ -31,6 +31,16 @@ void ClientOutput::append(std::string_view canonical, int version) {
     protocol::downgrade(canonical, out_);
 }
 
+void ClientOutput::take(std::string& canonical, int version) {
+  constexpr size_t kLeastMovedBytes = 4 * limits::kKiB;
+  // Unused capacity would count as unsent.
+  const bool is_tight = canonical.capacity() <= canonical.size() + canonical.size() / 8;
+  if (canonical.size() >= kLeastMovedBytes && out_.empty() && is_tight && protocol::is_version_neutral(canonical))
+    out_.swap(canonical);
+  else
+    append(canonical, version);
+}
+
 void ClientOutput::end_replies() {
   append_messages();
   expects_replies_ = false;

@@ -46,6 +46,7 @@ class ClientOutput {
     return !std::exchange(skip_next_, false) && !silent_;
   }
   void append(std::string_view canonical, int version);
+  void take(std::string& canonical, int version);  // the same, but may move the bytes
   void end_replies();
   bool is_empty() const { return out_.empty(); }  // nothing waits for send()
 

@@ -231,7 +231,8 @@ void RespSession::block(const kv::CommandSpec& spec, Args args) {
       server_.local, server_.router, server_.notify.waiters, client_, request,
       *BlockingCommand::parse(spec, request.args()),
       [&] { return refusal_for_user(server_.clients, client_, spec, request.args()); }, server_.notify.tracker);
-  watch_client_during([&] { waiter.run(); }, [&] { waiter.unblock(Waiter::Unblock::kTimeout); });
+  if (!waiter.run_at_once())
+    watch_client_during([&] { waiter.run(); }, [&] { waiter.unblock(Waiter::Unblock::kTimeout); });
   batch_.measure_from(begun + waiter.waited());
   // A client that has only closed its sending side must not take this for a timeout.
   if (client_.killed && is_null_reply(request.text)) return;

@@ -1,6 +1,7 @@
 #include "core/service/routing/batcher.h"
 
 #include <algorithm>
+#include <forward_list>
 #include <list>
 
 #include "core/base/store_probes.h"
@@ -26,9 +27,18 @@ bool is_plain_command_on_keys(const Request& request) {
          !request.spec->lists() && !(request.meta.flags & kv::kInTransaction);
 }
 
+// Blocking commands are all units, because two kinds of batches would change their order.
 bool may_share_entry(const Request* request) {
-  return is_plain_command_on_keys(*request) && request->spec->is_cheap() &&
+  return is_plain_command_on_keys(*request) && !request->spec->is(kv::kBlocking) && request->spec->is_cheap() &&
          kv::has_short_reply(*request->spec, request->args());
+}
+
+// An entry has one audience. Followers skip reads, so the entry could not defer others after a costly one.
+bool may_share_as_unit(const Request* request) {
+  const kv::CommandSpec& spec = *request->spec;
+  if (spec.first_key == 0 || spec.lists() || !request->audience.empty()) return false;
+  if (spec.is(kv::kInternal)) return (request->meta.flags & kv::kInTransaction) != 0;
+  return !spec.is(kv::kRead) || (spec.is_cheap() && kv::has_short_reply(spec, request->args()));
 }
 
 bool may_share_read(const Request* request) { return is_plain_command_on_keys(*request); }
@@ -39,8 +49,13 @@ struct Batcher::Batch {
   Batch(fiber::Scheduler& scheduler, GroupId group, const kv::Origin& origin, std::span<Request* const> requests)
       : call(scheduler, group, origin, {requests.begin(), requests.end()}) {}
 
-  std::list<Request> orphans;  // take the places of the requests of members that have left
+  std::list<Request> orphans;                  // take the places of the requests of members that have left
+  std::forward_list<std::string> permissions;  // of those
   replica::Call call;
+  Kind kind = kReads;
+  bool has_scripts = false;  // among reads
+  size_t last_executed = 0;  // the position of the request after which a costly entry has deferred the rest
+  size_t sent_writers = 0;   // its share in Batcher::sent_writers_
   boost::container::small_vector<Member*, 8> members;
   size_t bytes = 0;  // of the encoded commands
   Dispatcher::Place place = Dispatcher::Place::kLeader;
@@ -53,14 +68,15 @@ bool Batcher::fits(size_t commands, size_t bytes) const {
          !kv::needs_staging(bytes, map_.map().rules(), env_.tuning);
 }
 
-std::shared_ptr<Batcher::Batch> Batcher::open(GroupId group, std::span<Request* const> requests) {
+std::shared_ptr<Batcher::Batch> Batcher::open(GroupId group, Kind kind, std::span<Request* const> requests) {
   auto batch = std::make_shared<Batch>(env_.scheduler, group, dispatcher_.next_origin(), requests);
   batch->call.epoch = dispatcher_.epoch_of(group);
+  batch->kind = kind;
+  has_unsent_reads_ |= kind == kReads;
   if (!batch->call.writes && dispatcher_.has_ready_follower(group) &&
       env_.clock.now() >= shards_[group].reads_here_from)
     batch->place = Dispatcher::Place::kHere;
   unsent_.push_back(batch);
-  opened_.notify_one();
   return batch;
 }
 
@@ -70,20 +86,60 @@ void Batcher::run() {
     // Simulated clients hardly ever send at the same moment.
     if (env_.random.rarely(Site::kLateJoin, turn))
       env_.clock.sleep_for(env_.scheduler, env_.random.draw_below(kLatestJoin, Site::kLateJoin, turn, 0));
-    for (const std::shared_ptr<Batch>& batch : unsent_) {
-      Shard& shard = shards_[batch->call.group];
-      (batch->call.writes ? shard.writes : shard.reads).reset();
-      if (!batch->members.empty()) send(*batch);
-    }
-    unsent_.clear();
+    gather_writes();
+    send_all(/*writes_too=*/true);
   }
+}
+
+// Reads go on meanwhile.
+void Batcher::gather_writes() {
+  static constexpr size_t kFewWriters = 4;
+  constexpr Duration kLongestWait = 1ms;
+  if (unsent_writers_ == 0 || std::max(sent_writers_, last_writers_) < kFewWriters) return;
+  const Instant until = env_.clock.now() + kLongestWait;
+  const auto is_outnumbered = [this] { return !has_pops_ && sent_writers_ >= std::max(kFewWriters, unsent_writers_); };
+  for (size_t before = 0; !has_pops_ && env_.clock.now() < until;) {
+    send_all(/*writes_too=*/false);
+    if (is_outnumbered()) {
+      opened_.wait_until(env_.clock.timers(), until, [&] { return has_unsent_reads_ || !is_outnumbered(); });
+    } else {
+      if (std::exchange(before, unsent_writers_) == unsent_writers_) return;
+      env_.scheduler.yield();  // takes the requests that have arrived meanwhile
+    }
+  }
+}
+
+void Batcher::send_all(bool writes_too) {
+  has_unsent_reads_ = false;
+  if (writes_too) has_pops_ = false;
+  if (writes_too && unsent_writers_ > 0) last_writers_ = std::exchange(unsent_writers_, 0);
+  for (std::shared_ptr<Batch>& batch : unsent_) {
+    if (batch->call.writes && !writes_too) continue;
+    shards_[batch->call.group].open[batch->kind].reset();
+    if (!batch->members.empty()) send(*batch);
+    batch = nullptr;
+  }
+  std::erase(unsent_, nullptr);
+}
+
+bool Batcher::tries_as_reads(std::span<Request* const> requests) {
+  const auto may_read = [](const Request* one) {
+    return (one->spec->is(kv::kScript) || one->spec->is(kv::kRead)) && may_share_read(one) && !one->meta.session;
+  };
+  return std::ranges::all_of(requests, may_read) && map_.map().rules().scripts_as_reads &&
+         std::ranges::all_of(requests, [this](const Request* one) {
+           return !one->spec->is(kv::kScript) || script_hints_.is_worth_trying(*one);
+         });
 }
 
 void Batcher::send(Batch& batch) {
   replica::Call& call = batch.call;
   const bool is_shared = batch.members.size() > 1 || !batch.orphans.empty();
   if (is_shared) env_.trace.reached(call.writes ? Probe::writes_joined : Probe::reads_joined);
-  call.answers_at_once = !call.writes && (is_shared || batch.place == Dispatcher::Place::kHere);
+  if (is_shared && batch.kind == kUnits) env_.trace.reached(Probe::units_joined);
+  batch.sent_writers = call.writes ? batch.members.size() : 0;
+  sent_writers_ += batch.sent_writers;
+  call.answers_at_once = !call.writes && (is_shared || batch.has_scripts || batch.place == Dispatcher::Place::kHere);
   dispatcher_.announce(call);
   batch.asked = dispatcher_.send(call, batch.place, kNever);
   if (call.outcome != Outcome::kPending) return settled(batch);
@@ -94,6 +150,10 @@ void Batcher::settled(Batch& batch) {
   if (batch.place == Dispatcher::Place::kLeader) dispatcher_.note_outcome(batch.call, batch.asked);
   for (Member* member : batch.members)
     if (--member->unsettled_ == 0) member->settled_.notify_one();
+  for (size_t at = 0; batch.call.was_costly && at < batch.call.requests.size(); ++at)
+    if (!batch.call.requests[at]->is_deferred()) batch.last_executed = at;
+  sent_writers_ -= batch.sent_writers;
+  if (!unsent_.empty()) opened_.notify_one();
 }
 
 // --- Member
@@ -122,17 +182,29 @@ Batcher::Member::~Member() { give_up(/*only_here=*/false); }
 
 void Batcher::Member::join(Part& part, bool joins_reads) {
   const std::span<Request* const> requests(part.requests.data(), part.requests.size());
-  const bool writes = replica::writes(requests);
-  if ((!writes && !joins_reads) || !std::ranges::all_of(requests, writes ? may_share_entry : may_share_read)) return;
   size_t bytes = 0;
-  for (const Request* request : requests) bytes += kv::BatchBuilder::encoded_size(request->args());
+  for (const Request* request : requests) bytes += request->encoded_bytes();
   if (!batcher_.fits(requests.size(), bytes)) return;
   Shard& shard = batcher_.shards_[part.group];
-  if (!writes && shard.lone_reads > 0) {
-    shard.lone_reads -= std::min(shard.lone_reads, requests.size());
+  Kind kind = kReads;
+  if (!replica::writes(requests)) {
+    if (!joins_reads || !std::ranges::all_of(requests, may_share_read)) return;
+    if (shard.lone_reads > 0) {
+      shard.lone_reads -= std::min(shard.lone_reads, requests.size());
+      return;
+    }
+  } else if (std::ranges::all_of(requests, may_share_entry)) {
+    kind = kCheapWrites;
+  } else if (batcher_.tries_as_reads(requests)) {
+    part.has_read_scripts = true;
+    for (Request* request : requests) request->meta.flags |= request->spec->is(kv::kScript) ? kv::kAsRead : 0;
+  } else if (batcher_.map_.map().rules().shared_units && std::ranges::all_of(requests, may_share_as_unit)) {
+    kind = kUnits;
+  } else {
     return;
   }
-  std::weak_ptr<Batch>& open = writes ? shard.writes : shard.reads;
+  const bool writes = kind != kReads;
+  std::weak_ptr<Batch>& open = shard.open[kind];
   part.batch = open.lock();
   // A batch has one epoch, which must be that of the map by which each of its parts was routed.
   if (part.batch && part.batch->call.epoch == batcher_.dispatcher_.epoch_of(part.group) &&
@@ -142,12 +214,24 @@ void Batcher::Member::join(Part& part, bool joins_reads) {
     if (writes) requests.front()->meta.flags |= kv::kNextClient;
     all.insert(all.end(), requests.begin(), requests.end());
   } else {
-    open = part.batch = batcher_.open(part.group, requests);
+    open = part.batch = batcher_.open(part.group, kind, requests);
   }
   part.batch->bytes += bytes;
   part.batch->members.push_back(this);
   reads_here_ |= part.batch->place == Dispatcher::Place::kHere;
   ++unsettled_;
+  part.batch->has_scripts |= part.has_read_scripts;
+  batcher_.unsent_writers_ += writes ? 1 : 0;
+  batcher_.opened_.notify_one();
+}
+
+// Further attempts go through the log.
+void Batcher::Member::end_read_scripts(Part& part) {
+  for (Request* request : part.requests) {
+    if (request->spec->is(kv::kScript) && request->outcome == Outcome::kDone)
+      batcher_.script_hints_.note(*request, !request->is_deferred());
+    request->meta.flags &= ~kv::kAsRead;
+  }
 }
 
 Batcher::Member::Summary Batcher::Member::wait(Instant deadline) {
@@ -161,18 +245,24 @@ Batcher::Member::Summary Batcher::Member::wait(Instant deadline) {
     give_up(/*only_here=*/true);
     summary.has_reads_left = unsettled_ < before;
   }
-  if (!wait_until(deadline)) give_up(/*only_here=*/false);
-  for (const Part& part : parts_) {
+  if (!wait_until(deadline)) {
+    for (const Part& part : parts_)
+      if (part.batch && part.batch->kind == kUnits) batcher_.dispatcher_.wait_if_computing(part.batch->call);
+    give_up(/*only_here=*/false);
+  }
+  for (Part& part : parts_) {
+    if (part.has_read_scripts) end_read_scripts(part);
     if (!part.batch) continue;
     const replica::Call& call = part.batch->call;
-    if (call.was_costly) summary.costly = part.group;
+    const bool is_last = part.batch->last_executed - part.position < part.requests.size();
+    if (call.was_costly && (is_last || part.batch->kind != kUnits)) summary.costly = part.group;
     if (!call.answers_at_once) continue;
     // The reads behind a deferred one must not show an earlier state than it does.
     const auto deferred = std::ranges::find_if(part.requests, &Request::is_deferred);
     for (Request* request : std::ranges::subrange(deferred, part.requests.end()))
       request->settle(Outcome::kNotDone, "the read cannot be answered at once");
     summary.has_reads_left |= part.requests.back()->outcome == Outcome::kNotDone;
-    if (deferred == part.requests.end()) continue;
+    if (deferred == part.requests.end() || part.has_read_scripts) continue;
     env.trace.reached(Probe::joined_read_deferred);
     size_t& lone_reads = batcher_.shards_[part.group].lone_reads;
     lone_reads += kLoneReadsForDeferred * static_cast<size_t>(part.requests.end() - deferred);
@@ -204,6 +294,7 @@ void Batcher::Member::leave(Part& part) {
   for (Request* request : part.requests) {
     Request& orphan = batch->orphans.emplace_back(*request->spec, request->args(), request->meta);
     orphan.keep_args();
+    orphan.meta.permissions = batch->permissions.emplace_front(request->meta.permissions);
     orphan.connection = request->connection;
     orphan.number = request->number;
     batch->call.requests[position++] = &orphan;

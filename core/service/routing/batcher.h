@@ -5,17 +5,24 @@
 //   ...                                              // the caller sends member.rest() by itself
 //   member.wait(deadline);                           // suspends; then each request that was taken has its outcome
 //
-// A part is what one client has for one shard. It is joined whole or not at all, so it keeps its order. No client may
-// wait for the work of another, or lose a reply to the bounds of a batch:
+// A part is what one client has for one shard. It is joined whole or not at all, so it keeps its order. A shard gets
+// three kinds of batches:
 //
-//   writes   are joined if each command of the part is cheap and has a short reply.
-//   reads    are joined if they name keys. The replica answers what it can at once (Call::answers_at_once). The rest,
-//            such as a read from files, is kNotDone, and the caller sends it again by itself.
+//   cheap writes   Each command is cheap and has a short reply, so no client waits for the work of another.
+//   units          Other writes, transactions and scripts. After a client with much work or long replies, the entry
+//                  defers the others (core/kv/machine/entry_budget.h).
+//   reads          Commands that name keys, and scripts that have not written lately. The replica answers what it can
+//                  at once (Call::answers_at_once). The rest, such as a read from files, is kNotDone, and the caller
+//                  sends it again by itself.
+//
+// Each sync keeps all replicas busy. So a few writes wait up to a millisecond for many that are under way, and then
+// leave together with the next writes of those clients.
 //
 // Joined reads go to the follower on this node if it has all keys in memory, so each replica serves its own clients.
 // If that follower does not answer within a quarter of a heartbeat interval, the leader does for an election timeout.
 #pragma once
 
+#include <array>
 #include <boost/container/small_vector.hpp>
 #include <map>
 #include <memory>
@@ -23,6 +30,7 @@
 #include <vector>
 
 #include "core/fiber/sync.h"
+#include "core/service/routing/read_hints.h"
 #include "core/transport/dispatcher.h"
 
 namespace mneme::node {
@@ -34,8 +42,8 @@ class Batcher {
   // One client's share in joined batches. If it ends early, the batches go on for the other members.
   class Member {
    public:
-    // The requests are routed, and outlive the Member. Without `joins_reads` it takes only parts that write. Does not
-    // suspend.
+    // The requests are routed, and outlive the Member. Without `joins_reads` it leaves the parts that have only reading
+    // commands. Does not suspend.
     Member(Batcher& batcher, std::span<replica::Request* const> requests, bool joins_reads);
     ~Member();
     Member(const Member&) = delete;
@@ -55,10 +63,12 @@ class Batcher {
       GroupId group;
       boost::container::small_vector<replica::Request*, 4> requests = {};
       std::shared_ptr<Batch> batch = nullptr;  // null: the part was not joined, or has left
+      bool has_read_scripts = false;           // with kv::kAsRead
       size_t position = 0;                     // of its first request in the batch
     };
 
     void join(Part& part, bool joins_reads);
+    void end_read_scripts(Part& part);
     void give_up(bool only_here);
     void leave(Part& part);
 
@@ -76,17 +86,26 @@ class Batcher {
 
   // The fiber that sends the batches, after all fibers that were ready have run. Runs until cancelled.
   void run();
+  // A blocked client is about to take its element.
+  void expect_pop() { has_pops_ = true; }
+  // Call before a client's command is sent in any way, which could otherwise take that element. Does not suspend.
+  void send_pops() {
+    if (has_pops_) send_all(/*writes_too=*/true);
+  }
 
  private:
+  enum Kind : uint8_t { kCheapWrites, kUnits, kReads, kKinds };
   struct Shard {
-    std::weak_ptr<Batch> writes;  // that is not sent yet, and takes further parts
-    std::weak_ptr<Batch> reads;   // the same
-    size_t lone_reads = 0;        // so many further reads are not joined, because joined ones were deferred
+    std::array<std::weak_ptr<Batch>, kKinds> open;  // not sent yet, and take further parts
+    size_t lone_reads = 0;  // so many further reads are not joined, because joined ones were deferred
     Instant reads_here_from{INT64_MIN};
   };
 
   bool fits(size_t commands, size_t bytes) const;
-  std::shared_ptr<Batch> open(GroupId group, std::span<replica::Request* const> requests);
+  std::shared_ptr<Batch> open(GroupId group, Kind kind, std::span<replica::Request* const> requests);
+  bool tries_as_reads(std::span<replica::Request* const> requests);
+  void gather_writes();
+  void send_all(bool writes_too);
   void send(Batch& batch);
   void settled(Batch& batch);
 
@@ -96,6 +115,12 @@ class Batcher {
   Dispatcher& dispatcher_;
   std::map<GroupId, Shard> shards_;
   std::vector<std::shared_ptr<Batch>> unsent_;
+  ReadHints script_hints_;
+  size_t unsent_writers_ = 0;  // parts
+  size_t sent_writers_ = 0;    // parts that are not settled
+  size_t last_writers_ = 0;    // parts that left together
+  bool has_unsent_reads_ = false;
+  bool has_pops_ = false;
   fiber::Condition opened_;
 };
 

@@ -12,6 +12,7 @@
 #include "core/replica/long_requests.h"
 #include "core/replica/unit_budget.h"
 #include "core/service/routing/optimistic_read.h"
+#include "core/service/routing/scan_shards.h"
 #include "core/service/topology.h"
 #include "core/transport/backoff.h"
 
@@ -27,8 +28,6 @@ constexpr Duration kFirstPause = Backoff::kFirstPause;
 constexpr size_t kConflictsBeforeLocking = 3;
 
 constexpr std::string_view kLockedKeys = "a transaction over several shards has its keys";
-constexpr std::string_view kScanNeedsUpgrade =
-    "ERR SCAN needs a shard whose leader runs an earlier release; repeat the call when all nodes are upgraded";
 
 // An entry whose first units take long or meet an obstacle leaves the rest to a later one. Returns whether there are
 // such requests.
@@ -68,6 +67,7 @@ Router::Router(Env& env, const Config& config, const Identity& identity, replica
       liveness_(liveness),
       dispatcher_(dispatcher),
       batcher_(env, config, map, dispatcher_),
+      snapshots_({env, map, replicas, storage, dispatcher}, config, replicas.forwards().reply_memory),
       calls_(env, map, dispatcher_),
       coordinator_(env, config, identity, map, calls_, storage, replicas.forwards().reply_memory,
                    [this](Request& listing) { execute(std::array{&listing}, Reads::kLeader); }) {}
@@ -210,6 +210,7 @@ Router::Next Router::attempt_wave(Work& work, const std::vector<Request*>& unfin
     return attempt_batches(work, unfinished, is_first, deadline);
   const auto [way, size] = next_wave(unfinished, map_.map(), config_.appears_standalone, env_.tuning.loan_units);
   const Requests wave = Requests(unfinished).first(size);
+  if (way != Wave::Way::kBatches && is_first && snapshots_.execute(wave)) return Next::kNewTimeout;
   if (way == Wave::Way::kCoordinator) return coordinate(wave, deadline, Coordinator::Need::kLocks);
   if (way == Wave::Way::kOptimisticReads) return attempt_optimistic_reads(work, wave, is_first, deadline);
   const Next next = attempt_batches(work, {wave.begin(), wave.end()}, is_first, deadline);
@@ -232,6 +233,7 @@ std::optional<Router::Next> Router::follow_hints(Requests unfinished, Instant& d
   }
   // A guest would cut its pipeline into round trips.
   if (size == 0 || (need == Need::kGuest && size < unfinished.size())) return std::nullopt;
+  if (need == Need::kComputed && snapshots_.execute(unfinished.first(size))) return Next::kNewTimeout;
   return coordinate_briefly(unfinished.first(size), deadline, need);
 }
 
@@ -240,9 +242,8 @@ Router::Next Router::attempt_batches(Work& work, const std::vector<Request*>& re
   const Instant sent_at = env_.clock.now();
   // Retries go to the leader, because a follower cannot answer every read, such as that of an expired key.
   const auto [costly, has_reads_left] =
-      is_first && !work.tries_once
-          ? attempt_first(requests, work.reads, deadline)
-          : Batcher::Member::Summary{attempt_all(requests, Dispatcher::Place::kLeader, deadline)};
+      is_first ? attempt_first(requests, work.reads, deadline)
+               : Batcher::Member::Summary{attempt_all(requests, Dispatcher::Place::kLeader, deadline)};
   if (costly && !work.tries_once) deadline = deadline + let_others_pass(costly, sent_at);
   const bool has_deferred = take_back_deferred(requests);
   std::optional<Next> next;
@@ -252,6 +253,7 @@ Router::Next Router::attempt_batches(Work& work, const std::vector<Request*>& re
     if (unit.front()->refusal.is_obstacle())
       next = std::max(next.value_or(Next::kPause), overcome(work, unit, unit.front()->refusal, deadline));
   }
+  if (next == Next::kRetry) work.overtime.grant(env_, config_, dispatcher_, sent_at, deadline);
   // An entry that defers requests for their cost has executed others, so the time begins again.
   return next.value_or(has_deferred ? Next::kNewTimeout : has_reads_left ? Next::kRetry : Next::kPause);
 }
@@ -287,6 +289,7 @@ Router::Next Router::coordinate_briefly(Requests units, Instant& deadline, Coord
 Router::Next Router::coordinate(Requests unit, Instant& deadline, Coordinator::Need need) {
   if (first_unit_of(unit).size() < unit.size()) return coordinate_briefly(unit, deadline, need);
   const Request& first = *unit.front();
+  batcher_.send_pops();
   if (coordinator_.execute(unit, deadline, need)) return after_coordinator(unit);
   const bool is_divisible = !first.atomic_over_slots && !(first.meta.flags & kv::kInTransaction) &&
                             route_of(*first.spec, first.args(), map_.map().slot_rules()).spread == Spread::kSlots;
@@ -400,31 +403,6 @@ void Router::follow_splits(Work& work, std::vector<Request*>& unfinished) {
   }
 }
 
-void Router::scan(Request& request, Instant deadline) {
-  auto refuse = [&](std::string_view error) {
-    request.settle(Outcome::kDone, {});
-    protocol::put_error(request.text, error);
-  };
-  auto scan = Scan::open(request.args(), env_.tuning.scan_asks);
-  if (!scan) return refuse(scan.error().message);
-  const ShardFilter covers = shards_covered_by(request);
-  Backoff backoff;
-  // One attempt for each next(): after a change of the map, next() may name another shard or other slots.
-  while (const std::optional<Scan::Ask> ask = scan->next(map_.map(), covers)) {
-    Request part(*ask->spec, ask->args, {.database = request.meta.database});
-    part.slot = ask->slot;
-    attempt_all({&part}, Dispatcher::Place::kLeader, deadline);
-    if (part.outcome != Outcome::kDone || part.refusal.is_obstacle()) {
-      if (part.text == kv::kUnknownToLeader) return refuse(kScanNeedsUpgrade);
-      if (!backoff.sleep(env_, deadline)) return request.settle(Outcome::kNotDone, part.text);
-      continue;
-    }
-    if (auto taken = scan->take(part.text); !taken) return refuse(fmt::format("ERR {}", taken.error().message));
-  }
-  request.settle(Outcome::kDone, {});
-  scan->answer(request.text);
-}
-
 void Router::execute_together(Requests requests, Reads reads, Instant& deadline, bool divides) {
   Work work = route(requests, divides);
   work.reads = reads;
@@ -433,6 +411,7 @@ void Router::execute_together(Requests requests, Reads reads, Instant& deadline,
 }
 
 void Router::execute(std::span<Request* const> requests, Reads reads) {
+  batcher_.send_pops();
   const int timeouts = replica::timeouts_for(requests);
   if (timeouts > 1) env_.scheduler.yield();  // parsing took long, and so will encoding
   Instant deadline = env_.clock.now() + timeouts * config_.request_timeout;
@@ -451,8 +430,11 @@ void Router::execute(std::span<Request* const> requests, Reads reads) {
       next += std::ssize(unit);
       if (first.meta.flags & kv::kInTransaction)
         execute_one_by_one(unit, reads);
+      else if (first.spec->is(kv::kWrite))
+        change_all_shards(first, deadline);
       else
-        first.spec->is(kv::kWrite) ? change_all_shards(first, deadline) : scan(first, deadline);
+        scan_shards(env_, map_, shards_covered_by(first), first, deadline,
+                    [&](Request& part) { attempt_all({&part}, Dispatcher::Place::kLeader, deadline); });
       if (first.outcome == Outcome::kDone) deadline = std::max(deadline, env_.clock.now() + config_.request_timeout);
     }
     if (next != requests.end() && env_.clock.now() + kFirstPause >= deadline) break;
@@ -469,7 +451,8 @@ void Router::read(std::span<Request> reads, uint8_t database) {
   execute(requests, Reads::kLeader);
 }
 
-void Router::try_once(Request& request) {
+void Router::try_once(Request& request, bool is_due) {
+  is_due ? batcher_.expect_pop() : batcher_.send_pops();
   request.settle(Outcome::kPending, {});
   Work work = route(std::array{&request});
   work.tries_once = true;
@@ -493,6 +476,7 @@ Batcher::Member::Summary Router::attempt_first(const std::vector<Request*>& requ
 
 GroupId Router::attempt_all(const std::vector<Request*>& requests, Dispatcher::Place place, Instant deadline) {
   if (requests.empty()) return {};
+  batcher_.send_pops();
   std::list<replica::Call> calls = calls_for(requests);
   for (const replica::Call& call : calls) dispatcher_.announce(call);
   if (calls.size() == 1) {

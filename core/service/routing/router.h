@@ -8,8 +8,9 @@
 // 3. At the first attempt, cheap commands share their batch with those of other clients (batcher.h).
 // 4. If this node leads the shard, its own replica gets the batch. Otherwise the batch is forwarded to the leader's
 //    node. If no leader is known, the router waits for one (dispatcher.h).
-// 5. A unit with keys of several shards goes to the Coordinator (core/service/transactions), or reads them twice
-//    (optimistic_read.h). waves.h says which requests of a pipeline may overlap. A unit that has met a lock waits here.
+// 5. A unit with keys of several shards goes to the Coordinator (core/service/transactions), unless it can read them
+//    on this node (snapshot_reads.h) or twice (optimistic_read.h). waves.h says which requests of a pipeline may
+//    overlap. A unit that has met a lock waits here.
 // 6. Only requests that were certainly not executed (kNotDone) are sent again, with a newer map if there is one.
 #pragma once
 
@@ -25,12 +26,13 @@
 #include "core/replica/replica_table.h"
 #include "core/replica/request.h"
 #include "core/service/routing/batcher.h"
-#include "core/service/routing/scan.h"
 #include "core/service/routing/scatter.h"
+#include "core/service/routing/snapshot_reads.h"
 #include "core/service/routing/waves.h"
 #include "core/service/transactions/barrier.h"
 #include "core/service/transactions/coordinator.h"
 #include "core/service/transactions/ordered_commands.h"
+#include "core/service/transactions/overtime.h"
 #include "core/transport/dispatcher.h"
 #include "core/transport/forwarding.h"
 #include "core/transport/liveness.h"
@@ -49,15 +51,19 @@ class Router {
     kHere,  // the replica of this node if it has one, even if it must read files
   };
 
-  // The Batcher's fiber, without which execute() gets no answers. Runs until cancelled.
-  void run_batcher() { batcher_.run(); }
+  // Spawns the fibers without which execute() gets no answers.
+  void start(fiber::Scope& scope) {
+    scope.spawn("joiner", [this] { batcher_.run(); });
+    scope.spawn("snapshot reads", [this] { snapshots_.run(); });
+  }
 
   // Suspends until the outcome of every request is known or config.request_timeout has passed.
   void execute(std::span<replica::Request* const> requests, Reads reads = Reads::kJoined);
   // The same for reads that the node itself needs of one database.
   void read(std::span<replica::Request> reads, uint8_t database);
-  // Like execute(), but gives up when the request's shard cannot be reached.
-  void try_once(replica::Request& request);
+  // Like execute(), but gives up when the request's shard cannot be reached. `is_due`: an element waits for this
+  // blocked client, so no later command of this node overtakes it.
+  void try_once(replica::Request& request, bool is_due);
   // It is not raised yet.
   ClusterBarrier make_barrier(Duration duration, bool stops_writes);
   ShardCalls& calls() { return calls_; }
@@ -88,6 +94,7 @@ class Router {
     // met.
     size_t conflicts = 0;
     uint64_t last_lock_id = 0;
+    Overtime overtime;
   };
   // What an attempt calls for.
   enum class Next : uint8_t { kPause, kRetry, kNewTimeout };
@@ -103,10 +110,9 @@ class Router {
   std::list<replica::Call> calls_for(const std::vector<replica::Request*>& requests);
   void follow_splits(Work& work, std::vector<replica::Request*>& unfinished);
 
-  // These functions suspend. run() and scan() try again until `deadline`; the others make one attempt.
+  // These functions suspend. run() tries again until `deadline`; the others make one attempt.
   void execute_together(Requests requests, Reads reads, Instant& deadline, bool divides = false);
   void run(Work& work, Instant& deadline);  // moves it after costly units
-  void scan(replica::Request& request, Instant deadline);
   void change_all_shards(replica::Request& request, Instant deadline);
   void execute_one_by_one(Requests transaction, Reads reads);
   Next attempt_wave(Work& work, const std::vector<replica::Request*>& unfinished, bool is_first, Instant& deadline);
@@ -129,6 +135,7 @@ class Router {
   const Liveness& liveness_;
   Dispatcher& dispatcher_;
   Batcher batcher_;
+  SnapshotReads snapshots_;
   ShardCalls calls_;
   Coordinator coordinator_;
   OrderedCommands ordered_{env_, config_, map_, calls_};

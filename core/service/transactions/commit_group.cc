@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/kv/refusal_sentences.h"
 #include "core/kv/stored/totals.h"
 
 namespace mneme::node {
@@ -130,6 +131,26 @@ void CommitGroup::dissolve() {
   first_.shared_requests = {};
   for (const Follower& follower : followers_)
     if (KeyQueues::Place* place = queues_.find(follower.ticket)) place->shared_requests = {};
+}
+
+void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> requests, const Rules& rules,
+                  replica::ReplyMemory& memory) {
+  size_t reply_bytes = 0;
+  for (size_t at = 0; Request * request : requests) {
+    const std::string_view reply = member.replies.text(at);
+    request->settle(Outcome::kDone, {});
+    request->was_coordinated = true;
+    request->refusal = member.replies.refusal(at++);
+    if (!memory.has_room(*request->spec, reply.size(), reply_bytes))
+      memory.refuse(*request->spec, request->text);
+    else if (requests.size() == 1)
+      request->text = std::move(member.replies.buffer());
+    else
+      request->text = reply;
+    if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text, rules);
+    memory.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
+  }
+  requests.front()->published = std::move(member.effects.messages);
 }
 
 }  // namespace mneme::node

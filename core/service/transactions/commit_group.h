@@ -15,6 +15,7 @@
 #include <optional>
 
 #include "core/kv/transactions/private_run.h"
+#include "core/replica/reply_memory.h"
 #include "core/service/transactions/key_queues.h"
 
 namespace mneme::node {
@@ -68,5 +69,9 @@ class CommitGroup {
   std::forward_list<std::string> texts_;  // their permissions and audiences
   bool has_guest_ = false;
 };
+
+// Settles the requests of a member whose changes are committed.
+void give_replies(kv::PrivateResult::Member& member, std::span<replica::Request* const> requests, const Rules& rules,
+                  replica::ReplyMemory& memory);
 
 }  // namespace mneme::node

@@ -11,6 +11,7 @@
 #include "core/replica/applier.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/observer.h"
+#include "core/service/transactions/overtime.h"
 #include "core/transport/backoff.h"
 
 namespace mneme::node {
@@ -31,26 +32,6 @@ std::vector<uint64_t> queues_of(std::span<Request* const> unit, std::span<const 
   for (const kv::WantedPart& part : parts) hashes.push_back(kv::hash_of_key(part.key));
   if (parts.empty() && unit.front()->spec->is(kv::kScript)) hashes.push_back(CrossingScripts::name_of(*unit.front()));
   return hashes;
-}
-
-void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> requests, const Rules& rules,
-                  replica::ReplyMemory& memory) {
-  size_t reply_bytes = 0;
-  for (size_t at = 0; Request * request : requests) {
-    const std::string_view reply = member.replies.text(at);
-    request->settle(Outcome::kDone, {});
-    request->was_coordinated = true;
-    request->refusal = member.replies.refusal(at++);
-    if (!memory.has_room(*request->spec, reply.size(), reply_bytes))
-      memory.refuse(*request->spec, request->text);
-    else if (requests.size() == 1)
-      request->text = std::move(member.replies.buffer());
-    else
-      request->text = reply;
-    if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text, rules);
-    memory.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
-  }
-  requests.front()->published = std::move(member.effects.messages);
 }
 
 // Simulated transactions are so short that faults and splits hardly ever meet one.
@@ -74,6 +55,8 @@ struct Coordinator::Unit {
   kv::Age age = 0;
   kv::PrivateUnit runnable;
   CommitAttempt::Obstacle obstacle;
+  Instant answered_at;  // when a participant last did
+  Overtime overtime;
   size_t listed_bytes = 0;
   size_t conflicts = 0;    // of its groups
   bool had_group = false;  // in its last attempt, so the obstacle may be another member's
@@ -155,7 +138,8 @@ bool Coordinator::execute(std::span<Request* const> requests, Instant& deadline,
             .place = place,
             .longest_step = config_.election_timeout / 2,
             .age = news_.newest_age,
-            .runnable = {.cluster_version = map_.map().cluster_version(), .pick = mix(++last_number_)}};
+            .runnable = {.cluster_version = map_.map().cluster_version(), .pick = mix(++last_number_)},
+            .answered_at = env_.clock.now()};
   const Ending ending = keep_attempting(unit);
   deadline = place.deadline;
   if (ending == Ending::kTimeout)
@@ -198,7 +182,15 @@ bool Coordinator::await_obstacle(Unit& unit, const kv::TransactionId& id) {
                                          unit.had_group ? unit.end_of_step(begun) : unit.place.deadline);
   unit.has_turn = env_.clock.now() < begun + config_.heartbeat_interval;
   if (!unit.has_turn) unit.place.turn_guests_away();
+  if (has_answered) grant_overtime(unit);
   return has_answered || unit.had_group;
+}
+
+// After an answer of a participant. A longer silence than a step counts against the timeout.
+void Coordinator::grant_overtime(Unit& unit) {
+  const Instant now = env_.clock.now();
+  const Instant begun = std::max(std::exchange(unit.answered_at, now), now + -unit.longest_step);
+  if (unit.overtime.grant(env_, config_, calls_.dispatcher(), begun, unit.place.deadline)) unit.place.pass_time();
 }
 
 Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<OpenAttempt>& open) {
@@ -336,6 +328,8 @@ Coordinator::Answer Coordinator::gather(Try& one) {
       if (share.is_large()) {
         unit.place.deadline = unit.place.deadline + taken;
         unit.place.pass_time();
+      } else {
+        grant_overtime(unit);
       }
       if (!one.attempt.wants_more()) return answer;
     } else if (answer == Answer::kTooLong && !share.is_large() && share.enlarge()) {
@@ -347,6 +341,7 @@ Coordinator::Answer Coordinator::gather(Try& one) {
       if (config_.observer != nullptr) config_.observer->transaction_waits(one.attempt.id(), participant);
       const kv::Await await{.claim = {one.attempt.id(), unit.age}, .keeps_locks = true};
       if (!calls_.await(participant, await, keys, deadline) || env_.clock.now() >= deadline) return answer;
+      grant_overtime(unit);
     } else if (answer != Answer::kAskAgain || !backoff.sleep(env_, deadline)) {
       return answer;
     }

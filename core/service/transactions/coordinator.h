@@ -80,6 +80,7 @@ class Coordinator {
 
   Ending keep_attempting(Unit& unit);
   bool await_obstacle(Unit& unit, const kv::TransactionId& id);
+  void grant_overtime(Unit& unit);
   Ending open_attempt(Unit& unit, const std::shared_ptr<OpenAttempt>& open);
   bool meets_hot_key(Try& one);
   Ending make_attempt(Try& one);

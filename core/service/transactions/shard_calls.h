@@ -16,6 +16,7 @@ class ShardCalls {
   ShardCalls(Env& env, const MapCache& map, Dispatcher& dispatcher) : env_(env), map_(map), dispatcher_(dispatcher) {}
 
   OwnerOfKey owners() const;  // by this node's map
+  const Dispatcher& dispatcher() const { return dispatcher_; }
   uint64_t new_id() { return dispatcher_.next_origin().request; }
 
   // Sends a batch again while it was certainly not executed. Each request then has its outcome.

@@ -33,7 +33,7 @@ size_t TransactionMemory::most_fetched_bytes() const {
 size_t TransactionMemory::most_keys() const {
   constexpr size_t kBudgetOfKey = 4 * limits::kKiB;
   const size_t affordable = storage_.budgets.smallest() / kBudgetOfKey;
-  return std::min(env_.tuning.loan_keys, std::clamp(affordable, limits::kMaxCommandArgs, 2 * limits::kMaxCommandArgs));
+  return std::min(env_.tuning.loan_keys, std::max(affordable, limits::kMaxCommandArgs));
 }
 
 size_t TransactionMemory::small_bytes() const { return most_changed_bytes() / 32; }

@@ -5,6 +5,8 @@
 //   scripts       The shards of a node have one copy of each source.
 //   logs          The entries that the replicas keep for lagging followers have a bound together.
 //   runs          While too many changes wait for a flush, at most one shard begins a long entry before a flush ends.
+#include <set>
+
 #include "core/service/admin/server.h"
 #include "sim/store/oracles/parts.h"
 
@@ -67,11 +69,14 @@ class AccountWatch final : public RunPart {
     const std::pair flush(uint64_t{world_.machine(n).boots()}, storage.flush_queue.ended_flushes());
     if (std::exchange(crowding.flush, flush) != flush || !storage.flush_queue.is_flushing()) crowding.replicas.clear();
     if (!storage.flush_queue.is_flushing()) return;
+    std::set<const storage::MemoryRun*> counted;  // the child of a split shares those of its parent
     size_t shards = 0;
     size_t least_bytes = 0;  // of the runs, at any time since the first look
     for (const auto& replica : replicas_of(n)) {
       const LogIndex applied = replica->machine().applied();
-      const size_t bytes = replica->machine().table().contents.runs.unflushed_bytes();
+      const auto& runs = replica->machine().table().contents.runs;
+      size_t bytes = runs.unflushed_bytes();
+      for (const auto& run : runs.layers().recent) bytes -= counted.insert(run.get()).second ? 0 : run->bytes();
       const Crowding::Replica now{replica->machine().waiting() ? applied.next() : applied, bytes};
       const auto [begun, first_bytes] = crowding.replicas.try_emplace(replica->group(), now).first->second;
       // A flush frees its runs before it ends, and later entries may have made new ones.

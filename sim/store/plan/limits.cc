@@ -35,6 +35,7 @@ namespace {
   X(map_save_pause, "ms", 1, 300, "until a changed map is saved")                                                      \
   X(map_history, "ms", 1, 1000, "time for which earlier maps are kept")                                                \
   X(plan_interval, "ms", 100, 500, "between plans of the meta group's leader")                                         \
+  X(attracting_writes, "", 1, 3, "writes per second from which leaders follow the clients")                            \
   X(size_interval, "ms", 500, 4000, "between reports of a shard's size")                                               \
   X(report_repeat, "ms", 50, 500, "until a report is repeated")                                                        \
   X(sweep_delay, "ms", 5, 100, "until an expired key is removed")                                                      \
@@ -106,6 +107,7 @@ namespace {
   X(spill_bytes, "bytes", 16, 65536, "runs in memory that an entry may add before it waits for a flush")               \
   X(prefetch_from_keys, "", 1, 256, "keys from which a table's records are prefetched")                                \
   X(long_request_bytes, "bytes", 64, 4096, "longer requests wait while a node has too many") \
+  X(passed_tombstones, "", 1, 16, "deleted keys in one listing from which it counts towards a compaction")             \
   X(prefetched_keys, "", 1, 16, "keys that are prefetched at once")                                                    \
   X(part_records, "", 1, 8, "records in a part of a slot's hash table")                                                \
   X(tree_node_items, "", 4, 12, "fields in a node of a collection's tree")                                             \

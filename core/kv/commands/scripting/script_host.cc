@@ -195,10 +195,21 @@ bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
   return static_cast<bool>(unit_.obstacle);
 }
 
+// Without a reply the script is abandoned, which pcall cannot catch.
+void ScriptHost::read_outside_log(const CommandSpec& spec, Args args, std::string& reply) {
+  const size_t begin = reply.size();
+  if (reads_named_keys(spec) && !spec.is(kNoScript) && !denial_of(spec, args) &&
+      unit_.reader->read(spec, args, unit_.table.database, reply))
+    return unit_.effects.script_calls.add(spec, args, unit_.table.database, unit_.shows_script_calls);
+  reply.resize(begin);
+  unit_.obstacle = {Refusal::kDeferred};
+}
+
 // Appends no reply if a listing must be made first, at an obstacle, or for lack of room.
 void ScriptHost::execute(Args args, std::string& reply) {
   const CommandSpec* spec = find(args, reply);
   if (spec == nullptr) return;
+  if (unit_.reader != nullptr) return read_outside_log(*spec, args, reply);
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
   if (meets_obstacle(*spec, args)) return;

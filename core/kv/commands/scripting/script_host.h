@@ -41,6 +41,7 @@ class ScriptHost final : public script::Host {
   bool is_over_budget() const;
   bool has_run_too_long() const;
   bool meets_obstacle(const CommandSpec& spec, Args args);
+  void read_outside_log(const CommandSpec& spec, Args args, std::string& reply);
   void execute(Args args, std::string& reply);
   const CommandSpec* find(Args args,
                           std::string& error) const;  // null, and an error reply: scripts have no such command

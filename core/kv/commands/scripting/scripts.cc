@@ -43,6 +43,8 @@ void eval_source(Args args, RunningUnit& unit, std::string& out) {
   const std::string sha = script::sha1_hex(args[1]);
   script::Invocation invocation{.sha = sha, .source = args[1], .seed = unit.table.pick, .dialect = dialect_of(unit)};
   if (!parse_invocation(args, invocation, out)) return;
+  if (unit.reader != nullptr && !unit.scripts.all().contains(sha))
+    return put_error(out, kUnknownScript);  // only an entry can store it
   const auto traits = compile_script(sha, args[1], unit, out);
   if (!traits) return;
   unit.remember_script(sha, args[1]);

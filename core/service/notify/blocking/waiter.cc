@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <forward_list>
 
+#include "core/base/store_probes.h"
 #include "core/kv/commands/streams/id.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
@@ -50,8 +51,25 @@ Waiter::~Waiter() {
   for (const Place& place : places_) waiters_.remove(place.request.waiter);
 }
 
+bool Waiter::run_at_once() {
+  if (command_.reads_streams()) return false;
+  if (prepare()) return true;
+  if (client_.killed || !local_.map.map().rules().cross_shard_transactions) return false;
+  make_places();
+  for (Place& place : places_) renew(place);
+  if (!has_turn_) return false;
+  if (!attempt()) {
+    client_.killed |= client_.stream->has_ended();
+    return false;
+  }
+  local_.env.trace.reached(Probe::pop_served_at_once);
+  drop_places();
+  end_turn();
+  return true;
+}
+
 void Waiter::run() {
-  for (bool is_settled = prepare(); !is_settled;) is_settled = step();
+  for (bool is_settled = command_.reads_streams() && prepare(); !is_settled;) is_settled = step();
   drop_places();
   end_turn();
 }
@@ -124,7 +142,7 @@ bool Waiter::attempt() {
   if (const auto refusal = check_user_()) return finish_with_error(*refusal);
   if (client_.tracking != nullptr) tracker_.before_request(client_, request_);
   is_attempting_ = true;
-  router_.try_once(request_);
+  router_.try_once(request_, has_claim_);
   is_attempting_ = false;
   end_turn();
   // Invalidations wait for a reply with data, but not while the client is blocked.

@@ -1,6 +1,7 @@
 // One blocking command, such as BLPOP, on the node of its client.
 //
-//   Waiter(..., request, command, check_user).run();   // suspends; then `request` is settled
+//   Waiter waiter(..., request, command, check_user);
+//   if (!waiter.run_at_once()) waiter.run();   // both suspend; then `request` is settled
 //
 // The waiter keeps a place in the queues of each of its shards' leaders (wait_queues.h), and makes one attempt in each
 // turn that it gets. An attempt is the client's command, which the state machine executes without waiting. The waiter
@@ -36,6 +37,8 @@ class Waiter {
   Waiter(const Waiter&) = delete;
   Waiter& operator=(const Waiter&) = delete;
 
+  // Serves the command if this node leads the shard, and has an element that no earlier waiter gets. False: call run().
+  bool run_at_once();
   void run();
 
   // Ends the wait as a timeout does, or with an error. False: too late, because an attempt is under way.

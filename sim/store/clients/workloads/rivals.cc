@@ -2,16 +2,17 @@
 // shard (property "rivals"). Each race has keys of its own, so unknown outcomes of other races do not matter.
 //
 //   hot key     Units of all kinds increment one counter, so they share commits. Each gets its own reply and a number
-//   of
-//               its own, and no member's error or failed WATCH touches the others.
+//               of its own, and no member's error or failed WATCH touches the others.
 //   pairs       MSET beside MSET, and DEL beside RENAME.
 //   libraries   FUNCTION LOAD beside FUNCTION LOAD. Also after a crash, all shards end with the same edition.
+//   shortcuts   See shortcuts.h.
 //
 // The audit adds what holds only without faults (same_results.h).
 #include <set>
 
 #include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/same_results.h"
+#include "sim/store/clients/workloads/shortcuts.h"
 #include "sim/store/plan/limits.h"
 
 namespace mneme::sim {
@@ -74,11 +75,13 @@ class Rivals final : public Workload {
 
   Result<void> act(Turn& turn, Caller& /*caller*/) override {
     const uint64_t choice = turn.draw(16);
-    if (!may_borrow_ || choice >= 8) return {};  // a race is as much work as several other operations
+    // A race is as much work as several other operations.
+    if (!may_borrow_ || choice >= (is_newest_ ? 12 : 8)) return {};
     if (choice < 5 || !is_newest_) return race_for_hot_key(turn);
     Caller first = TRY(connect(turn));
-    turn.draw(1);
+    if (choice != 8) turn.draw(1);
     Caller second = TRY(connect(turn));
+    if (choice >= 8) return choice == 8 ? race_for_entry(turn, first, second) : race_of_reader(turn, first, second);
     return choice < 7 ? race_on_pair(turn, first, second) : race_of_libraries(turn, first, second);
   }
 

@@ -2,6 +2,7 @@
 
 #include "core/base/store_probes.h"
 #include "sim/store/clients/workloads/cluster_version.h"
+#include "sim/store/clients/workloads/shortcuts.h"
 
 namespace mneme::sim {
 
@@ -151,6 +152,7 @@ Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const 
   if (!TRY(has_version_4(first)) || !TRY(has_version_4(second))) return {};
   for (Caller* caller : {&first, &second}) TRY(caller->call({"SELECT", kRivalsDatabase}));
   TRY(check_times(turn, first, second));
+  TRY(check_shortcuts(turn, machines, first, second));
   TRY(check_costs(of_nodes, first));
   TRY(check_events(turn, machines, first, second));
   return check_swaps(turn, first, second);

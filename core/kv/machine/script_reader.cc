@@ -1,0 +1,37 @@
+#include "core/kv/machine/script_reader.h"
+
+#include "core/kv/executor/running_unit.h"
+
+namespace mneme::kv {
+
+ScriptReader::ScriptReader(const Resources& resources) : resources_(resources) {}
+ScriptReader::~ScriptReader() = default;
+
+uint64_t ScriptReader::work() const { return empty_table_ ? empty_table_->meter.total() : 0; }
+
+std::optional<Effects> ScriptReader::run(const Call& call, ScriptTable& scripts, KeyReader& keys, std::string& out) {
+  const Tuning& tuning = resources_.cache->tuning();
+  if (!empty_table_) {
+    empty_table_ = std::make_unique<Table>(std::make_shared<Cache>(tuning));
+    empty_table_->is_private = true;
+    empty_table_->rules = &kNewestRules;
+  }
+  std::shared_ptr<Demand> no_demand;
+  RunningUnit unit(*empty_table_, scripts, *resources_.lua, no_demand, /*copies=*/nullptr);
+  unit.begin_command(call.meta.database, 0, call.pick);
+  unit.reader = &keys;
+  unit.permissions = call.meta.permissions;
+  unit.shows_script_calls = call.wanted.script_words;
+  // No entry allows less, so the script cannot pass here and fail there.
+  const Meter::Attempt attempt(empty_table_->meter, {{.bytes = tuning.least_unit_bytes}, tuning.turn_work});
+  out.clear();
+  try {
+    unit.execute(call.spec, call.args, out);
+  } catch (const Meter::Stop&) {
+    return std::nullopt;
+  }
+  if (unit.obstacle || out.starts_with('-')) return std::nullopt;
+  return std::move(unit.effects);
+}
+
+}  // namespace mneme::kv

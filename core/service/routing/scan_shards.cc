@@ -1,0 +1,38 @@
+#include "core/service/routing/scan_shards.h"
+
+#include "core/kv/errors.h"
+#include "core/protocol/reply.h"
+#include "core/service/routing/scan.h"
+#include "core/transport/backoff.h"
+
+namespace mneme::node {
+
+void scan_shards(Env& env, const MapCache& map, const ShardFilter& covers, replica::Request& request, Instant deadline,
+                 const std::function<void(replica::Request&)>& attempt) {
+  using replica::Outcome;
+  constexpr std::string_view kScanNeedsUpgrade =
+      "ERR SCAN needs a shard whose leader runs an earlier release; repeat the call when all nodes are upgraded";
+  auto refuse = [&](std::string_view error) {
+    request.settle(Outcome::kDone, {});
+    protocol::put_error(request.text, error);
+  };
+  auto scan = Scan::open(request.args(), env.tuning.scan_asks);
+  if (!scan) return refuse(scan.error().message);
+  Backoff backoff;
+  // One attempt for each next(): after a change of the map, next() may name another shard or other slots.
+  while (const std::optional<Scan::Ask> ask = scan->next(map.map(), covers)) {
+    replica::Request part(*ask->spec, ask->args, {.database = request.meta.database});
+    part.slot = ask->slot;
+    attempt(part);
+    if (part.outcome != Outcome::kDone || part.refusal.is_obstacle()) {
+      if (part.text == kv::kUnknownToLeader) return refuse(kScanNeedsUpgrade);
+      if (!backoff.sleep(env, deadline)) return request.settle(Outcome::kNotDone, part.text);
+      continue;
+    }
+    if (auto taken = scan->take(part.text); !taken) return refuse(fmt::format("ERR {}", taken.error().message));
+  }
+  request.settle(Outcome::kDone, {});
+  scan->answer(request.text);
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,94 @@
+#include "sim/store/clients/workloads/shortcuts.h"
+
+#include "core/base/store_probes.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr const char* kReadNamedLua = "return redis.call('MGET', KEYS[1], KEYS[2])";
+constexpr const char* kReadComputedLua = "return {redis.call('GET', ARGV[1]), redis.call('GET', ARGV[2])}";
+constexpr const char* kReadOneLua = "local value = redis.call('GET', ARGV[1]) return {value, value}";
+constexpr const char* kMayWriteLua = "pcall(redis.call, ARGV[1], KEYS[1]) return redis.call('GET', KEYS[1])";
+constexpr uint64_t kFormsOfRead = 6;
+
+Result<protocol::Reply> read_pair(Caller& reader, uint64_t form, const std::string& a, const std::string& b) {
+  switch (form) {
+    case 0: return reader.call({"MGET", a, b});
+    case 1: return reader.transact({Words{"GET", a}, Words{"GET", b}});
+    case 2: return reader.call({"EVAL_RO", kReadNamedLua, "2", a, b});
+    case 3: return reader.call({"EVAL", kReadComputedLua, "1", a, a, b});
+    default: return reader.call({"EVAL", kReadOneLua, "1", fmt::format("{{{}}}", b), b});
+  }
+}
+
+Result<void> check_expired_key(const Turn& turn, Caller& caller) {
+  for (int calls = 0; calls < 3; ++calls) TRY(read_pair(caller, kFormsOfRead - 1, "brief", "brief"));
+  for (const uint64_t form : {kFormsOfRead - 1, uint64_t{0}}) {
+    TRY(caller.call({"SET", "brief", "1", "PX", "20"}));
+    sleep_for(turn.env, 150ms);  // less than Tuning::sweep_delay
+    const Instant sent = turn.env.clock.now();
+    const bool is_seen = !is_null(TRY(read_pair(caller, form, "{b}", "brief")).elements.back());
+    const bool is_quick = turn.env.clock.now() < sent + 50ms;  // a follower's time lags by the latency
+    TRY(demand(!is_seen || !is_quick, "a read of form {} finds a key after its expiry", form));
+  }
+  return {};
+}
+
+Result<void> check_late_pop(const Turn& turn, Workload::Machines machines, Caller& waiter, Caller& pusher) {
+  TRY(waiter.call({"CLIENT", "SETNAME", "first"}));
+  TRY(waiter.send({Words{"BLPOP", "line", "0"}}));
+  sleep_for(turn.env, 100ms);
+  const bool is_blocked = count_blocked(turn, machines, "first") > 0;
+  TRY(pusher.send({Words{"RPUSH", "line", "1"}, Words{"BLPOP", "line", "0.01"}, Words{"RPUSH", "line", "2"}}));
+  for (const char* command : {"RPUSH", "BLPOP", "RPUSH"}) TRY(pusher.receive(command, {}));
+  const std::vector<std::string> popped = texts_of(TRY(waiter.receive("BLPOP", {})));
+  return demand(!is_blocked || popped == Words{"line", "1"}, "a later pop has taken the element of a blocked client");
+}
+
+}  // namespace
+
+Result<void> race_of_reader(Turn& turn, Caller& writer, Caller& reader) {
+  const std::string a = "one:" + turn.name(), b = "other:" + turn.name();
+  const uint64_t form = turn.draw(kFormsOfRead);
+  uint64_t least = 0;
+  const auto read = [&]() -> Result<void> {
+    const std::vector<std::string> values = texts_of(TRY(read_pair(reader, form, a, b)));
+    const uint64_t before = std::exchange(least, values.empty() ? 0 : leading_number(values[0]));
+    return demand((values.empty() || (values.size() == 2 && values[0] == values[1])) && least >= before,
+                  "a read of form {} finds '{}' in two keys that are always equal, and were {} before", form,
+                  fmt::join(values, "' and '"), before);
+  };
+  for (uint64_t value = 1; value <= 3; ++value) {
+    TRY(writer.send({Words{"MSET", a, std::to_string(value), b, std::to_string(value)}}));
+    for (uint64_t reads = turn.draw(3); reads > 0; --reads) TRY(read());
+    TRY(writer.receive("MSET", {}));
+    least = value;
+    TRY(read());
+  }
+  for (const char* command : {"EXISTS", "EXISTS", "DEL"}) {
+    const bool is_gone = is_null(TRY(reader.call({"EVAL", kMayWriteLua, "1", a, command})));
+    TRY(demand(is_gone == (command[0] == 'D'), "a script that calls {} and GET replies {}", command,
+               in_one_line(reader.last_reply())));
+  }
+  return {};
+}
+
+Result<void> race_for_entry(const Turn& turn, Caller& greedy, Caller& modest) {
+  const std::string key = "shared:" + turn.name();
+  const std::string source = fmt::format("redis.call('DEL', KEYS[1]) {}", kGreedyLua);
+  TRY(greedy.send(std::vector(limits::kMaxScriptOverruns, Words{"EVAL", source, "1", key})));
+  TRY(modest.call({"EVAL", "return redis.call('DEL', KEYS[1])", "1", key}));
+  for (size_t left = limits::kMaxScriptOverruns; left > 0; --left) TRY(greedy.receive("EVAL", {.error = ""}));
+  return {};
+}
+
+Result<void> check_shortcuts(Turn& turn, Workload::Machines machines, Caller& first, Caller& second) {
+  const auto elections = [&] { return turn.world.trace().times_reached(Probe::election_won); };
+  const auto before = elections();
+  Result<void> verdict = check_expired_key(turn, first);
+  if (verdict) verdict = check_late_pop(turn, machines, first, second);
+  return is_corrupt(verdict) && elections() != before ? not_yet("a leader has changed") : verdict;
+}
+
+}  // namespace mneme::sim

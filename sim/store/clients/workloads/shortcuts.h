@@ -1,0 +1,16 @@
+// Races against the ways on which a node saves entries and round trips: reads outside the log, entries that several
+// clients share, and pops that do not wait. Part of rivals.cc. All functions suspend.
+#pragma once
+
+#include "sim/store/clients/workloads/workload.h"
+
+namespace mneme::sim {
+
+// `reader` reads two keys in all forms while `writer` changes both, and right after that.
+Result<void> race_of_reader(Turn& turn, Caller& writer, Caller& reader);
+// Both are at one node. The scripts of `greedy` exceed their budget, which must not touch that of `modest`.
+Result<void> race_for_entry(const Turn& turn, Caller& greedy, Caller& modest);
+// Without faults: no script sees an expired key, and no pop overtakes a waiter.
+Result<void> check_shortcuts(Turn& turn, Workload::Machines machines, Caller& first, Caller& second);
+
+}  // namespace mneme::sim

@@ -1,0 +1,123 @@
+// Tests the ways on which a node saves entries and round trips, and that each gives way when it cannot be right.
+#include "core/base/store_probes.h"
+#include "core/base/tuning.h"
+#include "core/transport/client_loads.h"
+#include "tests/unit/node/dialogue.h"
+
+using namespace mneme;
+using namespace mneme::node;
+
+namespace {
+
+uint64_t count_of(Cluster& cluster, Probe probe) { return cluster.world().trace().times_reached(probe); }
+
+// Nodes 1 to 3 have all four shards. The keys "a" and "b" are in different ones.
+void without_balance(Config& config) { config.balance = false; }
+
+uint64_t entries_of_data(Cluster& cluster) {
+  cluster.sleep(500ms);
+  uint64_t entries = 0;
+  for (uint64_t group = 2; group <= 5; ++group) entries += cluster.replica(1, group)["log_last"].get<uint64_t>();
+  return entries;
+}
+
+}  // namespace
+
+TEST_CASE("scripts and transactions that only read need no entry", "[node][shortcuts]") {
+  with_cluster(without_balance, [](Cluster& cluster) {
+    REQUIRE(Talker(cluster, 1).ask("MSET a 1 b 2") == "OK");
+    for (const uint64_t node : {1, 2, 3}) {
+      Talker client(cluster, node);
+      const auto read_in_all_forms = [&] {
+        CHECK(client.ask("EVAL \"return redis.call('GET', KEYS[1])\" 1 a") == "1");
+        CHECK(client.ask("EVAL_RO \"return redis.call('MGET', KEYS[1], KEYS[2])\" 2 a b") == "[1 2]");
+        CHECK(client.ask("MULTI; GET a; STRLEN b; EXEC") == "OK; QUEUED; QUEUED; [1 1]");
+      };
+      for (int round = 0; round < 8; ++round) read_in_all_forms();  // the shards store the scripts
+      const uint64_t before = entries_of_data(cluster);
+      for (int round = 0; round < 8; ++round) read_in_all_forms();
+      CHECK(entries_of_data(cluster) == before);
+    }
+  });
+}
+
+TEST_CASE("a script that has only read so far writes once when it has to", "[node][shortcuts]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker client(cluster, 4);
+    const std::string script = "EVAL \"pcall(redis.call, ARGV[1], KEYS[1]) return redis.call('GET', KEYS[1])\" 1 n ";
+    for (int round = 0; round < 4; ++round) CHECK(client.ask(script + "GET") == "nil");
+    CHECK(count_of(cluster, Probe::script_read) > 0);
+    for (int count = 1; count <= 40; ++count) CHECK(client.ask(script + "INCR") == std::to_string(count));
+    CHECK(count_of(cluster, Probe::script_read_declined) <= 3);
+  });
+}
+
+TEST_CASE("a blocking pop takes an element at once, unless another client waits for it", "[node][shortcuts]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker early(cluster, leader_of_data(cluster)), late(cluster, leader_of_data(cluster));
+    CHECK(late.ask("RPUSH q a; BLPOP q 1") == "1; [q a]");
+    CHECK(count_of(cluster, Probe::pop_served_at_once) == 1);
+    early.send("BLPOP q 0");
+    cluster.sleep(100ms);
+    CHECK(late.ask("RPUSH q b; BLPOP q 0.1") == "1; nil");
+    CHECK(early.read() == "[q b]");
+  });
+}
+
+TEST_CASE("writes go on without a notable pause when either follower hangs", "[node][shortcuts]") {
+  const uint64_t step = GENERATE(0, 1);
+  with_cluster(one_data_shard, [&](Cluster& cluster) {
+    const uint64_t leader = leader_of_data(cluster);
+    Talker client(cluster, leader);
+    const auto time_of_writes = [&] {
+      const Instant begun = cluster.now();
+      for (int round = 0; round < 100; ++round) REQUIRE(client.ask("SET k v") == "OK");
+      return cluster.now() - begun;
+    };
+    const Duration healthy = time_of_writes();
+    cluster.machine((leader + step) % 3 + 1).disk().failures.hang = sim::DiskFailures::Hang::kSyncs;
+    CHECK(time_of_writes() < healthy * 3 / 2);
+  });
+}
+
+TEST_CASE("a scan that passes many deleted keys has them compacted away", "[node][shortcuts]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker client(cluster, leader_of_data(cluster));
+    for (const char* command : {"INCR", "DEL"}) {
+      client.ask(
+          fmt::format("EVAL \"for i = 1, {} do redis.call('{}', i) end\" 0", 2 * Tuning().passed_tombstones, command));
+      CHECK(client.ask("SET last v; KEYS last") == "OK; [last]");
+    }
+    const auto is_compacted = [&] {
+      CHECK(client.ask("KEYS last") == "[last]");
+      return count_of(cluster, Probe::tombstones_compacted) > 0;
+    };
+    CHECK(cluster.within(5, is_compacted));
+  });
+}
+
+TEST_CASE("a node becomes the hub only with nearly all writes, for some time, of plain clients", "[node][shortcuts]") {
+  constexpr NodeId kSelf{1}, kPeer{2};
+  ClientLoads loads(1s, 100);
+  Instant now;
+  const auto hub_after = [&](int seconds, int own_rate, bool knows_slots = false, bool can_lead = true) {
+    for (; seconds > 0; --seconds) {
+      for (int write = 0; write < own_rate; ++write) loads.note_write(knows_slots);
+      loads.review(kSelf, now = now + 1s, [&] { return can_lead; });
+    }
+    return loads.hub();
+  };
+  CHECK(!hub_after(10, 50));
+  CHECK(!hub_after(10, 500, /*knows_slots=*/true));
+  CHECK(!hub_after(10, 500, /*knows_slots=*/false, /*can_lead=*/false));
+  CHECK(!hub_after(2, 500));
+  CHECK(hub_after(1, 500) == kSelf);
+  loads.note_rates(kPeer, {9000, 9000});
+  CHECK(hub_after(20, 500) == kSelf);
+  CHECK(hub_after(20, 500) == kPeer);
+  loads.note_silence(kPeer);
+  CHECK(hub_after(3, 500) == kSelf);
+  CHECK(hub_after(60, 0) == kSelf);
+  loads.note_rates(kPeer, {500, 500});
+  CHECK(!hub_after(3, 500));
+}
