@@ -1,9 +1,12 @@
 # Benchmark programs for script/bench and script/scale. They are not tests, because no measured time may fail a build.
-foreach(name scale capacity hashmap checker echo echo_asio)
+foreach(name requests scale capacity hashmap checker echo echo_asio)
   add_executable(bench_${name} EXCLUDE_FROM_ALL ${name}.cc)
 endforeach()
 target_link_libraries(bench_scale PRIVATE mneme_sim mneme_node mneme_client nlohmann_json::nlohmann_json)
 target_link_libraries(bench_capacity PRIVATE mneme_sim mneme_node nlohmann_json::nlohmann_json)
+target_link_libraries(bench_requests PRIVATE fmt::fmt)
+target_include_directories(bench_requests PRIVATE ${PROJECT_SOURCE_DIR})
+add_library(bench_copies MODULE EXCLUDE_FROM_ALL copies.cc)
 target_link_libraries(bench_hashmap PRIVATE fmt::fmt)
 target_link_libraries(bench_checker PRIVATE mneme_check)
 target_link_libraries(bench_echo PRIVATE mneme::runtime)

@@ -16,6 +16,7 @@ from common import MNEME, ROOT, Cluster, Figure, Problem, Report, Workspace, run
 from cpu_load import PIPELINE, REST, Command, Server, compare_cpu, encoded
 from data_types import RATE_LIMITER
 from instructions import instructions_per_command
+from loans import job_microseconds
 from sharding import warm_cluster
 from storage import field_of
 from values import CHANCE, SHORT_TURNS, below, digits, filling
@@ -127,6 +128,17 @@ def compare_clusters(report: Report, flags: argparse.Namespace, commit: str, oth
                               details={"range": f"{min(ratios):.2f} to {max(ratios):.2f}"}))
 
 
+def compare_jobs(report: Report, flags: argparse.Namespace, commit: str, other: str) -> None:
+    """30 workers over three nodes with one shard."""
+    for library, push in ("BullMQ", False), ("Sidekiq", True):
+        with Workspace() as space:
+            clusters = [warm_cluster(space, 1, binary=binary) for binary in (MNEME, other)]
+            pairs = [[job_microseconds(flags, side, library, push) for side in clusters] for _ in range(flags.turns)]
+        ours, theirs = (statistics.median(side) for side in zip(*pairs))
+        report.add(Figure("against", f"jobs: {library}", f"x CPU of {commit}", ours / theirs,
+                          0.6 if commit == "cead539" else MOST_RATIO, True, {"ours us": ours, "theirs us": theirs}))
+
+
 def compare_instructions(report: Report, commit: str, other: str) -> None:
     if not shutil.which("valgrind"):
         return report.say("  instructions are not counted, because valgrind is missing")
@@ -146,6 +158,8 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
     CHANCE.seed(0)
     if flags.only in "instructions":
         compare_instructions(report, commit, other)
+    if flags.only in "jobs":
+        compare_jobs(report, flags, commit, other)
     if flags.only in "three nodes":
         compare_clusters(report, flags, commit, other)
     with Workspace() as space:

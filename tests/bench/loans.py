@@ -225,17 +225,18 @@ def contended_counter(report: Report, flags: argparse.Namespace, cluster: Cluste
     report.add(contended_rate(flags, cluster, "script with a counter", 0.3, requests))
 
 
-def cpu_per_job(flags: argparse.Namespace, cluster: Cluster, library: str, target: float, push: bool = False) -> Figure:
-    def microseconds(side: Cluster) -> float:
-        # After a failure Deployment prints its log, which must not mix with the output of --json.
-        with contextlib.redirect_stdout(sys.stderr), Deployment() as deployment:
-            backlog = Backlog(Case(library.lower(), jobs=int(5000 * flags.scale)), side, deployment)
-            try:
-                return backlog.run(push)["server_cpu_us_per_job"]
-            except Problem as problem:
-                raise Problem(f"{library}: {problem}; errors: {backlog.distinct_errors()}")
+def job_microseconds(flags: argparse.Namespace, cluster: Cluster, library: str, push: bool) -> float:
+    # After a failure Deployment prints its log, which must not mix with the output of --json.
+    with contextlib.redirect_stdout(sys.stderr), Deployment() as deployment:
+        backlog = Backlog(Case(library.lower(), jobs=int(5000 * flags.scale)), cluster, deployment)
+        try:
+            return backlog.run(push)["server_cpu_us_per_job"]
+        except Problem as problem:
+            raise Problem(f"{library}: {problem}; errors: {backlog.distinct_errors()}")
 
-    ours, theirs = beside_one_shard(cluster, flags.turns, microseconds)
+
+def cpu_per_job(flags: argparse.Namespace, cluster: Cluster, library: str, target: float, push: bool = False) -> Figure:
+    ours, theirs = beside_one_shard(cluster, flags.turns, lambda side: job_microseconds(flags, side, library, push))
     return Figure("loans", f"{library}, server CPU per job", "x one shard", ours / theirs, target, at_most=True,
                   details={"16 shards us": ours, "one us": theirs})
 

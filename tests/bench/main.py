@@ -10,11 +10,13 @@ import checker
 import cluster
 import cold
 import costly
+import counts
 import data_types
 import echo
 import growth
 import guests
 import hashmap
+import leftovers
 import loans
 import long_requests
 import moving
@@ -28,10 +30,12 @@ import single
 import storage
 import tables
 import threads
+import three_nodes
 import values
 from common import Problem, Report
 
-PARTS = {"sim": simulator.measure, "checker": checker.measure, "single": single.measure,
+PARTS = {"three": three_nodes.measure, "counts": counts.measure, "leftovers": leftovers.measure,
+         "sim": simulator.measure, "checker": checker.measure, "single": single.measure,
          "cluster": cluster.measure, "sharding": sharding.measure, "loans": loans.measure, "nodes": nodes.measure,
          "threads": threads.measure, "hashmap": hashmap.measure,
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
@@ -44,7 +48,8 @@ def commit_to_write(flags: argparse.Namespace) -> str:
     """Returns the commit that --write measures. Raises Problem if the run could not renew whole tables."""
     if flags.scale != 1 or flags.quick or flags.only or os.environ.get("MNEME_BENCH_BINARY"):
         raise Problem("--write measures whole parts in this build: no --quick, --scale, --only or MNEME_BENCH_BINARY")
-    for peer in ("valkey-server", "kvrocks"):
+    needs_kvrocks = not flags.parts or {"storage", "types", "values"} & set(flags.parts)
+    for peer in ("valkey-server", "kvrocks") if needs_kvrocks else ("valkey-server",):
         if not shutil.which(peer):
             raise Problem(f"--write needs {peer} on PATH")
     tables.replaced(tables.PAGE.read_text(), dict.fromkeys(PARTS, ""))
@@ -67,7 +72,7 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # an exception, so that Workspace stops the servers
     parser = argparse.ArgumentParser(prog="script/bench", description="Measures speed and memory against targets.")
     parser.add_argument("parts", nargs="*", metavar="PART",
-                        help=", ".join(PARTS) + " (default: all but scale)")
+                        help=", ".join(PARTS) + " (default: all but counts and scale)")
     parser.add_argument("--quick", action="store_true", help="three short turns instead of five")
     parser.add_argument("--turns", type=int, help="how many times each system is measured")
     parser.add_argument("--scale", type=float, help="factor for the data and the length of turns (default: 1)")
@@ -93,7 +98,7 @@ def main():
     report = Report(flags.json)
     failed = False
     origin = f"Commit {commit}, `--turns {flags.turns}`, {tables.processors()}."
-    names = flags.parts or [part for part in PARTS if flags.write or part != "scale"]
+    names = flags.parts or [part for part in PARTS if flags.write or part not in ("counts", "scale")]
     chosen = {"against": against.measure} if flags.against else {part: PARTS[part] for part in names}
     for part, measure in chosen.items():
         report.say(part)

@@ -42,7 +42,7 @@ def shown(value: object) -> str:
 def table(figures: Sequence[Figure]) -> str:
     """Returns a row for each figure, and a column for each shown detail that any of them has."""
     details = list(dict.fromkeys(name for one in figures for name in one.details
-                                 if one.part == "scale" or name.startswith(SHOWN_DETAILS)))
+                                 if one.part in ("three", "counts", "scale") or name.startswith(SHOWN_DETAILS)))
     rows = [["figure", "result", *details]]
     rows += [[shown(one.name), f"{shown(one.value)} {one.unit}",
               *(shown(one.details.get(name, "")) for name in details)] for one in figures]
