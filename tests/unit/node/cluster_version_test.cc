@@ -75,6 +75,17 @@ TEST_CASE("the first command of a new cluster may be one of version 2", "[node]"
   });
 }
 
+TEST_CASE("the first write over shards of a new cluster waits for the version that makes it atomic", "[node]") {
+  const char* const command = GENERATE("MSET a 1 b 2", "FLUSHALL");
+  Cluster cluster;
+  cluster.run([&] {
+    while (cluster.try_to_ask(1, {"PING"}).value_or(Reply()).text != "PONG") cluster.sleep(1ms);
+    REQUIRE(shows_version(cluster, 1, 1));
+    CHECK(Talker(cluster, 1).ask(command) == "OK");
+    CHECK(shows_version(cluster, 1, kClusterVersion));
+  });
+}
+
 TEST_CASE("a new cluster reaches its version although a founder is lost before that", "[node]") {
   const uint32_t of_others = kClusterVersion + GENERATE(0U, 1U);
   Cluster cluster([&](Config& config) {
