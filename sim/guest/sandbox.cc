@@ -30,8 +30,8 @@ namespace {
 
 // --- In the new processes
 
-// If the ids were the same at each start, an old lock file would name a running process. The setting belongs to the new
-// namespace. A container may forbid it.
+// On a host, unlike in a container, an old lock file seldom names a running process. The setting belongs to the new
+// namespace. A container around the simulator may forbid it.
 void skip_process_ids(uint64_t boots) {
   constexpr uint64_t kIdsPerStart = 1000, kIds = 30'000;
   const std::string last = std::to_string((boots - 1) * kIdsPerStart % kIds + 1);
@@ -177,7 +177,7 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
     write_text("/proc/self/setgroups", "deny");
     write_text("/proc/self/uid_map", fmt::format("{} {} 1", id, user));
     write_text("/proc/self/gid_map", fmt::format("{} {} 1", id, group));
-    skip_process_ids(boots);
+    if (!command.container) skip_process_ids(boots);
     make_root(command, files);
     set_up_process(command, host_name);
     install_filter(unstopped);

@@ -31,6 +31,7 @@ enum class Restart : uint8_t { kAfterFaults, kAlways, kNever };
 struct HealthCheck {
   std::vector<std::string> arguments;
   WorldTime timeout = 30'000 * kMillisecond;
+  WorldTime start_period = 0;  // is added to each time limit for the check
 };
 
 // What a machine waits for before its first start.
@@ -62,7 +63,8 @@ struct Server {
   bool may_complete = false;  // it may end for good with exit code 0, unless it must listen
   bool may_crash = false;     // its child processes may die of signals such as SIGSEGV
   std::vector<TestCommand> tests = {};
-  bool is_spared = false;  // faults treat it as a client, and do not end it; such machines come last
+  bool is_spared = false;          // faults treat it as a client, and do not end it; such machines come last
+  bool restarts_in_setup = false;  // it may fail before the faults, as long as it stays up in the end
 };
 
 struct ClientGroup {

@@ -68,6 +68,8 @@ def false_assertions_fail_a_seed(mneme, folder):
     require("<b>match" not in (folder / "p.html").read_text(), "a message stays text in the page", done)
     path = scenario(folder, say(assertion("reachability", "no way", False, must_hit=False)) + "sleep 999")
     expect(VIOLATED, ["no way", "unreachable is reached"], "sim", path, "--seed", "1")
+    event = {'a "NaN': [float("nan"), float("-inf")]}
+    expect(PASSED, [], "sim", scenario(folder, say(event) + "sleep 999"), "--seed", "1")
     for wrong, words in (("oops", "no JSON object"), (assertion("often", "m"), "assert_type")):
         expect(USAGE, [words], "sim", scenario(folder, say(wrong) + "sleep 999"), "--seed", "1")
 
@@ -138,6 +140,9 @@ def templates_run_by_their_prefixes(mneme, folder):
     write(folder / "hangs/singleton_driver_a", "#!/bin/sh\nsleep 999\n", 0o755)
     expect(VIOLATED, ["singleton_driver_a completes"], "sim", scenario(folder, "sleep 999", 'tests = "hangs"'),
            "--seed", "1", *SHORT)
+    write(folder / "hangs/finally_a", "#!/bin/sh\nexit 1\n", 0o755)
+    expect(INCONCLUSIVE, ["singleton_driver_a has not ended", "no finally_ has run"], "replay", "1", "--scenario",
+           scenario(folder, "sleep 999", 'tests = "hangs"'), *SHORT)
 
 
 def coverage_calls_show_a_race(mneme, folder):

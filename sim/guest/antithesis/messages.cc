@@ -17,6 +17,21 @@ std::string as_short_line(std::string text, size_t most_bytes) {
   return text.substr(0, most_bytes) + "...";
 }
 
+// Python writes NaN and Infinity, which JSON lacks. This makes them strings.
+std::string with_quoted_non_numbers(std::string_view json) {
+  constexpr std::string_view kWords[] = {"NaN", "Infinity", "-Infinity"};
+  std::string valid;
+  for (bool is_in_string = false; !json.empty();) {
+    const auto* word = std::ranges::find_if(kWords, [&](std::string_view one) { return json.starts_with(one); });
+    const bool is_word = !is_in_string && word != std::end(kWords);
+    const std::string_view piece = json.substr(0, is_word ? word->size() : json[0] == '\\' ? 2 : 1);
+    valid += is_word ? fmt::format("\"{}\"", piece) : piece;
+    is_in_string ^= piece == "\"";
+    json.remove_prefix(piece.size());
+  }
+  return valid;
+}
+
 std::string text_in(const nlohmann::json& object, const char* name) {
   constexpr size_t kMostBytes = 500;
   return object.contains(name) && object[name].is_string() ? as_short_line(object[name], kMostBytes) : "";
@@ -64,7 +79,8 @@ Result<SdkMessage> parse_sdk_message(std::string_view json) {
   if (json.size() > kMostSdkMessageBytes)
     return fail(ErrorCode::kInvalid, fmt::format("is larger than the limit of {} MiB", kMostSdkMessageBytes >> 20));
   const auto keeps = [](int depth, auto, auto&) { return depth <= kMostDepth; };
-  const nlohmann::json object = nlohmann::json::parse(json, keeps, false);
+  nlohmann::json object = nlohmann::json::parse(json, keeps, false);
+  if (object.is_discarded()) object = nlohmann::json::parse(with_quoted_non_numbers(json), keeps, false);
   if (!object.is_object()) return fail(ErrorCode::kInvalid, "is no JSON object on one line");
   if (object.contains("antithesis_assert")) return parse_assertion(object["antithesis_assert"]);
   const bool ends_setup =

@@ -41,7 +41,9 @@ bool TestTemplate::execute(const Placed& placed) {
   env_.trace.line(env::Level::kInfo, "test", title + " starts");
   launcher_.assertions.add({.message = title + " completes", .kind = "sometimes", .times_false = 1});
   ++incomplete_;
+  const auto running = running_.insert(running_.end(), &placed);
   const std::optional<Exit> exit = launcher_.errands.run(env_, placed.machine, {name, {path}});
+  running_.erase(running);
   if (!exit) return false;  // a fault has ended its machine
   if (exit->code != 0) {
     launcher_.control().report(
@@ -95,12 +97,23 @@ void TestTemplate::start_drivers(fiber::Scope& scope) {
   }
 }
 
+// Is cancelled when all have ended.
+void TestTemplate::wait_for_drivers() {
+  const WorldTime limit = launcher_.time_limit("setup_timeout");
+  launcher_.wait_for(env_, limit);
+  if (running_.empty()) return;
+  hang_ = {RunVerdict::kInconclusive, "liveness",
+           fmt::format("{} has not ended within {} after the faults{}", running_.front()->command->name,
+                       format_seconds(limit), has("finally_") ? ", so no finally_ has run" : ""),
+           launcher_.last_lines(running_.front()->machine) + "the option setup_timeout gives it more time\n"};
+}
+
 void TestTemplate::drive() {
   const bool has_many = has("parallel_driver_") || has("serial_driver_");
   const auto work = [&](fiber::Scope& scope) {
     scope.spawn_daemon("end of the drivers", [&] {
       launcher_.wait_until(env_, [&] { return are_faults_over(); });
-      if (!ends_eventually_) launcher_.wait_for(env_, launcher_.time_limit("setup_timeout"));
+      if (!ends_eventually_) wait_for_drivers();
       scope.cancel();
     });
     if (has("anytime_"))

@@ -8,6 +8,8 @@
 // All functions are for admin1, and suspend. Those that return a Verdict return a violation.
 #pragma once
 
+#include <list>
+
 #include "sim/guest/system/launcher.h"
 
 namespace mneme::sim::guest {
@@ -21,6 +23,8 @@ class TestTemplate {
   // Returns when the faults are over and no command runs.
   void drive();
   std::optional<Verdict> run_last();
+  // An inconclusive verdict if a command had to be killed, although no eventually_ was due.
+  const std::optional<Verdict>& hang() const { return hang_; }
 
  private:
   struct Placed {
@@ -33,6 +37,7 @@ class TestTemplate {
   const Placed& any(std::string_view prefix);
   void pause_up_to(WorldTime longest);
   bool are_faults_over() const { return launcher_.now() > launcher_.builder().faults_end(); }
+  void wait_for_drivers();
   void start_drivers(fiber::Scope& scope);
   bool execute(const Placed& placed);
   std::optional<Verdict> execute_in_time(std::string_view prefix);
@@ -40,6 +45,8 @@ class TestTemplate {
   Env& env_;
   Launcher& launcher_;
   std::map<std::string_view, std::vector<Placed>> commands_;  // by prefix
+  std::list<const Placed*> running_;
+  std::optional<Verdict> hang_;
   uint64_t draws_ = 0;
   bool ends_eventually_ = false;
   uint32_t running_drivers_ = 0;

@@ -73,6 +73,7 @@ class Guests final : public System {
     if (auto violation = test.run_first()) return violation;
     if (auto violation = clients_->begin(env)) return servers_->none_started().value_or(with_servers(*violation));
     if (auto violation = servers_->wait_for_start(env)) return violation;  // a slow group may have begun to listen
+    servers_->end_setup();
     set_up_at_ = launcher_->now();
     return {};
   }
@@ -91,6 +92,7 @@ class Guests final : public System {
     if (auto violation = servers_->wait_for_routines(env)) return violation;
     if (auto violation = servers_->wait_for_recovery(env))
       return violation;  // a server may have ended during the checks
+    if (test.hang()) return test.hang();
     return early_faults();
   }
 

@@ -140,8 +140,14 @@ std::string Servers::lack_of_excuse(const Process& process, std::string_view key
 }
 
 // A server that ends with kIo is started again (sim/run/system.h).
-Result<void> Servers::judge_end(const Process& process, const Exit& exit) {
+Result<void> Servers::judge_end(Process& process, const Exit& exit) {
   const std::string text = "the program " + exit.text;
+  if (process.server->restarts_in_setup && !is_set_up_ && process.server->restart != Restart::kAlways) {
+    process.failed_uptime = std::max(process.failed_uptime.value_or(0), launcher_.now() - process.started_at);
+    process.machine->world().trace().remark(fmt::format(
+        "{} ended during the start, with status {}, and `restart` started it again", process.server->group, exit.code));
+    return fail(ErrorCode::kIo, text);
+  }
   if ((process.server->restart == Restart::kAlways && (process.is_prepared || disks_)) ||
       fault_explains(process, fmt::format("ended by itself after a fault, with status {}", exit.code)))
     return fail(ErrorCode::kIo, text);
@@ -181,8 +187,10 @@ std::optional<Verdict> Servers::wait_for_health(Env& env, WorldTime limit) {
     if (!server.ready.empty() && !launcher_.wait_until(
                                      env, [&] { return process.has_said_ready; }, limit))
       return not_ready(process, fmt::format("has not printed {:?}", server.ready));
-    if (server.health && !becomes_healthy(env, process, limit))
-      return not_ready(process, "has not passed its health check");
+    if (server.health && !becomes_healthy(env, process, limit + server.health->start_period))
+      return not_ready(process, server.health->start_period > 0
+                                    ? "has not passed its health check after its start_period"
+                                    : "has not passed its health check");
   }
   return {};
 }
@@ -228,15 +236,31 @@ std::optional<Verdict> Servers::wait_for_preparation(Env& env) {
       launcher_.last_lines(late->machine->actor()));
 }
 
+// A server that has failed during the setup must outlive its earlier processes.
+std::optional<Verdict> Servers::wait_for_steadiness(Env& env, WorldTime limit) {
+  constexpr WorldTime kMargin = 5000 * kMillisecond;
+  const Process* looping = wait_for_all(env, limit, [&](const Process& one) {
+    return !one.failed_uptime || one.is_completed ||
+           (one.machine->running() && launcher_.now() >= one.started_at + *one.failed_uptime + kMargin);
+  });
+  if (!looping) return {};
+  return Verdict::violated("server ended",
+                           fmt::format("{} still keeps ending after {}", looping->server->name, format_seconds(limit)),
+                           launcher_.last_lines(looping->machine->actor()));
+}
+
 std::optional<Verdict> Servers::wait_for_start(Env& env) {
   const WorldTime limit = launcher_.time_limit("setup_timeout");
-  const Process* waiting = wait_for_all(env, limit, &Process::has_started);
+  WorldTime periods = 0;
+  for (const Server& server : scenario_.servers) periods += server.health ? server.health->start_period : 0;
+  const Process* waiting = wait_for_all(env, limit + periods, &Process::has_started);
   if (auto violation = wait_for_health(env, limit)) return violation;
   if (waiting)
     return Verdict::violated("server start",
                              fmt::format("{} still waits for the services in its depends_on after {}",
                                          waiting->server->name, format_seconds(limit)),
                              launcher_.last_lines(waiting->server->dependencies.front().machine));
+  if (auto violation = wait_for_steadiness(env, limit)) return violation;
   for (Process& process : processes_)
     process.must_listen = process.server->listens.value_or(std::ranges::any_of(
         processes_, [&](const Process& one) { return one.server->group == process.server->group && listens(one); }));

@@ -28,6 +28,7 @@ class Servers {
   std::optional<Verdict> set_up(Env& env, const std::vector<Program>& programs);
   std::optional<Verdict> wait_for_preparation(Env& env);
   std::optional<Verdict> wait_for_start(Env& env);
+  void end_setup() { is_set_up_ = true; }
   // Waits after the healing until all servers are back, and a crash loop would have shown.
   std::optional<Verdict> wait_for_recovery(Env& env);
   // After all other checks: waits for the servers of which these have shown nothing. The result may be inconclusive.
@@ -56,6 +57,7 @@ class Servers {
     WorldTime started_at = 0;
     uint64_t disk_errors = 0;  // before it
     Routine routine = {};
+    std::optional<WorldTime> failed_uptime = {};  // the longest life of a process that has failed during the setup
   };
 
   Result<void> serve(Env& env, Process& process);
@@ -65,12 +67,13 @@ class Servers {
   Exit run_commands(Env& env, Process& process, bool is_new_disk);
   bool fault_explains(const Process& process, std::string_view what);
   std::string lack_of_excuse(const Process& process, std::string_view key) const;
-  Result<void> judge_end(const Process& process, const Exit& exit);
+  Result<void> judge_end(Process& process, const Exit& exit);
   static bool listens(const Process& process);
   bool is_damaged(const Process& process) const;
   // Suspends until the health check passes; false: it has not within `limit`.
   bool becomes_healthy(Env& env, const Process& process, WorldTime limit);
   std::optional<Verdict> wait_for_health(Env& env, WorldTime limit);
+  std::optional<Verdict> wait_for_steadiness(Env& env, WorldTime limit);
   // Waits until `holds` is true of all servers. Returns one of which it is false after `limit`, or null.
   const Process* wait_for_all(Env& env, WorldTime limit, const std::function<bool(const Process&)>& holds);
   Verdict not_started(const Process& process, std::string_view what) const;
@@ -81,6 +84,7 @@ class Servers {
   const bool only_prepare_;                  // the preparation needs no running server
   std::vector<Process> processes_;           // by machine, from 0
   std::optional<WorldTime> excused_uptime_;  // the longest life of a process whose end a fault has explained
+  bool is_set_up_ = false;
   bool shutting_down_ = false;
   bool is_in_overtime_ = false;  // only wait_for_routines() keeps the run going
   bool is_released_ = false;
