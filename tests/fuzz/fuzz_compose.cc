@@ -2,6 +2,7 @@
 // file. Any text stays as it is if it is quoted: as a word of a command, as a value with variables, and in a file of
 // these.
 #include "cmd/systems/containers/compose.h"
+#include "cmd/systems/containers/compose_merge.h"
 #include "cmd/systems/containers/variables.h"
 #include "tests/fuzz/target.h"
 
@@ -29,7 +30,12 @@ void check_quoting(const std::string& text) {
     return name == "SET" ? std::optional<std::string>("x") : std::nullopt;
   };
   (void)cmd::parse_variables(kWhere, text, look_up);
-  require(cmd::split_command("a \"" + with_escapes(text, "\"\\", '\\') + "\"") == std::vector<std::string>{"a", text},
+  (void)cmd::parse_raw_variables(text, look_up);
+  (void)cmd::split_command(text);
+  (void)cmd::as_typed_text(text.substr(0, text.find(' ')));
+  if (Result<cmd::Yaml> top = cmd::parse_yaml(kWhere, text)) cmd::merge_compose(*top, *top);
+  require(cmd::split_command("a \"" + with_escapes(text, "\"\\", '\\') + "\"")->words ==
+              std::vector<std::string>{"a", text},
           "a word stays");
   require(cmd::with_variables(with_escapes(text, "$", '$'), look_up) == text, "a value stays");
   const std::string line = "A=\"" + with_escapes(text, "\"\\$", '\\') + "\" # comment\n";

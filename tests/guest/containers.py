@@ -135,7 +135,8 @@ services:
     command: cat /both/f /f
     volumes: ['both:/both', {type: bind, source: conf/f, target: /f}]
     depends_on: {one: {condition: service_completed_successfully}}
-""")
+    networks: [apart]
+""", words=["no power loss reaches the volume /both of two", "also those that share no network"])
     require(lines == {"one": ["host one host", "touch: /ro/g: Read-only file system"], "two": ["passed", "host"]},
             lines, done)
     require((folder / "conf/f").read_text() == "host\n" and not (folder / "missing").exists(), "the host is as before",
@@ -157,9 +158,42 @@ services:
             words=["db has not passed its health check"])
 
 
+def a_service_may_restart_or_be_slow_during_the_start(mneme, folder):
+    save(folder)
+    compose = CALM + "services: {s: {image: box, command: sh -c '%s', %s}}"
+    once = "mkdir /tried && exit 1; sleep 999"
+    printed(mneme, folder, compose % (once, "restart: on-failure"), words=["`restart` started it again"])
+    printed(mneme, folder, compose % (once, "restart: 'no'"), code=VIOLATED)
+    printed(mneme, folder, compose % ("sleep 3; exit 1", "restart: always"), code=VIOLATED, words=["keeps ending"])
+    printed(mneme, folder, compose % ("sleep 6; exit 1", "restart: always"), code=VIOLATED, words=["no fault had"])
+    slow = compose % ("sleep 30; touch /up; sleep 999", "healthcheck: {test: ls /up, start_period: %ds}")
+    for period, code in (5, VIOLATED), (30, PASSED):
+        printed(mneme, folder, slow % period, "--set", "setup_timeout=5s", "extra_syncs=0", code=code)
+
+
+def a_restarted_container_has_the_same_process_ids(mneme, folder):
+    save(folder, Cmd=["sh", "-c", "echo $$; sleep 999"])
+    lines, done = printed(mneme, folder, "services: {s: {image: box}}\nx-mneme: {duration: 1s, faults: {kills: 1}}")
+    require(lines["s"] == lines["s"][:1] * 2, lines, done)
+
+
+def further_files_are_merged_on_request(mneme, folder):
+    save(folder, Entrypoint=["sh", "-c", "echo $A,$B,$C $0 $1"])
+    write(folder / "compose.override.yaml", "services: {s: {environment: {B: 2, C: !reset null}, command: [new]}}")
+    compose = "services: {s: {image: box, environment: [A=1, B=1, C=1], command: [old]}}\n"
+    lines, done = printed(mneme, folder, compose + CALM, words=["compose.override.yaml is not merged"])
+    require(lines == {"s": ["1,1,1 old"]}, lines, done)
+    compose += "x-mneme: {duration: 2s, faults: , overrides: [compose.override.yaml]}"
+    lines, done = printed(mneme, folder, compose)
+    require(lines == {"s": ["1,2, new"]}, lines, done)
+    write(folder / "compose.override.yaml", "\nservices: {s: {comand: a}}")
+    printed(mneme, folder, compose, code=USAGE, words=["compose.override.yaml:2: unknown key"])
+
+
 def images_come_in_all_forms(mneme, folder):
     lower = tar_of({"a/gone": b"", "a/stays": b"", "b/hidden": b"", "c": "/b", "é": b""})
-    upper = tar_of({"a/.wh.gone": b"", "b/new": b"", "b/.wh..wh..opq": b"", "c/through-link": b""})
+    upper = tar_of({"a/.wh.gone": b"", "b/new": b"", "b/.wh..wh..opq": b"", "c/through-link": b"",
+                    "b/.wh.new": b""})
     packed = subprocess.run(["zstd"], input=upper, stdout=subprocess.PIPE, check=True).stdout
     layout = layout_of("box:1", [gzip.compress(tar_of(BASE)), lower, packed], Cmd=["sh", "-c", "echo a/* b/* é*"])
     manifest = [{"Config": "c.json", "RepoTags": ["box:1"], "Layers": ["1/layer.tar", "2/layer.tar", "3/layer.tar"]}]
@@ -207,12 +241,15 @@ def mistakes_name_their_line(mneme, folder):
         ("    env_file: none", "4: there is no file"), ("    volumes: ['a:b']", "4: the target of a volume"),
         ("x-mneme: {kils: 1}", "compose.yaml:4: "), (bomb, "beyond the limit"),
         ("    x-a: " + "[" * 9999, "nested deeper"),
+        ("    x-a: " + "&a [" * 50 + "x," * 99_999 + "]" * 50, "all anchors together"),
         ("    command: nothing", "s cannot start its program: nothing: No such file"),
     ):
         _, done = printed(mneme, folder, f"services:\n  s:\n    image: box\n{more}\n", code=USAGE, words=[sentence])
         require(done.stderr.count("\n") == 1, "one sentence", done)
 
 
-run_tests(services_get_what_the_file_says, the_root_is_on_the_disk, volumes_never_change_the_host,
-          health_is_checked_before_and_after_the_faults, images_come_in_all_forms, bad_images_are_refused,
-          mistakes_name_their_line)
+if __name__ == "__main__":
+    run_tests(services_get_what_the_file_says, the_root_is_on_the_disk, volumes_never_change_the_host,
+              health_is_checked_before_and_after_the_faults, a_service_may_restart_or_be_slow_during_the_start,
+              a_restarted_container_has_the_same_process_ids, further_files_are_merged_on_request,
+              images_come_in_all_forms, bad_images_are_refused, mistakes_name_their_line)

@@ -25,15 +25,17 @@ constexpr std::string_view kHonouredKeys =
     " build command configs container_name depends_on deploy entrypoint env_file environment healthcheck hostname image"
     " links networks profiles restart scale secrets tmpfs ulimits user volumes working_dir ";
 constexpr std::string_view kKeysWithoutMeaning =  // in a simulation
-    " annotations attach develop expose init labels logging platform ports pull_policy stdin_open tty ";
+    " annotations attach develop expose init label_file labels logging platform ports pull_policy pull_refresh_after"
+    " stdin_open tty ";
 constexpr std::string_view kIgnoredKeys =  // each gets a remark
     " blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_shares cpus "
-    "cpuset"
+    "cpuset cpu_rt_period cpu_rt_runtime credential_spec device_cgroup_rules isolation"
     " dns dns_opt dns_search domainname external_links extra_hosts group_add mac_address mem_limit mem_reservation"
     " mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit privileged read_only runtime security_opt"
     " shm_size stop_grace_period stop_signal storage_opt sysctls userns_mode ";
 constexpr std::string_view kRefusedKeys =
-    " devices extends gpus ipc network_mode pid post_start pre_stop uts volumes_from ";
+    " devices extends gpus ipc models network_mode pid post_start pre_start pre_stop provider use_api_socket uts "
+    "volumes_from ";
 
 bool is_among(std::string_view keys, const std::string& key) {
   return !key.contains(' ') && keys.contains(" " + key + " ");
@@ -174,11 +176,10 @@ class ComposeParser {
                            R"(a health check must be ["CMD", PROGRAM...] or ["CMD-SHELL", LINE], of up to 32 KiB)");
     sim::guest::HealthCheck check{test[0] == "CMD" ? std::vector(test.begin() + 1, test.end())
                                                    : std::vector<std::string>{"/bin/sh", "-c", line}};
-    if (const Yaml* timeout = given.find("timeout")) {
-      const Result<int64_t> time = parse_duration(TRY(reader_.text(*timeout)));
-      if (!time) return reader_.wrong(*timeout, time.error().message);
-      if (*time > 0) check.timeout = *time;
-    }
+    check.timeout = TRY(reader_.nanoseconds(given, "timeout", check.timeout));
+    const Result<int64_t> period = reader_.nanoseconds(given, "start_period", image.start_period);
+    if (!period) ignore(*given.find("start_period"));
+    check.start_period = std::clamp<int64_t>(period.value_or(0), 0, Duration(1h).count());
     return check;
   }
 
@@ -195,6 +196,8 @@ class ComposeParser {
     if (!tests) return reader_.wrong(service, tests.error().message);
     server.tests = *tests;
     server.may_complete = server.tests.empty();
+    const std::string restart = reader_.text(service, "restart").value_or("");
+    server.restarts_in_setup = restart == "always" || restart == "unless-stopped" || restart.starts_with("on-failure");
     const Yaml* replicas = service.find("deploy") ? service.find("deploy")->find("replicas") : nullptr;
     const uint64_t count = TRY(number(replicas ? replicas : service.find("scale"), 1, kMostMachines));
     for (uint64_t n = 1; n <= count; ++n) {
@@ -266,6 +269,27 @@ class ComposeParser {
     return {};
   }
 
+  // Where the simulation is kinder than Docker.
+  void remark_on_sharing(const Yaml& services) {
+    std::vector<std::vector<std::string>> networks;  // by machine
+    bool has_separation = false;
+    for (const sim::guest::Server& server : servers_) {
+      for (const sim::guest::Volume& volume : server.program.command.container->volumes)
+        if (volume.kind == sim::guest::Volume::Kind::kShared)
+          reader_.remarks.insert(
+              fmt::format("no power loss reaches the volume {} of {}, because several machines mount it", volume.target,
+                          server.group));
+      std::vector<std::string> own =
+          reader_.texts(*services.find(server.group), "networks").value_or(std::vector<std::string>());
+      if (own.empty()) own = {"default"};
+      std::ranges::sort(own);
+      const auto is_own = [&](const std::string& network) { return std::ranges::binary_search(own, network); };
+      for (const auto& other : networks) has_separation |= std::ranges::none_of(other, is_own);
+      networks.push_back(std::move(own));
+    }
+    if (has_separation) reader_.remarks.insert("all services reach each other, also those that share no network");
+  }
+
   Result<void> connect_services(const Yaml& services) {
     constexpr size_t kMostAliases = 1000;
     std::set<std::pair<uint32_t, std::string>> aliases;
@@ -283,6 +307,7 @@ class ComposeParser {
     }
     for (sim::guest::Server& server : servers_) server.program.command.aliases = {aliases.begin(), aliases.end()};
     settle_volumes(containers);
+    remark_on_sharing(services);
     return check_for_cycle(services);
   }
 
@@ -318,7 +343,7 @@ class ComposeParser {
         scenario.ignores_setup_complete = !scenario.awaits_setup_complete;
       } else if (node.key == "may_fail" || node.key == "may_crash") {
         TRY(read_allowance(section, node));
-      } else {
+      } else if (node.key != "overrides") {
         const std::vector<std::string> range = TRY(reader_.texts(section, node.key));
         file_.options.push_back({reader_.place_of(node), node.key, fmt::format("{}", fmt::join(range, ".."))});
       }
@@ -337,8 +362,10 @@ class ComposeParser {
 
 Result<ComposeFile> read_compose(const std::string& where, std::string_view text,
                                  const std::function<decltype(find_image)>& find) {
-  const Yaml top = TRY(parse_yaml(where, text));
-  return ComposeParser(TRY(ComposeReader::open(where)), top, find).parse();
+  Yaml top = TRY(parse_yaml(where, text));
+  ComposeReader reader = TRY(ComposeReader::open(where));
+  TRY(reader.add_overrides(top));
+  return ComposeParser(std::move(reader), top, find).parse();
 }
 
 }  // namespace mneme::cmd

@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include "cmd/input/text_file.h"
+#include "cmd/input/values.h"
+#include "cmd/systems/containers/compose_merge.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -16,7 +18,30 @@ Result<ComposeReader> ComposeReader::open(const std::string& where) {
   return reader;
 }
 
-std::string ComposeReader::place_of(const Yaml& node) const { return fmt::format("{}:{}: ", where_, node.line); }
+Result<void> ComposeReader::add_overrides(Yaml& top) {
+  constexpr size_t kMostFiles = 8;
+  const Yaml settings = top.find("x-mneme") ? *top.find("x-mneme") : Yaml();
+  for (const std::string& name : TRY(texts(settings, "overrides"))) {
+    const auto number = static_cast<uint8_t>(files_.size());
+    if (number > kMostFiles) return wrong(settings, fmt::format("overrides may name up to {} files", kMostFiles));
+    const std::string& path = files_.emplace_back(folder_ / name);
+    const Result<std::string> content = read_text(path, kMaxConfigBytes);
+    if (!content) return wrong(*settings.find("overrides"), content.error().message);
+    Yaml later = TRY(parse_yaml(path, *content, number));
+    if (later.find("x-mneme")) return wrong(*later.find("x-mneme"), "x-mneme belongs into " + files_[0]);
+    merge_compose(top, std::move(later));
+  }
+  for (const char* ending : {".override.yaml", ".override.yml"}) {
+    const std::string name = std::filesystem::path(files_[0]).stem().string() + ending;
+    if (std::error_code ignored; !settings.find("overrides") && std::filesystem::exists(folder_ / name, ignored))
+      remarks.insert(fmt::format("{0} is not merged; to merge it, write overrides: [{0}] under x-mneme", name));
+  }
+  return {};
+}
+
+std::string ComposeReader::place_of(const Yaml& node) const {
+  return fmt::format("{}:{}: ", files_[node.file], node.line);
+}
 
 std::unexpected<Error> ComposeReader::wrong(const Yaml& node, std::string_view what) const {
   return fail(ErrorCode::kInvalid, place_of(node) + std::string(what));
@@ -69,6 +94,14 @@ Result<bool> ComposeReader::flag(const Yaml& map, std::string_view key, bool mis
   return wrong(*map.find(key), fmt::format("{} must be true or false", key));
 }
 
+Result<int64_t> ComposeReader::nanoseconds(const Yaml& map, std::string_view key, int64_t missing) {
+  const Yaml* node = map.find(key);
+  if (!node) return missing;
+  const Result<int64_t> time = parse_duration(TRY(text(*node)));
+  if (!time) return wrong(*node, time.error().message);
+  return *time > 0 ? *time : missing;
+}
+
 Result<std::vector<std::string>> ComposeReader::texts(const Yaml& map, std::string_view key) {
   std::vector<std::string> all;
   const Yaml* node = map.find(key);
@@ -81,19 +114,24 @@ Result<std::vector<std::string>> ComposeReader::texts(const Yaml& map, std::stri
 Result<std::vector<std::string>> ComposeReader::command(const Yaml& map, std::string_view key) {
   const Yaml* node = map.find(key);
   if (!node || node->kind == Yaml::Kind::kList) return texts(map, key);
-  Result<std::vector<std::string>> words = split_command(TRY(text(*node)));
-  return words ? words : wrong(*node, words.error().message);
+  const Result<SplitCommand> split = split_command(TRY(text(*node)));
+  if (!split) return wrong(*node, split.error().message);
+  if (!split->dropped.empty())
+    remarks.insert(fmt::format("{}as under Compose, {} ends before {:?}; only `sh -c` would run the rest",
+                               place_of(*node), key, split->dropped.substr(0, 20)));
+  return split->words;
 }
 
-Result<void> ComposeReader::add_file(const Yaml& entry, Variables& variables) {
+Result<void> ComposeReader::add_file(const Yaml& entry, const LookUpVariable& look_up, Variables& variables) {
   const std::string path = path_of(TRY(entry.kind == Yaml::Kind::kMap ? text(entry, "path") : text(entry)));
   std::error_code ignored;
   if (!std::filesystem::is_regular_file(path, ignored))
     return TRY(flag(entry, "required", true)) ? wrong(entry, "there is no file " + path) : Result<void>();
   const Result<std::string> content = read_text(path, kMaxConfigBytes);
-  const Result<Variables> parsed =
-      content ? parse_variables(path, *content, std::bind_front(&ComposeReader::variable, this))
-              : std::unexpected(content.error());
+  if (!content) return wrong(entry, content.error().message);
+  const Result<Variables> parsed = TRY(text(entry, "format")) == "raw"
+                                       ? parse_raw_variables(*content, look_up)
+                                       : parse_variables(path, *content, look_up, variables);
   if (!parsed) return wrong(entry, parsed.error().message);
   TRY(count(entry, content->size()));
   for (const auto& [name, value] : *parsed) {
@@ -103,19 +141,35 @@ Result<void> ComposeReader::add_file(const Yaml& entry, Variables& variables) {
   return {};
 }
 
+// "NAME=value", or "NAME" for the value that this process has.
+Result<std::string> ComposeReader::text_of_variable(const Yaml& item) {
+  if (item.kind == Yaml::Kind::kNull) return item.key;
+  if (item.key.empty()) return text(item);
+  if (item.is_plain && (item.text == "Null" || item.text == "NULL")) return item.key;
+  const std::string typed = item.is_plain ? as_typed_text(item.text) : item.text;
+  return item.key + "=" + (typed != item.text ? typed : TRY(text(item)));
+}
+
 Result<Variables> ComposeReader::environment(const Yaml& service) {
+  const Yaml none, &given = service.find("environment") ? *service.find("environment") : none;
+  if (given.kind == Yaml::Kind::kText) return wrong(given, "environment must be a list of NAME=value, or a map");
+  std::map<std::string, std::optional<std::string>> own;
+  for (const Yaml& item : given.items) {
+    const std::string whole = TRY(text_of_variable(item)), name = whole.substr(0, whole.find('='));
+    own[name] = name == whole ? variable(name) : whole.substr(name.size() + 1);
+    if (item.tag == Yaml::Tag::kReset) own.erase(name);
+  }
+  const auto look_up = [&](const std::string& name) {
+    const std::optional<std::string> outer = variable(name);
+    return outer || !own.contains(name) ? outer : own.at(name);
+  };
   Variables variables;
   if (const Yaml* files = service.find("env_file"))
     for (const Yaml& entry : files->kind == Yaml::Kind::kList ? files->items : std::vector{*files})
-      TRY(add_file(entry, variables));
-  const Yaml* given = service.find("environment");
-  if (!given) return variables;
-  if (given->kind == Yaml::Kind::kText) return wrong(*given, "environment must be a list of NAME=value, or a map");
-  for (const Yaml& item : given->items) {
-    const std::string whole =
-        item.kind == Yaml::Kind::kNull ? item.key : (item.key.empty() ? "" : item.key + "=") + TRY(text(item));
-    const std::string name = whole.substr(0, whole.find('='));
-    if (const auto value = name == whole ? variable(name) : whole.substr(name.size() + 1)) variables[name] = *value;
+      TRY(add_file(entry, look_up, variables));
+  for (const auto& [name, value] : own) {
+    variables.erase(name);
+    if (value) variables.emplace(name, *value);
   }
   return variables;
 }

@@ -17,6 +17,9 @@ class ComposeReader {
   // Reads the file ".env" beside the Compose file `where`. The variables of this process come before its own.
   static Result<ComposeReader> open(const std::string& where);
 
+  // Merges the files that `overrides` under x-mneme names into `top`, and remarks on one that Compose would merge.
+  Result<void> add_overrides(Yaml& top);
+
   std::string place_of(const Yaml& node) const;  // "WHERE:LINE: "
   std::unexpected<Error> wrong(const Yaml& node, std::string_view what) const;
   const std::filesystem::path& folder() const { return folder_; }
@@ -26,6 +29,7 @@ class ComposeReader {
   Result<std::string> text(const Yaml& node);
   Result<std::string> text(const Yaml& map, std::string_view key);
   Result<bool> flag(const Yaml& map, std::string_view key, bool missing);
+  Result<int64_t> nanoseconds(const Yaml& map, std::string_view key, int64_t missing);
   // A list of texts, one text, or the keys of a map.
   Result<std::vector<std::string>> texts(const Yaml& map, std::string_view key);
   // A list, or a line that is split into words.
@@ -37,11 +41,12 @@ class ComposeReader {
 
  private:
   explicit ComposeReader(const std::string& where)
-      : where_(where), folder_(std::filesystem::path(where).parent_path()) {}
-  Result<void> add_file(const Yaml& entry, Variables& variables);
+      : files_{where}, folder_(std::filesystem::path(where).parent_path()) {}
+  Result<void> add_file(const Yaml& entry, const LookUpVariable& look_up, Variables& variables);
+  Result<std::string> text_of_variable(const Yaml& item);
   Result<void> count(const Yaml& node, size_t bytes);
 
-  std::string where_;
+  std::vector<std::string> files_;  // by Yaml::file
   std::filesystem::path folder_;
   Variables variables_;  // of .env
   size_t bytes_ = 0;     // of all texts so far

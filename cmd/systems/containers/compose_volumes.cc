@@ -66,6 +66,7 @@ Result<void> add_volume(ComposeReader& reader, const Yaml& entry, const Mount& m
   if (!target.starts_with('/')) return reader.wrong(entry, "the target of a volume must be an absolute path below /");
   if (mount.type != "bind" && mount.type != "volume" && mount.type != "tmpfs")
     return reader.wrong(entry, "the type of a volume must be bind, volume or tmpfs");
+  std::erase_if(volumes, [&](const Volume& earlier) { return earlier.target == target; });
   std::error_code ignored;
   const fs::path path = reader.path_of(mount.source);
   const auto is_below = [&](std::string_view folder) { return (target + "/").starts_with(folder); };

@@ -174,13 +174,15 @@ Result<Image> image_of(const fs::path& holder, const Json& image) {
     return fail(ErrorCode::kInvalid,
                 fmt::format("the image is for {:.20}; build or pull it with --platform linux/amd64", processor));
   const Json& given = field_of(field_of(image, "Config"), "config");
+  const Json& period = field_of(field_of(given, "Healthcheck"), "StartPeriod");
   return Image{.folder = TRY(unpacked(holder, image)),
                .entrypoint = strings_of(field_of(given, "Entrypoint")),
                .command = strings_of(field_of(given, "Cmd")),
                .environment = strings_of(field_of(given, "Env")),
                .directory = string_of(field_of(given, "WorkingDir")),
                .user = string_of(field_of(given, "User")),
-               .health_test = strings_of(field_of(field_of(given, "Healthcheck"), "Test"))};
+               .health_test = strings_of(field_of(field_of(given, "Healthcheck"), "Test")),
+               .start_period = period.is_number_integer() ? period.get<int64_t>() : 0};
 }
 
 bool may_hold_images(const fs::path& path) {

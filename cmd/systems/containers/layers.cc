@@ -101,7 +101,12 @@ Result<void> Unpacker::add_entry(const std::string& path, archive_entry* entry, 
   if (name == kOpaque) return remove_lower(folder, real), Result<void>();
   if (name.starts_with(kWhiteout)) {
     const std::string hidden = name.substr(kWhiteout.size());
-    if (!hidden.empty() && hidden != "." && hidden != "..") remove_whole(real + hidden);
+    if (hidden.empty() || hidden == "." || hidden == "..") return {};
+    const std::string hidden_path = std::filesystem::path(folder) / hidden;
+    if (std::error_code ignored; !of_layer_.contains(hidden_path))
+      remove_whole(real + hidden);
+    else if (std::filesystem::is_directory(std::filesystem::symlink_status(real + hidden, ignored)))
+      remove_lower(hidden_path, real + hidden);
     return {};
   }
   for (std::string above = path; !above.empty() && of_layer_.insert(above).second;)

@@ -20,9 +20,17 @@ using LookUpVariable = std::function<std::optional<std::string>(const std::strin
 Result<std::string> with_variables(std::string_view text, const LookUpVariable& look_up);
 
 // Parses lines such as NAME=value, `export NAME="a $B"` and NAME='text'. An error begins with "WHERE:LINE: ".
-Result<Variables> parse_variables(std::string_view where, std::string_view text, const LookUpVariable& look_up);
+// Values may use what look_up() knows, else earlier lines, else `earlier`.
+Result<Variables> parse_variables(std::string_view where, std::string_view text, const LookUpVariable& look_up,
+                                  const Variables& earlier = {});
+// The same for `format: raw`, in which a value is the rest of its line.
+Variables parse_raw_variables(std::string_view text, const LookUpVariable& look_up);
 
-// Splits at blanks, and removes quotes and backslashes as a shell does.
-Result<std::vector<std::string>> split_command(std::string_view line);
+struct SplitCommand {
+  std::vector<std::string> words;
+  std::string dropped;  // the text from the first operator of a shell on, such as "&& b"
+};
+// Splits at blanks, and removes quotes and backslashes as Compose does.
+Result<SplitCommand> split_command(std::string_view line);
 
 }  // namespace mneme::cmd

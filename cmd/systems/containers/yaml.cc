@@ -4,10 +4,13 @@
 #include <yaml.h>
 
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <map>
 #include <set>
 
 #include "cmd/input/text_file.h"
+#include "core/base/text.h"
 
 namespace mneme::cmd {
 
@@ -15,7 +18,7 @@ namespace {
 
 class YamlReader {
  public:
-  YamlReader(std::string_view where, std::string_view text) : where_(where), text_(text) {
+  YamlReader(std::string_view where, std::string_view text, uint8_t file) : where_(where), text_(text), file_(file) {
     yaml_parser_initialize(&parser_);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()), text.size());
   }
@@ -75,11 +78,20 @@ class YamlReader {
                                    kMaxYamlValues, kMaxYamlTextBytes >> 20));
   }
 
+  // Each anchor keeps a copy, so nested ones multiply their content.
+  Result<void> count_anchor(size_t line, Size more) {
+    constexpr size_t kMostValues = 5 * kMaxYamlValues, kMostBytes = 4 * kMaxYamlTextBytes;
+    anchored_ = {anchored_.values + more.values, anchored_.bytes + more.bytes};
+    if (anchored_.values <= kMostValues && anchored_.bytes <= kMostBytes) return {};
+    return wrong(line, fmt::format("all anchors together are beyond the limit of {} values or {} MiB", kMostValues,
+                                   kMostBytes >> 20));
+  }
+
   static std::string text_of(const yaml_char_t* text) { return text ? reinterpret_cast<const char*>(text) : ""; }
 
   // Reads the value that begins with the present event.
   Result<Yaml> value(size_t depth) {
-    Yaml node{.line = event_.start_mark.line + 1};
+    Yaml node{.line = event_.start_mark.line + 1, .file = file_};
     if (event_.type == YAML_ALIAS_EVENT) {
       const auto found = anchors_.find(text_of(event_.data.alias.anchor));
       if (found == anchors_.end()) return wrong(node.line, "this alias has no anchor above it");
@@ -88,15 +100,18 @@ class YamlReader {
       return copy;
     }
     const Size before = std::exchange(size_, {size_.values, size_.bytes, depth});
-    const std::string anchor = text_of(event_.type == YAML_SCALAR_EVENT           ? event_.data.scalar.anchor
-                                       : event_.type == YAML_SEQUENCE_START_EVENT ? event_.data.sequence_start.anchor
-                                                                                  : event_.data.mapping_start.anchor);
+    const auto marks_of = [](const auto& begun) { return std::pair(text_of(begun.anchor), text_of(begun.tag)); };
+    const auto [anchor, tag] = event_.type == YAML_SCALAR_EVENT           ? marks_of(event_.data.scalar)
+                               : event_.type == YAML_SEQUENCE_START_EVENT ? marks_of(event_.data.sequence_start)
+                                                                          : marks_of(event_.data.mapping_start);
+    if (tag == "!reset" || tag == "!override") node.tag = tag == "!reset" ? Yaml::Tag::kReset : Yaml::Tag::kOverride;
     if (event_.type == YAML_SCALAR_EVENT) read_scalar(node);
     TRY(count(node.line, {1, node.text.size()}));
     if (event_.type != YAML_SCALAR_EVENT)
       TRY(event_.type == YAML_SEQUENCE_START_EVENT ? read_list(node, depth) : read_map(node, depth));
     if (!anchor.empty()) {
       const Size own{size_.values - before.values, size_.bytes - before.bytes, size_.depth - depth};
+      TRY(count_anchor(node.line, own));
       anchors_[anchor] = {node, own};
     }
     size_.depth = std::max(size_.depth, before.depth);
@@ -106,6 +121,7 @@ class YamlReader {
   void read_scalar(Yaml& node) const {
     node.text.assign(reinterpret_cast<const char*>(event_.data.scalar.value), event_.data.scalar.length);
     const bool says_null = node.text.empty() || node.text == "~" || node.text == "null";
+    node.is_plain = event_.data.scalar.plain_implicit;
     if (!says_null || event_.data.scalar.style != YAML_PLAIN_SCALAR_STYLE) node.kind = Yaml::Kind::kText;
   }
 
@@ -144,9 +160,11 @@ class YamlReader {
 
   const std::string_view where_;
   const std::string_view text_;
+  const uint8_t file_;
   yaml_parser_t parser_{};
   yaml_event_t event_{};
   Size size_;
+  Size anchored_;
   std::map<std::string, std::pair<Yaml, Size>> anchors_;
 };
 
@@ -157,8 +175,33 @@ const Yaml* Yaml::find(std::string_view name) const {
   return kind != Kind::kMap || found == items.end() || found->kind == Kind::kNull ? nullptr : &*found;
 }
 
-Result<Yaml> parse_yaml(std::string_view where, std::string_view text) {
-  return YamlReader(where, text.empty() ? "\n" : text).document();
+Result<Yaml> parse_yaml(std::string_view where, std::string_view text, uint8_t file) {
+  return YamlReader(where, text.empty() ? "\n" : text, file).document();
+}
+
+std::string as_typed_text(const std::string& plain) {
+  constexpr size_t kLongestNumber = 400;
+  if (plain == "True" || plain == "TRUE") return "true";
+  if (plain == "False" || plain == "FALSE") return "false";
+  std::string digits = plain.substr(plain.starts_with('+') || plain.starts_with('-'));
+  if (digits.empty() || digits.size() > kLongestNumber || !(is_digit(digits[0]) || digits[0] == '.')) return plain;
+  std::erase(digits, '_');
+  const auto parses = [&](size_t begin, auto& number, auto form) {
+    const auto [end, error] = std::from_chars(digits.data() + begin, digits.data() + digits.size(), number, form);
+    return error == std::errc() && end == digits.data() + digits.size();
+  };
+  const std::string sign = plain.starts_with('-') ? "-" : "";
+  for (const auto& [prefix, base] :
+       {std::pair<std::string_view, int>("0x", 16), {"0X", 16}, {"0o", 8}, {"0b", 2}, {"0", 8}, {"", 10}})
+    if (uint64_t whole = 0;
+        digits.starts_with(prefix) && (base != 10 || digits[0] != '0') && parses(prefix.size(), whole, base))
+      return whole == 0 ? "0" : sign + std::to_string(whole);
+  double number = 0;
+  if (!parses(0, number, std::chars_format::general)) return plain;
+  const bool is_short = number == 0 || (number >= 1e-4 && number < 1e6);
+  std::array<char, 32> text{};
+  std::to_chars(text.begin(), text.end(), number, is_short ? std::chars_format::fixed : std::chars_format::scientific);
+  return sign + text.data();
 }
 
 }  // namespace mneme::cmd

@@ -14,6 +14,7 @@ inline constexpr size_t kMaxYamlTextBytes = 16 << 20;
 
 struct Yaml {
   enum class Kind : uint8_t { kNull, kText, kList, kMap };
+  enum class Tag : uint8_t { kNone, kReset, kOverride };
 
   const Yaml* find(std::string_view name) const;  // null: this is no map, lacks the key, or its value is null
 
@@ -22,9 +23,15 @@ struct Yaml {
   std::string key = {};   // of a value in a map
   std::string text = {};  // also of numbers and booleans
   std::vector<Yaml> items = {};
+  bool is_plain = false;  // text without quotes and tag
+  Tag tag = Tag::kNone;
+  uint8_t file = 0;  // 0: the first; see compose_merge.h
 };
 
 // `text` comes from decode_text(), and has one document. kInvalid: "WHERE:LINE: the mistake".
-Result<Yaml> parse_yaml(std::string_view where, std::string_view text);
+Result<Yaml> parse_yaml(std::string_view where, std::string_view text, uint8_t file = 0);
+
+// What Compose makes of plain text where any type is allowed: "1.10" becomes "1.1", "010" "8", and "True" "true".
+std::string as_typed_text(const std::string& plain);
 
 }  // namespace mneme::cmd

@@ -1,0 +1,12 @@
+// Merges a further Compose file into the first, as `docker compose -f a -f b` does.
+#pragma once
+
+#include "cmd/systems/containers/yaml.h"
+
+namespace mneme::cmd {
+
+// Maps are merged, lists are joined, and commands and texts replaced. The tags !reset and !override remove and replace
+// any value. Of two variables with one name, or two volumes with one target, the reader takes the later.
+void merge_compose(Yaml& top, Yaml later);
+
+}  // namespace mneme::cmd
