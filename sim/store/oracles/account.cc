@@ -75,8 +75,8 @@ class AccountWatch final : public RunPart {
     for (const auto& replica : replicas_of(n)) {
       const LogIndex applied = replica->machine().applied();
       const auto& runs = replica->machine().table().contents.runs;
-      size_t bytes = runs.unflushed_bytes();
-      for (const auto& run : runs.layers().recent) bytes -= counted.insert(run.get()).second ? 0 : run->bytes();
+      size_t bytes = 0;
+      for (const auto& run : runs.layers().recent) bytes += counted.insert(run.get()).second ? run->bytes() : 0;
       const Crowding::Replica now{replica->machine().waiting() ? applied.next() : applied, bytes};
       const auto [begun, first_bytes] = crowding.replicas.try_emplace(replica->group(), now).first->second;
       // A flush frees its runs before it ends, and later entries may have made new ones.
@@ -92,7 +92,8 @@ class AccountWatch final : public RunPart {
     if (least_bytes <= storage.cache->share_of_runs() * 3 / 2)
       crowding.replicas.clear();
     else if (shards > 1)
-      report("memory", "n{} applies long entries in {} shards while its changes wait for a flush", n, shards);
+      report("memory", "n{} applies long entries in {} shards while {} bytes of runs wait for a flush", n, shards,
+             least_bytes);
   }
 
   struct Crowding {

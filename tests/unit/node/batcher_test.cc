@@ -63,6 +63,19 @@ TEST_CASE("other writes, transactions and scripts share entries from cluster ver
   });
 }
 
+TEST_CASE("a command that goes alone does not overtake the pop of a blocked client", "[node][joiner]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    std::vector<Talker> clients = clients_of_late_node(cluster, leader_of_data(cluster), 2);
+    for (int round = 0; round < kRounds; ++round) {
+      clients[0].send("BLPOP q 0");
+      cluster.sleep(100ms);
+      CHECK(clients[1].ask("RPUSH q a") == "1");
+      REQUIRE(clients[1].ask("LPOP q; LRANGE q 0 -1") == "nil; []");
+      CHECK(clients[0].read() == "[q a]");
+    }
+  });
+}
+
 TEST_CASE("a follower answers reads itself, and shows what other nodes have acknowledged", "[node][joiner]") {
   with_cluster(one_data_shard, [](Cluster& cluster) {
     const uint64_t leader = leader_of_data(cluster);

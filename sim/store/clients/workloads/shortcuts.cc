@@ -10,15 +10,17 @@ constexpr const char* kReadNamedLua = "return redis.call('MGET', KEYS[1], KEYS[2
 constexpr const char* kReadComputedLua = "return {redis.call('GET', ARGV[1]), redis.call('GET', ARGV[2])}";
 constexpr const char* kReadOneLua = "local value = redis.call('GET', ARGV[1]) return {value, value}";
 constexpr const char* kMayWriteLua = "pcall(redis.call, ARGV[1], KEYS[1]) return redis.call('GET', KEYS[1])";
-constexpr uint64_t kFormsOfRead = 6;
+constexpr uint64_t kFormsOfRead = 5;
 
 Result<protocol::Reply> read_pair(Caller& reader, uint64_t form, const std::string& a, const std::string& b) {
+  // A node tries a script less often outside the log after that has failed, so each pair has its own.
+  const auto own = [&](const char* source) { return fmt::format("{} -- {}", source, b); };
   switch (form) {
     case 0: return reader.call({"MGET", a, b});
     case 1: return reader.transact({Words{"GET", a}, Words{"GET", b}});
-    case 2: return reader.call({"EVAL_RO", kReadNamedLua, "2", a, b});
-    case 3: return reader.call({"EVAL", kReadComputedLua, "1", a, a, b});
-    default: return reader.call({"EVAL", kReadOneLua, "1", fmt::format("{{{}}}", b), b});
+    case 2: return reader.call({"EVAL_RO", own(kReadNamedLua), "2", a, b});
+    case 3: return reader.call({"EVAL", own(kReadComputedLua), "1", a, a, b});
+    default: return reader.call({"EVAL", own(kReadOneLua), "1", fmt::format("{{{}}}", b), b});
   }
 }
 
@@ -64,6 +66,11 @@ Result<void> race_of_reader(Turn& turn, Caller& writer, Caller& reader) {
     for (uint64_t reads = turn.draw(3); reads > 0; --reads) TRY(read());
     TRY(writer.receive("MSET", {}));
     least = value;
+    TRY(read());
+  }
+  // These writes take no locks, which would warn a replica that lags.
+  for (least = 4; least <= 8; ++least) {
+    for (const std::string& key : {a, b}) TRY(writer.call({"SET", key, std::to_string(least)}));
     TRY(read());
   }
   for (const char* command : {"EXISTS", "EXISTS", "DEL"}) {
