@@ -34,7 +34,10 @@ Result<void> check_expiries(Caller& caller) {
   constexpr const char* kExpireLua =
       "for _, key in ipairs(ARGV) do if redis.call('PEXPIRE', key, 600000) == 0 then return 0 end end "
       "return redis.call('PEXPIRETIME', ARGV[1])";
-  const int64_t at = TRY(caller.call(with_keys_over_slots({"EVAL", kExpireLua, "1", kKeysOverSlots[0]}))).integer;
+  Words script{"EVAL", kExpireLua, "1", kKeysOverSlots[0]};
+  for (int step = 0; step < 16; ++step)  // so that the other shards join much later than the first
+    TRY(caller.call({"SET", script.emplace_back(fmt::format("{}step{}", kKeysOverSlots[0], step)), "0"}));
+  const int64_t at = TRY(caller.call(with_keys_over_slots(script))).integer;
   for (const char* key : kKeysOverSlots) {
     const int64_t own = TRY(caller.call({"PEXPIRETIME", key})).integer;
     TRY(demand(own == at, "a script has set {} to expire at {}, but it expires at {}", key, at, own));
