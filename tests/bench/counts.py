@@ -57,10 +57,10 @@ def count_natively(shards: int, loads: Sequence[str], seconds: float) -> Iterato
 
 def count_in_valgrind(shards: int, loads: Sequence[str], seconds: float) -> Iterator[Counts]:
     with Workspace() as space:
-        cluster = Cluster(space, shards, "--io", "blocking", "--election-timeout", "5000", "--heartbeat", "1000",
-                          "--request-timeout", "30000", wrapper=lambda node: [
-            "valgrind", "--tool=callgrind", "--fair-sched=yes", "--trace-children=yes", "--compress-strings=no",
-            f"--callgrind-out-file={space.path}/profile{node}"])
+        valgrind = ["valgrind", "--tool=callgrind", "--fair-sched=yes", "--trace-children=yes", "--compress-strings=no"]
+        patient = ["--election-timeout", "5000", "--heartbeat", "1000", "--request-timeout", "30000"]
+        cluster = Cluster(space, shards, "--io", "blocking", *patient,
+                          wrapper=lambda node: [*valgrind, f"--callgrind-out-file={space.path}/profile{node}"])
         servers = gathered_at_first_node(cluster, shards)
 
         def tell(command: str) -> None:

@@ -114,11 +114,12 @@ def compare(load: str, flags: argparse.Namespace, systems: list[Servers]) -> dic
     figures = {}
     for at, (shards, own) in enumerate(zip(TARGETS, ours)):
         ratios = [turn[at].rate / turn[-2].rate for turn in turns]
+        details = {"x WAITAOF": own.rate / waiting.rate, "ours/s": own.rate,
+                   "CPU us": f"{own.cpu_us:.0f}/{theirs.cpu_us:.0f}", "p99 ms": f"{own.p99_ms:.1f}/{theirs.p99_ms:.1f}",
+                   "turns": f"{min(ratios):.2f}..{max(ratios):.2f}",
+                   "generator's CPU": f"{own.generator:.0%}/{theirs.generator:.0%}"}
         figures[shards] = Figure("three", f"{load}, {shards_text(shards)}", "x Valkey", own.rate / theirs.rate,
-                                 TARGETS[shards][1], details={
-            "x WAITAOF": own.rate / waiting.rate, "ours/s": own.rate, "CPU us": f"{own.cpu_us:.0f}/{theirs.cpu_us:.0f}",
-            "p99 ms": f"{own.p99_ms:.1f}/{theirs.p99_ms:.1f}", "turns": f"{min(ratios):.2f}..{max(ratios):.2f}",
-            "generator's CPU": f"{own.generator:.0%}/{theirs.generator:.0%}"})
+                                 TARGETS[shards][1], details=details)
     return figures
 
 
@@ -137,6 +138,6 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
             for figure in rows[-1].values():
                 report.add(figure)
     for shards, (target, _) in TARGETS.items() if not flags.only else ():
+        details = {"x WAITAOF": statistics.median(row[shards].details["x WAITAOF"] for row in rows)}
         report.add(Figure("three", f"median, {shards_text(shards)}", "x Valkey",
-                          statistics.median(row[shards].value for row in rows), target, details={
-            "x WAITAOF": statistics.median(row[shards].details["x WAITAOF"] for row in rows)}))
+                          statistics.median(row[shards].value for row in rows), target, details=details))

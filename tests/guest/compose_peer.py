@@ -17,7 +17,8 @@ PEER = shutil.which("docker-compose") or shutil.which(
 SEEDS = int(sys.argv.pop()) if len(sys.argv) > 2 else 30
 NAMES = [f"V{number}" for number in range(40)]
 SCALARS = "1.10 010 089 0x1F 0o17 1e3 1_000 +5 -3 .5 3.0 0 0.00001 1234567.0 True FALSE yes Null ~ 1.2.3 12ab".split()
-WORDS = ["a", "b c", "'d  e'", '"f \\" \\$$ \\n"', "g\\ h", "''", "'\\n'", "\\t", "$$(i j)", "`k l`", "#m", "${V1:+n}", " "]
+WORDS = ["a", "b c", "'d  e'", '"f \\" \\$$ \\n"', "g\\ h", "''", "'\\n'", "\\t", "$$(i j)", "`k l`",
+         "#m", "${V1:+n}", " "]
 SHOW = '{ env -0; printf "%s\\0" ARGUMENTS "$@"; } | xxd -p'
 
 
@@ -44,7 +45,8 @@ def service_of(chance, folder, name):
     write(folder / f"{name}.env", env_file_of(chance, 20))
     write(folder / f"{name}.raw", "".join(f"{chance.choice(NAMES)}='{value_of(chance)}' # \n" for _ in range(2)))
     names = chance.sample(NAMES, 5)
-    as_map = ", ".join(f"{one}: {chance.choice([json.dumps(value_of(chance)), chance.choice(SCALARS)])}" for one in names)
+    as_map = ", ".join(f"{one}: {chance.choice([json.dumps(value_of(chance)), chance.choice(SCALARS)])}"
+                       for one in names)
     as_list = [chance.choice([one, f"{one}={value_of(chance)}"]) for one in names]
     command = chance.choice(["", " "]).join(chance.choices(WORDS, k=4)) + chance.choice(["", "", " && o", " 2>p"])
     return {"environment": chance.choice([f"{{{as_map}}}", json.dumps(as_list)]), "command": json.dumps(command),

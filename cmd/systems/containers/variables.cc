@@ -96,7 +96,7 @@ std::string take_escape(std::string_view& text) {
   if (letter == '$') return "$$";
   if (letter != '0') return {'\\', letter};
   uint8_t code = 0;
-  if (text.size() < 3 || std::from_chars(text.data(), text.data() + 3, code, 8).ptr != text.data() + 3 || code == 0)
+  if (text.size() < 3 || std::from_chars(text.begin(), text.begin() + 3, code, 8).ptr != text.begin() + 3 || code == 0)
     return "\\";
   text.remove_prefix(3);
   if (code < 0x80) return {static_cast<char>(code)};
