@@ -7,6 +7,7 @@
 
 #include <functional>
 
+#include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/kv/effects.h"
 #include "core/replica/limit_log.h"
