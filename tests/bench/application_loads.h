@@ -137,7 +137,7 @@ class ReplyCounter {
           skipped_ > 0 ? std::min(skipped_, bytes.size()) : std::min(bytes.find('\n'), bytes.size() - 1) + 1;
       if (skipped_ > 0)
         skipped_ -= used;
-      else if ((line_ += bytes.substr(0, used)).ends_with('\n'))
+      else if (line_.append(bytes.substr(0, used)).ends_with('\n'))
         end_line();
       bytes.remove_prefix(used);
     }

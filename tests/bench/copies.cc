@@ -1,4 +1,4 @@
-// For LD_PRELOAD: adds the bytes of all calls of memcpy() and memmove() to a u64 in the file MNEME_COPIES.
+// For LD_PRELOAD: adds the bytes of all calls of memcpy() and memmove() to a u64 in the file COPY_COUNTER.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -13,7 +13,7 @@ std::atomic<uint64_t> uncounted;
 std::atomic<uint64_t>* counted = &uncounted;
 
 [[gnu::constructor]] void map_counter() {
-  const char* path = std::getenv("MNEME_COPIES");
+  const char* path = std::getenv("COPY_COUNTER");
   const int file = path != nullptr ? ::open(path, O_RDWR | O_CLOEXEC) : -1;
   if (file < 0) std::abort();
   counted = static_cast<std::atomic<uint64_t>*>(::mmap(nullptr, sizeof *counted, PROT_WRITE, MAP_SHARED, file, 0));

@@ -31,7 +31,7 @@ def count_natively(shards: int, loads: Sequence[str], seconds: float) -> Iterato
     with Workspace() as space:
         copies, calls = Path(space.path, "copies"), Path(space.path, "calls")
         copies.write_bytes(bytes(8))
-        preload = ["env", f"MNEME_COPIES={copies}", f"LD_PRELOAD={BUILD}/tests/bench/libbench_copies.so"]
+        preload = ["env", f"COPY_COUNTER={copies}", f"LD_PRELOAD={BUILD}/tests/bench/libbench_copies.so"]
         cluster = Cluster(space, shards, wrapper=lambda _: preload)
         servers = gathered_at_first_node(cluster, shards)
 
