@@ -33,7 +33,8 @@ TEST_CASE("scripts and transactions that only read need no entry", "[node][short
         CHECK(client.ask("EVAL_RO \"return redis.call('MGET', KEYS[1], KEYS[2])\" 2 a b") == "[1 2]");
         CHECK(client.ask("MULTI; GET a; STRLEN b; EXEC") == "OK; QUEUED; QUEUED; [1 1]");
       };
-      for (int round = 0; round < 8; ++round) read_in_all_forms();  // the shards store the scripts
+      // The first calls store the scripts and take locks, which end in the pauses.
+      for (int round = 0; round < 24; ++round, cluster.sleep(100ms)) read_in_all_forms();
       const uint64_t before = entries_of_data(cluster);
       for (int round = 0; round < 8; ++round) read_in_all_forms();
       CHECK(entries_of_data(cluster) == before);
@@ -86,10 +87,10 @@ TEST_CASE("a scan that passes many deleted keys has them compacted away", "[node
     for (const char* command : {"INCR", "DEL"}) {
       client.ask(
           fmt::format("EVAL \"for i = 1, {} do redis.call('{}', i) end\" 0", 2 * Tuning().passed_tombstones, command));
-      CHECK(client.ask("SET last v; KEYS last") == "OK; [last]");
+      CHECK(client.ask("SET last v; KEYS l*") == "OK; [last]");
     }
     const auto is_compacted = [&] {
-      CHECK(client.ask("KEYS last") == "[last]");
+      CHECK(client.ask("KEYS l*") == "[last]");
       return count_of(cluster, Probe::tombstones_compacted) > 0;
     };
     CHECK(cluster.within(5, is_compacted));
