@@ -1,6 +1,6 @@
 #include "core/service/routing/scan_shards.h"
 
-#include "core/kv/errors.h"
+#include "core/kv/refusal_sentences.h"
 #include "core/protocol/reply.h"
 #include "core/service/routing/scan.h"
 #include "core/transport/backoff.h"
