@@ -87,10 +87,10 @@ TEST_CASE("a scan that passes many deleted keys has them compacted away", "[node
     for (const char* command : {"INCR", "DEL"}) {
       client.ask(
           fmt::format("EVAL \"for i = 1, {} do redis.call('{}', i) end\" 0", 2 * Tuning().passed_tombstones, command));
-      CHECK(client.ask("SET last v; KEYS l*") == "OK; [last]");
+      CHECK(client.ask("SET last v; KEYS *t") == "OK; [last]");
     }
     const auto is_compacted = [&] {
-      CHECK(client.ask("KEYS l*") == "[last]");
+      CHECK(client.ask("KEYS *t") == "[last]");
       return count_of(cluster, Probe::tombstones_compacted) > 0;
     };
     CHECK(cluster.within(5, is_compacted));
