@@ -13,7 +13,7 @@
 
 namespace mneme::kv {
 
-class ReadSet {
+class ReadSet {  // NOLINT(bugprone-exception-escape): moving a small_vector allocates nothing
  public:
   explicit ReadSet(const GroupState& state)
       : index_(state.store().last_index()),

@@ -25,7 +25,7 @@ class LocalSnapshot final : private kv::KeyReader {
     replica::Storage& storage;
     Dispatcher& dispatcher;
   };
-  struct Shard {
+  struct Shard {  // NOLINT(bugprone-exception-escape): see kv::ReadSet
     GroupId group;
     ReplicaId replica;
     kv::GroupState* state;  // valid only in the first turn
