@@ -254,12 +254,18 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
   auto learnt =
       scripts.complete(one.attempt.fetched().scripts, calls_, map_.map(), one.unit.end_of_step(env_.clock.now()));
   if (!learnt) return stop(one, Answer::kBroken);
-  for (;;) {
+  for (uint64_t work = 0;;) {
     kv::PrivateResult result = run(one);
+    work += result.work;
     if (result.is_slow) continue;
     if (result.wanted_listing) return add_listing(one, std::move(*result.wanted_listing));
     if (result.over_budget) return refuse(one, result.over_budget);
     if (result.wanted.empty()) return commit(one, std::move(result), std::move(*learnt));
+    // Each round runs all members again. If each needs the keys of the one before, that cost grows with their square.
+    if (work > env_.tuning.loan_work / 2 && dissolve(one)) {
+      unlock(one.open, one.unit.age);
+      return Ending::kRestart;
+    }
     one.attempt.want(std::exchange(result, {}).wanted);
     rarely_dawdle(env_, 60ms, mix(one.attempt.id().number + one.attempt.fetched_bytes()));
     if (const Answer gathered = gather(one); gathered != Answer::kTaken) return stop(one, gathered);
