@@ -337,7 +337,8 @@ class Planner {
     return best;
   }
 
-  // False: no node should lead all shards.
+  // False: no node should lead all shards. The shard map keeps its leader: nodes can disagree about the hub, and two
+  // planners would then pass that leadership back and forth.
   bool gather_leaders() {
     const auto found = std::ranges::find(at_.nodes(), options_.hub, &NodeView::id);
     if (found == at_.nodes().end() || !found->up || found->sickness > 0) return false;
@@ -345,7 +346,8 @@ class Planner {
     for (size_t shard = 0; shard < at_.shards().size(); ++shard)
       if (std::ranges::count(voters(shard), hub) == 0) return false;
     for (size_t shard = 0; shard < at_.shards().size() && !found->is_lagging; ++shard)
-      if (room(Urgency::kOther) && at_.free(hub) && at_.shards()[shard].leader != hub && may_change(shard))
+      if (room(Urgency::kOther) && at_.free(hub) && at_.shards()[shard].leader != hub &&
+          at_.shards()[shard].shard->group() != kMetaGroup && may_change(shard))
         propose(shard, {ActionKind::kTransfer, {}, found->id},
                 fmt::format("make n{0} the leader of {1}: nearly all writes arrive at n{0}", id(hub), name(shard)));
     return true;

@@ -419,14 +419,15 @@ TEST_CASE("leaderships are balanced over the nodes that hold replicas", "[shard]
   CHECK(plan(map, heard(map)).operations.empty());
 }
 
-TEST_CASE("the hub gets all leaderships if it has a replica of each shard", "[shard]") {
+TEST_CASE("the hub leads all data shards if it has a replica of each, but does not take over the planning", "[shard]") {
   PlanOptions options;
   options.hub = NodeId(2);
   Map map = tidy({.nodes = 3, .shards = 8});
   for (int round = 0; round < 10; ++round)
     for (const Proposal& proposal : plan(map, heard(map), options).operations)
       carry_out(map, proposal.command.group, proposal.command.action);
-  for (const auto& [group, shard] : map.shards()) CHECK(shard.last_report.leader == options.hub);
+  for (const auto& [group, shard] : map.shards())
+    CHECK((shard.last_report.leader == options.hub) == (group != kMetaGroup));
 
   const Map larger = tidy({.nodes = 6, .shards = 17});
   CHECK(plan(larger, heard(larger), options).operations.size() == plan(larger, heard(larger)).operations.size());
