@@ -158,7 +158,8 @@ Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const 
   TRY(check_shortcuts(turn, machines, first, second));
   TRY(check_costs(of_nodes, first));
   TRY(check_events(turn, machines, first, second));
-  return check_swaps(turn, first, second);
+  TRY(check_swaps(turn, first, second));
+  return of_nodes.attracting_writes == 1 ? check_leaders_settle(turn, first) : Result<void>();
 }
 
 }  // namespace mneme::sim

@@ -1,6 +1,7 @@
 #include "sim/store/clients/workloads/shortcuts.h"
 
 #include "core/base/store_probes.h"
+#include "sim/store/clients/workloads/same_results.h"
 
 namespace mneme::sim {
 
@@ -25,13 +26,17 @@ Result<protocol::Reply> read_pair(Caller& reader, uint64_t form, const std::stri
 }
 
 Result<void> check_expired_key(const Turn& turn, Caller& caller) {
-  for (int calls = 0; calls < 3; ++calls) TRY(read_pair(caller, kFormsOfRead - 1, "brief", "brief"));
-  for (const uint64_t form : {kFormsOfRead - 1, uint64_t{0}}) {
-    TRY(caller.call({"SET", "brief", "1", "PX", "20"}));
-    sleep_for(turn.env, 150ms);  // less than Tuning::sweep_delay
+  // The leader's next heartbeat would put the time into the log, so the read must come soon after the expiry.
+  for (uint64_t round = 0; round < 6; ++round) {
+    const uint64_t form = round % 3 == 0 ? 0 : kFormsOfRead - 1;
+    const std::string key = fmt::format("brief{}", round);
+    for (int calls = 0; calls < 3; ++calls) TRY(read_pair(caller, form, "{b}", key));
     const Instant sent = turn.env.clock.now();
-    const bool is_seen = !is_null(TRY(read_pair(caller, form, "{b}", "brief")).elements.back());
-    const bool is_quick = turn.env.clock.now() < sent + 50ms;  // a follower's time lags by the latency
+    TRY(caller.call({"SET", key, "1", "PX", "20"}));
+    TRY(read_pair(caller, form, "{b}", key));
+    sleep_for(turn.env, 50ms);
+    const bool is_seen = !is_null(TRY(read_pair(caller, form, "{b}", key)).elements.back());
+    const bool is_quick = turn.env.clock.now() < sent + 80ms;  // a follower's time lags by the latency
     TRY(demand(!is_seen || !is_quick, "a read of form {} finds a key after its expiry", form));
   }
   return {};
@@ -46,6 +51,15 @@ Result<void> check_late_pop(const Turn& turn, Workload::Machines machines, Calle
   for (const char* command : {"RPUSH", "BLPOP", "RPUSH"}) TRY(pusher.receive(command, {}));
   const std::vector<std::string> popped = texts_of(TRY(waiter.receive("BLPOP", {})));
   return demand(!is_blocked || popped == Words{"line", "1"}, "a later pop has taken the element of a blocked client");
+}
+
+// Only clients of one node share an entry, and only if they happen to send at once.
+Result<void> check_shared_entries(Turn& turn, uint32_t machine) {
+  Caller greedy = TRY(turn.connect(machine));
+  Caller modest = TRY(turn.connect(machine));
+  for (Caller* caller : {&greedy, &modest}) TRY(caller->call({"SELECT", kRivalsDatabase}));
+  for (int round = 0; round < 16; ++round) TRY(race_for_entry(turn, greedy, modest));
+  return {};
 }
 
 }  // namespace
@@ -95,7 +109,24 @@ Result<void> check_shortcuts(Turn& turn, Workload::Machines machines, Caller& fi
   const auto before = elections();
   Result<void> verdict = check_expired_key(turn, first);
   if (verdict) verdict = check_late_pop(turn, machines, first, second);
+  if (verdict) verdict = check_shared_entries(turn, machines.front());
   return is_corrupt(verdict) && elections() != before ? not_yet("a leader has changed") : verdict;
+}
+
+Result<void> check_leaders_settle(const Turn& turn, Caller& writer) {
+  constexpr Duration kQuietTime = 6s;
+  constexpr uint64_t kMostPlans = 20;
+  const auto plans = [&] { return turn.world.trace().times_reached(Probe::leaders_follow_clients); };
+  const uint64_t at_first = plans();
+  uint64_t seen = at_first;
+  for (Instant planned_at = turn.env.clock.now(); turn.env.clock.now() < planned_at + kQuietTime;
+       sleep_for(turn.env, 200ms)) {
+    TRY(writer.call({"SET", "steady", "1"}));
+    if (std::exchange(seen, plans()) != plans()) planned_at = turn.env.clock.now();
+    TRY(demand(seen - at_first < kMostPlans, "one client writes steadily, and the leaders still move after {} plans",
+               kMostPlans));
+  }
+  return {};
 }
 
 }  // namespace mneme::sim

@@ -13,4 +13,7 @@ Result<void> race_for_entry(const Turn& turn, Caller& greedy, Caller& modest);
 // Without faults: no script sees an expired key, and no pop overtakes a waiter.
 Result<void> check_shortcuts(Turn& turn, Workload::Machines machines, Caller& first, Caller& second);
 
+// Lets the leaders follow one client. After that they must stay where they are.
+Result<void> check_leaders_settle(const Turn& turn, Caller& writer);
+
 }  // namespace mneme::sim
