@@ -56,6 +56,22 @@ TEST_CASE("a stream has the specified fields, and a removed group leaves none", 
   CHECK(stored_fields(d) == Words{header, entry});
 }
 
+TEST_CASE("an entry that another shard's clock has delivered a moment ahead can be claimed", "[kv]") {
+  using namespace streams;
+  Driver d;
+  d.cluster_version = kClusterVersion;
+  d.run({"XADD", "s", "1-0", "a", "b"});
+  d.run(kCreateGroup);
+  d.run(kReadNew);
+  constexpr uint64_t kGroup = 1, kConsumer = 2, kDeliveries = 1;
+  Table& table = d.machine().table();
+  table.set_field("s", Type::kStream, encoded(Section::kPending, kGroup, EntryId{1, 0}),
+                  encoded(kConsumer, table.log_time_ms() + 10, kDeliveries));
+  table.journal.commit();
+  CHECK(d.run({"XPENDING", "s", "g", "-", "+", "1"}).ends_with(":0\r\n:1\r\n"));
+  CHECK(d.run({"XCLAIM", "s", "g", "other", "0", "1-0", "JUSTID"}) == "*1\r\n$3\r\n1-0\r\n");
+}
+
 TEST_CASE("ids follow the wall clock only forwards, and idle times do not follow it", "[kv]") {
   Driver d;
   d.now = 100'000;

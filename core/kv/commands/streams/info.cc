@@ -1,5 +1,6 @@
 // XINFO, which describes a stream, its groups and their consumers.
 #include "core/kv/commands/rows.h"
+#include "core/kv/commands/streams/idle_time.h"
 #include "core/kv/commands/streams/stream.h"
 
 namespace mneme::kv::streams {
@@ -80,9 +81,10 @@ Result<void> describe_consumers(Args args, Reading& reading, std::string& out) {
     put_map(out, has_old_form ? 3 : 4);
     put_bulk(under(out, "name"), consumer.name);
     put_number(under(out, "pending"), stream.pending_ranks(consumer).size());
-    put_integer(under(out, "idle"), reading.now_ms - consumer.seen_ms);
+    put_integer(under(out, "idle"), idle_ms_since(reading.store, consumer.seen_ms, reading.now_ms));
     if (!has_old_form)
-      put_integer(under(out, "inactive"), consumer.active_ms ? reading.now_ms - *consumer.active_ms : -1);
+      put_integer(under(out, "inactive"),
+                  consumer.active_ms ? idle_ms_since(reading.store, *consumer.active_ms, reading.now_ms) : -1);
   }
   return {};
 }
