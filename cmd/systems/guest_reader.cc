@@ -226,6 +226,7 @@ Result<sim::guest::Program> GuestReader::program(const toml::table& table, const
     const Result<sim::guest::Container> container = container_of(*image, "", line.empty() ? "" : "/", variables);
     if (!container) return wrong(*table.get("image"), container.error().message);
     command.container = *container;
+    command.container->has_init = !line.empty();  // so the line means the same as on other machines
     for (const std::vector<std::string>& words : {image->entrypoint, image->command})
       if (line.empty()) command.arguments.insert(command.arguments.end(), words.begin(), words.end());
   }

@@ -1,6 +1,7 @@
 // What a machine runs (guest.h), and what the simulator learns of it.
 #pragma once
 
+#include <csignal>
 #include <functional>
 #include <map>
 #include <optional>
@@ -35,6 +36,8 @@ struct Container {
   uint32_t group = 0;
   std::vector<Volume> volumes = {};  // parents first
   std::string host_name = {};        // empty: that of the machine
+  bool has_init = false;             // true: the command is process 2, as with `docker run --init`
+  int stop_signal = SIGTERM;
 };
 
 struct Exit {
@@ -42,15 +45,20 @@ struct Exit {
   std::string text;  // "ended with exit code 1: " and the last line of output
 };
 
-inline constexpr size_t kMostErrandBytes = 64 << 10;  // of all arguments, with their zero bytes
+inline constexpr size_t kMostErrandBytes = 64 << 10;  // of all arguments and variables, with their zero bytes
 
 // A further command for a machine that runs already, as with `docker exec`.
 struct Errand {
   std::string name;  // begins each line of its output
   std::vector<std::string> arguments;
+  std::vector<std::string> environment = {};  // empty: that of the machine's command
+  std::optional<Container> container = {};    // for another user, group and directory than the command has
 };
-// Suspends until the errand has ended. Nothing: `must_stop` has returned true, and the errand was killed.
+// Suspends until the errand has ended. Nothing: the errand was killed, for `must_stop` or by the end of the command.
 using RunErrand = std::function<std::optional<Exit>(const Errand&, const std::function<bool()>& must_stop)>;
+
+class Kernel;
+struct Thread;
 
 // Each may be empty. Only `beside` may suspend.
 struct Hooks {
@@ -58,12 +66,16 @@ struct Hooks {
   std::function<void(std::string_view what, const std::string& path)> on_file = {};  // see RunTrace::Step
   // A child process has died of a signal such as SIGSEGV.
   std::function<void(const std::string& program, int signal)> on_crash = {};
+  // Any process is about to die of such a signal. Must only observe.
+  std::function<void(Kernel&, const Thread&, int signal)> before_crash = {};
   std::function<void(std::string_view json)> on_sdk_message = {};  // for these two, see antithesis/interface.h
   std::function<void(Duration)> stop_faults = {};
   std::function<void(const RunErrand&)> beside = {};  // runs in a fiber of its own, which ends with the guest
 };
 
 struct Command {
+  bool is_process_one() const { return container && !container->has_init; }
+
   std::string line;                      // for /bin/sh -c
   std::vector<std::string> environment;  // "NAME=value"; nothing is inherited
   std::vector<std::string> mounts;       // absolute paths of the host

@@ -31,9 +31,7 @@ bool is_output(const Call& call) {
 }
 
 bool has_crashed(const std::shared_ptr<Process>& process) {
-  constexpr int kSignals[] = {SIGSEGV, SIGABRT, SIGBUS, SIGILL, SIGFPE, SIGTRAP};
-  return process->status && WIFSIGNALED(*process->status) &&
-         std::ranges::count(kSignals, WTERMSIG(*process->status)) > 0;
+  return process->status && WIFSIGNALED(*process->status) && is_crash_signal(WTERMSIG(*process->status));
 }
 
 // True for the calls with which a program prints an error and ends.
@@ -75,8 +73,22 @@ Kernel::Kernel(Env& its_env, Machine& its_machine, Tracer& tracer, const Command
 
 Kernel::~Kernel() {
   machine.process()->shut_down = {};
+  if (command.is_process_one()) end_other_processes();
   sandbox_.reset();
   for (Thread& thread : threads_) thread.tracee.reap_if_killed();
+}
+
+// The end of process 1 would end them too, but their CPU time counts only if a parent waits for them.
+void Kernel::end_other_processes() {
+  const auto reaper = std::ranges::find_if(
+      threads_, [](const Thread& one) { return one.process->id_in_guest == 1 && one.tracee.is_at_call(); });
+  if (reaper == threads_.end()) return;
+  for (const Thread& thread : threads_)
+    if (thread.process != reaper->process)
+      ::syscall(SYS_pidfd_send_signal, thread.process->handle.get(), SIGKILL, nullptr, 0);
+  for (Thread& thread : threads_) thread.tracee.reap_if_killed();
+  while (reaper->tracee.execute(SYS_wait4, {~uint64_t{0}, 0, WNOHANG | __WALL}) > 0) {
+  }
 }
 
 Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
@@ -89,7 +101,7 @@ Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
   TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
     scope_ = &scope;
     sockets.emplace(machine, readiness, scope);
-    first = add_command(sandbox_->process(), "", on_line_);
+    first = add_command(sandbox_->process(), {}, on_line_);
     if (command.hooks.beside)
       scope.spawn_daemon("beside", [&] { command.hooks.beside(std::bind_front(&Kernel::run_errand, this)); });
     scope.spawn_daemon("stop", [&] {
@@ -116,24 +128,28 @@ Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
 
 std::optional<Exit> Kernel::run_errand(const Errand& errand, const std::function<bool()>& must_stop) {
   constexpr Duration kPollInterval = 20ms;
-  const std::shared_ptr<Process> process = add_command(sandbox_->add_process(errand.arguments), errand.name, {});
+  const auto has_ended = [this] { return command.is_process_one() && !find_thread_in_guest(1); };
+  if (has_ended()) return {};
+  const std::shared_ptr<Process> process = add_command(sandbox_->add_process(errand), errand, {});
   while (!readiness.wait({}, env.clock.now() + kPollInterval, [&] { return process->status.has_value(); })) {
     if (!must_stop()) continue;
-    sandbox_->kill_group(process->id_in_guest);
+    Sandbox::kill_group(process->id);
     signal_sent();
     return {};
   }
+  if (has_ended()) return {};
   return process->console->end(*process->status);
 }
 
-// A shell without a trap does not pass SIGTERM on, so its children get the signal too.
+// A shell without a trap does not pass SIGTERM on, so its children get the signal too. Docker does not do that.
 void Kernel::terminate(const std::shared_ptr<Process>& process) {
   if (process->status) return;
-  if (runs_shell(process->id) && !Signals::has_handler(*process, SIGTERM))
+  const bool is_containers_own = command.container && !command.arguments.empty();
+  if (!is_containers_own && runs_shell(process->id) && !Signals::has_handler(*process, SIGTERM))
     for (const Thread& thread : threads_)
       if (thread.is_main() && thread.process->parent.lock() == process) terminate(thread.process);
   terminated_.push_back(process);
-  signals.send(*process, SIGTERM);
+  signals.send(*process, is_containers_own ? command.container->stop_signal : SIGTERM);
 }
 
 Result<Exit> Kernel::exit_of(const Process& process) const {
@@ -163,10 +179,10 @@ Thread& Kernel::add_thread(pid_t id, std::shared_ptr<Process> process) {
   return *thread;
 }
 
-std::shared_ptr<Process> Kernel::add_command(pid_t id, const std::string& name, Console::OnLine on_line) {
+std::shared_ptr<Process> Kernel::add_command(pid_t id, const Errand& errand, Console::OnLine on_line) {
   std::shared_ptr<Process> process = add_thread(id, nullptr).process;
-  process->console = std::make_shared<Console>(env, command.hooks, name, std::move(on_line));
-  if (const std::optional<Container>& container = command.container) {
+  process->console = std::make_shared<Console>(env, command.hooks, errand.name, std::move(on_line));
+  if (const std::optional<Container>& container = errand.container ? errand.container : command.container) {
     process->user = {container->user, container->user, container->user};
     process->group = {container->group, container->group, container->group};
   }
@@ -278,7 +294,7 @@ void Kernel::serve(Thread& thread) {
     }
     switch (stop) {
       case Stop::kCall: answer_call(thread); break;
-      case Stop::kSignal: Signals::before_delivery(thread); break;
+      case Stop::kSignal: signals.before_delivery(thread); break;
       case Stop::kBusy: break;
       case Stop::kBreakpoint:
         readiness.look();
@@ -334,7 +350,7 @@ void Kernel::answer_call(Thread& thread) {
 }
 
 void Kernel::ended(Thread& thread) {
-  const int status = thread.tracee.exit_status();
+  const int fatal = thread.process->fatal_signal, status = fatal != 0 ? fatal : thread.tracee.exit_status();
   const bool has_failed = WIFSIGNALED(status) ? WTERMSIG(status) == SIGABRT : status != 0;
   if (thread.process->lacks_io_uring && has_failed)
     scope_->fail({ErrorCode::kUnsupported,

@@ -54,7 +54,7 @@ class Kernel {
 
  private:
   Thread& add_thread(pid_t id, std::shared_ptr<Process> process);
-  std::shared_ptr<Process> add_command(pid_t id, const std::string& name, Console::OnLine on_line);
+  std::shared_ptr<Process> add_command(pid_t id, const Errand& errand, Console::OnLine on_line);
   std::optional<Exit> run_errand(const Errand& errand, const std::function<bool()>& must_stop);
   std::shared_ptr<Process> add_child(Thread& parent);
   void begin_program(Thread& thread);
@@ -64,6 +64,7 @@ class Kernel {
   void wait_while_spinning(Thread& thread, Duration pause);
   void give_way(Thread& thread);
   void terminate(const std::shared_ptr<Process>& process);
+  void end_other_processes();
   void serve(Thread& thread);
   void answer_call(Thread& thread);
   void ended(Thread& thread);

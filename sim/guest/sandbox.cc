@@ -108,42 +108,75 @@ std::vector<char*> pointers_to(std::vector<std::string>& texts) {
   return pointers;
 }
 
-// The child first runs when the disk is restored, which may replace its working directory.
-void start_child(const Command& command, const char* program, std::vector<std::string> arguments, bool leads_session) {
-  const long child = ::syscall(SYS_fork);
+// Process 1 cannot end before all others are reaped, and the first process is stopped most of the time. So beside such
+// a command, the simulator becomes the parent.
+bool is_new_child(const Command& command) {
+  const long child = ::syscall(SYS_clone, (command.is_process_one() ? CLONE_PARENT : 0) | SIGCHLD, 0, 0, 0, 0);
   require(child >= 0, "cannot start a process");
-  if (child > 0) return;
+  return child == 0;
+}
+
+std::string directory_of(const Command& command) { return command.container ? command.container->directory : "/data"; }
+
+// First runs when the disk is restored, which may replace the working directory.
+[[noreturn]] void execute(const char* program, std::vector<std::string> arguments, std::vector<std::string> variables,
+                          const std::string& directory) {
   ::close(kChannel);
   const sigset_t no_signals{};
   ::sigprocmask(SIG_SETMASK, &no_signals, nullptr);
-  if (leads_session) ::setsid();
-  std::vector<std::string> variables = command.environment;
   std::vector<char*> environment = pointers_to(variables);
   environ = environment.data();  // also for the search of the program
-  if (::chdir(command.container ? command.container->directory.c_str() : "/data") == 0)
-    ::execvp(program, pointers_to(arguments).data());
+  if (::chdir(directory.c_str()) == 0) ::execvp(program, pointers_to(arguments).data());
   ::dprintf(STDERR_FILENO, "%s: %s\n", program, std::strerror(errno));
   ::_exit(127);
 }
 
-[[noreturn]] void start_commands(const Command& command) {
+[[noreturn]] void execute(const Command& command) {
   if (command.arguments.empty())
-    start_child(command, "/bin/sh", {"sh", "-c", command.line}, false);
-  else
-    start_child(command, command.arguments[0].c_str(), command.arguments, false);
+    execute("/bin/sh", {"sh", "-c", command.line}, command.environment, directory_of(command));
+  execute(command.arguments[0].c_str(), command.arguments, command.environment, directory_of(command));
+}
+
+// A request has these texts, each with a zero byte: the directory, the variables, an empty text, and the arguments.
+[[noreturn]] void start_errands(const Command& command) {
   for (std::string request(kMostErrandBytes, '\0');;) {
     ::pause();  // the simulator executes other calls instead, or ends this one after it has sent a request
     const ssize_t size = ::recv(kChannel, request.data(), request.size(), 0);
-    std::vector<std::string> arguments;
-    for (const char* at = request.data(); at < request.data() + size; at += arguments.back().size() + 1)
-      arguments.emplace_back(at);
-    start_child(command, request.c_str(), std::move(arguments), true);
+    if (!is_new_child(command)) continue;
+    std::vector<std::string> texts;
+    for (const char* at = request.data(); at < request.data() + size; at += texts.back().size() + 1)
+      texts.emplace_back(at);
+    const auto gap = std::find(texts.begin() + 1, texts.end(), "");
+    ::setsid();
+    execute(gap[1].c_str(), {gap + 1, texts.end()},
+            gap == texts.begin() + 1 ? command.environment : std::vector(texts.begin() + 1, gap),
+            texts[0].empty() ? directory_of(command) : texts[0]);
   }
+}
+
+// Only a process inside the namespace of process ids can mount its /proc, so process 1 makes the root.
+[[noreturn]] void start_commands(const Command& command, const std::map<std::string, std::string>& files,
+                                 const std::function<void()>& confine) {
+  if (!command.is_process_one()) {
+    make_root(command, files);
+    confine();
+    if (is_new_child(command)) execute(command);
+    start_errands(command);
+  }
+  require(::chdir("/") == 0 && ::unshare(CLONE_NEWPID) == 0, "cannot create a namespace of process ids");
+  if (is_new_child(command)) {
+    make_root(command, files);
+    confine();
+    ::sched_yield();  // stops until the disk is restored
+    execute(command);
+  }
+  confine();
+  start_errands(command);
 }
 
 // --- In the simulator
 
-constexpr uint64_t kAllProcesses = ~uint64_t{0};  // of the namespace, in a call of its first process
+constexpr uint64_t kAllProcesses = ~uint64_t{0};  // of the namespace, only in a call of its process 1
 
 std::unexpected<Error> forbidden(std::string_view what) {
   return fail(ErrorCode::kUnsupported,
@@ -151,6 +184,16 @@ std::unexpected<Error> forbidden(std::string_view what) {
                           "containers and chroot may forbid; Ubuntu 24.04 and later need "
                           "`sysctl kernel.apparmor_restrict_unprivileged_userns=0`",
                           what));
+}
+
+Result<void> run_until(Stop wanted, Tracee& tracee, const HostFd& channel) {
+  for (Stop stop; (stop = tracee.resume()) != wanted;) {
+    if (stop != Stop::kEnded) continue;
+    char why[512] = {};
+    ::recv(channel.get(), why, sizeof why - 1, MSG_DONTWAIT);
+    return forbidden(why);
+  }
+  return {};
 }
 
 }  // namespace
@@ -164,8 +207,10 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
   const HostFd theirs(ends[1]);
   const uid_t user = ::geteuid();
   const gid_t group = ::getegid();
-  constexpr long kNamespaces = CLONE_NEWUSER | CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWIPC | CLONE_NEWUTS;
-  const auto first = static_cast<pid_t>(::syscall(SYS_clone, kNamespaces | SIGCHLD, 0, 0, 0, 0));
+  constexpr long kNamespaces = CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWIPC | CLONE_NEWUTS;
+  const bool is_init = !command.is_process_one();
+  const auto first =
+      static_cast<pid_t>(::syscall(SYS_clone, kNamespaces | (is_init ? CLONE_NEWPID : 0) | SIGCHLD, 0, 0, 0, 0));
   if (first < 0) return forbidden(fmt::format("cannot create namespaces: {}", std::strerror(errno)));
   if (first == 0) {
     ::close(ours.get());
@@ -178,27 +223,24 @@ Result<std::unique_ptr<Sandbox>> Sandbox::start(Tracer& tracer, const Command& c
     write_text("/proc/self/uid_map", fmt::format("{} {} 1", id, user));
     write_text("/proc/self/gid_map", fmt::format("{} {} 1", id, group));
     if (!command.container) skip_process_ids(boots);
-    make_root(command, files);
-    set_up_process(command, host_name);
-    install_filter(unstopped);
-    start_commands(command);
+    start_commands(command, files, [&] {
+      set_up_process(command, host_name);
+      install_filter(unstopped);
+    });
   }
 
-  std::unique_ptr<Sandbox> sandbox(new Sandbox(tracer, first));
+  std::unique_ptr<Sandbox> sandbox(new Sandbox(tracer, first, is_init));
   constexpr long kOptions = PTRACE_O_EXITKILL | PTRACE_O_TRACESECCOMP | PTRACE_O_TRACECLONE | PTRACE_O_TRACEFORK |
                             PTRACE_O_TRACEVFORK | PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
   if (::ptrace(PTRACE_SEIZE, first, 0, kOptions) != 0 || ::ptrace(PTRACE_INTERRUPT, first, 0, 0) != 0)
     return forbidden(fmt::format("cannot trace a process: {}", std::strerror(errno)));
   tracer.wait_among_all(first);
   ::send(ours.get(), "!", 1, 0);
-  for (Stop stop; (stop = sandbox->first_.resume()) != Stop::kNewProcess;) {
-    if (stop != Stop::kEnded) continue;
-    char why[512] = {};
-    ::recv(ours.get(), why, sizeof why - 1, MSG_DONTWAIT);
-    return forbidden(why);
-  }
+  TRY(run_until(Stop::kNewProcess, sandbox->first_, ours));
   sandbox->process_ = sandbox->first_.child();
-  sandbox->first_.resume();
+  sandbox->process_handle_ = HostFd(::syscall(SYS_pidfd_open, sandbox->process_, 0));
+  if (Tracee one(tracer, 0, sandbox->process_); !is_init) TRY(run_until(Stop::kCall, one, ours));
+  TRY(run_until(Stop::kCall, sandbox->first_, ours));
   const HostFd handle(::syscall(SYS_pidfd_open, first, 0));
   if (!handle || !HostFd(::syscall(SYS_pidfd_getfd, handle.get(), kChannel, 0)))
     return forbidden(fmt::format("cannot copy a descriptor of a process: {}", std::strerror(errno)));
@@ -214,9 +256,11 @@ dev_t Sandbox::device_of(const std::string& folder) const {
   return HostFd(::syscall(SYS_openat2, root_.get(), folder.c_str(), &how, sizeof how)).status().st_dev;
 }
 
-pid_t Sandbox::add_process(const std::vector<std::string>& arguments) {
-  std::string request;
-  for (const std::string& argument : arguments) request += argument + '\0';
+pid_t Sandbox::add_process(const Errand& errand) {
+  std::string request = (errand.container ? errand.container->directory : "") + '\0';
+  for (const std::string& variable : errand.environment) request += variable + '\0';
+  request += '\0';
+  for (const std::string& argument : errand.arguments) request += argument + '\0';
   CHECK(request.size() <= kMostErrandBytes);
   CHECK(::send(channel_.get(), request.data(), request.size(), MSG_DONTWAIT) == std::ssize(request));
   first_.answer(0);
@@ -226,9 +270,9 @@ pid_t Sandbox::add_process(const std::vector<std::string>& arguments) {
   return child;
 }
 
-void Sandbox::kill_group(pid_t id_in_guest) {
-  for (const int64_t whom : {id_in_guest, -id_in_guest})  // it may not lead its group yet
-    first_.execute(SYS_kill, {static_cast<uint64_t>(whom), SIGKILL});
+void Sandbox::kill_group(pid_t id) {
+  CHECK(id > 1);
+  for (const pid_t whom : {id, -id}) ::kill(whom, SIGKILL);  // it may not lead its group yet
 }
 
 void Sandbox::reap(int options) {
@@ -236,15 +280,18 @@ void Sandbox::reap(int options) {
   }
 }
 
-void Sandbox::reap_orphans() { reap(WNOHANG); }
+void Sandbox::reap_orphans() {
+  if (is_init_) reap(WNOHANG);
+}
 
 Sandbox::~Sandbox() {
   // Killing the first process would end all others too, but Linux adds their CPU time to that of the simulator only if
   // a parent waits for them.
-  if (process_ != 0) {
+  if (is_init_ && process_ != 0) {
     first_.execute(SYS_kill, {kAllProcesses, SIGKILL});
     reap(0);
   }
+  ::syscall(SYS_pidfd_send_signal, process_handle_.get(), SIGKILL, nullptr, 0);
   if (!first_.ended()) ::kill(first_.id(), SIGKILL);
   first_.reap_if_killed();
 }

@@ -4,8 +4,9 @@
 // capabilities, or in a container as the root of these namespaces, and may read those mounted files that the
 // simulator's user may read. machine/root.h lists the files that it sees.
 //
-// The first process of the namespaces only starts commands and reaps orphans. Linux kills it when the simulator
-// dies, and with it all other processes; the mounts vanish with them.
+// The first process of the namespaces only starts commands. Usually it is process 1, and reaps orphans. If the command
+// is process 1, as in a container, the first process stays outside of the guest's process ids. Linux kills all
+// processes when the simulator dies; the mounts vanish with them.
 #pragma once
 
 #include <map>
@@ -28,7 +29,7 @@ class Sandbox {
   static Result<std::unique_ptr<Sandbox>> start(Tracer& tracer, const Command& command, const std::string& host_name,
                                                 uint64_t boots, const std::map<std::string, std::string>& files,
                                                 std::span<const long> unstopped);
-  // Kills all processes, and blocks until they are gone.
+  // Kills all processes. The caller waits for those that it has resumed.
   ~Sandbox();
 
   // The process that will execute the command. It is stopped.
@@ -37,18 +38,20 @@ class Sandbox {
   // The device of a folder, by its path in the guest.
   dev_t device_of(const std::string& folder) const;
   // Returns another such process, which will lead a session of its own.
-  pid_t add_process(const std::vector<std::string>& arguments);
+  pid_t add_process(const Errand& errand);
   // Kills such a process, and those that are still in its group.
-  void kill_group(pid_t id_in_guest);
+  static void kill_group(pid_t id);
   // Call when a process has ended.
   void reap_orphans();
 
  private:
-  Sandbox(Tracer& tracer, pid_t first) : first_(tracer, 0, first) {}
+  Sandbox(Tracer& tracer, pid_t first, bool is_init) : first_(tracer, 0, first), is_init_(is_init) {}
   void reap(int options);
 
   Tracee first_;
+  const bool is_init_;  // first_ is process 1
   pid_t process_ = 0;
+  HostFd process_handle_;  // a pidfd
   HostFd root_;
   HostFd channel_;  // to the first process
 };

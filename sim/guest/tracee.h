@@ -71,6 +71,7 @@ class Tracee {
   int exit_status() const { return status_; }  // of waitpid()
   pid_t id() const { return thread_; }
   bool ended() const { return ended_; }
+  bool is_at_call() const { return !ended_ && stop_ == Stop::kCall && registers_.rip != 0; }
 
   // The signals that are pending for the thread itself, or for its process.
   std::vector<siginfo_t> queued_signals(bool of_process) const;

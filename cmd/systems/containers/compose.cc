@@ -23,16 +23,16 @@ constexpr const char* kTestFolder = "/opt/antithesis/test/v1";
 // The keys of a service, with a blank before and behind each.
 constexpr std::string_view kHonouredKeys =
     " build command configs container_name depends_on deploy entrypoint env_file environment healthcheck hostname image"
-    " links networks profiles restart scale secrets tmpfs ulimits user volumes working_dir ";
+    " init links networks profiles restart scale secrets stop_signal tmpfs ulimits user volumes working_dir ";
 constexpr std::string_view kKeysWithoutMeaning =  // in a simulation
-    " annotations attach develop expose init label_file labels logging platform ports pull_policy pull_refresh_after"
+    " annotations attach develop expose label_file labels logging platform ports pull_policy pull_refresh_after"
     " stdin_open tty ";
 constexpr std::string_view kIgnoredKeys =  // each gets a remark
     " blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_shares cpus "
     "cpuset cpu_rt_period cpu_rt_runtime credential_spec device_cgroup_rules isolation"
     " dns dns_opt dns_search domainname external_links extra_hosts group_add mac_address mem_limit mem_reservation"
     " mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit privileged read_only runtime security_opt"
-    " shm_size stop_grace_period stop_signal storage_opt sysctls userns_mode ";
+    " shm_size stop_grace_period storage_opt sysctls userns_mode ";
 constexpr std::string_view kRefusedKeys =
     " devices extends gpus ipc models network_mode pid post_start pre_start pre_stop provider use_api_socket uts "
     "volumes_from ";
@@ -160,6 +160,11 @@ class ComposeParser {
     command.container = *container;
     command.container->volumes = TRY(read_volumes(reader_, top_, service));
     command.container->host_name = TRY(reader_.text(service, "hostname"));
+    command.container->has_init = reader_.flag(service, "init", false).value_or(false);
+    if (const std::optional<int> signal = signal_named(reader_.text(service, "stop_signal").value_or("")))
+      command.container->stop_signal = *signal;
+    else if (service.find("stop_signal"))
+      ignore(*service.find("stop_signal"));
     for (const auto& [name, value] : variables) command.environment.push_back(fmt::format("{}={}", name, value));
     return command;
   }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <charconv>
+#include <cstring>
 #include <ranges>
 
 #include "cmd/input/text_file.h"
@@ -52,9 +53,19 @@ Result<sim::guest::Container> container_of(const Image& image, const std::string
       variables.try_emplace(variable.substr(0, equals), variable.substr(equals + 1));
   variables.try_emplace("HOME", account.empty() ? "/" : account[5]);
   variables.try_emplace("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
-  return sim::guest::Container{image.folder,
-                               std::filesystem::path("/") / (directory.empty() ? image.directory : directory), *user_id,
-                               *group_id};
+  return sim::guest::Container{
+      .image = image.folder,
+      .directory = std::filesystem::path("/") / (directory.empty() ? image.directory : directory),
+      .user = *user_id,
+      .group = *group_id,
+      .stop_signal = signal_named(image.stop_signal).value_or(SIGTERM)};
+}
+
+std::optional<int> signal_named(std::string_view name) {
+  if (name.starts_with("SIG")) name.remove_prefix(3);
+  for (int signal = 1; signal <= SIGSYS; ++signal)
+    if (name == ::sigabbrev_np(signal) || name == std::to_string(signal)) return signal;
+  return {};
 }
 
 sim::guest::HostFd open_in_machine(const sim::guest::Command& command, const std::string& path) {

@@ -16,4 +16,7 @@ Result<sim::guest::Container> container_of(const Image& image, const std::string
 // Opens a file with O_PATH that the machine will have at this absolute path; none: there is none.
 sim::guest::HostFd open_in_machine(const sim::guest::Command& command, const std::string& path);
 
+// `name`: such as "SIGINT", "INT" or "2". Nothing: there is no such standard signal.
+std::optional<int> signal_named(std::string_view name);
+
 }  // namespace mneme::cmd

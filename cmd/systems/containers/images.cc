@@ -182,7 +182,8 @@ Result<Image> image_of(const fs::path& holder, const Json& image) {
                .directory = string_of(field_of(given, "WorkingDir")),
                .user = string_of(field_of(given, "User")),
                .health_test = strings_of(field_of(field_of(given, "Healthcheck"), "Test")),
-               .start_period = period.is_number_integer() ? period.get<int64_t>() : 0};
+               .start_period = period.is_number_integer() ? period.get<int64_t>() : 0,
+               .stop_signal = string_of(field_of(given, "StopSignal"))};
 }
 
 bool may_hold_images(const fs::path& path) {

@@ -20,6 +20,7 @@ struct Image {
   std::string user = {};
   std::vector<std::string> health_test = {};  // as the key `test` of a Compose file has it
   int64_t start_period = 0;                   // of that test, in nanoseconds
+  std::string stop_signal = {};
 };
 
 // `name`: such as "etcd:3.5", of an image in the folder "images" below `beside`, or in a folder of $MNEME_IMAGES. It

@@ -40,6 +40,7 @@ struct Process {
   Identity group;
   std::string program;        // its name, as of the last exec
   std::optional<int> status;  // of waitpid(), when it has ended
+  int fatal_signal = 0;       // see Signals::before_delivery()
   bool holds_parent = false;  // made by vfork(), and has neither ended nor executed a program
   GuestTimer alarm;
   std::map<int, PosixTimer> timers;  // by id

@@ -24,11 +24,12 @@ uint64_t signal_set_in(const std::string& status, std::string_view name) {
   return std::strtoull(field_of_status(status, name).c_str(), nullptr, 16);
 }
 
-// Linux queues even these for a traced thread.
+// Linux queues even these for a traced thread. Process 1 gets no signal for which it has no handler.
 uint64_t ignored_by(const Process& process) {
   constexpr uint64_t kByDefault = bit_of(SIGCHLD) | bit_of(SIGURG) | bit_of(SIGWINCH) | bit_of(SIGCONT);
   const std::string status = status_of_task(process.id);
-  return signal_set_in(status, "SigIgn") | (kByDefault & ~signal_set_in(status, "SigCgt"));
+  return signal_set_in(status, "SigIgn") |
+         ((process.id_in_guest == 1 ? ~uint64_t{0} : kByDefault) & ~signal_set_in(status, "SigCgt"));
 }
 
 // Fills in what the simulator could not send, and hides real time. False: nothing has changed.
@@ -97,8 +98,22 @@ std::optional<siginfo_t> Signals::take(Thread& thread, uint64_t wanted) {
   return info;
 }
 
+// Linux does not let a fault kill a traced process 1, which would repeat the instruction for ever. SIGKILL takes the
+// fault's place.
 void Signals::before_delivery(Thread& thread) {
-  if (siginfo_t info = thread.tracee.signal(); complete(*thread.process, info)) thread.tracee.set_signal(info);
+  Process& process = *thread.process;
+  siginfo_t info = thread.tracee.signal();
+  if (complete(process, info)) thread.tracee.set_signal(info);
+  const bool is_one = process.id_in_guest == 1;
+  if (!is_crash_signal(info.si_signo) || has_handler(process, info.si_signo) || (is_one && info.si_code <= 0)) return;
+  if (const auto& tell = kernel_.command.hooks.before_crash) tell(kernel_, thread, info.si_signo);
+  if (!is_one) return;
+  process.fatal_signal = info.si_signo;
+  send(process, SIGKILL);
+}
+
+bool is_crash_signal(int signal) {
+  return std::ranges::count(std::array{SIGSEGV, SIGABRT, SIGBUS, SIGILL, SIGFPE, SIGTRAP}, signal) > 0;
 }
 
 void Signals::update_files() {

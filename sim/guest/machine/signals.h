@@ -41,7 +41,7 @@ class Signals {
   // Takes one of these signals from the queues of a thread that stands at a call. Nothing: none is pending.
   static std::optional<siginfo_t> take(Thread& thread, uint64_t wanted);
   // Call when the thread stands at Stop::kSignal.
-  static void before_delivery(Thread& thread);
+  void before_delivery(Thread& thread);
 
   // Makes those signalfds readable for which a signal is pending. Cheap if nothing has changed.
   void update_files();
@@ -55,5 +55,8 @@ class Signals {
  private:
   Kernel& kernel_;
 };
+
+// True for signals such as SIGSEGV and SIGABRT.
+bool is_crash_signal(int signal);
 
 }  // namespace mneme::sim::guest

@@ -168,7 +168,7 @@ std::string text_about_task(Kernel& kernel, const Thread& thread, std::string_vi
   if (name == "maps") return mappings_of(thread);
   const Process& process = *thread.process;
   const std::shared_ptr<Process> parent = process.parent.lock();
-  const pid_t parent_id = parent ? parent->id_in_guest : 1;
+  const pid_t parent_id = parent ? parent->id_in_guest : process.is_child || !kernel.command.is_process_one() ? 1 : 0;
   if (name == "stat")
     return fmt::format(
         "{} ({}) S {} 1 1 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 {} 0 100 102400000 2500 18446744073709551615"
@@ -207,6 +207,10 @@ std::optional<std::string> text_in_proc(Call& c, std::string_view name) {
   if (rest.starts_with("task/")) {
     take_folder(rest);
     task = take_folder(rest);
+  }
+  if (task == "1" && !c.kernel.command.is_process_one()) {  // a copy of the simulator
+    if (rest == "comm") return "init\n";
+    if (rest == "cmdline" || rest == "environ") return std::string(rest == "cmdline" ? "/sbin/init" : "HOME=/") + '\0';
   }
   if (std::ranges::count(kRealTaskFiles, rest) > 0 || rest.starts_with("fd/")) return {};
   if (rest.starts_with("net/")) return text_about_machine(c.kernel, rest);
