@@ -126,7 +126,8 @@ const CallKind* find_call(long number);  // null: not supported
 std::vector<long> unstopped_calls(const Command& command);
 std::string name_of_call(long number);
 
-// `directory`: the guest's descriptor to which the path is relative, or AT_FDCWD.
+// `directory`: the guest's descriptor to which the path is relative, or AT_FDCWD. The result begins at the root of the
+// sandbox, also after chroot().
 std::string absolute_path(Call& call, int directory, const std::string& path);
 // Opens with O_PATH, and never leaves the guest's root directory. The simulator has more rights than the guest, so it
 // follows a guest's path in no other way.

@@ -195,6 +195,7 @@ std::shared_ptr<Process> Kernel::add_child(Thread& parent) {
   child->is_child = true;
   child->program = parent.process->program;
   child->console = parent.process->console;
+  child->root = parent.process->root;
   child->user = parent.process->user;
   child->group = parent.process->group;
   return child;

@@ -143,7 +143,19 @@ int64_t rename_file(Call& c, PathArgument old_path, PathArgument new_path, int f
   return 0;
 }
 
+int64_t change_root(Call& c) {
+  Process& process = *c.thread.process;
+  if (process.user.effective != 0) return -EPERM;
+  HostFd directory = locate(c, {c[0]});
+  if (const int64_t error = c.execute()) return error;
+  std::string path = read_link(directory.link());
+  process.root =
+      path == "/" ? nullptr : std::make_shared<ChangedRoot>(ChangedRoot{std::move(path), std::move(directory)});
+  return 0;
+}
+
 constexpr CallKind kNameCalls[] = {
+    {SYS_chroot, change_root},
     {SYS_open, [](Call& c) { return open_file(c, AT_FDCWD, 0); }},
     {SYS_creat, [](Call& c) { return open_file(c, AT_FDCWD, 0); }},
     {SYS_openat, [](Call& c) { return open_file(c, c.as_int(0), 1); }},

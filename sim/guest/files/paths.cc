@@ -10,8 +10,12 @@ namespace {
 // Returns the descriptor, or -errno.
 int64_t open_below_root(Call& call, const std::string& path, uint64_t flags, uint64_t resolve = RESOLVE_NO_MAGICLINKS) {
   const open_how how{.flags = O_PATH | flags, .resolve = RESOLVE_IN_ROOT | resolve};
+  const ChangedRoot* changed = call.thread.process->root.get();
+  const bool is_inside = changed && path.starts_with(changed->path + '/');
+  const int root = (is_inside ? changed->directory : call.kernel.root()).get();
   for (;;) {
-    const int64_t fd = or_errno(::syscall(SYS_openat2, call.kernel.root().get(), path.c_str(), &how, sizeof how));
+    const int64_t fd =
+        or_errno(::syscall(SYS_openat2, root, &path[is_inside ? changed->path.size() : 0], &how, sizeof how));
     if (fd != -EAGAIN) return fd;  // EAGAIN: something was renamed anywhere on the host
   }
 }
@@ -39,7 +43,7 @@ HostFd open_text_by_guest(Call& call, int directory, const std::string& path) {
 }  // namespace
 
 std::string absolute_path(Call& call, int directory, const std::string& path) {
-  if (path.starts_with('/')) return path;
+  if (const auto& root = call.thread.process->root; path.starts_with('/')) return root ? root->path + path : path;
   const std::string link = directory == AT_FDCWD ? "cwd" : fmt::format("fd/{}", directory);
   const std::string folder = read_link(fmt::format("/proc/{}/{}", call.thread.tracee.id(), link));
   return folder.empty() || folder == "/" ? folder + path : folder + '/' + path;

@@ -26,6 +26,12 @@ struct Identity {
   uint32_t saved = 0;
 };
 
+// The root directory after chroot().
+struct ChangedRoot {
+  std::string path;  // from the root of the sandbox
+  HostFd directory;
+};
+
 struct Process {
   Process(Clocks& clocks, pid_t its_id);
 
@@ -35,7 +41,8 @@ struct Process {
   std::weak_ptr<Process> parent;
   bool is_child = false;  // false: it is the first process of a command
   std::shared_ptr<Console> console;
-  std::string sdk_line;  // what it has written of a line of sdk.jsonl
+  std::string sdk_line;                     // what it has written of a line of sdk.jsonl
+  std::shared_ptr<const ChangedRoot> root;  // null: that of the sandbox
   Identity user;
   Identity group;
   std::string program;        // its name, as of the last exec
