@@ -13,6 +13,7 @@
 #include "sim/guest/clients/http.h"
 #include "sim/guest/sandbox.h"
 #include "sim/run/run.h"
+#include "sim/world/ip.h"
 
 namespace mneme::sim::guest {
 
@@ -81,6 +82,7 @@ struct Scenario {
   std::string what;
   std::map<std::string, std::string> needs;  // by package: a program or a pattern of paths that shows its presence
   std::vector<Server> servers;
+  ip::Layout layout;
   std::vector<Program> setup_once;  // see system/preparation.h
   std::vector<Program> setup;
   ClientGroup clients;

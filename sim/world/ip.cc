@@ -51,4 +51,48 @@ std::string Address::text() const {
   return fmt::format("{:x}", fmt::join(groups, ":"));
 }
 
+namespace {
+
+Address with_host_bits(const Address& address, size_t prefix, bool are_set) {
+  Bytes bytes(address.packed().begin(), address.packed().end());
+  for (size_t bit = prefix; bit < 8 * bytes.size(); ++bit) {
+    const unsigned mask = 0x80U >> bit % 8;
+    bytes[bit / 8] = static_cast<uint8_t>(are_set ? bytes[bit / 8] | mask : bytes[bit / 8] & ~mask);
+  }
+  return Address::unpack(bytes);
+}
+
+}  // namespace
+
+Address Assigned::masked(const Address& other) const { return with_host_bits(other, prefix, false); }
+
+Address Assigned::broadcast() const { return with_host_bits(address, prefix, true); }
+
+std::vector<Assigned> Layout::addresses_of(uint32_t machine, Version version) const {
+  std::vector<Assigned> all;
+  for (auto [one, end] = given.equal_range(machine); one != end; ++one)
+    if (one->second.address.version() == version) all.push_back(one->second);
+  if (all.empty())
+    all.push_back({Address::of_machine(machine, version), static_cast<uint8_t>(version == Version::k4 ? 24 : 64)});
+  return all;
+}
+
+Address Layout::address_toward(uint32_t machine, const Address& other) const {
+  const std::vector<Assigned> all = addresses_of(machine, other.version());
+  const auto near = std::ranges::find_if(all, [&](const Assigned& one) { return one.covers(other); });
+  return (near != all.end() ? *near : all.front()).address;
+}
+
+Address Layout::address_for(uint32_t machine, uint32_t viewer) const {
+  for (const Assigned& own : addresses_of(viewer, Version::k4))
+    if (const Address address = address_toward(machine, own.address); own.covers(address)) return address;
+  return addresses_of(machine, Version::k4).front().address;
+}
+
+uint32_t Layout::machine_at(const Address& address) const {
+  for (const auto& [machine, assigned] : given)
+    if (assigned.address == address) return machine;
+  return addresses_of(address.machine(), address.version()).front().address == address ? address.machine() : 0;
+}
+
 }  // namespace mneme::sim::ip

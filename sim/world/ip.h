@@ -1,13 +1,17 @@
 // IP addresses in the simulated network, for processes that bring their own sockets (sim/guest/network).
 //
-// Machine n has the addresses 10.0.0.n and fd00::n. Programs that use env::Network know only names and ports; to a
-// Stack, their connections come from and lead to the IPv4 addresses of the machines.
+// Machine n has the addresses 10.0.0.n and fd00::n, unless a Layout gives it others. Programs that use env::Network
+// know only names and ports; to a Stack, their connections come from and lead to the IPv4 addresses of the machines.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
+#include <map>
 #include <memory>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "core/base/bytes.h"
 
@@ -45,6 +49,36 @@ struct Address {
 };
 
 inline constexpr Address kSubnetBroadcast = Address::v4(10, 0, 0, 255);
+
+// An address of an interface.
+struct Assigned {
+  Address address;
+  uint8_t prefix;  // bits of the network
+
+  // `other` without the bits after the prefix.
+  Address masked(const Address& other) const;
+  bool covers(const Address& other) const {
+    return other.version() == address.version() && masked(other) == masked(address);
+  }
+  Address broadcast() const;
+};
+
+// Which addresses the machines have, and which machines reach each other. An empty layout gives those of
+// Address::of_machine() on one network.
+struct Layout {
+  // At least one.
+  std::vector<Assigned> addresses_of(uint32_t machine, Version version) const;
+  // The machine's address on the network of `other`, or else its first.
+  Address address_toward(uint32_t machine, const Address& other) const;
+  // The IPv4 address under which `viewer` knows the machine.
+  Address address_for(uint32_t machine, uint32_t viewer) const;
+  // 0: none. The world need not have that machine.
+  uint32_t machine_at(const Address& address) const;
+  bool connects(uint32_t a, uint32_t b) const { return !apart.contains(std::minmax(a, b)); }
+
+  std::multimap<uint32_t, Assigned> given;        // by machine
+  std::set<std::pair<uint32_t, uint32_t>> apart;  // machines without a common network, the lower first
+};
 
 struct Endpoint {
   Address address;

@@ -170,9 +170,10 @@ struct Connecting : Event {
     }
     ip::Stack* stack = network.stack_of(to);
     if (!stack) return ip::Admission::kRefused;
-    const ip::Flow seen = flow ? *flow
-                               : ip::Flow{{ip::Address::of_machine(from), client_port(network.connections_made_ + 1)},
-                                          {ip::Address::of_machine(to), port}};
+    const ip::Flow seen =
+        flow ? *flow
+             : ip::Flow{{network.layout.address_for(from, to), client_port(network.connections_made_ + 1)},
+                        {network.layout.address_for(to, from), port}};
     const ip::Admission admission = stack->admit(seen);
     if (admission == ip::Admission::kAdmitted)
       stack->accept(seen, std::make_unique<MachineStream>(*world.machine(to).process(), establish(), 1,

@@ -49,6 +49,7 @@
 
 #include "core/env/network.h"
 #include "core/fiber/sync.h"
+#include "sim/world/ip.h"
 #include "sim/world/link.h"
 
 namespace mneme::sim {
@@ -60,11 +61,6 @@ class Datagrams;
 class MachineListener;
 class MachineStream;
 enum class CrashKind : uint8_t;
-
-namespace ip {
-class Stack;
-struct Flow;
-}  // namespace ip
 
 // What an attacker does with the next write on a connection.
 enum class Tampering : uint8_t { kNone, kChange, kRepeat, kOmit };
@@ -86,6 +82,7 @@ class Network {
   // As env::Network::connect(), with the addresses that the server's ip::Stack is to see.
   Result<std::unique_ptr<MachineStream>> connect(Machine& client, uint32_t server, const ip::Flow& flow);
   Datagrams& datagrams() { return *datagrams_; }
+  ip::Layout layout;  // only stacks heed it; set before the first plug()
 
   // Faults of one direction, until a world time. Machines are given by their numbers (Machine::actor).
   void block(uint32_t from, uint32_t to, int64_t until);

@@ -86,10 +86,6 @@ class ComposeParser {
     return profiles.empty() || std::ranges::find_first_of(profiles, chosen) != profiles.end();
   }
 
-  void ignore(const Yaml& node) {
-    reader_.remarks.insert(fmt::format("{}{} has no effect in the simulation", reader_.place_of(node), node.key));
-  }
-
   Result<void> check_keys(const Yaml& service) {
     if (service.kind != Yaml::Kind::kMap) return reader_.wrong(service, "a service must be a map with the key `image`");
     for (const Yaml& node : service.items) {
@@ -102,11 +98,11 @@ class ComposeParser {
                                                                : "each service is a machine of its own"));
       if (!is_among(kIgnoredKeys, node.key) && node.text != "bridge")
         return reader_.wrong(node, fmt::format("unknown key '{}' of a service", node.key));
-      ignore(node);
+      reader_.ignore(node);
     }
     for (const auto& [key, honoured] : {std::pair("deploy", "replicas"), std::pair("ulimits", "nofile")})
       for (const Yaml& node : service.find(key) ? service.find(key)->items : std::vector<Yaml>())
-        if (node.key != honoured) ignore(node);
+        if (node.key != honoured) reader_.ignore(node);
     return {};
   }
 
@@ -164,7 +160,7 @@ class ComposeParser {
     if (const std::optional<int> signal = signal_named(reader_.text(service, "stop_signal").value_or("")))
       command.container->stop_signal = *signal;
     else if (service.find("stop_signal"))
-      ignore(*service.find("stop_signal"));
+      reader_.ignore(*service.find("stop_signal"));
     for (const auto& [name, value] : variables) command.environment.push_back(fmt::format("{}={}", name, value));
     return command;
   }
@@ -183,7 +179,7 @@ class ComposeParser {
                                                    : std::vector<std::string>{"/bin/sh", "-c", line}};
     check.timeout = TRY(reader_.nanoseconds(given, "timeout", check.timeout));
     const Result<int64_t> period = reader_.nanoseconds(given, "start_period", image.start_period);
-    if (!period) ignore(*given.find("start_period"));
+    if (!period) reader_.ignore(*given.find("start_period"));
     check.start_period = std::clamp<int64_t>(period.value_or(0), 0, Duration(1h).count());
     return check;
   }
@@ -234,7 +230,7 @@ class ComposeParser {
     for (const Yaml& network : service.find("networks") ? service.find("networks")->items : std::vector<Yaml>()) {
       for (const std::string& alias : TRY(reader_.texts(network, "aliases"))) aliases.emplace_back(service.key, alias);
       for (const Yaml& node : network.items)
-        if (node.key != "aliases") ignore(node);
+        if (node.key != "aliases" && node.key != "ipv4_address") reader_.ignore(node);
     }
     return aliases;
   }
@@ -274,33 +270,14 @@ class ComposeParser {
     return {};
   }
 
-  // Where the simulation is kinder than Docker.
-  void remark_on_sharing(const Yaml& services) {
-    std::vector<std::vector<std::string>> networks;  // by machine
-    bool has_separation = false;
-    for (const sim::guest::Server& server : servers_) {
-      for (const sim::guest::Volume& volume : server.program.command.container->volumes)
-        if (volume.kind == sim::guest::Volume::Kind::kShared)
-          reader_.remarks.insert(
-              fmt::format("no power loss reaches the volume {} of {}, because several machines mount it", volume.target,
-                          server.group));
-      std::vector<std::string> own =
-          reader_.texts(*services.find(server.group), "networks").value_or(std::vector<std::string>());
-      if (own.empty()) own = {"default"};
-      std::ranges::sort(own);
-      const auto is_own = [&](const std::string& network) { return std::ranges::binary_search(own, network); };
-      for (const auto& other : networks) has_separation |= std::ranges::none_of(other, is_own);
-      networks.push_back(std::move(own));
-    }
-    if (has_separation) reader_.remarks.insert("all services reach each other, also those that share no network");
-  }
-
   Result<void> connect_services(const Yaml& services) {
     constexpr size_t kMostAliases = 1000;
     std::set<std::pair<uint32_t, std::string>> aliases;
     std::vector<sim::guest::Container*> containers;
+    std::vector<const Yaml*> of_machines;
     for (sim::guest::Server& server : servers_) {
       const Yaml& service = *services.find(server.group);
+      of_machines.push_back(&service);
       TRY(read_dependencies(service, server));
       containers.push_back(&*server.program.command.container);
       for (const auto& [whose, alias] : TRY(aliases_in(service))) {
@@ -312,7 +289,7 @@ class ComposeParser {
     }
     for (sim::guest::Server& server : servers_) server.program.command.aliases = {aliases.begin(), aliases.end()};
     settle_volumes(containers);
-    remark_on_sharing(services);
+    file_.scenario.layout = read_networks(reader_, top_, of_machines);
     return check_for_cycle(services);
   }
 

@@ -174,4 +174,8 @@ Result<Variables> ComposeReader::environment(const Yaml& service) {
   return variables;
 }
 
+void ComposeReader::ignore(const Yaml& node) {
+  remarks.insert(fmt::format("{}{} has no effect in the simulation", place_of(node), node.key));
+}
+
 }  // namespace mneme::cmd

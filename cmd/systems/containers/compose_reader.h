@@ -9,6 +9,7 @@
 #include "cmd/systems/containers/variables.h"
 #include "cmd/systems/containers/yaml.h"
 #include "sim/guest/command.h"
+#include "sim/world/ip.h"
 
 namespace mneme::cmd {
 
@@ -37,6 +38,9 @@ class ComposeReader {
   // Of the keys env_file and environment.
   Result<Variables> environment(const Yaml& service);
 
+  // Remarks that the key has no effect.
+  void ignore(const Yaml& node);
+
   std::set<std::string> remarks;  // about what is not honoured
 
  private:
@@ -57,5 +61,8 @@ class ComposeReader {
 Result<std::vector<sim::guest::Volume>> read_volumes(ComposeReader& reader, const Yaml& top, const Yaml& service);
 // Puts the volumes that only one machine uses on its disk.
 void settle_volumes(const std::vector<sim::guest::Container*>& containers);
+
+// `services`: of machines 1, 2... What cannot be honoured gets a remark.
+sim::ip::Layout read_networks(ComposeReader& reader, const Yaml& top, const std::vector<const Yaml*>& services);
 
 }  // namespace mneme::cmd

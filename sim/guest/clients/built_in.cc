@@ -6,6 +6,7 @@
 
 #include "sim/guest/clients/resp.h"
 #include "sim/world/ip.h"
+#include "sim/world/network.h"
 
 namespace mneme::sim::guest {
 
@@ -115,7 +116,8 @@ env::Address BuiltInClient::by_name(env::Address address) const {
   World& world = launcher_.builder().own_machine().world();
   for (uint32_t n = 1; n <= world.machine_count(); ++n)
     for (const ip::Version version : {ip::Version::k4, ip::Version::k6})
-      if (address.host == ip::Address::of_machine(n, version).text()) address.host = world.machine(n).name();
+      if (address.host == world.network().layout.addresses_of(n, version).front().address.text())
+        address.host = world.machine(n).name();
   return address;
 }
 

@@ -11,6 +11,7 @@
 #include "sim/guest/antithesis/calls.h"
 #include "sim/guest/antithesis/interface.h"
 #include "sim/guest/call.h"
+#include "sim/world/network.h"
 
 namespace mneme::sim::guest {
 
@@ -241,10 +242,12 @@ std::map<std::string, std::string> system_files(Machine& machine, const Command&
     files.insert({{"etc/passwd", "guest:x:1000:1000::/data:/bin/sh\n"},
                   {"etc/group", "guest:x:1000:\n"},
                   {"run/seeded_random.so", std::string(seeded_random_library())}});
+  const ip::Layout& layout = machine.world().network().layout;
   for (uint32_t n = 1; n <= machine.world().machine_count(); ++n) {
+    if (!layout.connects(n, machine.actor())) continue;
     std::string names = machine.world().machine(n).name();
     for (auto [alias, end] = command.aliases.equal_range(n); alias != end; ++alias) names += " " + alias->second;
-    files["etc/hosts"] += fmt::format("{} {}\n", ip::Address::of_machine(n).text(), names);
+    files["etc/hosts"] += fmt::format("{} {}\n", layout.address_for(n, machine.actor()).text(), names);
   }
   for (const auto& [name, text] : kSysTexts) files[fmt::format("sys/{}", name)] = fmt::format("{}\n", text);
   return files;

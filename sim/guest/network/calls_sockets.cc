@@ -142,15 +142,15 @@ int64_t get_socket_option(Call& c, const HostFd&, Socket& socket) {
 }
 
 int64_t control_interface(Call& c, uint32_t request) {
-  const uint32_t machine = c.kernel.machine.actor();
+  const Interfaces interfaces = interfaces_of(c.kernel.machine);
   if (request != SIOCGIFCONF) {
     auto about = c.get<ifreq>(c[2]);
-    const int64_t result = describe_interface(machine, request, about);
+    const int64_t result = describe_interface(interfaces, request, about);
     c.put(c[2], about);
     return result;
   }
   const auto list = c.get<ifconf>(c[2]);
-  const std::vector<ifreq> all = list_interfaces(machine);
+  const std::vector<ifreq> all = list_interfaces(interfaces);
   const size_t room = list.ifc_buf ? static_cast<size_t>(std::max(list.ifc_len, 0)) / sizeof(ifreq) : all.size();
   const size_t bytes = std::min(all.size(), room) * sizeof(ifreq);
   c.write(reinterpret_cast<uint64_t>(list.ifc_buf), all.data(), bytes);

@@ -1,5 +1,7 @@
 #include "sim/guest/network/ip_socket.h"
 
+#include "sim/world/network.h"
+
 namespace mneme::sim::guest {
 
 namespace {
@@ -35,8 +37,11 @@ OrErrno<ip::Endpoint> IpSocket::parse(int family, ByteView address) {
 
 uint32_t IpSocket::machine_at(const ip::Address& address) const {
   if (address.is_loopback()) return machine_.actor();
-  return address.machine() <= machine_.world().machine_count() ? address.machine() : 0;
+  const uint32_t machine = layout().machine_at(address);
+  return machine <= machine_.world().machine_count() && layout().connects(machine, machine_.actor()) ? machine : 0;
 }
+
+const ip::Layout& IpSocket::layout() const { return machine_.world().network().layout; }
 
 bool IpSocket::covers(const ip::Address& address) const {
   if (!local_.address.is_any()) return local_.address == address;
@@ -57,7 +62,7 @@ OrErrno<ip::Flow> IpSocket::route(ip::Endpoint to) const {
   if (used == ip::Version::k6 && is_from_v4) return std::unexpected(-EAFNOSUPPORT);
   if (!has_source || from.address.version() != used)
     from.address =
-        to.address.is_loopback() ? ip::Address::loopback(used) : ip::Address::of_machine(machine_.actor(), used);
+        to.address.is_loopback() ? ip::Address::loopback(used) : layout().address_toward(machine_.actor(), to.address);
   if (from.address.is_loopback() && machine_at(to.address) != machine_.actor()) return std::unexpected(-EINVAL);
   return ip::Flow{from, to};
 }

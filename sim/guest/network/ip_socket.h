@@ -55,6 +55,7 @@ class IpSocket : public Socket {
   OrErrno<ip::Flow> route(ip::Endpoint to) const;
   // The number of the machine that has the address; 0: none.
   uint32_t machine_at(const ip::Address& address) const;
+  const ip::Layout& layout() const;
 
   bool has_port() const { return holding_.has_value(); }
   // Takes an ephemeral port unless the socket has a port. False: all are in use.

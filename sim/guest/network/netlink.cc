@@ -13,7 +13,7 @@ void add_attribute(Bytes& record, uint16_t type, ByteView value) {
 }
 
 void add_name(Bytes& record, uint16_t type, const Interface& interface) {
-  add_attribute(record, type, as_bytes(std::string(interface.name) + '\0'));
+  add_attribute(record, type, as_bytes(interface.name + '\0'));
 }
 
 Bytes link_record(const Interface& interface) {
@@ -30,19 +30,19 @@ Bytes link_record(const Interface& interface) {
 }
 
 Bytes address_record(const Interface& interface, uint8_t family) {
-  const auto& [address, prefix] = family == AF_INET ? interface.v4 : interface.v6;
+  const auto& [address, prefix] = family == AF_INET ? interface.v4 : *interface.v6;
   const uint8_t scope = interface.is_loopback() ? RT_SCOPE_HOST : RT_SCOPE_UNIVERSE;
   Bytes record = packed(ifaddrmsg{family, prefix, IFA_F_PERMANENT, scope, static_cast<uint32_t>(interface.index)});
   add_attribute(record, IFA_ADDRESS, address.packed());
   if (family != AF_INET) return record;
   add_attribute(record, IFA_LOCAL, address.packed());
-  if (!interface.is_loopback()) add_attribute(record, IFA_BROADCAST, ip::kSubnetBroadcast.packed());
+  if (!interface.is_loopback()) add_attribute(record, IFA_BROADCAST, interface.v4.broadcast().packed());
   add_name(record, IFA_LABEL, interface);
   return record;
 }
 
 Bytes route_record(const Interface& interface, uint8_t family, bool is_default) {
-  const InterfaceAddress& own = family == AF_INET ? interface.v4 : interface.v6;
+  const ip::Assigned& own = family == AF_INET ? interface.v4 : *interface.v6;
   const uint8_t prefix = is_default ? 0 : own.prefix;
   Bytes record = packed(rtmsg{family, prefix, 0, 0, RT_TABLE_MAIN, RTPROT_KERNEL, RT_SCOPE_LINK, RTN_UNICAST, 0});
   if (!is_default) add_attribute(record, RTA_DST, own.masked(own.address).packed());
@@ -52,23 +52,24 @@ Bytes route_record(const Interface& interface, uint8_t family, bool is_default) 
 }
 
 // The tables other than links, addresses and routes are empty.
-std::vector<Bytes> dump_table(uint32_t machine, uint16_t request, uint8_t wanted_family) {
-  const auto [loopback, ethernet] = interfaces_of(machine);
-  if (request == RTM_GETLINK) return {link_record(loopback), link_record(ethernet)};
+std::vector<Bytes> dump_table(const Interfaces& interfaces, uint16_t request, uint8_t wanted_family) {
   std::vector<Bytes> records;
+  if (request == RTM_GETLINK) std::ranges::transform(interfaces, std::back_inserter(records), link_record);
   for (const uint8_t family : {uint8_t{AF_INET}, uint8_t{AF_INET6}}) {
     if (wanted_family == (family == AF_INET ? AF_INET6 : AF_INET)) continue;
-    if (request == RTM_GETADDR)
-      records.insert(records.end(), {address_record(loopback, family), address_record(ethernet, family)});
-    if (request == RTM_GETROUTE)
-      records.insert(records.end(), {route_record(ethernet, family, true), route_record(ethernet, family, false)});
+    for (const Interface& one : interfaces) {
+      if (family == AF_INET6 && !one.v6) continue;
+      if (request == RTM_GETADDR) records.push_back(address_record(one, family));
+      if (request == RTM_GETROUTE && one.index == kEthernetIndex) records.push_back(route_record(one, family, true));
+      if (request == RTM_GETROUTE && !one.is_loopback()) records.push_back(route_record(one, family, false));
+    }
   }
   return records;
 }
 
 // The link that a request names by its index or by IFLA_IFNAME; empty: there is none.
-Bytes find_link(uint32_t machine, ByteView request) {
-  for (const Interface& interface : interfaces_of(machine)) {
+Bytes find_link(const Interfaces& interfaces, ByteView request) {
+  for (const Interface& interface : interfaces) {
     Bytes name;
     add_name(name, IFLA_IFNAME, interface);
     if (unpacked<ifinfomsg>(request).ifi_index == interface.index || as_text(request).contains(as_text(name)))
@@ -120,11 +121,11 @@ void NetlinkSocket::answer(ByteView request) {
   if (!(header.nlmsg_flags & NLM_F_REQUEST) || header.nlmsg_type < RTM_BASE) return;
   if (header.nlmsg_type % 4 != kGet) return acknowledge(EPERM);
   if (header.nlmsg_flags & NLM_F_DUMP) {
-    reply(header.nlmsg_type - kGet, NLM_F_MULTI, dump_table(machine_, header.nlmsg_type, unpacked<uint8_t>(body)));
+    reply(header.nlmsg_type - kGet, NLM_F_MULTI, dump_table(interfaces_, header.nlmsg_type, unpacked<uint8_t>(body)));
     return reply(NLMSG_DONE, NLM_F_MULTI, {packed(0)});
   }
   if (header.nlmsg_type != RTM_GETLINK) return acknowledge(EOPNOTSUPP);
-  const Bytes link = find_link(machine_, body);
+  const Bytes link = find_link(interfaces_, body);
   if (link.empty()) return acknowledge(ENODEV);
   reply(RTM_NEWLINK, 0, {link});
   if (header.nlmsg_flags & NLM_F_ACK) acknowledge(0);

@@ -2,6 +2,7 @@
 // machine (interfaces.h). Nothing can be changed, so there are no notifications.
 #pragma once
 
+#include "sim/guest/network/interfaces.h"
 #include "sim/guest/network/socket.h"
 
 namespace mneme::sim::guest {
@@ -9,7 +10,8 @@ namespace mneme::sim::guest {
 class NetlinkSocket final : public Socket {
  public:
   // `port`: the socket's address, unless bind() gives it another one.
-  NetlinkSocket(SocketKind kind, uint32_t machine, uint32_t port) : Socket(kind), machine_(machine), port_(port) {}
+  NetlinkSocket(SocketKind kind, Interfaces interfaces, uint32_t port)
+      : Socket(kind), interfaces_(std::move(interfaces)), port_(port) {}
 
   int64_t bind(ByteView address) override;
   int64_t connect(ByteView) override { return 0; }
@@ -23,7 +25,7 @@ class NetlinkSocket final : public Socket {
  private:
   void answer(ByteView request);
 
-  const uint32_t machine_;
+  const Interfaces interfaces_;
   uint32_t port_;
   DatagramQueue replies_;
 };

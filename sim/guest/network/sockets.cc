@@ -60,7 +60,7 @@ OrErrno<std::shared_ptr<Socket>> Sockets::make(SocketKind kind) {
   if (kind.family == AF_NETLINK) {
     if (kind.type != SOCK_RAW && kind.type != SOCK_DGRAM) return std::unexpected(-ESOCKTNOSUPPORT);
     if (kind.protocol != NETLINK_ROUTE) return std::unexpected(-EPROTONOSUPPORT);
-    return std::make_shared<NetlinkSocket>(kind, machine_.actor(), added_ + 1);
+    return std::make_shared<NetlinkSocket>(kind, interfaces_of(machine_), added_ + 1);
   }
   if (kind.family != AF_INET && kind.family != AF_INET6) return std::unexpected(-EAFNOSUPPORT);
   auto is = [&](int type, int protocol) {

@@ -132,7 +132,7 @@ void UdpSocket::transmit() {
   Datagrams& datagrams = machine_.world().network().datagrams();
   if (is_to_many(flow)) {
     for (uint32_t other = 1; other <= machine_.world().machine_count(); ++other)
-      if (other != own) datagrams.send(own, other, flow, data);
+      if (other != own && layout().connects(own, other)) datagrams.send(own, other, flow, data);
     const bool loops =
         is_v4(flow) ? options_.is_on(SOL_IP, IP_MULTICAST_LOOP) : options_.is_on(SOL_IPV6, IPV6_MULTICAST_LOOP);
     if (loops || flow.to.address.is_broadcast()) udp_.deliver(flow, data);
@@ -168,7 +168,7 @@ Bytes UdpSocket::packet_information(const ip::Flow& flow) const {
     append_control(control, {SOL_IPV6, IPV6_PKTINFO},
                    packed(in6_pktinfo{unpacked<in6_addr>(to.bytes), static_cast<unsigned>(interface)}));
   if (is_v4(flow) && options_.is_on(SOL_IP, IP_PKTINFO)) {
-    const ip::Address own = is_to_many(flow) ? ip::Address::of_machine(machine_.actor()) : to;
+    const ip::Address own = is_to_many(flow) ? layout().address_toward(machine_.actor(), flow.from.address) : to;
     append_control(control, {SOL_IP, IP_PKTINFO},
                    packed(in_pktinfo{interface, unpacked<in_addr>(own.packed()), unpacked<in_addr>(to.packed())}));
   }

@@ -69,6 +69,7 @@ void Launcher::begin_run() {
   tracer_.emplace();
   auto ppm = [this](std::string_view name) { return static_cast<uint32_t>(builder_.option(name)); };
   world.network().datagrams().set_faults({ppm("udp_loss"), ppm("udp_duplication"), ppm("udp_reordering")});
+  world.network().layout = scenario_.layout;
   for (const std::string& remark : scenario_.remarks) world.trace().remark(remark);
   if (std::ranges::any_of(scenario_.servers, has_shared_volume) && !make_room_for_shared_volumes())
     give_up({ErrorCode::kUnsupported, "cannot mount the shared volumes; stock programs need user namespaces"});

@@ -1,0 +1,111 @@
+// Reads the networks of a Compose file: which services reach each other, and their IPv4 addresses.
+//
+// A network with a subnet gives an address to each of its members. The other networks together use 10.0.0.n.
+#include <arpa/inet.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "cmd/systems/containers/compose_reader.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+namespace ip = sim::ip;
+
+// Parses "172.20.0.0/16", or an address without a prefix.
+std::optional<ip::Assigned> parse_subnet(const std::string& text) {
+  constexpr uint8_t kUsualPrefix = 24, kLongestPrefix = 30;
+  const size_t slash = text.find('/');
+  std::array<uint8_t, 4> bytes{};
+  uint8_t prefix = kUsualPrefix;
+  if (slash != std::string::npos) std::from_chars(&text[slash + 1], &text[text.size()], prefix);
+  if (::inet_pton(AF_INET, text.substr(0, slash).c_str(), bytes.data()) != 1 || prefix > kLongestPrefix) return {};
+  const ip::Address address = ip::Address::unpack(bytes);
+  if (address.is_any() || address.is_loopback() || address.is_multicast()) return {};
+  return ip::Assigned{address, prefix};
+}
+
+const Yaml* find_below(const Yaml& top, std::initializer_list<std::string_view> keys) {
+  const Yaml* node = &top;
+  for (const std::string_view key : keys) node = node ? node->find(key) : nullptr;
+  return node;
+}
+
+class NetworksReader {
+ public:
+  NetworksReader(ComposeReader& reader, const Yaml& top) : reader_(reader), top_(top) {}
+
+  void add_machine(const Yaml& service) {
+    const std::vector<std::string> names = reader_.texts(service, "networks").value_or(std::vector<std::string>());
+    std::set<std::string>& own = networks_.emplace_back(names.begin(), names.end());
+    if (own.empty()) own = {"default"};
+    const auto machine = static_cast<uint32_t>(networks_.size());
+    for (uint32_t other = 1; other < machine; ++other)
+      if (std::ranges::none_of(networks_[other - 1], [&](const std::string& name) { return own.contains(name); }))
+        layout_.apart.emplace(other, machine);
+    constexpr size_t kMostAddresses = 32;  // of one machine
+    for (size_t nth = 0; const std::string& name : own)
+      if (++nth <= kMostAddresses) join(machine, name, find_below(service, {"networks", name, "ipv4_address"}));
+  }
+
+  ip::Layout finish() && {
+    constexpr uint32_t kMostMachines = 64;  // with the clients
+    constexpr ip::Assigned kSpareSubnet{ip::Address::v4(198, 18, 0, 0), 24};
+    for (const auto& [machine, subnet] : waiting_) assign_next(machine, subnet);
+    for (uint32_t machine = 1; machine <= kMostMachines; ++machine)
+      if (!layout_.given.contains(machine) && taken_.contains(ip::Address::of_machine(machine)))
+        assign_next(machine, kSpareSubnet);
+    return std::move(layout_);
+  }
+
+ private:
+  std::optional<ip::Assigned> subnet_of(const std::string& network) {
+    if (const Yaml* pools = find_below(top_, {"networks", network, "ipam", "config"}))
+      for (const Yaml& pool : pools->items)
+        if (const auto subnet = parse_subnet(reader_.text(pool, "subnet").value_or(""))) return subnet;
+    return {};
+  }
+
+  // `fixed`: the key ipv4_address; may be null.
+  void join(uint32_t machine, const std::string& network, const Yaml* fixed) {
+    const std::optional<ip::Assigned> subnet = subnet_of(network);
+    if (fixed) {
+      const std::optional<ip::Assigned> wanted = parse_subnet(reader_.text(*fixed).value_or(""));
+      if (wanted && assign(machine, {wanted->address, subnet.value_or(*wanted).prefix})) return;
+      reader_.ignore(*fixed);
+    }
+    if (subnet) waiting_.emplace_back(machine, *subnet);
+  }
+
+  bool assign(uint32_t machine, const ip::Assigned& address) {
+    if (!taken_.insert(address.address).second) return false;
+    layout_.given.emplace(machine, address);
+    return true;
+  }
+
+  // The first address of a subnet is that of its gateway.
+  void assign_next(uint32_t machine, const ip::Assigned& subnet) {
+    ip::Assigned next{subnet.masked(subnet.address), subnet.prefix};
+    uint8_t& host = next.address.bytes.back();
+    for (host += 2; host < subnet.broadcast().bytes.back() && !assign(machine, next);) ++host;
+  }
+
+  ComposeReader& reader_;
+  const Yaml& top_;
+  std::vector<std::set<std::string>> networks_;             // by machine, from 0
+  std::vector<std::pair<uint32_t, ip::Assigned>> waiting_;  // machines that need any address of a subnet
+  std::set<ip::Address> taken_;
+  ip::Layout layout_;
+};
+
+}  // namespace
+
+sim::ip::Layout read_networks(ComposeReader& reader, const Yaml& top, const std::vector<const Yaml*>& services) {
+  NetworksReader networks(reader, top);
+  for (const Yaml* service : services) networks.add_machine(*service);
+  return std::move(networks).finish();
+}
+
+}  // namespace mneme::cmd
