@@ -21,11 +21,15 @@ struct Volume {
     kReadOnly,  // `source` of the host
     kCopy,      // of `source`, on the machine's disk
     kMemory,    // empty at each start
-    kShared,    // by all machines that name the same `source`; loses nothing
+    kShared,    // by all machines that have the same `name`; see files/shared_volumes.h
   };
   Kind kind = Kind::kFolder;
   std::string source;
   std::string target;  // absolute, and not the root
+  // The rest is for kShared. The volume begins with the files of `source`, or without one with those of the image.
+  std::string name = {};  // valid as that of a file
+  uint32_t home = 0;      // the machine on whose disk the volume lies
+  bool is_read_only = false;
 };
 
 // A machine whose root directory is an image, which it can change on its disk.
@@ -58,6 +62,7 @@ struct Errand {
 using RunErrand = std::function<std::optional<Exit>(const Errand&, const std::function<bool()>& must_stop)>;
 
 class Kernel;
+class SharedVolumes;
 struct Thread;
 
 // Each may be empty. Only `beside` may suspend.
@@ -86,6 +91,7 @@ struct Command {
   std::optional<Container> container = {};  // nothing: the machine has the host's programs
   std::multimap<uint32_t, std::string> aliases = {};  // further names of machines, by their numbers
   Hooks hooks = {};
+  SharedVolumes* shared_volumes = nullptr;  // needed for Volume::Kind::kShared
 };
 
 }  // namespace mneme::sim::guest

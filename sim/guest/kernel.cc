@@ -104,6 +104,8 @@ Result<Exit> Kernel::run(const std::function<void()>& wait_for_stop) {
     first = add_command(sandbox_->process(), {}, on_line_);
     if (command.hooks.beside)
       scope.spawn_daemon("beside", [&] { command.hooks.beside(std::bind_front(&Kernel::run_errand, this)); });
+    if (mirror.has_shared_volumes())
+      scope.spawn_daemon("shared volumes", [&] { command.shared_volumes->watch(env, [&] { readiness.look(); }); });
     scope.spawn_daemon("stop", [&] {
       if (wait_for_stop)
         wait_for_stop();
@@ -421,6 +423,7 @@ std::string Kernel::random_bytes(size_t count) {
 Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command& command,
                        const std::function<void(std::string_view)>& on_line,
                        const std::function<void()>& wait_for_stop) {
+  if (command.shared_volumes && command.container) TRY(command.shared_volumes->provide(*command.container));
   auto sandbox = TRY(Sandbox::start(tracer, command, host_name_of(machine, command), machine.boots(),
                                     system_files(machine, command), unstopped_calls(command)));
   return Kernel(env, machine, tracer, command, std::move(sandbox), on_line).run(wait_for_stop);

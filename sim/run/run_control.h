@@ -37,6 +37,10 @@ class RunControl {
   virtual std::optional<WorldTime> faults_over_at() const = 0;
   // True if a fault has damaged the disk of this server for good.
   virtual bool is_damaged(uint32_t server) const = 0;
+  // From now on a server's power loss calls `spread`, which calls `cut_power` for that server and for any others. These
+  // start again when that server does.
+  using SpreadPowerLoss = std::function<void(uint32_t server, const std::function<void(uint32_t)>& cut_power)>;
+  virtual void spread_power_losses(const SpreadPowerLoss& /*spread*/) {}
 
  protected:
   ~RunControl() = default;

@@ -105,6 +105,7 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
     return std::max(faults_->over_at(), std::min(down_until_, faults_end()));
   }
   bool is_damaged(uint32_t server) const override { return servers_[server - 1].damaged; }
+  void spread_power_losses(const SpreadPowerLoss& spread) override { spread_power_loss_ = spread; }
 
   FaultTargets targets() const {
     FaultTargets targets{.servers = static_cast<uint32_t>(servers_.size()),
@@ -139,8 +140,9 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
     std::string name;
     uint32_t number;
     Program program;
-    bool ended = false;    // of a client
-    bool damaged = false;  // of a server
+    bool ended = false;     // of a client
+    bool damaged = false;   // of a server
+    WorldTime back_at = 0;  // of a server, after its last crash
   };
 
   static void add(std::vector<Process>& processes, std::string_view prefix, int64_t count, Program program) {
@@ -170,8 +172,9 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
   }
 
   // FaultHost
-  void crash(uint32_t server, CrashKind kind) override { world_.machine(server).crash(kind); }
+  void crash(uint32_t server, CrashKind kind) override;
   void crash_for(uint32_t server, CrashKind kind, WorldTime down) override {
+    servers_[server - 1].back_at = world_.now() + down;
     crash(server, kind);
     down_until_ = std::max(down_until_, world_.now() + down);
     world_.later(*scope_, down, [this, server] { boot(server); });
@@ -203,7 +206,8 @@ class SystemRun final : public Builder, public RunControl, private FaultHost {
   std::optional<Brancher> brancher_;
   std::optional<Verdict> finding_;
   std::vector<AssertionCount> assertions_;
-  std::function<bool()> is_set_up_;  // empty once the faults have begun
+  std::function<bool()> is_set_up_;    // empty once the faults have begun
+  SpreadPowerLoss spread_power_loss_;  // may be empty
   WorldTime faults_began_ = 0;
   size_t needed_faults_ = 0;     // if some were due during the setup: how many a passing run must have
   WorldTime down_until_ = 0;     // the latest restart that a fault has planned
@@ -218,6 +222,15 @@ void SystemRun::boot(uint32_t server) {
   machine.boot(
       *scope_, [process = servers_[server - 1]](Env& env) { return process.program(env, process.number); },
       [this, server](Result<void> result) { server_ended(server, result); });
+}
+
+void SystemRun::crash(uint32_t server, CrashKind kind) {
+  if (kind != CrashKind::kPowerLoss || !spread_power_loss_) return world_.machine(server).crash(kind);
+  const WorldTime down = std::max(servers_[server - 1].back_at - world_.now(), kMillisecond);
+  spread_power_loss_(server, [&](uint32_t struck) {
+    world_.machine(struck).crash(kind);
+    if (struck != server) world_.later(*scope_, down, [this, struck] { boot(struck); });
+  });
 }
 
 // Kills a process that cannot shut down, or takes too long.

@@ -273,13 +273,11 @@ class ComposeParser {
   Result<void> connect_services(const Yaml& services) {
     constexpr size_t kMostAliases = 1000;
     std::set<std::pair<uint32_t, std::string>> aliases;
-    std::vector<sim::guest::Container*> containers;
     std::vector<const Yaml*> of_machines;
     for (sim::guest::Server& server : servers_) {
       const Yaml& service = *services.find(server.group);
       of_machines.push_back(&service);
       TRY(read_dependencies(service, server));
-      containers.push_back(&*server.program.command.container);
       for (const auto& [whose, alias] : TRY(aliases_in(service))) {
         if (!is_host_name(alias) || aliases.size() > kMostAliases)
           return reader_.wrong(service, fmt::format("'{}' is no host name, or one too many", alias));
@@ -288,7 +286,7 @@ class ComposeParser {
       }
     }
     for (sim::guest::Server& server : servers_) server.program.command.aliases = {aliases.begin(), aliases.end()};
-    settle_volumes(containers);
+    settle_volumes(servers_);
     file_.scenario.layout = read_networks(reader_, top_, of_machines);
     return check_for_cycle(services);
   }

@@ -8,7 +8,7 @@
 
 #include "cmd/systems/containers/variables.h"
 #include "cmd/systems/containers/yaml.h"
-#include "sim/guest/command.h"
+#include "sim/guest/scenario.h"
 #include "sim/world/ip.h"
 
 namespace mneme::cmd {
@@ -57,10 +57,10 @@ class ComposeReader {
 };
 
 // Reads the keys volumes, tmpfs, configs and secrets of a service in the file `top`. Until settle_volumes(), a volume
-// that others may share has the kind kShared.
+// that others may share has its name or its path on the host in Volume::name.
 Result<std::vector<sim::guest::Volume>> read_volumes(ComposeReader& reader, const Yaml& top, const Yaml& service);
-// Puts the volumes that only one machine uses on its disk.
-void settle_volumes(const std::vector<sim::guest::Container*>& containers);
+// Puts the volumes that only one machine uses on its disk, and gives the others a home.
+void settle_volumes(std::vector<sim::guest::Server>& servers);
 
 // `services`: of machines 1, 2... What cannot be honoured gets a remark.
 sim::ip::Layout read_networks(ComposeReader& reader, const Yaml& top, const std::vector<const Yaml*>& services);

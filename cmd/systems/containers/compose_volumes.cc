@@ -80,18 +80,63 @@ Result<void> add_volume(ComposeReader& reader, const Yaml& entry, const Mount& m
     volumes.push_back({mount.type == "tmpfs"  ? Volume::Kind::kMemory
                        : mount.source.empty() ? Volume::Kind::kFolder
                                               : Volume::Kind::kShared,
-                       mount.source, target});
+                       "", target, mount.source});
   else if (!fs::exists(path, ignored) || (fs::is_directory(path, ignored) && fs::is_empty(path, ignored)))
-    volumes.push_back({Volume::Kind::kShared, path / "", target});
+    volumes.push_back({Volume::Kind::kShared, "", target, path / ""});
   else if (!mount.is_read_only && is_small(path))
     volumes.push_back({Volume::Kind::kCopy, path, target});
   else
     volumes.push_back({Volume::Kind::kReadOnly, path, target});
-  if (!mount.is_read_only && !volumes.empty() && volumes.back().target == target &&
-      volumes.back().kind == Volume::Kind::kReadOnly)
+  if (volumes.empty() || volumes.back().target != target) return {};
+  volumes.back().is_read_only = mount.is_read_only;
+  if (volumes.back().name.empty() && mount.type == "bind" && fs::is_directory(path, ignored))
+    volumes.back().name = path / "";
+  if (!mount.is_read_only && volumes.back().kind == Volume::Kind::kReadOnly)
     remark(fmt::format("is read-only, because it has more than {} MiB or {} files", kMostCopiedBytes >> 20,
                        kMostCopiedFiles));
   return {};
+}
+
+struct VolumeUse {
+  uint32_t machine;
+  Volume* volume;
+};
+
+// `given`: the name of a volume, or a path.
+std::string unique_name(const std::string& given, std::set<std::string>& taken) {
+  constexpr size_t kMostBytes = 64;
+  std::string base = (fs::path(given) / "").parent_path().filename().string().substr(0, kMostBytes);
+  if (base.find_first_not_of('.') == std::string::npos) base = "volume";
+  std::string name = base;
+  for (int nth = 2; !taken.insert(name).second; ++nth) name = fmt::format("{}-{}", base, nth);
+  return name;
+}
+
+// The home should be the main writer, because --crash-points tries the states of the disk of a machine that crashes.
+void share(const std::vector<VolumeUse>& users, const std::string& name,
+           const std::vector<sim::guest::Server>& servers) {
+  std::set<uint32_t> one_shots;
+  for (const sim::guest::Server& server : servers)
+    for (const sim::guest::Dependency& dependency : server.dependencies)
+      if (dependency.until == sim::guest::Dependency::Until::kCompleted) one_shots.insert(dependency.machine);
+  const VolumeUse home = std::ranges::min(users, {}, [&](const VolumeUse& use) {
+    const sim::guest::Server& server = servers[use.machine - 1];
+    return std::tuple(!server.tests.empty(), use.volume->is_read_only, one_shots.contains(use.machine), !server.health);
+  });
+  for (const VolumeUse& use : users) {
+    use.volume->kind = Volume::Kind::kShared;
+    use.volume->name = name;
+    use.volume->home = home.machine;
+  }
+}
+
+// True if another volume covers the place where this one would lie among the container's own files.
+bool is_hidden(const Volume& volume, const std::vector<Volume>& all) {
+  using enum Volume::Kind;
+  return (volume.kind == kFolder || volume.kind == kCopy) && std::ranges::any_of(all, [&](const Volume& outer) {
+           return volume.target.starts_with(outer.target + '/') &&
+                  (outer.kind == kShared || (outer.kind == kCopy && volume.kind == kFolder));
+         });
 }
 
 }  // namespace
@@ -116,18 +161,30 @@ Result<std::vector<Volume>> read_volumes(ComposeReader& reader, const Yaml& top,
   return volumes;
 }
 
-void settle_volumes(const std::vector<sim::guest::Container*>& containers) {
-  std::map<std::string, std::set<size_t>> users;  // by source
-  for (size_t i = 0; i < containers.size(); ++i)
-    for (const Volume& volume : containers[i]->volumes)
-      if (volume.kind == Volume::Kind::kShared) users[volume.source].insert(i);
-  for (sim::guest::Container* container : containers)
-    for (Volume& volume : container->volumes) {
-      if (volume.kind != Volume::Kind::kShared) continue;
-      const auto used = users.find(volume.source);
-      if (used->second.size() == 1) volume.kind = Volume::Kind::kFolder;
-      volume.source = std::to_string(std::distance(users.begin(), used));
+void settle_volumes(std::vector<sim::guest::Server>& servers) {
+  std::map<std::string, std::vector<VolumeUse>> uses;  // by Volume::name
+  for (uint32_t machine = 1; machine <= servers.size(); ++machine)
+    for (Volume& volume : servers[machine - 1].program.command.container->volumes)
+      if (!volume.name.empty()) uses[volume.name].push_back({machine, &volume});
+  std::set<std::string> names;
+  for (const auto& [given, users] : uses) {
+    const auto may_change = [](const VolumeUse& use) { return use.volume->kind != Volume::Kind::kReadOnly; };
+    Volume& first = *users.front().volume;
+    if (std::ranges::any_of(users, may_change) && users.size() > 1)
+      share(users, unique_name(given, names), servers);
+    else if (first.kind == Volume::Kind::kShared)
+      first.kind = Volume::Kind::kFolder;
+  }
+  for (uint32_t machine = 1; machine <= servers.size(); ++machine) {
+    std::vector<Volume>& volumes = servers[machine - 1].program.command.container->volumes;
+    for (Volume& volume : volumes) {
+      if (!is_hidden(volume, volumes)) continue;
+      if (volume.kind == Volume::Kind::kCopy && volume.name.empty())
+        volume.kind = Volume::Kind::kReadOnly;  // a single file
+      else
+        share({{machine, &volume}}, unique_name(volume.target, names), servers);
     }
+  }
 }
 
 }  // namespace mneme::cmd

@@ -74,8 +74,7 @@ sim::guest::HostFd open_in_machine(const sim::guest::Command& command, const std
   if (!command.container) return open_of_host(path);
   const std::string normal = std::filesystem::path(path).lexically_normal();
   for (const Volume& volume : std::views::reverse(command.container->volumes))
-    if ((volume.kind == Volume::Kind::kReadOnly || volume.kind == Volume::Kind::kCopy) &&
-        (normal + "/").starts_with(volume.target + "/"))
+    if (!volume.source.empty() && (normal + "/").starts_with(volume.target + "/"))
       return open_of_host(volume.source + normal.substr(volume.target.size()));
   return open_in_root(open_of_host(command.container->image), normal);
 }

@@ -140,8 +140,8 @@ int64_t allocate_space(Call& c) {
     if (const int64_t error = file ? mirror.resize(*file, fd, range.end, grow) : grow()) return error;
   }
   if (mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) {
-    if (::fallocate(fd.get(), kPunch, offset, length) != 0) return -errno;
     if (file) mirror.zeroed(*file, range);
+    if (::fallocate(fd.get(), kPunch, offset, length) != 0) return -errno;
   }
   uint64_t& reserved = mirror.attributes_of(status)->reserved;
   reserved = mode == kPunch ? reserved - std::min(reserved, c[3]) : std::clamp(range.end, reserved, reserved + c[3]);
@@ -161,7 +161,7 @@ int64_t map_file(Call& c) {
     return address;
   }
   if (const auto file = c.kernel.mirror.find(fd.status()); file && (fd.flags() & O_ACCMODE) == O_RDWR)
-    c.kernel.mirror.unseen().mapped(file->inode, fd, (c[2] & PROT_WRITE) != 0);
+    c.kernel.mirror.unseen(*file).mapped(file->inode, fd, (c[2] & PROT_WRITE) != 0);
   return kNative;
 }
 

@@ -27,8 +27,9 @@ bool is_named_pipe(const HostFd& file) {
 constexpr size_t kMostPathBytes = PATH_MAX - 2 * NAME_MAX;
 
 // Executes a call that changes these entries. A change in an unknown directory would not reach the simulated disk.
-int64_t change_entries(Call& c, const std::same_as<DirectoryEntry> auto&... entries) {
+int64_t change_entries(Call& c, std::string_view what, const std::same_as<DirectoryEntry> auto&... entries) {
   if (((entries.on_disk && entries.on_disk->size() > kMostPathBytes) || ...)) return -ENAMETOOLONG;
+  c.kernel.mirror.before_real_change(what, std::get<0>(std::tie(entries...)).on_disk);
   const int64_t result = c.execute();
   return result == 0 && !(static_cast<bool>(entries.parent) && ...) ? c.unsupported() : result;
 }
@@ -78,7 +79,10 @@ int64_t open_file(Call& c, int directory, size_t at) {
   if (path == "/dev/stderr" && is_console(found.status()))
     c.arguments[at + 1] = O_RDWR | (flags & O_CLOEXEC);  // see sandbox.h
   c.kernel.mirror.adopt(found);
-  c.kernel.mirror.unseen().find_closes();  // before the new descriptor hides one
+  if (c.kernel.mirror.has_shared_volumes() && (flags & (found ? O_TRUNC : O_CREAT)))
+    c.kernel.mirror.before_real_change(found ? "truncation" : "creation",
+                                       DirectoryEntry(c, {c[at], directory}).on_disk);
+  c.kernel.mirror.find_closes();  // before the new descriptor hides one
   const int64_t fd = c.execute();
   const HostFd file = c.fd(fd);
   if (!S_ISREG(file.status().st_mode)) return fd;
@@ -93,7 +97,7 @@ int64_t open_file(Call& c, int directory, size_t at) {
 }
 
 int64_t add_entry(Call& c, const DirectoryEntry& entry) {
-  if (const int64_t error = change_entries(c, entry)) return error;
+  if (const int64_t error = change_entries(c, "creation", entry)) return error;
   return name_added(c, entry.parent, entry.on_disk, entry.status(), FileAccess::kCreation);
 }
 
@@ -104,7 +108,7 @@ int64_t link_file(Call& c, PathArgument old_path, PathArgument new_path, int fla
       locate(c, old_path, (flags & AT_EMPTY_PATH) | (flags & AT_SYMLINK_FOLLOW ? 0 : AT_SYMLINK_NOFOLLOW));
   c.kernel.mirror.adopt(original);
   const DirectoryEntry entry(c, new_path);
-  if (const int64_t error = change_entries(c, entry)) return error;
+  if (const int64_t error = change_entries(c, "creation", entry)) return error;
   c.kernel.mirror.linked(original.status(), entry.status());
   return name_added(c, entry.parent, entry.on_disk, entry.status(), FileAccess::kChange);
 }
@@ -116,7 +120,7 @@ int64_t make_node(Call& c, PathArgument path, uint64_t mode) {
 int64_t remove_name(Call& c, PathArgument path) {
   const DirectoryEntry entry(c, path);
   const struct stat status = entry.adopt(c.kernel.mirror);
-  if (const int64_t error = change_entries(c, entry)) return error;
+  if (const int64_t error = change_entries(c, "removal", entry)) return error;
   touch(c, entry.parent.status(), FileAccess::kModification);
   touch(c, status, FileAccess::kChange);
   if (!entry.on_disk) return 0;
@@ -133,7 +137,7 @@ int64_t rename_file(Call& c, PathArgument old_path, PathArgument new_path, int f
   for (const struct stat& status : {moved, flags & RENAME_EXCHANGE ? replaced : moved})
     if (const auto file = c.kernel.mirror.find(status); file && file->inode->directory && file->inode->is_adopted)
       return -EXDEV;
-  if (const int64_t error = change_entries(c, from, to)) return error;
+  if (const int64_t error = change_entries(c, "rename", from, to)) return error;
   if (moved.st_ino == replaced.st_ino) return 0;  // two names of one file both stay
   for (const DirectoryEntry* entry : {&from, &to}) touch(c, entry->parent.status(), FileAccess::kModification);
   for (const struct stat* status : {&moved, &replaced}) touch(c, *status, FileAccess::kChange);

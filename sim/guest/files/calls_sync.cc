@@ -59,7 +59,7 @@ std::vector<std::pair<Mirror::File, FileRange>> mapped_ranges(Call& c, uint64_t 
     status.st_dev = makedev(device_major, device_minor);
     const uint64_t low = std::max(from, begin), high = std::min(to, end);
     const auto file = c.kernel.mirror.find(status);
-    if (file && low < high && rights.ends_with('s') && c.kernel.mirror.unseen().is_mapped(*file->inode))
+    if (file && low < high && rights.ends_with('s') && c.kernel.mirror.unseen(*file).is_mapped(*file->inode))
       ranges.emplace_back(*file, FileRange{offset + low - from, offset + high - from});
   }
   return ranges;

@@ -1,6 +1,7 @@
 #include "sim/guest/files/mirror.h"
 
-#include "sim/guest/files/restore.h"
+#include <algorithm>
+
 #include "sim/guest/machine/root.h"
 #include "sim/world/file_system/file_system.h"
 #include "sim/world/file_system/machine_file.h"
@@ -17,10 +18,6 @@ int64_t errno_of(const Result<T>& result) {
                                                        : -EIO;
 }
 
-MachineFile open_simulated(Machine& machine, const Mirror::File& file) {
-  return {machine, *machine.process()->disk, file.inode, file.path, true};
-}
-
 // Replaces `from` by `to` if the path is `from` or lies below it.
 bool move_path(std::string& path, const std::string& from, const std::string& to) {
   if (!path.starts_with(from) || (path.size() > from.size() && path[from.size()] != '/')) return false;
@@ -28,51 +25,70 @@ bool move_path(std::string& path, const std::string& from, const std::string& to
   return true;
 }
 
-SparseBytes content_of(const HostFd& file) {
-  SparseBytes content;
-  const HostFd readable(::open(file.link().c_str(), O_RDONLY));
-  Bytes piece(limits::kMiB);
-  for (ssize_t got = 0; (got = ::read(readable.get(), piece.data(), piece.size())) > 0;) {
-    const uint64_t offset = content.size();
-    content.resize(offset + static_cast<uint64_t>(got));
-    content.write(offset, ByteView(piece).first(static_cast<size_t>(got)));
-  }
-  return content;
-}
-
 }  // namespace
 
 Mirror::Mirror(Env& env, Machine& machine, const Command& command, const Sandbox& sandbox)
     : machine_(machine),
       command_(command),
-      data_(::openat(sandbox.root().get(), writable_folders(command).front().c_str(), O_PATH)),
-      device_(data_.status().st_dev),
-      files_(restore(machine.disk().tree(), data_)),
-      unseen_(env.clock, machine.disk().file_system()) {
+      own_(machine.disk(), "",
+           HostFd(::openat(sandbox.root().get(), writable_folders(command).front().c_str(), O_PATH)), &env.clock) {
+  restore(own_, /*has_var=*/!command.container);
+  for (const Volume& wanted : command.container.value_or(Container()).volumes) {
+    if (wanted.kind != Volume::Kind::kShared) continue;
+    SharedVolume& volume = command.shared_volumes->at(wanted.name);
+    volume.users.insert(machine.actor());
+    parts_.push_back({volume.folder, disks_of_homes_.emplace_back(machine, volume.folder.disk), &volume});
+  }
+  parts_.push_back({own_, *machine.process()->disk, nullptr});
   for (const std::string& folder : writable_folders(command)) writable_devices_.insert(sandbox.device_of(folder));
-  machine.process()->before_crash = [this] { unseen_.crash(); };
+  machine.process()->before_crash = [this] {
+    own_.unseen.crash();
+    for (MachineDisk& disk : disks_of_homes_) disk.crashed();
+  };
 }
 
 Mirror::~Mirror() {
   machine_.process()->before_crash = nullptr;
-  unseen_.find_all();  // the processes are gone, so their files are closed
+  for (const Part& part : parts_) {
+    part.folder.unseen.find_all();  // the processes are gone, so their files are closed
+    if (part.volume) part.volume->users.erase(machine_.actor());
+  }
+}
+
+const Mirror::Part* Mirror::part_with(const struct stat& status) const {
+  const auto found = std::ranges::find(parts_, status.st_dev, [](const Part& part) { return part.folder.device; });
+  return found == parts_.end() ? nullptr : &*found;
+}
+
+const Mirror::Part& Mirror::part_with(const std::string& path) const {
+  return *std::ranges::find_if(parts_, [&](const Part& part) { return part.folder.contains(path); });
+}
+
+MachineFile Mirror::open_simulated(const File& file) {
+  return {machine_, part_with(file.path).disk, file.inode, file.path, true};
+}
+
+void Mirror::find_closes() {
+  for (const Part& part : parts_) part.folder.unseen.find_closes();
 }
 
 // A close must reach the journal before the next change does.
-FileSystem& Mirror::file_system() {
-  unseen_.find_closes();
-  return machine_.disk().file_system();
+FileSystem& Mirror::file_system(const std::string& path) {
+  find_closes();
+  return part_with(path).folder.disk.file_system();
 }
 
 std::optional<Mirror::File> Mirror::find(const struct stat& status) const {
-  const auto found = has(status) ? files_.find(status.st_ino) : files_.end();
-  if (found == files_.end()) return {};
+  const Part* part = part_with(status);
+  if (!part) return {};
+  const auto found = part->folder.files.find(status.st_ino);
+  if (found == part->folder.files.end()) return {};
   return found->second;
 }
 
 void Mirror::adopt(const HostFd& file) {
   const struct stat status = file.status();
-  if (!has(status) || status.st_nlink == 0 || find(status)) return;
+  if (status.st_dev != own_.device || status.st_nlink == 0 || find(status)) return;
   std::string path = read_link(file.link());
   path = command_.container ? path.substr(1) : path.starts_with("/data/") ? path.substr(6) : ".." + path;
   for (size_t end = 0; end != std::string::npos;) {
@@ -83,20 +99,15 @@ void Mirror::adopt(const HostFd& file) {
 
 // All parents are directories of the disk, so the path has no link that could lead out of it.
 void Mirror::adopt_name(const std::string& path) {
-  const DiskTree::Place place = machine_.disk().tree().place(path);
+  const DiskTree::Place place = place_of(path);
   if (!place.directory || place.inode) return;
-  if (path == "..") return (void)file_system().adopt(place, true, {});
-  HostFd real(::openat(data_.get(), path.c_str(), O_PATH | O_NOFOLLOW));
+  if (path == "..") return (void)file_system(path).adopt(place, true, {});
+  HostFd real(::openat(own_.real.get(), path.c_str(), O_PATH | O_NOFOLLOW));
   if (!real) return;
   const timespec times[] = {real.status().st_atim, real.status().st_mtim};
-  ::utimensat(data_.get(), path.c_str(), times, AT_SYMLINK_NOFOLLOW);  // the overlay now copies the file
-  const struct stat status = real.status();
-  const bool is_regular = S_ISREG(status.st_mode);
-  const auto inode = file_system().adopt(place, S_ISDIR(status.st_mode), is_regular ? content_of(real) : SparseBytes());
-  inode->attributes.mode = status.st_mode;
-  if (is_regular) inode->attributes.modified = status.st_mtim.tv_sec % INT32_MAX * 1'000'000'000;
-  if (S_ISLNK(status.st_mode)) inode->target = read_link(data_.link() + "/" + path);
-  files_[status.st_ino] = {inode, path};
+  ::utimensat(own_.real.get(), path.c_str(), times, AT_SYMLINK_NOFOLLOW);  // the overlay now copies the file
+  const auto inode = adopt_real(file_system(path), place, real);
+  own_.files[real.status().st_ino] = {inode, path};
   if (!inode->directory) adopted_.push_back(std::move(real));
 }
 
@@ -117,44 +128,59 @@ FileAttributes* Mirror::attributes_of(const struct stat& status) {
 void Mirror::set_attributes(const struct stat& status, const FileAttributes& attributes) {
   if (const auto file = find(status)) {
     will_change("change", file->path);
-    file_system().set_attributes(file->inode, file->path, attributes);
+    file_system(file->path).set_attributes(file->inode, file->path, attributes);
   } else {
     others_[{status.st_dev, status.st_ino}] = attributes;
   }
 }
 
-// The real half may have changed already, because a crash discards it.
 void Mirror::will_change(std::string_view what, const std::string& path) {
+  if (SharedVolume* volume = part_with(path).volume) volume->writers.insert(machine_.actor());
   (void)machine_.process()->disk->will_change(what, path);  // fails only in a destructor
 }
 
+void Mirror::before_real_change(std::string_view what, const std::optional<std::string>& path) {
+  if (path && part_with(*path).volume) will_change(what, *path);
+}
+
+// A crash discards the machine's own real files, so only calls that have succeeded need a crash point.
+void Mirror::after_real_change(std::string_view what, const std::string& path) {
+  if (!part_with(path).volume) will_change(what, path);
+}
+
 void Mirror::take_time(std::string_view what, const std::string& path, MachineDisk::Kind kind, uint64_t bytes) {
+  if (RunTrace& trace = machine_.world().trace();
+      trace.recording() && what == "read" && read_paths_.insert(path).second)
+    trace.detail(machine_.actor(), "disk", "{}: first read", path);
   if (command_.hooks.on_file) command_.hooks.on_file(what, path);
-  (void)machine_.process()->disk->take_time(kind, bytes, {what, path});  // fails only in a destructor
+  (void)part_with(path).disk.take_time(kind, bytes, {what, path});  // fails only in a destructor
 }
 
 // --- Names
 
 int64_t Mirror::added(const std::string& path, const struct stat& status) {
-  const DiskTree::Place place = machine_.disk().tree().place(path);
+  const DiskTree::Place place = place_of(path);
   if (!place.directory || place.inode) return 0;
+  const Part& part = part_with(path);
+  if (part.volume) part.volume->has_channels |= S_ISSOCK(status.st_mode) || S_ISFIFO(status.st_mode);
   // All parents are directories of the disk, so the path has no link that could lead out of it.
-  if (!machine_.disk().has_room_for_entry()) {
-    ::unlinkat(data_.get(), path.c_str(), S_ISDIR(status.st_mode) ? AT_REMOVEDIR : 0);
+  if (!part.folder.disk.has_room_for_entry()) {
+    ::unlinkat(part.folder.real.get(), part.folder.relative(path), S_ISDIR(status.st_mode) ? AT_REMOVEDIR : 0);
     return -ENOSPC;
   }
-  will_change("creation", path);
-  File& file = files_[status.st_ino];
+  after_real_change("creation", path);
+  File& file = part.folder.files[status.st_ino];
   if (file.inode) {
-    file_system().link(place, file.inode);
+    file_system(path).link(place, file.inode);
     file.path = path;
   } else {
-    file = {file_system().make(place, S_ISDIR(status.st_mode)), path};
+    file = {file_system(path).make(place, S_ISDIR(status.st_mode)), path};
     file.inode->attributes.mode = status.st_mode;
     if (S_ISLNK(status.st_mode)) {
       std::string& target = file.inode->target;
       target.resize(static_cast<size_t>(status.st_size));
-      CHECK(::readlinkat(data_.get(), path.c_str(), target.data(), target.size()) == status.st_size);
+      CHECK(::readlinkat(part.folder.real.get(), part.folder.relative(path), target.data(), target.size()) ==
+            status.st_size);
     }
   }
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: created", path);
@@ -162,11 +188,13 @@ int64_t Mirror::added(const std::string& path, const struct stat& status) {
 }
 
 void Mirror::linked(const struct stat& original, const struct stat& link) {
-  if (const auto file = find(original)) files_[link.st_ino] = *file;
+  if (const auto file = find(original)) part_with(file->path).folder.files[link.st_ino] = *file;
 }
 
 void Mirror::added_unnamed(const struct stat& status) {
-  const File& file = files_[status.st_ino] = {file_system().make_unnamed(), "a file without a name"};
+  MirroredFolder& folder = part_with(status)->folder;
+  const std::string path = folder.path + (folder.path.empty() ? "" : "/") + "a file without a name";
+  const File& file = folder.files[status.st_ino] = {file_system(path).make_unnamed(), path};
   file.inode->attributes.mode = status.st_mode;
 }
 
@@ -175,31 +203,31 @@ void Mirror::forget(const struct stat& status) {
   const auto file = find(status);
   if (!file || (status.st_nlink > 1 && !S_ISDIR(status.st_mode))) return;
   others_[{status.st_dev, status.st_ino}] = file->inode->attributes;
-  unseen_.forget(*file->inode);
-  files_.erase(status.st_ino);
+  unseen(*file).forget(*file->inode);
+  part_with(file->path).folder.files.erase(status.st_ino);
 }
 
 void Mirror::removed(const std::string& path, const struct stat& status) {
-  const DiskTree::Place place = machine_.disk().tree().place(path);
+  const DiskTree::Place place = place_of(path);
   if (!place.inode) return;
-  will_change("removal", path);
-  file_system().remove(place);
+  after_real_change("removal", path);
+  file_system(path).remove(place);
   forget(status);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: removed", path);
 }
 
 void Mirror::renamed(const std::string& from, const std::string& to, const struct stat& replaced, bool exchanges) {
-  const DiskTree::Place old = machine_.disk().tree().place(from), now = machine_.disk().tree().place(to);
+  const DiskTree::Place old = place_of(from), now = place_of(to);
   if (!old.inode || !now.directory) return;
-  will_change("rename", from);
+  after_real_change("rename", from);
   if (exchanges && now.inode) {
-    file_system().exchange(old, now);
+    file_system(from).exchange(old, now);
   } else {
-    unseen_.find_writes(*old.inode, {});
-    file_system().rename(old, now);
+    part_with(from).folder.unseen.find_writes(*old.inode, {});
+    file_system(from).rename(old, now);
     forget(replaced);
   }
-  for (auto& [real, file] : files_)
+  for (auto& [real, file] : part_with(from).folder.files)
     if (!move_path(file.path, from, to) && exchanges) move_path(file.path, to, from);
   machine_.world().trace().detail(machine_.actor(), "disk", "{}: {} {}", from,
                                   exchanges ? "exchanged with" : "renamed to", to);
@@ -208,15 +236,15 @@ void Mirror::renamed(const std::string& from, const std::string& to, const struc
 // --- Content
 
 int64_t Mirror::read(const File& file, const HostFd& real, uint64_t offset, std::span<uint8_t> into) {
-  if (unseen_.is_mapped(*file.inode))
+  if (unseen(file).is_mapped(*file.inode))
     return or_errno(::pread(real.get(), into.data(), into.size(), static_cast<off_t>(offset)));
-  const Result<size_t> got = open_simulated(machine_, file).read_now(offset, into);
+  const Result<size_t> got = open_simulated(file).read_now(offset, into);
   return got ? static_cast<int64_t>(*got) : errno_of(got);
 }
 
 int64_t Mirror::write(const File& file, const HostFd& real, uint64_t offset, std::string_view bytes) {
-  unseen_.find_closes();
-  MachineFile simulated = open_simulated(machine_, file);
+  find_closes();
+  MachineFile simulated = open_simulated(file);
   const Result<size_t> fitting = simulated.admit(offset, bytes.size());
   if (!fitting) return errno_of(fitting);
   will_change("write", file.path);
@@ -229,13 +257,14 @@ int64_t Mirror::write(const File& file, const HostFd& real, uint64_t offset, std
 
 int64_t Mirror::resize(const File& file, const HostFd& real, uint64_t size,
                        const std::function<int64_t()>& resize_real) {
-  if (const int64_t error = errno_of(open_simulated(machine_, file).admit_size(size))) return error;
-  will_change("truncation", file.path);
+  if (const int64_t error = errno_of(open_simulated(file).admit_size(size))) return error;
+  const bool is_resized = std::cmp_equal(real.status().st_size, size);  // as by O_TRUNC
+  is_resized ? after_real_change("truncation", file.path) : will_change("truncation", file.path);
   if (const int64_t error = resize_real()) return error;
   FileAttributes& attributes = file.inode->attributes;
   if (size <= file.inode->content.size()) attributes.reserved = std::min(attributes.reserved, size);
-  file_system().truncate(file.inode, size);
-  if (size == 0) unseen_.emptied(file.inode, real);
+  file_system(file.path).truncate(file.inode, size);
+  if (size == 0) unseen(file).emptied(file.inode, real);
   return 0;
 }
 
@@ -243,7 +272,7 @@ void Mirror::zeroed(const File& file, FileRange range) {
   constexpr SparseBytes::Sector kZeroSector{};
   will_change("write", file.path);
   const SparseBytes& content = file.inode->content.cached();
-  FileSystem& system = file_system();
+  FileSystem& system = file_system(file.path);
   for (const uint64_t sector : content.written_sectors()) {
     const uint64_t begin = std::max(sector * kSector, range.begin);
     const uint64_t end = std::min({(sector + 1) * kSector, range.end, content.size()});
@@ -255,26 +284,28 @@ void Mirror::zeroed(const File& file, FileRange range) {
 // --- Syncs
 
 void Mirror::start_writeback(const File& file, FileRange range) {
-  unseen_.find_writes(*file.inode, range);
-  file_system().start_writeback(file.inode, range);
+  unseen(file).find_writes(*file.inode, range);
+  file_system(file.path).start_writeback(file.inode, range);
 }
 
 int64_t Mirror::sync(const File& file, FileRange range, bool with_attributes) {
-  unseen_.find_before_sync(*file.inode, range);
-  return errno_of(machine_.process()->disk->sync({file.inode, range, with_attributes}, file.path));
+  unseen(file).find_before_sync(*file.inode, range);
+  return errno_of(part_with(file.path).disk.sync({file.inode, range, with_attributes}, file.path));
 }
 
 int64_t Mirror::sync_all() {
-  unseen_.find_all();
-  std::set<uint64_t> changed;  // by Inode::number
-  for (const DiskTree::Change& change : machine_.disk().tree().unsynced())
-    changed.insert(change.entries.empty() ? change.subject->number : change.entries[0].directory->number);
   int64_t result = 0;
-  std::map<uint64_t, File> by_number;
-  for (const auto& [real, file] : files_) by_number[file.inode->number] = file;
-  for (const auto& [number, file] : by_number)
-    if (!file.inode->content.unsynced().empty() || changed.contains(number))
-      result = std::min(result, sync(file, {}, true));
+  for (const Part& part : parts_) {
+    part.folder.unseen.find_all();
+    std::set<uint64_t> changed;  // by Inode::number
+    for (const DiskTree::Change& change : part.folder.disk.tree().unsynced())
+      changed.insert(change.entries.empty() ? change.subject->number : change.entries[0].directory->number);
+    std::map<uint64_t, File> by_number;
+    for (const auto& [real, file] : part.folder.files) by_number[file.inode->number] = file;
+    for (const auto& [number, file] : by_number)
+      if (!file.inode->content.unsynced().empty() || changed.contains(number))
+        result = std::min(result, sync(file, {}, true));
+  }
   return result;
 }
 

@@ -1,5 +1,5 @@
 // Keeps a guest's files and the simulated disk of its machine alike. The disk has /data, and /var as the path "../var".
-// That of a container has its root.
+// That of a container has its root. Each shared volume is a further part, which may lie on another disk.
 //
 // Guests work on real files in a tmpfs, so that paths, rights, mmap and locks need no simulation. Each change is also
 // made on the simulated disk, which answers reads and supplies latency, errors, times, and what a power loss leaves
@@ -17,28 +17,26 @@
 // error. Only take_time() and the syncs suspend, and a change before which a crash strikes (sim/faults/cues.h).
 #pragma once
 
+#include <list>
 #include <map>
 #include <optional>
 #include <set>
 
-#include "sim/guest/files/unseen_changes.h"
+#include "sim/guest/files/shared_volumes.h"
 #include "sim/guest/sandbox.h"
+#include "sim/world/file_system/machine_file.h"
 
 namespace mneme::sim::guest {
 
 class Mirror {
  public:
-  // A regular file, directory, symbolic link, named pipe or socket of the simulated disk.
-  struct File {
-    std::shared_ptr<Inode> inode;
-    std::string path;  // exact for a directory; otherwise its newest name, for the trace
-  };
+  using File = MirroredFile;
 
   // Writes the real files.
   Mirror(Env& env, Machine& machine, const Command& command, const Sandbox& sandbox);
   ~Mirror();
 
-  bool has(const struct stat& status) const { return status.st_dev == device_; }
+  bool has(const struct stat& status) const { return part_with(status) != nullptr; }
   // Nothing: the file is not on the disk yet, or has lost its last name.
   std::optional<File> find(const struct stat& status) const;
   // Call before the guest changes a real file or its name. The file may get another number.
@@ -47,8 +45,13 @@ class Mirror {
   std::optional<std::string> path_in(const HostFd& directory, const std::string& name);
   // Null for files of the host and of an image. Valid until the next change.
   FileAttributes* attributes_of(const struct stat& status);
-  UnseenChanges& unseen() { return unseen_; }
+  UnseenChanges& unseen(const File& file) { return part_with(file.path).folder.unseen; }
+  void find_closes();
 
+  bool has_shared_volumes() const { return parts_.size() > 1; }
+  // Call before the guest changes a real name, or opens with O_TRUNC. The real files of a shared volume outlive a
+  // kill, so their crash points lie here.
+  void before_real_change(std::string_view what, const std::optional<std::string>& path);
   // Call when the guest has changed real names. If the disk is full, added() removes the new name again and fails.
   int64_t added(const std::string& path, const struct stat& status);
   // Call before added() for a hard link, which an overlay may give another number than its original.
@@ -64,7 +67,7 @@ class Mirror {
   int64_t write(const File& file, const HostFd& real, uint64_t offset, std::string_view bytes);
   // resize_real() is called if the disk has room, and returns 0 or an error.
   int64_t resize(const File& file, const HostFd& real, uint64_t size, const std::function<int64_t()>& resize_real);
-  // Call when the real bytes have become zeros.
+  // Call just before the real bytes become zeros.
   void zeroed(const File& file, FileRange range);
 
   void start_writeback(const File& file, FileRange range);
@@ -75,20 +78,31 @@ class Mirror {
                  uint64_t bytes = 0);
 
  private:
-  FileSystem& file_system();
+  struct Part {
+    MirroredFolder& folder;
+    MachineDisk& disk;
+    SharedVolume* volume;  // null for the machine's own files
+  };
+
+  const Part* part_with(const struct stat& status) const;
+  const Part& part_with(const std::string& path) const;
+  DiskTree::Place place_of(const std::string& path) const { return part_with(path).folder.disk.tree().place(path); }
+  MachineFile open_simulated(const File& file);
+  FileSystem& file_system(const std::string& path);
   void adopt_name(const std::string& path);
+  void after_real_change(std::string_view what, const std::string& path);
   void forget(const struct stat& status);
   void will_change(std::string_view what, const std::string& path);
 
   Machine& machine_;
   const Command& command_;
-  const HostFd data_;
-  const dev_t device_;
+  MirroredFolder own_;
+  std::list<MachineDisk> disks_of_homes_;
+  std::vector<Part> parts_;  // own_ comes last
   std::set<dev_t> writable_devices_;
-  std::map<ino_t, File> files_;  // the numbers of an image's files depend on the host
-  std::vector<HostFd> adopted_;  // an overlay keeps the number of a copied file only while that is in use
+  std::set<std::string> read_paths_;  // only for the trace
+  std::vector<HostFd> adopted_;       // an overlay keeps the number of a copied file only while that is in use
   std::map<std::pair<dev_t, ino_t>, FileAttributes> others_;  // of files that find() lacks; never iterated
-  UnseenChanges unseen_;
 };
 
 }  // namespace mneme::sim::guest

@@ -8,7 +8,6 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr Duration kLookEvery = 2s;  // well below Journal::kCommitAfter
 constexpr uint64_t kSmallFileBytes = 256 * limits::kKiB;
 constexpr uint64_t kComparedBytes = 64 * limits::kKiB;  // at a time
 
@@ -34,7 +33,7 @@ bool has_bytes(const SparseBytes& content, uint64_t offset, ByteView bytes) {
 
 }  // namespace
 
-UnseenChanges::UnseenChanges(env::Clock& clock, FileSystem& file_system)
+UnseenChanges::UnseenChanges(env::Clock* clock, FileSystem& file_system)
     : Timer([](Timer& fired) {
         auto& self = static_cast<UnseenChanges&>(fired);
         self.find_all();
@@ -44,7 +43,8 @@ UnseenChanges::UnseenChanges(env::Clock& clock, FileSystem& file_system)
       file_system_(file_system) {}
 
 void UnseenChanges::keep_timer() {
-  if (!armed() && !(mapped_.empty() && emptied_.empty())) clock_.timers().arm(*this, clock_.now() + kLookEvery);
+  if (clock_ && !armed() && !(mapped_.empty() && emptied_.empty()))
+    clock_->timers().arm(*this, clock_->now() + kLookEvery);
 }
 
 UnseenChanges::Watched& UnseenChanges::watch(WatchedFiles& files, const std::shared_ptr<Inode>& inode,
@@ -115,6 +115,7 @@ void UnseenChanges::find_all() {
 void UnseenChanges::crash() {
   find_all();
   mapped_.clear();
+  emptied_.clear();
 }
 
 }  // namespace mneme::sim::guest

@@ -17,7 +17,10 @@ namespace mneme::sim::guest {
 
 class UnseenChanges : private fiber::Timer {
  public:
-  UnseenChanges(env::Clock& clock, FileSystem& file_system);
+  static constexpr Duration kLookEvery = 2s;  // well below Journal::kCommitAfter
+
+  // `clock`: for the timer; null: the caller calls find_all() so often.
+  UnseenChanges(env::Clock* clock, FileSystem& file_system);
 
   // `writable`: the mapping already has PROT_WRITE, which mprotect() can add to the others.
   void mapped(const std::shared_ptr<Inode>& inode, const HostFd& real, bool writable);
@@ -44,7 +47,7 @@ class UnseenChanges : private fiber::Timer {
   Watched& watch(WatchedFiles& files, const std::shared_ptr<Inode>& inode, const HostFd& real);
   void keep_timer();
 
-  env::Clock& clock_;
+  env::Clock* clock_;
   FileSystem& file_system_;
   WatchedFiles mapped_;
   WatchedFiles emptied_;

@@ -1,7 +1,6 @@
 #include "sim/guest/machine/root.h"
 
 #include <fmt/format.h>
-#include <sched.h>
 #include <sys/mount.h>
 #include <sys/syscall.h>
 
@@ -10,6 +9,7 @@
 #include <set>
 
 #include "sim/guest/antithesis/interface.h"
+#include "sim/guest/files/shared_volumes.h"
 #include "sim/guest/host_fd.h"
 
 namespace mneme::sim::guest {
@@ -19,7 +19,6 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kOwnFolder = "dev/.mneme";
-constexpr const char* kSharedVolumes = "/dev/shm";  // in the simulator's own namespace
 
 // A file or folder, on its way into the new root.
 struct Tree {
@@ -116,9 +115,8 @@ std::vector<Tree> trees_of_host(const Command& command) {
     tree.is_copied = volume.kind == Volume::Kind::kCopy;
     if (tree.is_copied || volume.kind == Volume::Kind::kReadOnly) tree.mount = read_only_mount_of(volume.source);
     if (volume.kind != Volume::Kind::kShared) continue;
-    const std::string folder = fmt::format("{}/{}", kSharedVolumes, volume.source);
-    make_folder(folder);
-    tree.mount = mount_of(folder);
+    const std::string folder = SharedVolumes::real_path_of(volume.name);
+    tree.mount = volume.is_read_only ? read_only_mount_of(folder) : mount_of(folder);
   }
   return trees;
 }
@@ -208,22 +206,6 @@ std::vector<std::string> writable_folders(const Command& command) {
   for (const Volume& volume : command.container->volumes)
     if (volume.kind == Volume::Kind::kMemory || volume.kind == Volume::Kind::kShared) folders.push_back(volume.target);
   return folders;
-}
-
-// A mount in a namespace of its own vanishes with the process, however that ends.
-bool make_room_for_shared_volumes() {
-  const std::pair<const char*, std::string> identity[] = {{"setgroups", "deny"},
-                                                          {"uid_map", fmt::format("{0} {0} 1", ::geteuid())},
-                                                          {"gid_map", fmt::format("{0} {0} 1", ::getegid())}};
-  if (::unshare(CLONE_NEWNS) != 0) {
-    if (::unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0) return false;
-    for (const auto& [name, text] : identity) {
-      const HostFd file(::open(fmt::format("/proc/self/{}", name).c_str(), O_WRONLY));
-      if (::write(file.get(), text.data(), text.size()) < 0) return false;
-    }
-  }
-  return ::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
-         ::mount("tmpfs", kSharedVolumes, "tmpfs", MS_NOSUID | MS_NODEV, "size=2g") == 0;
 }
 
 }  // namespace mneme::sim::guest

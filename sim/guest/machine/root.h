@@ -30,8 +30,4 @@ void make_root(const Command& command, const std::map<std::string, std::string>&
 // For the simulator: a folder of each file system in which the guest can write. That of the disk comes first.
 std::vector<std::string> writable_folders(const Command& command);
 
-// For the simulator, before the first guest of a run starts: gives this process an empty place for Volume::kShared.
-// False: Linux refuses that.
-bool make_room_for_shared_volumes();
-
 }  // namespace mneme::sim::guest

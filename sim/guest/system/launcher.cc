@@ -6,7 +6,6 @@
 #include "sim/guest/antithesis/interface.h"
 #include "sim/guest/antithesis/messages.h"
 #include "sim/guest/machine/console.h"
-#include "sim/guest/machine/root.h"
 #include "sim/world/datagrams.h"
 #include "sim/world/network.h"
 
@@ -34,11 +33,6 @@ void add_usual_variables(std::vector<std::string>& environment) {
   for (const auto& variable : usual)
     if (std::ranges::none_of(environment, [&](const std::string& given) { return given.starts_with(variable.first); }))
       environment.push_back(variable.first + variable.second);
-}
-
-bool has_shared_volume(const Server& server) {
-  const std::optional<Container>& container = server.program.command.container;
-  return container && std::ranges::count(container->volumes, Volume::Kind::kShared, &Volume::kind) > 0;
 }
 
 }  // namespace
@@ -71,8 +65,9 @@ void Launcher::begin_run() {
   world.network().datagrams().set_faults({ppm("udp_loss"), ppm("udp_duplication"), ppm("udp_reordering")});
   world.network().layout = scenario_.layout;
   for (const std::string& remark : scenario_.remarks) world.trace().remark(remark);
-  if (std::ranges::any_of(scenario_.servers, has_shared_volume) && !make_room_for_shared_volumes())
-    give_up({ErrorCode::kUnsupported, "cannot mount the shared volumes; stock programs need user namespaces"});
+  shared_volumes_.emplace(world,
+                          static_cast<uint32_t>(std::ranges::count(scenario_.servers, false, &Server::is_spared)));
+  control_.spread_power_losses(std::bind_front(&SharedVolumes::lose_power, &*shared_volumes_));
 }
 
 void Launcher::add_hooks(Hooks& hooks) {
@@ -131,6 +126,7 @@ Exit Launcher::run(Env& env, Command command, const std::function<void(std::stri
   if (!tracer_) begin_run();
   if (!trouble_) {
     add_hooks(command.hooks);
+    command.shared_volumes = &*shared_volumes_;
     add_usual_variables(command.environment);
     lines_[builder_.own_machine().actor()].forget_errors();
     auto exit = run_guest(env, builder_.own_machine(), *tracer_, command, on_line, wait_for_stop);

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "sim/guest/antithesis/assertions.h"
+#include "sim/guest/files/shared_volumes.h"
 #include "sim/guest/guest.h"
 #include "sim/guest/scenario.h"
 #include "sim/guest/system/errands.h"
@@ -70,7 +71,8 @@ class Launcher {
   RunControl& control_;
   std::optional<Error>& trouble_;
   std::optional<Tracer> tracer_;  // made with the first guest: System::build() is also called for a plan, without a run
-  std::map<uint32_t, LastLines> lines_;  // by machine
+  std::optional<SharedVolumes> shared_volumes_;  // likewise
+  std::map<uint32_t, LastLines> lines_;          // by machine
   std::optional<WorldTime> setup_completed_at_;
 };
 

@@ -1,9 +1,11 @@
-#include "sim/guest/files/restore.h"
+#include "sim/guest/files/mirrored_folder.h"
 
 #include <fmt/format.h>
 
 #include <filesystem>
 #include <ranges>
+
+#include "sim/world/file_system/file_system.h"
 
 namespace mneme::sim::guest {
 
@@ -19,6 +21,18 @@ void copy_to(const HostFd& real, const SparseBytes& content) {
     CHECK(::pwrite(real.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset)) == std::ssize(bytes));
   }
   CHECK(::ftruncate(real.get(), static_cast<off_t>(content.size())) == 0);
+}
+
+SparseBytes content_of(const HostFd& file) {
+  SparseBytes content;
+  const HostFd readable(::open(file.link().c_str(), O_RDONLY));
+  Bytes piece(limits::kMiB);
+  for (ssize_t got = 0; (got = ::read(readable.get(), piece.data(), piece.size())) > 0;) {
+    const uint64_t offset = content.size();
+    content.resize(offset + static_cast<uint64_t>(got));
+    content.write(offset, ByteView(piece).first(static_cast<size_t>(got)));
+  }
+  return content;
 }
 
 void create_real(const HostFd& data, const char* path, const Inode& inode) {
@@ -46,13 +60,20 @@ void remove_former_names(const HostFd& data, const std::string& path, const Inod
 
 // The simulator would follow a guest's symbolic link into the host's files. But all parents in a path of the tree are
 // directories that were created or examined here, and no call below follows a link in the last part.
-std::map<ino_t, Mirror::File> restore(const DiskTree& tree, const HostFd& data) {
-  std::map<ino_t, Mirror::File> files{{data.status().st_ino, {tree.find(""), ""}}};
+void restore(MirroredFolder& folder, bool has_var) {
+  const HostFd& data = folder.real;
+  const std::shared_ptr<Inode> root = folder.disk.tree().find(folder.path);
+  folder.files = {{data.status().st_ino, {root, folder.path}}};
   std::map<uint64_t, std::string> first_names;  // by Inode::number
-  remove_former_names(data, "", *tree.find(""));
-  const auto all = tree.cached();
-  for (const auto& [path, inode] : all) {
-    if (path == "..") continue;
+  remove_former_names(data, "", *root);
+  auto all = folder.disk.tree().cached();
+  std::erase_if(all, [&](const auto& one) {
+    const std::string& path = one.first;
+    if (path == ".." || path == folder.path) return true;
+    return folder.path.empty() ? !has_var && path.starts_with("../") : !folder.contains(path);
+  });
+  for (const auto& [on_disk, inode] : all) {
+    const std::string path = folder.relative(on_disk);
     struct stat status {};
     const auto examine = [&] { return ::fstatat(data.get(), path.c_str(), &status, AT_SYMLINK_NOFOLLOW) == 0; };
     const bool exists = examine(), stays = exists && S_ISDIR(status.st_mode) && inode->directory && inode->is_adopted;
@@ -66,15 +87,37 @@ std::map<ino_t, Mirror::File> restore(const DiskTree& tree, const HostFd& data) 
     else
       create_real(data, path.c_str(), *inode);
     CHECK(examine());
-    files[status.st_ino] = {inode, path};
+    folder.files[status.st_ino] = {inode, on_disk};
   }
   // Directories get their modes after their files, because a mode may forbid access to them.
   for (const auto& [path, inode] : std::views::reverse(all))
-    if (inode->target.empty() && path != "..")
-      CHECK(::fchmodat(data.get(), path.c_str(), inode->attributes.mode & ALLPERMS, 0) == 0);
-  if (const mode_t mode = tree.find("")->attributes.mode; S_ISDIR(mode))  // a guest has set it
+    if (inode->target.empty())
+      CHECK(::fchmodat(data.get(), folder.relative(path), inode->attributes.mode & ALLPERMS, 0) == 0);
+  if (const mode_t mode = root->attributes.mode; S_ISDIR(mode))  // a guest has set it
     CHECK(::fchmodat(data.get(), ".", mode & ALLPERMS, 0) == 0);
-  return files;
+}
+
+std::shared_ptr<Inode> adopt_real(FileSystem& file_system, const DiskTree::Place& place, const HostFd& real) {
+  const struct stat status = real.status();
+  const bool is_regular = S_ISREG(status.st_mode);
+  auto inode = file_system.adopt(place, S_ISDIR(status.st_mode), is_regular ? content_of(real) : SparseBytes());
+  inode->attributes.mode = status.st_mode;
+  if (is_regular) inode->attributes.modified = status.st_mtim.tv_sec % INT32_MAX * 1'000'000'000;
+  if (char target[PATH_MAX] = {};
+      S_ISLNK(status.st_mode) && ::readlinkat(real.get(), "", target, sizeof target - 1) > 0)
+    inode->target = target;
+  return inode;
+}
+
+void make_durable(DiskState& disk, const std::string& folder) {
+  auto all = disk.tree().cached();
+  all.emplace_back("", disk.tree().find(""));
+  for (const auto& [path, inode] : all) {
+    if (!folder.empty() && !(path + '/').starts_with(folder + '/')) continue;
+    DiskSync sync{.inode = inode, .with_attributes = true};
+    disk.file_system().begin_sync(sync);
+    disk.file_system().end_sync(sync);
+  }
 }
 
 }  // namespace mneme::sim::guest

@@ -1,0 +1,57 @@
+// The volumes that several machines of a run mount.
+//
+// Such a volume is one real tmpfs, so its users share locks, mappings and Unix sockets. It mirrors the folder "../NAME"
+// on the disk of its home machine, and has the faults of that disk.
+//
+// Containers with a common volume run on one host, so no user may outlive writes that it has seen. Therefore:
+//
+//   a user loses power, and the volume has
+//   nothing unsynced        the other users go on
+//   unsynced changes        all users lose power, and so does the home
+//   changes by a machine that faults spare      these are synced, and the run gets a remark
+//
+// Only watch() suspends.
+#pragma once
+
+#include <set>
+
+#include "sim/guest/command.h"
+#include "sim/guest/files/mirrored_folder.h"
+
+namespace mneme::sim::guest {
+
+struct SharedVolume {
+  MirroredFolder folder;
+  const uint32_t home;
+  std::set<uint32_t> users = {};    // machines that have it mounted
+  std::set<uint32_t> writers = {};  // machines that have changed it
+  bool has_channels = false;        // Unix sockets or named pipes
+};
+
+class SharedVolumes {
+ public:
+  // Faults spare the machines beyond the first `servers`.
+  SharedVolumes(World& world, uint32_t servers) : world_(world), servers_(servers) {}
+
+  // Call before the container starts. kUnsupported: Linux refuses the mount.
+  Result<void> provide(const Container& container);
+  SharedVolume& at(const std::string& name) { return *volumes_.at(name); }
+  // Where the sandbox finds the real files.
+  static std::string real_path_of(const std::string& name);
+
+  // Runs in a fiber of each user, and calls `look`: other machines may have made its descriptors ready. Suspends until
+  // it is cancelled.
+  void watch(Env& env, const std::function<void()>& look);
+  // Calls `cut_power` for this server, and for all that lose power with it.
+  void lose_power(uint32_t server, const std::function<void(uint32_t)>& cut_power);
+
+ private:
+  void fill(SharedVolume& volume, const HostFd& source);
+  bool would_lose(const std::string& name, SharedVolume& volume);
+
+  World& world_;
+  const uint32_t servers_;
+  std::map<std::string, std::unique_ptr<SharedVolume>> volumes_;  // by name
+};
+
+}  // namespace mneme::sim::guest
