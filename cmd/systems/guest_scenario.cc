@@ -9,6 +9,7 @@
 
 #ifdef __x86_64__
 #include "cmd/input/text_file.h"
+#include "cmd/systems/containers/cache.h"
 #include "cmd/systems/containers/compose.h"
 #include "cmd/systems/guest_reader.h"
 #include "cmd/systems/guest_tests.h"
@@ -175,7 +176,9 @@ Result<GuestScenario> load_compose_scenario(const std::string& path) {
   const auto strikes = [&](std::string_view kind) {
     return !file.lists_faults && std::ranges::count(kUsualFaults, kind) > 0;
   };
+  file.scenario.kept_disks = path_of_kept_disks(file.scenario);
   GuestScenario guests = TRY(register_guests(std::move(file.scenario), strikes));
+  TRY(guests.options.set("first_start", "once"));  // a case without this option has the first value
   TRY(guests.options.set("duration", "20s"));
   for (const auto& [place, name, value] : file.options) {
     if (auto set = set_option(guests.options, name, value); !set)

@@ -25,6 +25,8 @@ constexpr OptionSpec kGuestOptions[] = {
     {"properties", "setup_timeout", "ms", 1, 3'600'000, 60'000, 60'000, "limit of each step of the setup"},
     {"properties", "extra_syncs", "", 0, 100'000, 2000, 2000, "syncs whose time is added to both timeouts"},
     {"properties", "recovery", "ms", 0, 600'000, 10'000, 10'000, "time after a fault in which a server may end"},
+    {"disk", "first_start", "exposed|settled|once", 0, 2, 0, 0,
+     "its files can be lost; are durable; are also kept for all seeds"},
     {"faults", "power_losses", "", 0, 0, 0, 0, "not listed in the scenario"},  // only without Scenario::loses_power
 };
 
@@ -56,7 +58,9 @@ class ScenarioRuns {
  public:
   explicit ScenarioRuns(Scenario scenario)
       : scenario_(std::move(scenario)),
-        preparation_(kind_of([this] { return make_preparation(scenario_, disks_, trouble_); })),
+        first_start_(first_start_of(scenario_)),
+        preparation_(
+            kind_of([this] { return make_preparation(first_start_ ? *first_start_ : scenario_, disks_, trouble_); })),
         guests_(kind_of([this] { return make_guests(scenario_, disks_, trouble_); })) {}
   ScenarioRuns(const ScenarioRuns&) = delete;
 
@@ -70,6 +74,9 @@ class ScenarioRuns {
       if (!disks_.fill_once([&] { prepared = prepare(recipe, {}); }))
         return hooks.recorder || hooks.begins ? prepare(recipe, hooks) : prepared;
     }
+    if (first_start_ &&
+        TRY(recipe.options.expand(Fate(recipe.seed)))["first_start"] == std::to_underlying(FirstStart::kOnce))
+      disks_.fill_once([&] { start_once(recipe); });
     return run(guests_, recipe, hooks);
   }
 
@@ -87,6 +94,15 @@ class ScenarioRuns {
     return trouble_ ? result_after(*trouble_) : result;
   }
 
+  // A first start that fails here leaves no disks, so each run repeats it and reports the failure.
+  void start_once(const Recipe& asked) {
+    const std::string path = fmt::format("{}-{}", scenario_.kept_disks, asked.options.range("setup_timeout").to);
+    if (!scenario_.kept_disks.empty() && disks_.load(path)) return;
+    const Result<RunResult> result = prepare(asked, {});
+    if (!disks_.is_filled()) (void)disks_.store({}, {});
+    if (result && result->verdict == RunVerdict::kPassed && !scenario_.kept_disks.empty()) disks_.save(path);
+  }
+
   // Takes only the time limit from `asked`, so the disks are the same for all recipes.
   Result<RunResult> prepare(const Recipe& asked, const RunHooks& hooks) {
     Recipe calm = preparation_.recipe();
@@ -98,6 +114,7 @@ class ScenarioRuns {
   }
 
   const Scenario scenario_;
+  const std::optional<Scenario> first_start_;
   PreparedDisks disks_;
   std::optional<Error> trouble_;  // see Launcher
   const SystemKind preparation_;

@@ -29,6 +29,13 @@ struct Program {
 // When a program that has ended by itself is started again. Otherwise its end is a failure.
 enum class Restart : uint8_t { kAfterFaults, kAlways, kNever };
 
+// The option `first_start`: what becomes of the files that the servers write before the faults.
+enum class FirstStart : uint8_t {
+  kExposed,  // a power loss can take them
+  kSettled,  // they are durable when the faults begin
+  kOnce,     // the same, and a costly first start is part of the preparation (system/preparation.h)
+};
+
 struct HealthCheck {
   std::vector<std::string> arguments;
   WorldTime timeout = 30'000 * kMillisecond;
@@ -66,6 +73,7 @@ struct Server {
   std::vector<TestCommand> tests = {};
   bool is_spared = false;          // faults treat it as a client, and do not end it; such machines come last
   bool restarts_in_setup = false;  // it may fail before the faults, as long as it stays up in the end
+  std::vector<Errand> after_first_start = {};  // must succeed before those that depend on it start
 };
 
 struct ClientGroup {
@@ -95,7 +103,8 @@ struct Scenario {
   bool awaits_setup_complete = false;   // faults begin only when a program has said that
   bool ignores_setup_complete = false;  // the user has said so
   bool is_compose_file = false;         // for advice in reports
-  std::set<std::string> remarks;        // for the report of each run
+  std::string kept_disks;         // begins the paths of files that keep the first start's disks; empty: there are none
+  std::set<std::string> remarks;  // for the report of each run
 };
 
 // The result of a run in which run_guest() has returned this error.

@@ -37,7 +37,8 @@ std::vector<size_t> lowerable_options(const Options& options) {
   std::vector<size_t> places;
   for (size_t i = 0; i < options.table().size(); ++i) {
     const OptionSpec& spec = options.table()[i];
-    if (spec.name == "file_system") continue;  // its lower value loses more, so the failure could become another one
+    // The lower values of these lose more, so the failure could become another one.
+    if (spec.name == "file_system" || spec.name == "first_start") continue;
     const bool depends = spec.benign() != 0 && (spec.unit == "ms" || spec.unit == "us" || spec.unit == "ppm");
     const bool is_deadline = spec.section == "properties" && spec.unit == "ms";
     if (spec.spread == Spread::kSeldom ? options.at(i) != spec.benign()

@@ -18,12 +18,14 @@ namespace mneme::cmd {
 namespace {
 
 constexpr size_t kMostMachines = 60;
+constexpr size_t kMostHooks = 20;
 constexpr const char* kTestFolder = "/opt/antithesis/test/v1";
 
 // The keys of a service, with a blank before and behind each.
 constexpr std::string_view kHonouredKeys =
     " build command configs container_name depends_on deploy entrypoint env_file environment healthcheck hostname image"
-    " init links networks profiles restart scale secrets stop_signal tmpfs ulimits user volumes working_dir ";
+    " init links networks post_start profiles restart scale secrets stop_signal tmpfs ulimits user volumes "
+    "working_dir ";
 constexpr std::string_view kKeysWithoutMeaning =  // in a simulation
     " annotations attach develop expose label_file labels logging platform ports pull_policy pull_refresh_after"
     " stdin_open tty ";
@@ -34,7 +36,7 @@ constexpr std::string_view kIgnoredKeys =  // each gets a remark
     " mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit privileged read_only runtime security_opt"
     " shm_size stop_grace_period storage_opt sysctls userns_mode ";
 constexpr std::string_view kRefusedKeys =
-    " devices extends gpus ipc models network_mode pid post_start pre_start pre_stop provider use_api_socket uts "
+    " devices extends gpus ipc models network_mode pid pre_start pre_stop provider use_api_socket uts "
     "volumes_from ";
 
 bool is_among(std::string_view keys, const std::string& key) {
@@ -184,6 +186,25 @@ class ComposeParser {
     return check;
   }
 
+  // `hook`: an entry of post_start.
+  Result<sim::guest::Errand> errand_of(const Yaml& hook, const Yaml& service, const Image& image) {
+    sim::guest::Errand errand{"post_start", TRY(reader_.command(hook, "command"))};
+    if (errand.arguments.empty()) return reader_.wrong(hook, "each entry of post_start needs a `command`");
+    for (const Yaml& node : hook.items)
+      if (!is_among(" command environment user working_dir ", node.key)) reader_.ignore(node);
+    Variables variables = TRY(reader_.environment(hook));
+    variables.merge(TRY(reader_.environment(service)));
+    const auto inherited = [&](std::string_view key) { return reader_.text(hook.find(key) ? hook : service, key); };
+    const auto container = container_of(image, TRY(inherited("user")), TRY(inherited("working_dir")), variables);
+    if (!container) return reader_.wrong(hook, container.error().message);
+    errand.container = *container;
+    for (const auto& [name, value] : variables) errand.environment.push_back(fmt::format("{}={}", name, value));
+    if (fmt::formatted_size("{}{}{}", container->directory, errand.arguments, errand.environment) >
+        sim::guest::kMostErrandBytes)
+      return reader_.wrong(hook, "the command of post_start and its variables are larger than the limit of 64 KiB");
+    return errand;
+  }
+
   Result<void> read_service(const Yaml& service) {
     if (!is_host_name(service.key) || service.key == "admin1")
       return reader_.wrong(service,
@@ -196,6 +217,11 @@ class ComposeParser {
     const Result<std::vector<sim::guest::TestCommand>> tests = find_test_commands(server.program.command, kTestFolder);
     if (!tests) return reader_.wrong(service, tests.error().message);
     server.tests = *tests;
+    if (const Yaml* hooks = service.find("post_start")) {
+      if (hooks->kind != Yaml::Kind::kList || hooks->items.size() > kMostHooks)
+        return reader_.wrong(*hooks, fmt::format("post_start must be a list of up to {} entries", kMostHooks));
+      for (const Yaml& hook : hooks->items) server.after_first_start.push_back(TRY(errand_of(hook, service, image)));
+    }
     server.may_complete = server.tests.empty();
     const std::string restart = reader_.text(service, "restart").value_or("");
     server.restarts_in_setup = restart == "always" || restart == "unless-stopped" || restart.starts_with("on-failure");

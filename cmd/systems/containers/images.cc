@@ -11,6 +11,7 @@
 #include "cmd/common/child_program.h"
 #include "cmd/common/common.h"
 #include "cmd/input/values.h"
+#include "cmd/systems/containers/cache.h"
 #include "cmd/systems/containers/layers.h"
 #include "core/base/hash.h"
 #include "core/base/printable.h"
@@ -103,15 +104,6 @@ Result<Json> images_in_layout(const fs::path& holder) {
   return images;
 }
 
-Result<fs::path> cache_folder() {
-  const char *cache = std::getenv("XDG_CACHE_HOME"), *home = std::getenv("HOME");
-  const fs::path folder = (cache && *cache ? fs::path(cache) : fs::path(home ?: ".") / ".cache") / "mneme/images";
-  std::error_code error;
-  if (fs::create_directories(folder, error); !error) return fs::absolute(folder, error);
-  return fail(ErrorCode::kInvalid, fmt::format("cannot make {}: {}; set XDG_CACHE_HOME to a writable folder",
-                                               folder.string(), error.message()));
-}
-
 // The manifest of `docker save`, with each configuration in place of its path. Reading a compressed archive takes long,
 // so the result is kept.
 Result<Json> images_in(const fs::path& holder) {
@@ -120,7 +112,7 @@ Result<Json> images_in(const fs::path& holder) {
   ::stat(holder.c_str(), &status);
   if (static_cast<uint64_t>(status.st_size) > kMaxImageBytes)
     return fail(ErrorCode::kInvalid, fmt::format("it is larger than the limit of {} GiB", kMaxImageBytes >> 30));
-  const fs::path cache = TRY(cache_folder());
+  const fs::path cache = TRY(cache_folder("images"));
   const std::string kept =
       fmt::format("{:016x}.json", xxh3(fmt::format("{} {} {} {} {}", holder.filename().string(), status.st_ino,
                                                    status.st_size, status.st_ctim.tv_sec, status.st_ctim.tv_nsec)));
@@ -153,8 +145,8 @@ Result<void> unpack(const fs::path& holder, const Json& layers, const fs::path& 
 // The folder gets its name last, so that it is whole, also if two processes unpack the image at once.
 Result<fs::path> unpacked(const fs::path& holder, const Json& image) {
   const Json content = {field_of(image, "Config"), field_of(image, "Layers")};
-  fs::path folder =
-      TRY(cache_folder()) / fmt::format("{:016x}", xxh3(content.dump(-1, ' ', true, Json::error_handler_t::replace)));
+  fs::path folder = TRY(cache_folder("images")) /
+                    fmt::format("{:016x}", xxh3(content.dump(-1, ' ', true, Json::error_handler_t::replace)));
   std::error_code error;
   if (fs::exists(folder, error)) return folder;
   const fs::path partial = fmt::format("{}.{}.part", folder.string(), ::getpid());

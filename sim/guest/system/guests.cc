@@ -70,6 +70,7 @@ class Guests final : public System {
     if (auto violation = servers_->set_up(env, scenario_.setup)) return violation;
     if (auto violation = servers_->wait_for_start(env)) return violation;
     if (auto violation = wait_for_setup_complete(env)) return violation;
+    servers_->end_first_start();
     if (auto violation = test.run_first()) return violation;
     if (auto violation = clients_->begin(env)) return servers_->none_started().value_or(with_servers(*violation));
     if (auto violation = servers_->wait_for_start(env)) return violation;  // a slow group may have begun to listen

@@ -8,6 +8,26 @@ namespace mneme::sim::guest {
 
 namespace {
 
+bool is_costly_to_fill(const DiskTree* disk) {
+  constexpr uint64_t kManyFiles = 100;
+  return disk->cached().size() >= kManyFiles;
+}
+
+// Tests and one-shot services must run in each seed, and so must all that may depend on their work.
+bool may_start_once(const Scenario& scenario, uint32_t machine, const std::set<uint32_t>& others) {
+  const Server& server = scenario.servers[machine - 1];
+  bool is_service = server.health.has_value();
+  for (const Server& other : scenario.servers) {
+    for (const Dependency& dependency : other.dependencies) {
+      if (dependency.machine == machine && dependency.until == Dependency::Until::kCompleted) return false;
+      is_service |= dependency.machine == machine;
+    }
+  }
+  return is_service && server.tests.empty() && server.after_first_start.empty() &&
+         std::ranges::count(server.program.command.container->volumes, Volume::Kind::kShared, &Volume::kind) == 0 &&
+         std::ranges::all_of(server.dependencies, [&](const Dependency& one) { return others.contains(one.machine); });
+}
+
 class Preparation final : public System {
  public:
   Preparation(const Scenario& scenario, PreparedDisks& disks, std::optional<Error>& trouble)
@@ -27,6 +47,8 @@ class Preparation final : public System {
 
   Verdict judge() override {
     if (!is_done_ || trouble_) return Verdict::holds();
+    if (scenario_.is_compose_file && std::ranges::none_of(servers_->disks(), is_costly_to_fill))
+      return Verdict::holds();
     if (auto stored = disks_.store(servers_->disks(), launcher_->builder().world().trace().remarks()); !stored)
       trouble_ = std::move(stored).error();
     return Verdict::holds();
@@ -37,7 +59,9 @@ class Preparation final : public System {
     launcher_->builder().own_machine().jump_wall(-PreparedDisks::kAgeMs);
     if (!scenario_.setup_once.empty())
       if (auto violation = servers_->set_up(env, scenario_.setup_once)) return violation;
-    if (auto violation = servers_->wait_for_preparation(env)) return violation;
+    if (auto violation =
+            scenario_.is_compose_file ? servers_->wait_for_start(env) : servers_->wait_for_preparation(env))
+      return violation;
     servers_->shut_down(env);
     is_done_ = true;
     return {};
@@ -56,6 +80,25 @@ class Preparation final : public System {
 bool needs_preparation(const Scenario& scenario) {
   const auto prepares = [](const Server& server) { return server.prepare.has_value(); };
   return !scenario.setup_once.empty() || std::ranges::any_of(scenario.servers, prepares);
+}
+
+std::optional<Scenario> first_start_of(const Scenario& scenario) {
+  std::set<uint32_t> chosen;
+  for (size_t before = SIZE_MAX; scenario.is_compose_file && std::exchange(before, chosen.size()) != chosen.size();)
+    for (uint32_t machine = 1; machine <= scenario.servers.size(); ++machine)
+      if (may_start_once(scenario, machine, chosen)) chosen.insert(machine);
+  if (chosen.empty()) return {};
+  Scenario first = scenario;
+  first.remarks.clear();  // they name the file as the user has typed it
+  for (uint32_t machine = 0; Server & server : first.servers) {
+    if (!chosen.contains(++machine))
+      server = {.name = server.name, .group = server.group, .program = {}, .is_spared = server.is_spared};
+    else if (!server.health)
+      server.listens = true;
+    server.may_complete = false;
+    server.restart = Restart::kAfterFaults;
+  }
+  return first;
 }
 
 std::unique_ptr<System> make_preparation(const Scenario& scenario, PreparedDisks& disks,

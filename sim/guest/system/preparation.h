@@ -3,6 +3,9 @@
 // Each server runs Server::prepare. If there is a Scenario::setup_once, the servers go on to their programs, admin1
 // runs these commands, and the servers are shut down. The preparation always has the same seed and options, so a run is
 // the same whether it has made the disks itself or found them.
+//
+// For a Compose file, the preparation is the first start of its databases and similar services. They start, become
+// healthy, and are stopped. Their disks are kept only if they are large, as after PostgreSQL's initdb.
 #pragma once
 
 #include "sim/guest/scenario.h"
@@ -12,6 +15,9 @@
 namespace mneme::sim::guest {
 
 bool needs_preparation(const Scenario& scenario);
+// The scenario for the preparation of a Compose file, in which the other services have no command. Nothing: no service
+// takes part.
+std::optional<Scenario> first_start_of(const Scenario& scenario);
 
 // A run that succeeds stores its disks. The arguments outlive the result; for `trouble`, see Launcher.
 std::unique_ptr<System> make_preparation(const Scenario& scenario, PreparedDisks& disks, std::optional<Error>& trouble);

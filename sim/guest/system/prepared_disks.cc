@@ -5,10 +5,14 @@
 //   for the first name of an inode: u8 is a directory, u8 is adopted, blob target of a link, the attributes, u64 size,
 //                                   u64 count of the sectors that are not all zeros, and for each: u64 number, content
 //
-// A directory's adopted names follow its attributes, and those of the root follow the remarks.
+// A directory's adopted names follow its attributes, and those of the root follow the remarks. A saved file ends with
+// the XXH3 of all before.
 #include "sim/guest/system/prepared_disks.h"
 
+#include <fmt/format.h>
 #include <sys/mman.h>
+
+#include <filesystem>
 
 #include "sim/world/file_system/file_system.h"
 
@@ -105,6 +109,20 @@ DiskTree tree_of(Reader in) {
   return tree;
 }
 
+std::string all_bytes_of(const HostFd& file) {
+  std::string bytes(static_cast<size_t>(file.status().st_size), '\0');
+  return ::pread(file.get(), bytes.data(), bytes.size(), 0) == std::ssize(bytes) ? std::move(bytes) : "";
+}
+
+void remove_oldest_files(const std::filesystem::path& folder) {
+  constexpr size_t kKeptFiles = 16;
+  std::error_code ignored;
+  std::multimap<std::filesystem::file_time_type, std::filesystem::path> files;
+  for (const auto& entry : std::filesystem::directory_iterator(folder, ignored))
+    files.emplace(entry.last_write_time(ignored), entry.path());
+  for (; files.size() > kKeptFiles; files.erase(files.begin())) std::filesystem::remove(files.begin()->second, ignored);
+}
+
 }  // namespace
 
 PreparedDisks::PreparedDisks() : file_(::memfd_create("prepared disks", MFD_CLOEXEC | MFD_ALLOW_SEALING)) {
@@ -122,6 +140,7 @@ bool PreparedDisks::fill_once(const std::function<void()>& prepare) {
 }
 
 Result<void> PreparedDisks::store(const std::vector<const DiskTree*>& disks, const std::set<std::string>& remarks) {
+  CHECK(::ftruncate(file_.get(), 0) == 0);
   off_t at = 0;
   for (const DiskTree* disk : disks) {
     const std::string image = image_of(*disk, remarks);
@@ -136,7 +155,7 @@ Result<void> PreparedDisks::store(const std::vector<const DiskTree*>& disks, con
 }
 
 void PreparedDisks::install(Machine& machine) const {
-  if (!is_filled()) return;
+  if (!is_filled() || file_.status().st_size == 0) return;
   off_t at = 0, size = 0;
   for (uint32_t n = 1; n <= machine.actor(); ++n) {
     at += size;
@@ -148,6 +167,29 @@ void PreparedDisks::install(Machine& machine) const {
   Reader in(image);
   for (const std::string& remark : take_texts(in)) machine.world().trace().remark(remark);
   machine.disk().file_system().become(tree_of(in));
+}
+
+void PreparedDisks::save(const std::string& path) const {
+  std::string bytes = all_bytes_of(file_);
+  if (std::ssize(bytes) != file_.status().st_size) return;
+  Writer(bytes).u64(xxh3(bytes));
+  const std::string partial = fmt::format("{}.{}.part", path, ::getpid());
+  const HostFd file(::open(partial.c_str(), O_WRONLY | O_CREAT | O_TRUNC, S_IRUSR | S_IWUSR));
+  if (::write(file.get(), bytes.data(), bytes.size()) == std::ssize(bytes)) ::rename(partial.c_str(), path.c_str());
+  ::unlink(partial.c_str());
+  remove_oldest_files(std::filesystem::path(path).parent_path());
+}
+
+bool PreparedDisks::load(const std::string& path) {
+  const HostFd file(::open(path.c_str(), O_RDONLY));
+  const std::string bytes = all_bytes_of(file);
+  if (bytes.size() < sizeof(uint64_t)) return false;
+  Reader in(bytes);
+  const ByteView images = in.raw(bytes.size() - sizeof(uint64_t));
+  ::futimens(file.get(), nullptr);
+  return in.u64() == xxh3(images) && ::ftruncate(file_.get(), 0) == 0 &&
+         ::pwrite(file_.get(), images.data(), images.size(), 0) == std::ssize(images) &&
+         ::fcntl(file_.get(), F_ADD_SEALS, F_SEAL_WRITE) == 0;
 }
 
 }  // namespace mneme::sim::guest

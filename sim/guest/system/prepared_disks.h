@@ -2,8 +2,8 @@
 //
 //   if (disks.fill_once([&] { ...; disks.store(trees); })) disks.install(machine);
 //
-// Each run has a process of its own, so the disks lie in a memory file that these processes inherit. Nothing outlives
-// the command, so a changed program never meets the disks of its older version.
+// Each run has a process of its own, so the disks lie in a memory file that these processes inherit. save() keeps
+// them for later commands, under a name that must change with each input of the preparation.
 #pragma once
 
 #include <functional>
@@ -31,10 +31,14 @@ class PreparedDisks {
   // Makes the machine's stored files the durable content of its disk, and repeats the remarks. No effect if nothing is
   // stored.
   void install(Machine& machine) const;
-
- private:
   bool is_filled() const;
 
+  // A failure is harmless, and is not reported. Removes the least recently used files of the folder.
+  void save(const std::string& path) const;
+  // For `prepare` of fill_once(). False: the file is missing or damaged.
+  bool load(const std::string& path);
+
+ private:
   HostFd file_;  // for each disk: a length of 8 bytes, and the image
 };
 

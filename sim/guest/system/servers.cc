@@ -11,7 +11,10 @@
 namespace mneme::sim::guest {
 
 Servers::Servers(const Scenario& scenario, Launcher& launcher, const PreparedDisks* disks)
-    : scenario_(scenario), launcher_(launcher), disks_(disks), only_prepare_(scenario.setup_once.empty()) {
+    : scenario_(scenario),
+      launcher_(launcher),
+      disks_(disks),
+      only_prepare_(scenario.setup_once.empty() && !scenario.is_compose_file) {
   for (const Server& server : scenario.servers) {
     const auto program = [this, at = processes_.size()](Env& env, uint32_t) -> Result<void> {
       if (!processes_[at].server->is_spared) return serve(env, processes_[at]);
@@ -20,20 +23,26 @@ Servers::Servers(const Scenario& scenario, Launcher& launcher, const PreparedDis
     };
     server.is_spared ? launcher.control().client(server.name, program)
                      : launcher.control().server(server.name, program);
-    processes_.push_back({.server = &server});
+    const bool is_left_out =
+        scenario.is_compose_file && server.program.command.arguments.empty();  // of the preparation
+    processes_.push_back({.server = &server, .has_started = is_left_out, .is_completed = is_left_out});
   }
 }
 
 // --- On the servers' machines
 
+// All at once, because a machine may use a shared volume on the disk of another.
+void Servers::install_disks() const {
+  const auto first_start = static_cast<FirstStart>(launcher_.builder().option("first_start"));
+  if (!disks_ || (scenario_.is_compose_file && first_start != FirstStart::kOnce)) return;
+  for (uint32_t n = 1; n <= processes_.size(); ++n)
+    disks_->install(launcher_.builder().own_machine().world().machine(n));
+}
+
 Result<void> Servers::serve(Env& env, Process& process) {
   Machine& machine = launcher_.builder().own_machine();
-  if (!std::exchange(process.machine, &machine)) {
-    if (disks_)
-      disks_->install(machine);
-    else
-      machine.jump_wall(-PreparedDisks::kAgeMs);
-  }
+  if (std::ranges::none_of(processes_, &Process::machine)) install_disks();
+  if (!std::exchange(process.machine, &machine) && !disks_) machine.jump_wall(-PreparedDisks::kAgeMs);
   if (!process.has_started) wait_for_dependencies(env, *process.server);
   if (!process.is_completed) {
     const bool is_new_disk = machine.disk().tree().find("")->entries.empty();
@@ -64,10 +73,21 @@ void Servers::serve_spared(Env& env, Process& process) {
 void Servers::wait_for_dependencies(Env& env, const Server& server) {
   for (const Dependency& dependency : server.dependencies) {
     const Process& other = processes_[dependency.machine - 1];
-    launcher_.wait_until(env, [&] {
-      return dependency.until == Dependency::Until::kCompleted ? other.is_completed : other.has_started;
-    });
+    launcher_.wait_until(
+        env, [&] { return dependency.until == Dependency::Until::kCompleted ? other.is_completed : other.is_up(); });
     if (dependency.until == Dependency::Until::kHealthy) becomes_healthy(env, other, Launcher::kNoLimit);
+  }
+}
+
+void Servers::run_first_errands(Process& process, const RunErrand& run) {
+  for (; !process.is_up(); ++process.errands_done) {
+    const Errand& errand = process.server->after_first_start[process.errands_done];
+    const std::optional<Exit> exit = run(errand, [] { return false; });
+    if (!exit) return;
+    if (exit->code != 0)
+      launcher_.control().report(
+          Verdict::violated("server start", fmt::format("{} of {} {}", errand.name, process.server->name, exit->text),
+                            launcher_.last_lines(process.machine->actor())));
   }
 }
 
@@ -89,8 +109,11 @@ Hooks Servers::hooks_of(Env& env, Process& process) {
     crash.details += lack_of_excuse(process, "may_crash");
     launcher_.control().report(std::move(crash));
   };
-  if (server.health || !server.tests.empty())
-    hooks.beside = [&](const RunErrand& run) { launcher_.errands.serve(env, process.machine->actor(), run); };
+  if (server.health || !server.tests.empty() || !process.is_up())
+    hooks.beside = [&](const RunErrand& run) {
+      run_first_errands(process, run);
+      launcher_.errands.serve(env, process.machine->actor(), run);
+    };
   return hooks;
 }
 
@@ -253,8 +276,13 @@ std::optional<Verdict> Servers::wait_for_start(Env& env) {
   const WorldTime limit = launcher_.time_limit("setup_timeout");
   WorldTime periods = 0;
   for (const Server& server : scenario_.servers) periods += server.health ? server.health->start_period : 0;
-  const Process* waiting = wait_for_all(env, limit + periods, &Process::has_started);
+  const Process* waiting = wait_for_all(env, limit + periods, &Process::is_up);
   if (auto violation = wait_for_health(env, limit)) return violation;
+  if (waiting && waiting->has_started)
+    return Verdict::violated(
+        "server start",
+        fmt::format("post_start of {} has not ended within {}", waiting->server->name, format_seconds(limit)),
+        launcher_.last_lines(waiting->machine->actor()));
   if (waiting)
     return Verdict::violated("server start",
                              fmt::format("{} still waits for the services in its depends_on after {}",
@@ -267,6 +295,16 @@ std::optional<Verdict> Servers::wait_for_start(Env& env) {
   const Process* late = wait_for_all(env, limit, [](const Process& one) { return !one.must_listen || listens(one); });
   if (!late) return {};
   return not_started(*late, "has not started: it listens on no port after " + format_seconds(limit));
+}
+
+void Servers::end_first_start() const {
+  const bool is_exposed = static_cast<FirstStart>(launcher_.builder().option("first_start")) == FirstStart::kExposed;
+  if (scenario_.loses_power && (scenario_.is_compose_file || !is_exposed))
+    launcher_.builder().own_machine().world().trace().remark(
+        is_exposed ? "first_start is exposed: a power loss can also take what the first start has written"
+                   : "no power loss takes what the first start has written; --set first_start=exposed tests that, too");
+  for (const Process& process : processes_)
+    if (!is_exposed) make_durable(process.machine->disk(), "");
 }
 
 std::optional<Verdict> Servers::wait_for_recovery(Env& env) {

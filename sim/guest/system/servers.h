@@ -28,6 +28,8 @@ class Servers {
   std::optional<Verdict> set_up(Env& env, const std::vector<Program>& programs);
   std::optional<Verdict> wait_for_preparation(Env& env);
   std::optional<Verdict> wait_for_start(Env& env);
+  // Does what the option `first_start` says with the files that the servers have written so far.
+  void end_first_start() const;
   void end_setup() { is_set_up_ = true; }
   // Waits after the healing until all servers are back, and a crash loop would have shown.
   std::optional<Verdict> wait_for_recovery(Env& env);
@@ -46,6 +48,8 @@ class Servers {
 
  private:
   struct Process {
+    bool is_up() const { return has_started && (is_completed || errands_done == server->after_first_start.size()); }
+
     const Server* server = nullptr;
     Machine* machine = nullptr;  // null before the first start
     bool must_listen = false;
@@ -53,6 +57,7 @@ class Servers {
     bool is_shut_down = false;
     bool has_started = false;
     bool is_completed = false;
+    size_t errands_done = 0;      // of Server::after_first_start
     bool has_said_ready = false;  // of the newest process, like the next two
     WorldTime started_at = 0;
     uint64_t disk_errors = 0;  // before it
@@ -63,6 +68,8 @@ class Servers {
   Result<void> serve(Env& env, Process& process);
   void serve_spared(Env& env, Process& process);
   void wait_for_dependencies(Env& env, const Server& server);
+  void install_disks() const;
+  void run_first_errands(Process& process, const RunErrand& run);
   Hooks hooks_of(Env& env, Process& process);
   Exit run_commands(Env& env, Process& process, bool is_new_disk);
   bool fault_explains(const Process& process, std::string_view what);
