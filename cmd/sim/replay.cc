@@ -273,6 +273,19 @@ bool misses_branch(const sim::Recipe& recipe, const sim::RunResult& result, bool
   return run_in_child(without, {.white_box = white_box}).result.trace_hash == result.trace_hash;
 }
 
+// Just after the violation, or else just before the machines are shut down.
+Result<Moment> moment_of_failure(const sim::Recipe& recipe, bool white_box) {
+  const SeedOutcome outcome = run_in_child(recipe, {.white_box = white_box});
+  const sim::RunResult& result = outcome.result;
+  if (outcome.refused()) return fail(ErrorCode::kInvalid, safe_line(result.summary));
+  if (result.verdict == sim::RunVerdict::kPassed)
+    return fail(ErrorCode::kInvalid, "this run passes; name a time instead");
+  if (is_crash(result)) return parse_moment("end", {});
+  return Moment{Moment::Kind::kTime,
+                static_cast<uint64_t>(result.found_at >= 0 ? std::min(result.found_at + 1, result.virtual_ns)
+                                                           : result.virtual_ns)};
+}
+
 int run_replay(const ReplayFlags& flags, const Harness& harness) {
   if (flags.gdb && flags.at.empty()) return complain(kUsage, "--gdb needs --at, the moment at which gdb starts");
   if (!flags.export_to.empty()) {
@@ -287,7 +300,7 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   if (!found) return complain(kUsage, found.error().message);
   Case& c = *found;
   if (flags.gdb && c.recipe.system->has_guests)
-    return complain(kUsage, "--gdb does not work with stock programs; use --at alone, or --until and -vv");
+    return complain(kUsage, "--gdb does not work with stock programs; --export FOLDER writes core files for gdb");
   if (flags.black_box_only && !c.black_box_only) forget_result(c);
   const auto options = c.recipe.options.expand(sim::Fate(c.recipe.seed));
   if (!options) return complain(kUsage, options.error().message);
@@ -333,7 +346,8 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
   }
 
   if (!flags.at.empty()) {
-    const auto moment = parse_moment(flags.at, c.recipe.system->probes);
+    Result<Moment> moment = parse_moment(flags.at, c.recipe.system->probes);
+    if (!moment && flags.at == "failure") moment = moment_of_failure(c.recipe, hooks.white_box);
     if (!moment) return complain(kUsage, "--at: " + moment.error().message);
     TimeTravel travel(c.recipe, *options, [&](const sim::RunResult& result) { print_result(c.recipe, result); });
     printer.print = [&](std::string line) { travel.add_line(std::move(line)); };
@@ -401,10 +415,11 @@ void add_replay(CLI::App& app, Run& run, const Harness& harness) {
                      "machines, step forward and back, or go to other moments; the command\n"
                      "'help' lists them. A moment is a virtual time (28.5s), the number of\n"
                      "an event (81234), or a probe (election_won, or election_won:3 for the\n"
-                     "third time)");
+                     "third time), or 'failure'");
   replay->add_flag("--gdb", flags->gdb, "with --at: start gdb at that moment instead of reading commands");
   replay->add_option("--export", flags->export_to,
-                     "with --at: write the disks of all machines into this new folder, instead\nof reading commands");
+                     "with --at: write all disks, and core files of stock programs, into this\nnew folder, instead of "
+                     "reading commands");
   replay->add_option("--history", flags->history, "write what the clients did to this file, for `check`");
   replay->add_flag("--black-box-only", flags->black_box_only,
                    "check only what clients see, not the state of the servers");

@@ -80,6 +80,7 @@ std::string show_machine(const StoppedRun& run, sim::Machine& machine) {
     text += fmt::format("{} open files, {} connections, {} listeners\n", process->disk->open_files(),
                         run.world->network().open_streams(machine.actor()),
                         run.world->network().open_listeners(machine.actor()));
+  text += run.inspector->threads_of(machine.actor());
   return machine.actor() <= run.servers ? text + run.inspector->state_of(machine.actor()) : text;
 }
 

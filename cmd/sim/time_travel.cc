@@ -138,7 +138,8 @@ const TimeTravel::Command TimeTravel::kCommands[] = {
     {"table", "t", "NAME [KEY]", "the machine's copy of the data: its first keys, or this key", &TimeTravel::table},
     {"flight", "f", "[NAME]", "data in flight between machines, or to and from one machine", &TimeTravel::flight},
     {"disk", "d", "NAME", "the machine's files, and how many of their bytes are not synced", &TimeTravel::disk},
-    {"export", "e", "FOLDER", "writes the disks of all machines into this new folder", &TimeTravel::export_disks},
+    {"export", "e", "FOLDER", "writes all disks, and core files of stock programs, into this new folder",
+     &TimeTravel::export_disks},
     {"quit", "q", "", "ends the session, as the end of input does", &TimeTravel::leave},
 };
 
@@ -438,6 +439,7 @@ bool TimeTravel::disk(std::string_view name) {
 Result<void> TimeTravel::write_disks(const std::string& folder) const {
   TRY(check_export_folder(folder));
   say(TRY(cmd::export_disks(*run_.world, folder)));
+  say(TRY(export_processes(*run_.world, *run_.inspector, folder)));
   return {};
 }
 

@@ -61,6 +61,9 @@ struct Errand {
 // Suspends until the errand has ended. Nothing: the errand was killed, for `must_stop` or by the end of the command.
 using RunErrand = std::function<std::optional<Exit>(const Errand&, const std::function<bool()>& must_stop)>;
 
+// No fault reaches this file, so it can stand for the memory of a program's clients.
+inline constexpr char kAcknowledgedFile[] = "/dev/.mneme/acknowledged";
+
 class Kernel;
 class SharedVolumes;
 struct Thread;
@@ -73,6 +76,7 @@ struct Hooks {
   std::function<void(const std::string& program, int signal)> on_crash = {};
   // Any process is about to die of such a signal. Must only observe.
   std::function<void(Kernel&, const Thread&, int signal)> before_crash = {};
+  std::function<void(Kernel*)> on_kernel = {};  // when the guest begins, and with null before it ends
   std::function<void(std::string_view json)> on_sdk_message = {};  // for these two, see antithesis/interface.h
   std::function<void(Duration)> stop_faults = {};
   std::function<void(const RunErrand&)> beside = {};  // runs in a fiber of its own, which ends with the guest
@@ -91,6 +95,7 @@ struct Command {
   std::optional<Container> container = {};  // nothing: the machine has the host's programs
   std::multimap<uint32_t, std::string> aliases = {};  // further names of machines, by their numbers
   Hooks hooks = {};
+  std::string* acknowledged = nullptr;      // the content of kAcknowledgedFile, before and after the guest; may be null
   SharedVolumes* shared_volumes = nullptr;  // needed for Volume::Kind::kShared
 };
 

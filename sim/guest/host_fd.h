@@ -48,6 +48,11 @@ class HostFd {
     ::getsockopt(fd_, SOL_SOCKET, name, &value, &size);
     return value;
   }
+  // All bytes of a regular file; empty after an error.
+  std::string content() const {
+    std::string bytes(static_cast<size_t>(status().st_size), '\0');
+    return ::pread(fd_, bytes.data(), bytes.size(), 0) == std::ssize(bytes) ? std::move(bytes) : "";
+  }
   // Opening this path opens the same file again.
   std::string link() const { return "/proc/self/fd/" + std::to_string(fd_); }
 

@@ -69,10 +69,13 @@ Kernel::Kernel(Env& its_env, Machine& its_machine, Tracer& tracer, const Command
       on_line_(std::move(on_line)) {
   own_devices = {sandbox_->device_of("proc"), sandbox_->device_of(".")};
   for (const std::string& folder : writable_folders(command)) own_devices.push_back(sandbox_->device_of(folder));
+  if (command.hooks.on_kernel) command.hooks.on_kernel(this);
 }
 
 Kernel::~Kernel() {
   machine.process()->shut_down = {};
+  if (command.hooks.on_kernel) command.hooks.on_kernel(nullptr);
+  if (command.acknowledged) *command.acknowledged = open_regular_file(root(), kAcknowledgedFile).content();
   if (command.is_process_one()) end_other_processes();
   sandbox_.reset();
   for (Thread& thread : threads_) thread.tracee.reap_if_killed();
@@ -253,6 +256,7 @@ Stop Kernel::run_to_stop(Thread& thread) {
 
 void Kernel::end_turn(Thread& thread) {
   thread.is_waiting = false;
+  thread.ran_at = machine.world().now();
   ++turns_;
   ++thread.process->turns;
   signals.update_files();

@@ -299,4 +299,10 @@ Sandbox::~Sandbox() {
 // The console is the host's /dev/full: a character device, as libc expects of a terminal, that programs seldom use.
 bool is_console(const struct stat& status) { return S_ISCHR(status.st_mode) && status.st_rdev == makedev(1, 7); }
 
+HostFd open_regular_file(const HostFd& root, const std::string& path) {
+  const open_how how{.flags = O_PATH, .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
+  const HostFd found(::syscall(SYS_openat2, root.get(), path.c_str(), &how, sizeof how));
+  return HostFd(S_ISREG(found.status().st_mode) ? ::open(found.link().c_str(), O_RDONLY) : -1);
+}
+
 }  // namespace mneme::sim::guest

@@ -59,4 +59,7 @@ class Sandbox {
 // True if the descriptor with this status is a guest's /dev/console.
 bool is_console(const struct stat& status);
 
+// Opens a regular file for reading, and follows no link out of `root`. None: there is no such file.
+HostFd open_regular_file(const HostFd& root, const std::string& path);
+
 }  // namespace mneme::sim::guest

@@ -98,6 +98,7 @@ class Tracee {
   // At Stop::kExec: replaces the vdso (vdso.h) and the 16 random bytes that Linux gives to a program. False: the
   // program has 32 bits.
   bool prepare_program(std::string_view random);
+  const user_regs_struct& registers() const { return registers_; }  // at the last Stop
   uint64_t stack() const { return registers_.rsp; }
 
   // Copy from and to the thread's memory. False: the address is bad.

@@ -7,6 +7,9 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
+
+#include "core/base/error.h"
 
 namespace mneme::sim {
 
@@ -23,6 +26,13 @@ class Inspector {
   virtual std::string table_of(uint32_t /*server*/) const { return ""; }
   // The last `count` entries of each of the server's logs, in lines that end with a newline.
   virtual std::string log_of(uint32_t /*server*/, uint64_t /*count*/) const { return ""; }
+
+  // These two are for stock programs, on any machine. The threads and what they wait for, in lines.
+  virtual std::string threads_of(uint32_t /*machine*/) const { return ""; }
+  // Writes core files into the folder. Returns the path of a file of gdb commands for each.
+  virtual Result<std::vector<std::string>> export_processes(uint32_t /*machine*/, const std::string& /*folder*/) const {
+    return {};
+  }
 };
 
 }  // namespace mneme::sim

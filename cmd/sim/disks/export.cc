@@ -8,6 +8,7 @@
 #include <fstream>
 #include <map>
 
+#include "cmd/common/child_program.h"
 #include "cmd/input/values.h"
 #include "core/base/printable.h"
 #include "sim/world/machine.h"
@@ -82,6 +83,19 @@ Result<std::string> export_disks(sim::World& world, const std::string& folder) {
   for (uint32_t n = 1; n <= world.machine_count(); ++n)
     lines += TRY(export_disk(world.machine(n), std::filesystem::path(folder) / world.machine(n).name()));
   return lines.empty() ? "no machine has a file at this moment\n" : lines;
+}
+
+Result<std::string> export_processes(sim::World& world, const sim::Inspector& inspector, const std::string& folder) {
+  std::string lines;
+  for (uint32_t n = 1; n <= world.machine_count(); ++n) {
+    const std::string own = std::filesystem::path(folder) / (world.machine(n).name() + ".processes");
+    const std::vector<std::string> commands = TRY(inspector.export_processes(n, own));
+    if (commands.empty()) continue;
+    lines += printable(fmt::format("wrote {}: {} core file{}; try `gdb -x {}`", own, commands.size(),
+                                   commands.size() == 1 ? "" : "s", shell_word(commands.front()))) +
+             '\n';
+  }
+  return lines;
 }
 
 }  // namespace mneme::cmd

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "core/base/error.h"
+#include "sim/run/inspector.h"
 #include "sim/world/world.h"
 
 namespace mneme::cmd {
@@ -16,5 +17,8 @@ Result<void> check_export_folder(const std::string& folder);
 
 // Returns a line for each machine that has files. kIo: something cannot be written.
 Result<std::string> export_disks(sim::World& world, const std::string& folder);
+
+// The same for the processes of stock programs, into FOLDER/NAME.processes.
+Result<std::string> export_processes(sim::World& world, const sim::Inspector& inspector, const std::string& folder);
 
 }  // namespace mneme::cmd

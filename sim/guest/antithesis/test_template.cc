@@ -102,10 +102,11 @@ void TestTemplate::wait_for_drivers() {
   const WorldTime limit = launcher_.time_limit("setup_timeout");
   launcher_.wait_for(env_, limit);
   if (running_.empty()) return;
-  hang_ = {RunVerdict::kInconclusive, "liveness",
-           fmt::format("{} has not ended within {} after the faults{}", running_.front()->command->name,
-                       format_seconds(limit), has("finally_") ? ", so no finally_ has run" : ""),
-           launcher_.last_lines(running_.front()->machine) + "the option setup_timeout gives it more time\n"};
+  hang_ = {
+      RunVerdict::kInconclusive, "liveness",
+      fmt::format("{} has not ended within {} after the faults{}", running_.front()->command->name,
+                  format_seconds(limit), has("finally_") ? ", so no finally_ has run" : ""),
+      launcher_.last_lines_and_threads(running_.front()->machine) + "the option setup_timeout gives it more time\n"};
 }
 
 void TestTemplate::drive() {

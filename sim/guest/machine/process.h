@@ -71,6 +71,7 @@ struct Thread {
   bool has_written = false;       // to a file, pipe or socket
   bool gives_way = false;         // after its present call; see Kernel::give_way()
   bool is_waiting = false;
+  int64_t ran_at = 0;  // the world's time at the end of its last turn
   SignalState signals = {};
 };
 

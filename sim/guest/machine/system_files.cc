@@ -238,6 +238,7 @@ std::map<std::string, std::string> system_files(Machine& machine, const Command&
       {&kOwnSdkLibrary[1], std::string(sdk_library())},
       {&kSdkLibrary[1], std::string(sdk_library())},
       {"sys/class/net/eth0/address", fmt::format("02:00:0a:00:00:{:02x}\n", machine.actor())}};
+  if (command.acknowledged) files[&kAcknowledgedFile[1]] = *command.acknowledged;
   if (!command.container)
     files.insert({{"etc/passwd", "guest:x:1000:1000::/data:/bin/sh\n"},
                   {"etc/group", "guest:x:1000:\n"},

@@ -41,6 +41,11 @@ class Guests final : public System {
     return Verdict::holds();
   }
 
+  std::string threads_of(uint32_t machine) const override { return launcher_->inspection.threads_of(machine); }
+  Result<std::vector<std::string>> export_processes(uint32_t machine, const std::string& folder) const override {
+    return launcher_->inspection.export_processes(machine, folder);
+  }
+
  private:
   // False if nothing tells when the servers are ready, as with a program that checks its own files.
   bool has_setup() const {

@@ -27,6 +27,7 @@ std::string abridged(std::string_view line) {
 void add_usual_variables(std::vector<std::string>& environment) {
   const std::pair<std::string, const char*> usual[] = {
       {"LSAN_OPTIONS=", "detect_leaks=0"},  // the search for leaks needs ptrace
+      {"MNEME_ACKNOWLEDGED=", kAcknowledgedFile},
       {"ANTITHESIS_OUTPUT_DIR=", kSdkOutputFolder},
       {"ANTITHESIS_STOP_FAULTS=", kOwnSdkLibrary},
       {"ANTITHESIS_SDK_LOCAL_OUTPUT=", kSdkOutputFile}};
@@ -71,6 +72,7 @@ void Launcher::begin_run() {
 }
 
 void Launcher::add_hooks(Hooks& hooks) {
+  inspection.add_hooks(builder_.own_machine(), hooks);
   hooks.on_output = [this, former = std::move(hooks.on_output)](std::string_view line) {
     keep_line(line);
     if (former) former(line);
@@ -127,6 +129,7 @@ Exit Launcher::run(Env& env, Command command, const std::function<void(std::stri
   if (!trouble_) {
     add_hooks(command.hooks);
     command.shared_volumes = &*shared_volumes_;
+    command.acknowledged = &acknowledged_[builder_.own_machine().actor()];
     add_usual_variables(command.environment);
     lines_[builder_.own_machine().actor()].forget_errors();
     auto exit = run_guest(env, builder_.own_machine(), *tracer_, command, on_line, wait_for_stop);
@@ -176,6 +179,14 @@ void Launcher::keep_line(std::string_view line) { lines_[builder_.own_machine().
 std::string Launcher::last_lines(uint32_t machine) const {
   const std::string& name = builder_.own_machine().world().machine(machine).name();
   return lines_.contains(machine) ? lines_.at(machine).text(name) : LastLines().text(name);
+}
+
+std::string Launcher::last_lines_and_threads(uint32_t machine) const {
+  constexpr int kMostLines = 12;
+  const std::string threads = inspection.threads_of(machine);
+  size_t end = 0;
+  for (int line = 0; line < kMostLines && end < threads.size(); ++line) end = threads.find('\n', end) + 1;
+  return last_lines(machine) + threads.substr(0, end) + (end < threads.size() ? "and more threads\n" : "");
 }
 
 void Launcher::give_up(Error trouble) {

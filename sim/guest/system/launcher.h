@@ -6,6 +6,7 @@
 #include "sim/guest/antithesis/assertions.h"
 #include "sim/guest/files/shared_volumes.h"
 #include "sim/guest/guest.h"
+#include "sim/guest/inspection/inspection.h"
 #include "sim/guest/scenario.h"
 #include "sim/guest/system/errands.h"
 #include "sim/guest/system/last_lines.h"
@@ -47,6 +48,8 @@ class Launcher {
   void keep_line(std::string_view line);
   // Lines for Verdict::details.
   std::string last_lines(uint32_t machine) const;
+  // The same with its first threads, for a machine that seems to hang.
+  std::string last_lines_and_threads(uint32_t machine) const;
   // Ends the run without a verdict.
   void give_up(Error trouble);
   // True while a fault lasts, and for `recovery` afterwards.
@@ -60,6 +63,7 @@ class Launcher {
 
   Assertions assertions;
   Errands errands;
+  Inspection inspection;
 
  private:
   void begin_run();
@@ -71,8 +75,9 @@ class Launcher {
   RunControl& control_;
   std::optional<Error>& trouble_;
   std::optional<Tracer> tracer_;  // made with the first guest: System::build() is also called for a plan, without a run
-  std::optional<SharedVolumes> shared_volumes_;  // likewise
-  std::map<uint32_t, LastLines> lines_;          // by machine
+  std::optional<SharedVolumes> shared_volumes_;   // likewise
+  std::map<uint32_t, LastLines> lines_;           // by machine
+  std::map<uint32_t, std::string> acknowledged_;  // by machine
   std::optional<WorldTime> setup_completed_at_;
 };
 

@@ -109,11 +109,6 @@ DiskTree tree_of(Reader in) {
   return tree;
 }
 
-std::string all_bytes_of(const HostFd& file) {
-  std::string bytes(static_cast<size_t>(file.status().st_size), '\0');
-  return ::pread(file.get(), bytes.data(), bytes.size(), 0) == std::ssize(bytes) ? std::move(bytes) : "";
-}
-
 void remove_oldest_files(const std::filesystem::path& folder) {
   constexpr size_t kKeptFiles = 16;
   std::error_code ignored;
@@ -170,7 +165,7 @@ void PreparedDisks::install(Machine& machine) const {
 }
 
 void PreparedDisks::save(const std::string& path) const {
-  std::string bytes = all_bytes_of(file_);
+  std::string bytes = file_.content();
   if (std::ssize(bytes) != file_.status().st_size) return;
   Writer(bytes).u64(xxh3(bytes));
   const std::string partial = fmt::format("{}.{}.part", path, ::getpid());
@@ -182,7 +177,7 @@ void PreparedDisks::save(const std::string& path) const {
 
 bool PreparedDisks::load(const std::string& path) {
   const HostFd file(::open(path.c_str(), O_RDONLY));
-  const std::string bytes = all_bytes_of(file);
+  const std::string bytes = file.content();
   if (bytes.size() < sizeof(uint64_t)) return false;
   Reader in(bytes);
   const ByteView images = in.raw(bytes.size() - sizeof(uint64_t));

@@ -202,7 +202,7 @@ std::optional<Verdict> Servers::wait_for_health(Env& env, WorldTime limit) {
   const auto not_ready = [&](const Process& process, std::string_view what) {
     return Verdict::violated("server start",
                              fmt::format("{} {} within {}", process.server->name, what, format_seconds(limit)),
-                             launcher_.last_lines(process.machine->actor()));
+                             launcher_.last_lines_and_threads(process.machine->actor()));
   };
   for (const Process& process : processes_) {
     const Server& server = *process.server;
@@ -232,7 +232,7 @@ Verdict Servers::not_started(const Process& process, std::string_view what) cons
   return Verdict::violated(
       "server start", fmt::format("{} {}", process.machine->name(), what),
       fmt::format("{}other machines cannot reach a port on 127.0.0.1; if none is needed, {}\n",
-                  launcher_.last_lines(process.machine->actor()),
+                  launcher_.last_lines_and_threads(process.machine->actor()),
                   scenario_.is_compose_file ? launcher_.how_to_set("may_fail", "[" + process.server->group + "]")
                                             : "write listens = false under [machine." + process.server->group + "]"));
 }
