@@ -187,6 +187,10 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
   sim->add_option("--disk-states", flags->disk_states, "with --crash-points: most states of the disk at one point")
       ->check(CLI::Range(2, 100'000))
       ->capture_default_str();
+  sim->add_option("--recovery-points", flags->recovery_points,
+                  "with --crash-points: most points of recoveries that get a second crash")
+      ->check(CLI::Range(0, 100'000))
+      ->capture_default_str();
   sim->add_flag("--github", flags->github, "print failures as GitHub annotations as well");
   sim->add_flag("-v,--verbose", flags->verbose,
                 "also print speed, memory, the workload and the probes that no run reached");

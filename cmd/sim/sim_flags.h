@@ -21,6 +21,7 @@ struct SimFlags {
   uint64_t branch = 0;
   bool crash_points = false;
   uint32_t disk_states = 16;
+  uint32_t recovery_points = 50;
   bool black_box_only = false;
   std::string out = "cases";
   std::string junit;

@@ -38,7 +38,8 @@ struct FileChange {
 // What a run shall report about its files. Asking does not change the run.
 struct FileSurvey {
   bool lists_changes = false;
-  uint32_t most_disk_states = 0;  // at the first crash that has a cue
+  uint32_t most_disk_states = 0;     // at the last crash that has a cue
+  uint32_t changes_after_crash = 0;  // lists so many of that server's next changes, also after the healing
 };
 
 struct FileReport {

@@ -87,7 +87,9 @@ void Cues::aim(const Crash& crash) {
 void Cues::strike(const Waiting& waiting) {
   if (!may_strike_()) return;
   strike_(*waiting.fault);
-  if (survey.most_disk_states == 0 || !waiting.is_in_gap) return;
+  if (!waiting.is_in_gap || waiting_.size() > 1) return;
+  recovering_ = waiting.server();
+  if (survey.most_disk_states == 0) return;
   FileSystem& files = world_.machine(waiting.server()).disk().file_system();
   DiskStates states = files.states_after_power_loss(std::exchange(survey.most_disk_states, 0));
   report.disk_states = std::move(states.codes);
@@ -98,7 +100,8 @@ bool Cues::before_change(uint32_t server, const RunTrace::Step& step) {
   if (server > targets_.servers) return false;
   changing_servers_ |= uint64_t{1} << server % 64;
   report.changes_before += scope_ == nullptr;
-  if (!counts_changes_ || !may_strike_()) return false;
+  const bool is_recovery = server == recovering_ && report.changes.size() < survey.changes_after_crash;
+  if (!is_recovery && (!counts_changes_ || !may_strike_())) return false;
   const NotCounted not_counted;
   for (Waiting& waiting : waiting_) {
     if (!waiting.is_in_gap || waiting.server() != server || !waiting.fault->ends_process_of(server)) continue;
@@ -110,7 +113,7 @@ bool Cues::before_change(uint32_t server, const RunTrace::Step& step) {
   gap_opens(cue);
   if (report.changes.size() == FileReport::kMostChanges)
     ++report.changes_beyond;
-  else if (survey.lists_changes)
+  else if (survey.lists_changes || is_recovery)
     report.changes.push_back({world_.now(), std::move(cue)});
   return false;
 }

@@ -57,6 +57,7 @@ class Cues {
   bool counts_changes_ = false;                                                // only if somebody needs the counts
   uint64_t changing_servers_ = 0;                                              // bit n: server n has changed a file
   std::map<std::tuple<uint32_t, std::string, std::string>, uint32_t> counts_;  // by Cue::server, `what` and `path`
+  uint32_t recovering_ = 0;  // the server of FileSurvey::changes_after_crash
   std::list<Waiting> waiting_;
 };
 

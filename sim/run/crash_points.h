@@ -8,6 +8,10 @@
 // Each of these is an ordinary run with one fault, so the system's own oracles judge the recovery, and a failure is an
 // ordinary case. A crash comes at the end of its gap, when the server has sent all that it sends before the next
 // change.
+//
+// Such a run also lists the first changes of the recovery, which are crash points in turn:
+//
+//   const CrashPoints deeper = points.after(7, 0, killed.files.changes);
 #pragma once
 
 #include "sim/run/draft.h"
@@ -27,13 +31,17 @@ class CrashPoints {
 
   Recipe kill(size_t point, uint32_t most_disk_states) const;
   Recipe power_loss(size_t point, uint64_t disk_state) const;
+  // The crash points of the recovery from one crash. `disk_state`: 0 for the kill. `changes`: those of its run.
+  CrashPoints after(size_t point, uint64_t disk_state, const std::vector<FileChange>& changes) const;
+  static constexpr uint32_t kChangesOfRecovery = 32;
 
  private:
   Draft with_crash(std::string_view kind, size_t point) const;
 
-  Draft calm_;
+  Draft calm_;  // has the earlier crash, if there is one
   std::vector<FileChange> points_;
   bool has_power_losses_;
+  WorldTime faults_began_;
 };
 
 // Returns the changes of this run, each with the delay that reaches to the end of its gap, but not to `end`.

@@ -20,6 +20,13 @@ struct CrashCounts {
   uint64_t most_disk_states = 0;   // at one point; 0: there are only kills
   uint64_t changes_in_setup = 0;   // these two are no crash points
   uint64_t changes_left_over = 0;  // beyond sim::FileReport::kMostChanges
+  // Second crashes, in the recoveries from the first ones.
+  uint64_t second_points_seen = 0;
+  uint64_t second_points = 0;  // chosen among these
+  uint64_t second_points_done = 0;
+  uint64_t second_points_failed = 0;
+  uint64_t second_points_missed = 0;  // done, but the run did not come there again
+  uint64_t second_disk_states = 0;
 
   // The field "crash_points" of --json. from() throws nlohmann::json::exception if a number is missing.
   nlohmann::ordered_json to_json() const;

@@ -13,6 +13,7 @@
 #include "cmd/common/process.h"
 #include "cmd/common/program_build.h"
 #include "cmd/sim/disks/crash_counts.h"
+#include "cmd/sim/disks/recoveries.h"
 #include "cmd/sim/seed_lanes.h"
 #include "cmd/sim/tally.h"
 #include "sim/run/crash_points.h"
@@ -22,16 +23,22 @@ namespace mneme::cmd {
 
 namespace {
 
-// One run with a crash.
-struct CrashRun {
+// A crash point of the run without faults, or of a recovery.
+struct CrashPlace {
+  std::shared_ptr<const sim::CrashPoints> points;
   size_t point;
-  uint64_t disk_state;  // 0: a kill
-  auto operator<=>(const CrashRun&) const = default;
+  size_t number;        // among all places of the seed
+  std::string earlier;  // the crash before the recovery, in words; empty: there is none
 };
+
+std::string crash_in_words(const sim::Cue& cue, uint64_t disk_state) {
+  return fmt::format("{} after a {}", disk_state == 0 ? "kill" : "power loss", cue.kind());
+}
 
 // The failures of one seed that have the same property and kind of summary.
 struct AlikeFailures {
-  CrashRun first;
+  CrashRun first;  // with CrashPlace::number
+  std::optional<sim::Recipe> recipe;
   SeedOutcome outcome;                           // of `first`
   std::map<std::string, std::set<size_t>> gaps;  // the points, by the crash and the kind of change before it
 };
@@ -51,9 +58,11 @@ class CrashSearch {
                const std::function<void(SeedOutcome)>& take);
   std::string progress() const;
   void search_seed();
-  bool run_points(const sim::CrashPoints& points, std::span<const size_t> batch);
-  sim::Recipe recipe_of(const sim::CrashPoints& points, CrashRun run) const;
-  void judge(const sim::CrashPoints& points, CrashRun run, SeedOutcome outcome);
+  void search_recoveries(const sim::CrashPoints& points);
+  void run_places(std::span<const CrashPlace> places);
+  bool run_batch(std::span<const CrashPlace> batch);
+  sim::Recipe recipe_of(const CrashPlace& place, uint64_t disk_state) const;
+  void judge(const CrashPlace& place, uint64_t disk_state, SeedOutcome outcome);
   void add_failure(const sim::Recipe& failed, SeedOutcome outcome, const std::string& suffix, std::string_view where);
   int finish();
 
@@ -67,6 +76,7 @@ class CrashSearch {
   uint64_t hash_ = 0;                            // of all runs, in any order
   std::map<std::string, AlikeFailures> causes_;  // of the present seed, by sim::signature_of()
   std::set<size_t> failed_points_;               // of the present seed
+  Recoveries recoveries_;                        // of the present seed
   std::string refusal_;                          // see SeedOutcome::refused()
   bool is_healthy_ = true;
 };
@@ -101,6 +111,9 @@ bool CrashSearch::run_all(size_t count, const std::function<sim::Recipe(size_t)>
 
 std::string CrashSearch::progress() const {
   if (counts_.points == 0) return fmt::format("seed {}: listing the crash points", recipe_.seed);
+  if (counts_.second_points_done < counts_.second_points)
+    return fmt::format("{} of {} crash points of recoveries, {} failed", grouped(counts_.second_points_done),
+                       grouped(counts_.second_points), grouped(counts_.second_points_failed));
   std::string text = fmt::format("{} of {} crash points, {} disk states, {} failed", grouped(counts_.points_done),
                                  grouped(counts_.points), grouped(counts_.disk_states), grouped(counts_.points_failed));
   if (counts_.points_done == 0) return text;
@@ -108,51 +121,81 @@ std::string CrashSearch::progress() const {
   return fmt::format("{}, {} left", text, human_seconds(elapsed() / share - elapsed()));
 }
 
-sim::Recipe CrashSearch::recipe_of(const sim::CrashPoints& points, CrashRun run) const {
-  if (run.disk_state != 0) return points.power_loss(run.point, run.disk_state);
-  return points.kill(run.point, static_cast<uint32_t>(counts_.most_disk_states));
+sim::Recipe CrashSearch::recipe_of(const CrashPlace& place, uint64_t disk_state) const {
+  if (disk_state != 0) return place.points->power_loss(place.point, disk_state);
+  return place.points->kill(place.point, static_cast<uint32_t>(counts_.most_disk_states));
 }
 
-void CrashSearch::judge(const sim::CrashPoints& points, CrashRun run, SeedOutcome outcome) {
+void CrashSearch::judge(const CrashPlace& place, uint64_t disk_state, SeedOutcome outcome) {
   const sim::RunResult& result = outcome.result;
-  const std::string_view crash = run.disk_state == 0 ? "kill" : "power loss";
-  counts_.disk_states += run.disk_state != 0;
-  if (result.verdict != sim::RunVerdict::kFailed) {
-    if (result.verdict == sim::RunVerdict::kPassed && result.faults > 0) return;
-    ++counts_.runs_without_verdict;
-    tally_.inconclusive.try_emplace(
-        recipe_.seed, fmt::format("{} after {}: {}", crash, points.cue(run.point).text(),
-                                  result.faults > 0 ? result.summary : "a second run did not reach this point"));
+  const sim::Cue& cue = place.points->cue(place.point);
+  const CrashRun run{place.number, disk_state};
+  const bool is_first = place.earlier.empty();
+  (is_first ? counts_.disk_states : counts_.second_disk_states) += disk_state != 0;
+  if (result.verdict == sim::RunVerdict::kPassed && result.faults > 0) {
+    if (is_first && flags_.recovery_points > 0) recoveries_.add(run, cue, std::move(outcome.result.files.changes));
+    counts_.second_points_missed += !is_first && result.faults < 2;
     return;
   }
-  counts_.disk_states_failed += run.disk_state != 0;
-  counts_.points_failed += failed_points_.insert(run.point).second;
+  if (result.verdict != sim::RunVerdict::kFailed) {
+    ++counts_.runs_without_verdict;
+    tally_.inconclusive.try_emplace(
+        recipe_.seed,
+        fmt::format("{}{} after {}: {}", place.earlier, disk_state == 0 ? "kill" : "power loss", cue.text(),
+                    result.faults > 0 ? result.summary : "a second run did not reach this point"));
+    return;
+  }
+  counts_.disk_states_failed += is_first && disk_state != 0;
+  (is_first ? counts_.points_failed : counts_.second_points_failed) += failed_points_.insert(run.point).second;
   const auto [known, is_new] = causes_.try_emplace(sim::signature_of(result));
   AlikeFailures& cause = known->second;
-  cause.gaps[fmt::format("{} after a {}", crash, points.cue(run.point).kind())].insert(run.point);
+  cause.gaps[place.earlier + crash_in_words(cue, disk_state)].insert(run.point);
   if (!is_new && cause.first < run) return;
   cause.first = run;
+  cause.recipe = recipe_of(place, disk_state);
   cause.outcome = std::move(outcome);
 }
 
 // The kills come first, because they list the disk states.
-bool CrashSearch::run_points(const sim::CrashPoints& points, std::span<const size_t> batch) {
-  std::vector<CrashRun> runs, losses;
-  for (const size_t point : batch) runs.push_back({point, 0});
+bool CrashSearch::run_batch(std::span<const CrashPlace> batch) {
+  std::vector<std::pair<const CrashPlace*, uint64_t>> runs, losses;
+  for (const CrashPlace& place : batch) runs.emplace_back(&place, 0);
   uint64_t beyond_bound = 0;
-  const auto recipe = [&](size_t nth) { return recipe_of(points, runs[nth]); };
+  const auto recipe = [&](size_t nth) { return recipe_of(*runs[nth].first, runs[nth].second); };
   const auto take = [&](SeedOutcome outcome) {
-    const CrashRun run = runs[outcome.number];
-    for (const uint64_t state : outcome.result.files.disk_states) losses.push_back({run.point, state});
+    const auto [place, disk_state] = runs[outcome.number];
+    for (const uint64_t state : outcome.result.files.disk_states) losses.emplace_back(place, state);
     beyond_bound += !outcome.result.files.has_all_disk_states;
-    judge(points, run, std::move(outcome));
+    judge(*place, disk_state, std::move(outcome));
   };
   if (!run_all(runs.size(), recipe, take)) return false;
   runs = std::exchange(losses, {});
   if (!run_all(runs.size(), recipe, take)) return false;
-  counts_.points_done += batch.size();
-  counts_.points_beyond_bound += beyond_bound;
+  const bool is_first = batch.front().earlier.empty();
+  (is_first ? counts_.points_done : counts_.second_points_done) += batch.size();
+  if (is_first) counts_.points_beyond_bound += beyond_bound;
   return true;
+}
+
+void CrashSearch::run_places(std::span<const CrashPlace> places) {
+  constexpr size_t kPointsPerJob = 8;  // in a batch
+  while (!places.empty()) {
+    const std::span<const CrashPlace> batch = places.first(std::min(places.size(), kPointsPerJob * jobs_));
+    if (!run_batch(batch)) return;
+    places = places.subspan(batch.size());
+  }
+}
+
+void CrashSearch::search_recoveries(const sim::CrashPoints& points) {
+  const SeedPart& part = wanted_.part;
+  std::vector<CrashPlace> places;
+  for (const auto& [first, changes, point] : recoveries_.choose((flags_.recovery_points + part.count - 1) / part.count))
+    places.push_back({std::make_shared<sim::CrashPoints>(points.after(first.point, first.disk_state, *changes)), point,
+                      points.size() + places.size() * part.count + part.index,
+                      crash_in_words(points.cue(first.point), first.disk_state) + ", and in the recovery a "});
+  counts_.second_points_seen += recoveries_.points();
+  counts_.second_points += places.size();
+  run_places(places);
 }
 
 // `where`: lines about all crash points that have this cause.
@@ -193,7 +236,6 @@ std::string gaps_in_words(const AlikeFailures& cause) {
 }
 
 void CrashSearch::search_seed() {
-  constexpr size_t kPointsPerJob = 8;  // in a batch
   std::optional<SeedOutcome> calm;
   sim::Recipe survey = sim::CrashPoints::survey(recipe_);
   if (!run_all(
@@ -202,7 +244,8 @@ void CrashSearch::search_seed() {
   tally_.hashes[{recipe_.seed, {}}] = {calm->result.trace_hash, calm->result.verdict};
   if (calm->result.verdict == sim::RunVerdict::kFailed)
     return add_failure(survey, std::move(*calm), "-calm", "even without a crash\n");
-  const sim::CrashPoints points(recipe_, calm->result);
+  const auto shared = std::make_shared<sim::CrashPoints>(recipe_, calm->result);
+  const sim::CrashPoints& points = *shared;
   if (calm->result.verdict == sim::RunVerdict::kInconclusive || points.size() == 0) {
     tally_.inconclusive[recipe_.seed] = calm->result.verdict == sim::RunVerdict::kInconclusive
                                             ? "without a crash: " + calm->result.summary
@@ -213,18 +256,17 @@ void CrashSearch::search_seed() {
   counts_.changes_in_setup += calm->result.files.changes_before;
   counts_.changes_left_over += calm->result.files.changes_beyond;
 
-  std::vector<size_t> own;
-  for (size_t point = wanted_.part.index; point < points.size(); point += wanted_.part.count) own.push_back(point);
-  std::ranges::sort(own, {},
-                    [](size_t point) { return mix(point); });  // so a search that is stopped has seen all phases
+  std::vector<CrashPlace> own;
+  for (size_t point = wanted_.part.index; point < points.size(); point += wanted_.part.count)
+    own.push_back({shared, point, point, ""});
+  // So a search that is stopped has seen all phases.
+  std::ranges::sort(own, {}, [](const CrashPlace& place) { return mix(place.point); });
   counts_.points += own.size();
-  for (std::span<const size_t> left = own; !left.empty();) {
-    const std::span<const size_t> batch = left.first(std::min(left.size(), kPointsPerJob * jobs_));
-    if (!run_points(points, batch)) break;
-    left = left.subspan(batch.size());
-  }
+  run_places(own);
+  if (causes_.empty() && counts_.points_done == counts_.points) search_recoveries(points);
+  recoveries_ = {};
   for (auto& [signature, cause] : std::exchange(causes_, {}))
-    add_failure(recipe_of(points, cause.first), std::move(cause.outcome),
+    add_failure(*cause.recipe, std::move(cause.outcome),
                 fmt::format("-crash-{}{}", cause.first.point + 1,
                             cause.first.disk_state == 0 ? "" : fmt::format("-{}", cause.first.disk_state)),
                 gaps_in_words(cause));
