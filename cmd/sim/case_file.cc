@@ -209,6 +209,21 @@ std::string text_of(const sim::Recipe& recipe) {
   return lists.empty() ? "" : "\n[remove]\n" + lists;
 }
 
+// The scenario of a case of stock programs. A case of an earlier release has its path only from the folder in which the
+// command ran, which usually lies above the case.
+std::string find_scenario(const std::string& case_path, const toml::table& table) {
+  namespace fs = std::filesystem;
+  std::error_code ignored;
+  std::string given = table["scenario"].value_or("");
+  fs::path folder = fs::weakly_canonical(fs::absolute(case_path, ignored), ignored).parent_path();
+  if (const fs::path file = folder / table["scenario_file"].value_or(""); fs::is_regular_file(file, ignored))
+    return fs::equivalent(file, given, ignored) ? given : file.lexically_normal().string();
+  if (fs::exists(given, ignored) || !fs::path(given).has_extension()) return given;
+  for (; folder.has_relative_path(); folder = folder.parent_path())
+    if (fs::is_regular_file(folder / given, ignored)) return folder / given;
+  return given;
+}
+
 }  // namespace
 
 std::string to_text(const Case& c) {
@@ -237,7 +252,18 @@ std::string to_text(const Case& c) {
   return fmt::format("{}{}\n{}\n", out, text_of(c.recipe), kLastLine);
 }
 
-Result<void> save_case(const std::string& path, const Case& c) { return save_text(path, to_text(c)); }
+Result<void> save_case(const std::string& path, const Case& c) {
+  namespace fs = std::filesystem;
+  std::string text = to_text(c);
+  std::error_code ignored;
+  if (const fs::path file = c.recipe.scenario;
+      c.recipe.system->name == "guest" && file.has_extension() && fs::is_regular_file(file, ignored)) {
+    const auto folder_of = [&](const fs::path& one) { return fs::absolute(one, ignored).parent_path(); };
+    const fs::path from_case = fs::relative(folder_of(file), folder_of(path), ignored) / file.filename();
+    text.insert(text.find("\nproperty = "), "\nscenario_file = " + toml_string(from_case.string()));
+  }
+  return save_text(path, text);
+}
 
 Result<void> save_text(const std::string& path, std::string_view text) {
   std::error_code ignored;
@@ -271,12 +297,14 @@ Result<Case> load_case(const Harness& harness, const std::string& path) try {
                    ErrorCode::kUnsupported);
   if (format == 2 && !has_last_line)
     return at_line(lines, fmt::format("the file may be cut off; if it is complete, add the line '{}'", kLastLine));
+  std::string scenario_of_guests;
   const sim::SystemKind* system = &harness.systems.front();
   if (const toml::node* named = table.get("system")) {
     const std::string name = named->value_or(std::string());
     system = harness.find(name);
     if (name == "guest" && harness.load_guests) {  // the scenario has the programs
-      const auto scenario = load_scenario(harness, table["scenario"].value_or(""));
+      scenario_of_guests = find_scenario(path, table);
+      const auto scenario = load_scenario(harness, scenario_of_guests);
       if (!scenario) return at_line(named->source().begin.line, scenario.error().message);
       system = scenario->system;
     }
@@ -290,10 +318,11 @@ Result<Case> load_case(const Harness& harness, const std::string& path) try {
       c.recipe.options.fix((*system->options)[i].name, (*system->options)[i].benign());
   if (system->options->has("aimed_crashes")) c.recipe.options.fix("aimed_crashes", 0);  // as before the option existed
   for (auto& [key, node] : table) {
-    if (key == "system" || key == "format") continue;
+    if (key == "system" || key == "format" || key == "scenario_file") continue;
     if (auto read = read_key(key.str(), node, c); !read)
       return fail(read.error().code, fmt::format("{}:{}", path, read.error().message));
   }
+  if (!scenario_of_guests.empty()) c.recipe.scenario = scenario_of_guests;
   if (sim::Options& given = c.recipe.options; system->options->has("kind") && given.text().empty())
     given.fix("kind", given.spec("kind").benign());  // only seeds draw their kind
   const auto options = c.recipe.options.expand(sim::Fate(c.recipe.seed));

@@ -7,6 +7,7 @@
 //   system = "kv"                 default: the first system of the program
 //   scenario = "kv"
 //   seed = 1187
+//   scenario_file = "../a.yaml"   of stock programs: the scenario's path from the folder of the case; tried first
 //   timing = 17                   other latencies, timers and schedule than those of the seed; default: 0, the seed's
 //   shrunk_from = [38, 412]       faults and operations before `mneme shrink`
 //   property = "linearizable"     what failed, so that a replay can tell whether it fails again; "": nothing

@@ -78,6 +78,9 @@ void print_text(const Failure& failure, const sim::Recipe& recipe) {
   }
   print_plain(stdout, "  replay   {}\n", printable(failure.replay));
   print_plain(stdout, "           {} --trace     what happened, in about a hundred lines\n", printable(failure.replay));
+  if (recipe.system->has_guests)
+    print_plain(stdout, "           {} --at failure --export DIR     disks, threads and core files\n",
+                printable(failure.replay));
 }
 
 }  // namespace

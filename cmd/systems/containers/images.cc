@@ -210,29 +210,52 @@ std::unexpected<Error> not_found(const std::string& name, const fs::path& beside
                           shell_word((beside / "images").string()), file, shell_word(name)));
 }
 
+Error in_holder(const fs::path& holder, const Error& error) {
+  return {ErrorCode::kInvalid, holder.string() + ": " + error.message};
+}
+
+struct TaggedImage {  // NOLINT(bugprone-exception-escape): only if memory is exhausted
+  fs::path holder;
+  Json image;
+  bool is_exact;  // the registry is the wanted one, too
+};
+
+Result<Image> only_image_of(std::vector<TaggedImage> found) {
+  if (std::ranges::any_of(found, &TaggedImage::is_exact)) std::erase_if(found, std::not_fn(&TaggedImage::is_exact));
+  const TaggedImage& first = found.front();
+  for (const TaggedImage& other : found)
+    if (other.holder != first.holder && field_of(other.image, "Config") != field_of(first.image, "Config"))
+      return fail(
+          ErrorCode::kInvalid,
+          fmt::format("{} and {} have different images of this name; remove one, or write its path as the image",
+                      first.holder.string(), other.holder.string()));
+  Result<Image> image = image_of(first.holder, first.image);
+  return image ? image : std::unexpected(in_holder(first.holder, image.error()));
+}
+
 }  // namespace
 
 Result<Image> find_image(const std::string& name, const fs::path& beside) {
   const bool is_path = !name.empty() && may_hold_images(beside / name);
   std::set<std::string> others;
   std::optional<Error> unreadable;  // the first archive that may have had the image
+  std::vector<TaggedImage> found;
   for (const fs::path& holder : is_path ? std::vector{beside / name} : holders_for(beside)) {
-    const auto in_holder = [&](const Error& error) {
-      return Error{ErrorCode::kInvalid, holder.string() + ": " + error.message};
-    };
+    if (!found.empty() && holder.parent_path() != found.front().holder.parent_path()) break;
     const Result<Json> images = images_in(holder);
-    if (!images && !unreadable) unreadable = in_holder(images.error());
+    if (!images && !unreadable) unreadable = in_holder(holder, images.error());
     for (const Json& image : images.value_or(Json())) {
+      const std::vector<std::string> tags = strings_of(field_of(image, "RepoTags"));
       std::set<std::string> names;
-      for (const std::string& tag : strings_of(field_of(image, "RepoTags")))
+      for (const std::string& tag : tags)
         if (!tag.empty()) names.insert(short_name_of(tag));
-      if (is_path || names.contains(short_name_of(name))) {
-        Result<Image> found = image_of(holder, image);
-        return found ? found : std::unexpected(in_holder(found.error()));
-      }
+      if (is_path ? found.empty() : names.contains(short_name_of(name)))
+        found.push_back(
+            {holder, image, std::ranges::count(tags, name) + std::ranges::count(tags, name + ":latest") > 0});
       others.merge(names);
     }
   }
+  if (!found.empty()) return only_image_of(std::move(found));
   if (unreadable) return std::unexpected(*unreadable);
   return not_found(name, beside, others);
 }
