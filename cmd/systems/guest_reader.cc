@@ -47,6 +47,14 @@ Result<GuestReader> GuestReader::open(const std::string& where, const toml::tabl
   return reader;
 }
 
+GuestReader::GuestReader(std::string where, const std::vector<sim::guest::Server>& servers) : where_(std::move(where)) {
+  for (const sim::guest::Server& server : servers) {
+    servers_.push_back(server.name);
+    groups_.push_back(server.group);
+    for (const char* kind : {"ip", "ip6"}) addresses_[fmt::format("{}.{}", server.name, kind)] = server.name;
+  }
+}
+
 Result<void> GuestReader::read_yield_points(const toml::table& programs) {
   constexpr size_t kMostPrograms = 20, kMostNameBytes = 15, kMostAddresses = sim::guest::Tracee::kMostBreakpoints;
   if (programs.size() > kMostPrograms)

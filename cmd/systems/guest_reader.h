@@ -16,6 +16,8 @@ class GuestReader {
   // Reads what all programs depend on: the names of the servers, `mounts`, `strict` and `yield_at`. `where` names
   // the file.
   static Result<GuestReader> open(const std::string& where, const toml::table& file);
+  // For the clients of servers that a Compose file has described.
+  GuestReader(std::string where, const std::vector<sim::guest::Server>& servers);
 
   std::unexpected<Error> wrong(const toml::node& node, std::string_view what) const;
   // Null: there is no such section. `keys`: all that it may have; empty: any.
@@ -62,6 +64,8 @@ class GuestReader {
 
 // Reads the section [clients]. The scenario has its servers.
 Result<void> read_guest_clients(GuestReader& reader, const toml::table& file, sim::guest::Scenario& scenario);
+// Reads the section [properties]. The scenario has its clients, too.
+Result<void> read_guest_properties(GuestReader& reader, const toml::table& file, sim::guest::Scenario& scenario);
 
 // Reads all parts of the file that describe stock programs. Errors begin with `where`.
 Result<sim::guest::Scenario> read_guests(const std::string& where, const toml::table& file);

@@ -41,9 +41,7 @@ class GuestParser {
       scenario_.setup = TRY(read_setup(*setup, "run"));
     }
     TRY(read_guest_clients(reader_, file, scenario_));
-    const toml::table none, *properties = TRY(reader_.section(file, "properties", {}));
-    TRY(read_properties(properties ? *properties : none));
-    TRY(read_model(properties ? *properties : none));
+    TRY(read_guest_properties(reader_, file, scenario_));
     return std::move(scenario_);
   }
 
@@ -96,50 +94,6 @@ class GuestParser {
     for (const std::string& line : TRY(reader_.texts(setup, key)))
       programs.push_back(TRY(reader_.program(setup, line)));
     return programs;
-  }
-
-  Result<void> read_properties(const toml::table& properties) {
-    const bool survive = TRY(reader_.flag(properties, "acknowledged_writes_survive", false));
-    scenario_.acknowledged_writes_survive = survive;
-    scenario_.linearizable = TRY(reader_.flag(properties, "linearizable", !survive || properties.contains("model")));
-    if (scenario_.clients.count == 0 && (survive || properties.contains("model")))
-      return reader_.wrong(properties, "acknowledged_writes_survive and model need the section [clients]");
-    if (const std::string line = TRY(reader_.text(properties, "after_healing")); !line.empty())
-      scenario_.after_healing = TRY(reader_.program(properties, line));
-    for (const uint32_t machine : TRY(reader_.servers_in(properties, "may_fail"))) {
-      scenario_.servers[machine - 1].restart = guest::Restart::kAlways;
-      scenario_.servers[machine - 1].listens = false;
-      std::erase(scenario_.clients.asked, machine);
-    }
-    for (const uint32_t machine : TRY(reader_.servers_in(properties, "may_crash")))
-      scenario_.servers[machine - 1].may_crash = true;
-    if (!TRY(reader_.flag(properties, "each_server_answers", true))) scenario_.clients.asked.clear();
-    return {};
-  }
-
-  Result<void> read_model(const toml::table& properties) {
-    check::BuiltInModel model;
-    model.name = TRY(reader_.text(properties, "model", "register"));
-    model.consistency = TRY(reader_.text(properties, "consistency"));
-    model.overdrafts = TRY(reader_.flag(properties, "overdrafts", false));
-    model.total = properties["total"].value_exact<int64_t>();
-    if (properties.contains("total") && !model.total)
-      return reader_.wrong(*properties.get("total"), "total must be a whole number");
-    const toml::node& line = properties.contains("model") ? *properties.get("model") : properties;
-    if (std::ranges::count(check::model_names(), model.name) == 0)
-      return reader_.wrong(line, fmt::format("model must be one of: {}", fmt::join(check::model_names(), ", ")));
-    if (model.name == "register" || model.name == "kv") {
-      if (model.consistency.empty() && !model.total && !model.overdrafts) return {};
-      return reader_.wrong(line, "consistency, total and overdrafts need a model other than register and kv");
-    }
-    if (scenario_.clients.programs.empty())
-      return reader_.wrong(line, "the built-in clients only write and read keys; this model needs a client program");
-    if (scenario_.acknowledged_writes_survive && model.name != "queue" && model.name != "set")
-      return reader_.wrong(line, "acknowledged_writes_survive goes only with the models register, kv, set and queue");
-    const Result<check::BuiltInModel> resolved = check::resolve(model);
-    if (!resolved) return reader_.wrong(line, resolved.error().message);
-    scenario_.model = *resolved;
-    return {};
   }
 
   GuestReader reader_;

@@ -91,7 +91,8 @@ struct Scenario {
   std::map<std::string, std::string> needs;  // by package: a program or a pattern of paths that shows its presence
   std::vector<Server> servers;
   ip::Layout layout;
-  std::vector<Program> setup_once;  // see system/preparation.h
+  std::multimap<uint32_t, std::string> aliases;  // see Command::aliases
+  std::vector<Program> setup_once;               // see system/preparation.h
   std::vector<Program> setup;
   ClientGroup clients;
   bool loses_power = true;    // false: other faults, such as kills, do not cut the power either

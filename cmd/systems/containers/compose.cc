@@ -77,6 +77,7 @@ class ComposeParser {
     spare_test_machines(scenario);
     scenario.awaits_setup_complete = may_send_setup_complete(scenario);
     if (const Yaml* own = top_.find("x-mneme")) TRY(read_settings(*own));
+    TRY(read_checks(reader_, checks_, scenario));
     scenario.remarks = std::move(reader_.remarks);
     return std::move(file_);
   }
@@ -311,7 +312,7 @@ class ComposeParser {
           if (alias != servers_[machine - 1].name) aliases.emplace(machine, alias);
       }
     }
-    for (sim::guest::Server& server : servers_) server.program.command.aliases = {aliases.begin(), aliases.end()};
+    file_.scenario.aliases = {aliases.begin(), aliases.end()};
     settle_volumes(servers_);
     file_.scenario.layout = read_networks(reader_, top_, of_machines);
     return check_for_cycle(services);
@@ -342,7 +343,9 @@ class ComposeParser {
         file_.lists_faults = scenario.damages_disk = true;
         scenario.loses_power = node.find("power_losses") && node.find("power_losses")->text != "0";
       }
-      if (node.key == "faults" || node.kind == Yaml::Kind::kMap) {
+      if (describes_checks(node)) {
+        checks_.push_back(&node);
+      } else if (node.key == "faults" || node.kind == Yaml::Kind::kMap) {
         TRY(read_settings(node));
       } else if (node.key == "setup_complete") {
         scenario.awaits_setup_complete = TRY(reader_.flag(section, node.key, true));
@@ -362,6 +365,7 @@ class ComposeParser {
   const std::function<decltype(find_image)>& find_;
   ComposeFile file_;
   std::vector<sim::guest::Server>& servers_;  // of file_
+  std::vector<const Yaml*> checks_;           // for read_checks()
 };
 
 }  // namespace

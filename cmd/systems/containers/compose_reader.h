@@ -22,6 +22,7 @@ class ComposeReader {
   Result<void> add_overrides(Yaml& top);
 
   std::string place_of(const Yaml& node) const;  // "WHERE:LINE: "
+  const std::string& file_of(const Yaml& node) const { return files_[node.file]; }
   std::unexpected<Error> wrong(const Yaml& node, std::string_view what) const;
   const std::filesystem::path& folder() const { return folder_; }
   std::filesystem::path path_of(const std::string& given) const;  // absolute
@@ -64,5 +65,10 @@ void settle_volumes(std::vector<sim::guest::Server>& servers);
 
 // `services`: of machines 1, 2... What cannot be honoured gets a remark.
 sim::ip::Layout read_networks(ComposeReader& reader, const Yaml& top, const std::vector<const Yaml*>& services);
+
+// True for the keys under x-mneme that read_checks() takes.
+bool describes_checks(const Yaml& node);
+// Reads clients and properties, which have the keys of those sections of a scenario. The scenario has its servers.
+Result<void> read_checks(ComposeReader& reader, const std::vector<const Yaml*>& nodes, sim::guest::Scenario& scenario);
 
 }  // namespace mneme::cmd
