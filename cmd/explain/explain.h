@@ -34,6 +34,7 @@ struct RecordedLoss {
   sim::WorldTime at;
   uint32_t actor;
   sim::DiskLoss loss;
+  bool was_read = false;  // afterwards, by a stock program
 };
 
 struct RecordedRun {

@@ -32,6 +32,13 @@ std::vector<PowerLoss> power_losses(const RecordedRun& run, const Story& story) 
   return all;
 }
 
+// From 0 to 2; likelier causes have higher numbers. A program that fails often names the file.
+int suspicion_of(const RecordedRun& run, const RecordedLoss& one) {
+  if (!one.was_read) return 0;
+  const std::string name = one.loss.path.substr(one.loss.path.rfind('/') + 1);
+  return names(run.outcome.result.summary, name) || names(run.outcome.result.details, name) ? 2 : 1;
+}
+
 std::string loss_lines(const RecordedRun& run, const RecordedLoss& one) {
   const std::string sentence = fmt::format(
       "  lost  {} at {}: {}; {} would have saved it; ext4 {}", run.machines[one.actor], format_seconds(one.at),
@@ -53,7 +60,11 @@ std::string encode_loss(const sim::DiskLoss& loss) {
 }
 
 void extract_losses(RecordedRun& run) {
+  constexpr std::string_view kFirstRead = ": first read";  // see sim/guest/files/mirror.cc
+  std::map<std::pair<uint32_t, std::string>, sim::WorldTime> read_at;
   for (const LogLine& line : run.lines) {
+    if (line.area == "disk" && line.text.ends_with(kFirstRead))
+      read_at[{line.actor, line.text.substr(0, line.text.size() - kFirstRead.size())}] = line.at;
     if (line.area != kLossArea) continue;
     Reader r(line.text);
     run.losses.push_back(
@@ -61,6 +72,7 @@ void extract_losses(RecordedRun& run) {
          line.actor,
          {std::string(r.blob()), std::string(r.blob()), std::string(r.blob()), r.u8() != 0, std::string(r.blob())}});
   }
+  for (RecordedLoss& one : run.losses) one.was_read = read_at[{one.actor, one.loss.path}] > one.at;
   std::erase_if(run.lines, [](const LogLine& line) { return line.area == kLossArea; });
 }
 
@@ -71,9 +83,11 @@ std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& s
   constexpr size_t kMostSyncsTriedAlone = 16;
   constexpr size_t kTimings = 3;
   const std::vector<PowerLoss> all = power_losses(run, story);
-  std::set<std::string> open, needless;
+  std::set<std::string> needless;
+  std::map<std::string, int> suspicions;  // by DiskLoss::to_sync
   for (const PowerLoss losses : all)
-    for (const RecordedLoss& one : losses) open.insert(one.loss.to_sync);
+    for (const RecordedLoss& one : losses)
+      suspicions[one.loss.to_sync] = std::max(suspicions[one.loss.to_sync], suspicion_of(run, one));
   auto try_syncs = [&](std::set<std::string> syncs) {
     syncs.insert(needless.begin(), needless.end());
     auto trial = [&](size_t nth) {
@@ -88,19 +102,36 @@ std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& s
     };
     if (needless != syncs) pool({kTimings, trial, take});
   };
-  if (open.size() > 1) try_syncs(open);
-  for (size_t tried = 0; const std::string& path : open)
-    if (++tried <= kMostSyncsTriedAlone && !pool.stopped()) try_syncs({path});
+  // All at once, then all but the likeliest causes, and the rest in ever smaller groups.
+  std::set<std::string> before;
+  for (const int most : {2, 1, 0}) {
+    std::set<std::string> syncs;
+    for (const auto& [path, suspicion] : suspicions)
+      if (suspicion <= most) syncs.insert(path);
+    if (suspicions.size() > 1 && syncs != before) try_syncs(syncs);
+    before = std::move(syncs);
+  }
+  for (size_t size = SIZE_MAX, tried = 0; size > 1;) {
+    std::vector<std::string> open;
+    for (const auto& [path, suspicion] : suspicions)
+      if (!needless.contains(path)) open.push_back(path);
+    size = open.size() <= kMostSyncsTriedAlone ? 1 : (std::min(size, open.size()) + 3) / 4;
+    for (size_t at = 0; at < open.size() && ++tried <= 2 * kMostSyncsTriedAlone && !pool.stopped(); at += size)
+      try_syncs({&open[at], &open[at] + std::min(size, open.size() - at)});
+  }
   return needless;
 }
 
-// Takes the first loss of each power loss, then the second of each, and so on while there is room.
+// Takes the likeliest causes first. Among equals, takes the first loss of each power loss, then the second of each, and
+// so on while there is room.
 std::string losses_text(const RecordedRun& run, const Story& story, size_t lines) {
   std::vector<std::pair<size_t, size_t>> ranked;  // places within the power loss, and in run.losses
   for (const PowerLoss losses : power_losses(run, story))
     for (size_t rank = 0; const RecordedLoss& one : losses)
       if (!story.needless_syncs.contains(one.loss.to_sync)) ranked.emplace_back(rank++, &one - run.losses.data());
   std::ranges::sort(ranked);
+  std::ranges::stable_sort(ranked, std::greater(),
+                           [&](const auto& one) { return suspicion_of(run, run.losses[one.second]); });
   std::map<size_t, std::string> shown;  // by place in run.losses
   for (size_t used = 0; const auto& [rank, place] : ranked) {
     std::string one = loss_lines(run, run.losses[place]);
