@@ -151,7 +151,7 @@ nlohmann::ordered_json losses_json(const RecordedRun& run, const Story& story) {
   auto all = nlohmann::ordered_json::array();
   for (const PowerLoss losses : power_losses(run, story)) {
     auto lost = nlohmann::ordered_json::array();
-    for (const auto& [at, actor, loss] : losses.first(std::min(losses.size(), kMostListedLosses)))
+    for (const auto& [at, actor, loss, was_read] : losses.first(std::min(losses.size(), kMostListedLosses)))
       lost.push_back({{"path", loss.path},
                       {"what", loss.what},
                       {"saved_by", loss.saved_by},

@@ -9,6 +9,7 @@ import against
 import checker
 import cluster
 import cold
+import compose_stack
 import costly
 import counts
 import data_types
@@ -41,7 +42,7 @@ PARTS = {"three": three_nodes.measure, "counts": counts.measure, "leftovers": le
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
          "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,
          "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,
-         "moving": moving.measure, "scale": scale.measure}
+         "stack": compose_stack.measure, "moving": moving.measure, "scale": scale.measure}
 
 
 def commit_to_write(flags: argparse.Namespace) -> str:

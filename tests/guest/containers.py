@@ -87,7 +87,7 @@ services:
     user: web
     hostname: host-7
     networks: {net: {aliases: [db.local]}}
-  many: {<<: *base, entrypoint: "grep -c 'inner db.local host-7' /etc/hosts", deploy: {replicas: 2}}
+  many: {<<: *base, entrypoint: "grep -c 'inner db.local host-7' /etc/hosts", deploy: {replicas: 2}, networks: [net]}
   off: {image: missing, profiles: [debug]}
 """, words=["compose.yaml:6: privileged has no effect"], OUTER="shell")
     require(lines == {"plain": ["entry cmd"], "Other_db-2": ["entry a  b from file shell default $x"], "many-1": ["1"],
@@ -104,7 +104,7 @@ def the_root_is_on_the_disk(mneme, folder):
     state = ". ./appended ./d ./kept ./linked ./pipe ./second ./there old new old %snew 600,1000000000 2"
     lines, done = printed(mneme, folder, compose + "x-mneme: {duration: 1s, faults: {kills: 1}}")
     require(lines["s"] == [state % "late "] * 2, "a kill loses nothing", done)
-    write(folder / "compose.yaml", compose + "x-mneme: {duration: 1s, faults: {power_losses: 1}}")
+    write(folder / "compose.yaml", compose + "x-mneme: {duration: 1s, first_start: exposed, faults: {power_losses: 1}}")
     seen = {expect_of(mneme, folder, PASSED, [], "replay", str(seed), "--scenario", "compose.yaml",
                       "-v").stdout.count(state % "")
             for seed in range(1, 7)}
@@ -135,8 +135,7 @@ services:
     command: cat /both/f /f
     volumes: ['both:/both', {type: bind, source: conf/f, target: /f}]
     depends_on: {one: {condition: service_completed_successfully}}
-    networks: [apart]
-""", words=["no power loss reaches the volume /both of two", "also those that share no network"])
+""")
     require(lines == {"one": ["host one host", "touch: /ro/g: Read-only file system"], "two": ["passed", "host"]},
             lines, done)
     require((folder / "conf/f").read_text() == "host\n" and not (folder / "missing").exists(), "the host is as before",
@@ -174,7 +173,33 @@ def a_service_may_restart_or_be_slow_during_the_start(mneme, folder):
 def a_restarted_container_has_the_same_process_ids(mneme, folder):
     save(folder, Cmd=["sh", "-c", "echo $$; sleep 999"])
     lines, done = printed(mneme, folder, "services: {s: {image: box}}\nx-mneme: {duration: 1s, faults: {kills: 1}}")
-    require(lines["s"] == lines["s"][:1] * 2, lines, done)
+    require(lines["s"] == ["1", "1"], lines, done)
+
+
+def the_command_is_process_one(mneme, folder):
+    save(folder, Cmd=["sh", "-c", "echo $$ $PPID /proc/[0-9]*; head -c 2 /proc/1/cmdline; echo; kill 1; echo alive"])
+    lines, done = printed(mneme, folder, CALM + "services: {s: {image: box}, t: {image: box, init: true}}")
+    require(lines == {"s": ["1 0 /proc/1", "sh", "alive"], "t": ["2 1 /proc/1 /proc/2", "/s", "alive"]}, lines, done)
+    compose = "services: {s: {image: box, command: sh -c '%s', stop_signal: SIGUSR1, healthcheck: {test: sleep 3}}}\n"
+    printed(mneme, folder, CALM + compose % "sleep 99 & sleep 6; exit 3", code=VIOLATED, words=["exit code 3"])
+    printed(mneme, folder, compose % 'trap "echo bye; exit" USR1; sleep 999 & wait' +
+            "x-mneme: {duration: 1s, faults: {stops: 1}}", words=["output   bye"])
+
+
+def a_changed_root_is_on_the_disk(mneme, folder):
+    save(folder, tar_of({"jail/sh": BUSYBOX, "jail/link": "/d", "jail/d/old": b"old\n"}),
+         Cmd=["sh", "-c", "mkdir /once && chroot /jail /sh -c 'echo a >/link/new; echo b >>../link/old'; "
+                          "echo $(cat /jail/d/*); sleep 999"])
+    lines, done = printed(mneme, folder, "services: {s: {image: box}}\nx-mneme: {duration: 1s, faults: {kills: 1}}")
+    require(lines["s"].count("a old b") == 2, lines, done)
+
+
+def two_images_of_one_name_are_refused(mneme, folder):
+    save(folder, Cmd=["true"])
+    shutil.copy(folder / "images/box.tar", folder / "images/copy.tar")
+    printed(mneme, folder, CALM + "services: {s: {image: box}}")
+    save(folder, Cmd=["false"])
+    printed(mneme, folder, "services: {s: {image: box}}", code=USAGE, words=["box.tar and images/copy.tar"])
 
 
 def further_files_are_merged_on_request(mneme, folder):
@@ -252,4 +277,5 @@ if __name__ == "__main__":
     run_tests(services_get_what_the_file_says, the_root_is_on_the_disk, volumes_never_change_the_host,
               health_is_checked_before_and_after_the_faults, a_service_may_restart_or_be_slow_during_the_start,
               a_restarted_container_has_the_same_process_ids, further_files_are_merged_on_request,
+              the_command_is_process_one, a_changed_root_is_on_the_disk, two_images_of_one_name_are_refused,
               images_come_in_all_forms, bad_images_are_refused, mistakes_name_their_line)

@@ -50,4 +50,15 @@ def all_crash_points_are_tried(mneme, folder):
     require((folder / "disks/a1/f").read_text() == "", "the exported disk has the empty file", done)
 
 
-run_tests(seeds_find_a_gap_and_its_case_outlives_changes, all_crash_points_are_tried)
+def a_recovery_is_crashed_too(mneme, folder):
+    expect = functools.partial(expect_of, mneme, folder)
+    search = ("sim", "s.toml", "--crash-points", "--set", "duration=500ms")
+    replacing(folder, 'rename "t", "f"', start='if (-s "t") { unlink "t", "f"; open G, ">f"; syswrite G, 1 }')
+    expect(PASSED, ["depth 1"], *search, "--recovery-points", "0")
+    done = expect(VIOLATED, ["in the recovery a kill after a removal of f"], *search, "--json")
+    expect(VIOLATED, ["f is lost", "2 faults"], "replay", json.loads(done.stdout)["failures"][0]["case"])
+    replacing(folder, 'rename "t", "f"', start='-s "t" and rename "t", "f"')
+    expect(PASSED, ["depth 2"], *search)
+
+
+run_tests(seeds_find_a_gap_and_its_case_outlives_changes, all_crash_points_are_tried, a_recovery_is_crashed_too)

@@ -251,7 +251,8 @@ Result<Image> find_image(const std::string& name, const fs::path& beside) {
         if (!tag.empty()) names.insert(short_name_of(tag));
       if (is_path ? found.empty() : names.contains(short_name_of(name)))
         found.push_back(
-            {holder, image, std::ranges::count(tags, name) + std::ranges::count(tags, name + ":latest") > 0});
+            {holder, image,
+             name.contains('/') && std::ranges::count(tags, name) + std::ranges::count(tags, name + ":latest") > 0});
       others.merge(names);
     }
   }
