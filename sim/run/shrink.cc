@@ -7,6 +7,7 @@
 
 #include "sim/faults/faults.h"
 #include "sim/faults/words.h"
+#include "sim/run/suspects.h"
 #include "sim/run/variation.h"
 
 namespace mneme::sim {
@@ -69,6 +70,7 @@ class Shrinker {
   void judge_less();
   void end_early();
   void begin_late();
+  void keep_suspects();
   void lower_options(bool by_section);
   void lower_options_retimed(bool disturbances);
   void drop_faults(uint64_t (*group_of)(const Fault&));
@@ -219,6 +221,16 @@ void Shrinker::begin_late() {
     };
     if (attempt_retimed(kTries, keep_last_seconds)) return;
   }
+}
+
+// A search over stock programs has time for only a few dozen runs, so it begins with the faults.
+void Shrinker::keep_suspects() {
+  end_early();
+  best_.base.survey = {};
+  if (best_.faults.size() < 2) return;
+  const std::vector<std::vector<FaultPtr>> plans = suspects_of(best_, failed_);
+  if (attempt(plans.size(), [&](Draft& draft, size_t nth) { draft.faults = plans[nth]; })) end_early();
+  drop_items();
 }
 
 // --- Passes 3, 4 and 7
@@ -461,7 +473,10 @@ void Shrinker::give_cues() {
 
 std::optional<Shrunk> Shrinker::run() {
   const PlanSize from = best_.size();
+  const bool has_guests = best_.base.system->has_guests;
+  best_.base.survey.lists_changes = has_guests;
   if (!write_down()) return {};
+  if (has_guests) keep_suspects();
   judge_less();
   take_earlier_cues();
   end_early();
