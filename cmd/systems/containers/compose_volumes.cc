@@ -170,7 +170,7 @@ void settle_volumes(std::vector<sim::guest::Server>& servers) {
   for (const auto& [given, users] : uses) {
     const auto may_change = [](const VolumeUse& use) { return use.volume->kind != Volume::Kind::kReadOnly; };
     Volume& first = *users.front().volume;
-    if (std::ranges::any_of(users, may_change) && users.size() > 1)
+    if (std::ranges::any_of(users, may_change) && (users.size() > 1 || first.is_read_only))
       share(users, unique_name(given, names), servers);
     else if (first.kind == Volume::Kind::kShared)
       first.kind = Volume::Kind::kFolder;
@@ -178,6 +178,9 @@ void settle_volumes(std::vector<sim::guest::Server>& servers) {
   for (uint32_t machine = 1; machine <= servers.size(); ++machine) {
     std::vector<Volume>& volumes = servers[machine - 1].program.command.container->volumes;
     for (Volume& volume : volumes) {
+      // The sandbox must make the mount points below it.
+      volume.is_read_only &= std::ranges::none_of(
+          volumes, [&](const Volume& inner) { return inner.target.starts_with(volume.target + '/'); });
       if (!is_hidden(volume, volumes)) continue;
       if (volume.kind == Volume::Kind::kCopy && volume.name.empty())
         volume.kind = Volume::Kind::kReadOnly;  // a single file
