@@ -9,6 +9,7 @@
 
 #include "sim/guest/antithesis/calls.h"
 #include "sim/guest/call.h"
+#include "sim/guest/leniency.h"
 #include "sim/guest/machine/random_instructions.h"
 #include "sim/guest/machine/root.h"
 #include "sim/guest/machine/spin.h"
@@ -189,6 +190,7 @@ std::shared_ptr<Process> Kernel::add_command(pid_t id, const Errand& errand, Con
   process->console = std::make_shared<Console>(env, command.hooks, errand.name, std::move(on_line));
   if (const std::optional<Container>& container = errand.container ? errand.container : command.container) {
     process->user = {container->user, container->user, container->user};
+    if (container->user != 0) leniency::note(machine, leniency::kUsers);
     process->group = {container->group, container->group, container->group};
   }
   return process;
@@ -311,7 +313,10 @@ void Kernel::serve(Thread& thread) {
         tracee.answer_cycle_counter(2 * static_cast<uint64_t>(clocks.read(ClockKind::kMonotonic).count()));
         break;
       case Stop::kRandomNumber: tracee.answer_random_number(xxh3(random_bytes(8))); break;
-      case Stop::kNewThread: add_thread(tracee.child(), thread.process); break;
+      case Stop::kNewThread:
+        leniency::note(machine, leniency::kThreads);
+        add_thread(tracee.child(), thread.process);
+        break;
       case Stop::kNewProcess: add_child(thread); break;
       case Stop::kVfork: {
         const std::shared_ptr<Process> child = add_child(thread);

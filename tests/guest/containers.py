@@ -89,7 +89,7 @@ services:
     networks: {net: {aliases: [db.local]}}
   many: {<<: *base, entrypoint: "grep -c 'inner db.local host-7' /etc/hosts", deploy: {replicas: 2}, networks: [net]}
   off: {image: missing, profiles: [debug]}
-""", words=["compose.yaml:6: privileged has no effect"], OUTER="shell")
+""", words=["compose.yaml:6: privileged has no effect", "keeps root's rights"], OUTER="shell")
     require(lines == {"plain": ["entry cmd"], "Other_db-2": ["entry a  b from file shell default $x"], "many-1": ["1"],
                       "many-2": ["1"], "inner": ["image,env file,wins /work /srv 33:34 host-7", "33"]}, lines, done)
 

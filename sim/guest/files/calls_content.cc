@@ -7,6 +7,7 @@
 #include "sim/guest/antithesis/calls.h"
 #include "sim/guest/files/calls.h"
 #include "sim/guest/files/paths.h"
+#include "sim/guest/leniency.h"
 #include "sim/guest/machine/random_instructions.h"
 
 namespace mneme::sim::guest {
@@ -160,8 +161,10 @@ int64_t map_file(Call& c) {
     if (address >= 0) trap_random_instructions(c.thread.tracee, fd, static_cast<uint64_t>(address), c[5], c[1]);
     return address;
   }
-  if (const auto file = c.kernel.mirror.find(fd.status()); file && (fd.flags() & O_ACCMODE) == O_RDWR)
+  if (const auto file = c.kernel.mirror.find(fd.status()); file && (fd.flags() & O_ACCMODE) == O_RDWR) {
     c.kernel.mirror.unseen(*file).mapped(file->inode, fd, (c[2] & PROT_WRITE) != 0);
+    if (c[2] & PROT_WRITE) leniency::note(c.kernel.machine, leniency::kMappings);
+  }
   return kNative;
 }
 

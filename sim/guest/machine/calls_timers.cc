@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "sim/guest/call.h"
+#include "sim/guest/leniency.h"
 
 namespace mneme::sim::guest {
 
@@ -17,6 +18,7 @@ itimerspec setting_of(const GuestTimer& timer) { return {timespec_of(timer.inter
 
 // A relative timer does not follow jumps, even if it is one of the wall clock.
 void start_timer(Call& c, GuestTimer& timer, ClockKind clock, bool absolute, Duration first, Duration interval) {
+  if (first != 0ns && clock == ClockKind::kCpu) leniency::note(c.kernel.machine, leniency::kCpuTimers);
   if (first == 0ns)
     timer.stop(c.number == SYS_timerfd_settime ? interval : 0ns);
   else if (absolute || clock == ClockKind::kCpu)
@@ -56,6 +58,7 @@ int64_t interval_timer(Call& c) {
   const bool is_real = c.as_int(0) == ITIMER_REAL;  // the others count CPU time, so they never expire
   const GuestTimer& timer = c.thread.process->alarm;
   c.put(c[sets ? 2 : 1], is_real ? itimerval{timeval_of(timer.interval()), timeval_of(timer.left())} : itimerval{});
+  if (sets && !is_real && duration_of(wanted.it_value) != 0ns) leniency::note(c.kernel.machine, leniency::kCpuTimers);
   if (sets && is_real) set_alarm(c, duration_of(wanted.it_value), duration_of(wanted.it_interval));
   return 0;
 }

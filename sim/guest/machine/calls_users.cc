@@ -3,6 +3,7 @@
 // Without privileges, a namespace has only one user. So a process only believes that it changes its user, and keeps the
 // rights of root. Every file seems to belong to the process that asks.
 #include "sim/guest/call.h"
+#include "sim/guest/leniency.h"
 
 namespace mneme::sim::guest {
 
@@ -36,6 +37,8 @@ template <Identity Process::*kWhose, int kArguments>
 int64_t set_ids(Call& c) {
   Process& process = *c.thread.process;
   const auto id = [&](size_t i) { return static_cast<uint32_t>(c[i]); };
+  if (const uint32_t wanted = id(kArguments > 1); kWhose == &Process::user && wanted != 0 && wanted != kSameId)
+    leniency::note(c.kernel.machine, leniency::kUsers);
   if (kArguments == 3) return change_ids(process, process.*kWhose, {id(0), id(1), id(2)});
   if (kArguments == 2) return change_ids(process, process.*kWhose, {id(0), id(1), id(0) == kSameId ? kSameId : id(1)});
   const uint32_t others = process.user.effective == 0 ? id(0) : kSameId;

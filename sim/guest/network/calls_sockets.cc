@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "sim/guest/files/calls.h"
+#include "sim/guest/leniency.h"
 #include "sim/guest/network/interfaces.h"
 #include "sim/guest/network/socket_call.h"
 #include "sim/guest/network/unix_sockets.h"
@@ -71,6 +72,14 @@ int64_t bind_socket(Call& c, const HostFd&, Socket& socket) {
 
 int64_t listen_on_socket(Call& c, const HostFd&, Socket& socket) {
   c.kernel.sockets->notice_closes();
+  const uint16_t port = ntohs(unpacked<sockaddr_in>(socket.name()).sin_port);
+  if (Bytes reuses(sizeof(int));
+      port != 0 && !c.kernel.command.container) {  // a container has a new network at each start
+    if (port < IPPORT_RESERVED) leniency::note(c.kernel.machine, leniency::kLowPorts);
+    socket.get_option({SOL_SOCKET, SO_REUSEADDR}, reuses);
+    if (unpacked<int>(reuses) == 0 && c.kernel.machine.boots() > 1)
+      leniency::note(c.kernel.machine, leniency::kTimeWait);
+  }
   return as_tcp(socket) ? as_tcp(socket)->listen(c.as_int(1)) : -EOPNOTSUPP;
 }
 

@@ -5,6 +5,7 @@
 #include "core/base/text.h"
 #include "sim/guest/antithesis/interface.h"
 #include "sim/guest/antithesis/messages.h"
+#include "sim/guest/leniency.h"
 #include "sim/guest/machine/console.h"
 #include "sim/world/datagrams.h"
 #include "sim/world/network.h"
@@ -66,6 +67,9 @@ void Launcher::begin_run() {
   world.network().datagrams().set_faults({ppm("udp_loss"), ppm("udp_duplication"), ppm("udp_reordering")});
   world.network().layout = scenario_.layout;
   for (const std::string& remark : scenario_.remarks) world.trace().remark(remark);
+  leniency::note(builder_.own_machine(), leniency::kComputing);
+  if (builder_.option("failed_syncs") > 0) leniency::note(builder_.own_machine(), leniency::kDirectorySyncs);
+  if (builder_.option("full_disks") > 0) leniency::note(builder_.own_machine(), leniency::kOverwriting);
   shared_volumes_.emplace(world,
                           static_cast<uint32_t>(std::ranges::count(scenario_.servers, false, &Server::is_spared)));
   control_.spread_power_losses(std::bind_front(&SharedVolumes::lose_power, &*shared_volumes_));

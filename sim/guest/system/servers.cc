@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/text.h"
+#include "sim/guest/leniency.h"
 #include "sim/guest/machine/console.h"
 #include "sim/world/network.h"
 
@@ -310,6 +311,8 @@ void Servers::end_first_start() const {
 std::optional<Verdict> Servers::wait_for_recovery(Env& env) {
   constexpr WorldTime kLeastUptime = 1000 * kMillisecond;  // many programs listen before they read their files
   constexpr WorldTime kLoopTime = 5000 * kMillisecond;     // for the pause before a restart, and a slower start
+  for (const Process& one : processes_)
+    if (is_damaged(one) && one.server->program.command.container) leniency::note(*one.machine, leniency::kImages);
   const std::optional<WorldTime> over = launcher_.control().faults_over_at();
   const auto is_back = [&](const Process& one) {
     if (!one.machine || one.is_completed || is_damaged(one)) return true;
