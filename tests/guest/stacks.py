@@ -97,7 +97,7 @@ services:
     {image: box, command: sleep 999, environment: {A: 1, B: 1},
      post_start: [{command: sh -c 'sleep 2; echo $$A$$B $$PWD $$(id -u); %s', user: web, working_dir: /tmp,
                    environment: [B=2]}]}
-  app: {image: box, command: echo up, depends_on: [db]}
+  app: {image: box, command: echo up, links: [db]}
 """
     _, done = printed(mneme, folder, compose % "true")
     require(re.search(r"(?s)12 /tmp 33.*app +output +up", done.stdout), "the hook runs first", done)

@@ -315,7 +315,20 @@ class ComposeParser {
     file_.scenario.aliases = {aliases.begin(), aliases.end()};
     settle_volumes(servers_);
     file_.scenario.layout = read_networks(reader_, top_, of_machines);
-    return check_for_cycle(services);
+    TRY(check_for_cycle(services));
+    for (sim::guest::Server& server : servers_) depend_on_links(services, server);
+    return {};
+  }
+
+  // A link implies depends_on, except in a cycle.
+  void depend_on_links(const Yaml& services, sim::guest::Server& server) {
+    const size_t named = server.dependencies.size();
+    for (const std::string& link :
+         reader_.texts(*services.find(server.group), "links").value_or(std::vector<std::string>()))
+      for (const uint32_t machine : machines_of(link.substr(0, link.find(':'))))
+        if (std::ranges::count(server.dependencies, machine, &sim::guest::Dependency::machine) == 0)
+          server.dependencies.push_back({machine});
+    if (server.dependencies.size() > named && !check_for_cycle(services)) server.dependencies.resize(named);
   }
 
   Result<void> read_allowance(const Yaml& section, const Yaml& node) {
