@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/text.h"
+#include "sim/faults/changed_disk.h"
 #include "sim/faults/words.h"
 #include "sim/world/file_system/file_system.h"
 #include "sim/world/machine.h"
@@ -90,7 +91,7 @@ void Cues::strike(const Waiting& waiting) {
   if (!waiting.is_in_gap || waiting_.size() > 1) return;
   recovering_ = waiting.server();
   if (survey.most_disk_states == 0) return;
-  FileSystem& files = world_.machine(waiting.server()).disk().file_system();
+  FileSystem& files = changed_disk(world_, waiting.server(), waiting.fault->cue).file_system();
   DiskStates states = files.states_after_power_loss(std::exchange(survey.most_disk_states, 0));
   report.disk_states = std::move(states.codes);
   report.has_all_disk_states = states.is_complete;

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "core/base/text.h"
+#include "sim/faults/changed_disk.h"
 #include "sim/faults/faults.h"
 #include "sim/world/file_system/file_system.h"
 
@@ -42,7 +43,7 @@ class PowerLoss final : public Crash {
     return true;
   }
   void strike(Faults& run) const override {
-    run.machine(server).disk().file_system().script_next_loss(disk_state_);
+    changed_disk(run.world(), server, cue).file_system().script_next_loss(disk_state_);
     run.host().crash_for(server, CrashKind::kPowerLoss, duration);
   }
   std::string text() const override { return fmt::format("power loss {} for {}", name(), format_seconds(duration)); }

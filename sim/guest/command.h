@@ -55,7 +55,7 @@ inline constexpr size_t kMostErrandBytes = 64 << 10;  // of all arguments and va
 struct Errand {
   std::string name;  // begins each line of its output
   std::vector<std::string> arguments;
-  std::vector<std::string> environment = {};  // empty: that of the machine's command
+  std::vector<std::string> environment = {};  // beside that of the machine's command
   std::optional<Container> container = {};    // for another user, group and directory than the command has
 };
 // Suspends until the errand has ended. Nothing: the errand was killed, for `must_stop` or by the end of the command.

@@ -20,6 +20,7 @@
 #include <algorithm>
 #include <csignal>
 #include <cstring>
+#include <set>
 
 #include "core/base/check.h"
 #include "sim/guest/machine/root.h"
@@ -137,6 +138,14 @@ std::string directory_of(const Command& command) { return command.container ? co
   execute(command.arguments[0].c_str(), command.arguments, command.environment, directory_of(command));
 }
 
+std::vector<std::string> overlaid(std::vector<std::string> variables, const std::vector<std::string>& defaults) {
+  std::set<std::string> names;
+  for (const std::string& one : variables) names.insert(one.substr(0, one.find('=')));
+  for (const std::string& one : defaults)
+    if (!names.contains(one.substr(0, one.find('=')))) variables.push_back(one);
+  return variables;
+}
+
 // A request has these texts, each with a zero byte: the directory, the variables, an empty text, and the arguments.
 [[noreturn]] void start_errands(const Command& command) {
   for (std::string request(kMostErrandBytes, '\0');;) {
@@ -148,8 +157,7 @@ std::string directory_of(const Command& command) { return command.container ? co
       texts.emplace_back(at);
     const auto gap = std::find(texts.begin() + 1, texts.end(), "");
     ::setsid();
-    execute(gap[1].c_str(), {gap + 1, texts.end()},
-            gap == texts.begin() + 1 ? command.environment : std::vector(texts.begin() + 1, gap),
+    execute(gap[1].c_str(), {gap + 1, texts.end()}, overlaid({texts.begin() + 1, gap}, command.environment),
             texts[0].empty() ? directory_of(command) : texts[0]);
   }
 }

@@ -59,8 +59,7 @@ class ScenarioRuns {
   explicit ScenarioRuns(Scenario scenario)
       : scenario_(std::move(scenario)),
         first_start_(first_start_of(scenario_)),
-        preparation_(
-            kind_of([this] { return make_preparation(first_start_ ? *first_start_ : scenario_, disks_, trouble_); })),
+        preparation_(kind_of([this] { return make_preparation(scenario_, disks_, trouble_); })),
         guests_(kind_of([this] { return make_guests(scenario_, disks_, trouble_); })) {}
   ScenarioRuns(const ScenarioRuns&) = delete;
 
@@ -94,23 +93,35 @@ class ScenarioRuns {
     return trouble_ ? result_after(*trouble_) : result;
   }
 
-  // A first start that fails here leaves no disks, so each run repeats it and reports the failure.
+  // If the first start fails, or the services do not start again with its disks, no disks are stored. Each run then
+  // makes its own first start.
   void start_once(const Recipe& asked) {
     const std::string path = fmt::format("{}-{}", scenario_.kept_disks, asked.options.range("setup_timeout").to);
     if (!scenario_.kept_disks.empty() && disks_.load(path)) return;
-    const Result<RunResult> result = prepare(asked, {});
+    PreparedDisks made;
+    const auto passes = [&](const auto& make) {
+      const Result<RunResult> result =
+          run_calmly(kind_of([&] { return make(*first_start_, made, trouble_); }), asked, {});
+      return result && result->verdict == RunVerdict::kPassed;
+    };
+    if (passes(make_preparation) && made.is_filled() && passes(make_guests)) disks_.copy(made);
     if (!disks_.is_filled()) (void)disks_.store({}, {});
-    if (result && result->verdict == RunVerdict::kPassed && !scenario_.kept_disks.empty()) disks_.save(path);
+    if (!trouble_ && !scenario_.kept_disks.empty()) disks_.save(path);
+  }
+
+  Result<RunResult> prepare(const Recipe& asked, const RunHooks& hooks) {
+    return run_calmly(preparation_, asked, hooks);
   }
 
   // Takes only the time limit from `asked`, so the disks are the same for all recipes.
-  Result<RunResult> prepare(const Recipe& asked, const RunHooks& hooks) {
-    Recipe calm = preparation_.recipe();
-    const OptionTable& table = *preparation_.options;
+  Result<RunResult> run_calmly(const SystemKind& kind, const Recipe& asked, const RunHooks& hooks) {
+    Recipe calm = kind.recipe();
+    const OptionTable& table = *kind.options;
     for (size_t i = 0; i < table.size(); ++i) calm.options.fix(table[i].name, table[i].benign());
     calm.options.fix("setup_timeout", asked.options.range("setup_timeout").to);
+    calm.options.fix("first_start", std::to_underlying(FirstStart::kOnce));
     calm.edits.end = 0;
-    return run(preparation_, calm, hooks);
+    return run(kind, calm, hooks);
   }
 
   const Scenario scenario_;

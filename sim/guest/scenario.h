@@ -91,7 +91,7 @@ struct Scenario {
   std::map<std::string, std::string> needs;  // by package: a program or a pattern of paths that shows its presence
   std::vector<Server> servers;
   ip::Layout layout;
-  std::multimap<uint32_t, std::string> aliases;  // see Command::aliases
+  std::multimap<uint32_t, std::string> aliases;  // Command::aliases of the clients and admin1
   std::vector<Program> setup_once;               // see system/preparation.h
   std::vector<Program> setup;
   ClientGroup clients;

@@ -57,6 +57,21 @@ x-mneme: {{duration: 500ms, faults: {{kills: 1}}}}
     expect_of(mneme, folder, PASSED, ["depth 2"], "sim", "compose.yaml", "--crash-points", "--recovery-points", "8")
 
 
+def each_user_of_a_volume_has_its_crash_points(mneme, folder):
+    save(folder, tar_of({"v/x/f": b"1\n"}))
+    write(folder / "conf", "")
+    compose = """
+x-both: &both {image: box, volumes: ['data:/v', './conf:/v/new/conf'], healthcheck: {test: grep 1 /v/x/f}}
+services:
+  a: {<<: *both, command: sleep 999}
+  b: {<<: *both, command: sh -ec 'cd /v; echo >new/conf; sleep 5.3; %s; sleep 999'}
+x-mneme: {duration: 1s, heal_timeout: 2s, faults: {power_losses: 1}}
+"""
+    for work, code in ("echo 1 >new/t; sync", PASSED), ("echo 1 >new/t", VIOLATED):
+        write(folder / "compose.yaml", compose % (work + "; ln -sf ../new/t x/t; mv x/t x/f"))
+        expect_of(mneme, folder, code, [], "sim", "compose.yaml", "--crash-points", "--recovery-points", "0")
+
+
 def a_shared_volume_begins_with_files(mneme, folder):
     save(folder, tar_of({"v/d/f": b"image\n", "app/modules/m": b"module\n"}))
     write(folder / "app/f", "host\n")
@@ -67,7 +82,7 @@ services:
   two:
     image: box
     command: sh -c 'cat /w/e/f /w/new/f /app/f /app/modules/m; rm -f /w/e/f; true'
-    volumes: ['v:/w:ro', ./app:/app, /app/modules]
+    volumes: ['v:/w:ro', /w/below, ./app:/app, /app/modules]
     depends_on: {one: {condition: service_completed_successfully}}
 """)
     require(lines["two"][:5] == ["image", "here", "host", "one", "module"] and "Read-only" in lines["two"][5],
@@ -135,6 +150,9 @@ def a_costly_first_start_runs_once(mneme, folder):
     require(printed(mneme, folder, compose)[1].stdout == first.stdout, "damaged disks are made again", done)
     lines, done = printed(mneme, folder, compose, "--set", "first_start=settled")
     require(lines["s"] == ["first", "new"], lines, done)
+    only_once = "command: sh -ec 'mkdir /d; cd /d; touch $$(seq 200); echo first | tee f; exec sleep 999', volumes"
+    lines, done = printed(mneme, folder, compose.replace("volumes", only_once))
+    require(lines["s"] == ["first"], "a service that cannot restart begins anew", done)
 
 
 def built_in_clients_judge_a_stack(mneme, folder):
@@ -157,4 +175,4 @@ x-mneme:
 run_tests(a_power_loss_reaches_a_shared_volume, a_kill_leaves_a_shared_volume_whole, a_shared_volume_begins_with_files,
           networks_have_their_addresses_and_members, post_start_comes_before_dependent_services,
           the_first_start_is_settled_unless_a_case_is_older, a_costly_first_start_runs_once,
-          built_in_clients_judge_a_stack)
+          each_user_of_a_volume_has_its_crash_points, built_in_clients_judge_a_stack)

@@ -59,7 +59,7 @@ std::string path_of_kept_disks(const sim::guest::Scenario& scenario) {
   if (!first || !folder) return "";
   std::string inputs = host_in_words();
   const auto add = [&](const auto&... values) { inputs += fmt::format("{}", std::make_tuple(values...)); };
-  add(first->clients.count, first->aliases, first->layout.apart);
+  add(first->layout.apart);
   for (const auto& [machine, one] : first->layout.given) add(machine, one.address.text(), one.prefix);
   for (const sim::guest::Server& server : first->servers) {
     const sim::guest::Command& command = server.program.command;
@@ -67,10 +67,9 @@ std::string path_of_kept_disks(const sim::guest::Scenario& scenario) {
         server.listens == false);
     if (!command.container) continue;
     const sim::guest::Container& own = *command.container;
-    add(command.arguments, command.environment, command.descriptors);
+    add(command.arguments, command.environment, command.descriptors, command.aliases);
     add(stamp_of(own.image), own.directory, own.user, own.group, own.host_name, own.has_init, own.stop_signal);
     if (server.health) add(server.health->arguments, server.health->timeout, server.health->start_period);
-    for (const sim::guest::Dependency& one : server.dependencies) add(one.machine, std::to_underlying(one.until));
     for (const sim::guest::Volume& volume : own.volumes) {
       const std::optional<uint64_t> stamp = stamp_of_tree(volume.source);
       if (!stamp) return "";

@@ -247,15 +247,22 @@ class ComposeParser {
     return machines;
   }
 
-  // Pairs of a service and another name of it.
-  Result<std::vector<std::pair<std::string, std::string>>> aliases_in(const Yaml& service) {
-    std::vector<std::pair<std::string, std::string>> aliases{{service.key, service.key}};
+  // Another name of a service.
+  struct Alias {
+    std::string service;
+    std::string name;
+    std::string network = {};  // on which the name is known; empty: on all
+  };
+
+  Result<std::vector<Alias>> aliases_in(const Yaml& service) {
+    std::vector<Alias> aliases{{service.key, service.key}};
     for (const char* key : {"hostname", "container_name"})
-      if (service.find(key)) aliases.emplace_back(service.key, TRY(reader_.text(service, key)));
+      if (service.find(key)) aliases.push_back({service.key, TRY(reader_.text(service, key))});
     for (const std::string& link : TRY(reader_.texts(service, "links")))
-      aliases.emplace_back(link.substr(0, link.find(':')), link.substr(link.find(':') + 1));
+      aliases.push_back({link.substr(0, link.find(':')), link.substr(link.find(':') + 1)});
     for (const Yaml& network : service.find("networks") ? service.find("networks")->items : std::vector<Yaml>()) {
-      for (const std::string& alias : TRY(reader_.texts(network, "aliases"))) aliases.emplace_back(service.key, alias);
+      for (const std::string& alias : TRY(reader_.texts(network, "aliases")))
+        aliases.push_back({service.key, alias, name_of_network(reader_, top_, network.key)});
       for (const Yaml& node : network.items)
         if (node.key != "aliases" && node.key != "ipv4_address") reader_.ignore(node);
     }
@@ -299,20 +306,26 @@ class ComposeParser {
 
   Result<void> connect_services(const Yaml& services) {
     constexpr size_t kMostAliases = 1000;
-    std::set<std::pair<uint32_t, std::string>> aliases;
+    std::map<std::pair<uint32_t, std::string>, std::set<std::string>> aliases;  // their networks
     std::vector<const Yaml*> of_machines;
     for (sim::guest::Server& server : servers_) {
       const Yaml& service = *services.find(server.group);
       of_machines.push_back(&service);
       TRY(read_dependencies(service, server));
-      for (const auto& [whose, alias] : TRY(aliases_in(service))) {
+      for (const auto& [whose, alias, network] : TRY(aliases_in(service))) {
         if (!is_host_name(alias) || aliases.size() > kMostAliases)
           return reader_.wrong(service, fmt::format("'{}' is no host name, or one too many", alias));
         for (const uint32_t machine : machines_of(whose))
-          if (alias != servers_[machine - 1].name) aliases.emplace(machine, alias);
+          if (alias != servers_[machine - 1].name) aliases[{machine, alias}].insert(network);
       }
     }
-    file_.scenario.aliases = {aliases.begin(), aliases.end()};
+    for (const auto& [alias, networks] : aliases) file_.scenario.aliases.insert(alias);
+    for (sim::guest::Server& server : servers_) {
+      const std::map<std::string, std::string> own = networks_of(reader_, top_, *services.find(server.group));
+      const auto is_own = [&](const std::string& network) { return network.empty() || own.contains(network); };
+      for (const auto& [alias, networks] : aliases)
+        if (std::ranges::any_of(networks, is_own)) server.program.command.aliases.insert(alias);
+    }
     settle_volumes(servers_);
     file_.scenario.layout = read_networks(reader_, top_, of_machines);
     TRY(check_for_cycle(services));

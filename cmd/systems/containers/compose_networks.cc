@@ -38,16 +38,14 @@ class NetworksReader {
   NetworksReader(ComposeReader& reader, const Yaml& top) : reader_(reader), top_(top) {}
 
   void add_machine(const Yaml& service) {
-    const std::vector<std::string> names = reader_.texts(service, "networks").value_or(std::vector<std::string>());
-    std::set<std::string>& own = networks_.emplace_back(names.begin(), names.end());
-    if (own.empty()) own = {"default"};
+    const auto& own = networks_.emplace_back(networks_of(reader_, top_, service));
     const auto machine = static_cast<uint32_t>(networks_.size());
     for (uint32_t other = 1; other < machine; ++other)
-      if (std::ranges::none_of(networks_[other - 1], [&](const std::string& name) { return own.contains(name); }))
+      if (std::ranges::none_of(networks_[other - 1], [&](const auto& network) { return own.contains(network.first); }))
         layout_.apart.emplace(other, machine);
     constexpr size_t kMostAddresses = 32;  // of one machine
-    for (size_t nth = 0; const std::string& name : own)
-      if (++nth <= kMostAddresses) join(machine, name, find_below(service, {"networks", name, "ipv4_address"}));
+    for (size_t nth = 0; const auto& [name, key] : own)
+      if (++nth <= kMostAddresses) join(machine, key, find_below(service, {"networks", key, "ipv4_address"}));
   }
 
   ip::Layout finish() && {
@@ -71,6 +69,9 @@ class NetworksReader {
   // `fixed`: the key ipv4_address; may be null.
   void join(uint32_t machine, const std::string& network, const Yaml* fixed) {
     const std::optional<ip::Assigned> subnet = subnet_of(network);
+    if (subnet && networks_.back().size() > 1)
+      reader_.remarks.insert(
+          "kinder than Docker: a service on several networks is reached under each of its addresses");
     if (fixed) {
       const std::optional<ip::Assigned> wanted = parse_subnet(reader_.text(*fixed).value_or(""));
       if (wanted && assign(machine, {wanted->address, subnet.value_or(*wanted).prefix})) return;
@@ -94,13 +95,26 @@ class NetworksReader {
 
   ComposeReader& reader_;
   const Yaml& top_;
-  std::vector<std::set<std::string>> networks_;             // by machine, from 0
-  std::vector<std::pair<uint32_t, ip::Assigned>> waiting_;  // machines that need any address of a subnet
+  std::vector<std::map<std::string, std::string>> networks_;  // by machine, from 0
+  std::vector<std::pair<uint32_t, ip::Assigned>> waiting_;    // machines that need any address of a subnet
   std::set<ip::Address> taken_;
   ip::Layout layout_;
 };
 
 }  // namespace
+
+std::string name_of_network(ComposeReader& reader, const Yaml& top, const std::string& key) {
+  const Yaml* name = find_below(top, {"networks", key, "name"});
+  return name ? reader.text(*name).value_or(key) : key;
+}
+
+std::map<std::string, std::string> networks_of(ComposeReader& reader, const Yaml& top, const Yaml& service) {
+  std::vector<std::string> keys = reader.texts(service, "networks").value_or(std::vector<std::string>());
+  if (keys.empty()) keys = {"default"};
+  std::map<std::string, std::string> networks;
+  for (const std::string& key : keys) networks.emplace(name_of_network(reader, top, key), key);
+  return networks;
+}
 
 sim::ip::Layout read_networks(ComposeReader& reader, const Yaml& top, const std::vector<const Yaml*>& services) {
   NetworksReader networks(reader, top);

@@ -63,6 +63,10 @@ Result<std::vector<sim::guest::Volume>> read_volumes(ComposeReader& reader, cons
 // Puts the volumes that only one machine uses on its disk, and gives the others a home.
 void settle_volumes(std::vector<sim::guest::Server>& servers);
 
+// Two keys with the same `name` are one network.
+std::string name_of_network(ComposeReader& reader, const Yaml& top, const std::string& key);
+// The keys of the service's networks, by these names.
+std::map<std::string, std::string> networks_of(ComposeReader& reader, const Yaml& top, const Yaml& service);
 // `services`: of machines 1, 2... What cannot be honoured gets a remark.
 sim::ip::Layout read_networks(ComposeReader& reader, const Yaml& top, const std::vector<const Yaml*>& services);
 

@@ -102,17 +102,20 @@ struct VolumeUse {
   Volume* volume;
 };
 
-// `given`: the name of a volume, or a path.
+// `given`: the name of a volume, or a path. Names differ in more than their numbers, which crash points ignore.
 std::string unique_name(const std::string& given, std::set<std::string>& taken) {
   constexpr size_t kMostBytes = 64;
   std::string base = (fs::path(given) / "").parent_path().filename().string().substr(0, kMostBytes);
   if (base.find_first_not_of('.') == std::string::npos) base = "volume";
   std::string name = base;
-  for (int nth = 2; !taken.insert(name).second; ++nth) name = fmt::format("{}-{}", base, nth);
+  for (int nth = 1; !taken.insert(sim::without_numbers(name)).second; ++nth) {
+    name = base + '-';
+    for (const char digit : std::to_string(nth)) name += static_cast<char>('a' + digit - '0');
+  }
   return name;
 }
 
-// The home should be the main writer, because --crash-points tries the states of the disk of a machine that crashes.
+// The home should be the main writer, because the volume has the faults of its disk.
 void share(const std::vector<VolumeUse>& users, const std::string& name,
            const std::vector<sim::guest::Server>& servers) {
   std::set<uint32_t> one_shots;
@@ -130,10 +133,11 @@ void share(const std::vector<VolumeUse>& users, const std::string& name,
   }
 }
 
-// True if another volume covers the place where this one would lie among the container's own files.
+// True if another volume covers the place where this folder would lie among the container's own files.
 bool is_hidden(const Volume& volume, const std::vector<Volume>& all) {
   using enum Volume::Kind;
-  return (volume.kind == kFolder || volume.kind == kCopy) && std::ranges::any_of(all, [&](const Volume& outer) {
+  return (volume.kind == kFolder || (volume.kind == kCopy && !volume.name.empty())) &&
+         std::ranges::any_of(all, [&](const Volume& outer) {
            return volume.target.starts_with(outer.target + '/') &&
                   (outer.kind == kShared || (outer.kind == kCopy && volume.kind == kFolder));
          });
@@ -177,16 +181,8 @@ void settle_volumes(std::vector<sim::guest::Server>& servers) {
   }
   for (uint32_t machine = 1; machine <= servers.size(); ++machine) {
     std::vector<Volume>& volumes = servers[machine - 1].program.command.container->volumes;
-    for (Volume& volume : volumes) {
-      // The sandbox must make the mount points below it.
-      volume.is_read_only &= std::ranges::none_of(
-          volumes, [&](const Volume& inner) { return inner.target.starts_with(volume.target + '/'); });
-      if (!is_hidden(volume, volumes)) continue;
-      if (volume.kind == Volume::Kind::kCopy && volume.name.empty())
-        volume.kind = Volume::Kind::kReadOnly;  // a single file
-      else
-        share({{machine, &volume}}, unique_name(volume.target, names), servers);
-    }
+    for (Volume& volume : volumes)
+      if (is_hidden(volume, volumes)) share({{machine, &volume}}, unique_name(volume.target, names), servers);
   }
 }
 

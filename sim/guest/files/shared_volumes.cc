@@ -64,15 +64,20 @@ void write_anew(MirroredFolder& folder) {
   restore(folder);
 }
 
-// Otherwise the sandbox would make a working directory of which the disk knows nothing.
-void make_folders(MirroredFolder& folder, const std::filesystem::path& inner) {
+// Otherwise the sandbox would make a mount point or working directory of which the disk knows nothing.
+void make_path(MirroredFolder& folder, const std::filesystem::path& inner, bool is_file) {
   std::filesystem::path path = folder.path;
   for (const std::filesystem::path& name : inner.lexically_normal()) {
     const DiskTree::Place place = folder.disk.tree().place(path /= name);
     if (!place.directory || name.empty() || name == "..") return;
-    if (place.inode || ::mkdirat(folder.real.get(), folder.relative(place.path), 0755) != 0) continue;
-    const struct stat status = HostFd(::openat(folder.real.get(), folder.relative(place.path), O_PATH)).status();
-    const MirroredFile& made = folder.files[status.st_ino] = {folder.disk.file_system().make(place, true), place.path};
+    const char* real = folder.relative(place.path);
+    const bool is_directory = !is_file || inner != real;
+    if (place.inode || (is_directory ? ::mkdirat(folder.real.get(), real, 0755)
+                                     : ::mknodat(folder.real.get(), real, S_IFREG | 0644, 0)) != 0)
+      continue;
+    const struct stat status = HostFd(::openat(folder.real.get(), real, O_PATH)).status();
+    const MirroredFile& made =
+        folder.files[status.st_ino] = {folder.disk.file_system().make(place, is_directory), place.path};
     made.inode->attributes.mode = status.st_mode;
   }
 }
@@ -107,8 +112,14 @@ Result<void> SharedVolumes::provide(const Container& container) {
     SharedVolume& volume = at(wanted.name);
     const std::shared_ptr<Inode> root = volume.folder.disk.tree().find(volume.folder.path);
     if (!root || (volume.writers.empty() && root->entries.empty())) fill(volume, source_of(container, wanted));
-    if (container.directory.starts_with(wanted.target + '/'))
-      make_folders(volume.folder, container.directory.substr(wanted.target.size() + 1));
+    const auto make_if_inside = [&](const std::string& path, bool is_file) {
+      if (path.starts_with(wanted.target + '/'))
+        make_path(volume.folder, path.substr(wanted.target.size() + 1), is_file);
+    };
+    make_if_inside(container.directory, false);
+    std::error_code ignored;
+    for (const Volume& other : container.volumes)
+      make_if_inside(other.target, std::filesystem::is_regular_file(other.source, ignored));
   }
   return {};
 }
@@ -135,11 +146,11 @@ void SharedVolumes::watch(Env& env, const std::function<void()>& look) {
 
 bool SharedVolumes::would_lose(const std::string& name, SharedVolume& volume) {
   if (!volume.folder.disk.contains(volume.folder.path) || !has_unsynced_changes(volume.folder)) return false;
-  if (volume.writers.upper_bound(servers_) == volume.writers.end()) return true;
+  if (volume.users.upper_bound(servers_) == volume.users.end()) return true;
   make_durable(volume.folder.disk, volume.folder.path);
   world_.trace().remark(
-      fmt::format("no power loss reaches the volume {}, because {} writes to it, and faults spare that machine", name,
-                  world_.machine(*volume.writers.rbegin()).name()));
+      fmt::format("no power loss reaches the volume {}, because {} mounts it, and faults spare that machine", name,
+                  world_.machine(*volume.users.rbegin()).name()));
   return false;
 }
 

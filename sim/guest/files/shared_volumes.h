@@ -8,7 +8,7 @@
 //   a user loses power, and the volume has
 //   nothing unsynced        the other users go on
 //   unsynced changes        all users lose power, and so does the home
-//   changes by a machine that faults spare      these are synced, and the run gets a remark
+//   a user with tests       faults spare that user, so the volume is synced, and the run gets a remark
 //
 // Only watch() suspends.
 #pragma once

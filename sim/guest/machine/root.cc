@@ -144,10 +144,24 @@ std::vector<Tree> begin_container(const HostFd& image) {
   return trees;
 }
 
+bool is_in_other_mount(const fs::path& path) {
+  const HostFd folder(::open(path.parent_path().c_str(), O_PATH));
+  return folder && folder.status().st_dev != HostFd(::open("/", O_PATH)).status().st_dev;
+}
+
+// Other machines may see the folder of this file.
+void attach_copy(const Tree& file) {
+  const fs::path cover = kOwnFolder / ("copies" / file.at);
+  copy_tree(file.mount.link(), fs::file_status(fs::file_type::regular), cover);
+  attach(mount_of(cover), file.at);
+}
+
 void add_tree(const Tree& tree) {
   std::error_code ignored;
   if (!tree.mount)
     make_folder(tree.at);
+  else if (tree.is_copied && S_ISREG(tree.mount.status().st_mode) && is_in_other_mount(tree.at))
+    attach_copy(tree);
   else if (tree.is_copied)
     copy_tree(tree.mount.link(), fs::status(tree.mount.link(), ignored), tree.at);
   else

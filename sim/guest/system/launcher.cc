@@ -134,7 +134,7 @@ Exit Launcher::run(Env& env, Command command, const std::function<void(std::stri
     add_hooks(command.hooks);
     command.shared_volumes = &*shared_volumes_;
     command.acknowledged = &acknowledged_[builder_.own_machine().actor()];
-    command.aliases = scenario_.aliases;
+    if (!command.container) command.aliases = scenario_.aliases;
     add_usual_variables(command.environment);
     lines_[builder_.own_machine().actor()].forget_errors();
     auto exit = run_guest(env, builder_.own_machine(), *tracer_, command, on_line, wait_for_stop);

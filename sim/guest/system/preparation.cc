@@ -8,13 +8,16 @@ namespace mneme::sim::guest {
 
 namespace {
 
+constexpr WorldTime kTimeToFinish = 5000 * kMillisecond;  // a service may listen before it has made all its files
+
 bool is_costly_to_fill(const DiskTree* disk) {
   constexpr uint64_t kManyFiles = 100;
   return disk->cached().size() >= kManyFiles;
 }
 
-// Tests and one-shot services must run in each seed, and so must all that may depend on their work.
-bool may_start_once(const Scenario& scenario, uint32_t machine, const std::set<uint32_t>& others) {
+// Tests and one-shot services must run in each seed, and so must a service that may leave state in the memory of
+// another.
+bool may_start_once(const Scenario& scenario, uint32_t machine) {
   const Server& server = scenario.servers[machine - 1];
   bool is_service = server.health.has_value();
   for (const Server& other : scenario.servers) {
@@ -25,7 +28,7 @@ bool may_start_once(const Scenario& scenario, uint32_t machine, const std::set<u
   }
   return is_service && server.tests.empty() && server.after_first_start.empty() &&
          std::ranges::count(server.program.command.container->volumes, Volume::Kind::kShared, &Volume::kind) == 0 &&
-         std::ranges::all_of(server.dependencies, [&](const Dependency& one) { return others.contains(one.machine); });
+         server.dependencies.empty();
 }
 
 class Preparation final : public System {
@@ -62,6 +65,7 @@ class Preparation final : public System {
     if (auto violation =
             scenario_.is_compose_file ? servers_->wait_for_start(env) : servers_->wait_for_preparation(env))
       return violation;
+    if (scenario_.is_compose_file) launcher_->wait_for(env, kTimeToFinish);
     servers_->shut_down(env);
     is_done_ = true;
     return {};
@@ -84,12 +88,12 @@ bool needs_preparation(const Scenario& scenario) {
 
 std::optional<Scenario> first_start_of(const Scenario& scenario) {
   std::set<uint32_t> chosen;
-  for (size_t before = SIZE_MAX; scenario.is_compose_file && std::exchange(before, chosen.size()) != chosen.size();)
-    for (uint32_t machine = 1; machine <= scenario.servers.size(); ++machine)
-      if (may_start_once(scenario, machine, chosen)) chosen.insert(machine);
+  for (uint32_t machine = 1; scenario.is_compose_file && machine <= scenario.servers.size(); ++machine)
+    if (may_start_once(scenario, machine)) chosen.insert(machine);
   if (chosen.empty()) return {};
-  Scenario first = scenario;
-  first.remarks.clear();  // they name the file as the user has typed it
+  Scenario first{
+      .servers = scenario.servers, .layout = scenario.layout, .ignores_setup_complete = true, .is_compose_file = true};
+  first.remarks = {"services begin with the disks of an earlier start; with --set first_start=settled they do not"};
   for (uint32_t machine = 0; Server & server : first.servers) {
     if (!chosen.contains(++machine))
       server = {.name = server.name, .group = server.group, .program = {}, .is_spared = server.is_spared};

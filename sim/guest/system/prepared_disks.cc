@@ -182,7 +182,11 @@ bool PreparedDisks::load(const std::string& path) {
   Reader in(bytes);
   const ByteView images = in.raw(bytes.size() - sizeof(uint64_t));
   ::futimens(file.get(), nullptr);
-  return in.u64() == xxh3(images) && ::ftruncate(file_.get(), 0) == 0 &&
+  return in.u64() == xxh3(images) && fill(images);
+}
+
+bool PreparedDisks::fill(ByteView images) {
+  return ::ftruncate(file_.get(), 0) == 0 &&
          ::pwrite(file_.get(), images.data(), images.size(), 0) == std::ssize(images) &&
          ::fcntl(file_.get(), F_ADD_SEALS, F_SEAL_WRITE) == 0;
 }

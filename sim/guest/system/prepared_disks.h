@@ -33,12 +33,17 @@ class PreparedDisks {
   void install(Machine& machine) const;
   bool is_filled() const;
 
+  // For `prepare` of fill_once(): stores the disks of `other`.
+  void copy(const PreparedDisks& other) { fill(as_bytes(other.file_.content())); }
+
   // A failure is harmless, and is not reported. Removes the least recently used files of the folder.
   void save(const std::string& path) const;
   // For `prepare` of fill_once(). False: the file is missing or damaged.
   bool load(const std::string& path);
 
  private:
+  bool fill(ByteView images);
+
   HostFd file_;  // for each disk: a length of 8 bytes, and the image
 };
 

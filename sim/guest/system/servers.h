@@ -48,7 +48,7 @@ class Servers {
 
  private:
   struct Process {
-    bool is_up() const { return has_started && (is_completed || errands_done == server->after_first_start.size()); }
+    bool is_up() const { return has_started && errands_done == server->after_first_start.size(); }
 
     const Server* server = nullptr;
     Machine* machine = nullptr;  // null before the first start
