@@ -72,6 +72,7 @@ class PrivateTable final : private Lane, private KeyCopies {
       }
       executor_.set_listeners(command.audience, unit_.wanted_effects);
       attempt.execute(command.args, command.meta);
+      message_ends_.push_back(attempt.effects().messages.size());
     }
     const Executor::Ending ending = attempt.end();
     result_.is_slow = attempt.was_stopped() && table_.meter.needs_lane();
@@ -84,13 +85,14 @@ class PrivateTable final : private Lane, private KeyCopies {
     const bool is_transaction =
         !unit_.is_shared && !unit_.commands.empty() && (unit_.commands.front().meta.flags & kInTransaction) != 0;
     if (!result_.wanted.empty() || (is_transaction && ending != Executor::Ending::kOverBudget)) return;
-    for (const auto& [replies, effects] : result_.members)
+    for (const auto& [replies, effects, message_ends] : result_.members)
       for (size_t nth = 0; nth < replies.size() && !result_.over_budget; ++nth)
         if (replies.refusal(nth).is_over_budget()) result_.over_budget = replies.refusal(nth);
   }
 
   void end_member(Executor::Attempt& attempt) {
-    result_.members.push_back({attempt.take_replies(), std::exchange(attempt.effects(), {})});
+    result_.members.push_back(
+        {attempt.take_replies(), std::exchange(attempt.effects(), {}), std::exchange(message_ends_, {})});
     result_.bytes += result_.members.back().replies.buffer().size();
   }
 
@@ -237,7 +239,7 @@ class PrivateTable final : private Lane, private KeyCopies {
   }
 
   void add_notes() {
-    for (uint32_t number = 0; auto& [replies, effects] : result_.members) {
+    for (uint32_t number = 0; auto& [replies, effects, message_ends] : result_.members) {
       for (const Event& event : effects.events.all()) append_event(event, number++, result_.changes[event.key]);
       effects.events.undo(0);
     }
@@ -257,6 +259,7 @@ class PrivateTable final : private Lane, private KeyCopies {
   const Pauses* pauses_;  // may be null
   uint64_t reported_work_ = 0;
   std::vector<const Record*> installed_;  // in the order of fetched_.values
+  std::vector<size_t> message_ends_;      // of the current member
   size_t before_unit_ = 0;
   int64_t script_time_us_ = 0;  // the latest that a script has seen; 0: none
   bool has_watched_key_changed_ = false;

@@ -71,6 +71,7 @@ struct PrivateResult {
   struct Member {
     UnitReplies replies;
     Effects effects;
+    std::vector<size_t> message_ends;  // for each command, the number of messages up to its end
   };
   std::vector<Member> members;
   std::map<std::string, std::string> changes;  // by key; see changes.h

@@ -18,6 +18,22 @@ size_t bytes_of_requests(std::span<Request* const> requests) {
   return bytes;
 }
 
+bool begins_unit(const Request* request) {
+  return !(request->meta.flags & kv::kInTransaction) || (request->meta.flags & kv::kFirstOfTransaction);
+}
+
+// Each unit gets its own messages, because the client's pipeline may have a plain PUBLISH between two units.
+void give_messages(kv::PrivateResult::Member& member, std::span<Request* const> requests) {
+  std::vector<kv::Publication>& messages = member.effects.messages;
+  Request* unit = requests.front();
+  for (size_t at = 0, next = 0; Request * request : requests) {
+    if (begins_unit(request)) unit = request;
+    request->published.clear();
+    for (const size_t end = std::min(member.message_ends[at++], messages.size()); next < end; ++next)
+      unit->published.push_back(std::move(messages[next]));
+  }
+}
+
 }  // namespace
 
 bool may_share_commit(std::span<Request* const> unit) {
@@ -27,9 +43,7 @@ bool may_share_commit(std::span<Request* const> unit) {
 }
 
 size_t count_units(std::span<Request* const> requests) {
-  return static_cast<size_t>(std::ranges::count_if(requests, [](const Request* one) {
-    return !(one->meta.flags & kv::kInTransaction) || (one->meta.flags & kv::kFirstOfTransaction);
-  }));
+  return static_cast<size_t>(std::ranges::count_if(requests, begins_unit));
 }
 
 std::vector<kv::WantedPart> named_parts(std::span<Request* const> requests) {
@@ -150,7 +164,7 @@ void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> r
     if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text, rules);
     memory.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
   }
-  requests.front()->published = std::move(member.effects.messages);
+  give_messages(member, requests);
 }
 
 }  // namespace mneme::node
