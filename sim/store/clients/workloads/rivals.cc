@@ -92,7 +92,8 @@ class Rivals final : public Workload {
       if (TRY(editions_of(caller, library)).size() > 1)
         return not_yet("the shards have different editions of {}", library);
     if (has_memory_limit_ || std::exchange(has_compared_, true)) return {};
-    return demand_same_results(turn, machines, tuning_of(*options_));
+    TRY(demand_same_results(turn, machines, tuning_of(*options_)));
+    return demand_patience(turn, machines[turn.draw(machines.size())], 1ms * (*options_)[KvOption::request_timeout]);
   }
 
  private:

@@ -98,6 +98,20 @@ Result<void> check_events(Turn& turn, Workload::Machines machines, Caller& first
   return {};
 }
 
+// The scripts share a commit, and the messages between them take no part in it.
+Result<void> check_message_order(Turn& turn, Workload::Machines machines, Caller& caller) {
+  constexpr const char* kPublishLua = "redis.call('DEL', unpack(KEYS)) redis.call('PUBLISH', 'order', ARGV[1])";
+  Caller listener = TRY(turn.connect_to_one_of(machines));
+  TRY(listener.call({"SUBSCRIBE", "order"}));
+  const auto script = [&](const char* text) { return Words{"EVAL", kPublishLua, "2", "{a}", "{b}", text}; };
+  const std::vector<Words> pipeline{script("1"), {"PUBLISH", "order", "2"}, script("3")};
+  TRY(caller.send(pipeline));
+  for (const Words& command : pipeline) TRY(caller.receive(command[0], {}));
+  std::string texts;
+  for (const protocol::Reply& message : TRY(take_messages(listener))) texts += message.elements.at(2).text;
+  return demand(std::ranges::is_sorted(texts), "the messages of a pipeline arrive in the order {}", texts);
+}
+
 Result<void> check_swaps(Turn& turn, Caller& first, Caller& second) {
   TRY(first.call({"SELECT", "7"}));
   TRY(second.call({"SELECT", "7"}));
@@ -139,6 +153,20 @@ Result<void> check_costs(const Tuning& tuning, Caller& caller) {
                                "0", std::to_string(tuning.script_work * 2 / 5)}));
 }
 
+// The script takes a round for each key of its own chain. WATCH keeps it out of shared commits.
+Result<void> queue_slow_unit(Caller& caller) {
+  constexpr const char* kFollowChainLua =
+      "redis.call('INCR', KEYS[1]) local key = KEYS[2] while key do key = redis.call('GET', key) end return 0";
+  TRY(caller.call({"SELECT", kRivalsDatabase}));
+  constexpr int kLinks = 12;
+  const auto link = [&](int nth) { return fmt::format("{{a}}link{}.{}", caller.id(), nth); };
+  Words chain{"MSET"};
+  for (int nth = 0; nth < kLinks; ++nth) chain.insert(chain.end(), {link(nth), link(nth + 1)});
+  TRY(caller.call(chain));
+  TRY(caller.call({"WATCH", "{a}unchanged"}));
+  return caller.queue({{"EVAL", kFollowChainLua, "2", "{b}line", link(0)}});
+}
+
 }  // namespace
 
 Result<void> race(Caller& first, const Words& of_first, Caller& second, const Words& of_second,
@@ -158,8 +186,35 @@ Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const 
   TRY(check_shortcuts(turn, machines, first, second));
   TRY(check_costs(of_nodes, first));
   TRY(check_events(turn, machines, first, second));
+  TRY(check_message_order(turn, machines, first));
   TRY(check_swaps(turn, first, second));
   return of_nodes.attracting_writes == 1 ? check_leaders_settle(turn, first) : Result<void>();
+}
+
+Result<void> demand_patience(Turn& turn, uint32_t machine, Duration request_timeout) {
+  constexpr int64_t kMostClients = 32;
+  Caller first = TRY(turn.connect(machine));
+  if (!TRY(has_version_4(first))) return {};
+  TRY(queue_slow_unit(first));
+  const auto begun = turn.env.clock.now();
+  TRY(first.call({"EXEC"}));
+  const int64_t clients = 2 * request_timeout / (turn.env.clock.now() - begun + 1us);
+  if (clients > kMostClients) return {};
+  const auto elections = turn.world.trace().times_reached(Probe::election_won);
+  std::vector<Caller> line;
+  while (std::ssize(line) < clients) {
+    line.push_back(TRY(turn.connect(machine)));
+    TRY(queue_slow_unit(line.back()));
+  }
+  for (Caller& caller : line) TRY(caller.send({Words{"EXEC"}}));
+  for (Caller& caller : line) {
+    const Result<protocol::Reply> reply = caller.receive("EXEC", {.wait = 4 * request_timeout});
+    if (turn.world.trace().times_reached(Probe::election_won) != elections) return {};
+    TRY(demand(!caller.last_reply().starts_with("-CLUSTERDOWN"), "of {} clients that wait for one key, one gets {}",
+               clients, in_one_line(caller.last_reply())));
+    TRY(error_of(reply));
+  }
+  return {};
 }
 
 }  // namespace mneme::sim
