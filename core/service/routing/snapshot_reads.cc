@@ -7,6 +7,21 @@ namespace mneme::node {
 using replica::Outcome;
 using replica::Request;
 
+namespace {
+
+// The snapshot holds, so the present state of the key's replica gives the same reply.
+void tell_observer(replica::Observer& observer, const LocalSnapshot::Parts& node, const Request& read) {
+  if (read.number == 0 || read.words.size() != 2) return;
+  const replica::Replica* replica = node.replicas.find(node.map.map().owner_of_key(read.words[1]));
+  if (replica == nullptr) return;
+  const kv::Origin origin = node.dispatcher.next_origin();
+  observer.sending(read.connection, read.number, origin, 0);
+  observer.read_served(origin.node, replica->group(), origin, node.map.map().rules(), replica->machine().applied(), 0,
+                       1);
+}
+
+}  // namespace
+
 void SnapshotReads::run() {
   for (;;) {
     opened_.wait_until([this] { return unsent_ != nullptr; });
@@ -36,6 +51,7 @@ bool SnapshotReads::execute(Requests units) {
   for (Request* request : units) {
     if (is_done) {
       request->outcome = Outcome::kDone;
+      if (config_.observer != nullptr) tell_observer(*config_.observer, node_, *request);
     } else {
       reuse(request->text, 0);
       request->held = {};

@@ -75,12 +75,13 @@ class AccountWatch final : public RunPart {
     for (const auto& replica : replicas_of(n)) {
       const LogIndex applied = replica->machine().applied();
       const auto& runs = replica->machine().table().contents.runs;
-      size_t bytes = 0;
-      for (const auto& run : runs.layers().recent) bytes += counted.insert(run.get()).second ? run->bytes() : 0;
-      const Crowding::Replica now{replica->machine().waiting() ? applied.next() : applied, bytes};
-      const auto [begun, first_bytes] = crowding.replicas.try_emplace(replica->group(), now).first->second;
+      const auto& recent = runs.layers().recent;
+      const Crowding::Replica now{replica->machine().waiting() ? applied.next() : applied,
+                                  {recent.begin(), recent.end()}};
+      const auto& [begun, first_runs] = crowding.replicas.try_emplace(replica->group(), now).first->second;
       // A flush frees its runs before it ends, and later entries may have made new ones.
-      if (!replica->checkpointer().taking() || bytes == first_bytes) least_bytes += std::min(bytes, first_bytes);
+      for (const auto& first : first_runs)
+        if (const auto run = first.lock(); run && counted.insert(run.get()).second) least_bytes += run->bytes();
       const auto& log = replica->raft().log();
       bool has_long_entry = false;
       for (LogIndex index = std::max(begun.next(), log.first()); index <= std::min(applied, log.last());
@@ -99,7 +100,7 @@ class AccountWatch final : public RunPart {
   struct Crowding {
     struct Replica {
       LogIndex begun;
-      size_t run_bytes;
+      std::vector<std::weak_ptr<const storage::MemoryRun>> runs;
     };
 
     std::pair<uint64_t, uint64_t> flush;  // the process, and the flushes that it has ended

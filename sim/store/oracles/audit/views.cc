@@ -77,7 +77,7 @@ std::string client_view(const shard::Map& map, NodeId self) {
   const env::Address address = env::parse_address(leader.client_address).value();
   return fmt::format(R"(
 CLUSTER MYID -> '{0}'
-CLUSTER INFO -> 'cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:16384\r\n...known_nodes:{1}\r\n...'
+until CLUSTER INFO -> 'cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:16384\r\n...known_nodes:{1}\r\n...'
 CLUSTER NODES -> '{2}'
 CLUSTER SHARDS -> [...['slots' [:0 :...] 'nodes' [['id' '{3}' 'port' :{4} 'ip' '{5}' ... 'master' ... 'online']...]
 CLUSTER SLOTS -> [[:0 :... ['{5}' :{4} '{3}' []]...]

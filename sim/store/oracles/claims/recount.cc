@@ -150,9 +150,11 @@ class Recount {
   }
 
   void count_cache(const kv::Cache& cache) {
-    // The steps of a suspended unit own records and events, and its changes are not sealed yet.
-    if (std::ranges::any_of(cache.evictors_,
-                            [](const kv::Evictor* evictor) { return evictor->context_.meter.lane() != nullptr; }))
+    // The steps of a suspended unit own records and events, and its changes are not sealed yet. A private table
+    // is that of a suspended unit, too.
+    if (std::ranges::any_of(cache.evictors_, [](const kv::Evictor* evictor) {
+          return evictor->context_.meter.lane() != nullptr || evictor->context_.is_private;
+        }))
       return;
     compare("bytes of a unit in the slow lane", cache.slow_unit_bytes, 0);
     for (const kv::Evictor* evictor : cache.evictors_) count_table(evictor->contents_);
