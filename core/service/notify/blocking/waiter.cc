@@ -11,6 +11,7 @@
 #include "core/protocol/reply.h"
 #include "core/service/elements.h"
 #include "core/service/notify/blocking/waiters.h"
+#include "core/transport/busy_leader.h"
 
 namespace mneme::node {
 
@@ -143,6 +144,12 @@ bool Waiter::attempt() {
   if (client_.tracking != nullptr) tracker_.before_request(client_, request_);
   is_attempting_ = true;
   router_.try_once(request_, has_claim_);
+  // The waiter keeps its turn meanwhile, or the next one would take its element.
+  const Instant until = now() + local_.config.heartbeat_interval;
+  while (request_.outcome == Outcome::kNotDone && request_.text == kLeaderIsBusy && now() < until && !client_.killed) {
+    local_.env.clock.sleep_for(local_.env.scheduler, kShortestWaiterPause);
+    if (!client_.killed && !check_user_()) router_.try_once(request_, has_claim_);
+  }
   is_attempting_ = false;
   end_turn();
   // Invalidations wait for a reply with data, but not while the client is blocked.

@@ -1,0 +1,10 @@
+#pragma once
+
+#include <string_view>
+
+namespace mneme::node {
+
+// The reason of a refusal that says nothing against the leader, and soon passes.
+inline constexpr std::string_view kLeaderIsBusy = "the leader serves too many forwarded requests";
+
+}  // namespace mneme::node
