@@ -92,7 +92,10 @@ class Rivals final : public Workload {
       if (TRY(editions_of(caller, library)).size() > 1)
         return not_yet("the shards have different editions of {}", library);
     if (has_memory_limit_ || std::exchange(has_compared_, true)) return {};
-    TRY(demand_same_results(turn, machines, tuning_of(*options_)));
+    const Tuning tuning = tuning_of(*options_);
+    TRY(demand_same_results(turn, machines, tuning));
+    // Each unit that waits for a lock takes one of these places, and a lowered limit leaves none for the holder.
+    if (tuning.forwards < kRealTuning.forwards || tuning.waiting_reads < kRealTuning.waiting_reads) return {};
     return demand_patience(turn, machines[turn.draw(machines.size())], 1ms * (*options_)[KvOption::request_timeout]);
   }
 
