@@ -17,7 +17,13 @@ void SlowLane::add(Task task) {
 
 void SlowLane::add_fiber() {
   if (scope_ == nullptr || tasks_.empty() || std::exchange(has_fiber_, true)) return;
-  scope_->spawn("slow lane", [this] { return work(); });
+  // A fiber that is cancelled before it begins never reaches work(), and must not leave its tasks behind either.
+  auto drop_tasks = [](SlowLane* lane) {
+    lane->tasks_.clear();
+    lane->has_fiber_ = false;
+  };
+  std::unique_ptr<SlowLane, decltype(drop_tasks)> unstarted(this);
+  scope_->spawn("slow lane", [lane = std::move(unstarted)]() mutable { return lane.release()->work(); });
 }
 
 Result<void> SlowLane::work() {
