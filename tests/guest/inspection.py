@@ -31,17 +31,20 @@ def gdb_opens_a_crash_and_a_hang(mneme, folder):
     expect = functools.partial(expect_of, mneme, folder)
     built = run("gcc", "-g", "-xc", "-", "-o", folder / "app", input=PROGRAM)
     require(built.returncode == 0, "the program compiles", built)
-    libraries = {path[1:]: pathlib.Path(path).read_bytes() for path in re.findall(r"/\S+", run("ldd", folder / "app").stdout)}
+    libraries = {path[1:]: pathlib.Path(path).read_bytes()
+                 for path in re.findall(r"/\S+", run("ldd", folder / "app").stdout)}
     save(folder, tar_of({"app": (folder / "app").read_bytes(), **libraries}))
     replay = ("replay", "1", "--scenario", "compose.yaml")
     for command, report, core, frame in (("/app crash", "SIGSEGV", "app-1-crashed", "careless"),
                                          ("/app", "waits to read from a pipe", "app-1", "main")):
-        write(folder / "compose.yaml", CALM + "services: {s: {image: box, command: %s, healthcheck: {test: 'false'}}}" % command)
+        write(folder / "compose.yaml",
+              CALM + "services: {s: {image: box, command: %s, healthcheck: {test: 'false'}}}" % command)
         expect(VIOLATED, [report], *replay)
         expect(PASSED, [f"{core}.gdb"], *replay, "--at", "failure", "--export", "in side")
-        done = run("gdb", "-batch", "-nx", "-x", folder / f"in side/s.processes/{core}.gdb", "-ex", "thread apply all bt",
-                   "-ex", "print answer")
-        require(all(word in done.stdout for word in (f"in {frame} (", "in reader (", "= 42")), "gdb has both stacks", done)
+        done = run("gdb", "-batch", "-nx", "-x", folder / f"in side/s.processes/{core}.gdb",
+                   "-ex", "thread apply all bt", "-ex", "print answer")
+        require(all(word in done.stdout for word in (f"in {frame} (", "in reader (", "= 42")),
+                "gdb has both stacks", done)
         shutil.rmtree(folder / "in side")
 
 

@@ -101,7 +101,8 @@ services:
   near: {{image: box, command: sh -c '{ask}; ip route | tail -1', networks: [back, default]}}
 """)
     require(lines["far"][1:] == ["none", "none"] and lines["far"][0] != "10.0.0.2", lines, done)
-    require(lines["near"][:3] == ["10.0.0.3", "10.0.0.2", "10.0.0.2"] and "10.0.0.0/28" in lines["near"][3], lines, done)
+    require(lines["near"][:3] == ["10.0.0.3", "10.0.0.2", "10.0.0.2"] and "10.0.0.0/28" in lines["near"][3],
+            lines, done)
 
 
 def post_start_comes_before_dependent_services(mneme, folder):
@@ -166,7 +167,8 @@ x-mneme:
   duration: 2s
   faults: {power_losses: 2}
 """
-    for flags, node, code, words in (("--appendfsync always", "db", PASSED, "4 passed"), ("", "db", VIOLATED, "acknowl"),
+    for flags, node, code, words in (("--appendfsync always", "db", PASSED, "4 passed"),
+                                     ("", "db", VIOLATED, "acknowl"),
                                      ("", "bd", USAGE, "compose.yaml:3: there is no machine 'bd'")):
         write(folder / "compose.yaml", compose % (flags, node))
         expect(code, [words], "sim", "compose.yaml", "--seeds", "1..4")
