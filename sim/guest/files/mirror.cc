@@ -166,7 +166,8 @@ int64_t Mirror::added(const std::string& path, const struct stat& status) {
   // All parents are directories of the disk, so the path has no link that could lead out of it.
   if (!part.folder.disk.has_room_for_entry()) {
     ::unlinkat(part.folder.real.get(), part.folder.relative(path), S_ISDIR(status.st_mode) ? AT_REMOVEDIR : 0);
-    return -ENOSPC;
+    // The disk itself must refuse, because its count of errors excuses a node that ends.
+    return errno_of(open_simulated({std::make_shared<Inode>(), path}).admit_size(1)) ?: -ENOSPC;
   }
   after_real_change("creation", path);
   File& file = part.folder.files[status.st_ino];
