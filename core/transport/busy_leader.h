@@ -1,3 +1,4 @@
+// What a leader answers when it has no place for another forwarded request.
 #pragma once
 
 #include <string_view>
