@@ -54,7 +54,7 @@ def nothing_gets_out(mneme, folder, how):
         os.mkfifo(f"{folder}/{pipe}")
         os.chmod(f"{folder}/{pipe}", 0o666)
         attempts = [f"bash -c 'echo >/dev/tcp/127.0.0.1/{listener.getsockname()[1]}'", f"touch {folder}/escaped",
-                    "touch /usr/escaped", "touch /escaped", "cat /proc/1/environ",
+                    "touch /usr/escaped", "touch /escaped", "grep -q INHERITED /proc/*/environ",
                     f"perl -MIO::Socket::UNIX -e 'exit !IO::Socket::UNIX->new(q({unix.getsockname()}))'",
                     f"(cd /tmp; ln -s {folder} out; perl -e 'exit !truncate(q(out/scenario.toml), 0)')",
                     f"(true <>{folder}/{pipe})", f"(exec 4<{folder}; true <>/dev/fd/4/{pipe})",

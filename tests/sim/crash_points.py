@@ -45,6 +45,10 @@ def parts_add_up():
     for part in "01":
         (FOLDER / f"parts/{part}.json").write_text(expect(PASSED, [], *SEARCH, "--json", "--shard", f"{part}/2"))
     merged = json.loads(expect(PASSED, [], "sim", "--merge", "parts", "--json"))["crash_points"]
+    # Each part chooses the second crashes among its own recoveries, so parts may try a place that the whole tries once.
+    for field in ("second_points", "second_points_done"):
+        assert merged.pop(field) >= whole.pop(field) > 0, field
+    assert merged.pop("second_disk_states") > 0 and whole.pop("second_disk_states") > 0
     assert merged == whole, (merged, whole)
 
 
