@@ -65,6 +65,7 @@ class KvBounds final : public RunPart {
       if (const auto usage = cluster_.usage(n); usage && !world_.machine(n).unwinding())
         check_usage(n, *usage, groups.size());
       const bool is_held =
+          disk.failures.hang == DiskFailures::Hang::kReads ||  // a flush reads its files back
           std::ranges::any_of(cluster_.held_checkpointers, [&](const auto& held) { return held.second == n; });
       for (const GroupId group : groups) {
         // A power loss may bring removed files back. The replica removes them again before it hears of a leader.
