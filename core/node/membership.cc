@@ -78,9 +78,7 @@ Result<void> Membership::found() {
   }
   identity_.members = std::move(members);
   identity_.cluster = cluster;
-  auto map = std::make_shared<shard::Map>();
-  TRY(map->apply(founding_command(config_, identity_)));
-  map_.adopt_if_newer(std::move(map));
+  TRY(adopt_founding_map());
   env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kNotice, "node", "cluster {:016x} founded",
                  identity_.cluster.value);
   return map_.save();
@@ -104,6 +102,25 @@ Result<void> Membership::join() {
   }
 }
 
+Result<void> Membership::adopt_founding_map() {
+  auto map = std::make_shared<shard::Map>();
+  TRY(map->apply(founding_command(config_, identity_)));
+  map_.adopt_if_newer(std::move(map));
+  return {};
+}
+
+// With --founders, the first founder makes the map, and the others wait until it gives them theirs. Suspends.
+bool Membership::is_only_member(const std::vector<env::Address>& others) {
+  if (config_.founders.empty() || identity_.node != NodeId(1) ||
+      identity_.cluster != cluster_id_of(identity_.members, config_))
+    return false;
+  return std::ranges::all_of(others, [this](const env::Address& address) {
+    if (std::ranges::count(config_.founders, address) == 0) return true;
+    const auto answer = joining_.greet(address);
+    return answer && !answer->cluster;
+  });
+}
+
 Result<void> Membership::fetch_map() {
   const std::vector<env::Address> addresses = other_addresses(config_, identity_.node);
   for (size_t attempt = 0;; ++attempt) {
@@ -115,6 +132,7 @@ Result<void> Membership::fetch_map() {
       return {};
     }
     if (!map && map.error().code == ErrorCode::kRefused) return std::unexpected(std::move(map).error());
+    if (is_only_member(addresses)) return adopt_founding_map();
     env::log(env_.trace, env::Level::kWarn, "node", "cannot get the shard map from {}: {}", env::to_string(address),
              map ? "it belongs to another cluster" : map.error().message);
     env_.clock.sleep_for(env_.scheduler, env_.tuning.join_pause);

@@ -49,6 +49,8 @@ class Membership {
  private:
   Result<std::vector<std::pair<NodeId, Incarnation>>> learn_founders();
   Result<void> found();
+  Result<void> adopt_founding_map();
+  bool is_only_member(const std::vector<env::Address>& others);
   Result<void> join();
   Result<void> check_join();
   Result<void> end_when_removed();
