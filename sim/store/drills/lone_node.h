@@ -54,6 +54,7 @@ class LoneNode {
       config_.cluster_version = first_version_with(&Rules::paged_values) - 1;
     else if (shape > 2)
       config_.shards = static_cast<uint32_t>(machine.draw(2, 4));
+    may_watch_flat_key_ = has_previous_version() && tuning_.packed_fields == 1;  // that hash has two fields
     mixer_ = new_mixer();
   }
 
@@ -123,11 +124,12 @@ class LoneNode {
     return error_of(caller.call({"MNEME.SPLIT", std::to_string(machine_.draw(2, 1 + config_.shards))}, {.error = ""}));
   }
 
-  // Whether the node may refuse a client in this way: for its memory, or a transaction with WATCH once for each split.
+  // Whether the node may refuse a client in this way: for its memory, or a transaction with WATCH once for each split,
+  // and once after an upgrade, which converts the watched hash to pages.
   bool excuses(const Error& error) {
     if (error.code != ErrorCode::kUnavailable) return false;
-    return error.message == Mixer::kRefusal ? splits_-- > 0
-                                            : config_.max_memory_bytes != 0 && error.message.contains("OOM ");
+    if (error.message != Mixer::kRefusal) return config_.max_memory_bytes != 0 && error.message.contains("OOM ");
+    return (!has_previous_version() && std::exchange(may_watch_flat_key_, false)) || splits_-- > 0;
   }
 
   Mixer& mixer() { return mixer_; }
@@ -223,6 +225,7 @@ class LoneNode {
   Tuning tuning_;
   node::Config config_;
   node::Server* server_ = nullptr;
+  bool may_watch_flat_key_ = false;
   int splits_ = 0;  // that have excused no refusal yet
   FunctionLibrary library_{machine_.world().trace(), machine_.draw(0, UINT32_MAX)};
   Mixer mixer_ = new_mixer();
