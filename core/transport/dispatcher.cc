@@ -104,8 +104,11 @@ NodeId Dispatcher::send(replica::Call& call, Place place, Instant deadline) {
     here->read(call);
   } else if (here && leader == identity_.node) {
     if (!liveness_.refuse(*here, call)) here->proposer().propose(call);
-  } else if (leader == identity_.node || !forwarding_.send(leader, call, deadline)) {
+  } else if (const bool had_link = leader == identity_.node || liveness_.is_neighbour(leader);
+             leader == identity_.node || !forwarding_.send(leader, call, deadline)) {
     call.settle(Outcome::kNotDone, "the leader cannot be reached");
+    // A large cluster opens its links on demand, which is no reason to try another member.
+    if (!had_link && liveness_.is_neighbour(leader)) call.leader = leader;
   }
   return leader;
 }
