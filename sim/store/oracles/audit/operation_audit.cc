@@ -18,8 +18,8 @@ class OperationAudit : public ClusterView {
   // Writes the keys, or checks that they exist.
   Result<void> for_bulk_keys(bool write) {
     // No timeout allows for a batch of hundreds of tiny parts, or for hundreds of reads that block the node.
-    const int64_t at_once =
-        std::min<int64_t>(options_[WorldOption::disk_blocks] != 0 ? 20 : 100, options_["staged_bytes"]);
+    const int64_t at_once = std::min<int64_t>(options_[WorldOption::disk_blocks] != 0 ? 20 : 100,
+                                              std::max<int64_t>(options_["staged_bytes"] / 4, 1));
     for (int64_t first = 0; first < options_[KvOption::bulk_keys]; first += at_once) {
       const int64_t count = std::min(at_once, options_[KvOption::bulk_keys] - first);
       std::string line = write ? "MSET" : "EXISTS";
