@@ -10,6 +10,7 @@
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"
 #include "core/service/admin/observe/batch_meter.h"
+#include "core/service/admin/observe/flush_log.h"
 #include "core/service/frontend/commands/replica_count.h"
 #include "core/service/frontend/reply_size.h"
 
@@ -270,11 +271,15 @@ void ClientBatch::measure() {
   const Instant now = server_.local.env.clock.now();
   BatchMeter meter(server_.monitoring.latency, server_.clients.stats.by_command, client_,
                    now - std::exchange(begun_, now), bytes_);
+  const auto note = [&](const kv::CommandSpec& spec, const ClientRequest& request) {
+    meter.add(spec, request);
+    if (replaces_databases(spec)) log_flush(server_.local.env, client_, spec, request);
+  };
   for (const ClientRequest& request : requests_) {
     if (is_executed_transaction(request))
       for (const ClientRequest& queued : std::span(&request + 1, *request.transaction))
-        if (!queued.spec->is(kv::kInternal)) meter.add(*queued.spec, queued);
-    if (request.command != nullptr) meter.add(*request.command, request);
+        if (!queued.spec->is(kv::kInternal)) note(*queued.spec, queued);
+    if (request.command != nullptr) note(*request.command, request);
   }
   meter.finish();
 }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/protocol/reply.h"
+#include "core/service/admin/observe/flush_log.h"
 #include "core/service/admin/server.h"
 
 namespace mneme::node {
@@ -57,12 +58,16 @@ void Monitors::show(const Client& client, const kv::CommandSpec& spec, kv::Args 
 }
 
 void Monitors::called(const kv::ScriptCalls& calls, bool is_counted, uint64_t connection) {
-  for (const auto& [spec, count] : calls.counts)
-    if (is_counted) stats_.by_command.of(*spec).in_scripts += count;
-  const Client* logged = nullptr;
-  if (latency_.settings.slower_than_us == 0)
+  const auto caller = [&]() -> const Client* {
     for (const auto& [id, client] : clients_)
-      if (client->stream->id() == connection) logged = client;
+      if (client->stream->id() == connection) return client;
+    return nullptr;
+  };
+  for (const auto& [spec, count] : calls.counts) {
+    if (is_counted) stats_.by_command.of(*spec).in_scripts += count;
+    if (is_counted && replaces_databases(*spec)) log_flush_in_script(env_, caller(), *spec);
+  }
+  const Client* logged = latency_.settings.slower_than_us == 0 ? caller() : nullptr;
   for (const auto& [spec, database, words] : calls.shown) {
     const std::vector<std::string_view> args(words.begin(), words.end());
     if (!is_empty()) push(database, "lua", args, SIZE_MAX, 0);
