@@ -218,6 +218,19 @@ Json own_status(const Server& server) {
   return out;
 }
 
+// How many commands have taken under 125 us, from there to 250 us, and so on. The page compares two such lists.
+Json latency_counts(const CommandStats& stats) {
+  std::array<uint64_t, 20> counts{};
+  for (const auto& [name, command] : stats.all()) {
+    Duration from = 0s;
+    for (uint64_t& count : counts) {
+      const Duration to = std::max<Duration>(2 * from, 125us);
+      count += command->durations.count_between(std::exchange(from, to), to);
+    }
+  }
+  return counts;
+}
+
 Json own_vitals(const Server& server) {
   const Instant now = server.local.env.clock.now();
   const auto obstacle = server.monitoring.health.obstacle();
@@ -226,6 +239,8 @@ Json own_vitals(const Server& server) {
        {"uptime_s", (now - server.monitoring.started) / 1s},
        {"clients", server.clients.table.size()},
        {"commands_per_second", server.clients.stats.command_rate.per_second(now)},
+       {"latency_counts", latency_counts(server.clients.stats.by_command)},
+       {"time_ms", server.local.env.clock.wall().ms},
        {"memory_bytes", server.clients.memory.bytes()},
        {"memory_limit_bytes", server.clients.memory.limit()},
        {"disk_bytes", server.local.storage.activity.wal_bytes() + server.local.storage.files.counts().bytes},

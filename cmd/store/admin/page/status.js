@@ -8,6 +8,7 @@ const state = {
   chosen: null,      // the group that the user has selected
   rates: new Map(),  // commands per second by node, oldest first
   changes: [],       // newest first
+  latencies: new Map(),  // the last latency_counts by node, oldest first
 };
 
 // Without a choice, the shard that most deserves a look.
@@ -22,11 +23,17 @@ function problem({text, others}) {
               others.length > 0 && html("small", {}, ` (also ${shardList(others)})`));
 }
 
+function backupText({last_backup_ms: backupMs, nodeById, seen_from: own}) {
+  const nowMs = nodeById.get(own)?.vitals?.time_ms ?? Date.now();
+  return backupMs ? `last backup ${durationText(Math.max(0, nowMs - backupMs) / 1000)} ago` : "no backup";
+}
+
 function factsOf(cluster) {
   return joined(counted(cluster.nodes.length, "node"), counted(cluster.dataShards.length, "shard"),
                 `${counted(cluster.copies, "replica")} of each`,
                 cluster.dataShards.every((shard) => shard.leader) &&
                     `${sizeText(sumOf(cluster.dataShards, (shard) => shard.bytes))} of data`,
+                backupText(cluster),
                 `cluster ${cluster.cluster}, version ${cluster.cluster_version}`,
                 cluster.estimated && "the lag and problems of other nodes are unknown here; open their own pages");
 }
@@ -46,14 +53,14 @@ function drawHeader() {
 }
 
 function draw() {
-  const {cluster, failure, rates, changes} = state;
+  const {cluster, failure, rates, latencies, changes} = state;
   if (cluster || failure) drawHeader();
   if (!cluster) return;
   $("main").classList.toggle("outdated", failure !== null);
   $("#problems").className = verdictOf(cluster).tone;
   show("#problems", problemsOf(cluster).map(problem));
   const highest = Math.max(1, ...[...rates.values()].map((list) => Math.max(...list)));
-  show("#nodes", cluster.nodes.map((node) => nodeCard(node, rates.get(node.id), highest)));
+  show("#nodes", cluster.nodes.map((node) => nodeCard(node, rates.get(node.id), highest, latencies.get(node.id))));
   $("#panes").hidden = !cluster.ready;
   if (!cluster.ready) return;
   const selected = selectedShard();
@@ -69,10 +76,12 @@ function take(overview) {
   const at = new Date();
   const news = changesBetween(state.cluster, cluster).map((change) => ({...change, at}));
   const ratesOf = (node) => [...(state.rates.get(node.id) ?? []), node.vitals?.commands_per_second ?? 0];
+  const latenciesOf = (node) => [...(state.latencies.get(node.id) ?? []), node.vitals?.latency_counts];
   Object.assign(state, {
     cluster, receivedAt: at, failure: null,
     changes: [...news.reverse(), ...state.changes].slice(0, KEPT_CHANGES),
     rates: new Map(cluster.nodes.map((node) => [node.id, ratesOf(node).slice(-TREND_SAMPLES)])),
+    latencies: new Map(cluster.nodes.map((node) => [node.id, latenciesOf(node).slice(-LATENCY_SAMPLES)])),
   });
 }
 
