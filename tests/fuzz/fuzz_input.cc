@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "cmd/input/credentials.h"
+#include "cmd/input/moment.h"
 #include "cmd/input/redis_conf.h"
 #include "cmd/input/redis_url.h"
 #include "cmd/input/text_file.h"
@@ -51,6 +52,7 @@ void check_credentials(std::string_view bytes) {
 
 void check_values(const std::string& text) {
   if (const auto duration = parse_duration(text)) require(*duration >= 0, "no duration is negative");
+  if (const auto moment = parse_moment(text, {1'800'000'000'000})) require(moment->ms >= 0, "no time is before 1970");
   if (const auto size = parse_size_within(text, {limits::kMiB, 5, uint64_t{1} << 40}))
     require(*size >= 5 && *size <= uint64_t{1} << 40, "a size is within its bounds");
   if (const auto seeds = parse_seeds(text)) require(seeds->first <= seeds->last, "a range has a seed");

@@ -1,7 +1,10 @@
 // Tests of the parsers of what users write: text files, TOML, secrets, passwords and the values of flags.
 #include <fmt/format.h>
 
+#include <ctime>
+
 #include "cmd/input/credentials.h"
+#include "cmd/input/moment.h"
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
 #include "cmd/input/values.h"
@@ -178,6 +181,28 @@ TEST_CASE("mistakes in TOML get their line and their cause", "[input]") {
   CHECK(error_of(parse_toml("f", repeated("[[a]]\n", kMaxTomlKeys + 1))).contains("more keys"));
   CHECK(error_of(parse_toml("f", "a = [" + repeated("1,", kMaxTomlValues))).contains("more values"));
   CHECK(error_of(parse_toml("f", repeated("a", kMaxTomlKeyBytes + 1) + " = 1")).contains("a key is longer"));
+}
+
+TEST_CASE("a time means the same however it is written", "[input]") {
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    const auto seconds = static_cast<std::time_t>(60 * (29'000'000 + dice.below(1'000'000)));
+    const WallTime now{1000 * (seconds + static_cast<int64_t>(dice.below(86'400)))};
+    std::tm fields{};
+    const std::time_t in_india = seconds + 19'800;
+    ::gmtime_r(&in_india, &fields);
+    for (const char* format : {"%FT%T+05:30", " %F %R +0530\r\n", "%e %b %Y, %l:%M %p UTC+05:30", "%T.000 +05:30"}) {
+      char text[64] = "";
+      REQUIRE(std::strftime(text, sizeof text, format, &fields) > 0);
+      INFO(text);
+      CHECK(parse_moment(text, now).value().ms == 1000 * seconds);
+    }
+    CHECK(parse_moment(fmt::format("@{}.25", seconds), now).value().ms == 1000 * seconds + 250);
+    CHECK(parse_moment("1 hour 5m ago", now).value().ms == now.ms - 3'900'000);
+    CHECK(parse_moment("Yesterday at 0:00:00.5Z", now).value().ms == (now.ms / 86'400'000 - 1) * 86'400'000 + 500);
+  }
+  for (const char* text : {"", "5", "10m", "ago", "24:01", "2027-02-30", "01/02/2027", "03-01-27", "14:05 CET", "UTC"})
+    CHECK(!parse_moment(text, {1'800'000'000'000}));
 }
 
 TEST_CASE("a duration is the sum of its parts", "[input]") {

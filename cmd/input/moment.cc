@@ -1,0 +1,118 @@
+#include "cmd/input/moment.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ctime>
+#include <optional>
+
+#include "cmd/input/values.h"
+#include "core/base/printable.h"
+#include "core/base/text.h"
+
+namespace mneme::cmd {
+
+namespace {
+
+// Reads the parts of a time from left to right. A function that fails takes nothing.
+class MomentReader {
+ public:
+  explicit MomentReader(std::string text) : rest_(std::move(text)) {}
+
+  std::optional<int64_t> read(std::time_t now) {
+    const bool is_yesterday = take("yesterday");
+    const bool has_day = is_yesterday || take("today");
+    std::tm date{}, time{}, zone{};
+    const bool has_date = !has_day && take(date, {"%Y-%m-%d", "%Y/%m/%d", "%d %b %Y", "%b %d %Y", "%b %d, %Y"});
+    if (has_day || has_date) (void)(take("t") || take("at") || take(","));
+    const bool has_time = take(time, {"%I:%M:%S %p", "%I:%M %p", "%I %p", "%H:%M:%S", "%H:%M"});
+    const int64_t ms = has_time ? take_fraction() : 0;
+    const bool is_utc = take("utc") || take("gmt") || take("z");
+    if (take(zone, {"%z"}) || is_utc) offset_ = zone.tm_gmtoff;
+    if (!without_blanks(rest_).empty() || !(has_day || has_date || has_time)) return std::nullopt;
+    if (has_date && !exists(date)) return std::nullopt;
+    if (!has_date) date = date_of(now);
+    if (is_yesterday || (!has_date && !has_day && seconds_of(date, time) > now)) --date.tm_mday;
+    return 1000 * seconds_of(date, time) + ms;
+  }
+
+ private:
+  bool take(std::string_view word) {
+    const std::string_view text = without_blanks(rest_);
+    if (!text.starts_with(word)) return false;
+    rest_ = std::string(text.substr(word.size()));
+    return true;
+  }
+
+  bool take(std::tm& into, std::initializer_list<const char*> formats) {
+    return std::ranges::any_of(formats, [&](const char* format) {
+      std::tm fields{};
+      const char* end = ::strptime(rest_.c_str(), format, &fields);
+      if (end == nullptr) return false;
+      into = fields;
+      rest_.erase(0, static_cast<size_t>(end - rest_.c_str()));
+      return true;
+    });
+  }
+
+  int64_t take_fraction() {
+    if (!take(".") && !take(",")) return 0;
+    int64_t ms = 0;
+    for (int64_t unit = 100; !rest_.empty() && is_digit(rest_.front()); unit /= 10) {
+      ms += unit * (rest_.front() - '0');
+      rest_.erase(0, 1);
+    }
+    return ms;
+  }
+
+  static bool exists(std::tm date) {
+    const int day = date.tm_mday;
+    return ::timegm(&date) >= 0 && date.tm_mday == day;
+  }
+
+  std::tm date_of(std::time_t time) const {
+    std::tm date{};
+    time += offset_.value_or(0);
+    (offset_ ? ::gmtime_r : ::localtime_r)(&time, &date);
+    return date;
+  }
+
+  // A local time that occurs twice is the earlier one: a backup from before it is from before both.
+  int64_t seconds_of(const std::tm& date, std::tm time) const {
+    time.tm_year = date.tm_year;
+    time.tm_mon = date.tm_mon;
+    time.tm_mday = date.tm_mday;
+    if (offset_) return ::timegm(&time) - *offset_;
+    time.tm_isdst = -1;
+    const std::time_t seconds = std::mktime(&time);
+    return date_of(seconds - 3600).tm_hour == time.tm_hour ? seconds - 3600 : seconds;
+  }
+
+  std::string rest_;               // in lower case
+  std::optional<int64_t> offset_;  // seconds east of UTC; nothing: local time
+};
+
+std::optional<int64_t> milliseconds_of_moment(const std::string& text, WallTime now) {
+  constexpr int64_t kNsPerMs = 1'000'000;
+  if (text == "now") return now.ms;
+  if (text.ends_with("ago"))
+    if (const auto ago = parse_duration(text.substr(0, text.size() - 3))) return now.ms - *ago / kNsPerMs;
+  if (text.starts_with('@') && is_digit(text.back()))
+    if (const auto since_epoch = parse_duration(text.substr(1) + "s")) return *since_epoch / kNsPerMs;
+  return MomentReader(text).read(now.ms / 1000);
+}
+
+}  // namespace
+
+Result<WallTime> parse_moment(std::string_view text, WallTime now) {
+  constexpr size_t kLongestMoment = 80;
+  std::string lower(without_blanks(text));
+  std::ranges::transform(lower, lower.begin(), to_lower);
+  if (lower.size() <= kLongestMoment)
+    if (const auto ms = milliseconds_of_moment(lower, now); ms && *ms >= 0) return WallTime{*ms};
+  return fail(ErrorCode::kInvalid,
+              fmt::format("'{}' is not a time; write it like 14:05, '10m ago' or '2027-01-03 14:05 +01:00'",
+                          printable(text, kLongestMoment)));
+}
+
+}  // namespace mneme::cmd
