@@ -35,8 +35,9 @@ endforeach()
 install(PROGRAMS ${made}/bin/mneme DESTINATION usr/bin)
 install(DIRECTORY ${made}/share DESTINATION usr)
 install(FILES mneme.toml DESTINATION etc/mneme)
-install(FILES backup.env DESTINATION etc/mneme PERMISSIONS OWNER_READ OWNER_WRITE)
-install(FILES mneme.service mneme-backup.service mneme-backup.timer DESTINATION usr/lib/systemd/system)
+install(FILES backup.env frequent-backup.env DESTINATION etc/mneme PERMISSIONS OWNER_READ OWNER_WRITE)
+install(FILES mneme.service mneme-backup.service mneme-backup.timer mneme-frequent-backup.service
+        DESTINATION usr/lib/systemd/system)
 install(DIRECTORY ${root}/docs/ DESTINATION usr/share/doc/mneme)
 # Prometheus and Grafana read these, and a system may leave out /usr/share/doc.
 install(DIRECTORY ${root}/docs/monitoring DESTINATION usr/share/mneme)

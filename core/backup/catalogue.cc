@@ -4,12 +4,16 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
+
+#include "core/backup/retention.h"
 
 namespace mneme::backup {
 
 namespace {
 
 constexpr std::string_view kMagic = "MNEMEBAK";
+constexpr uint32_t kFirstThinnedFormat = 3;
 
 std::unexpected<Error> damaged_catalogue(std::string_view what) {
   return fail(ErrorCode::kCorrupt, fmt::format("{} is damaged: {}", kCatalogueFile, what));
@@ -39,13 +43,23 @@ bool cover_slots(shard::SlotSet& missing, const shard::SlotSet& slots) {
   return true;
 }
 
-void Catalogue::follow(const Catalogue& before) {
+Result<void> Catalogue::follow(const Catalogue& before) {
   if (keep == 0) keep = before.keep;
-  if (keep == 0) return;
+  if (keep_for_ms == 0) keep_for_ms = before.keep_for_ms;
+  if (keep == 0 && keep_for_ms == 0) return {};
   generation = before.generation + 1;
   earlier = before.earlier;
   earlier.insert(earlier.begin(), before.only_generation(0)->encode());
-  earlier.resize(std::min<size_t>(earlier.size(), keep - 1));
+  if (keep_for_ms == 0) {
+    earlier.resize(std::min<size_t>(earlier.size(), keep - 1));
+    return {};
+  }
+  std::vector<int64_t> times_ms{began.ms};
+  for (const std::string& one : earlier) times_ms.push_back(TRY(decode(one)).began.ms);
+  const std::vector<bool> kept = kept_generations(times_ms, keep_for_ms);
+  for (size_t nth = 0; std::string & one : std::exchange(earlier, {}))
+    if (kept[++nth]) earlier.push_back(std::move(one));
+  return {};
 }
 
 Result<void> Catalogue::visit_generations(const std::function<Result<void>(const Catalogue&)>& visitor) const {
@@ -57,10 +71,35 @@ Result<void> Catalogue::visit_generations(const std::function<Result<void>(const
 }
 
 Result<Catalogue> Catalogue::only_generation(uint64_t number) const {
-  if (number == 0 || number == generation) return Catalogue{cluster, began, shards, users, generation, keep};
-  if (number < generation && generation - number <= earlier.size()) return decode(earlier[generation - number - 1]);
+  if (number == 0 || number == generation)
+    return Catalogue{cluster, began, shards, users, generation, keep, {}, keep_for_ms};
+  uint64_t oldest = generation;
+  for (const std::string& encoded : earlier) {
+    Catalogue one = TRY(decode(encoded));
+    if (one.generation == number) return one;
+    oldest = one.generation;
+  }
+  if (oldest < number && number < generation)
+    return fail(ErrorCode::kInvalid, fmt::format("generation {} was thinned out; see `mneme backup --list`", number));
   return fail(ErrorCode::kInvalid, fmt::format("there is no generation {}; the oldest is {}, and the newest {}", number,
-                                               generation - earlier.size(), generation));
+                                               oldest, generation));
+}
+
+Result<uint64_t> Catalogue::generation_at(WallTime time) const {
+  uint64_t chosen = 0;
+  TRY(visit_generations([&](const Catalogue& one) -> Result<void> {
+    if (one.moment().ms <= time.ms) chosen = one.generation;
+    return {};
+  }));
+  return chosen;
+}
+
+// A summary has the leader's wall clock at the shard's last entry.
+WallTime Catalogue::moment() const {
+  __int128 latest = began.ms;
+  for (const SavedShard& saved : shards)
+    latest = std::max(latest, __int128{saved.manifest.summary.log_time_ms} + saved.manifest.summary.wall_minus_log_ms);
+  return {static_cast<int64_t>(std::min<__int128>(latest, limits::kMaxTimeMs))};
 }
 
 Result<std::map<uint64_t, storage::FileInfo>> Catalogue::kept_files() const {
@@ -119,7 +158,7 @@ std::string Catalogue::encode() const {
   Writer out(body);
   const bool has_pages =
       std::ranges::any_of(shards, [](const SavedShard& saved) { return saved.manifest.summary.has_pages; });
-  out.u32(has_pages || keep != 0 ? kFormatVersion : 1);
+  out.u32(keep_for_ms != 0 ? kFirstThinnedFormat : has_pages || keep != 0 ? 2 : 1);
   out.id(cluster);
   out.i64(began.ms);
   out.u32(static_cast<uint32_t>(shards.size()));
@@ -130,12 +169,13 @@ std::string Catalogue::encode() const {
   }
   out.u32(static_cast<uint32_t>(users.size()));
   for (const std::string& user : users) out.blob(user);
-  if (keep != 0) {
+  if (keep != 0 || keep_for_ms != 0) {
     out.u64(generation);
     out.u32(keep);
     out.u32(static_cast<uint32_t>(earlier.size()));
     for (const std::string& one : earlier) out.blob(one);
   }
+  if (keep_for_ms != 0) out.i64(keep_for_ms);
   std::string head(kMagic);
   Writer(head).u64(xxh3(body));
   return head + body;
@@ -147,7 +187,8 @@ Result<Catalogue> Catalogue::decode(std::string_view bytes) {
   const uint64_t checksum = in.u64();
   if (checksum != xxh3(bytes.substr(bytes.size() - in.remaining())))
     return damaged_catalogue("it does not match its checksum");
-  if (const uint32_t version = in.u32(); version == 0 || version > kFormatVersion)
+  const uint32_t version = in.u32();
+  if (version == 0 || version > kFormatVersion)
     return fail(
         ErrorCode::kUnsupported,
         fmt::format("the backup has format version {}, and this build reads up to version {}; use a newer release",
@@ -160,7 +201,9 @@ Result<Catalogue> Catalogue::decode(std::string_view bytes) {
     catalogue.keep = in.u32();
     for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) catalogue.earlier.emplace_back(in.blob());
   }
-  if (!in.ok() || !in.at_end() || catalogue.began.ms < 0 || catalogue.began.ms > limits::kMaxTimeMs)
+  if (version >= kFirstThinnedFormat) catalogue.keep_for_ms = in.i64();
+  if (!in.ok() || !in.at_end() || catalogue.keep_for_ms < 0 || catalogue.began.ms < 0 ||
+      catalogue.began.ms > limits::kMaxTimeMs)
     return damaged_catalogue("it is malformed");
   return catalogue;
 }

@@ -1,4 +1,4 @@
-// The format of a backup, versions 1 and 2. In version 2 the files may have pages. A backup is a folder:
+// The format of a backup, versions 1 to 3. From version 2 on, the files may have pages. A backup is a folder:
 //
 //   catalogue              names everything else; replacing it is the one step from an old backup to a new one
 //   sorted/group-G-N       sorted files (core/storage/format.h), as the nodes have them. N is a hash of the file's
@@ -16,10 +16,12 @@
 //       36    4  number of shards. Each: group u64, the node that it was copied from u64, and as a string its
 //                manifest (core/kv/stored/manifest.h), with the numbers that the files have in this folder
 //             4  number of users. Each: a line of ACL LIST, as a string
-//   only in version 2, and only if --keep was ever given:
+//   from version 2 on, and only if --keep or --keep-for was ever given:
 //             8  number of this generation
 //             4  generations to keep
 //             4  number of earlier generations, newest first. Each: as a string, a catalogue without earlier ones
+//   only in version 3, which a place has from its first --keep-for on. Its generations are not consecutive:
+//             8  milliseconds for which generations are kept (retention.h)
 //
 // Each hash slot belongs to exactly one shard.
 #pragma once
@@ -36,7 +38,7 @@
 namespace mneme::backup {
 
 inline constexpr char kCatalogueFile[] = "catalogue";
-inline constexpr uint32_t kFormatVersion = 2;
+inline constexpr uint32_t kFormatVersion = 3;
 inline constexpr size_t kMaxCatalogueBytes = 256 * limits::kMiB;  // five million files
 inline constexpr uint32_t kMaxGenerations = 100;
 
@@ -54,17 +56,22 @@ struct Catalogue {
   uint64_t generation = 1;
   uint32_t keep = 0;                 // 0: one, by default
   std::vector<std::string> earlier;  // encoded, because a decoded generation may take megabytes
+  int64_t keep_for_ms = 0;           // unless 0, it decides instead of `keep`
 
-  // Makes this the generation after `before`, and keeps as many as `keep` says, or else as `before` does.
-  void follow(const Catalogue& before);
+  // Makes this the generation after `before`, and keeps those that its own fields say, or else those of `before`.
+  // kCorrupt.
+  Result<void> follow(const Catalogue& before);
   // Visits the generations from the oldest to this one, until an error. kCorrupt.
   Result<void> visit_generations(const std::function<Result<void>(const Catalogue&)>& visitor) const;
   // 0: this one. The result has no earlier ones. kInvalid: it is not kept.
   Result<Catalogue> only_generation(uint64_t number) const;
+  // The newest generation whose moment() is not after `time`; 0: there is none.
+  Result<uint64_t> generation_at(WallTime time) const;
   Result<std::map<uint64_t, storage::FileInfo>> kept_files() const;  // of all generations, by number
 
-  // The next six are about this generation alone.
-  uint64_t id() const;  // differs between backups; from 1 to INT64_MAX
+  // The next seven are about this generation alone.
+  WallTime moment() const;  // it has no later write; somewhat after `began`
+  uint64_t id() const;      // differs between backups; from 1 to INT64_MAX
   uint64_t keys() const;
   const SavedShard& shard_of(uint16_t slot) const;
   std::vector<storage::FileInfo> files() const;  // each once, although the halves of a split share files

@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 
 #include "core/backup/destination.h"
 #include "core/env/env.h"
@@ -19,7 +20,9 @@ class Folder final : public Destination {
   static Result<Folder> open(const Env& env);
   const std::optional<Catalogue>& earlier() const override { return earlier_; }
 
-  // Reads the whole file; otherwise damage would pass from backup to backup.
+  // For a caller that has checked its files a short while ago.
+  void trust_last_generation();
+  // Reads the whole file unless it is trusted; otherwise damage would pass from backup to backup.
   bool has(storage::FileInfo& file) override;
   Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) override;
   Result<void> commit(const Catalogue& catalogue) override;
@@ -33,6 +36,7 @@ class Folder final : public Destination {
   const Tuning& tuning_;
   std::unique_ptr<env::DirectoryLock> lock_;
   std::optional<Catalogue> earlier_;
+  std::set<uint64_t> trusted_;  // numbers of files
 };
 
 }  // namespace mneme::backup

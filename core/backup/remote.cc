@@ -83,13 +83,17 @@ Result<Connection> RemoteCluster::connect(NodeId node) {
   return Connection::open(dialer_, *address);
 }
 
-Result<Reply> RemoteCluster::execute(const client::Commands& commands) {
+Result<Reply> RemoteCluster::execute(const client::Commands& commands, std::vector<int64_t>* numbers) {
   Reply last;
   TRY(retry([&]() -> Result<void> {
     if (!connection_) TRY(renew_map());  // also proves that the node belongs to this cluster
     Connection connection = *std::exchange(connection_, std::nullopt);
     TRY(connection.send(commands));
-    for (size_t replies = 0; replies < commands.count; ++replies) last = TRY(connection.receive());
+    if (numbers != nullptr) numbers->clear();
+    for (size_t replies = 0; replies < commands.count; ++replies) {
+      last = TRY(connection.receive());
+      if (numbers != nullptr && last.kind == Reply::Kind::kInteger) numbers->push_back(last.integer);
+    }
     connection_ = std::move(connection);
     return {};
   }));

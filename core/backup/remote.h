@@ -36,8 +36,8 @@ class RemoteCluster {
   Result<client::Connection> connect_to_first() { return client::Connection::open(dialer_, access_.node); }
 
   // Sends the commands through any node, and returns the last reply. After kUnavailable it sends all of them again,
-  // through the next node, so they must be harmless if they are repeated.
-  Result<protocol::Reply> execute(const client::Commands& commands);
+  // through the next node, so they must be harmless if they are repeated. `numbers` gets all integer replies.
+  Result<protocol::Reply> execute(const client::Commands& commands, std::vector<int64_t>* numbers = nullptr);
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);
 
   Result<void> retry(const std::function<Result<void>()>& step) { return client::retry(dialer_, access_.retry, step); }

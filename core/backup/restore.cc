@@ -6,13 +6,12 @@
 #include <ranges>
 #include <set>
 
-#include "core/backup/reader.h"
+#include "core/backup/value_parts.h"
 #include "core/base/store_probes.h"
 #include "core/base/tuning.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/text.h"
-#include "core/protocol/reply.h"
 
 namespace mneme::backup {
 
@@ -63,8 +62,11 @@ Result<void> check_target(const TargetState& target, uint64_t backup) {
                              : target.last.is_open
                                  ? "it has a part of another backup"
                                  : fmt::format("it has {} key{}", target.keys, target.keys == 1 ? "" : "s");
-  return fail(was_restored ? ErrorCode::kExists : ErrorCode::kRefused,
-              fmt::format("the cluster is not empty: {}; restore into a new cluster, or after FLUSHALL", reason));
+  return fail(
+      was_restored ? ErrorCode::kExists : ErrorCode::kRefused,
+      fmt::format(
+          "the cluster is not empty: {}; restore into a new cluster, or after FLUSHALL, or give --missing or --replace",
+          reason));
 }
 
 // "user alice on ..." has the words "user", "alice", "on", ...; at least two.
@@ -93,8 +95,7 @@ class Sender {
   Result<void> send_shard(const SavedShard& saved);
   Result<void> send_key(ShardReader& reader, const SavedKey& key, int64_t to_unix_ms);
   Result<void> send_users(const std::vector<std::string>& existing);
-  void add_word(std::string_view word);
-  Result<void> end_put(const SavedKey& key, int64_t expiry_ms);
+  Result<void> add_put(const SavedKey& key, int64_t expiry_ms, ValuePart& part);
   Result<void> send_window();
 
   Env& env_;
@@ -103,8 +104,6 @@ class Sender {
   const Progress& progress_;
   const std::string attempt_;
   Restored& restored_;
-  std::string content_;  // the last words of the next PUT, encoded
-  size_t content_words_ = 0;
   client::Commands window_;        // begins with SELECT, because a retry uses another connection
   uint8_t database_ = 0;           // of the window's last command
   std::set<std::string> scripts_;  // that were sent, by SHA-1
@@ -148,37 +147,16 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
 
 Result<void> Sender::send_key(ShardReader& reader, const SavedKey& key, int64_t to_unix_ms) {
   const int64_t expiry_ms = kv::shifted_expiry(key.value.expire_at_ms, to_unix_ms);
-  if (kv::is_whole_string(key.value.kind)) {
-    add_word(key.value.bytes);
-    return end_put(key, expiry_ms);
-  }
-  std::string buffer;
-  TRY(reader.visit_fields(key, [&](kv::FieldView field) -> Result<void> {
-    // A packed collection is one command, because a retry may change the order of commands.
-    if (kv::is_large(key.value.kind) && content_.size() >= options_.command_bytes) TRY(end_put(key, expiry_ms));
-    add_word(field.name);
-    add_word(kv::shifted_value(key.value.kind, field, to_unix_ms, buffer));
-    return {};
-  }));
-  return end_put(key, expiry_ms);
+  return visit_parts(reader, key, to_unix_ms, options_.command_bytes,
+                     [&](ValuePart& part, bool /*is_last*/) { return add_put(key, expiry_ms, part); });
 }
 
-void Sender::add_word(std::string_view word) {
-  protocol::put_bulk(content_, word);
-  ++content_words_;
-}
-
-Result<void> Sender::end_put(const SavedKey& key, int64_t expiry_ms) {
+Result<void> Sender::add_put(const SavedKey& key, int64_t expiry_ms, ValuePart& part) {
   if (std::exchange(database_, key.database) != key.database || window_.count == 0)
     window_.add({"SELECT", fmt::to_string(int{key.database})});
   const std::string kind = fmt::to_string(static_cast<int>(key.value.kind));
   const std::string expiry = fmt::to_string(expiry_ms);
-  const std::string_view head[] = {"MNEME.RESTORE", "PUT", attempt_, key.name, kind, expiry};
-  protocol::put_array(window_.bytes, std::size(head) + std::exchange(content_words_, 0));
-  for (const std::string_view word : head) protocol::put_bulk(window_.bytes, word);
-  window_.bytes += content_;
-  content_.clear();
-  ++window_.count;
+  part.move_to(window_, {"MNEME.RESTORE", "PUT", attempt_, key.name, kind, expiry});
   return window_.bytes.size() >= options_.window_bytes ? send_window() : Result<void>();
 }
 
@@ -209,6 +187,10 @@ Result<void> Sender::send_users(const std::vector<std::string>& existing) {
 }
 
 }  // namespace
+
+Result<void> check_empty(RemoteCluster& cluster) {
+  return check_target({.keys = TRY(ask_state(cluster)).keys}, /*backup=*/1);
+}
 
 Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress) {
   Restored restored{TRY(TRY(Catalogue::read(env.disk)).only_generation(options.generation))};

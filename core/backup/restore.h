@@ -33,4 +33,7 @@ struct Restored {
 // backup. Also the errors of reader.h and remote.h.
 Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress);
 
+// Suspends. kRefused: the cluster has keys.
+Result<void> check_empty(RemoteCluster& cluster);
+
 }  // namespace mneme::backup

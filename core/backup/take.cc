@@ -54,6 +54,7 @@ class Copier {
   Result<void> copy_shard(Source& source);
   Result<void> copy_file(client::Connection& connection, size_t place, storage::FileInfo& file,
                          const std::function<void(uint64_t)>& count);
+  Result<void> choose_retention(Catalogue& catalogue) const;
   Result<void> commit(Catalogue& catalogue);
   void tell_cluster(Instant begun);
   void keep_pins();
@@ -80,6 +81,7 @@ Result<Taken> Copier::run() {
   Catalogue& catalogue = taken_.catalogue;
   catalogue.began = {std::clamp<int64_t>(env_.clock.wall().ms, 0, limits::kMaxTimeMs)};
   const Instant begun = env_.clock.now();
+  TRY(choose_retention(catalogue));
   TRY(cluster_.open());
   catalogue.cluster = cluster_.map().cluster();
   if (to_.earlier() && to_.earlier()->cluster != catalogue.cluster)
@@ -92,15 +94,37 @@ Result<Taken> Copier::run() {
   }
   TRY(commit(catalogue));
   if (options_.tells_cluster) tell_cluster(begun);
+  for (const auto& [id, node] : cluster_.map().nodes())
+    if (auto address = env::parse_address(node.client_address); address && node.state != shard::NodeState::kRemoved)
+      taken_.nodes.push_back(std::move(*address));
   return std::move(taken_);
+}
+
+// A number of generations must never meet frequent backups: seven nights would become seven minutes.
+Result<void> Copier::choose_retention(Catalogue& catalogue) const {
+  const std::optional<Catalogue>& earlier = to_.earlier();
+  const bool is_thinned = options_.keep_for_ms != 0 || (earlier && earlier->keep_for_ms != 0);
+  catalogue.keep = options_.keep;
+  catalogue.keep_for_ms = options_.keep_for_ms;
+  if (options_.keep != 0 && (is_thinned || options_.is_frequent))
+    return fail(ErrorCode::kInvalid,
+                "with --every or --keep-for, a place keeps its generations by their age; leave out --keep, or use "
+                "another place");
+  if (is_thinned || !options_.is_frequent) return {};
+  if (earlier && earlier->keep != 0)
+    return fail(ErrorCode::kInvalid,
+                fmt::format("this place has --keep {}, so --every would soon replace all its generations; say how long "
+                            "to keep them, such as --keep-for 30d, or use another place",
+                            earlier->keep));
+  catalogue.keep_for_ms = kDefaultKeepForMs;
+  return {};
 }
 
 Result<void> Copier::commit(Catalogue& catalogue) {
   const std::optional<Catalogue>& earlier = to_.earlier();
-  catalogue.keep = options_.keep;
-  if (earlier) catalogue.follow(*earlier);
+  if (earlier) TRY(catalogue.follow(*earlier));
   if (catalogue.encode().size() > kMaxCatalogueBytes)
-    return fail(ErrorCode::kInvalid, "the catalogue has no room for so many generations; lower --keep");
+    return fail(ErrorCode::kInvalid, "the catalogue has no room for so many generations; lower --keep or --keep-for");
   TRY(to_.commit(catalogue));
   if (earlier && 2 * catalogue.keys() < earlier->keys())
     progress_.warn(
@@ -356,6 +380,7 @@ Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, c
 
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress) {
   Folder folder = TRY(Folder::open(env));
+  if (options.trusts_last_generation) folder.trust_last_generation();
   return take(env, access, options, progress, folder);
 }
 

@@ -14,22 +14,29 @@
 
 namespace mneme::backup {
 
+inline constexpr int64_t kDefaultKeepForMs = 30 * int64_t{86'400'000};
+
 struct CopyOptions {
   uint64_t bytes_per_second = 0;             // 0: no limit
   uint64_t chunk_bytes = 64 * limits::kKiB;  // a node reads so much from the page cache without another thread
   uint32_t keep = 0;                         // generations; 0: as many as before
   bool tells_cluster = true;                 // that it has a new backup
+  int64_t keep_for_ms = 0;                   // instead of `keep`; 0: as before
+  // One of a series. A place that has neither `keep` nor `keep_for_ms` then gets kDefaultKeepForMs.
+  bool is_frequent = false;
+  bool trusts_last_generation = false;  // see Folder
 };
 
 struct Taken {
   Catalogue catalogue;
   uint64_t copied_files = 0;  // the folder had the others
   uint64_t copied_bytes = 0;
-  Duration paused{0};  // the cluster's writes, for the checkpoints that were copied
+  Duration paused{0};               // the cluster's writes, for the checkpoints that were copied
+  std::vector<env::Address> nodes;  // for the next backup, should Access::node fail
 };
 
-// Suspends. kInvalid: the folder has a backup of another cluster. kBusy: a restore into the cluster has not ended. Also
-// the errors of folder.h and remote.h.
+// Suspends. kInvalid: the folder has a backup of another cluster, or keeps its generations by another rule. kBusy: a
+// restore into the cluster has not ended. Also the errors of folder.h and remote.h.
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress,
                    Destination& to);
 // The same into the root of Env::disk.

@@ -14,6 +14,7 @@ import costly
 import counts
 import data_types
 import echo
+import frequent_backups
 import growth
 import guests
 import hashmap
@@ -42,7 +43,8 @@ PARTS = {"three": three_nodes.measure, "counts": counts.measure, "leftovers": le
          "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
          "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,
          "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,
-         "stack": compose_stack.measure, "moving": moving.measure, "scale": scale.measure}
+         "stack": compose_stack.measure, "moving": moving.measure, "undo": frequent_backups.measure,
+         "scale": scale.measure}
 
 
 def commit_to_write(flags: argparse.Namespace) -> str:

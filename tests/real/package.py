@@ -134,7 +134,8 @@ def node_runs_within_the_unit(root):
 
 def unit_is_sound(root):
     (root / UNIT).with_name("sysinit.target").write_text("[Unit]\n")
-    output("systemd-analyze", "verify", "--man=no", f"--root={root}", "mneme.service", quiet=True)
+    output("systemd-analyze", "verify", "--man=no", f"--root={root}", "mneme.service",
+           "mneme-frequent-backup.service", quiet=True)
     output("systemd-analyze", "security", "--offline=true", "--threshold=20", root / UNIT)
 
 

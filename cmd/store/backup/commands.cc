@@ -1,4 +1,4 @@
-// mneme backup and mneme restore: their flags and output. core/backup does the work.
+// mneme backup: its flags and output. core/backup does the work.
 #include "cmd/store/backup/commands.h"
 
 #include <fmt/format.h>
@@ -8,10 +8,10 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/store/backup/description.h"
 #include "cmd/store/backup/tool.h"
 #include "cmd/store/directory_tools.h"
 #include "core/backup/reader.h"
-#include "core/backup/restore.h"
 #include "core/backup/take.h"
 #include "core/base/text.h"
 
@@ -21,39 +21,15 @@ namespace {
 
 struct BackupFlags : BackupToolFlags {
   backup::CopyOptions copying;
-  backup::SendOptions sending;
+  int64_t every_ms = 0;
   bool lists = false;
   bool is_single_writer = false;
 };
 
-std::string describe_backup(const backup::Catalogue& catalogue) {
-  std::string text = fmt::format("backup of cluster {:016x} from {}: {}, {}, {} of {}\n", catalogue.cluster.value,
-                                 utc_text(catalogue.began.ms), number_of(catalogue.keys(), "key"),
-                                 number_of(catalogue.users.size(), "user"), number_of(catalogue.files().size(), "file"),
-                                 format_size(catalogue.bytes()));
-  if (catalogue.keep != 0) text.insert(0, fmt::format("generation {} of the ", catalogue.generation));
-  for (const auto& [group, node, manifest] : catalogue.shards)
-    text +=
-        fmt::format("  shard {} at index {}: slots {}, {}, from node {}\n", group.value, manifest.summary.index.value,
-                    manifest.summary.shard.slots.text(), number_of(manifest.summary.keys, "key"), node.value);
-  return text;
-}
-
-// `json`: the fields of the command itself.
-std::string backup_json(const backup::Catalogue& catalogue, nlohmann::ordered_json json) {
-  json["cluster"] = fmt::format("{:016x}", catalogue.cluster.value);
-  json["began_ms"] = catalogue.began.ms;
-  json["generation"] = catalogue.generation;
-  json["keys"] = catalogue.keys();
-  json["files"] = catalogue.files().size();
-  json["bytes"] = catalogue.bytes();
-  for (const auto& [group, node, manifest] : catalogue.shards)
-    json["shards"].push_back({{"group", group.value},
-                              {"index", manifest.summary.index.value},
-                              {"slots", manifest.summary.shard.slots.text()},
-                              {"keys", manifest.summary.keys},
-                              {"node", node.value}});
-  return json.dump();
+std::string in_largest_unit(int64_t ms) {
+  for (const auto& [length, unit] : {std::pair(86'400'000, 'd'), {3'600'000, 'h'}, {60'000, 'm'}, {1000, 's'}})
+    if (ms % length == 0) return fmt::format("{}{}", ms / length, unit);
+  return fmt::format("{}ms", ms);
 }
 
 Result<std::string> list_generations(const BackupFlags& flags, const BackupTool& tool) {
@@ -70,7 +46,10 @@ Result<std::string> list_generations(const BackupFlags& flags, const BackupTool&
         {{"generation", one.generation}, {"began_ms", one.began.ms}, {"keys", one.keys()}, {"bytes", one.bytes()}});
     return {};
   }));
-  return flags.json ? json.dump() : fmt::format("{}together {}, with --keep {}", text, format_size(bytes), keep);
+  json["keep_for_ms"] = newest.keep_for_ms;
+  const std::string rule =
+      newest.keep_for_ms != 0 ? "--keep-for " + in_largest_unit(newest.keep_for_ms) : fmt::format("--keep {}", keep);
+  return flags.json ? json.dump() : fmt::format("{}together {}, with {}", text, format_size(bytes), rule);
 }
 
 Result<backup::Taken> take_to_place(const BackupFlags& flags, const BackupTool& tool) {
@@ -83,32 +62,81 @@ Result<backup::Taken> take_to_place(const BackupFlags& flags, const BackupTool& 
   return backup::take(tool.env, tool.access, options, tool.progress, writer);
 }
 
-Result<std::string> take_backup(const BackupFlags& flags, const BackupTool& tool) {
-  const Instant began = tool.env.clock.now();
-  const auto [catalogue, files, bytes, paused] = TRY(take_to_place(flags, tool));
-  const Duration took = tool.env.clock.now() - began;
+std::string describe_taken(const BackupFlags& flags, const backup::Taken& taken, Duration took) {
+  const auto& [catalogue, files, bytes, paused, nodes] = taken;
   if (flags.json)
     return backup_json(
         catalogue,
         {{"copied_files", files}, {"copied_bytes", bytes}, {"took_ms", took / 1ms}, {"paused_ms", paused / 1ms}});
-  return fmt::format("{}copied {} of {} to {} in {}{}", describe_backup(catalogue), number_of(files, "new file"),
-                     format_size(bytes), safe_line(flags.place), format_seconds(took.count()),
+  const std::string head = flags.every_ms == 0 ? describe_backup(catalogue)
+                                               : fmt::format("{} generation {}, {}: ", utc_text(catalogue.began.ms),
+                                                             catalogue.generation, number_of(catalogue.keys(), "key"));
+  return fmt::format("{}copied {} of {} to {} in {}{}", head, number_of(files, "new file"), format_size(bytes),
+                     safe_line(flags.place), format_seconds(took.count()),
                      paused > 0s ? fmt::format("; writes paused for {} ms", paused / 1ms) : "");
 }
 
-Result<std::string> restore_backup(const BackupFlags& flags, const BackupTool& tool) {
+Result<std::string> take_backup(const BackupFlags& flags, const BackupTool& tool) {
   const Instant began = tool.env.clock.now();
-  TRY(tool.fetch(TRY(TRY(tool.catalogue()).only_generation(flags.sending.generation))));
-  const auto [catalogue, expired, scripts, users] =
-      TRY(backup::restore(tool.env, tool.access, flags.sending, tool.progress));
-  const Duration took = tool.env.clock.now() - began;
-  if (flags.json)
-    return backup_json(
-        catalogue, {{"expired_keys", expired}, {"scripts", scripts}, {"new_users", users}, {"took_ms", took / 1ms}});
-  return fmt::format("{}restored {}, {} and {} in {}{}", describe_backup(catalogue),
-                     number_of(catalogue.keys() - expired, "key"), number_of(scripts, "script"),
-                     number_of(users, "new user"), format_seconds(took.count()),
-                     expired == 0 ? "" : fmt::format("; {} had expired", number_of(expired, "more key")));
+  const backup::Taken taken = TRY(take_to_place(flags, tool));
+  return describe_taken(flags, taken, tool.env.clock.now() - began);
+}
+
+// `nodes`: in the order in which to try them. The one that has worked ends up first.
+Result<backup::Taken> take_through_any(std::vector<env::Address>& nodes, const BackupFlags& flags,
+                                       const BackupTool& tool) {
+  for (size_t left = nodes.size();;) {
+    backup::Access access = tool.access;
+    access.node = nodes.front();
+    Result<backup::Taken> taken = take_to_place(flags, {tool.env, access, tool.bucket, tool.progress});
+    if (taken) return taken;
+    std::ranges::rotate(nodes, nodes.begin() + 1);
+    if (--left == 0 || taken.error().code != ErrorCode::kUnavailable) return taken;
+  }
+}
+
+// Ends only if the first backup fails, which is likely a mistake in the flags.
+Result<std::string> take_series(BackupFlags flags, const BackupTool& tool) {
+  constexpr Duration kTrustedFor = 1h;  // reading all files of a folder each minute would keep its disk busy
+  Env& env = tool.env;
+  std::vector<env::Address> nodes{tool.access.node};
+  Instant trusted_until = env.clock.now();
+  flags.copying.is_frequent = true;
+  for (bool has_begun = false;;) {
+    const Instant began = env.clock.now();
+    flags.copying.trusts_last_generation = began < trusted_until;
+    const Result<backup::Taken> taken = take_through_any(nodes, flags, tool);
+    const Duration took = env.clock.now() - began;
+    if (taken) {
+      has_begun = true;
+      if (began >= trusted_until) trusted_until = began + kTrustedFor;
+      nodes.resize(1);
+      if (nodes.front() != tool.access.node) nodes.push_back(tool.access.node);
+      for (const env::Address& node : taken->nodes)
+        if (std::ranges::count(nodes, node) == 0) nodes.push_back(node);
+      show_progress("");
+      fmt::print("{}\n", describe_taken(flags, *taken, took));
+      (void)std::fflush(stdout);
+    } else if (has_begun || taken.error().code == ErrorCode::kBusy) {
+      trusted_until = began;
+      tool.progress.warn("this backup has failed, and another will follow: " + taken.error().message);
+    } else {
+      return std::unexpected(taken.error());
+    }
+    const Duration interval = taken ? 1ms * flags.every_ms : std::min<Duration>(1ms * flags.every_ms, 1min);
+    // Readers of a folder need a gap, however slow the backups are.
+    env.clock.sleep_for(env.scheduler, std::max<Duration>(interval - took, 500ms));
+  }
+}
+
+// A unit is needed: --keep-for 30 must not mean milliseconds.
+void add_period(CLI::App& command, const char* name, int64_t& ms, const char* help) {
+  const auto take = [name, &ms](const std::string& text) {
+    const Result<int64_t> ns = parse_duration(text);
+    if (!ns || Duration(*ns) < 1s) throw CLI::ValidationError(name, "give at least 1s, with a unit: s, m, h or d");
+    ms = Duration(*ns) / 1ms;
+  };
+  command.add_option_function<std::string>(name, take, help);
 }
 
 Result<std::string> check_backup(const BackupToolFlags& flags, const BackupTool& tool) {
@@ -128,10 +156,12 @@ int verify_backup(const std::string& place) {
 void add_backup_and_restore(CLI::App& app, Run& run) {
   auto flags = std::make_shared<BackupFlags>();
   CLI::App* take = app.add_subcommand("backup", "Copy the data of a running cluster into a folder, or to S3");
-  constexpr char kPlace[] = "the folder of the backup, or s3://BUCKET/PREFIX";
-  take->add_option("DIR", flags->place, kPlace)->required()->check(backup_place());
+  take->add_option("DIR", flags->place, kPlaceHelp)->required()->check(backup_place());
   take->add_option("--keep", flags->copying.keep, "generations to keep, from now on; at first 1")
       ->check(CLI::Range(1U, backup::kMaxGenerations));
+  add_period(*take, "--every", flags->every_ms, "go on, with a backup at this interval, such as 1m");
+  add_period(*take, "--keep-for", flags->copying.keep_for_ms,
+             "thin the generations over this time, from now on; with --every at first 30d");
   take->add_flag("--list", flags->lists, "only show the generations");
   take->add_flag("--single-writer", flags->is_single_writer,
                  "no other backup to this place runs, so S3 needs no conditional writes");
@@ -148,25 +178,12 @@ void add_backup_and_restore(CLI::App& app, Run& run) {
   add_config(*take, "MNEME_BACKUP_", Configurable::kFlagsOnly);
   take->callback([flags, &run] {
     run = [flags] {
+      if (flags->every_ms != 0 && !flags->lists) return run_backup_tool(*flags, std::bind_front(take_series, *flags));
       return flags->lists ? read_backup(*flags, std::bind_front(list_generations, *flags))
                           : run_backup_tool(*flags, std::bind_front(take_backup, *flags));
     };
   });
-
-  CLI::App* restore = app.add_subcommand("restore", "Verify a backup, and write it into a running, empty cluster");
-  restore->add_option("DIR", flags->place, kPlace)->required()->check(backup_place());
-  add_generation(*restore, flags->sending.generation);
-  add_backup_flags(*restore, *flags);
-  restore->add_flag("--accept-partial", flags->sending.accepts_partial,
-                    "also take a backup of a cluster whose own restore had not ended");
-  restore->footer(
-      "The cluster may have any number of nodes and shards. Repeat the command after an interruption.\n"
-      "Exit codes: 0 done, 2 the folder has no backup, 69 the cluster is unavailable or not empty,\n"
-      "74 the backup is damaged, 78 a newer release has written it.\n\n"
-      "Examples:\n  mneme restore nightly\n  mneme restore nightly --node 127.0.0.1:6399 --json");
-  add_config(*restore, "MNEME_RESTORE_", Configurable::kFlagsOnly);
-  restore->callback(
-      [flags, &run] { run = [flags] { return read_backup(*flags, std::bind_front(restore_backup, *flags)); }; });
+  add_restore(app, run);
 }
 
 }  // namespace mneme::cmd

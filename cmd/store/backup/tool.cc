@@ -4,6 +4,9 @@
 #include <sys/stat.h>
 
 #include <filesystem>
+#include <fstream>
+#include <sstream>
+#include <thread>
 
 #include "cmd/common/local_path.h"
 #include "cmd/store/backup/s3_bucket.h"
@@ -45,6 +48,13 @@ backup::Progress backup_progress() {
             show_progress("");
             warn(sentence);
           }};
+}
+
+bool has_frequent_backups(const std::string& directory) {
+  std::ostringstream bytes;
+  bytes << std::ifstream(directory + "/" + backup::kCatalogueFile).rdbuf();
+  const Result<backup::Catalogue> catalogue = backup::Catalogue::decode(bytes.view());
+  return catalogue && catalogue->keep_for_ms != 0;
 }
 
 int report_backup_error(const std::string& directory, const Error& error) {
@@ -154,8 +164,14 @@ int read_backup(const BackupToolFlags& flags, const BackupWork& work) {
   if (!has_backup(flags.place))
     return complain(kUsage, fmt::format("{} has no file '{}'; give a folder in which `mneme backup` has succeeded",
                                         flags.place, backup::kCatalogueFile));
-  const ReadersLock lock(flags.place);
-  if (lock.is_refused())
+  std::optional<ReadersLock> lock(flags.place);
+  // With --every, a backup is often running, and soon over.
+  if (lock->is_refused() && has_frequent_backups(flags.place))
+    for (auto left = 1ms * flags.timeout_ms; left > 0s && lock.emplace(flags.place).is_refused(); left -= 50ms) {
+      show_progress("waiting for the end of a backup");
+      std::this_thread::sleep_for(50ms);
+    }
+  if (lock->is_refused())
     return complain(kUnavailable, fmt::format("a backup into {} is running; wait for its end", flags.place));
   return run_backup_tool(flags, work);
 }

@@ -1,11 +1,14 @@
 // What the commands around backups share: their flags, the place of the backup, progress, and exit codes.
 #pragma once
 
+#include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "core/backup/bucket.h"
 #include "core/backup/remote.h"
 
 namespace mneme::cmd {
+
+inline constexpr char kPlaceHelp[] = "the folder of the backup, or s3://BUCKET/PREFIX";
 
 struct BackupToolFlags {
   std::string place;  // a folder or s3://BUCKET/PREFIX; empty: a temporary folder
@@ -35,5 +38,7 @@ int run_backup_tool(const BackupToolFlags& flags, const BackupWork& work);
 int read_backup(const BackupToolFlags& flags, const BackupWork& work);
 
 bool has_backup(const std::string& directory);
+
+void add_restore(CLI::App& app, Run& run);
 
 }  // namespace mneme::cmd

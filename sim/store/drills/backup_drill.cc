@@ -5,11 +5,12 @@
 //   - An operator's mistake is refused with the advice that helps.
 //   - Backups that race for one bucket, whose requests are slow or lost, leave whole generations and lose none.
 //   - A backup whose files vanish adds no generation.
+//   - Restoring single keys undoes deletions and overwrites, and with "missing" changes no key that exists.
 #include <fmt/format.h>
 
 #include "core/backup/folder.h"
 #include "core/backup/reader.h"
-#include "core/backup/restore.h"
+#include "core/backup/restore_keys.h"
 #include "core/backup/take.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/drills/drills.h"
@@ -69,6 +70,7 @@ class BackupDrill {
       TRY(node_.take_turns(client_, is_large ? 0 : draw(0, 3)));
       TRY(run_with_failures(Tool::kBackup));
     }
+    if (!node_.has_previous_version() && draw(0, 2) == 0) return undo_mistakes();
     TRY(connection_.call({"FLUSHALL"}));
     TRY(connection_.call({"SCRIPT", "FLUSH"}));
     if (!node_.has_previous_version()) TRY(connection_.call({"FUNCTION", "FLUSH"}));
@@ -89,10 +91,12 @@ class BackupDrill {
   }
 
  private:
-  enum class Tool : uint8_t { kBackup, kRestore };
+  enum class Tool : uint8_t { kBackup, kRestore, kRestoreKeys };
   enum class Failing : uint8_t { kSomeConnections, kConnection, kRead, kOtherDiskCall };
 
   uint64_t draw(uint64_t lowest, uint64_t highest) { return machine_.draw(lowest, highest); }
+
+  backup::SendOptions draw_sizes() { return {size_t{1} << draw(0, 10), size_t{1} << draw(4, draw(6, 16))}; }
 
   Result<void> run_tool(Tool tool, const backup::Access& access, GuardedDisk::Guard guard = {}) {
     GuardedDisk folder(env_, std::move(guard), kBackupDirectory);
@@ -101,8 +105,10 @@ class BackupDrill {
     const backup::Progress progress{.warn = [this](std::string_view) { has_warned_ = true; }};
     if (tool == Tool::kBackup)
       TRY(backup::take(env, access, {}, progress));
+    else if (tool == Tool::kRestore)
+      TRY(backup::restore(env, access, draw_sizes(), progress));
     else
-      TRY(backup::restore(env, access, {size_t{1} << draw(0, 10), size_t{1} << draw(4, draw(6, 16))}, progress));
+      restored_keys_ = TRY(backup::restore_keys(env, access, choice_, draw_sizes(), progress)).restored;
     return {};
   }
 
@@ -230,6 +236,39 @@ class BackupDrill {
     }
   }
 
+  // Calls `visit` for each key that matches, with its database selected.
+  Result<void> visit_keys(const char* pattern, const std::function<Result<void>(const std::string&)>& visit) {
+    for (size_t database = 0; database < limits::kDatabases; ++database) {
+      TRY(connection_.call({"SELECT", fmt::to_string(database)}));
+      const std::vector<std::string> keys = backup::texts_of(TRY(connection_.call({"KEYS", pattern})));
+      for (const std::string& key : keys) TRY(visit(key));
+    }
+    return {};
+  }
+
+  // The backup has the present keys, so the model need not know of the mistakes.
+  Result<void> undo_mistakes() {
+    using enum backup::KeyChoice::Mode;
+    choice_.mode = draw(0, 1) == 0 ? kMissing : kReplace;
+    uint64_t deleted = 0;
+    TRY(visit_keys("*", [&](const std::string& key) -> Result<void> {
+      if (draw(0, 2) == 0) return {};
+      // A key that expires meanwhile is not restored, so the wrong value must expire with it.
+      if (choice_.mode == kReplace && draw(0, 1) == 0 && TRY(connection_.call({"TYPE", key})).text != "hash")
+        return error_of(connection_.call({"SET", key, "wrong", "XX", "KEEPTTL"}));
+      ++deleted;
+      return error_of(connection_.call({"DEL", key}));
+    }));
+    TRY(run_with_failures(Tool::kRestoreKeys));
+    if (choice_.mode == kMissing && restored_keys_ > deleted)
+      return corrupt("{} missing keys were restored, but only {} deleted", restored_keys_, deleted);
+    TRY(visit_keys("mneme-restore:*", [&](const std::string& key) -> Result<void> {
+      if (TRY(connection_.call({"PTTL", key})).integer == -1) return corrupt("a restore leaves {} for ever", key);
+      return error_of(connection_.call({"DEL", key}));
+    }));
+    return node_.mixer().audit(client_);
+  }
+
   // A user that is gone must return. One that has changed must stay so, with a warning.
   Result<void> restore_with_users() {
     const bool is_changed = draw(0, 2) == 0;
@@ -250,6 +289,8 @@ class BackupDrill {
   MemoryBucket bucket_;
   uint64_t bucket_backups_ = 0;                     // that have begun
   std::map<uint64_t, uint64_t> ids_by_generation_;  // of those that have succeeded
+  backup::KeyChoice choice_;
+  uint64_t restored_keys_ = 0;  // by the last command that has succeeded with it
   bool has_backup_ = false;
   bool has_warned_ = false;  // the last command
 };

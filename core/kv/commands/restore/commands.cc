@@ -12,6 +12,14 @@
 // Each command may be repeated. A shard refuses PUT unless its attempt is open, so a copy that was delayed beyond END
 // cannot overwrite what clients have written since. The commands are part of no transaction or script, and those that
 // change the mark need no key, so no change of the mark is ever undone.
+//
+// One more command brings single keys into a working cluster (core/backup/restore_keys.h). It needs no attempt, and a
+// session keeps it from running twice:
+//
+//   MNEME.RESTORE KEY mode key kind expiry ...      the rest as for PUT. Replies with a KeyRestored. The modes:
+//       MISSING   only if the key does not exist
+//       REPLACE   in any case
+//       MORE      only if it exists; adds these fields
 #include "core/kv/commands/collections.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/rows.h"
@@ -67,7 +75,8 @@ bool is_stored_content(const Table& table, Kind kind, Args content) {
 }
 
 // False, and an error reply: the collection is full. A repetition adds nothing, so it is not refused.
-bool put_restored_fields(Table& table, std::string_view key, Kind kind, Args fields, std::string& out) {
+bool put_restored_fields(Table& table, std::string_view key, Kind kind, Args fields, int64_t to_log_ms,
+                         std::string& out) {
   const Type type = type_of(kind);
   const std::optional<CollectionView> old = table.collection(key, type);
   if (!old)
@@ -75,7 +84,6 @@ bool put_restored_fields(Table& table, std::string_view key, Kind kind, Args fie
   else if (!table.rules->paged_values && old->bytes >= kRestoredExcess * table.collection_limit &&
            !old->find(fields[0]) && !may_grow(table, *old, out))
     return false;
-  const int64_t to_log_ms = -table.restore_mark.wall_minus_log_ms;
   for (std::string buffer; !fields.empty(); fields = fields.subspan(2)) {
     const std::string_view value = shifted_value(kind, {fields[0], fields[1]}, to_log_ms, buffer);
     const TimedValue timed = is_timed(kind) ? TimedValue::decode(value) : TimedValue{0, value};
@@ -95,33 +103,80 @@ void put_restored_chunks(Table& table, std::string_view key, Args chunks) {
   }
 }
 
-void put_restored_key(Args args, RunningUnit& unit, std::string& out) {
-  Table& table = unit.table;
-  const RestoreMark& mark = table.restore_mark;
-  if (!mark.is_open || restore_number(args[2]) != mark.attempt) return protocol::put_error(out, kAttemptNotOpen);
-  const std::string_view key = args[3];
+// The words of PUT and KEY from the key on.
+struct RestoredPart {
+  std::string_view key;
+  Kind kind;
+  int64_t to_log_ms;     // from Unix time
+  int64_t expire_at_ms;  // in log time
+  Args content;
+
+  bool has_expired(const Table& table) const { return expire_at_ms != 0 && expire_at_ms <= table.log_time_ms(); }
+};
+
+Result<RestoredPart> parse_restored_part(const Table& table, Args args, int64_t to_log_ms) {
   const int64_t kind_number = parse_integer(args[4]).value_or(-1);
   const int64_t unix_ms = parse_integer(args[5]).value_or(-1);
   if (kind_number < 0 ||
       kind_number > static_cast<int64_t>(table.rules->paged_values ? kLastKind : Kind::kLargeStream) || unix_ms < 0)
-    return protocol::put_error(out, kNotAnInteger);
+    return fail(ErrorCode::kInvalid, std::string(kNotAnInteger));
   const auto kind = static_cast<Kind>(kind_number);
-  const Args content = args.subspan(6);
-  if (!is_stored_content(table, kind, content)) return protocol::put_error(out, kMalformedStoredValue);
+  if (!is_stored_content(table, kind, args.subspan(6)))
+    return fail(ErrorCode::kInvalid, std::string(kMalformedStoredValue));
+  return RestoredPart{args[3], kind, to_log_ms, shifted_expiry(unix_ms, to_log_ms), args.subspan(6)};
+}
 
-  const int64_t expire_at_ms = shifted_expiry(unix_ms, -mark.wall_minus_log_ms);
-  if (expire_at_ms != 0 && expire_at_ms <= table.log_time_ms()) {
-    table.erase(key);
-  } else if (is_whole_string(kind)) {
-    table.put(key, {kind, content[0], expire_at_ms});
-  } else if (kind == Kind::kLargeString) {
-    put_restored_chunks(table, key, content);
-    table.set_expiry(key, expire_at_ms);
-  } else {
-    if (!put_restored_fields(table, key, kind, content, out)) return;
-    table.set_expiry(key, expire_at_ms);
+// False, and an error reply: see put_restored_fields().
+bool put_restored_part(Table& table, const RestoredPart& part, std::string& out) {
+  if (is_whole_string(part.kind)) {
+    table.put(part.key, {part.kind, part.content[0], part.expire_at_ms});
+    return true;
   }
+  if (part.kind == Kind::kLargeString)
+    put_restored_chunks(table, part.key, part.content);
+  else if (!put_restored_fields(table, part.key, part.kind, part.content, part.to_log_ms, out))
+    return false;
+  table.set_expiry(part.key, part.expire_at_ms);
+  return true;
+}
+
+void put_restored_key(Args args, RunningUnit& unit, std::string& out) {
+  Table& table = unit.table;
+  const RestoreMark& mark = table.restore_mark;
+  if (!mark.is_open || restore_number(args[2]) != mark.attempt) return protocol::put_error(out, kAttemptNotOpen);
+  const Result<RestoredPart> part = parse_restored_part(table, args, -mark.wall_minus_log_ms);
+  if (!part) return protocol::put_error(out, part.error().message);
+  if (part->has_expired(table))
+    table.erase(part->key);
+  else if (!put_restored_part(table, *part, out))
+    return;
   protocol::put_ok(out);
+}
+
+bool has_only_expired_fields(const Table& table, const RestoredPart& part) {
+  if (!is_timed(part.kind)) return false;
+  for (size_t value = 1; value < part.content.size(); value += 2) {
+    const int64_t deadline_ms = shifted_expiry(TimedValue::decode(part.content[value]).deadline_ms, part.to_log_ms);
+    if (deadline_ms == 0 || deadline_ms > table.log_time_ms()) return false;
+  }
+  return true;
+}
+
+void restore_single_key(Args args, RunningUnit& unit, std::string& out) {
+  Table& table = unit.table;
+  const bool replaces = equals_ignoring_case(args[2], "replace");
+  const bool adds = equals_ignoring_case(args[2], "more");
+  if (!replaces && !adds && !equals_ignoring_case(args[2], "missing")) return protocol::put_error(out, kSyntaxError);
+  const Result<RestoredPart> part = parse_restored_part(table, args, -table.wall_minus_log_ms());
+  if (!part) return protocol::put_error(out, part.error().message);
+  const auto reply = [&](KeyRestored result) { protocol::put_integer(out, static_cast<int64_t>(result)); };
+  if (part->has_expired(table) || (!adds && has_only_expired_fields(table, *part))) return reply(KeyRestored::kExpired);
+  const bool exists = table.head(part->key).has_value();
+  if (!replaces && exists != adds) return reply(KeyRestored::kNo);
+  if (replaces && exists) table.erase(part->key);
+  if (!put_restored_part(table, *part, out)) return;
+  if (!adds) table.notify(EventClass::kGeneric, "restore", part->key);
+  reply(KeyRestored::kYes);
 }
 
 }  // namespace
@@ -133,6 +188,7 @@ std::span<const CommandSpec> restore_commands() {
     {"mneme.restore", -2, kLocal | kContainer | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Commands that `mneme restore` sends"},
     {"mneme.restore|begin", 4, kRestoring | kWrite | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Begins an attempt to restore a backup", begin_restore_attempt, {.gather = Gather::kAllOk}},
     {"mneme.restore|end", 3, kRestoring | kWrite | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Ends an attempt to restore a backup", end_restore_attempt, {.gather = Gather::kAllOk}},
+    {"mneme.restore|key", -7, kRestoring | kGrow | kMayExpire | kVersion4, 3, 3, 1, "mneme", "0.2.0", "Brings a key from a backup into a working cluster", restore_single_key, {.find_version = [](Args /*args*/) { return 5U; }}},
     {"mneme.restore|put", -7, kRestoring | kGrow | kMayExpire, 3, 3, 1, "mneme", "0.2.0", "Sets a string, or fields of a collection, from a backup", put_restored_key},
     {"mneme.restore|state", 2, kRestoring | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Returns each shard's number of keys and last attempt to restore", show_restore_state, {.gather = Gather::kConcatenated}},
   };

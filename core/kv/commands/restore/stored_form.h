@@ -28,6 +28,9 @@ struct TimedValue {
 // The result is in `field` or in `buffer`.
 [[nodiscard]] std::string_view shifted_value(Kind kind, FieldView field, int64_t by_ms, std::string& buffer);
 
+// The reply to MNEME.RESTORE KEY. Only with kYes has the key changed.
+enum class KeyRestored : int8_t { kExpired = -1, kNo = 0, kYes = 1 };
+
 // A restored collection may have so many times the usual limit, because a command that begins below the limit may end
 // above it, and a full stream still delivers its entries.
 inline constexpr uint64_t kRestoredExcess = 2;

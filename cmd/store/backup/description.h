@@ -1,0 +1,14 @@
+// What `backup`, `restore` and `verify` print about a generation.
+#pragma once
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "core/backup/catalogue.h"
+
+namespace mneme::cmd {
+
+std::string describe_backup(const backup::Catalogue& catalogue);  // whole lines
+// `json`: the fields of the command itself.
+std::string backup_json(const backup::Catalogue& catalogue, nlohmann::ordered_json json);
+
+}  // namespace mneme::cmd
