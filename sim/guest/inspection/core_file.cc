@@ -114,7 +114,8 @@ T value_at(const Tracee& tracee, uint64_t address) {
 std::vector<std::string> libraries_of(const Tracee& tracee, std::string_view auxiliary_vector) {
   constexpr size_t kMostLibraries = 4096;
   std::map<uint64_t, uint64_t> given;
-  for (Reader in(auxiliary_vector); const uint64_t type = in.u64();) given[type] = in.u64();
+  Reader in(auxiliary_vector);
+  for (uint64_t type = in.u64(); type != 0; type = in.u64()) given[type] = in.u64();
   std::map<uint32_t, uint64_t> segments;
   for (uint64_t nth = 0; nth < given[AT_PHNUM]; ++nth) {
     const auto segment = value_at<Elf64_Phdr>(tracee, given[AT_PHDR] + nth * sizeof(Elf64_Phdr));
@@ -186,7 +187,7 @@ Result<std::string> CoreFile::save(const std::filesystem::path& folder) const {
     if (!fs::exists(folder / below_root(path), ignored)) TRY(save_copy(file, folder / below_root(path)));
   TRY(save_copy(core_, folder / (name_ + ".core")));
   fs::create_symlink(below_root(program_), folder / (name_ + ".exe"), ignored);  // so no guest's text reaches gdb
-  const std::string path = folder / (name_ + ".gdb");
+  std::string path = folder / (name_ + ".gdb");
   std::ofstream commands(path);
   commands << fmt::format("cd {0}\nset sysroot root\nfile ./{1}.exe\ncore-file ./{1}.core\n",
                           fs::absolute(folder, ignored).string(), name_);
