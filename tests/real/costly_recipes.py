@@ -42,6 +42,7 @@ CAS @string $half $half
 MNEME.GETTYPED @string
 MNEME.SETNUM @string 1
 MNEME.RESTORE PUT 1 @new% 0 0 $value ! attempt
+MNEME.RESTORE KEY REPLACE @new% 0 0 $value
 
 BITCOUNT @string 1 -1 BIT
 BITFIELD @string [INCRBY i64 # 1]
