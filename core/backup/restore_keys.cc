@@ -31,9 +31,10 @@ end
 redis.call('rename', KEYS[1], KEYS[2])
 return 1)";
 
-std::string hash_tag_for(uint16_t slot) {
+std::string hash_tag_for(std::string_view key, const shard::SlotRules& rules) {
+  const uint16_t slot = rules.slot_of(key);
   for (uint32_t number = 0;; ++number)
-    if (std::string tag = fmt::to_string(number); slot_of(tag) == slot) return tag;
+    if (std::string tag = fmt::format("{{{}}}", number); rules.slot_of(tag) == slot) return tag;
 }
 
 class KeySender {
@@ -126,7 +127,7 @@ Result<void> KeySender::send_part(const SavedKey& key, ValuePart& part, bool is_
   if (is_first) TRY(send_window());
   TRY(commands_.begin(key.database));
   if (is_first)
-    temporary_ = fmt::format("mneme-restore:{{{}}}:{}", hash_tag_for(cluster_.map().slot_rules().slot_of(key.name)),
+    temporary_ = fmt::format("mneme-restore:{}:{}", hash_tag_for(key.name, cluster_.map().slot_rules()),
                              commands_.id_of_command());
   if (is_first && kv::is_timed(key.value.kind)) {  // a placeholder keeps the hash when its first fields expire
     part.add(temporary_);

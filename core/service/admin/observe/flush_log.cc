@@ -24,7 +24,7 @@ void log_flush(Env& env, const Client& client, const kv::CommandSpec& spec, cons
   const bool is_uncertain = request.outcome == replica::Outcome::kUnknown;
   if (!request.succeeded() && !is_uncertain) return;
   std::string command = name_in_capitals(spec);
-  if (spec.name == "flushdb") command += fmt::format(" of database {}", int{request.meta.database});
+  if (spec.traits.find_databases == nullptr) command += fmt::format(" of database {}", int{request.meta.database});
   if (const kv::Args args = request.args(); args.size() == 3)
     command += fmt::format(" {} {}", printable(args[1], 20), printable(args[2], 20));
   env::log(env.trace, env::Level::kNotice, "client", "{} by {}{}", command, user_and_address(client),
