@@ -202,6 +202,19 @@ def two_images_of_one_name_are_refused(mneme, folder):
     printed(mneme, folder, "services: {s: {image: box}}", code=USAGE, words=["box.tar and images/copy.tar"])
 
 
+def the_project_has_the_name_that_compose_gives_it(mneme, folder):
+    folder /= "_My.App-2"
+    compose = CALM + "services: {s: {build: ., command: 'echo ${COMPOSE_PROJECT_NAME}'}}\n"
+    for variables, key, image, project in (("", "", "myapp-2-s", "myapp-2"), ("", "name: A.b", "ab-s", "ab"),
+                                           ("COMPOSE_PROJECT_NAME=env", "name: a", "env-s", "env"),
+                                           ("COMPOSE_PROJECT_NAME=env", "name: A.b", "a.b-s", "env")):
+        write(folder / ".env", variables)
+        (folder / "images").mkdir(exist_ok=True)
+        (folder / "images/built.tar").write_bytes(tar_of(layout_of(image + ":latest", [tar_of(BASE)])))
+        lines, done = printed(mneme, folder, compose + key)
+        require(lines == {"s": [project]}, lines, done)
+
+
 def further_files_are_merged_on_request(mneme, folder):
     save(folder, Entrypoint=["sh", "-c", "echo $A,$B,$C $0 $1"])
     write(folder / "compose.override.yaml", "services: {s: {environment: {B: 2, C: !reset null}, command: [new]}}")
@@ -278,4 +291,5 @@ if __name__ == "__main__":
               health_is_checked_before_and_after_the_faults, a_service_may_restart_or_be_slow_during_the_start,
               a_restarted_container_has_the_same_process_ids, further_files_are_merged_on_request,
               the_command_is_process_one, a_changed_root_is_on_the_disk, two_images_of_one_name_are_refused,
-              images_come_in_all_forms, bad_images_are_refused, mistakes_name_their_line)
+              the_project_has_the_name_that_compose_gives_it, images_come_in_all_forms,
+              bad_images_are_refused, mistakes_name_their_line)

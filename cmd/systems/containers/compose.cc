@@ -50,6 +50,12 @@ bool is_host_name(std::string_view name) {
          std::ranges::all_of(name, [&](char c) { return is_plain(c) || c == '-' || c == '_' || c == '.'; });
 }
 
+std::string name_of_built_image(const std::string& project, const Yaml& service) {
+  std::string name = project + "-" + service.key;
+  std::ranges::transform(name, name.begin(), [](char c) { return to_lower(c); });
+  return name;
+}
+
 class ComposeParser {
  public:
   ComposeParser(ComposeReader reader, const Yaml& top, const std::function<decltype(find_image)>& find)
@@ -122,14 +128,16 @@ class ComposeParser {
     std::string name = TRY(reader_.text(service, "image"));
     if (name.empty() && !service.find("build"))
       return reader_.wrong(service, fmt::format("the service {} needs an image", service.key));
-    if (name.empty()) {
-      std::string project = TRY(reader_.text(top_, "name"));
-      if (project.empty()) project = reader_.path_of(".").parent_path().filename();
-      name = project + "-" + service.key;
-      std::ranges::transform(name, name.begin(), [](char c) { return to_lower(c); });
-    }
+    const bool is_unnamed = name.empty();
+    if (is_unnamed) name = name_of_built_image(reader_.project(), service);
     Result<Image> image = find_(name, reader_.folder());
     if (image) return image;
+    if (is_unnamed && image.error().code == ErrorCode::kNotFound) {
+      // Earlier versions took the key `name` or the folder's name as it stands, so archives may have such tags.
+      std::string project = TRY(reader_.text(top_, "name"));
+      if (project.empty()) project = reader_.path_of(".").parent_path().filename();
+      if (Result<Image> older = find_(name_of_built_image(project, service), reader_.folder())) return older;
+    }
     const std::string first =
         service.find("build") ? "docker compose build " + service.key : "docker pull " + shell_word(name);
     return reader_.wrong(service.find("image") ? *service.find("image") : service,
@@ -401,6 +409,7 @@ Result<ComposeFile> read_compose(const std::string& where, std::string_view text
   Yaml top = TRY(parse_yaml(where, text));
   ComposeReader reader = TRY(ComposeReader::open(where));
   TRY(reader.add_overrides(top));
+  TRY(reader.name_project(top));
   return ComposeParser(std::move(reader), top, find).parse();
 }
 

@@ -9,6 +9,22 @@
 
 namespace mneme::cmd {
 
+namespace {
+
+constexpr const char* kProjectVariable = "COMPOSE_PROJECT_NAME";
+
+// "_My.App-2" becomes "myapp-2".
+std::string as_project_name(std::string_view text) {
+  std::string name;
+  for (const char given : text) {
+    const char c = to_lower(given);
+    if (is_digit(c) || (c >= 'a' && c <= 'z') || (!name.empty() && (c == '-' || c == '_'))) name += c;
+  }
+  return name;
+}
+
+}  // namespace
+
 Result<ComposeReader> ComposeReader::open(const std::string& where) {
   ComposeReader reader(where);
   const std::string path = reader.folder_ / ".env";
@@ -39,6 +55,14 @@ Result<void> ComposeReader::add_overrides(Yaml& top) {
   return {};
 }
 
+Result<void> ComposeReader::name_project(const Yaml& top) {
+  std::string name = variable(kProjectVariable).value_or("");
+  if (name.empty() && top.find("name") && top.find("name")->kind == Yaml::Kind::kText) name = TRY(text(top, "name"));
+  if (name.empty()) name = path_of(".").parent_path().filename();
+  project_ = as_project_name(name);
+  return {};
+}
+
 std::string ComposeReader::place_of(const Yaml& node) const {
   return fmt::format("{}:{}: ", files_[node.file], node.line);
 }
@@ -55,6 +79,7 @@ std::filesystem::path ComposeReader::path_of(const std::string& given) const {
 }
 
 std::optional<std::string> ComposeReader::variable(const std::string& name) const {
+  if (name == kProjectVariable && !project_.empty()) return project_;
   if (const char* value = std::getenv(name.c_str())) return value;
   return variables_.contains(name) ? std::optional(variables_.at(name)) : std::nullopt;
 }

@@ -20,6 +20,10 @@ class ComposeReader {
 
   // Merges the files that `overrides` under x-mneme names into `top`, and remarks on one that Compose would merge.
   Result<void> add_overrides(Yaml& top);
+  // Takes the project's name from COMPOSE_PROJECT_NAME, else from the key `name`, else from the folder. From then on,
+  // that variable has this name.
+  Result<void> name_project(const Yaml& top);
+  const std::string& project() const { return project_; }
 
   std::string place_of(const Yaml& node) const;  // "WHERE:LINE: "
   const std::string& file_of(const Yaml& node) const { return files_[node.file]; }
@@ -53,6 +57,7 @@ class ComposeReader {
 
   std::vector<std::string> files_;  // by Yaml::file
   std::filesystem::path folder_;
+  std::string project_;
   Variables variables_;  // of .env
   size_t bytes_ = 0;     // of all texts so far
 };
