@@ -90,6 +90,20 @@ services:
     require([path.read_text() for path in (folder / "app").iterdir()] == ["host\n"], "the host is as before", done)
 
 
+def a_volume_inside_a_read_only_folder_or_tmpfs_keeps_its_files(mneme, folder):
+    save(folder, Cmd=["sh", "-ec", "for d in /app/data /app/conf /t/v; do echo 1 >>$d/f; done; "
+                                   "echo $(cat /app/data/f /app/conf/f /t/v/f); sleep 999"])
+    for path in "app/data/f", "app/conf/f":
+        write(folder / path, "hidden\n")
+    write(folder / "conf/f", "conf\n")
+    lines, done = printed(mneme, folder, """
+services:
+  s: {image: box, tmpfs: /t, volumes: ['./app:/app:ro', 'data:/app/data', ./conf:/app/conf, 'v:/t/v', /app/none]}
+x-mneme: {duration: 1s, faults: {kills: 1}}
+""", words=["the volume /app/none of s is left out"])
+    require(lines["s"] == ["1 conf 1 1", "1 1 conf 1 1 1 1"], lines, done)
+
+
 def networks_have_their_addresses_and_members(mneme, folder):
     save(folder)
     ask = "sleep 1; hostname -i; for db in db 10.0.0.2; do nc $$db 7 2>/dev/null || echo none; done"
@@ -177,4 +191,5 @@ x-mneme:
 run_tests(a_power_loss_reaches_a_shared_volume, a_kill_leaves_a_shared_volume_whole, a_shared_volume_begins_with_files,
           networks_have_their_addresses_and_members, post_start_comes_before_dependent_services,
           the_first_start_is_settled_unless_a_case_is_older, a_costly_first_start_runs_once,
-          each_user_of_a_volume_has_its_crash_points, built_in_clients_judge_a_stack)
+          each_user_of_a_volume_has_its_crash_points, built_in_clients_judge_a_stack,
+          a_volume_inside_a_read_only_folder_or_tmpfs_keeps_its_files)

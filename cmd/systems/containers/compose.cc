@@ -334,7 +334,7 @@ class ComposeParser {
       for (const auto& [alias, networks] : aliases)
         if (std::ranges::any_of(networks, is_own)) server.program.command.aliases.insert(alias);
     }
-    settle_volumes(servers_);
+    settle_volumes(servers_, reader_.remarks);
     file_.scenario.layout = read_networks(reader_, top_, of_machines);
     TRY(check_for_cycle(services));
     for (sim::guest::Server& server : servers_) depend_on_links(services, server);

@@ -65,8 +65,9 @@ class ComposeReader {
 // Reads the keys volumes, tmpfs, configs and secrets of a service in the file `top`. Until settle_volumes(), a volume
 // that others may share has its name or its path on the host in Volume::name.
 Result<std::vector<sim::guest::Volume>> read_volumes(ComposeReader& reader, const Yaml& top, const Yaml& service);
-// Puts the volumes that only one machine uses on its disk, and gives the others a home.
-void settle_volumes(std::vector<sim::guest::Server>& servers);
+// Puts the volumes that only one machine uses on its disk, and gives the others a home. A volume that cannot be
+// mounted is left out, with a remark.
+void settle_volumes(std::vector<sim::guest::Server>& servers, std::set<std::string>& remarks);
 
 // Two keys with the same `name` are one network.
 std::string name_of_network(ComposeReader& reader, const Yaml& top, const std::string& key);

@@ -138,9 +138,33 @@ bool is_hidden(const Volume& volume, const std::vector<Volume>& all) {
   using enum Volume::Kind;
   return (volume.kind == kFolder || (volume.kind == kCopy && !volume.name.empty())) &&
          std::ranges::any_of(all, [&](const Volume& outer) {
-           return volume.target.starts_with(outer.target + '/') &&
-                  (outer.kind == kShared || (outer.kind == kCopy && volume.kind == kFolder));
+           return volume.target.starts_with(outer.target + '/') && outer.kind != kFolder &&
+                  (outer.kind != kCopy || volume.kind == kFolder);
          });
+}
+
+// True if the volume lies in a read-only folder of the host that has nothing to mount it on. `all`: parents first.
+bool lacks_mount_point(const Volume& volume, const std::vector<Volume>& all) {
+  const Volume* parent = nullptr;
+  for (const Volume& outer : all)
+    if (volume.target.starts_with(outer.target + '/')) parent = &outer;
+  std::error_code ignored;
+  return parent && parent->kind == Volume::Kind::kReadOnly &&
+         !fs::exists(parent->source + volume.target.substr(parent->target.size()), ignored);
+}
+
+// Keeps shared volumes, because other machines may have their home here.
+void drop_unmountable(sim::guest::Server& server, std::set<std::string>& remarks) {
+  std::vector<Volume>& volumes = server.program.command.container->volumes;
+  std::vector<Volume> kept;
+  for (Volume& volume : volumes) {
+    if (volume.kind == Volume::Kind::kShared || !lacks_mount_point(volume, kept))
+      kept.push_back(std::move(volume));
+    else
+      remarks.insert(fmt::format("the volume {} of {} is left out: create it in the host's read-only folder around it",
+                                 volume.target, server.group));
+  }
+  volumes = std::move(kept);
 }
 
 }  // namespace
@@ -165,7 +189,7 @@ Result<std::vector<Volume>> read_volumes(ComposeReader& reader, const Yaml& top,
   return volumes;
 }
 
-void settle_volumes(std::vector<sim::guest::Server>& servers) {
+void settle_volumes(std::vector<sim::guest::Server>& servers, std::set<std::string>& remarks) {
   std::map<std::string, std::vector<VolumeUse>> uses;  // by Volume::name
   for (uint32_t machine = 1; machine <= servers.size(); ++machine)
     for (Volume& volume : servers[machine - 1].program.command.container->volumes)
@@ -180,6 +204,7 @@ void settle_volumes(std::vector<sim::guest::Server>& servers) {
       first.kind = Volume::Kind::kFolder;
   }
   for (uint32_t machine = 1; machine <= servers.size(); ++machine) {
+    drop_unmountable(servers[machine - 1], remarks);
     std::vector<Volume>& volumes = servers[machine - 1].program.command.container->volumes;
     for (Volume& volume : volumes)
       if (is_hidden(volume, volumes)) share({{machine, &volume}}, unique_name(volume.target, names), servers);
