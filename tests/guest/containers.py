@@ -142,6 +142,17 @@ services:
             done)
 
 
+def ignored_options_of_volumes_and_networks_are_named(mneme, folder):
+    save(folder, Cmd=["true"])
+    _, done = printed(mneme, folder, CALM + """services:
+  s: {image: box, tmpfs: '/t:size=1k', volumes: [{type: volume, source: v, target: /v, volume: {subpath: a}}]}
+volumes: {v: {driver: local, name: w, driver_opts: {type: tmpfs, device: tmpfs}}}
+networks: {default: {driver: macvlan, internal: true}}
+""")
+    named = re.findall(r"compose.yaml:(\d: .*) ha\w+ no effect", done.stdout)
+    require(named == ["3: subpath", "3: the options of a tmpfs", "4: driver_opts", "5: driver"], named, done)
+
+
 def health_is_checked_before_and_after_the_faults(mneme, folder):
     save(folder)
     compose = """
@@ -292,4 +303,4 @@ if __name__ == "__main__":
               a_restarted_container_has_the_same_process_ids, further_files_are_merged_on_request,
               the_command_is_process_one, a_changed_root_is_on_the_disk, two_images_of_one_name_are_refused,
               the_project_has_the_name_that_compose_gives_it, images_come_in_all_forms,
-              bad_images_are_refused, mistakes_name_their_line)
+              ignored_options_of_volumes_and_networks_are_named, bad_images_are_refused, mistakes_name_their_line)

@@ -71,6 +71,8 @@ class ComposeParser {
         return reader_.wrong(
             node, fmt::format("the key '{}' is not supported; `docker compose config` writes a file without `include`",
                               node.key));
+    for (const char* section : {"networks", "volumes"})
+      if (const Yaml* definitions = top_.find(section)) remark_on_definitions(*definitions);
     for (const Yaml& service : services->items)
       if (TRY(is_enabled(service))) TRY(read_service(service));
     if (servers_.empty())
@@ -93,6 +95,16 @@ class ComposeParser {
     const std::vector<std::string> profiles = TRY(reader_.texts(service, "profiles"));
     const std::vector<std::string> chosen = split_list({reader_.variable("COMPOSE_PROFILES").value_or("")});
     return profiles.empty() || std::ranges::find_first_of(profiles, chosen) != profiles.end();
+  }
+
+  // `definitions`: the section `networks` or `volumes` of the file.
+  void remark_on_definitions(const Yaml& definitions) {
+    for (const Yaml& definition : definitions.items)
+      for (const Yaml& node : definition.items) {
+        const bool is_default = node.text == "local" || node.text == "bridge" || node.text == "false";
+        if (!is_default && !node.key.starts_with("x-") && !is_among(" attachable internal ipam labels name ", node.key))
+          reader_.ignore(node);
+      }
   }
 
   Result<void> check_keys(const Yaml& service) {

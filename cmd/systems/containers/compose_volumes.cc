@@ -35,6 +35,10 @@ bool is_small(const fs::path& path) {
 }
 
 Result<Mount> read_mount(ComposeReader& reader, const Yaml& entry) {
+  for (const char* key : {"bind", "tmpfs", "volume"})
+    if (const Yaml* options = entry.find(key))
+      for (const Yaml& option : options->items)
+        if (option.key != "create_host_path") reader.ignore(option);
   if (entry.kind == Yaml::Kind::kMap)
     return Mount{TRY(reader.text(entry, "type")), TRY(reader.text(entry, "source")), TRY(reader.text(entry, "target")),
                  TRY(reader.flag(entry, "read_only", false))};
@@ -179,6 +183,8 @@ Result<std::vector<Volume>> read_volumes(ComposeReader& reader, const Yaml& top,
       return reader.wrong(*list, fmt::format("{} must be a list of up to {} entries", key, kMostEntries));
     for (const Yaml& entry : list->kind == Yaml::Kind::kList ? list->items : std::vector{*list}) {
       const std::string folder = key == "tmpfs" ? TRY(reader.text(entry)) : "";
+      if (folder.contains(':'))
+        reader.remarks.insert(reader.place_of(entry) + "the options of a tmpfs have no effect in the simulation");
       const Mount mount = key == "tmpfs"     ? Mount{key, "", folder.substr(0, folder.find(':'))}
                           : key == "volumes" ? TRY(read_mount(reader, entry))
                                              : TRY(read_file_mount(reader, top, key, entry));
