@@ -247,6 +247,7 @@ include(core/script/lua.cmake)
 mneme_library(mneme_kv core/kv DEPENDS mneme_script mneme_shard mneme_storage ${LZF})
 mneme_group(mneme_kv machine .)
 mneme_group(mneme_kv commands "/(acl|commands|transactions)/")
+mneme_group(mneme_kv upkeep /upkeep/ -O2)
 # A fused multiply-add rounds once, so replicas on different processors would compute different distances.
 set_source_files_properties(core/kv/commands/geo/sphere.cc PROPERTIES
   COMPILE_OPTIONS -ffp-contract=off SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
@@ -259,6 +260,7 @@ mneme_library(mneme_service core/service DEPENDS mneme_control nlohmann_json::nl
 mneme_group(mneme_service admin . -O1)
 mneme_group(mneme_service requests
             "/(transactions|routing|clients|notify)/|/frontend/[^/]+$|/(local_commands|logins|batch_meter|elements)[.]")
+mneme_group(mneme_service upkeep /upkeep/ -O2)
 mneme_library(mneme_node core/node OPTIMISE -O1 DEPENDS mneme_service)
 mneme_library(mneme_client core/client OPTIMISE -O2 DEPENDS mneme_env mneme_kv mneme_protocol)
 mneme_library(mneme_backup core/backup OPTIMISE -O2 DEPENDS mneme_client)

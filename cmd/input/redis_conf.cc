@@ -53,7 +53,7 @@ constexpr Directive kDirectives[] = {
     {"user", "", kUsersRemark},
     {"save", "", kDurableRemark},
     {"appendonly", "", kDurableRemark},
-    {"maxmemory-policy", "", "no key is evicted"},
+    {"maxmemory-policy", "", "--maxmemory-policy and --max-data make the cluster evict keys"},
     {"replicaof", "", kReplicasRemark},
     {"slaveof", "", kReplicasRemark},
     {"cluster-enabled", "", kReplicasRemark},

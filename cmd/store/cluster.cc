@@ -20,6 +20,7 @@
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/loan_status.h"
 #include "cmd/store/recover/command.h"
+#include "cmd/store/reshard/command.h"
 #include "cmd/store/secret.h"
 #include "cmd/store/sickness.h"
 #include "core/fiber/scope.h"
@@ -764,6 +765,7 @@ void add_cluster(CLI::App& app, Run& run) {
     command.add_options(*one, *flags);
     add_config(*one, "MNEME_CLUSTER_", Configurable::kFlagsOnly);
   }
+  add_reshard(*cluster, run);
   add_recover(*cluster, run);
 }
 

@@ -264,6 +264,23 @@ std::vector<std::string> troubles(const Survey& all) {
   return out;
 }
 
+// Empty if the number of shards suits the cluster.
+std::string reshard_advice(const Survey& all) {
+  constexpr uint64_t kManyCrossing = 1000;
+  const auto up = static_cast<uint64_t>(
+      std::ranges::count_if(all.map["nodes"], [](const Json& node) { return node["state"] == "up"; }));
+  const bool has_one_shard = all.map["shards"].size() == 2;
+  const bool all_have_all = up <= all.map["copies"].get<uint64_t>();
+  if (has_one_shard && !all_have_all && all.map["copies"] > 1)
+    return fmt::format(
+        "the only shard uses {} of {} nodes; `mneme cluster reshard --shards 16 --dry-run` shows what "
+        "spreading it would mean",
+        all.map["copies"].get<uint64_t>(), up);
+  if (!has_one_shard && all_have_all && loans_of(all)["committed"] >= kManyCrossing)
+    return "each node has all keys, so `mneme cluster reshard --shards 1` would make these transactions faster";
+  return {};
+}
+
 void print(const Survey& all, bool every_shard) {
   const Colors colors = colors_for(STDOUT_FILENO);
   if (all.map.is_null()) {
@@ -280,6 +297,7 @@ void print(const Survey& all, bool every_shard) {
     if (const std::string rules = all.map.value("together", ""); !rules.empty())
       fmt::print("placement rules: {}\n", printable(rules));
     if (const std::string loans = loans_text(loans_of(all)); !loans.empty()) fmt::print("\n{}\n", loans);
+    if (const std::string advice = reshard_advice(all); !advice.empty()) fmt::print("\n{}\n", wrapped(advice, 3));
     const auto changes = std::count_if(all.plan.begin(), all.plan.end(), is_plan_of_change);
     if (changes > 0 && !all.map["balance"])
       fmt::print("\n{} change{} recommended; `mneme cluster rebalance --dry-run` shows the list\n", changes,
@@ -326,6 +344,7 @@ Json to_json(const Survey& all) {
     out["plan"] = all.plan;
     out["racks"] = racks_of(all);
     out["loans"] = loans_of(all);
+    out["advice"] = reshard_advice(all);
   }
   out["sick"] = Json::array();
   for (const Sickness& sickness : sicknesses(all)) out["sick"].push_back(to_json(sickness));

@@ -69,8 +69,8 @@ std::string loans_text(const Json& loans) {
     text += fmt::format("\n  {} had the prefix {}", grouped(one["loans"].get<uint64_t>()),
                         printable(one["prefix"].get<std::string>()));
     if (!one["rule"].is_null())
-      text +=
-          fmt::format(" and would be faster in a cluster founded with --together '{}'", one["rule"].get<std::string>());
+      text += fmt::format(" and would be faster after `mneme cluster reshard --together '{}'`",
+                          one["rule"].get<std::string>());
   }
   return text;
 }

@@ -353,7 +353,7 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
       say_address(bound);
       if (advises_one_shard)
         env::log(env.trace, env::Level::kNotice, "node",
-                 "a new cluster gets {} shards, which never merge; on so few nodes, --shards 1 on each founder holds "
+                 "a new cluster gets {} shards; on so few nodes, --shards 1 on each founder holds "
                  "as much and makes transactions faster",
                  config.shards);
       scope.spawn_daemon("systemd", [&] { report_to_systemd(*config.server); });

@@ -6,9 +6,7 @@
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/machine/checkpoint.h"
 #include "core/kv/stored/listing.h"
-#include "core/kv/stored/value_reader.h"
 #include "core/kv/stored/verify.h"
-#include "core/kv/table/deadlines.h"
 #include "core/kv/table/table.h"
 
 namespace mneme::backup {
@@ -49,36 +47,12 @@ Result<void> ShardReader::visit_keys(const std::function<Result<void>(const Save
 
 Result<void> ShardReader::visit_fields(const SavedKey& collection,
                                        const std::function<Result<void>(kv::FieldView)>& visitor) {
-  if (!kv::is_timed(collection.value.kind)) return visit_stored_fields(collection, visitor);
-  std::optional<kv::ValueReader> large;
-  if (kv::is_large(collection.value.kind))
-    large.emplace(saved_.manifest.summary.spaces[collection.database],
-                  saved_.manifest.summary.shard.rules.slot_of(collection.name), collection.value);
-  const kv::Deadlines packed(large ? "" : kv::PackedHash::of(collection.value).deadlines, {}, nullptr);
-  return visit_stored_fields(collection, [&](kv::FieldView field) -> Result<void> {
-    const Result<int64_t> deadline_ms = large ? large->find_deadline(layers_, field.name) : packed.find(field.name);
-    if (!deadline_ms && deadline_ms.error().code == ErrorCode::kInvalid) return damaged(deadline_ms.error().message);
-    if (!deadline_ms) return std::unexpected(deadline_ms.error());
-    return visitor({field.name, kv::TimedValue{*deadline_ms, field.value}.encoded()});
-  });
-}
-
-Result<void> ShardReader::visit_stored_fields(const SavedKey& collection,
-                                              const std::function<Result<void>(kv::FieldView)>& visitor) {
-  if (!kv::is_large(collection.value.kind)) {
-    for (std::string_view rest = kv::PackedHash::of(collection.value).fields; !rest.empty();) {
-      storage::Entry entry;
-      if (!take_entry(rest, entry)) return damaged("a packed collection is malformed");
-      TRY(visitor({entry.key, entry.value}));
-    }
-    return {};
-  }
   const kv::Space space = saved_.manifest.summary.spaces[collection.database];
   storage::Pace pace;
   Result<void> visited;
   Result<void> read =
-      kv::ValueReader(space, saved_.manifest.summary.shard.rules.slot_of(collection.name), collection.value)
-          .visit(layers_, pace, [&](kv::FieldView field) { return visited = visitor(field); });
+      kv::visit_stored_form(layers_, space, saved_.manifest.summary.shard.rules.slot_of(collection.name),
+                            collection.value, pace, [&](kv::FieldView field) { return visited = visitor(field); });
   if (visited && !read && read.error().code == ErrorCode::kInvalid) return damaged(read.error().message);
   return read;
 }

@@ -39,8 +39,6 @@ class ShardReader {
   uint64_t largest_collection() const { return largest_collection_; }  // in bytes, after verify()
 
  private:
-  Result<void> visit_stored_fields(const SavedKey& collection,
-                                   const std::function<Result<void>(kv::FieldView)>& visitor);
   std::unexpected<Error> damaged(std::string_view what) const;
   Result<void> verify_form(const SavedKey& key);
 

@@ -7,6 +7,7 @@
 #include "core/base/printable.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/text.h"
+#include "core/kv/upkeep/eviction.h"
 
 namespace mneme::backup {
 
@@ -127,7 +128,7 @@ Result<void> KeySender::send_part(const SavedKey& key, ValuePart& part, bool is_
   if (is_first) TRY(send_window());
   TRY(commands_.begin(key.database));
   if (is_first)
-    temporary_ = fmt::format("mneme-restore:{}:{}", hash_tag_for(key.name, cluster_.map().slot_rules()),
+    temporary_ = fmt::format("{}{}:{}", kv::kRestorePrefix, hash_tag_for(key.name, cluster_.map().slot_rules()),
                              commands_.id_of_command());
   if (is_first && kv::is_timed(key.value.kind)) {  // a placeholder keeps the hash when its first fields expire
     part.add(temporary_);

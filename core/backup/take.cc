@@ -213,6 +213,12 @@ Result<void> Copier::add_source(uint16_t slot, NodeId node) {
                 fmt::format("shard {} has only a part of a backup; let `mneme restore` finish, or repeat it; to keep "
                             "the cluster as it is, send MNEME.RESTORE END {}",
                             source.group.value, mark.attempt));
+  if (!sources_.empty() && shard::layout_of(sources_.front().manifest.summary.shard.epoch) !=
+                               shard::layout_of(source.manifest.summary.shard.epoch)) {
+    sources_.clear();
+    missing_ = shard::SlotSet::all();
+    return fail(ErrorCode::kUnavailable, "the cluster was resharded meanwhile");
+  }
   shard::SlotSet still_missing = missing_;
   if (!cover_slots(still_missing, source.manifest.summary.shard.slots))
     return fail(ErrorCode::kUnavailable, fmt::format("node {} has not made the shard's last split", node.value));

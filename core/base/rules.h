@@ -66,6 +66,8 @@ struct Rules {
   bool loads_in_pings = version >= 5;           // core/transport/client_loads.h
   bool info_in_scripts = version >= 5;
   bool sentinel_ports = version >= 5;  // nodes tell each other theirs
+  bool eviction = version >= 5;        // core/shard/eviction.h
+  bool resharding = version >= 5;      // core/shard/layout.h
 
   // `needed`: as a row of the command table names it.
   constexpr bool has_commands_of(uint32_t needed) const { return version >= needed; }

@@ -148,6 +148,12 @@ namespace mneme {
   X(command_met_lock)                \
   X(read_met_lock)                   \
   X(read_repeated_for_change)        \
+  X(key_evicted_by_policy)           \
+  X(write_waited_for_eviction)       \
+  X(shard_sealed)                    \
+  X(reshard_committed)               \
+  X(reshard_aborted)                 \
+  X(request_routed_again)            \
   X(calm_stretch_judged)             \
   X(restore_judged)                  \
   X(service_audited)                 \

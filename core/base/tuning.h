@@ -206,8 +206,10 @@ struct Tuning {
   Local<size_t> fetched_bytes = 1024 * limits::kMiB;  // that a cross-shard transaction may read, if the memory allows
   Replicated<size_t> script_heap_bytes = 1024 * limits::kMiB;  // that Lua may have, if the budget allows
 
-  Local<size_t> attracting_writes = 100;   // per second, from which leaders follow the clients
-  Local<size_t> passed_tombstones = 4096;  // in one listing, from which it counts towards a compaction
+  Local<size_t> attracting_writes = 100;            // per second, from which leaders follow the clients
+  Local<size_t> passed_tombstones = 4096;           // in one listing, from which it counts towards a compaction
+  Local<size_t> evicted_keys = 1024;                // in one round of eviction
+  Local<size_t> copied_bytes = 256 * limits::kKiB;  // that a node sends to the staged shards of a reshard at once
 };
 
 }  // namespace mneme

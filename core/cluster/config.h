@@ -146,6 +146,9 @@ struct Config {
   env::Address sentinel;                 // a further port, which is only a Sentinel; no host: none
   std::string unix_socket;               // a path at which clients can connect, too; empty: none
   std::string notify_keyspace_events;    // the letters of a kv::EventFilter, until CONFIG SET replaces them
+  // The node gives these two to its cluster at each start (core/shard/eviction.h). Empty: the setting stays.
+  std::string eviction_policy;
+  std::string max_data;  // a size; without a unit: MiB
 
   uint32_t cluster_version = kClusterVersion;  // tests set it to play another release
   size_t* connections = nullptr;               // if not null, the node keeps the number of its client connections here

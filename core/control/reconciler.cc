@@ -30,7 +30,7 @@ void Reconciler::start(fiber::Scope& scope) {
 bool Reconciler::is_busy(const replica::Replica& replica, const shard::Shard& shard) {
   const kv::StateMachine& machine = replica.machine();
   return !replica.leads() || replica.proposer().has_change_pending() || shard.pending() || !machine.shard().begun() ||
-         (replica.group() == shard::kMetaGroup && !machine.map().cluster());
+         machine.seal() != 0 || (replica.group() == shard::kMetaGroup && !machine.map().cluster());
 }
 
 // Waits until there may be work: a group has changed, the map is newer than `version`, or an interval has passed.
@@ -175,9 +175,17 @@ Result<void> Reconciler::keep_carrying_out() {
       const shard::Shard* shard = map->shard(group);
       busy |= !shard || is_busy(*replica, *shard);
       if (shard && replica->leads()) carry_out(*replica, *shard);
+      if (const shard::Shard* staged = map->staged_shards().find(group); staged && replica->leads())
+        begin_staged(*replica, *staged, map->layout());
     }
     wait(busy, map->version());
   }
+}
+
+void Reconciler::begin_staged(replica::Replica& replica, const shard::Shard& shard, const shard::Layout& layout) {
+  if (replica.machine().shard().begun() || replica.proposer().has_change_pending()) return;
+  replica.proposer().propose_internal(
+      kv::begin_command(shard.epoch(), shard.slots, layout.staged->plan.rules, layout.attempts));
 }
 
 void Reconciler::carry_out(replica::Replica& replica, const shard::Shard& shard) {
@@ -190,6 +198,8 @@ void Reconciler::carry_out(replica::Replica& replica, const shard::Shard& shard)
       replica.proposer().propose_internal(kv::begin_command(Epoch(1), shard.slots, map_.map().slot_rules()));
     return;
   }
+  if (machine.seal() != 0 && map_.map().layout().has_ended(machine.seal()))
+    return replica.proposer().propose_internal(kv::unseal_command(machine.seal()));
   if (replica.group() == shard::kMetaGroup && !machine.map().cluster()) {
     return replica.proposer().propose_internal(kv::map_command(map_.map().founding()));
   }

@@ -72,6 +72,7 @@ class Reconciler {
   std::vector<NodeId> unhealthy_nodes() const;
   void give_up(const shard::GiveUp& what);
   Result<void> keep_carrying_out();
+  static void begin_staged(replica::Replica& replica, const shard::Shard& shard, const shard::Layout& layout);
   void carry_out(replica::Replica& replica, const shard::Shard& shard);
   void make_step(replica::Replica& replica, const shard::Operation& operation);
   bool is_ready(const replica::Replica& replica, const shard::Replica& learner) const;

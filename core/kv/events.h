@@ -27,6 +27,7 @@ enum class EventClass : char {
   kHash = 'h',
   kSortedSet = 'z',
   kExpired = 'x',
+  kEvicted = 'e',
   kStream = 't',
   kNew = 'n',
 };

@@ -65,12 +65,16 @@ Result<SplitRequest> SplitRequest::decode(std::string_view bytes) {
   return request;
 }
 
-std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots, const shard::SlotRules& rules) {
+std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots, const shard::SlotRules& rules,
+                                       uint64_t seal) {
   std::vector<std::string> words = {"mneme.begin", encode_number(epoch.value), {}};
   slots.encode(words.back());
-  if (!rules.empty()) words.emplace_back(rules.text());
+  if (!rules.empty() || seal != 0) words.emplace_back(rules.text());
+  if (seal != 0) words.push_back(encode_number(seal));
   return words;
 }
+
+std::vector<std::string> unseal_command(uint64_t attempt) { return {"mneme.unseal", encode_number(attempt)}; }
 
 std::vector<std::string> raise_command(Epoch epoch) { return {"mneme.raise", encode_number(epoch.value)}; }
 

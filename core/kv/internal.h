@@ -1,7 +1,9 @@
 // Internal commands, which only nodes may send to a group's state machine: their arguments, encodings and replies.
 //
 //   mneme.begin epoch slots   Makes the group a shard with these slots. Fails if the group is a shard already or holds
-//                             data. A further word has the placement rules, if there are any.
+//                             data. A further word has the placement rules, if there are any, and another one the
+//                             seal of a staged shard.
+//   mneme.unseal attempt      Removes the seal of that reshard (upkeep/reshard.h).
 //   mneme.raise epoch         Raises the shard's epoch by one if the shard is at `epoch`. An operation that requires
 //                             `epoch` can then never be carried out.
 //   mneme.divide request      Splits the shard: moves some of its slots and their keys to a new one (SplitRequest).
@@ -52,8 +54,10 @@ struct SplitRequest {
   static Result<SplitRequest> decode(std::string_view bytes);
 };
 
-// The arguments of mneme.begin, raise, alter, divide, touch and open, including the name.
-std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots, const shard::SlotRules& rules = {});
+// The arguments of mneme.begin, unseal, raise, alter, divide, touch and open, including the name.
+std::vector<std::string> begin_command(Epoch epoch, const shard::SlotSet& slots, const shard::SlotRules& rules = {},
+                                       uint64_t seal = 0);
+std::vector<std::string> unseal_command(uint64_t attempt);
 std::vector<std::string> raise_command(Epoch epoch);
 std::vector<std::string> map_command(const shard::Command& command);
 // The encoded command of mneme.alter; nothing if `args` is another command.

@@ -120,13 +120,11 @@ void warn_of_late_options(Env& env, const Config& config, const shard::Map& map)
   const size_t data_shards = map.shards().size() - 1;
   if (config.wants_one_shard && data_shards > 1)
     env::log(env.trace, env::Level::kWarn, "node",
-             "--shards 1 has no effect: the cluster has {} shards, which never merge; for one shard, start a new "
-             "cluster with empty directories",
+             "--shards 1 has no effect: the cluster has {} shards; `mneme cluster reshard --shards 1` merges them",
              data_shards);
   if (!config.together.empty() && config.together != map.slot_rules())
     env::log(env.trace, env::Level::kWarn, "node",
-             "--together has no effect: the cluster was founded with {}; for other rules, restore a backup into a new "
-             "cluster",
+             "--together has no effect: the cluster has {}; `mneme cluster reshard --together` changes that",
              map.slot_rules().empty() ? "no rules" : map.slot_rules().text());
 }
 

@@ -17,6 +17,7 @@
 #include "core/protocol/first_byte.h"
 #include "core/service/admin/access/replication.h"
 #include "core/service/admin/client_commands.h"
+#include "core/service/admin/config/eviction_settings.h"
 #include "core/service/admin/observe/readings.h"
 #include "core/service/admin/sentinel/ports.h"
 #include "core/service/admin/sentinel/sentinel.h"
@@ -181,6 +182,8 @@ Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Census::kQuestion)) return report_json(server_);
   if (question.starts_with(DigestWatch::kQuestion)) return server_.monitoring.digest_watch.answer(question);
   if (question.starts_with(CommitResolver::kQuestion)) return server_.resolver.answer(question);
+  if (question.starts_with(DataCensus::kQuestion)) return server_.upkeep.eviction.census.answer(question);
+  if (question.starts_with(Resharding::kQuestion)) return server_.upkeep.resharding.answer(question);
   if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_.local, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_.clients);
   if (question.starts_with(kClientsQuestion)) return answer_about_clients(server_, question);
@@ -289,6 +292,9 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     if (sentinel_listener_) scope.spawn("sentinel ports", [this] { follow_sentinel_ports(server_); });
     scope.spawn("tracker", [this] { server_.notify.tracker.run(); });
     scope.spawn("memory", [this] { return server_.clients.memory.run(); });
+    scope.spawn("upkeep", [this] { return server_.upkeep.run(); });
+    if (!config_.eviction_policy.empty() || !config_.max_data.empty())
+      scope.spawn("eviction flags", [this] { tell_eviction_flags(server_); });
     scope.spawn("reserve", [this] { return server_.local.reserve.run(); });
     scope.spawn("removal", [this] { return end_after_removal(); });
     scope.spawn("address", [this] { return membership_.keep_address(); });

@@ -64,7 +64,7 @@ Result<void> ReplicaManager::keep_watch() {
 // its configuration, so only the shard map knows the members to wake.
 void ReplicaManager::announce_if_emptied(replica::Replica& replica) {
   if (!replica.raft().status().suspect || replica.raft().memberships().now().has(replica.id())) return;
-  const shard::Shard* shard = map_.map().shard(replica.group());
+  const shard::Shard* shard = map_.map().live_or_staged(replica.group());
   if (shard == nullptr) return;
   for (const shard::Member& member : shard->configuration())
     if (member.replica.node != identity_.node)
@@ -135,7 +135,7 @@ replica::ReplicaConfig ReplicaManager::config_for(GroupId group, uint32_t genera
       .checkpoint_log_bytes = config_.checkpoint_log_bytes,
       .keep_entries = config_.keep_entries,
   };
-  const shard::Shard* shard = map_.map().shard(group);
+  const shard::Shard* shard = map_.map().live_or_staged(group);
   if (const Wanted wanted = shard ? this->wanted(*shard) : Wanted(); wanted.founding && wanted.generation == generation)
     for (const shard::Member& member : shard->configuration())
       config.raft.voters.push_back(ReplicaId(member.replica.node, member.replica.generation));
@@ -184,7 +184,8 @@ void ReplicaManager::start(fiber::Scope& scope) {
 
 ReplicaManager::Wanted ReplicaManager::wanted(const shard::Shard& shard) const {
   if (const shard::Member* member = member_on(shard.configuration(), identity_.node))
-    return {.generation = member->replica.generation, .founding = shard.epoch() == Epoch(1)};
+    return {.generation = member->replica.generation,
+            .founding = shard.epoch() == shard::first_epoch_of(shard::layout_of(shard.epoch()))};
   const shard::Operation* operation = shard.pending();
   if (operation && operation->target.node == identity_.node && operation->action.kind != shard::ActionKind::kTransfer)
     return {.generation = operation->target.generation, .arriving = true};
@@ -225,15 +226,33 @@ Result<void> ReplicaManager::follow_map() {
   if (!map->cluster()) return {};
   map->shards().for_changes_since(settled_->shards(),
                                   [this](GroupId group, const shard::Shard&) { unsettled_.insert(group); });
+  if (map->layout() != settled_->layout()) {
+    for (const auto& [group, shard] : map->staged_shards()) unsettled_.insert(group);
+    for (const auto& [group, replica] : replicas_.all()) unsettled_.insert(group);
+  }
   settled_ = map;
-  for (GroupId group : std::exchange(unsettled_, {}))
-    if (const shard::Shard* shard = map->shard(group))
+  for (GroupId group : std::exchange(unsettled_, {})) {
+    if (const shard::Shard* shard = map->live_or_staged(group)) {
       TRY(follow(group, *shard));
-    else
-      awaited_.erase(group);
+      continue;
+    }
+    awaited_.erase(group);
+    if (replicas_.find(group) && map->is_retired(group)) TRY(remove_retired(group));
+  }
   // An awaited split child stays in unsettled_; otherwise no timer would end the wait.
   CHECK(std::ranges::all_of(awaited_, [this](const auto& child) { return unsettled_.contains(child.first); }));
   return {};
+}
+
+// Waits a while, so that the calls in the group's last entries learn that they were refused.
+Result<void> ReplicaManager::remove_retired(GroupId group) {
+  const Instant since = retired_at_.try_emplace(group, env_.clock.now()).first->second;
+  if (env_.clock.now() < since + 2 * config_.election_timeout || replicas_.find(group)->checkpointer().is_pinned()) {
+    unsettled_.insert(group);
+    return {};
+  }
+  retired_at_.erase(group);
+  return remove(group);
 }
 
 Result<void> ReplicaManager::follow(GroupId group, const shard::Shard& shard) {

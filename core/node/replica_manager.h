@@ -8,7 +8,8 @@
 // The shard map decides which replicas the node has; a Raft message never creates one. ReplicaManager creates a replica
 // when the map gives the node one, unless the log remembers its generation as removed. It removes a replica when the
 // map no longer gives it to the node; a map that is too old to know the replica's generation does not count. When a
-// shard splits, the replica of the new group is created from the parent's.
+// shard splits, the replica of the new group is created from the parent's. The staged shards of a reshard get replicas
+// like those of a new cluster, and retired groups lose theirs (core/shard/layout.h).
 //
 // A replica with a damaged checkpoint or sorted file, found at the start or later, loses all its state except its term
 // and vote. It is suspect until a leader has restored it (core/raft/raft.h). The same happens to its split children
@@ -105,6 +106,7 @@ class ReplicaManager final : private replica::Host {
   void record_beginning(wal::Batch& batch, GroupId group, uint32_t generation) const;
   Result<void> make(GroupId group, uint32_t generation);
   Result<void> remove(GroupId group);
+  Result<void> remove_retired(GroupId group);
   Result<void> create_child(PendingChild child);
   void elect_children();
   bool has_existed(GroupId group) const;
@@ -125,7 +127,8 @@ class ReplicaManager final : private replica::Host {
   std::unique_ptr<replica::LogWriter> log_writer_;
   std::unique_ptr<replica::LogTruncator> log_truncator_;
   std::deque<PendingChild> pending_children_;
-  std::map<GroupId, Instant> awaited_;  // groups whose replica a split here may create, and since when
+  std::map<GroupId, Instant> awaited_;     // groups whose replica a split here may create, and since when
+  std::map<GroupId, Instant> retired_at_;  // when this node learnt that of a group whose replica it still has
   std::shared_ptr<const shard::Map> settled_ = std::make_shared<const shard::Map>();  // at the last follow_map()
   std::set<GroupId> unsettled_;                   // groups to check again, even if the map does not change them
   std::map<GroupId, Instant> children_to_elect_;  // split children that start elections here, and until when

@@ -45,7 +45,7 @@ bool ReplicaManager::has_peers() const {
 
 // True if another node can restore this node's replica of the group.
 bool ReplicaManager::has_peers(GroupId group) const {
-  const shard::Shard* shard = map_.map().shard(group);
+  const shard::Shard* shard = map_.map().live_or_staged(group);
   if (!shard) return has_peers() && map_.map().replication_factor() > 1;  // a split child that is newer than the map
   const shard::Configuration& members = shard->configuration();
   return std::any_of(members.begin(), members.end(), [this](const shard::Member& member) {

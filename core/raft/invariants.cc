@@ -292,6 +292,8 @@ std::optional<std::string> ClusterInvariants::check_configuration(const Raft& ra
   if (!configuration_) configuration_ = raft.memberships().at(index.prev());
   if (entry.kind != EntryKind::kConfig) return std::nullopt;
   const Configuration next = raft.memberships().at(index);
+  // A replica that has restarted with an old shard map knows the founding voters only from this entry.
+  if (index == LogIndex(1) && configuration_->voters.empty() && !next.joint()) configuration_ = next;
   auto illegal = illegal_step(*configuration_, next);
   if (illegal)
     illegal = sentence(raft.status(), "committed entry {}, from {} to {}: {}", index.value, text_of(*configuration_),

@@ -28,15 +28,16 @@ enum class Consumer : uint8_t {
   kSubscriptions,
   kTracking,
   kTransactions,
-  kPeers
+  kPeers,
+  kUpkeep
 };
 
 class MemoryAccount {
  public:
   // As INFO and the metrics show the consumers.
-  static constexpr std::array<std::string_view, 10> kNames{"cache",        "logs",    "sessions",      "scripts",
+  static constexpr std::array<std::string_view, 11> kNames{"cache",        "logs",    "sessions",      "scripts",
                                                            "requests",     "replies", "subscriptions", "tracking",
-                                                           "transactions", "peers"};
+                                                           "transactions", "peers",   "upkeep"};
 
   size_t budget = 0;  // 0: none
 

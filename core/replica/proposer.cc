@@ -1,5 +1,7 @@
 #include "core/replica/proposer.h"
 
+#include <algorithm>
+
 #include "core/kv/table/table.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/unit_budget.h"
@@ -24,6 +26,10 @@ void Proposer::propose(Call& call) {
   if (owner_.is_retired()) return call.settle(Outcome::kNotDone, kReplicaGone);
   // Refuse here: the state machine would answer with an error reply, but parts of a multi-slot command need kNotDone.
   if (!machine().shard().begun()) return refuse_call(call, raft_, "the shard is not ready yet");
+  // The entry would be refused, too, but its outcome is lost if the group is retired first.
+  const auto passes_seal = [](const Request* request) { return request->spec->is(kv::kPassesSeal); };
+  if (machine().seal() != 0 && !std::ranges::all_of(call.requests, passes_seal))
+    return refuse_call(call, raft_, "the shard is sealed for a reshard");
   // A leader that has removed itself steps down when that is committed, and would never hear of later entries.
   if (raft_.status().role == raft::Role::kLeader && !raft_.memberships().now().votes(config_.raft.id))
     return refuse_call(call, raft_, "the leader is leaving the shard");

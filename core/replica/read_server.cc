@@ -213,7 +213,7 @@ bool ReadServer::serve(Call& call, kv::Lane* lane) {
     return false;
   }
   if (reads.demand && reads.demand->running > 0) return false;
-  if (!machine().shard().accepts(call.epoch)) {
+  if (!machine().accepts(call.epoch)) {
     env_.trace.reached(Probe::stale_epoch_refused);
     call.settle(Outcome::kNotDone, kSlotsChanged);
     return true;

@@ -76,7 +76,7 @@ class Host {
   virtual ~Host() = default;
   // The replica knows another leader than before, or none.
   virtual void leader_changed(Replica& replica) = 0;
-  // Applied entries or a snapshot have changed the shard's epoch or, in the meta group, the shard map.
+  // Applied entries or a snapshot have changed the shard's epoch or seal or, in the meta group, the shard map.
   virtual void shard_changed(Replica& replica) = 0;
   // The replica has applied `entry`, which splits its shard. `child`: the state that the new group begins with.
   virtual void split(Replica& parent, const raft::LogPosition& entry, const kv::SplitRequest& request,
@@ -253,6 +253,7 @@ class Replica final : public ReplicaOwner, public std::enable_shared_from_this<R
   DigestMarks digest_marks_;
   Epoch epoch_seen_;  // of the shard, and the version of the map, when host_ last heard of them
   uint64_t map_seen_ = 0;
+  uint64_t seal_seen_ = 0;
   struct Tick : fiber::Timer {
     explicit Tick(Replica& r) : Timer([](Timer& t) { static_cast<Tick&>(t).replica.wake(); }), replica(r) {}
     Replica& replica;

@@ -47,6 +47,7 @@ class Encoder {
   }
   void text(const std::string& value, size_t) { writer_.blob(value); }
   void slots(const SlotSet& value) { value.encode(out_); }
+  void any_rules(const SlotRules& value) { writer_.blob(value.text()); }
   // Only as the last field. Without rules, the encoding is that of releases that know none.
   void rules(const SlotRules& value) {
     if (!value.empty()) writer_.blob(value.text());
@@ -102,6 +103,11 @@ class Decoder {
     auto decoded = SlotSet::decode(reader_);
     if (!decoded) return refuse(decoded.error().code, std::move(decoded.error().message));
     value = std::move(*decoded);
+  }
+  void any_rules(SlotRules& value) {
+    auto parsed = SlotRules::parse(reader_.blob());
+    if (!parsed) return refuse(ErrorCode::kCorrupt, "the placement rules are not valid");
+    value = std::move(*parsed);
   }
   void rules(SlotRules& value) {
     if (!ok() || reader_.at_end()) return;
@@ -288,6 +294,61 @@ void fields(auto& c, Of<SetRack> auto& s) {
 void fields(auto& c, Of<NoteBackup> auto& n) {
   c.number(n.previous_ms);
   c.number(n.began_ms);
+}
+
+void fields(auto& c, Of<SetEviction> auto& s) {
+  c.number(s.revision);
+  c.choice(s.policy, EvictionPolicy::kVolatileTtl);
+  c.number(s.max_data);
+}
+
+void fields(auto& c, Of<Eviction> auto& e) {
+  c.number(e.revision);
+  c.choice(e.policy, EvictionPolicy::kVolatileTtl);
+  c.number(e.max_data);
+}
+
+void fields(auto& c, Of<ShardSource> auto& s) {
+  c.id(s.group);
+  c.id(s.node);
+}
+
+void fields(auto& c, Of<ReshardPlan> auto& p) {
+  c.number(p.shards);
+  c.any_rules(p.rules);
+  c.number(p.max_pause_ms);
+  c.id(p.driver);
+  c.list(p.nodes, limits::kMaxClusterNodes, [](auto& codec, auto& node) { codec.id(node); });
+  c.list(p.sources, kSlots, kEach);
+}
+
+void fields(auto& c, Of<StagedLayout> auto& s) {
+  fields(c, s.plan);
+  c.id(s.first_group);
+  c.number(s.copies);
+}
+
+void fields(auto& c, Of<ReshardEnd> auto& e) {
+  c.choice(e.outcome, ReshardOutcome::kGivenUp);
+  c.number(e.pause_ms);
+  c.text(e.reason, kMaxReasonBytes);
+}
+
+void fields(auto& c, Of<Layout> auto& l) {
+  c.number(l.number);
+  c.number(l.attempts);
+  c.optional(l.staged, kEach);
+  fields(c, l.last_end);
+}
+
+void fields(auto& c, Of<BeginReshard> auto& b) {
+  c.number(b.attempts);
+  fields(c, b.plan);
+}
+
+void fields(auto& c, Of<EndReshard> auto& e) {
+  c.number(e.attempt);
+  fields(c, e.end);
 }
 
 void fields(auto& c, Of<SetAddress> auto& s) {

@@ -16,6 +16,8 @@
 
 #include "core/base/error.h"
 #include "core/base/ids.h"
+#include "core/shard/eviction.h"
+#include "core/shard/layout.h"
 #include "core/shard/slot_rules.h"
 #include "core/shard/types.h"
 
@@ -168,10 +170,33 @@ struct NoteBackup {
   bool operator==(const NoteBackup&) const = default;
 };
 
+struct SetEviction {
+  uint64_t revision = 0;  // Eviction::revision when this was decided
+  EvictionPolicy policy = EvictionPolicy::kNone;
+  uint64_t max_data = 0;
+
+  bool operator==(const SetEviction&) const = default;
+};
+
+// Stages the shards of a new layout (layout.h). Answer: the first of them.
+struct BeginReshard {
+  uint64_t attempts = 0;  // Layout::attempts when this was decided
+  ReshardPlan plan;
+
+  bool operator==(const BeginReshard&) const = default;
+};
+
+struct EndReshard {
+  uint64_t attempt = 0;
+  ReshardEnd end;
+
+  bool operator==(const EndReshard&) const = default;
+};
+
 // The position of a type is its kind in the encoding, so add new types only at the end. A Report updates Shard::last.
 using Command = std::variant<FoundCluster, AddNode, NodeUp, DrainNode, RemoveNode, SetReplicationFactor,
                              RaiseClusterVersion, BeginOperation, AdvanceOperation, AbandonOperation, Report,
-                             SetAddress, ChangeUsers, SetRack, NoteBackup>;
+                             SetAddress, ChangeUsers, SetRack, NoteBackup, SetEviction, BeginReshard, EndReshard>;
 
 // Whether `encoded` has the kind of a T. Does not validate the rest.
 template <class T>

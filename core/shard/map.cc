@@ -55,6 +55,9 @@ Result<Map> Map::successor(ClusterId cluster, const std::vector<Node>& nodes, co
   map.cluster_ = cluster;
   ++map.version_;
   map.last_backup_ms_ = 0;
+  if (std::exchange(map.layout_.staged, std::nullopt))
+    map.layout_.last_end = {.outcome = ReshardOutcome::kGivenUp, .reason = "the cluster was recovered"};
+  map.stage_shards();
   map.nodes_ = {};
   map.shards_ = {};
   for (const Node& node : nodes) {
@@ -79,6 +82,7 @@ std::optional<std::string> Map::check() const {
     return {};
   }
   if (auto wrong = check_nodes()) return wrong;
+  if (auto wrong = check_layout()) return wrong;
   if (!shards_.contains(kMetaGroup)) return "there is no meta group";
   size_t slots = 0;
   std::set<OperationId> operations;
@@ -161,20 +165,36 @@ std::optional<std::string> Map::check_operation(const Shard& shard, const Operat
 }
 
 void Map::put_format(Encoder& c, bool has_users) const {
-  const uint8_t version = has_users ? kMapVersionWithUsers : kMapVersion;
-  if (last_backup_ms_ == 0) return c.number(version);
-  c.number(static_cast<uint8_t>(version + kMapHasBackupTime));
-  c.number(last_backup_ms_);
+  const int parts = (last_backup_ms_ != 0 ? kMapHasBackupTime : 0) | (eviction_.revision != 0 ? kMapHasEviction : 0) |
+                    (layout_.attempts != 0 ? kMapHasLayout : 0);
+  c.number(static_cast<uint8_t>((has_users ? kMapVersionWithUsers : kMapVersion) | parts));
+  if (parts & kMapHasBackupTime) c.number(last_backup_ms_);
+  if (parts & kMapHasEviction) fields(c, eviction_);
+  if (parts & kMapHasLayout) fields(c, layout_);
 }
 
-uint8_t Map::take_format(Decoder& c, int64_t& last_backup_ms) {
-  uint8_t version = 0;
-  c.number(version);
-  if (version != kMapHasBackupTime + kMapVersion && version != kMapHasBackupTime + kMapVersionWithUsers) return version;
-  c.number(last_backup_ms);
-  if (last_backup_ms <= 0 || last_backup_ms > limits::kMaxTimeMs)
-    c.refuse(ErrorCode::kCorrupt, "the time of the last backup is not valid");
-  return version - kMapHasBackupTime;
+uint8_t Map::take_format(Decoder& c) {
+  uint8_t format = 0;
+  c.number(format);
+  const auto version = static_cast<uint8_t>(format & ~(kMapHasBackupTime | kMapHasEviction | kMapHasLayout));
+  if (version != kMapVersion && version != kMapVersionWithUsers) return format;
+  last_backup_ms_ = 0;
+  eviction_ = {};
+  layout_ = {};
+  if (format & kMapHasBackupTime) {
+    c.number(last_backup_ms_);
+    if (last_backup_ms_ <= 0 || last_backup_ms_ > limits::kMaxTimeMs)
+      c.refuse(ErrorCode::kCorrupt, "the time of the last backup is not valid");
+  }
+  if (format & kMapHasEviction) {
+    fields(c, eviction_);
+    if (eviction_.revision == 0) c.refuse(ErrorCode::kCorrupt, "the policy of eviction has no revision");
+  }
+  if (format & kMapHasLayout) {
+    fields(c, layout_);
+    if (layout_.attempts == 0) c.refuse(ErrorCode::kCorrupt, "the layout has had no attempt");
+  }
+  return version;
 }
 
 void Map::encode(std::string& out) const {
@@ -201,7 +221,7 @@ Result<Map> Map::decode(std::string_view bytes) {
     return fail(ErrorCode::kTooLarge, fmt::format("{} has {} bytes", kMapName, bytes.size()));
   Decoder c(bytes);
   Map map;
-  const uint8_t version = take_format(c, map.last_backup_ms_);
+  const uint8_t version = map.take_format(c);
   if (c.ok() && version != kMapVersion && version != kMapVersionWithUsers)
     return fail(ErrorCode::kUnsupported, fmt::format("{} has version {}; this build reads versions up to {}", kMapName,
                                                      version, kMapVersionWithUsers));
@@ -224,6 +244,7 @@ Result<Map> Map::decode(std::string_view bytes) {
   c.rules(map.rules_);
   TRY(c.finish(kMapName));
   if (auto wrong = map.check()) return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapName, *wrong));
+  map.stage_shards();
   return map;
 }
 

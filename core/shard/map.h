@@ -50,8 +50,10 @@ namespace mneme::shard {
 inline constexpr uint8_t kMapVersion = 1;
 // Users follow. Builds without users then report a newer format; they would take a longer version 1 for damaged.
 inline constexpr uint8_t kMapVersionWithUsers = 2;
-// Added to either version: the time of the last backup follows the version.
+// Added to either version for each of these parts that the map has. The parts follow the version, in this order.
 inline constexpr uint8_t kMapHasBackupTime = 0x80;
+inline constexpr uint8_t kMapHasEviction = 0x40;
+inline constexpr uint8_t kMapHasLayout = 0x20;
 
 // The ids that a command created or found; 0 for those that do not apply.
 struct Answer {
@@ -88,7 +90,7 @@ class Map {
     return factor_before_recovery_ != 0 ? factor_before_recovery_ : replication_factor_;
   }
   const Table<NodeId, Node>& nodes() const { return nodes_; }
-  const Table<GroupId, Shard>& shards() const { return shards_; }  // includes the meta group
+  const Table<GroupId, Shard>& shards() const { return shards_; }  // the live ones, and the meta group
   // Null if unknown. Valid until the next apply().
   const Node* node(NodeId id) const { return nodes_.find(id); }
   const Shard* shard(GroupId id) const { return shards_.find(id); }
@@ -100,6 +102,15 @@ class Map {
   const Users& users() const { return *users_; }
   // The Unix time at which the last complete backup began; 0: none is known.
   int64_t last_backup_ms() const { return last_backup_ms_; }
+  const Eviction& eviction() const { return eviction_; }
+  const Layout& layout() const { return layout_; }
+  const Table<GroupId, Shard>& staged_shards() const { return staged_; }
+  const Shard* live_or_staged(GroupId id) const {
+    const Shard* live = shards_.find(id);
+    return live != nullptr ? live : staged_.find(id);
+  }
+  // True if the group will never serve again, or never has.
+  bool is_retired(GroupId group) const;
 
   // Checks all invariants of the map. Returns a sentence about the first violation, or nothing.
   [[nodiscard]] std::optional<std::string> check() const;
@@ -112,7 +123,7 @@ class Map {
   // Appends the difference between `before` and this map, for with_change(). Format: version u8, cluster and version of
   // `before`, the scalar fields of this map, and the nodes and shards that are new or different. If this map was made
   // from a copy of `before`, the time depends on the size of the difference, not of the map. All users follow if any
-  // has changed.
+  // has changed, and the placement rules if the layout has.
   void encode_change_since(const Map& before, std::string& out) const;
   // Applies an encoded difference to a copy of this map. Sizes and loads in the result may be older than the sender's,
   // because they can change without a new version.
@@ -139,6 +150,16 @@ class Map {
   Result<Answer> on(const RaiseClusterVersion& command);
   // users.cc
   Result<Answer> on(const ChangeUsers& command);
+  // eviction.cc
+  Result<Answer> on(const SetEviction& command);
+  // layout.cc
+  Result<Answer> on(const BeginReshard& command);
+  Result<Answer> on(const EndReshard& command);
+  static std::unexpected<Error> refuse_during_reshard();
+  Result<void> check_plan(const ReshardPlan& plan) const;
+  std::optional<std::string> check_layout() const;
+  void keep_only_meta_group();
+  void stage_shards();  // after check_layout()
   // operations.cc
   Result<Answer> on(const BeginOperation& command);
   Result<Answer> on(const AdvanceOperation& command);
@@ -146,7 +167,7 @@ class Map {
   Result<Answer> on(const Report& report);
 
   void put_format(Encoder& c, bool has_users) const;
-  static uint8_t take_format(Decoder& c, int64_t& last_backup_ms);
+  uint8_t take_format(Decoder& c);  // returns the version, and takes the optional parts
   Result<const Node*> known_node(NodeId id);
   size_t nodes_up() const;
   Result<void> check_takes_replica(const Shard& shard, NodeId node) const;
@@ -172,6 +193,9 @@ class Map {
   uint16_t factor_before_recovery_ = 0;  // 0, or higher than replication_factor_; always 0 below cluster version 4
   uint64_t version_ = 0;
   int64_t last_backup_ms_ = 0;
+  Eviction eviction_;
+  Layout layout_;
+  Table<GroupId, Shard> staged_;  // derived from layout_
   NextIds next_ids_;
   Table<NodeId, Node> nodes_;
   Table<GroupId, Shard> shards_;

@@ -40,14 +40,15 @@ void Map::encode_change_since(const Map& before, std::string& out) const {
   put_list(c, changes(before.nodes_, nodes_));
   put_list(c, changes(before.shards_, shards_));
   if (has_users) put_users(c, *users_);
+  if (layout_.number != before.layout_.number) c.rules(rules_);
 }
 
 Result<Map> Map::with_change(std::string_view bytes) const {
   if (bytes.size() > limits::kMaxMapBytes)
     return fail(ErrorCode::kTooLarge, fmt::format("{} has {} bytes", kMapChangeName, bytes.size()));
   Decoder c(bytes);
-  int64_t last_backup_ms = 0;
-  const uint8_t format = take_format(c, last_backup_ms);
+  Map map = *this;
+  const uint8_t format = map.take_format(c);
   if (c.ok() && format != kMapVersion && format != kMapVersionWithUsers)
     return fail(ErrorCode::kUnsupported, fmt::format("{} has version {}; this build reads versions up to {}",
                                                      kMapChangeName, format, kMapVersionWithUsers));
@@ -59,8 +60,6 @@ Result<Map> Map::with_change(std::string_view bytes) const {
     return fail(ErrorCode::kRefused, fmt::format("{} is one of version {} of cluster {:016x}; here is version {} of "
                                                  "{:016x}",
                                                  kMapChangeName, from, cluster.value, version_, cluster_.value));
-  Map map = *this;
-  map.last_backup_ms_ = last_backup_ms;
   c.number(map.cluster_version_);
   c.number(map.replication_factor_);
   c.number(map.factor_before_recovery_);
@@ -69,6 +68,8 @@ Result<Map> Map::with_change(std::string_view bytes) const {
   if (c.ok() && (map.version_ <= version_ || !map.next_ids_.may_follow(next_ids_)))
     c.refuse(ErrorCode::kCorrupt, "it leads to an older version");
 
+  const bool has_new_layout = c.ok() && map.layout_.number != layout_.number;
+  if (has_new_layout) map.keep_only_meta_group();
   bool nodes = false;
   bool removes = false;
   list_of_nodes(c, [&](NodeId id, Node node) {
@@ -82,12 +83,22 @@ Result<Map> Map::with_change(std::string_view bytes) const {
     map.shards_.set(group, std::move(shard));
   });
   if (format == kMapVersionWithUsers) map.users_ = Shared(take_users(c, *users_));
+  if (has_new_layout) {
+    map.rules_ = {};
+    c.rules(map.rules_);
+  }
   TRY(c.finish(kMapChangeName));
 
   auto corrupt = [](std::string_view why) {
     return fail(ErrorCode::kCorrupt, fmt::format("{}: {}", kMapChangeName, why));
   };
-  TRY(map.take_slots(shards_, changed));
+  if (has_new_layout)
+    for (GroupId group : changed) map.give_slots(map.shards_.at(group).slots, group);
+  else
+    TRY(map.take_slots(shards_, changed));
+  if (map.layout_ != layout_ || map.layout_.staged)
+    if (auto wrong = map.check_layout()) return corrupt(*wrong);
+  if (map.layout_ != layout_) map.stage_shards();
   if (nodes || map.replication_factor_ != replication_factor_ || map.factor_before_recovery_ != factor_before_recovery_)
     if (auto wrong = map.check_nodes()) return corrupt(*wrong);
   for (GroupId group : changed) {
@@ -97,7 +108,7 @@ Result<Map> Map::with_change(std::string_view bytes) const {
     if (auto wrong = map.check_operation(shard, *shard.operation)) return corrupt(*wrong);
   }
   // Unchanged shards may refer to the removed node too, so check the whole map.
-  if (removes)
+  if (removes || has_new_layout)
     if (auto wrong = map.check()) return corrupt(*wrong);
   return map;
 }

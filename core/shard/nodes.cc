@@ -2,11 +2,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
-#include <numeric>
-#include <tuple>
 
 #include "core/base/limits.h"
+#include "core/shard/founding.h"
 #include "core/shard/map.h"
 
 namespace mneme::shard {
@@ -49,30 +47,6 @@ Result<void> check_founders(const std::vector<Founder>& nodes) {
   return {};
 }
 
-// Orders the nodes so that neighbours are in different racks as far as possible: first one node of each rack, then a
-// second node of each rack, and so on.
-std::vector<NodeId> across_racks(const std::vector<Founder>& nodes) {
-  std::map<std::string_view, size_t> in_rack;
-  std::vector<std::tuple<size_t, std::string_view, NodeId>> order;
-  for (const Founder& node : nodes)
-    order.emplace_back(node.rack.empty() ? 0 : in_rack[node.rack]++, node.rack, node.id);
-  std::sort(order.begin(), order.end());
-  std::vector<NodeId> ids;
-  for (const auto& [rank, rack, id] : order) ids.push_back(id);
-  return ids;
-}
-
-// Assigns the next `copies` nodes of the circle to each shard. After each full round, when all nodes have equally many
-// replicas, the start is shifted by one node. So the shards of a node have their other replicas on different nodes.
-Configuration initial_configuration(const std::vector<NodeId>& circle, size_t shard, size_t copies) {
-  const size_t begin = shard * copies + shard / (circle.size() / std::gcd(circle.size(), copies));
-  Configuration configuration;
-  for (size_t i = 0; i < copies; ++i) configuration.push_back({{circle[(begin + i) % circle.size()], 1}, Role::kVoter});
-  std::sort(configuration.begin(), configuration.end(),
-            [](const Member& a, const Member& b) { return a.replica < b.replica; });
-  return configuration;
-}
-
 }  // namespace
 
 Result<Answer> Map::on(const FoundCluster& command) {
@@ -108,15 +82,9 @@ Result<Answer> Map::on(const FoundCluster& command) {
   next_ids_.node = command.nodes.back().id.next();
 
   const std::vector<NodeId> circle = across_racks(command.nodes);
+  const FirstShards first{circle, command.replication_factor, command.shards, Epoch(1)};
   for (uint32_t i = 0; i <= command.shards; ++i) {  // the meta group, then the data groups
-    Shard shard;
-    if (i > 0)
-      shard.slots = SlotSet({static_cast<uint16_t>((i - 1) * kSlots / command.shards),
-                             static_cast<uint16_t>(i * kSlots / command.shards)});
-    shard.last_report.group = GroupId(kMetaGroup.value + i);
-    shard.last_report.epoch = Epoch(1);
-    shard.last_report.configuration = initial_configuration(circle, i, command.replication_factor);
-    shard.last_report.next_generation = 2;
+    const Shard shard = first.make(i, GroupId(kMetaGroup.value + i));
     give_slots(shard.slots, shard.group());
     shards_.set(shard.group(), shard);
   }
@@ -231,6 +199,7 @@ Result<Answer> Map::on(const DrainNode& command) {
 Result<Answer> Map::on(const RemoveNode& command) {
   const Node& node = *TRY(known_node(command.node));
   if (node.state == NodeState::kRemoved) return Answer{.node = node.id};
+  if (layout_.staged && std::ranges::count(layout_.staged->plan.nodes, node.id) > 0) return refuse_during_reshard();
   size_t held = 0;
   for (const auto& [group, shard] : shards_) {
     if (member_on(shard.configuration(), node.id)) ++held;

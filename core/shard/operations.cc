@@ -212,6 +212,7 @@ Result<Answer> Map::on(const BeginOperation& command) {
         ErrorCode::kRefused,
         fmt::format("operation {} on shard {} was begun in the meantime; check `mneme cluster status` and try again",
                     shard.last_operation().value, group));
+  if (layout_.staged && command.action.kind != ActionKind::kTransfer) return refuse_during_reshard();
   TRY(check_action(shard, command.action));
 
   Shard changed = shard;

@@ -382,7 +382,11 @@ class Planner {
 
 Plan plan(const Map& map, std::span<const Liveness> liveness, const PlanOptions& options) {
   if (!map.cluster()) return {};
-  return Planner(map, liveness, options).run();
+  Plan planned = Planner(map, liveness, options).run();
+  if (map.layout().staged)
+    std::erase_if(planned.operations,
+                  [](const Proposal& one) { return one.command.action.kind != ActionKind::kTransfer; });
+  return planned;
 }
 
 }  // namespace mneme::shard

@@ -8,8 +8,8 @@
 // In a rule, * stands for any bytes. The shortest prefix of a key that matches the rule acts as the key's hash tag. An
 // explicit tag wins, and then the first rule that matches.
 //
-// The rules are fixed when the cluster is founded: sorted files keep stale keys after a split, and another slot would
-// revive these. So the shard map and each shard have the same rules. Copies are cheap.
+// A group's rules never change: sorted files keep stale keys after a split, and another slot would revive these. So
+// other rules need new groups (layout.h), and the shard map has those of its live shards. Copies are cheap.
 #pragma once
 
 #include <memory>

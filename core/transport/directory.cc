@@ -45,7 +45,7 @@ std::set<NodeId> Directory::neighbours() const {
     return nodes;
   }
   auto add = [&](GroupId group) {
-    const shard::Shard* shard = map.shard(group);
+    const shard::Shard* shard = map.live_or_staged(group);
     if (!shard) return;
     for (const shard::Member& member : shard->configuration()) nodes.insert(member.replica.node);
     if (const shard::Operation* operation = shard->pending(); operation && operation->target)

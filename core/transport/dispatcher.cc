@@ -31,7 +31,7 @@ kv::Origin Dispatcher::next_origin() {
 }
 
 Epoch Dispatcher::epoch_of(GroupId group) const {
-  const shard::Shard* shard = map_.map().shard(group);
+  const shard::Shard* shard = map_.map().live_or_staged(group);
   return shard ? shard->epoch() : Epoch();
 }
 
@@ -43,7 +43,7 @@ NodeId Dispatcher::leader_of(GroupId group) {
   const replica::Replica* here = replicas_.find(group);
   if (here && here->raft().status().leader) return here->raft().status().leader.node();
   if (here && here->raft().memberships().now().votes(here->id())) return {};
-  const shard::Shard* shard = map_.map().shard(group);
+  const shard::Shard* shard = map_.map().live_or_staged(group);
   if (!shard) return {};
   const auto known = guessed_leaders_.find(group);
   const NodeId guess = known != guessed_leaders_.end() ? known->second : shard->last_report.leader;
@@ -118,7 +118,9 @@ Outcome Dispatcher::outcome_without_answer(const replica::Call& call) {
 }
 
 void Dispatcher::attempt(replica::Call& call, Place place, Instant deadline) {
-  if (!map_.map().shard(call.group)) return call.settle(Outcome::kNotDone, "the cluster has no shards yet");
+  if (!map_.map().live_or_staged(call.group))
+    return call.settle(Outcome::kNotDone,
+                       map_.map().cluster() ? "the shard is unknown, or retired" : "the cluster has no shards yet");
   const auto wait_for = [&](auto&& event) {
     return fiber::with_deadline(env_.scheduler, env_.clock.timers(), deadline, [&]() -> Result<void> {
       event();
@@ -143,7 +145,8 @@ Outcome Dispatcher::execute(GroupId group, const std::vector<replica::Request*>&
     replica::Call call(env_.scheduler, group, next_origin(), requests);
     call.epoch = epoch_of(group);
     attempt(call, Place::kLeader, deadline);
-    if (call.outcome != Outcome::kNotDone || !backoff.sleep(env_, deadline)) return call.outcome;
+    if (call.outcome != Outcome::kNotDone || map_.map().is_retired(group) || !backoff.sleep(env_, deadline))
+      return call.outcome;
   }
 }
 
@@ -155,7 +158,7 @@ void Dispatcher::note_outcome(const replica::Call& call, NodeId asked) {
 
 // Calls to a sick node go on failing for a while, and must not displace what the dispatcher has learnt since.
 void Dispatcher::note_failure(GroupId group, NodeId asked, NodeId named) {
-  const shard::Shard* shard = map_.map().shard(group);
+  const shard::Shard* shard = map_.map().live_or_staged(group);
   const auto known = guessed_leaders_.find(group);
   if (!shard || (known != guessed_leaders_.end() && known->second != asked)) return;
   const NodeId next = named ? named : member_after(*shard, asked);

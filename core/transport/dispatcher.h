@@ -50,7 +50,7 @@ class Dispatcher {
   // If no leader is known, waits for one but leaves the outcome at kNotDone.
   void attempt(replica::Call& call, Place place, Instant deadline);
   // Has the leader execute the requests, of which there is at least one, as one batch. Tries again until `deadline`
-  // while the outcome is kNotDone. Returns the outcome that they have in common. Suspends.
+  // while the outcome is kNotDone and the group is not retired. Returns the outcome that they have in common. Suspends.
   replica::Outcome execute(GroupId group, const std::vector<replica::Request*>& requests, Instant deadline);
 
   // The node `asked` has not served a request for the group. The next one goes to the leader that it has `named`, or to

@@ -33,9 +33,10 @@ void warn_of_omissions(const Master& master) {
   const std::string name = env::to_string(master.address);
   if (master.is_stale_replica) warn(name + " is a replica that has lost its master, so its keys may be out of date");
   if (!master.eviction_policy.empty())
-    warn(fmt::format(
-        "{} evicts keys ({}), and Mneme does not: keys without a time to live stay until its disks are full", name,
-        printable(master.eviction_policy, 64)));
+    warn(
+        fmt::format("{} evicts keys ({}); the import does not copy that policy, so afterwards give the cluster "
+                    "maxmemory-policy and max-data",
+                    name, printable(master.eviction_policy, 64)));
 }
 
 // The keys are worth copying without them, so the import goes on after a failure.

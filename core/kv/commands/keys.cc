@@ -20,6 +20,11 @@ void count_existing(Args args, Reading& reading, std::string& out) {
   put_integer(out, count);
 }
 
+void touch_keys(Args args, Reading& reading, std::string& out) {
+  for (std::string_view key : args.subspan(1)) reading.store.touch(key);
+  count_existing(args, reading, out);
+}
+
 void type_of_key(Args args, Reading& reading, std::string& out) {
   auto head = reading.head(args[1]);
   put_simple(out, head ? type_name(head->kind) : "none");
@@ -154,7 +159,7 @@ std::span<const CommandSpec> key_commands() {
     {"pttl", 2, kReadFast, 1, 1, 1, "generic", "2.6.0", "Returns the time to live in milliseconds", time_to_live<TimeForm::kLeftMs>},
     {"rename", 3, kWrite, 1, 2, 1, "generic", "1.0.0", "Renames a key, replacing the target", rename<false>, {.needs = acl::kMovesToSecondKey}},
     {"renamenx", 3, kWriteFast, 1, 2, 1, "generic", "1.0.0", "Renames a key if the target does not exist", rename<true>, {.needs = acl::kMovesToSecondKey}},
-    {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Counts how many of the keys exist", count_existing, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
+    {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Marks keys as used, and counts those that exist", touch_keys, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
     {"ttl", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the time to live in seconds", time_to_live<TimeForm::kLeftSeconds>},
     {"type", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of_key, {.needs = acl::kShowsNoValue}},
     {"unlink", -2, kWriteFast, 1, -1, 1, "generic", "4.0.0", "Deletes keys", erase_many, {.gather = Gather::kSum, .needs = acl::kOnlyWrites}},

@@ -157,7 +157,7 @@ void page_by_key(Args args, Listing& listing, std::string& out) {
 
 // Nodes translate SCAN to mneme.page, so it arrives here only in a transaction, whose shard has all slots.
 void scan_whole_shard(Args args, Listing& listing, std::string& out) {
-  const Result<ScanCursor> cursor = parse_scan_cursor(args[1]);
+  const Result<ScanCursor> cursor = parse_scan_cursor(args[1], listing.layout);
   if (!cursor) return put_error(out, cursor.error().message);
   const std::string end = std::to_string(kSlots);
   std::vector<std::string_view> words{args[0], args[1], "0", end};
@@ -165,7 +165,7 @@ void scan_whole_shard(Args args, Listing& listing, std::string& out) {
   ScanPage page(listing);
   if (const auto wrong = page.parse(words)) return put_error(out, *wrong);
   const std::optional<uint32_t> next = page.fill(cursor->position);
-  page.write(std::to_string(next ? number_of({0, *next}) : 0), out);
+  page.write(std::to_string(next ? number_of({0, *next}, listing.layout) : 0), out);
 }
 
 // RANGE start end [LIMIT n] [PREFIX]

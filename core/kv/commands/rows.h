@@ -20,6 +20,8 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> list_commands();
 [[nodiscard]] std::span<const CommandSpec> commit_commands();  // in core/kv/transactions
 [[nodiscard]] std::span<const CommandSpec> order_commands();
+[[nodiscard]] std::span<const CommandSpec> eviction_commands();  // in core/kv/upkeep
+[[nodiscard]] std::span<const CommandSpec> reshard_commands();
 [[nodiscard]] std::span<const CommandSpec> object_commands();
 [[nodiscard]] std::span<const CommandSpec> position_commands();
 [[nodiscard]] std::span<const CommandSpec> restore_commands();

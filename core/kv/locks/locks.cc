@@ -148,6 +148,11 @@ bool Locks::stops_writes(int64_t now_ms) const {
                              [&](const auto& one) { return one.second.stops_writes && one.second.until_ms > now_ms; });
 }
 
+void Locks::set_seal(uint64_t attempt) {
+  if (const uint64_t before = std::exchange(seal_, attempt); before != 0) barriers_.erase(before);
+  if (attempt != 0) barriers_[attempt] = {.until_ms = INT64_MAX, .stops_writes = true};
+}
+
 // --- The state as a whole
 
 void Locks::split(uint16_t at, const shard::SlotRules& rules, Locks& to) {
@@ -206,6 +211,7 @@ void Locks::decode(Reader& in) {
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) {
     const uint64_t id = in.u64();
     barriers_[id] = {in.i64(), in.u8() != 0};
+    if (barriers_[id].until_ms == INT64_MAX) seal_ = id;
   }
 }
 

@@ -6,6 +6,7 @@
 // these. A reservation ends when its unit gets the key, or kReservedMs after the key became free.
 //
 // A barrier refuses all PREPAREs for a stated time, so the shard soon has no locks. Only barriers time out.
+// The seal of a reshard (core/kv/upkeep/reshard.h) is stored as a barrier without an end.
 #pragma once
 
 #include <map>
@@ -58,6 +59,8 @@ class Locks {
   int64_t lift_barrier(uint64_t id);  // returns its end; 0: it has expired
   bool has_barrier(int64_t now_ms) const;
   bool stops_writes(int64_t now_ms) const;
+  uint64_t seal() const { return seal_; }  // the attempt that has sealed the shard; 0: none
+  void set_seal(uint64_t attempt);
 
   void expire(int64_t now_ms);  // reservations and barriers; for each entry
   // Moves the keys with slots from `at` on to `to`, which is new.
@@ -77,6 +80,7 @@ class Locks {
   std::map<std::string, Lock, std::less<>> locks_;
   Reservations reservations_;
   std::map<uint64_t, Barrier> barriers_;
+  uint64_t seal_ = 0;  // the id of one of them
   uint64_t last_lock_id_ = 0;
   Age newest_age_ = 0;
   uint64_t sum_ = 0;  // of the hashes of all locks and reservations

@@ -32,8 +32,8 @@ std::span<const CommandSpec> data_commands() {
 }
 
 const CommandTable& store_commands() {
-  static const CommandTable table(
-      {container_commands(), data_commands(), unit_commands(), commit_commands(), order_commands(), group_commands()});
+  static const CommandTable table({container_commands(), data_commands(), unit_commands(), commit_commands(),
+                                   order_commands(), eviction_commands(), reshard_commands(), group_commands()});
   return table;
 }
 

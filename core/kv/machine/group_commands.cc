@@ -6,6 +6,7 @@
 #include "core/kv/errors.h"
 #include "core/kv/executor/running_unit.h"
 #include "core/kv/session_id.h"
+#include "core/kv/upkeep/reshard.h"
 
 namespace mneme::kv {
 
@@ -68,7 +69,11 @@ Result<void> shard_begin(Args args, const MachineCall& call) {
   if (!begun.slots.empty() && (call.machine.table().totals().keys > 0 || call.machine.sessions().size() > 0 ||
                                call.machine.sessions().forgotten()))
     return fail(ErrorCode::kRefused, "the group has data already; use a new group for the shard");
+  const uint64_t seal = args.size() > 4 ? TRY(decode_number(args[4])) : 0;
   call.machine.set_shard(std::move(begun));
+  call.machine.table().commits.locks.set_seal(seal);
+  // This entry names an old cluster version, under which a checkpoint would not load the seal.
+  call.machine.table().may_have_pages |= seal != 0;
   return {};
 }
 
@@ -108,6 +113,25 @@ Result<void> shard_divide(Args args, const MachineCall& call) {
   return {};
 }
 
+Result<void> shard_unseal(Args args, const MachineCall& call) {
+  if (call.machine.seal() == TRY(decode_number(args[1]))) call.machine.table().commits.locks.set_seal(0);
+  return {};
+}
+
+// The caller has merged the Remainders of all old shards.
+Result<void> shard_settle(Args args, const MachineCall& call) {
+  const std::optional<Remainder> remainder = Remainder::decode(args[2]);
+  if (!remainder || parse_integer(args[1]) != static_cast<int64_t>(call.machine.seal()) || call.machine.seal() == 0)
+    return fail(ErrorCode::kRefused, "the shard is not staged by this attempt");
+  Table& table = call.machine.table();
+  call.machine.sessions().restore_forgotten(remainder->last_session);
+  const int64_t script_time_us = remainder->script_time_us - 1000 * table.wall_minus_log_ms();
+  call.machine.scripts().last_time_us =
+      std::clamp<int64_t>(script_time_us, 0, 1000 * (table.log_time_ms() + kMaxScriptTimeLeadMs));
+  table.commits.order = remainder->order;
+  return {};
+}
+
 void convert_collection(Args args, RunningUnit& unit, std::string& out) {
   if (unit.table.serves(args[1]) && unit.table.commits.locks.find(args[1]) == nullptr) unit.table.convert(args[1]);
   protocol::put_ok(out);
@@ -116,7 +140,7 @@ void convert_collection(Args args, RunningUnit& unit, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> group_commands() {
-  constexpr uint32_t kFromNodes = kWrite | kInternal | kNoMulti;
+  constexpr uint64_t kFromNodes = kWrite | kInternal | kNoMulti;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.alter", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Changes the shard map", map_alter},
@@ -125,7 +149,9 @@ std::span<const CommandSpec> group_commands() {
     {"mneme.divide", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Splits a shard", ok_or_failure<shard_divide>},
     {"mneme.open", 2, kFromNodes | kMeta | kDenyOom | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Begins a user's session", session_open_for},
     {"mneme.raise", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Raises a shard's epoch", ok_or_failure<shard_raise>},
+    {"mneme.settle", 3, kFromNodes | kPassesSeal, 0, 0, 0, "mneme", "0.3.0", "Gives a staged shard what the old ones have beside keys", ok_or_failure<shard_settle>},
     {"mneme.touch", 2, kFromNodes | kMeta, 0, 0, 0, "mneme", "0.1.0", "Marks a session as used", session_touch},
+    {"mneme.unseal", 2, kFromNodes | kPassesSeal, 0, 0, 0, "mneme", "0.3.0", "Lets a shard serve after a reshard", ok_or_failure<shard_unseal>},
     {"session|close", 3, kWriteFast | kNoMulti | kMeta | kNamesSession, 0, 0, 0, "mneme", "0.1.0", "Ends a session", session_close, {.subject = acl::categories({"connection"})}},
     {"session|open", 2, kGrowFast | kNoMulti | kMeta, 0, 0, 0, "mneme", "0.1.0", "Begins a session and answers its id", session_open, {.subject = acl::categories({"connection"})}},
   };

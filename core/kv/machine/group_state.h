@@ -33,6 +33,9 @@ class GroupState {
   const std::string& configuration() const { return configuration_; }  // of Raft; empty until an entry sets it
   const ShardState& shard() const { return shard_; }
   bool has_all_slots() const { return all_slots_; }
+  uint64_t seal() const { return store_.commits.locks.seal(); }  // see core/kv/upkeep/reshard.h; 0: none
+  // Whether the shard serves a request that was routed at this epoch.
+  bool accepts(Epoch routed) const { return seal() == 0 && shard_.accepts(routed); }
   const shard::Map& map() const { return map_; }  // empty outside the meta group, and until the cluster is founded
 
   const Store& store() const { return store_; }  // the table, for callers that need only its time, locks or meter

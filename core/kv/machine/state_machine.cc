@@ -137,12 +137,13 @@ bool StateMachine::has_cached(std::string_view payload, uint64_t memory) const {
 }
 
 bool StateMachine::is_stale(const BatchReader& batch) const {
-  if (!shard().begun() || shard().accepts(batch.header().epoch)) return false;
+  if (!shard().begun() || accepts(batch.header().epoch)) return false;
   BatchReader reader = batch;
   CommandMeta meta;
   for (std::vector<std::string_view> args; reader.next(meta, args);) {
     const CommandSpec* spec = find_spec(args);
     if (spec == nullptr || !spec->is(kInternal) || spec->is(kRead)) return true;
+    if (seal() != 0 && !spec->is(kPassesSeal)) return true;
   }
   return false;
 }

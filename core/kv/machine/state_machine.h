@@ -23,7 +23,8 @@
 // Shards. The log of a group decides which slots the group has (shard_state.h). A new group has none until it applies
 // mneme.begin. Until then it executes only commands that need no shard: internal writes, SESSION OPEN and SESSION
 // CLOSE. The meta group begins with an empty set of slots, so it never executes commands on keys. unit_applier.h says
-// which commands a shard refuses. A batch that was routed before its slots last changed is refused as a whole.
+// which commands a shard refuses. A batch that was routed before its slots last changed is refused as a whole, and so
+// is one that meets the seal of a reshard.
 //
 // Shard map. The machine of the meta group also holds the shard map (core/shard/map.h), which only mneme.alter changes.
 #pragma once

@@ -1,5 +1,5 @@
 // Answers reads from the state as it is applied, without a log entry. The caller makes them linearizable by a read
-// index (core/replica), and first asks ShardState::accepts() whether they have reached the right shard.
+// index (core/replica), and first asks GroupState::accepts() whether they have reached the right shard.
 //
 //   StateReader reader(state, {.now_ms = now_ms});   // between two entries
 //   reader.read({spec, args}, demand, out);          // `demand` is null at first

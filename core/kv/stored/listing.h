@@ -38,6 +38,9 @@ struct Listing {
   uint64_t work = 0;
   uint64_t most_work = UINT64_MAX;
   int64_t excess_tombstones = 0;  // see visit_key_entries(); differs between replicas
+  LogIndex index = {};            // of the last entry that has ended
+  uint64_t shard_bytes = 0;       // Totals::bytes of all databases
+  uint64_t layout = 0;            // of the shard (core/shard/layout.h)
 
   // Each visitor returns false to stop.
   using Visitor = std::function<bool(const KeyEntry& entry)>;

@@ -17,13 +17,13 @@ static_assert(std::countr_zero(kSlots) + kScanPositionBits + kCursorCheckBits ==
 
 }  // namespace
 
-uint64_t number_of(ScanCursor cursor) {
+uint64_t number_of(ScanCursor cursor, uint64_t layout) {
   if (cursor.slot == kSlots) return 0;
   const uint64_t fields = uint64_t{cursor.slot} << kScanPositionBits | cursor.position;
-  return fields << kCursorCheckBits | mix(fields) >> (64 - kCursorCheckBits);
+  return fields << kCursorCheckBits | ((mix(fields) >> (64 - kCursorCheckBits)) + layout) % (1U << kCursorCheckBits);
 }
 
-Result<ScanCursor> parse_scan_cursor(std::string_view text) {
+Result<ScanCursor> parse_scan_cursor(std::string_view text, uint64_t layout) {
   const std::optional<uint64_t> number = parse_cursor(text);
   if (!number) return fail(ErrorCode::kInvalid, "ERR invalid cursor");
   if (*number >> kCursorBits != 0)
@@ -33,7 +33,7 @@ Result<ScanCursor> parse_scan_cursor(std::string_view text) {
   const uint64_t fields = *number >> kCursorCheckBits;
   const ScanCursor cursor{.slot = static_cast<uint16_t>(fields >> kScanPositionBits),
                           .position = static_cast<uint32_t>(fields % kScanPositions)};
-  return number_of(cursor) == *number ? cursor : ScanCursor();
+  return number_of(cursor, layout) == *number ? cursor : ScanCursor();
 }
 
 }  // namespace mneme::kv

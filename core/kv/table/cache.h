@@ -22,6 +22,7 @@
 #include "core/kv/shared_sources.h"
 #include "core/kv/spaces.h"
 #include "core/kv/stored/totals.h"
+#include "core/kv/table/access_times.h"
 #include "core/storage/file_store.h"
 #include "core/storage/memory_run.h"
 
@@ -72,7 +73,8 @@ class Cache {
   bool is_pinned(Pin pin) const;
 
   SharedSources script_sources;
-  Longest longest;  // of all tables
+  AccessTimes access_times;  // not in bytes()
+  Longest longest;           // of all tables
 
   uint64_t new_lineage() { return ++lineages_; }  // see Runs::lineage()
 

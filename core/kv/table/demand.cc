@@ -5,6 +5,7 @@
 #include "core/base/store_probes.h"
 #include "core/kv/stored/value_reader.h"
 #include "core/kv/work.h"
+#include "core/shard/layout.h"
 
 namespace mneme::kv {
 
@@ -104,7 +105,10 @@ Demand::ListCommand Demand::ListCommand::of(Table& table, const CommandSpec& spe
                   .pick = pick,
                   .first_expiry_ms = table.contents.expiries.first_ms(),
                   .keys = keys,
-                  .tuning = table.tuning};
+                  .tuning = table.tuning,
+                  .index = table.last_index(),
+                  .shard_bytes = table.totals().bytes,
+                  .layout = table.shard != nullptr ? shard::layout_of(table.shard->slots_epoch) : 0};
   return {position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)};
 }
 

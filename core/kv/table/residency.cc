@@ -43,6 +43,7 @@ void Residency::note_miss(const HashedKey& key, const Record* record, Need need)
 
 void Residency::use(const HashedKey& key, const Record* record, Need need) {
   if (need == Need::kHead || record == nullptr) return;
+  if (!record->is_absent()) cache_->access_times.note(key.hash);
   if (!is_live(record, context_.clock) || (is_large(record->kind()) && need != Need::kElements))
     return context_.meter.pin(key.hash);
   if (generation_of(record).is_paged())  // the Pager counts the rest

@@ -46,12 +46,15 @@ namespace mneme::kv {
 
 class ScriptTable;
 
-// What has been removed because its time was over.
+// What has been removed because its time was over, or to make room.
 struct Expired {
   uint64_t keys = 0;
   uint64_t fields = 0;
+  uint64_t evicted_keys = 0;
 
-  Expired& operator+=(const Expired& other) { return *this = {keys + other.keys, fields + other.fields}; }
+  Expired& operator+=(const Expired& other) {
+    return *this = {keys + other.keys, fields + other.fields, evicted_keys + other.evicted_keys};
+  }
 };
 
 // Views of bytes that the store returns stay valid until their key is written.
@@ -66,6 +69,9 @@ class Store : public UnitContext {
   virtual std::optional<StringValue> string(std::string_view key) = 0;  // also of other types
   // A hint that the command will find() the keys name(0) to name(count - 1). A unit in a lane then loads them together.
   virtual void expect(size_t count, const std::function<std::string_view(size_t)>& name) = 0;
+
+  // Counts as a use of the key for eviction, which head() does not.
+  virtual void touch(std::string_view key) = 0;
 
   // Sets a string and its expiry, whatever the key held before.
   virtual void put(std::string_view key, const Value& value) = 0;

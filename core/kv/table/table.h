@@ -69,6 +69,7 @@ class Table final : public Store {
   std::optional<Value> find(std::string_view key) override;
   std::optional<StringValue> string(std::string_view key) override;
   void expect(size_t count, const std::function<std::string_view(size_t)>& name) override;
+  void touch(std::string_view key) override { cache_->access_times.note(hash_of_key(key)); }
   void put(std::string_view key, const Value& value) override;
   void patch(std::string_view key, std::span<const StringPatch> patches) override;
   void set_expiry(std::string_view key, int64_t expire_at_ms) override;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 
 #include "core/base/rules.h"
 #include "core/kv/events.h"
@@ -15,6 +16,8 @@
 
 namespace mneme::kv {
 
+class ChangedKeys;
+
 struct UnitContext {
   EntryClock clock;                    // commands only read it
   const Rules* rules = &kNewestRules;  // of the current entry or read
@@ -22,6 +25,7 @@ struct UnitContext {
   shard::SlotRules slot_rules;   // of the shard
   UnitEvents* events = nullptr;  // null: nobody wants the events of this entry
   RecentChanges recent_changes;
+  std::weak_ptr<ChangedKeys> changed_keys;  // gets the committed writes while it exists
   // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
   uint64_t collection_limit = 0;
   // The table has only a coordinator's copies of keys, so any other key is a miss (transactions/private_run.h).

@@ -130,7 +130,27 @@ LogIndex last_meta_index(const Remains& remains) {
   return LogIndex(last);
 }
 
-Result<void> accept_loss(Plan& plan, GroupId group, const Survivor& owner, const shard::SlotRules& rules) {
+// A group that has served proves that its reshard was committed, even if the surviving map is older.
+Result<void> keep_newest_layout(Remains& remains) {
+  const auto layout_of = [](const SurvivingReplica& replica) {
+    return shard::layout_of(replica.machine->shard().epoch);
+  };
+  uint64_t newest = remains.map.layout().number;
+  for (const SurvivingReplica& replica : remains.replicas)
+    if (replica.group != shard::kMetaGroup && replica.machine->seal() == 0)
+      newest = std::max(newest, layout_of(replica));
+  if (newest != remains.map.layout().number &&
+      !remains.map.apply(shard::EndReshard{newest, {.outcome = shard::ReshardOutcome::kCommitted}}))
+    return fail(ErrorCode::kCorrupt,
+                "the survivors have the shards of a reshard that none of their maps knows; add "
+                "another survivor, or restore a backup");
+  std::erase_if(remains.replicas, [&](const SurvivingReplica& replica) {
+    return replica.group != shard::kMetaGroup && replica.machine->shard().begun() && layout_of(replica) != newest;
+  });
+  return {};
+}
+
+Result<void> accept_loss(Plan& plan, GroupId group, const Survivor& owner, const shard::Map& map) {
   std::vector<ShardReport>& shards = plan.report.shards;
   const auto lost = std::ranges::find(shards, group, &ShardReport::group);
   if (lost == shards.end())
@@ -143,8 +163,9 @@ Result<void> accept_loss(Plan& plan, GroupId group, const Survivor& owner, const
   }
   lost->verdict = Verdict::kEmptied;
   lost->node = owner.identity.node;
+  const Epoch epoch = shard::first_epoch_of(map.layout().number);
   plan.machines[static_cast<size_t>(lost - shards.begin())] = std::make_shared<kv::StateMachine>(
-      owner.storage.resources, kv::ShardState{Epoch(1), Epoch(1), shard::SlotSet(lost->slots), rules});
+      owner.storage.resources, kv::ShardState{epoch, epoch, shard::SlotSet(lost->slots), map.slot_rules()});
   return {};
 }
 
@@ -161,6 +182,7 @@ Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::
            has_intact_majority(remains, replica);
   });
 
+  TRY(keep_newest_layout(remains));
   const std::vector<SurvivingReplica*> best = best_replica_by_slot(remains);
   ShardIds ids(remains);
   for (uint16_t begin = 0, end = 0; begin < kSlots; begin = end) {
@@ -168,15 +190,19 @@ Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::
     ShardReport shard{.group = ids.take(begin), .slots = {begin, end}};
     std::shared_ptr<kv::StateMachine> machine;
     if (SurvivingReplica* replica = best[begin]) {
-      shard.verdict = has_intact_majority(remains, *replica) ? Verdict::kComplete : Verdict::kMayLackWrites;
+      // After the seal, other groups may have taken the writes.
+      const uint64_t seal = replica->machine->seal();
+      const bool may_be_retired = seal != 0 && !map.layout().has_ended(seal) && !plan.report.is_map_complete;
+      shard.verdict =
+          has_intact_majority(remains, *replica) && !may_be_retired ? Verdict::kComplete : Verdict::kMayLackWrites;
+      replica->machine->table().commits.locks.set_seal(0);
       note_skipping(*replica, shard, plan.report);
       machine = TRY(take_slots(*replica, shard));
     }
     plan.report.shards.push_back(shard);
     plan.machines.push_back(std::move(machine));
   }
-  for (const GroupId group : accepted_losses)
-    TRY(accept_loss(plan, group, survivors.begin()->second, map.slot_rules()));
+  for (const GroupId group : accepted_losses) TRY(accept_loss(plan, group, survivors.begin()->second, map));
   note_torn_transactions(plan);
   return plan;
 }

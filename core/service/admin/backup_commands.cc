@@ -70,7 +70,7 @@ Result<void> begin_backup_checkpoint(Server& server, Client& /*client*/, kv::Arg
   std::shared_ptr<replica::Replica> replica;
   // Split children come later, and are right if a parent that lags still claims the slot.
   for (const auto& [group, one] : server.local.replicas.all())
-    if (one->machine().shard().slots.contains(slot)) replica = one;
+    if (one->machine().seal() == 0 && one->machine().shard().slots.contains(slot)) replica = one;
   if (!replica) return fail(ErrorCode::kUnavailable, fmt::format("this node has no replica with slot {}", slot));
   TRY(await_read_index(server, *replica));
   const LogIndex index = replica->machine().applied();

@@ -10,10 +10,9 @@
 #include "core/service/notify/notifications.h"
 #include "core/service/routing/router.h"
 #include "core/service/transactions/resolver.h"
+#include "core/service/upkeep/upkeep.h"
 
 namespace mneme::node {
-
-class Reconciler;
 
 struct Server {
   LocalNode local;
@@ -30,6 +29,7 @@ struct Server {
                           router.coordinator(),
                           router.ordered_commands(),
                           local.peers.broadcast};
+  Upkeep upkeep{clients, router, reconciler};
   Monitoring monitoring{local, clients};
 
   std::string zone = local.config.rack;                      // that clients are told

@@ -271,6 +271,7 @@ std::string map_json(const Server& server) {
                                 {"balance", server.local.config.balance},
                                 {"last_backup_ms", map->last_backup_ms()},
                                 {"together", json_bytes(map->slot_rules().text())},
+                                {"staged_shards", map->staged_shards().size()},
                                 {"nodes", std::move(nodes)},
                                 {"shards", std::move(shards)}}));
 }

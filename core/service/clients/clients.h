@@ -6,6 +6,7 @@
 #include "core/service/clients/client.h"
 #include "core/service/clients/client_pause.h"
 #include "core/service/clients/client_table.h"
+#include "core/service/clients/data_bound.h"
 #include "core/service/clients/idle_clients.h"
 #include "core/service/clients/memory.h"
 #include "core/service/clients/stats.h"
@@ -20,6 +21,7 @@ struct Clients {
   IdleClients idle{local.env, table, local.config.idle_timeout_s};
   ClientPause pause{local.env, local.replicas};
   MemoryBudget memory{local.env, local.config, local.identity, local.replicas, local.storage, local.reserve};
+  DataBound data_bound{local.env, local.config, local.map, local.replicas};
   Access access{local.env, local.config, local.map};
   Stats stats;
   std::optional<Instant> cross_slot_logged_at;

@@ -18,6 +18,7 @@ namespace {
 constexpr Duration kMeasureInterval = 100ms;
 constexpr Duration kReviewInterval = 5s;  // of an idle node
 constexpr Duration kShortReviewInterval = 1s;
+constexpr Duration kRoomPoll = 10ms;  // of a write that waits for compaction
 // The program's code; buffers of the log, of flushes and of compaction; stacks.
 constexpr size_t kFixedMargin = 48 * limits::kMiB;
 // The measured memory should stay so far below the budget: it lacks the program's code, and peaks between measurements.
@@ -72,6 +73,20 @@ uint8_t flags_by_leader(const Clients& clients, const shard::Shard& shard) {
 }
 static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1 &&
               kVoterReserveLow == kReserveLow << 1);
+
+// Whether the cluster makes room by eviction, and this node's files have garbage that it will soon drop, or just has.
+bool is_freeing_evicted_keys(const Clients& clients) {
+  const LocalNode& local = clients.local;
+  if (!local.map.map().eviction().evicts()) return false;
+  if ((clients.memory.own_flags() & kDiskFull) != 0 && local.env.disk.free_bytes() >= clients.memory.needed_room())
+    return true;
+  uint64_t live_bytes = 0;
+  for (const auto& [group, replica] : local.replicas.all()) {
+    if (replica->checkpointer().is_merging() || replica->checkpointer().taking()) return true;
+    live_bytes += replica->machine().table().totals().entry_bytes;
+  }
+  return local.storage.files.counts().bytes > 2 * live_bytes + limits::kMiB;
+}
 
 }  // namespace
 
@@ -324,9 +339,13 @@ uint8_t memory_flags(const Clients& clients) {
   return flags;
 }
 
-std::optional<std::string> refusal_for_room(const Clients& clients, const kv::CommandSpec& spec, kv::Args args,
+std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandSpec& spec, kv::Args args,
                                             uint8_t* batch_flags) {
   if (!spec.is(kv::kDenyOom) || !clients.local.ready) return std::nullopt;
+  if (!spec.is(kv::kDrains) && !spec.is(kv::kMeta) && !clients.data_bound.admits()) {
+    if (!spec.is(kv::kScript) || batch_flags == nullptr) return std::string(kAboveMaxData);
+    *batch_flags |= kv::kOnFullDisk;
+  }
   const uint8_t own = clients.memory.own_flags();
   // Without writes, the review that logs the full disk and makes room would come only seconds later.
   if ((own & kDiskFull) != 0 && !clients.local.storage.is_short_of_space) clients.local.storage.ask_for_review();
@@ -337,9 +356,14 @@ std::optional<std::string> refusal_for_room(const Clients& clients, const kv::Co
     if (const shard::Shard* shard = clients.local.map.map().shard(group))
       flags |= flags_of_voters(clients, *shard) | flags_by_leader(clients, *shard);
   };
-  if (kv::slot_of_command(spec, args, clients.local.map.map().slot_rules()) == kv::kNoSlot)
-    look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : clients.local.map.map().owner_of(0));
-  kv::for_each_key(spec, args, [&](std::string_view key) { look_at(clients.local.map.map().owner_of_key(key)); });
+  Env& env = clients.local.env;
+  for (const Instant until = env.clock.now() + clients.local.config.request_timeout;; flags = 0) {
+    if (kv::slot_of_command(spec, args, clients.local.map.map().slot_rules()) == kv::kNoSlot)
+      look_at(spec.is(kv::kMeta) ? shard::kMetaGroup : clients.local.map.map().owner_of(0));
+    kv::for_each_key(spec, args, [&](std::string_view key) { look_at(clients.local.map.map().owner_of_key(key)); });
+    if ((flags & kDiskFull) == 0 || env.clock.now() >= until || !is_freeing_evicted_keys(clients)) break;
+    env.clock.sleep_for(env.scheduler, kRoomPoll);
+  }
   if (flags == 0 || (flags == kDiskFull && spec.is(kv::kDrains))) return std::nullopt;
   if (flags == kDiskFull && spec.is(kv::kScript) && batch_flags != nullptr &&
       clients.local.map.map().rules().scripts_on_full_disk) {

@@ -60,6 +60,7 @@ struct Stats {
   // Counters that other objects keep, as they were at the last CONFIG RESETSTAT.
   uint64_t expired_keys_at_reset = 0;
   uint64_t expired_fields_at_reset = 0;
+  uint64_t evicted_keys_at_reset = 0;
   uint64_t evicted_clients_at_reset = 0;
   uint64_t discarded_values_at_reset = 0;
 };

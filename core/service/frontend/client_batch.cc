@@ -208,6 +208,9 @@ void ClientBatch::complete_replies() {
   for (size_t i = 0; i < requests_.size(); ++i) {
     ClientRequest& request = requests_[i];
     if (request.spec) {
+      // The shard does not know why a script may add nothing.
+      if (request.refusal.is(kv::Refusal::kDiskFull) && server_.clients.data_bound.is_exceeded())
+        request.text = fmt::format("-{}\r\n", kAboveMaxData);
       if (std::string_view reply = reply_to(request, server_.clients.stats); reply[0] == '-') count_error(reply);
     } else if (request.transaction) {
       request.text = finish_transaction(std::span(requests_).subspan(i + 1, *request.transaction));
@@ -271,8 +274,10 @@ void ClientBatch::measure() {
   const Instant now = server_.local.env.clock.now();
   BatchMeter meter(server_.monitoring.latency, server_.clients.stats.by_command, client_,
                    now - std::exchange(begun_, now), bytes_);
+  const std::shared_ptr<TrafficSample> traffic = server_.monitoring.monitors.sample.lock();
   const auto note = [&](const kv::CommandSpec& spec, const ClientRequest& request) {
     meter.add(spec, request);
+    if (traffic && request.spec == &spec && !spec.is(kv::kScript)) traffic->add(spec, request.args());
     if (replaces_databases(spec)) log_flush(server_.local.env, client_, spec, request);
   };
   for (const ClientRequest& request : requests_) {
@@ -280,6 +285,7 @@ void ClientBatch::measure() {
       for (const ClientRequest& queued : std::span(&request + 1, *request.transaction))
         if (!queued.spec->is(kv::kInternal)) note(*queued.spec, queued);
     if (request.command != nullptr) note(*request.command, request);
+    if (traffic) traffic->end_unit();
   }
   meter.finish();
 }

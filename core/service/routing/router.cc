@@ -95,7 +95,7 @@ bool Router::is_atomic_write(const Request& request) const {
 }
 
 Router::Work Router::route(std::span<Request* const> requests, bool divides) const {
-  Work work;
+  Work work{.layout = map_.map().layout().number};
   kv::SlotUse transaction;
   bool computes = false;  // that transaction
   work.has_waves = config_.appears_standalone;
@@ -194,8 +194,10 @@ void Router::run(Work& work, Instant& deadline) {
       deadline = env_.clock.now() + replica::timeouts_for(unfinished) * config_.request_timeout;
       backoff = {};
     }
+    if (has_new_layout(work)) break;
     const bool pauses = next == Next::kPause;
     if (pauses ? work.tries_once || !backoff.sleep(env_, deadline) : env_.clock.now() + kFirstPause >= deadline) break;
+    if (has_new_layout(work)) break;
     if (std::exchange(version, map_.version()) != map_.version()) follow_splits(work, unfinished);
   }
   for (Request* request : unfinished)
@@ -408,6 +410,18 @@ void Router::execute_together(Requests requests, Reads reads, Instant& deadline,
   work.reads = reads;
   run(work, deadline);
   for (Scatter& scatter : work.scatters) scatter.finish(mix(dispatcher_.last_request()), env_.tuning.reply_bytes);
+  if (has_new_layout(work)) execute_again(requests, reads);
+}
+
+// Slots, parts and ways were chosen for shards that a reshard has retired. A write whose parts were executed only in
+// part has an unknown outcome by now, and is not repeated.
+void Router::execute_again(Requests requests, Reads reads) {
+  std::vector<Request*> left;
+  for (Request* request : requests)
+    if (request->outcome == Outcome::kNotDone) left.emplace_back(request)->settle(Outcome::kPending, {});
+  if (left.empty()) return;
+  env_.trace.reached(Probe::request_routed_again);
+  execute(left, reads);
 }
 
 void Router::execute(std::span<Request* const> requests, Reads reads) {

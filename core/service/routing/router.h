@@ -95,11 +95,13 @@ class Router {
     size_t conflicts = 0;
     uint64_t last_lock_id = 0;
     Overtime overtime;
+    uint64_t layout = 0;  // by which the requests were routed
   };
   // What an attempt calls for.
   enum class Next : uint8_t { kPause, kRetry, kNewTimeout };
 
   bool has_two_phase_commit() const;
+  bool has_new_layout(const Work& work) const { return work.layout != map_.map().layout().number; }
   bool goes_alone(Requests unit) const;
   ShardFilter shards_covered_by(const replica::Request& request) const;
   bool is_atomic_write(const replica::Request& request) const;
@@ -112,6 +114,7 @@ class Router {
 
   // These functions suspend. run() tries again until `deadline`; the others make one attempt.
   void execute_together(Requests requests, Reads reads, Instant& deadline, bool divides = false);
+  void execute_again(Requests requests, Reads reads);
   void run(Work& work, Instant& deadline);  // moves it after costly units
   void change_all_shards(replica::Request& request, Instant deadline);
   void execute_one_by_one(Requests transaction, Reads reads);

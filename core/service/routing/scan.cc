@@ -23,10 +23,11 @@ uint16_t end_of_range(const shard::Shard& owner, uint16_t slot) {
 
 }  // namespace
 
-Result<Scan> Scan::open(kv::Args args, size_t max_asks) {
+Result<Scan> Scan::open(kv::Args args, size_t max_asks, uint64_t layout) {
   Scan scan;
+  scan.layout_ = layout;
   scan.asks_left_ = max_asks;
-  scan.cursor_ = TRY(parse_scan_cursor(args[1]));
+  scan.cursor_ = TRY(parse_scan_cursor(args[1], layout));
   scan.options_ = args.subspan(2);
   kv::ScanOptions options;
   if (auto wrong = kv::parse_scan_options(scan.options_, options))
@@ -93,7 +94,7 @@ void Scan::answer(std::string& out) const {
     return;
   }
   protocol::put_array(out, 2);
-  protocol::put_bulk(out, std::to_string(number_of(cursor_)));
+  protocol::put_bulk(out, std::to_string(number_of(cursor_, layout_)));
   protocol::put_array(out, count_);
   out += keys_;
 }

@@ -47,7 +47,8 @@ class Scan {
 
   // `args`: a client's SCAN that passed CommandTable::check(); they outlive the scan. kInvalid: the message is the text
   // of an error reply.
-  static Result<Scan> open(kv::Args args, size_t max_asks = Tuning().scan_asks);
+  static Result<Scan> open(kv::Args args, size_t max_asks = Tuning().scan_asks, uint64_t layout = 0);
+  uint64_t layout() const { return layout_; }
 
   // The next request to a shard. Nothing if answer() comes next: a shard has looked at as many keys as the client
   // wants, the scan is complete, a shard has replied with an error, or `max_asks` requests were answered. Skips the
@@ -62,6 +63,7 @@ class Scan {
   Scan() = default;
 
   ScanCursor cursor_;
+  uint64_t layout_ = 0;
   kv::Args options_;
   uint16_t asked_end_ = 0;  // the last request was for the slots from cursor_.slot up to this one
   size_t asks_left_ = 0;

@@ -16,7 +16,8 @@ void scan_shards(Env& env, const MapCache& map, const ShardFilter& covers, repli
     request.settle(Outcome::kDone, {});
     protocol::put_error(request.text, error);
   };
-  auto scan = Scan::open(request.args(), env.tuning.scan_asks);
+  const auto open = [&] { return Scan::open(request.args(), env.tuning.scan_asks, map.map().layout().number); };
+  auto scan = open();
   if (!scan) return refuse(scan.error().message);
   Backoff backoff;
   // One attempt for each next(): after a change of the map, next() may name another shard or other slots.
@@ -27,9 +28,10 @@ void scan_shards(Env& env, const MapCache& map, const ShardFilter& covers, repli
     if (part.outcome != Outcome::kDone || part.refusal.is_obstacle()) {
       if (part.text == kv::kUnknownToLeader) return refuse(kScanNeedsUpgrade);
       if (!backoff.sleep(env, deadline)) return request.settle(Outcome::kNotDone, part.text);
-      continue;
+    } else if (auto taken = scan->take(part.text); !taken) {
+      return refuse(fmt::format("ERR {}", taken.error().message));
     }
-    if (auto taken = scan->take(part.text); !taken) return refuse(fmt::format("ERR {}", taken.error().message));
+    if (scan->layout() != map.map().layout().number) scan = open();
   }
   request.settle(Outcome::kDone, {});
   scan->answer(request.text);

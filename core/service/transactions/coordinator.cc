@@ -325,6 +325,7 @@ Coordinator::Answer Coordinator::gather(Try& one) {
   Instant begun = env_.clock.now();
   for (Backoff backoff;;) {
     const Instant deadline = unit.end_of_step(begun);
+    if (calls_.is_retired(one.attempt.id().primary)) return Answer::kBroken;
     const Answer answer = ask(one.attempt, deadline);
     hot_keys_.note_refusal(one.attempt.refused_keys());
     if (answer == Answer::kTaken) {

@@ -17,6 +17,7 @@ class ShardCalls {
 
   OwnerOfKey owners() const;  // by this node's map
   const Dispatcher& dispatcher() const { return dispatcher_; }
+  bool is_retired(GroupId group) const { return map_.map().is_retired(group); }
   uint64_t new_id() { return dispatcher_.next_origin().request; }
 
   // Sends a batch again while it was certainly not executed. Each request then has its outcome.

@@ -36,6 +36,8 @@ namespace {
   X(map_history, "ms", 1, 1000, "time for which earlier maps are kept")                                                \
   X(plan_interval, "ms", 100, 500, "between plans of the meta group's leader")                                         \
   X(attracting_writes, "", 1, 3, "writes per second from which leaders follow the clients")                            \
+  X(evicted_keys, "", 4, 16, "keys in one round of eviction")                                                          \
+  X(copied_bytes, "bytes", 256, 16384, "keys that a node sends at once in a reshard")                                  \
   X(size_interval, "ms", 500, 4000, "between reports of a shard's size")                                               \
   X(report_repeat, "ms", 50, 500, "until a report is repeated")                                                        \
   X(sweep_delay, "ms", 5, 100, "until an expired key is removed")                                                      \

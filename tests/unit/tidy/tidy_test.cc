@@ -137,12 +137,12 @@ TEST_CASE("a folder of sim/store includes only those before it", "[tidy]") {
 }
 
 TEST_CASE("a folder of core/kv includes only those before it", "[tidy]") {
-  check_layers("core/kv",
-               {".", "acl", "locks", "stored", "pages", "table", "executor", "commands", "transactions", "machine"});
+  check_layers("core/kv", {".", "acl", "locks", "stored", "pages", "table", "executor", "commands", "transactions",
+                           "upkeep", "machine"});
 }
 
 TEST_CASE("a folder of core/service includes only those before it", "[tidy]") {
-  check_layers("core/service", {".", "transactions", "routing", "clients", "notify", "admin", "frontend"});
+  check_layers("core/service", {".", "transactions", "routing", "clients", "notify", "upkeep", "admin", "frontend"});
 }
 
 TEST_CASE("the generic simulator includes neither the store's probes nor its sites", "[tidy]") {

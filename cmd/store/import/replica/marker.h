@@ -11,10 +11,11 @@
 
 #include "cmd/store/import/replica/write.h"
 #include "core/env/network.h"
+#include "core/kv/upkeep/eviction.h"
 
 namespace mneme::cmd::importing {
 
-inline constexpr std::string_view kMarkerPrefix = "mneme:import:";
+inline constexpr std::string_view kMarkerPrefix = kv::kImportPrefix;
 inline constexpr uint32_t kMarkerDatabase = limits::kDatabases - 1;
 [[nodiscard]] inline bool is_marker(uint32_t database, std::string_view key) {
   return database == kMarkerDatabase && key.starts_with(kMarkerPrefix);

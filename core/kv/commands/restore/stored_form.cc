@@ -7,6 +7,7 @@
 #include "core/base/limits.h"
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/streams/layout.h"
+#include "core/kv/table/deadlines.h"
 #include "core/kv/text.h"
 
 namespace mneme::kv {
@@ -92,6 +93,27 @@ std::string_view shifted_value(Kind kind, FieldView field, int64_t by_ms, std::s
   else if (third != 0)
     streams::append_part(buffer, clamped_sum(static_cast<int64_t>(third), by_ms, 2, kMaxStreamTimeMs));
   return buffer;
+}
+
+Result<void> visit_stored_form(const storage::Layers& layers, Space space, uint16_t slot, const Value& value,
+                               storage::Pace& pace, const ValueReader::Visitor& visitor) {
+  const auto visit = [&](const ValueReader::Visitor& take) -> Result<void> {
+    if (is_large(value.kind)) return ValueReader(space, slot, value).visit(layers, pace, take);
+    for (std::string_view rest = PackedHash::of(value).fields; !rest.empty();) {
+      storage::Entry entry;
+      if (!take_entry(rest, entry)) return fail(ErrorCode::kInvalid, "a packed collection is malformed");
+      TRY(take({entry.key, entry.value}));
+    }
+    return {};
+  };
+  if (!is_timed(value.kind)) return visit(visitor);
+  std::optional<ValueReader> large;
+  if (is_large(value.kind)) large.emplace(space, slot, value);
+  const Deadlines packed(large ? "" : PackedHash::of(value).deadlines, {}, nullptr);
+  return visit([&](FieldView field) -> Result<void> {
+    const int64_t deadline_ms = large ? TRY(large->find_deadline(layers, field.name)) : packed.find(field.name);
+    return visitor({field.name, TimedValue{deadline_ms, field.value}.encoded()});
+  });
 }
 
 }  // namespace mneme::kv

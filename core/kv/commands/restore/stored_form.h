@@ -1,10 +1,11 @@
-// Checks values that arrive in their stored form, and converts the times in them between log time and Unix time.
+// Reads and checks values in their stored form, and converts the times in them from one clock to another.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <string_view>
 
+#include "core/kv/stored/value_reader.h"
 #include "core/kv/table/collection_view.h"
 
 namespace mneme::kv {
@@ -21,6 +22,11 @@ struct TimedValue {
   static TimedValue decode(std::string_view bytes);  // of a well-formed field
   std::string encoded() const;
 };
+
+// Visits the fields of a value that is no whole string, until the visitor fails. Suspends, and uses `layers`, only if
+// the value is large. Also the errors of ValueReader.
+Result<void> visit_stored_form(const storage::Layers& layers, Space space, uint16_t slot, const Value& value,
+                               storage::Pace& pace, const ValueReader::Visitor& visitor);
 
 // Adds `by_ms` to an expiry. 0 (never) stays; any other result is from 1 to INT64_MAX.
 [[nodiscard]] int64_t shifted_expiry(int64_t expire_at_ms, int64_t by_ms);

@@ -102,6 +102,9 @@ void config_set(Server& server, Client& /*client*/, kv::Args args, std::string& 
             out,
             fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - duplicate parameter", args[i]));
   }
+  if (next.eviction)
+    if (const Result<void> changed = change_eviction(server, next.eviction); !changed)
+      return put_operator_error(out, changed.error());
   apply_settings(server, std::move(next));
   protocol::put_ok(out);
 }

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "core/service/admin/config/eviction_settings.h"
 #include "core/service/admin/server.h"
 
 namespace mneme::node {
@@ -19,6 +20,7 @@ struct LiveSettings {
   std::string zone;
   std::map<std::string_view, std::string> ignored;
   std::optional<kv::EventFilter> filter;  // nothing: unchanged, so other nodes need not be told
+  EvictionChange eviction;
 };
 
 void config_get(Server& server, Client& client, kv::Args args, std::string& out);

@@ -1,6 +1,7 @@
 #include "core/service/admin/config/options.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 
@@ -64,6 +65,24 @@ Mistake set_max_memory(std::string_view value, LiveSettings& next) {
   if (!bytes) return "argument must be a memory value";
   next.max_memory_bytes = *bytes;
   return std::nullopt;
+}
+
+Mistake set_eviction_policy(std::string_view value, LiveSettings& next) {
+  next.eviction.policy = shard::parse_eviction_policy(value);
+  if (next.eviction.policy) return std::nullopt;
+  return fmt::format("argument(s) must be one of the following: {}", fmt::join(shard::kEvictionPolicies, ", "));
+}
+
+Mistake set_max_data(std::string_view value, LiveSettings& next) {
+  const auto bytes = parse_size(value);
+  if (!bytes) return "argument must be a memory value";
+  next.eviction.max_data = *bytes;
+  return std::nullopt;
+}
+
+Mistake check_max_data(const Config& config) {
+  if (config.max_data.empty() || parse_size(config.max_data, limits::kMiB)) return std::nullopt;
+  return "must be a size, such as 20gb, or 0";
 }
 
 // Changes only what clients are told.
@@ -257,6 +276,23 @@ std::span<const Row> rows() {
        .help = memory_help,
        .setting = {"maxmemory", [](const Server& server) { return std::to_string(server.clients.memory.limit()); },
                    set_max_memory}},
+      {.flag = "--maxmemory-policy",
+       .value =
+           Choice{&Config::eviction_policy, {std::begin(shard::kEvictionPolicies), std::end(shard::kEvictionPolicies)}},
+       .help = "keys to delete at --max-data, and before the disks are full; set for\n"
+               "the whole cluster at each start. A new cluster has noeviction",
+       .setting =
+           {"maxmemory-policy",
+            [](const Server& server) { return std::string(shard::name_of(server.local.map.map().eviction().policy)); },
+            set_eviction_policy}},
+      {.flag = "--max-data",
+       .value = Text{&Config::max_data, "SIZE"},
+       .help = "bound on the keys and values of all shards, such as 20gb; set for the\n"
+               "whole cluster at each start. Without a unit: MiB; 0: none",
+       .check = check_max_data,
+       .setting = {"max-data",
+                   [](const Server& server) { return std::to_string(server.local.map.map().eviction().max_data); },
+                   set_max_data}},
       {.flag = "--max-clients",
        .value = Number<uint64_t>{&Config::max_clients, 1, 1'000'000},
        .help = "limit of client connections; the limit of open files may lower it",
@@ -365,7 +401,6 @@ std::span<const Row> rows() {
       {.setting = {"daemonize", [](const Server&) { return std::string("no"); }}},
       {.setting = {"databases", [](const Server&) { return std::to_string(limits::kDatabases); }}},
       {.setting = {"dir", [](const Server&) { return std::string("."); }}},
-      {.setting = {"maxmemory-policy", [](const Server&) { return std::string("noeviction"); }}},
       {.setting = {"port", [](const Server& server) { return std::to_string(server.local.config.listen.port); }}},
       {.setting =
            {"proto-max-bulk-len",

@@ -123,7 +123,9 @@ void put_memory(const Server& server, Fields field) {
     field(fmt::format("mem_account_{}", consumer), bytes);
   field("maxmemory", server.clients.memory.limit());
   field("maxmemory_human", human(server.clients.memory.limit()));
-  field("maxmemory_policy", "noeviction");
+  field("maxmemory_policy", shard::name_of(server.local.map.map().eviction().policy));
+  field("max_data", server.local.map.map().eviction().max_data);
+  field("used_data", server.clients.data_bound.bytes());
   field("lazyfree_pending_objects", server.local.storage.cache->heap().has_garbage() ? 1 : 0);
   field("lazyfreed_objects",
         server.local.storage.cache->heap().discarded_values - server.clients.stats.discarded_values_at_reset);
@@ -218,7 +220,8 @@ void put_stats(const Server& server, Fields field) {
   field("evicted_clients", server.clients.memory.buffers.closed() - server.clients.stats.evicted_clients_at_reset);
   field("expired_keys", expired.keys - std::min(expired.keys, server.clients.stats.expired_keys_at_reset));
   field("expired_fields", expired.fields - std::min(expired.fields, server.clients.stats.expired_fields_at_reset));
-  field("evicted_keys", 0);  // no key is ever deleted for lack of memory
+  field("evicted_keys",
+        expired.evicted_keys - std::min(expired.evicted_keys, server.clients.stats.evicted_keys_at_reset));
   field("keyspace_hits", server.local.storage.announcer.lookups.hits);
   field("keyspace_misses", server.local.storage.announcer.lookups.misses);
   field("pubsub_channels", server.notify.channels.subscriptions.of(Topic::kChannel).size());
@@ -334,6 +337,7 @@ void put_database(const Server& server, uint8_t database, Fields field) {
   const ShardFilter as_dbsize = server.router.shards_covered_by(*kv::store_commands().find("dbsize"));
   for (const auto& [group, replica] : server.local.replicas.all()) {
     const shard::Shard* shard = server.local.map.map().shard(group);
+    if (shard == nullptr && replica->machine().seal() != 0) continue;
     if (as_dbsize ? shard == nullptr || !as_dbsize(*shard)
                   : !server.local.config.appears_standalone && !server.local.replicas.has_leader_of(group))
       continue;
@@ -413,6 +417,7 @@ std::string text_of_sections(const Server& server, std::span<const Section> know
 void reset_stats(Server& server) {
   server.clients.stats = {.expired_keys_at_reset = all_expired(server).keys,
                           .expired_fields_at_reset = all_expired(server).fields,
+                          .evicted_keys_at_reset = all_expired(server).evicted_keys,
                           .evicted_clients_at_reset = server.clients.memory.buffers.closed(),
                           .discarded_values_at_reset = server.local.storage.cache->heap().discarded_values};
   server.local.storage.announcer.lookups.hits = server.local.storage.announcer.lookups.misses = 0;

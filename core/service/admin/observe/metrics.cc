@@ -179,6 +179,10 @@ void expose_storage(const Server& server, const Readings& readings, Exposition& 
   const replica::Storage& storage = server.local.storage;
   const kv::Cache::Counts& cache = storage.cache->counts;
   out.gauge("mneme_keys", "Keys of the shards that this node leads.").add(readings.led_keys);
+  out.gauge("mneme_data_bytes", "Keys and values that count against max-data.").add(server.clients.data_bound.bytes());
+  out.gauge("mneme_max_data_bytes", "The cluster's max-data; 0: none.").add(server.local.map.map().eviction().max_data);
+  out.gauge("mneme_evicted_keys", "Keys that the present replicas on this node have deleted to make room.")
+      .add(readings.evicted_keys);
   out.counter("mneme_cache_lookups_total", "Lookups of keys in the cache.").add(cache.lookups);
   out.counter("mneme_cache_misses_total", "Keys that commands have needed from files.").add(cache.misses);
   out.counter("mneme_cache_evictions_total", "Keys that have left the cache.").add(cache.evicted_keys);

@@ -68,11 +68,15 @@ void Monitors::called(const kv::ScriptCalls& calls, bool is_counted, uint64_t co
     if (is_counted && replaces_databases(*spec)) log_flush_in_script(env_, caller(), *spec);
   }
   const Client* logged = latency_.settings.slower_than_us == 0 ? caller() : nullptr;
+  const std::shared_ptr<TrafficSample> traffic = is_counted ? sample.lock() : nullptr;
   for (const auto& [spec, database, words] : calls.shown) {
     const std::vector<std::string_view> args(words.begin(), words.end());
     if (!is_empty()) push(database, "lua", args, SIZE_MAX, 0);
     if (logged != nullptr) latency_.log_slow(*logged, *spec, args, 0s);
+    const bool may_be_cut = calls.shown_bytes >= limits::kShownScriptBytes && &words == &calls.shown.back().words;
+    if (traffic && !may_be_cut) traffic->add(*spec, args);
   }
+  if (traffic) traffic->end_unit();
 }
 
 void Monitors::push(uint8_t database, std::string_view origin, kv::Args args, size_t secrets_from, uint64_t skipped) {

@@ -4,6 +4,7 @@
 // A monitor is a subscriber (core/service/clients/subscriptions.h), so one that reads too slowly is disconnected.
 #pragma once
 
+#include <memory>
 #include <set>
 #include <string>
 
@@ -11,6 +12,7 @@
 #include "core/kv/script_calls.h"
 #include "core/replica/announcer.h"
 #include "core/service/admin/observe/latency.h"
+#include "core/service/admin/observe/traffic_sample.h"
 
 namespace mneme::node {
 
@@ -31,8 +33,12 @@ class Monitors final : public replica::ScriptWatcher {
   void show(const Client& client, const kv::CommandSpec& spec, kv::Args args);
 
   // The commands of scripts count in the statistics, too, and SLOWLOG has them if it logs everything.
-  bool wants_words() const override { return !is_empty() || latency_.settings.slower_than_us == 0; }
+  bool wants_words() const override {
+    return !is_empty() || latency_.settings.slower_than_us == 0 || !sample.expired();
+  }
   void called(const kv::ScriptCalls& calls, bool is_counted, uint64_t connection) override;
+
+  std::weak_ptr<TrafficSample> sample;  // gets the node's units while it exists
 
  private:
   void push(uint8_t database, std::string_view origin, kv::Args args, size_t secrets_from, uint64_t skipped);

@@ -30,6 +30,7 @@ Readings take_readings(const Clients& clients) {
     all.checkpointing += replica->checkpointer().taking();
     raise_to_lag(all.apply_lag, raft.status().commit, machine.applied());
     all.keys += machine.table().totals().keys;
+    all.evicted_keys += machine.expired().evicted_keys;
     all.cached_keys += machine.table().contents.keys.resident_keys();
     all.most_runs = std::max(all.most_runs, machine.table().files()->runs.size());
     all.compaction_debt_bytes += replica->checkpointer().compaction_debt_bytes();
@@ -40,7 +41,7 @@ Readings take_readings(const Clients& clients) {
     all.locked_keys += machine.store().commits.locks.all().size();
     all.debts += machine.store().commits.records().size();
     all.oldest_lock_ms = std::max(all.oldest_lock_ms, oldest_lock_ms(*replica, clients.local.env.clock.now()));
-    if (group != shard::kMetaGroup) all.led_keys += machine.table().totals().keys;
+    if (group != shard::kMetaGroup && machine.seal() == 0) all.led_keys += machine.table().totals().keys;
     for (const ReplicaId member : raft.memberships().now().members())
       if (member != replica->id())
         raise_to_lag(all.follower_lag[member.node()], raft.status().commit, raft.match_index(member));

@@ -21,6 +21,7 @@ struct Readings {
   std::map<NodeId, uint64_t> follower_lag;
   uint64_t keys = 0;
   uint64_t cached_keys = 0;
+  uint64_t evicted_keys = 0;
   uint64_t led_keys = 0;  // of the shards that this node leads
   size_t most_runs = 0;
   uint64_t compaction_debt_bytes = 0;

@@ -33,7 +33,7 @@ uint64_t WaitQueues::stamp() {
 Term WaitQueues::term_as_leader(GroupId group, Epoch epoch) const {
   if (!replicas_.has_leader_of(group)) return {};
   const replica::Replica& replica = *replicas_.find(group);
-  return replica.machine().shard().accepts(epoch) ? replica.raft().status().term : Term();
+  return replica.machine().accepts(epoch) ? replica.raft().status().term : Term();
 }
 
 void WaitQueues::take(NodeId from, const WaitRequest& request) {

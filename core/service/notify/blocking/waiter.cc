@@ -214,12 +214,14 @@ bool Waiter::unblock(Unblock how) {
   return true;
 }
 
-// Keeps the places unless a split has divided the keys of one. The new places then inherit the client's rank.
+// Keeps the places, except after a reshard, or a split that has divided the keys of one. The new places then inherit
+// the client's rank.
 void Waiter::make_places() {
   if (std::exchange(map_version_, local_.map.version()) == local_.map.version() && !places_.empty()) return;
   std::map<GroupId, std::vector<AwaitedKey>> by_shard;
   for (const AwaitedKey& awaited : keys_) by_shard[local_.map.map().owner_of_key(awaited.key)].push_back(awaited);
-  if (by_shard.size() == places_.size()) return;
+  const uint64_t layout = local_.map.map().layout().number;
+  if (std::exchange(layout_, layout) == layout && by_shard.size() == places_.size()) return;
   std::map<std::string, uint64_t> arrivals;
   for (const Place& place : places_)
     for (const AwaitedKey& awaited : place.request.keys) arrivals[awaited.key] = place.request.arrival;

@@ -98,6 +98,7 @@ class Waiter {
   std::vector<AwaitedKey> keys_;
   std::vector<Place> places_;
   uint64_t map_version_ = 0;  // by which make_places() has last divided the keys
+  uint64_t layout_ = 0;       // of that map
   Duration waited_{0};
 
   bool has_turn_ = false;

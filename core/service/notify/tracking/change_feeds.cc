@@ -28,7 +28,14 @@ replica::Request ChangeFeeds::read_for(const shard::Shard& shard, LogIndex after
   return replica::Request(words);
 }
 
+// The feeds of retired shards would never be confirmed again.
+void ChangeFeeds::follow_layout() {
+  if (std::exchange(layout_, map_.map().layout().number) == map_.map().layout().number) return;
+  if (!std::exchange(feeds_, {}).empty()) listener_.lost();
+}
+
 Duration ChangeFeeds::poll() {
+  follow_layout();
   const Instant begun = env_.clock.now();
   const std::shared_ptr<const shard::Map> map = map_.shared();
   std::vector<const shard::Shard*> shards;
@@ -43,6 +50,10 @@ Duration ChangeFeeds::poll() {
     remote_shards += replicas_.find(group) == nullptr ? 1 : 0;
   }
   router_.execute(pending, Router::Reads::kHere);
+  if (map->layout().number != map_.map().layout().number) {
+    follow_layout();
+    return Duration(0);
+  }
 
   for (size_t i = 0; i < shards.size(); ++i) {
     Feed& feed = feeds_[shards[i]->group()];
@@ -69,6 +80,7 @@ bool ChangeFeeds::catch_up_with(const std::set<GroupId>& groups) {
     pending.push_back(&reads.emplace_back(read_for(*map->shard(group), asked.emplace_back(*feed->second.reported))));
   }
   router_.execute(pending, Router::Reads::kHere);
+  if (map->layout().number != map_.map().layout().number) return false;
   for (size_t at = 0; const GroupId group : groups) {
     const std::optional<kv::ChangeList> list = changes_in(reads[at]);
     if (!list || list->slots != map->shard(group)->slots.size() || feeds_[group].reported < asked[at++]) return false;
@@ -85,7 +97,9 @@ std::set<GroupId> ChangeFeeds::shards_with_locks() const {
 }
 
 void ChangeFeeds::follow_replicas() {
+  follow_layout();
   for (const auto& [group, replica] : replicas_.all()) {
+    if (map_.map().staged_shards().contains(group) || map_.map().is_retired(group)) continue;
     // No poll has reached the child of a split yet.
     if (has_no_lag() && !replica->machine().shard().slots.empty() && !feeds_[group].reported)
       take(feeds_[group], replica->reads().changes_after(LogIndex(INT64_MAX)));

@@ -48,6 +48,7 @@ class ChangeFeeds {
   };
 
   replica::Request read_for(const shard::Shard& shard, LogIndex after) const;
+  void follow_layout();
   void take(Feed& feed, const kv::ChangeList& list);
 
   Env& env_;
@@ -56,6 +57,7 @@ class ChangeFeeds {
   Router& router_;
   Listener listener_;
   std::map<GroupId, Feed> feeds_;  // of all shards in the map of the last poll
+  uint64_t layout_ = 0;            // of those shards
 };
 
 }  // namespace mneme::node

@@ -1,0 +1,130 @@
+#include "core/service/upkeep/eviction/data_census.h"
+
+#include <algorithm>
+
+#include "core/kv/table/table.h"
+
+namespace mneme::node {
+
+namespace {
+
+constexpr char kAboutSizes = 's';
+constexpr char kAboutUses = 'u';
+
+}  // namespace
+
+// A starved node would delay each round, and so all writers.
+std::vector<std::string> DataCensus::ask_all(const std::string& question) {
+  std::set<NodeId> asked;
+  for (const auto& [id, node] : local_.map.map().nodes())
+    if (!local_.peers.liveness.symptoms_of(id).starved ||
+        local_.peers.liveness.symptoms_of(local_.identity.node).starved)
+      asked.insert(id);
+  std::vector<std::string> answers = local_.peers.broadcast.ask(question, &asked);
+  answers.push_back(answer(question));
+  return answers;
+}
+
+DataSizes DataCensus::measure(const DataVerdict& verdict) {
+  std::string question{kQuestion, kAboutSizes};
+  Writer out(question);
+  for (const uint64_t number : {verdict.revision, verdict.bytes, verdict.ceiling}) out.u64(number);
+  out.u8(verdict.can_evict ? 1 : 0);
+  DataSizes sizes;
+  std::map<GroupId, Term> terms;
+  for (const std::string& answer : ask_all(question)) {
+    Reader in(answer);
+    const auto node = in.id<NodeId>();
+    sizes.crowding[node] = in.u32();
+    while (in.ok() && !in.at_end()) {
+      const auto group = in.id<GroupId>();
+      const auto term = in.id<Term>();
+      const DataSizes::OfShard size{in.u64(), in.u64(), in.u64()};
+      if (!in.ok() || term < terms[group]) continue;
+      terms[group] = term;
+      sizes.shards[group] = size;
+    }
+  }
+  return sizes;
+}
+
+std::vector<kv::KeyUse> DataCensus::ask_for_uses(std::span<const uint64_t> key_hashes) {
+  std::string question{kQuestion, kAboutUses};
+  for (const uint64_t hash : key_hashes) Writer(question).u64(hash);
+  std::vector<kv::KeyUse> uses(key_hashes.size());
+  for (const std::string& answer : ask_all(question)) {
+    Reader in(answer);
+    for (kv::KeyUse& use : uses) {
+      const kv::KeyUse told{in.u32(), in.u16()};
+      if (!in.ok()) break;
+      use = {std::min(use.idle_ticks, told.idle_ticks),
+             static_cast<uint16_t>(std::min(use.count + told.count, int{UINT16_MAX}))};
+    }
+  }
+  return uses;
+}
+
+std::string DataCensus::answer(std::string_view question) {
+  if (!local_.ready) return {};
+  review_access_times();
+  Reader in(question.substr(1));
+  if (in.u8() == kAboutSizes) return answer_about_sizes(in);
+  std::string bytes;
+  Writer out(bytes);
+  while (in.ok() && !in.at_end()) {
+    const kv::KeyUse use = local_.storage.cache->access_times.find(in.u64());
+    out.u32(use.idle_ticks);
+    out.u16(use.count);
+  }
+  return bytes;
+}
+
+std::string DataCensus::answer_about_sizes(Reader& in) {
+  const DataVerdict verdict{in.u64(), in.u64(), in.u64(), in.u8() != 0};
+  if (in.ok() && verdict.revision != 0) clients_.data_bound.take(verdict);
+  std::string bytes;
+  Writer out(bytes);
+  out.id(local_.identity.node);
+  out.u32(disk_use().crowding());
+  for (const auto& [group, replica] : local_.replicas.all()) {
+    if (group == shard::kMetaGroup || !replica->leads() || replica->machine().seal() != 0) continue;
+    const kv::Totals& totals = replica->machine().table().totals();
+    out.id(group);
+    out.id(replica->raft().status().term);
+    for (const uint64_t number : {totals.bytes, totals.keys, totals.expiring}) out.u64(number);
+  }
+  return bytes;
+}
+
+// Keys that are not in files yet are taken to compress as well as the others.
+DiskUse DataCensus::disk_use() const {
+  uint64_t live = 0;
+  uint64_t stored = 1;
+  uint64_t unpacked = 1;
+  for (const auto& [group, replica] : local_.replicas.all()) {
+    const kv::Table& table = replica->machine().table();
+    if (local_.map.map().shard(group) != nullptr) live += table.totals().entry_bytes;
+    for (const storage::Run& run : table.files()->runs)
+      for (const auto& file : run.files) {
+        stored += file->info().bytes;
+        unpacked += file->footer().entry_bytes;
+      }
+  }
+  const uint64_t all =
+      std::min<uint64_t>(local_.env.disk.free_bytes(), INT64_MAX) + local_.storage.files.counts().bytes;
+  return {.live = static_cast<uint64_t>(static_cast<unsigned __int128>(live) * std::min(stored, unpacked) / unpacked),
+          .room = all - std::min(all, clients_.memory.needed_room())};
+}
+
+void DataCensus::review_access_times() {
+  constexpr size_t kShareOfBudget = 32;
+  kv::AccessTimes& times = local_.storage.cache->access_times;
+  if (!local_.map.map().eviction().needs_uses()) return times.turn_off();
+  size_t keys = 0;
+  for (const auto& [group, replica] : local_.replicas.all()) keys += replica->machine().table().totals().keys;
+  const size_t budget = clients_.memory.limit();
+  times.reserve(keys, budget != 0 ? budget / kShareOfBudget : SIZE_MAX);
+  times.set_time(local_.env.clock.now());
+}
+
+}  // namespace mneme::node

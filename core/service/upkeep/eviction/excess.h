@@ -1,0 +1,46 @@
+// How much data the cluster must evict, and from which shards. Pure.
+//
+// Two bounds apply. Eviction::max_data bounds the sum of all shards, however unequal these are. And a shard must shrink
+// while the disks of a majority of its voters are crowded, because it could not take writes without them.
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "core/shard/map.h"
+
+namespace mneme::node {
+
+// What the nodes have told.
+struct DataSizes {
+  struct OfShard {
+    uint64_t bytes = 0;  // as in kv::Totals
+    uint64_t keys = 0;
+    uint64_t expiring = 0;
+
+    bool operator==(const OfShard&) const = default;
+  };
+
+  std::map<GroupId, OfShard> shards;    // those that have a leader
+  std::map<NodeId, uint32_t> crowding;  // see DiskUse
+
+  uint64_t bytes() const;
+};
+
+// Of one node, in bytes.
+struct DiskUse {
+  uint64_t live = 0;  // what the keys of its replicas would take without garbage
+  uint64_t room = 0;  // for sorted files, with all that exist; so files that a backup has pinned do not reduce it
+
+  // The parts per million of its data that the node should lose.
+  uint32_t crowding() const;
+};
+
+struct Excess {
+  uint64_t bytes = 0;
+  std::set<GroupId> shards;  // whose keys may go
+};
+
+[[nodiscard]] Excess excess_of(const shard::Map& map, const DataSizes& sizes);
+
+}  // namespace mneme::node

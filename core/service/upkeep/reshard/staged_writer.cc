@@ -1,0 +1,151 @@
+#include "core/service/upkeep/reshard/staged_writer.h"
+
+#include <fmt/format.h>
+
+#include "core/fiber/scope.h"
+#include "core/kv/commands/restore/stored_form.h"
+
+namespace mneme::node {
+
+using replica::Outcome;
+using replica::Request;
+
+namespace {
+
+constexpr int kTimeoutsOfCopy = 6;
+constexpr size_t kMostWordsOfPart = 16 * limits::kKiB;
+
+std::unexpected<Error> staged_failure(GroupId group, const Request& request) {
+  return fail(ErrorCode::kUnavailable,
+              fmt::format("the new shard {} has not confirmed a write: {}", group.value,
+                          std::string_view(request.text).substr(0, std::min<size_t>(request.text.find('\r'), 200))));
+}
+
+}  // namespace
+
+StagedWriter::StagedWriter(const LocalNode& local, ShardCalls& calls, const shard::Map& map)
+    : local_(local),
+      calls_(calls),
+      attempt_(std::to_string(map.layout().attempts)),
+      rules_(map.layout().staged->plan.rules) {
+  for (const auto& [group, shard] : map.staged_shards()) by_first_slot_[shard.slots.nth(0)] = group;
+}
+
+Instant StagedWriter::deadline() const {
+  return local_.env.clock.now() +
+         kTimeoutsOfCopy * std::max(local_.config.request_timeout, local_.config.election_timeout);
+}
+
+// The first answer of a shard has waited for its election, so it tells little about the time.
+Result<void> StagedWriter::open() {
+  constexpr Duration kLongestRoundTrip = 500ms;
+  const Instant until = deadline();
+  for (const auto& [slot, group] : by_first_slot_) {
+    for (int answers = 0; !clocks_.contains(group);) {
+      const Instant asked = local_.env.clock.now();
+      const Request read = calls_.send(group, Request(std::vector<std::string>{"mneme.take", attempt_, "t"}), until);
+      Reader in(bulk_reply_of(read));
+      const TargetClock clock{asked, local_.env.clock.now(), in.i64(), in.i64()};
+      if (in.ok() && ++answers > 1 && clock.answered < asked + kLongestRoundTrip)
+        clocks_[group] = clock;
+      else if (read.outcome == Outcome::kNotDone || clock.answered >= until)
+        return fail(ErrorCode::kUnavailable, fmt::format("the new shard {} does not answer in time", group.value));
+    }
+  }
+  return {};
+}
+
+// As in a cross-shard transaction, the wall clocks count if the round trip confirms them, so EXPIRETIME stays the same.
+// Otherwise a key expires a little early rather than late, so none comes back that a client has seen expire.
+int64_t StagedWriter::shift_ms(const SourceClock& source, const TargetClock& target) {
+  constexpr int64_t kAgreeingMs = 20;
+  const int64_t least = target.log_time_ms - source.log_time_ms - (target.answered - source.at) / 1ms;
+  const int64_t most = target.log_time_ms - source.log_time_ms - (target.asked - source.at) / 1ms;
+  const int64_t by_wall = source.wall_minus_log_ms - target.wall_minus_log_ms;
+  return by_wall >= least - kAgreeingMs && by_wall <= most + kAgreeingMs ? by_wall : least;
+}
+
+GroupId StagedWriter::target_of(std::string_view name) const {
+  return std::prev(by_first_slot_.upper_bound(rules_.slot_of(name)))->second;
+}
+
+void StagedWriter::add(GroupId group, uint8_t database, std::vector<std::string> words) {
+  Request& request = batches_[group].emplace_back(std::move(words));
+  request.meta.database = database;
+  bytes_ += request.encoded_bytes();
+}
+
+Result<size_t> StagedWriter::put(const SourceClock& clock, const CopiedKey& key) {
+  const GroupId group = target_of(key.name);
+  const int64_t shift = shift_ms(clock, clocks_.at(group));
+  const kv::Kind kind = key.value.kind;
+  const auto head = [&](const char* part) {
+    return std::vector<std::string>{"mneme.take",
+                                    attempt_,
+                                    part,
+                                    std::string(key.name),
+                                    std::to_string(static_cast<int>(kind)),
+                                    std::to_string(kv::shifted_expiry(key.value.expire_at_ms, shift))};
+  };
+  std::vector<std::string> words = head("f");
+  size_t all_bytes = 0;
+  size_t part_bytes = 0;
+  std::string buffer;
+  const auto add_field = [&](kv::FieldView field) -> Result<void> {
+    if (kv::is_large(kind) && (part_bytes >= local_.env.tuning.copied_bytes || words.size() >= kMostWordsOfPart)) {
+      add(group, key.database, std::exchange(words, head("m")));
+      all_bytes += std::exchange(part_bytes, 0);
+      TRY(flush());
+    }
+    words.emplace_back(field.name);
+    words.emplace_back(kv::shifted_value(kind, field, shift, buffer));
+    part_bytes += field.name.size() + field.value.size() + 1;
+    return {};
+  };
+  if (kv::is_whole_string(kind)) {
+    part_bytes = words.emplace_back(key.value.bytes).size();
+  } else {
+    storage::Pace pace(local_.env);
+    const storage::Layers none;
+    TRY(kv::visit_stored_form(key.layers != nullptr ? *key.layers : none, key.space, key.slot, key.value, pace,
+                              add_field));
+  }
+  add(group, key.database, std::move(words));
+  return all_bytes + part_bytes;
+}
+
+void StagedWriter::erase(uint8_t database, std::string_view name) {
+  add(target_of(name), database, {"mneme.take", attempt_, "d", std::string(name)});
+}
+
+void StagedWriter::add_script(std::string_view name, std::string_view source, bool is_loaded) {
+  for (const auto& [slot, group] : by_first_slot_)
+    add(group, 0, {"mneme.take", attempt_, is_loaded ? "l" : "e", std::string(name), std::string(source)});
+}
+
+Result<void> StagedWriter::send(GroupId group, std::deque<Request>& requests, Instant deadline) {
+  while (!requests.empty()) {
+    std::vector<Request*> batch;
+    for (size_t at = 0; at < std::min(requests.size(), limits::kMaxBatchCommands); ++at) batch.push_back(&requests[at]);
+    calls_.send(group, batch, deadline);
+    // An entry that has worked for long leaves the rest to a later one.
+    for (const Request* request : batch) {
+      if (request->outcome == Outcome::kDone && request->is_deferred()) break;
+      if (!request->succeeded()) return staged_failure(group, *request);
+      requests.pop_front();
+    }
+  }
+  return {};
+}
+
+Result<void> StagedWriter::flush() {
+  ShardBatches batches = std::exchange(batches_, {});
+  bytes_ = 0;
+  const Instant until = deadline();
+  return fiber::with_scope(local_.env.scheduler, [&](fiber::Scope& scope) {
+    for (auto& batch : batches)
+      scope.spawn("copy", [this, &batch, until] { return send(batch.first, batch.second, until); });
+  });
+}
+
+}  // namespace mneme::node

@@ -1,0 +1,36 @@
+#include "core/service/upkeep/upkeep.h"
+
+#include <functional>
+
+namespace mneme::node {
+
+Upkeep::Upkeep(Clients& clients, Router& router, Reconciler& reconciler)
+    : eviction(clients, router.calls()),
+      resharding(clients, router, reconciler, eviction.census),
+      local_(clients.local) {
+  local_.storage.account.watch(replica::Consumer::kUpkeep,
+                               [this] { return local_.storage.cache->access_times.bytes() + resharding.bytes(); });
+}
+
+Result<void> Upkeep::run() {
+  bool evicts = false;
+  bool watches = false;
+  return fiber::with_scope(local_.env.scheduler, [&](fiber::Scope& scope) {
+    resharding.set_scope(&scope);
+    const fiber::Finally end(local_.env.scheduler, [this] { resharding.set_scope(nullptr); });
+    // `job` must not suspend after it has found that the map no longer needs it.
+    const auto start = [&](const char* name, bool& is_running, std::function<void()> job) {
+      if (std::exchange(is_running, true)) return;
+      scope.spawn(name, [&is_running, job = std::move(job)] {
+        job();
+        is_running = false;
+      });
+    };
+    for (;; local_.map.wait_for_change(local_.map.version())) {
+      if (local_.map.map().eviction().is_on()) start("eviction", evicts, [this] { eviction.run(); });
+      if (local_.map.map().layout().staged) start("reshard watch", watches, [this] { resharding.watch(); });
+    }
+  });
+}
+
+}  // namespace mneme::node
