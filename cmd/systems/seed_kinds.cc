@@ -18,10 +18,28 @@ struct SeedKind {
 
 // docs/internals/DETECTION.md lists these shares.
 constexpr SeedKind kSeedKinds[] = {
-    {"cluster", 5},   {"applications", 7, true}, {"loans", 2, true},  {"sessions", 1, true}, {"small_memory", 1, true},
-    {"backups", 1},   {"large_values", 1},       {"transactions", 1}, {"joined", 1},         {"sick", 3},
-    {"costly", 3},    {"recoveries", 1},         {"node_drill", 11},  {"commit_drill", 2},   {"backup_drill", 2},
-    {"log_drill", 3}, {"payload_drill", 1},      {"space_drill", 1},  {"rivals", 1, true},   {"shortcuts", 2},
+    {"cluster", 5},
+    {"applications", 7, true},
+    {"loans", 2, true},
+    {"sessions", 1, true},
+    {"small_memory", 1, true},
+    {"backups", 1},
+    {"large_values", 1},
+    {"transactions", 1},
+    {"joined", 1},
+    {"sick", 3},
+    {"costly", 3},
+    {"recoveries", 1},
+    {"node_drill", 8},
+    {"eviction", 1},
+    {"reshards", 2, true},
+    {"commit_drill", 2},
+    {"backup_drill", 2},
+    {"log_drill", 3},
+    {"payload_drill", 1},
+    {"space_drill", 1},
+    {"rivals", 1, true},
+    {"shortcuts", 2},
 };
 
 // A mixed kind has the workload of its scenario, and also the options of one scenario from each of these lists.

@@ -94,6 +94,8 @@ class KvRun {
     if (hooks_.white_box && !cluster_.is_fully_connected())
       add(make_neighbours(cluster_, [this] { return has_trouble(); }));
     add(make_recoveries(faults_));
+    if (options_[KvOption::max_data] > 0) add(make_cache_users(cluster_, [this] { return progress_.must_progress(); }));
+    if (options_[KvOption::max_data] > 0 && hooks_.white_box) add(make_eviction_spec(cluster_, oracle_));
     if (options_[KvOption::backups] > 0) add(make_backups(cluster_, [this] { return progress_.must_progress(); }));
   }
 

@@ -41,6 +41,7 @@ class KvOperator : public ErrandRunner {
     if (!map_.cluster()) return {};
     switch (operation.kind) {
       case OperationKind::kSplit: split(env, operation); break;
+      case OperationKind::kReshard: reshard(env, operation); break;
       case OperationKind::kDrain: drain(env, operation); break;
       case OperationKind::kRemove: remove(env, operation); break;
       case OperationKind::kReplace: replace(env, operation); break;
@@ -80,6 +81,21 @@ class KvOperator : public ErrandRunner {
     if (others.empty()) return;
     if (operation.kind == OperationKind::kAdd) ask(env, {"MNEME.ADD", group, other});
     if (operation.kind == OperationKind::kMove) ask(env, {"MNEME.MOVE", group, "FROM", member, "TO", other});
+  }
+
+  // As `mneme cluster reshard`, which repeats an attempt that a fault has interrupted. Some are aborted.
+  void reshard(Env& env, const PlannedOperation& operation) {
+    constexpr const char* kPausesMs[] = {"500", "2000", "10000", "10000"};
+    const auto below = [&](uint64_t count, uint64_t what) { return Fate::scale(mix(operation.choice + what), count); };
+    const Words begin{"MNEME.RESHARD", "BEGIN", std::to_string(1 + below(4, 1)),
+                      below(3, 2) == 0 ? kPlacementRules : "", kPausesMs[below(std::size(kPausesMs), 3)]};
+    const uint64_t layout = map_.layout().number;
+    for (bool aborts = below(4, 0) == 0; map_.layout().number == layout && faults_.striking();) {
+      ask(env, begin);
+      sleep_for(env, aborts ? 1ms * below(500, 4) : Duration(kForgetPause));
+      if (std::exchange(aborts, false)) ask(env, {"MNEME.RESHARD", "ABORT"});
+      while (map_.layout().staged && faults_.striking()) sleep_for(env, kPauseBetweenCommands);
+    }
   }
 
   void drain(Env& env, const PlannedOperation& operation) {

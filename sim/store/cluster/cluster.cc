@@ -78,9 +78,8 @@ void KvCluster::make_config(uint32_t n) {
   config.secrets = {"the secret of the cluster"};
   config.shards = static_cast<uint32_t>(options_[KvOption::shards]);
   config.replication_factor = static_cast<uint32_t>(std::min(options_[KvOption::copies], options_[KvOption::nodes]));
-  // Not the keys that oracles choose by their slots, as key_in() does.
   if (options_[KvOption::together] != 0 && options_[KvOption::previous_release] == 0)
-    config.together = shard::SlotRules::parse("k1,list*.,text0,bank0,set,*:").value();
+    config.together = shard::SlotRules::parse(kPlacementRules).value();
   config.balance = options_[KvOption::balance] != 0;
   config.split_bytes = static_cast<uint64_t>(options_[KvOption::split_above]) * limits::kKiB;
   config.split_writes_per_second = static_cast<uint64_t>(options_[KvOption::split_writes]);

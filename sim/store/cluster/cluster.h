@@ -23,6 +23,9 @@ namespace mneme::sim {
 // Must enforce Config::max_descriptors itself. The oracles see nothing of such nodes.
 using ExternalNode = std::function<Result<void>(Env&, Machine&, const node::Config&, node::Ending&)>;
 
+// They do not cover the keys that oracles choose by their slots, as key_in() does.
+inline constexpr const char* kPlacementRules = "k1,list*.,text0,bank0,set,*:";
+
 class KvCluster final : public FaultHost {
  public:
   // All references outlive the cluster.

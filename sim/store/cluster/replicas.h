@@ -26,7 +26,7 @@ class KvReplicas : public replica::Observer {
   virtual std::vector<std::shared_ptr<const replica::Replica>> replicas_on(NodeId node) const = 0;
   virtual const KvShape& shape() const = 0;
   virtual const AgreedLogs& logs() const = 0;
-  // All groups that have existed, by id.
+  // The live and the staged groups, by id.
   std::vector<GroupId> groups() const { return shape().groups(); }
 };
 

@@ -28,7 +28,18 @@ FaultKind kv_intrusion_kind();
 // The store's FaultTargets::triggers.
 std::span<const Probe> kv_triggers();
 
-enum class OperationKind : uint8_t { kSplit, kMove, kAdd, kTake, kTransfer, kDrain, kRemove, kReplace, kCommand };
+enum class OperationKind : uint8_t {
+  kSplit,
+  kMove,
+  kAdd,
+  kTake,
+  kTransfer,
+  kReshard,
+  kDrain,
+  kRemove,
+  kReplace,
+  kCommand
+};
 
 struct PlannedOperation {
   OperationKind kind;

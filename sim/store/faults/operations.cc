@@ -13,11 +13,19 @@ namespace {
 template <OperationKind kKind>
 class ShardOperation final : public KvFault<> {
  public:
-  bool draw(const FaultDraws& d) override { return choice_ = d.between(0, ~uint64_t{0}, 5), true; }
+  bool draw(const FaultDraws& d) override {
+    choice_ = d.between(0, ~uint64_t{0}, 5);
+    if (kKind == OperationKind::kReshard) at = at * 2 / 3 + 1000 * kMillisecond;  // faults may ruin several attempts
+    return true;
+  }
   void strike(KvFaults& run) const override { run.operate({.kind = kKind, .choice = choice_}); }
   std::string text() const override {
-    constexpr const char* kTexts[] = {"split a shard", "move a replica", "add a replica", "remove a replica",
-                                      "transfer the leadership of a shard"};
+    constexpr const char* kTexts[] = {"split a shard",
+                                      "move a replica",
+                                      "add a replica",
+                                      "remove a replica",
+                                      "transfer the leadership of a shard",
+                                      "reshard the cluster"};
     return kTexts[static_cast<size_t>(kKind)];
   }
   void parameters(FaultParameters& p) override { p.add("choice", FaultParameters::Type::kChoice, choice_); }
@@ -135,6 +143,8 @@ constexpr FaultKind kOperationKinds[] = {
         42, {"operations", "takes", "", 0, 1000, 0, 3, "surplus replicas removed from a shard"}),
     fault_kind<ShardOperation<OperationKind::kTransfer>>(
         43, {"operations", "transfers", "", 0, 1000, 0, 6, "transfers of a shard's leadership"}),
+    fault_kind<ShardOperation<OperationKind::kReshard>>(
+        95, {"operations", "reshards", "", 0, 100, 0, 0, "changes of the number of shards and the placement rules"}),
     fault_kind<Drain>(44, {"operations", "drains", "", 0, 1000, 0, 1, "nodes drained for a while"}),
     fault_kind<Join>(45, {"operations", "joins", "", 0, 8, 0, 2, "additional machines that join"}),
     fault_kind<Remove>(46, {"operations", "removals", "", 0, 100, 0, 1, "nodes drained and then removed permanently"}),

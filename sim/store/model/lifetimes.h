@@ -33,7 +33,7 @@ class KvLifetimes {
     if (runs && out) outages.back().second = now;
   }
 
-  // The child of a split has its keys, and so its outages, from the parent.
+  // The child of a split, or a new shard of a reshard, has keys from the parent, and so its outages.
   void split_off(GroupId child, GroupId parent) {
     outages_[child].insert(outages_[child].begin(), outages_[parent].begin(), outages_[parent].end());
   }

@@ -5,6 +5,7 @@
 #include "core/base/check.h"
 #include "core/base/hash.h"
 #include "core/kv/command.h"
+#include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/internal.h"
 
 namespace mneme::sim {
@@ -205,11 +206,12 @@ void KvModel::skip(LogIndex index, raft::EntryKind kind) {
 }
 
 bool KvModel::is_stale(kv::BatchReader reader) const {
-  if (reader.header().epoch >= shard_.slots_epoch) return false;
+  const bool is_old = reader.header().epoch < shard_.slots_epoch;
+  if (!is_old && seal_.attempt == 0) return false;
   kv::CommandMeta meta;
   std::vector<std::string_view> args;
   while (reader.next(meta, args))
-    if (!args[0].starts_with("mneme.")) return true;
+    if (!args[0].starts_with("mneme.") || seal_.stops(args)) return true;
   return false;
 }
 
@@ -232,10 +234,47 @@ void KvModel::split(GroupId id, const kv::ShardState& state) {
     if (child.shard_.slots.contains(shard_.rules.slot_of(key))) child.put(key, versions.back());
 }
 
+void KvModel::note_deadlines(const Command& take, uint8_t database) {
+  constexpr size_t kFirstField = 6;
+  if (take.size() < 4 || !is_followed(take[3])) return;
+  const std::pair<std::string, int64_t> name(take[3], database);
+  if (take[2] == "d" || take[2] == "f") copied_.erase(name);
+  if (take[2] != "f" && take[2] != "m") return;
+  types::Stored& copy = copied_[name];
+  if (const int64_t ms = std::stoll(std::string(take[5])); ms != 0) copy.deadline = {{ms, ms}};
+  if (!kv::is_timed(static_cast<kv::Kind>(std::stoi(std::string(take[4]))))) return;
+  for (size_t at = kFirstField; at + 1 < take.size(); at += 2)
+    if (const int64_t ms = kv::TimedValue::decode(take[at + 1]).deadline_ms; ms != 0)
+      copy.field_deadlines[std::string(take[at])] = {{ms, ms}};
+}
+
+// What has a deadline and was not copied with one counts as expired, and lifetimes.h judges that.
+void KvModel::take_over(const KvModel& old, WorldTime now) {
+  constexpr types::Moment kPast{{1, 1}};
+  forgotten_ = std::max({forgotten_, old.forgotten_, old.sessions_.empty() ? 0 : old.sessions_.rbegin()->first});
+  last_flush_ = std::max(last_flush_, old.last_flush_);
+  for (const auto& [key, versions] : old.keys_) {
+    if (!old.owns({"GET", key}) || !owns({"GET", key})) continue;
+    Version version = versions.back();
+    for (auto& [database, stored] : version.values) {
+      const types::Stored& copy = copied_[{key, database}];
+      if (stored.deadline) stored.deadline = copy.deadline.value_or(kPast);
+      for (auto& [field, deadline] : stored.field_deadlines)
+        deadline = copy.field_deadlines.contains(field) ? copy.field_deadlines.at(field) : kPast;
+    }
+    if (version.expiry() != 0 && version.expiry() <= times_.back()) expired_.push_back({key, version.life, now});
+    put(key, std::move(version));
+  }
+}
+
 types::Expected KvModel::execute(const Command& args, uint8_t database, size_t position, const Times& times) {
   const std::string_view name = args[0];
   if (name == "SESSION" || name == "mneme.touch") return manage_sessions(args, position, times.applied);
   if (name == "mneme.barrier") change_barrier(args[1]);
+  if (name == "mneme.take" && seal_.admits(args)) note_deadlines(args, database);
+  if (name == "mneme.settle" && seal_.admits(args))
+    for (const KvModel* old : std::exchange(replaced, {})) take_over(*old, times.applied);
+  seal_.apply(args, shard_.begun());
   if (name == "mneme.apply") {
     const kv::OrderedCommand command = *kv::decode_word<kv::OrderedCommand>(args[2]);
     const uint64_t number = std::stoull(std::string(args[1]));

@@ -15,6 +15,9 @@
 // its session has a reply from an earlier time, the reply is repeated. A barrier may refuse writes. After a refusal for
 // another shard or a barrier, the client's later commands in the entry are not executed.
 //
+// Reshard: a sealed group executes nothing for clients. A staged group begins with the last values that the old groups
+// have of its keys, whatever was copied. Only their deadlines are taken from its log, because it has its own log time.
+//
 // Expiry: a key that an entry of log time t sets with a time to live of d exists while the greatest log time applied so
 // far is below t + d. A time of day is converted by the proposers' wall clocks, which the entries carry; errors up to
 // 250 ms are not corrected.
@@ -56,6 +59,11 @@ class KvModel {
     WorldTime at = 0;
   };
   size_t max_sessions = SIZE_MAX;  // set it before the first apply()
+  // The groups that this one replaces, if it is staged. They have applied their whole logs, and outlive this model.
+  std::vector<const KvModel*> replaced;
+  uint64_t sealed_by() const { return seal_.attempt; }
+  bool has_begun() const { return shard_.begun(); }
+  uint64_t layout() const { return shard::layout_of(shard_.epoch); }
   // For the meta group: whether, by `time`, it has told a node that it does not know this session.
   bool has_denied_session(SessionId id, WorldTime time) const {
     return denied_.contains(id.value) && denied_.at(id.value) <= time;
@@ -95,6 +103,8 @@ class KvModel {
   // Whether the slots have changed since the batch was routed.
   bool is_stale(kv::BatchReader reader) const;
   void split(GroupId id, const kv::ShardState& state);
+  void note_deadlines(const Command& take, uint8_t database);
+  void take_over(const KvModel& old, WorldTime now);
   bool is_barred(const std::vector<Command>& commands, const Times& times) const;
   void change_barrier(std::string_view word);
   bool owns(const std::vector<std::string_view>& args) const;
@@ -128,6 +138,8 @@ class KvModel {
   std::map<uint64_t, WorldTime> denied_;  // by session: when it was first asked for in vain
   uint64_t forgotten_ = 0;                // the highest id of a session that was removed
   kv::ShardState shard_;
+  Seal seal_;
+  std::map<std::pair<std::string, int64_t>, types::Stored> copied_;  // by key and database; only the deadlines
   std::map<uint64_t, kv::Barrier> barriers_;
   uint64_t last_flush_ = 0;  // its number among the commands for all shards
   bool defers_client_ = false;

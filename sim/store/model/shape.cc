@@ -60,9 +60,15 @@ std::optional<kv::ShardState> change_shard(kv::ShardState& state, const std::vec
   return kv::ShardState{state.epoch, state.epoch, given, state.rules};
 }
 
-std::vector<GroupId> KvShape::groups() const {
+std::vector<GroupId> KvShape::all_groups() const {
   std::vector<GroupId> ids;
   for (const auto& [id, group] : groups_) ids.push_back(id);
+  return ids;
+}
+
+std::vector<GroupId> KvShape::groups() const {
+  std::vector<GroupId> ids = all_groups();
+  std::erase_if(ids, [this](GroupId id) { return map_.is_retired(id); });
   return ids;
 }
 
@@ -92,7 +98,9 @@ Violation KvShape::applied(GroupId id, const raft::Entry& entry) {
   if (entry.kind == raft::EntryKind::kConfig) return configure(id, group, entry);
   if (entry.kind == raft::EntryKind::kData && !kv::BatchReader::open(*entry.payload))
     return fmt::format("index {} of group {} is not a batch", entry.index, id);
-  for (const auto& args : commands_of(entry))
+  const std::vector<Seal::Command> commands = commands_of(entry);
+  if (group.seal.stops(commands)) return {};
+  for (const auto& args : commands)
     if (auto wrong = args[0].starts_with("mneme.") ? execute(id, entry.index, args) : std::nullopt) return wrong;
   return {};
 }
@@ -123,6 +131,15 @@ Violation KvShape::execute(GroupId id, LogIndex index, const std::vector<std::st
   if (args[0] == "mneme.alter") return id == shard::kMetaGroup ? change_map(args[1]) : std::nullopt;
   Since since = now(groups_[id]);
   since.index = index;
+  Group& group = groups_[id];
+  const uint64_t sealed_by = group.seal.attempt;
+  group.seal.apply(args, since.state.begun());
+  group.is_settled |= args[0] == "mneme.settle" && group.seal.admits(args);
+  if (sealed_by != 0 && group.seal.attempt == 0) {
+    if (map_.layout().is_under_way(sealed_by))
+      return fmt::format("group {} is unsealed at index {}, while reshard {} is under way", id, index, sealed_by);
+    return check_seals();
+  }
   const std::optional<kv::ShardState> split_off = change_shard(since.state, args);
   if (args[0] == "mneme.begin" && !since.state.begun())
     return fmt::format("group {} begins with no slots at index {}", id, index);
@@ -141,11 +158,11 @@ Violation KvShape::execute(GroupId id, LogIndex index, const std::vector<std::st
 }
 
 Violation KvShape::check_slots() {
-  shard::SlotSet all;
-  size_t slots = 0;
+  std::map<uint64_t, std::pair<shard::SlotSet, size_t>> by_layout;
   uint32_t begun = 0;
   for (const auto& [id, group] : groups_) {
     const kv::ShardState state = now(group).state;
+    auto& [all, slots] = by_layout[shard::layout_of(state.epoch)];
     all.add(state.slots);
     slots += state.slots.size();
     begun += id >= shard::kFirstDataGroup && id.value < shard::kFirstDataGroup.value + founding_ && state.begun();
@@ -153,24 +170,48 @@ Violation KvShape::check_slots() {
       return fmt::format("group {} has slots that another group has, too: {}", id, state.slots.text());
   }
   whole_ = whole_ || begun == founding_;
+  const size_t slots = by_layout[map_.layout().number].second;
   if (whole_ && slots != kSlots) return fmt::format("of {} slots, {} have no group any more", kSlots, kSlots - slots);
+  return check_seals();
+}
+
+Violation KvShape::check_seals() const {
+  for (const auto& [id, group] : groups_) {
+    if (group.history.empty() || group.seal.attempt != 0) continue;
+    const kv::ShardState& state = group.history.back().state;
+    if (!state.slots.empty() && shard::layout_of(state.epoch) != map_.layout().number)
+      return fmt::format("group {} of layout {} has no seal, while the map has layout {}", id,
+                         shard::layout_of(state.epoch), map_.layout().number);
+  }
+  return {};
+}
+
+Violation KvShape::check_commit(const shard::Map& before) const {
+  const uint64_t attempt = map_.layout().number;
+  for (const auto& [id, shard] : before.shards())
+    if (id != shard::kMetaGroup && (!groups_.contains(id) || groups_.at(id).seal.attempt != attempt))
+      return fmt::format("the map commits reshard {}, which has not sealed group {}", attempt, id);
+  for (const auto& [id, shard] : map_.shards())
+    if (id != shard::kMetaGroup && (!groups_.contains(id) || !groups_.at(id).is_settled))
+      return fmt::format("the map commits reshard {}, which has not settled group {}", attempt, id);
   return {};
 }
 
 Violation KvShape::check_shard(const shard::Shard& shard) const {
   const uint64_t id = shard.group().value;
+  const Epoch first = shard::first_epoch_of(shard::layout_of(shard.epoch()));
   const Since* since = nullptr;
   if (const auto found = groups_.find(shard.group()); found != groups_.end())
     for (const Since& each : found->second.history) since = each.state.epoch == shard.epoch() ? &each : since;
   if (!since) {
-    if (shard.epoch() == Epoch(1)) return {};  // founded, but its log has not begun yet
+    if (shard.epoch() == first) return {};  // founded, but its log has not begun yet
     return fmt::format("the map has shard {} at epoch {}, which its log has not", id, shard.epoch());
   }
   if (since->state.slots != shard.slots)
     return fmt::format("the map gives shard {} the slots {} at epoch {}, its log {}", id, shard.slots.text(),
                        shard.epoch(), since->state.slots.text());
   const shard::Configuration members = in_the_map(since->configuration);
-  if (shard.epoch() != Epoch(1) && members != shard.configuration())
+  if (shard.epoch() != first && members != shard.configuration())
     return fmt::format("the map says that shard {} consists of {} at epoch {}, its log {}", id,
                        text_of(shard.configuration()), shard.epoch(), text_of(members));
   return {};
@@ -185,6 +226,8 @@ Violation KvShape::change_map(std::string_view bytes) {
     return fmt::format("a counter of the map fell with version {}", map_.version());
   if (map_.version() == before.version()) return {};
   if (auto wrong = map_.check()) return fmt::format("the map: {}", *wrong);
+  if (map_.layout().number != before.layout().number)
+    if (auto wrong = check_commit(before)) return wrong;
   for (const auto& [group, shard] : map_.shards()) {
     if (auto wrong = check_shard(shard)) return wrong;
     const shard::Shard* old = before.shard(group);

@@ -1,7 +1,10 @@
 // Checks the cluster's shape by the groups' logs alone: slots, epochs, replicas, and what the shard map says of them.
 //
 // Every entry is checked when the first replica applies it:
-//   slots     No two groups have the same slot. Once all founding groups have begun, every slot has a group.
+//   slots     No two groups of a layout have the same slot. Once all founding groups have begun, every slot has a
+//             group in the live layout.
+//   switch    Only groups of the map's live layout are without a seal, so two layouts never serve at once. The map
+//             commits a reshard only if that attempt has sealed all old groups and settled all new ones.
 //   replicas  A replica that was removed from its group never returns with the same generation.
 //   map       The shard map is consistent. Its slots and replicas of a group at an epoch are those of the group's log
 //             at that epoch, and it has no epoch that the log has not reached. Epochs, versions and counters never
@@ -23,6 +26,7 @@
 #include "core/raft/types.h"
 #include "core/shard/map.h"
 #include "sim/store/model/late_commands.h"
+#include "sim/store/model/seal.h"
 
 namespace mneme::sim {
 
@@ -49,7 +53,8 @@ class KvShape {
 
   // The shard map as the meta group's log gives it; empty before founding.
   const shard::Map& map() const { return map_; }
-  // All groups seen so far, by id.
+  // All groups seen so far, by id; groups() leaves out those that a reshard has retired.
+  std::vector<GroupId> all_groups() const;
   std::vector<GroupId> groups() const;
   // Every configuration that a replica may use now: the last committed one, and later ones that may still be committed.
   // Empty if the group is unknown.
@@ -85,6 +90,8 @@ class KvShape {
     LogIndex committed;                     // index of the last committed configuration
     std::vector<LogIndex> configured;       // index of each configuration in `live`
     std::vector<raft::Configuration> live;  // see configurations()
+    Seal seal;
+    bool is_settled = false;  // as a staged group
   };
 
   // The group's present state.
@@ -97,6 +104,9 @@ class KvShape {
   Violation check_shard(const shard::Shard& shard) const;
   // Whether slots overlap or are missing.
   Violation check_slots();
+  Violation check_seals() const;
+  // The map has just replaced the layout of `before`.
+  Violation check_commit(const shard::Map& before) const;
 
   uint32_t founding_;
   bool whole_ = false;  // all founding groups have begun

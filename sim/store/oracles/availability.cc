@@ -122,7 +122,7 @@ class KvAvailability final : public RunPart {
   }
 
   void keep_visiting(Env& env, uint32_t machine, GroupId group) {
-    for (;; sleep_for(env, Duration(election_timeout_ / 2))) {
+    for (; !map_.is_retired(group); sleep_for(env, Duration(election_timeout_ / 2))) {
       if (!episode_.fault) continue;
       const std::string key = key_in(map_.shard(group)->slots, "available");
       const Result<void> visited = key.empty() ? Result<void>() : visit(env, machine, key);

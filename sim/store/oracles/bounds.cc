@@ -56,7 +56,7 @@ class KvBounds final : public RunPart {
   void look() {
     due_ = world_.now() + 100 * kMillisecond;
     if (const Violation alarm = damage_.false_alarm()) report("false alarm", "{}", *alarm);
-    const std::vector<GroupId> groups = replicas_.groups();
+    const std::vector<GroupId> groups = shape_.all_groups();
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
       const DiskState& disk = world_.machine(n).disk();
       note(growth_.check_log(n, disk.contents("wal").bytes));

@@ -9,8 +9,8 @@ namespace mneme::sim {
 
 // The commands of an entry, which must outlive this object.
 struct CommitSpec::Step {
-  Step(GroupId group, const raft::Entry& entry, const After& after) : group(group), after(after) {
-    for (const std::vector<std::string_view>& args : commands_of(entry)) {
+  Step(GroupId group, std::span<const Seal::Command> batch, const After& after) : group(group), after(after) {
+    for (const Seal::Command& args : batch) {
       if (args.size() > 1 && args[0].starts_with("mneme.")) add(args[0].substr(std::size("mneme")), args);
       ++commands;
     }
@@ -65,7 +65,11 @@ Violation CommitSpec::applied(GroupId group, const raft::Entry& entry, const Aft
   Shard& shard = shards_[group];
   has_missed_entry_ |= std::exchange(shard.applied, entry.index).next() != entry.index;
   if (has_missed_entry_) return {};
-  Step step(group, entry, after);
+  std::vector<Seal::Command> batch = commands_of(entry);
+  if (shard.seal.stops(batch)) batch.clear();
+  for (const Seal::Command& command : batch) shard.seal.apply(command, shard.has_begun);
+  shard.has_begun = after.shard.begun();
+  Step step(group, batch, after);
   Violation wrong = check_barriers(shard, step);
   follow_split(shard, step);
   if (!wrong) wrong = check_round(shard, step);
@@ -101,9 +105,13 @@ Violation CommitSpec::check_barriers(Shard& shard, Step& step) {
   }
   const kv::Locks& locks = step.after.commits.locks;
   const bool stands = locks.judge({}, 0, {}, now_ms) == kv::PrepareVerdict::kGiveWay;
-  if (stands == shard.barriers.empty()) return stands ? "has a barrier that has ended" : "has lost a barrier";
+  const bool is_sealed = shard.seal.attempt != 0;
+  if (locks.seal() != shard.seal.attempt)
+    return fmt::format("has the seal {} instead of {}", locks.seal(), shard.seal.attempt);
+  if (stands != (is_sealed || !shard.barriers.empty()))
+    return stands ? "has a barrier that has ended" : "has lost a barrier";
   const bool stops_writes =
-      std::ranges::any_of(shard.barriers, [](const auto& one) { return one.second.stops_writes; });
+      is_sealed || std::ranges::any_of(shard.barriers, [](const auto& one) { return one.second.stops_writes; });
   if (locks.stops_writes(now_ms) == stops_writes) return {};
   return stops_writes ? "admits writes through a barrier" : "stops writes without a barrier for them";
 }

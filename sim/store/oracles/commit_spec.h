@@ -12,6 +12,7 @@
 //   forget    A commit record ends only by FORGET, when all its changes are applied.
 //   round     Only RESOLVE ends a round. After it, its transaction has a commit record or can never get one.
 //   barrier   A barrier stands from its first command until it is lifted or its time is over, also in a split child.
+//             A seal is a barrier that stops writes and has no end.
 //   wait-die  No transaction waits for an older one. Timeouts end such a deadlock, so clients would only be slow.
 #pragma once
 
@@ -47,6 +48,8 @@ class CommitSpec {
     uint64_t last_lock_id = 0;
     std::map<uint64_t, kv::Barrier> barriers;
     uint64_t round = 0;
+    Seal seal;
+    bool has_begun = false;
     std::map<kv::TransactionId, std::vector<LockName>> records;  // each with the locks for which it has changes
     // Changes that participants have applied before this primary showed their record. Its leader can send them while
     // the entry with the COMMIT still waits for a file, so they are judged when the next entry ends.

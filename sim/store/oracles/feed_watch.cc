@@ -28,7 +28,7 @@ std::set<FeedSpec::Key> keys_written_by(const raft::Entry& entry, const kv::Tabl
 class FeedWatch final : public RunPart {
  public:
   FeedWatch(KvCluster& cluster, KvOracle& oracle) : RunPart(cluster) {
-    oracle.after_first_apply = std::bind_front(&FeedWatch::note_changes, this);
+    oracle.after_first_apply.emplace_back(std::bind_front(&FeedWatch::note_changes, this));
     oracle.before_change_report = [this](NodeId node, const kv::ChangeList::Change* change) {
       const uint32_t n = nodes_.machine_of(node);
       if (n == 0 || node_on(n) == nullptr) return;
@@ -54,11 +54,11 @@ class FeedWatch final : public RunPart {
       if (const Violation wrong = spec_of(n).confirmed(*time)) report("caches", "n{} {}", n, *wrong);
   }
 
-  void note_changes(GroupId group, const raft::Entry& entry, const kv::Table& table) {
+  void note_changes(NodeId /*node*/, GroupId group, const raft::Entry& entry, const kv::Table& table) {
     const auto [index, digest] = std::exchange(last_[group], {entry.index, table.totals().digest});
     std::optional<std::set<FeedSpec::Key>> keys;
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
-      if (!confirmed_at(n)) continue;
+      if (!confirmed_at(n) || table.commits.locks.seal() != 0) continue;  // no client has read a staged shard
       if (!keys) keys = keys_written_by(entry, table);
       if (index.next() == entry.index && digest != table.totals().digest) keys->emplace();
       for (const FeedSpec::Key& key : *keys) spec_of(n).changed(group, entry.index, key, world_.machine(n).monotonic());

@@ -140,7 +140,9 @@ class LogJudge {
       for (size_t position = 0; position < times.called.size(); ++position)
         if (auto found = asked_.find(command_id(origin, position)); found != asked_.end())
           times.called[position] = records_[found->second].called;
+      const bool has_begun = model.has_begun();
       const auto& given = model.apply(index, *entry.payload, times);
+      if (!has_begun && model.sealed_by() != 0) find_replaced(id, model);
       if (auto wrong = judge_expiry(id, model)) return wrong;
       for (auto& [child, begun] : model.take_children()) {
         models_[child] = std::move(begun);
@@ -167,6 +169,15 @@ class LogJudge {
       }
     }
     return std::nullopt;
+  }
+
+  // The old groups of a reshard that has committed keep its seal. They have lower ids, so they are replayed already.
+  void find_replaced(GroupId id, KvModel& staged) {
+    for (const auto& [other, old] : models_) {
+      if (other >= id || old.sealed_by() != staged.sealed_by() || old.layout() == staged.layout()) continue;
+      staged.replaced.push_back(&old);
+      lifetimes_.split_off(id, other);
+    }
   }
 
   // All executions of a record that may be executed several times, in their order. Leaders that do not know of each

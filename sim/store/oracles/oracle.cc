@@ -202,7 +202,7 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
     if (const auto replica = replicas_[{node, group}].lock()) {
       const kv::Table& table = replica->machine().table();
       slot.has_locks = !table.commits.locks.all().empty();
-      if (after_first_apply) after_first_apply(group, entry, table);
+      for (const auto& observe : after_first_apply) observe(node, group, entry, table);
       if (auto wrong = commit_spec_.applied(group, entry, {table.commits, *table.shard, table.log_time_ms()}))
         violate(group, "locks", *wrong);
     }

@@ -55,9 +55,9 @@ class KvOracle final : public KvReplicas {
   // Called after each step of a replica without a violation, and for each entry that a replica applies.
   std::vector<std::function<void()>> after_step;
   std::function<void(GroupId, const raft::Entry&)> after_apply;
-  // Called once for each entry, with the state after it, and for change_reported(). Both may be empty.
-  std::function<void(GroupId, const raft::Entry&, const kv::Table&)> after_first_apply;
-  std::function<void(NodeId, const kv::ChangeList::Change*)> before_change_report;
+  // Called once for each entry, with the state after it.
+  std::vector<std::function<void(NodeId, GroupId, const raft::Entry&, const kv::Table&)>> after_first_apply;
+  std::function<void(NodeId, const kv::ChangeList::Change*)> before_change_report;          // may be empty
   std::vector<std::function<void(uint64_t connection, const kv::Origin&)>> before_sending;  // a command of a client
   std::function<void(NodeId, GroupId)> after_snapshot;                                      // may be empty
   // Called for each configuration, and each entry of the meta group, that a leader has just appended. Returns a

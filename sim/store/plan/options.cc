@@ -68,6 +68,16 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
     else
       drawn.fix(KvOption::heartbeat, std::max<int64_t>(drawn[KvOption::election_timeout] / 3, 5));
   }
+  // The models of other clients do not know that keys may be evicted.
+  if (drawn[KvOption::max_data] != 0) {
+    for (const char* writers : {"mix_set", "mix_del", "mix_cas", "mix_incr", "mix_append", "mix_expire", "mix_getset",
+                                "transactions", "transferring", "hashes", "keyspace", "applications", "data_types",
+                                "costly", "transcripts", "backups", "previous_release", "memory"}) {
+      if (asked.given(writers) && drawn[writers] != 0)
+        return contradiction(fmt::format("max_data needs {} = 0", writers));
+      drawn.fix(writers, 0);
+    }
+  }
   int64_t weights = 0;
   for (KvOption mix : {KvOption::mix_get, KvOption::mix_set, KvOption::mix_del, KvOption::mix_cas, KvOption::mix_incr,
                        KvOption::mix_append, KvOption::mix_expire, KvOption::mix_getset})

@@ -71,6 +71,7 @@ namespace mneme::sim {
     "functions|connections|list_append|rivals", 0, 10, 0, 0, "its only feature; any: each is drawn") \
   X(workload, data_types, "percent", 0, 100, 0, 30, "clients that send generated commands of all data types")          \
   X(workload, costly, "", 0, 8, 0, 0, "clients whose commands need much time and much of the memory")                  \
+  X(workload, max_data, "KiB", 0, 1024, 0, 0, "bound of a cache with eviction; then the other clients only read")      \
   X(workload, pipelining, "percent", 0, 100, 0, 60, "clients that pipeline, except for retrying ones")                 \
   X(workload, pipeline, "", 2, 1000, 2, 16, "maximum number of commands in a pipeline")                                \
   X(workload, transactions, "percent", 0, 100, 0, 60, "pipelining clients that use MULTI, if there is one shard")      \

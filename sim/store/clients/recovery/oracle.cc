@@ -19,7 +19,8 @@ Result<void> judge_verdict(const OldCluster& old, const ShardReport& shard) {
   // An ancestor that lags behind its log may still have slots whose replica has left the node since the split.
   for (const OldCluster::Replica& replica : old.replicas)
     if (shard.verdict >= ShardVerdict::kUnavailable && replica.is_reliable &&
-        (replica.group == shard.group || replica.view.applied == replica.view.last) &&
+        (replica.group == shard.group ||
+         (replica.view.applied == replica.view.last && old.layouts == std::set{replica.layout})) &&
         replica.contents.slots.contains(shard.slots.begin))
       return corrupt("the recovered shard {} is reported as lost, but n{} had it", shard.group, replica.view.id.node());
   return {};

@@ -36,10 +36,12 @@ struct OldCluster {
     ShardContents contents;
     // Its disk was copied and has no damage, and its log is durable and ends with an entry of its term.
     bool is_reliable = false;
+    uint64_t layout = 0;  // see core/shard/layout.h
   };
   std::vector<Replica> replicas;  // that were running
   LogEnds applied;                // empty if a disk may have lost entries silently
   std::set<GroupId> with_reliable_majority;
+  std::set<uint64_t> layouts;  // those that the survivors and their maps may take for the live one
 };
 
 // `started`: the shards as the new nodes have loaded them. kCorrupt: a violation.

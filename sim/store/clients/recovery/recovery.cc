@@ -268,7 +268,10 @@ class KvRecoveries final : public RunPart {
     if (copies_.empty()) return;
     ToolMachine& tool = tool_.emplace(world_, cluster_.scope(), "recovery", cluster_.tuning());
     for (SurvivingDisks& disks : copies_) {
-      if (tool.draw(0, 1) == 0) add_newer_map(disks.images.begin()->second);
+      if (tool.draw(0, 1) == 0) {
+        add_newer_map(disks.images.begin()->second);
+        disks.old.layouts.insert(map_.layout().number);
+      }
       world_.trace().record(0, "world", fmt::format("recovering a cluster from {} copied disks", disks.images.size()));
       report_error("recovery", RecoveryDrill(cluster_, tool, disks).run());
       if (cluster_.has_finding) return;
@@ -287,8 +290,10 @@ class KvRecoveries final : public RunPart {
         // A split child at index 1 has no log of its own yet.
         const bool is_settled = !view.suspect && view.persisted == view.last && view.last_term == view.term &&
                                 machine.shard().begun() && view.last > LogIndex(1) && view.applied == machine.applied();
-        old.replicas.push_back(
-            {replica->group(), view, ShardContents::of(machine), is_settled && (undamaged_survivors >> n & 1) != 0});
+        old.replicas.push_back({replica->group(), view, ShardContents::of(machine),
+                                is_settled && (undamaged_survivors >> n & 1) != 0,
+                                shard::layout_of(machine.shard().epoch)});
+        old.layouts.insert(old.replicas.back().layout);
       }
     }
     std::map<GroupId, std::set<ReplicaId>> reliable;

@@ -204,7 +204,7 @@ class Conflict : public ClusterView {
 
   bool wait_until(const std::function<bool()>& done) {
     for (Machine& machine = run_.machine(machine_); world_.now() < deadline_; world_.sleep_for(kConflictPoll)) {
-      if (!is_in_process(machine) || !machine.running()) return false;
+      if (!is_in_process(machine) || !machine.running() || map_.is_retired(group_)) return false;
       if (done()) return true;
     }
     return false;

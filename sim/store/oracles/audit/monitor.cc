@@ -102,7 +102,8 @@ MetricSeries series_of_replicas(const node::Server& server) {
     truth["mneme_replicas_leading"] += leads;
     truth["mneme_replicas_leaderless"] += !status.leader;
     truth["mneme_replicas_suspect"] += status.suspect;
-    truth["mneme_keys"] += leads && group != shard::kMetaGroup ? replica->machine().table().totals().keys : 0;
+    const bool serves_keys = group != shard::kMetaGroup && replica->machine().seal() == 0;
+    truth["mneme_keys"] += leads && serves_keys ? replica->machine().table().totals().keys : 0;
     truth[R"(mneme_memory_bytes{part="sessions"})"] += replica->machine().sessions().bytes_used();
     at_least("mneme_sorted_runs_max", replica->machine().table().files()->runs.size());
     at_least("mneme_raft_apply_lag_entries", lag(replica->machine().applied()));

@@ -53,7 +53,7 @@ class OperationAudit : public ClusterView {
   }
 
   Result<void> split(GroupId group) {
-    const shard::Shard shard = *map_.shard(std::max(group, shard::kFirstDataGroup));
+    const shard::Shard shard = *map_.shard(group == shard::kMetaGroup ? map_.owner_of_key("") : group);
     if (shard.slots.size() < 2) return {};
     for (const uint16_t edge : {shard.slots.ranges().front().begin, shard.slots.ranges().back().end})
       TRY(play("MNEME.SPLIT {} AT {} -> -REFUSED ... | -ERR ...", shard.group(), edge));

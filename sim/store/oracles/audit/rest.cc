@@ -61,6 +61,7 @@ class KvRest : public ClusterView {
       if (cluster_.is_retired(n) && world_.machine(n).running())
         return fmt::format("n{} was removed from the cluster, but still runs after a restart", n);
     if (!map_.cluster()) return "the meta group has not recorded the founding";
+    if (map_.layout().staged) return fmt::format("reshard {} has not ended", map_.layout().attempts);
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
       const shard::Node* node = cluster_.is_serving(n) ? map_.node(nodes_.id(n)) : nullptr;
       if (world_.machine(n).running() && !damage_.is_wiped(n) &&
@@ -149,7 +150,10 @@ class KvRest : public ClusterView {
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
       Machine& machine = world_.machine(n);
       if (!machine.running() || damage_.is_damaged(n)) continue;
-      for (GroupId group : replicas_.groups())
+      for (const auto& replica : replicas_of(n))
+        if (map_.is_retired(replica->group()) && !replica->is_retired())
+          return fmt::format("n{} has a replica of the retired group {}", n, replica->group());
+      for (GroupId group : shape_.all_groups())
         if (!nodes_.last_seen(n, group) && machine.disk().contains(fmt::format("group-{}", group)))
           return fmt::format("n{} has files of group {}, of which it has no replica", n, group);
     }

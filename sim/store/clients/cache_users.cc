@@ -1,0 +1,163 @@
+// Clients that use the cluster as a cache with a drawn policy, and write many times max-data (property "eviction").
+//
+// During the faults they give oracles/eviction_spec.cc its cases: keys that change, lose their time to live or are
+// locked, keys of an import, and the pauses of a backup. In the healed cluster, one client then demands that
+//   - no write is refused, and the keys that remain fit the bound;
+//   - a subscriber hears of each key that is gone, and WATCH notices it;
+//   - under LRU and LFU, keys stay that are read often, also if only through followers.
+// Finally the policy is switched off, because the audit expects its keys to stay.
+#include "sim/store/clients/parts.h"
+#include "sim/store/clients/player.h"
+#include "sim/store/clients/workloads/workload.h"
+
+namespace mneme::sim {
+
+namespace {
+
+constexpr const char* kPolicyNames[] = {"allkeys-lru",  "volatile-lru",    "allkeys-lfu",   "volatile-lfu",
+                                        "volatile-ttl", "volatile-random", "allkeys-random"};
+constexpr uint64_t kValuesInBound = 60;
+
+class CacheUsers final : public RunPart {
+ public:
+  CacheUsers(KvCluster& cluster, std::function<bool()> must_succeed)
+      : RunPart(cluster), must_succeed_(std::move(must_succeed)) {}
+
+  void begin() override {
+    start("cache", [this](Env& env) {
+      return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+        for (const uint32_t client : {111, 112, 113})
+          scope.spawn("cache", [&, client] { return keep_writing(env, client); });
+      });
+    });
+  }
+
+  void after_healing() override {
+    Machine& machine = *world_.find_machine("cache");
+    machine.crash(CrashKind::kKill);
+    world_.sleep_for(kMillisecond);  // until its fibers have ended
+    std::optional<Result<void>> result;
+    const auto examine = [this](Env& env) -> Result<void> {
+      KvPlayer player(env, cluster_);
+      TRY(player.repeat([&] { return fill(turn_of(env, 110)); }));
+      return player.repeat([&] { return switch_off(turn_of(env, 110)); });
+    };
+    machine.boot(cluster_.scope(), examine, [&](Result<void> end) { result = std::move(end); });
+    while (!result) world_.sleep_for(10 * kMillisecond);
+    if (is_corrupt(*result) || must_succeed_()) report_error("eviction", *result);
+  }
+
+ private:
+  Turn turn_of(Env& env, uint32_t client) {
+    const uint32_t nth = ++turns_[client];
+    const uint64_t bits = world_.fate().draw(Choice::kClient, client, nth);
+    return {env, world_, nodes_, duration_of(KvOption::request_timeout) + 2s, client, nth, bits};
+  }
+
+  Words write_of(const std::string& key, const Turn& turn) const {
+    return {"SET", key, fmt::format("{:.<{}}", turn.name(), bound_ / kValuesInBound), "EX", "100000000"};
+  }
+
+  Result<void> configure(Caller& caller) const {
+    const Words command{"CONFIG", "SET", "maxmemory-policy", std::string(policy_), "max-data", std::to_string(bound_)};
+    const protocol::Reply reply = TRY(caller.call(command, {.error = ""}));
+    return is_error(reply) ? not_yet("CONFIG SET -> {}", reply.text) : Result<void>();
+  }
+
+  Result<void> keep_writing(Env& env, uint32_t client) {
+    for (; world_.now() < time_of(WorldOption::duration); sleep_for(env, 20ms)) {
+      Result<Caller> caller = turn_of(env, client).connect_anywhere();
+      if (!caller) continue;
+      caller->may_lack_memory = true;
+      Result<void> result = map_.eviction().is_on() ? Result<void>() : configure(*caller);
+      for (int left = 40; result && left > 0; --left, sleep_for(env, 15ms)) result = act(turn_of(env, client), *caller);
+      if (is_corrupt(result)) return result;
+    }
+    return {};
+  }
+
+  Result<void> act(Turn turn, Caller& caller) const {
+    const auto any_key = [&] { return fmt::format("c{}", turn.draw(2 * kValuesInBound)); };
+    const std::string kept = fmt::format("kept{}", turn.draw(kValuesInBound / 8));
+    const uint64_t choice = turn.draw(100);
+    if (choice < 50) return error_of(caller.call(write_of(any_key(), turn)));
+    if (choice < 60) return error_of(caller.call({"GET", any_key()}));
+    if (choice < 65) return error_of(caller.call(write_of(kept, turn)));
+    if (choice < 75) return error_of(caller.call({"PERSIST", kept}));
+    if (choice < 77) return error_of(caller.call(write_of(fmt::format("mneme:import:{}", turn.draw(2)), turn)));
+    if (choice < 99)
+      return error_of(caller.transact({write_of(any_key(), turn), {"STRLEN", any_key()}, {"STRLEN", any_key()}}));
+    TRY(caller.call({"MNEME.BACKUP", "PAUSE", "300"}, {.error = ""}));
+    sleep_for(turn.env, 100ms);
+    return error_of(caller.call({"MNEME.BACKUP", "RESUME"}, {.error = ""}));
+  }
+
+  Result<void> fill(Turn turn) const {
+    const std::vector<uint32_t> serving = cluster_.serving();
+    if (serving.empty() || map_.layout().staged) return not_yet("the cluster is not at rest");
+    Caller writer = TRY(turn.connect_to_one_of(serving));
+    Caller reader = TRY(turn.connect_to_one_of(serving));
+    Caller subscriber = TRY(turn.connect_to_one_of(serving));
+    Caller watcher = TRY(turn.connect_to_one_of(serving));
+    writer.may_lack_memory = true;
+    TRY(configure(writer));
+    TRY(subscriber.call({"CONFIG", "SET", "notify-keyspace-events", "Ee"}, {.error = ""}));
+    TRY(subscriber.call({"SUBSCRIBE", "__keyevent@0__:evicted"}));
+    TRY(reader.call({"READONLY"}));
+    sleep_for(turn.env, duration_of(KvOption::election_timeout));
+
+    const auto key = [&](uint64_t nth) { return fmt::format("{}-{}", turn.name(), nth); };
+    std::set<std::string> announced;
+    const auto listen = [&]() -> Result<void> {
+      for (const protocol::Reply& message : TRY(take_messages(subscriber)))
+        announced.insert(message.elements.back().text);
+      return {};
+    };
+    uint64_t late_misses = 0;
+    for (uint64_t nth = 0; nth < kKeys; ++nth) {
+      TRY(writer.call(write_of(key(nth), turn)));
+      if (nth == kHotKeys) TRY(watcher.call({"WATCH", key(nth)}));
+      if (is_null(TRY(reader.call({"GET", key(nth % kHotKeys)})))) {
+        TRY(writer.call(write_of(key(nth % kHotKeys), turn)));
+        late_misses += nth >= kKeys / 2 ? 1 : 0;
+      }
+      TRY(listen());
+      sleep_for(turn.env, 10ms);
+    }
+    sleep_for(turn.env, duration_of(KvOption::election_timeout));
+    std::set<std::string> gone;
+    for (uint64_t nth = 0; nth < kKeys; ++nth)
+      if (TRY(writer.call({"EXISTS", key(nth)})).integer == 0) gone.insert(key(nth));
+    if (kKeys - gone.size() > kValuesInBound)
+      return not_yet("{} values remain, where max-data has room for {}", kKeys - gone.size(), kValuesInBound);
+    if (gone.contains(key(kHotKeys)) && !is_null(TRY(watcher.transact({{"GET", key(kHotKeys)}}))))
+      return corrupt("WATCH has not noticed the eviction of {}", key(kHotKeys));
+    if ((policy_.ends_with("lru") || policy_.ends_with("lfu")) && late_misses > kHotKeys / 2)
+      return not_yet("under {}, {} reads miss keys that are read all the time", policy_, late_misses);
+    TRY(listen());
+    for (const std::string& name : announced) gone.erase(name);
+    return gone.empty() ? Result<void>() : not_yet("no subscriber hears that {} is evicted", *gone.begin());
+  }
+
+  Result<void> switch_off(const Turn& turn) const {
+    Caller caller = TRY(turn.connect_anywhere());
+    TRY(caller.call({"CONFIG", "SET", "maxmemory-policy", "noeviction", "max-data", "0"}, {.error = ""}));
+    return map_.eviction().is_on() ? not_yet("the policy cannot be switched off") : Result<void>();
+  }
+
+  static constexpr uint64_t kKeys = 3 * kValuesInBound;
+  static constexpr uint64_t kHotKeys = 6;
+
+  const std::function<bool()> must_succeed_;
+  const uint64_t bound_ = size_of(KvOption::max_data) * limits::kKiB;
+  const std::string_view policy_ = kPolicyNames[pick(std::size(kPolicyNames), 31) - 1];
+  std::map<uint32_t, uint32_t> turns_;  // by client
+};
+
+}  // namespace
+
+PartPtr make_cache_users(KvCluster& cluster, std::function<bool()> must_succeed) {
+  return std::make_unique<CacheUsers>(cluster, std::move(must_succeed));
+}
+
+}  // namespace mneme::sim
