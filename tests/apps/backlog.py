@@ -184,6 +184,13 @@ class Backlog:
         return {key: int(reply[1:]) if reply.startswith(b":") else reply.decode().strip()
                 for key, reply in replies.items() if reply != b":0\r\n"}
 
+    def start_producer(self, first, end):
+        self._start(self.ports[0], "enqueue", first, end)
+
+    def start_workers(self):
+        for port in self.ports:
+            self._start(port, "work")
+
     def _ask(self, *words):
         with contextlib.closing(harness.Connection(self.ports[0])) as connection:
             connection.send(harness.request(*words))
@@ -245,8 +252,7 @@ class Backlog:
             missing = self.case.jobs - count
             return missing <= (self.may_lose() if idle_seconds > SETTLE_SECONDS else 0) and not self.left()
 
-        for port in self.ports:
-            self._start(port, "work")
+        self.start_workers()
         if self.case.kill:
             self._wait(self.done, lambda count, _: 2 * count >= self.case.jobs)
             require(not self.errors.lines(), "the library has reported errors before the kill")

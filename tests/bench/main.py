@@ -14,6 +14,7 @@ import costly
 import counts
 import data_types
 import echo
+import eviction
 import frequent_backups
 import growth
 import guests
@@ -24,6 +25,7 @@ import long_requests
 import moving
 import nodes
 import operations
+import resharding
 import scale
 import sharding
 import sick
@@ -44,7 +46,7 @@ PARTS = {"three": three_nodes.measure, "counts": counts.measure, "leftovers": le
          "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,
          "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,
          "stack": compose_stack.measure, "moving": moving.measure, "undo": frequent_backups.measure,
-         "scale": scale.measure}
+         "reshard": resharding.measure, "eviction": eviction.measure, "scale": scale.measure}
 
 
 def commit_to_write(flags: argparse.Namespace) -> str:

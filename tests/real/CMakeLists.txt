@@ -33,6 +33,10 @@ mneme_real_test(following following.py)
 mneme_real_test(restless restless.py)
 mneme_real_test(generations generations.py)
 mneme_real_test(undo undo.py)
+mneme_real_test(reshard reshard.py)
+mneme_real_test(eviction eviction.py)
+mneme_real_test(eviction_disk eviction.py --disk)
+mneme_real_test(resharded_queue ../apps/resharded_queue.py)
 mneme_real_test(racks racks.py)
 mneme_real_test(admin_port admin_port.py)
 mneme_real_test(monitoring monitoring.py)
@@ -99,7 +103,7 @@ list(APPEND slow torture torture_itself costly_inputs costly_rows large_values m
 list(TRANSFORM slow PREPEND real_)
 mneme_nightly(nodes ${slow})
 mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring real_package real_sentinel_clients
-              real_stateful_set)
+              real_stateful_set real_eviction_disk real_resharded_queue)
 mneme_nightly(peers real_restless)
 
 # The same tests with newer servers. They are skipped until .ci/nightly has installed these.

@@ -1,0 +1,102 @@
+"""Compares the hit rate of eviction with Valkey's, and measures what eviction costs SET."""
+import argparse
+import itertools
+import random
+import shutil
+import statistics
+import time
+from collections.abc import Sequence
+
+from common import Cluster, Figure, Report, Workspace, ask, free_ports, harness, redis_benchmark, wait_for
+
+BATCH = 200
+VALUE = "x" * 200
+ALL_KEYS = 10**9  # so nearly each SET makes a new key
+
+
+def name_of(key: int) -> str:
+    return f"page:{key:07}"
+
+
+def hit_rate(ports: Sequence[int], keys: Sequence[int], pace: list[float]) -> float:
+    """In percent. `pace` has the time at which each batch begins; if it is empty, this run fills it."""
+    connections = [harness.Connection(port) for port in ports]
+    for connection in connections:
+        connection.ask("READONLY")
+    begin, hits = time.monotonic(), 0
+    for nth, first in enumerate(range(0, len(keys), BATCH)):
+        if nth < len(pace):
+            time.sleep(max(begin + pace[nth] - time.monotonic(), 0))
+        else:
+            pace.append(time.monotonic() - begin)
+        names, connection = list(map(name_of, keys[first:first + BATCH])), connections[nth % len(connections)]
+        replies = connection.ask_all([["GET", name] for name in names])
+        missed = [name for name, reply in zip(names, replies) if harness.bulk(reply) is None]
+        written = set(connection.ask_all([["SET", name, VALUE] for name in missed]))
+        harness.require(written <= {b"+OK\r\n"}, f"SET gets {written}")
+        hits += len(names) - len(missed) if 2 * first >= len(keys) else 0
+    return 200 * hits / len(keys)
+
+
+def start_valkey(space: Workspace, policy: str, keys: int) -> int:
+    """Returns the port of an empty server with the memory for so many keys."""
+    port = free_ports(1)[0]
+    space.start("valkey", ["valkey-server", "--port", str(port), "--bind", "127.0.0.1", "--save", "",
+                           "--maxmemory-policy", policy])
+    wait_for(space, port)
+    connection = harness.Connection(port)
+    for first in range(0, keys, BATCH):
+        connection.ask_all([["SET", name_of(key), VALUE] for key in range(first, min(first + BATCH, keys))])
+    used = ask(port, "INFO", "memory").split("used_memory:")[1].split()[0]
+    connection.ask_all([["FLUSHALL"], ["CONFIG", "SET", "maxmemory", used]])
+    connection.close()
+    return port
+
+
+def configure(port: int, policy: str, bound: int) -> None:
+    reply = ask(port, "CONFIG", "SET", "maxmemory-policy", policy, "max-data", str(bound))
+    harness.require(reply.startswith("+OK"), f"CONFIG SET gets {reply}")
+
+
+def compare_hits(report: Report, shards: int, policy: str, count: int) -> None:
+    weights = list(itertools.accumulate(rank**-0.9 for rank in range(1, count + 1)))
+    keys = random.Random(1).choices(range(count), cum_weights=weights, k=6 * count)
+    pace: list[float] = []
+    with Workspace() as space:
+        cluster = Cluster(space, shards)
+        cluster.wait_for_version()
+        port = cluster.ports[0]
+        harness.Connection(port).ask("SET", name_of(0), VALUE)
+        configure(port, policy, int(ask(port, "MEMORY", "USAGE", name_of(0))[1:]) * count // 10)
+        ours = hit_rate(cluster.ports, keys, pace)
+        held = int(ask(port, "DBSIZE")[1:])
+        peer = start_valkey(space, policy, held)
+        theirs = hit_rate([peer], keys, pace)
+        report.add(Figure("eviction", f"hits, {policy}, shards: {shards}", "points above Valkey", ours - theirs, -3,
+                          details={"ours %": ours, "theirs %": theirs, "ours keys": held,
+                                   "theirs keys": int(ask(peer, "DBSIZE")[1:])}))
+
+
+def compare_rates(report: Report, shards: int, requests: int, turns: int) -> None:
+    with Workspace() as space:
+        cluster = Cluster(space, shards)
+        cluster.wait_for_version()
+        port = cluster.ports[0]
+        rates: dict[int, list[float]] = {0: [], 100 * requests: []}  # by the bound
+        for _, (bound, measured) in itertools.product(range(turns), rates.items()):
+            ask(port, "FLUSHALL")
+            configure(port, "allkeys-lru" if bound else "noeviction", bound)
+            redis_benchmark(port, "set", 50, requests, 20, ALL_KEYS)
+            measured.append(redis_benchmark(port, "set", 50, requests, 1, ALL_KEYS).rate)
+        free, bounded = map(statistics.median, rates.values())
+        report.add(Figure("eviction", f"SET at the bound, shards: {shards}", "x without", bounded / free, 0.7,
+                          details={"ours/s": bounded}))
+
+
+def measure(report: Report, flags: argparse.Namespace) -> None:
+    for shards in (1, 16):
+        compare_rates(report, shards, int(50_000 * flags.scale), flags.turns)
+    if not shutil.which("valkey-server"):
+        return report.skip("eviction", "valkey-server is not on PATH")
+    for shards, policy in ((1, "allkeys-lru"), (16, "allkeys-lru"), (1, "allkeys-lfu")):
+        compare_hits(report, shards, policy, int(100_000 * flags.scale))

@@ -1,0 +1,121 @@
+#!/usr/bin/python3
+"""Changes the shards of three nodes while clients are connected, and interrupts that in several ways.
+
+usage: reshard.py MNEME
+"""
+import os
+import threading
+import time
+
+import harness
+from harness import require, wait_until
+from migration import Client, collections, contents, fill, require_contents, stream
+
+LIBRARY = "#!lua name=kept\nredis.register_function('answer', function() return 42 end)"
+
+
+class Site:
+    def __init__(self, binary):
+        self.binary, self.cluster = binary, harness.Cluster(binary, shards=4).start()
+        self.node = self.cluster.nodes[0]
+
+    def client(self):
+        return Client(self.node.port, 60)
+
+    def run(self, *words, code=0, says=""):
+        done = harness.run([self.binary, *map(str, words), "--node", self.node.address], 200)
+        require(done.returncode == code and says in done.stdout + done.stderr, str(done))
+        return harness.as_json(done.stdout)
+
+    def reshard(self, *words, **expected):
+        """A busy machine may need longer than the default pause."""
+        return self.run("cluster", "reshard", "--max-pause", "20s", *words, **expected)
+
+    def require_shards(self, count):
+        wait_until(lambda: all(len(node.groups()) == 1 + count and
+                               sum(name.startswith("group-") for name in os.listdir(node.data)) <= 1 + count
+                               for node in self.cluster.nodes), 60, f"the nodes have only {count} shards", 0.1)
+
+
+class Counter(threading.Thread):
+    """Increments two keys in one transaction, until it is stopped."""
+
+    def __init__(self, port):
+        super().__init__(daemon=True)
+        self.connection, self.goes_on, self.done, self.unknown = harness.Connection(port, 60), True, 0, 0
+
+    def run(self):
+        while self.goes_on:
+            reply = self.connection.ask_all([["MULTI"], ["INCR", "left"], ["INCR", "right"], ["EXEC"]])[-1]
+            self.done += reply.startswith(b"*")
+            self.unknown += reply.startswith(b"-UNCERTAIN")
+
+
+def all_data_and_clients_stay(site):
+    client = site.client()
+    fill(client)
+    words = [os.urandom(150) for _ in range(2000)]
+    client.call_all([*collections("large", words), *stream("stream:large", words), ["SET", "long", os.urandom(2**21)],
+                     ["EXPIRE", "set:large", 864_000], ["HEXPIRE", "hash:large", 86_400, "FIELDS", 1, words[0]],
+                     ["FUNCTION", "LOAD", LIBRARY], ["SELECT", 5], ["SET", "of five", 5], ["SELECT", 0]])
+    sha, expected = client.call("SCRIPT", "LOAD", "return 7"), contents(client)
+    backups = harness.temporary_directory()
+    site.run("backup", backups)
+    waiter, watcher, counters = site.client(), site.client(), [Counter(port) for port in site.cluster.ports]
+    waiter.send(harness.request("BLPOP", "awaited", 0))
+    watcher.call("WATCH", "watched")
+    client.call("SET", "watched", 1)
+    for counter in counters:
+        counter.start()
+    forecast = site.reshard("--shards", 64, "--dry-run", "--json")
+    require(forecast["sampled"] > 0 and forecast["crossing"] > 0 and forecast["needed_bytes"] > 0, str(forecast))
+    site.reshard("--shards", 1, says="the cluster has 1 shard without placement rules")
+    site.reshard("--shards", 3, "--together", "list:", says="the cluster has 3 shards with --together 'list:'")
+    site.reshard("--shards", 3, says="already")
+    for counter in counters:
+        counter.goes_on = False
+        counter.join()
+    left, right = map(int, client.call("MGET", "left", "right"))
+    done, unknown = sum(one.done for one in counters), sum(one.unknown for one in counters)
+    require(left == right and done <= left <= done + unknown, f"{left} and {right} after {done} and {unknown} unknown")
+    require(watcher.ask_all([["MULTI"], ["DEL", "watched"], ["EXEC"]])[-1] == b"*-1\r\n", "WATCH has seen the change")
+    client.call("RPUSH", "awaited", "job")
+    require(b"job" in waiter.reply()[0], "the blocked client is served")
+    require(client.call_all([["EVALSHA", sha, 1, "k"], ["FCALL", "answer", 1, "k"]]) == [7, 42], "scripts stay")
+    require(client.call_all([["SELECT", 5], ["GET", "of five"], ["SELECT", 0]])[1] == b"5", "databases stay")
+    client.call("DEL", "left", "right", "watched")
+    require_contents(client, expected)
+    site.require_shards(3)
+
+    site.run("backup", backups)
+    client.call("DEL", "long")
+    site.run("restore", backups, "--generation", 1, "--missing", "--match", "long", says="restored 1 key")
+    require_contents(client, expected)
+    return expected
+
+
+def interruptions_leave_one_layout(site, expected):
+    site.reshard("--abort", code=69, says="no reshard is under way")
+    for delay in 0, 0.3, 1:
+        site.client().call("MNEME.RESHARD", "BEGIN", 2, "", 20_000)
+        time.sleep(delay)
+        site.cluster.kill()
+        site.cluster.start(seconds=60)
+        client = site.client()
+        wait_until(lambda: b'"under_way":false' in client.ask("MNEME.RESHARD", "STATUS"), 60, "the attempt has ended")
+        wait_until(lambda: client.ask("DEL", "no", "such", "keys") == b":0\r\n", 60, "the cluster takes writes")
+        require_contents(client, expected)
+    shards = len(site.run("cluster", "status", "--json")["shards"]) - 1
+    client.call_all([["MNEME.RESHARD", "BEGIN", 8, "", 20_000], ["MNEME.RESHARD", "ABORT"]])
+    site.require_shards(shards)
+    require_contents(client, expected)
+
+
+def test(binary, _):
+    site = Site(binary)
+    interruptions_leave_one_layout(site, all_data_and_clients_stay(site))
+    site.cluster.terminate()
+    harness.require_intact(binary, site.node.data)
+
+
+harness.main(test, 200)
