@@ -65,6 +65,7 @@ def all_data_and_clients_stay(site):
     waiter.send(harness.request("BLPOP", "awaited", 0))
     watcher.call("WATCH", "watched")
     client.call("SET", "watched", 1)
+    cursor, scanned = client.call("SCAN", 0, "COUNT", len(expected) // 2)
     for counter in counters:
         counter.start()
     forecast = site.reshard("--shards", 64, "--dry-run", "--json")
@@ -79,6 +80,10 @@ def all_data_and_clients_stay(site):
     done, unknown = sum(one.done for one in counters), sum(one.unknown for one in counters)
     require(left == right and done <= left <= done + unknown, f"{left} and {right} after {done} and {unknown} unknown")
     require(watcher.ask_all([["MULTI"], ["DEL", "watched"], ["EXEC"]])[-1] == b"*-1\r\n", "WATCH has seen the change")
+    while cursor != b"0":
+        cursor, keys = client.call("SCAN", cursor)
+        scanned += keys
+    require(set(expected) <= set(scanned), "a SCAN across the reshards skips no key")
     client.call("RPUSH", "awaited", "job")
     require(b"job" in waiter.reply()[0], "the blocked client is served")
     require(client.call_all([["EVALSHA", sha, 1, "k"], ["FCALL", "answer", 1, "k"]]) == [7, 42], "scripts stay")
