@@ -1,7 +1,8 @@
 // Clients that use the cluster as a cache with a drawn policy, and write many times max-data (property "eviction").
 //
-// During the faults they give oracles/eviction_spec.cc its cases: keys that change, lose their time to live or are
-// locked, keys of an import, and the pauses of a backup. In the healed cluster, one client then demands that
+// During the faults, and for a while after them, they give oracles/eviction_spec.cc its cases: keys that change, lose
+// their time to live or are locked, keys of an import, and the pauses of a backup. In the healed cluster, one client
+// then demands that
 //   - no write is refused, and the keys that remain fit the bound;
 //   - a subscriber hears of each key that is gone, and WATCH notices it;
 //   - under LRU and LFU, keys stay that are read often, also if only through followers.
@@ -24,12 +25,7 @@ class CacheUsers final : public RunPart {
       : RunPart(cluster), must_succeed_(std::move(must_succeed)) {}
 
   void begin() override {
-    start("cache", [this](Env& env) {
-      return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-        for (const uint32_t client : {111, 112, 113})
-          scope.spawn("cache", [&, client] { return keep_writing(env, client); });
-      });
-    });
+    start("cache", [this](Env& env) { return write_until(env, time_of(WorldOption::duration)); });
   }
 
   void after_healing() override {
@@ -38,6 +34,7 @@ class CacheUsers final : public RunPart {
     world_.sleep_for(kMillisecond);  // until its fibers have ended
     std::optional<Result<void>> result;
     const auto examine = [this](Env& env) -> Result<void> {
+      TRY(write_until(env, world_.now() + 3000 * kMillisecond));  // heavy faults leave few writes
       KvPlayer player(env, cluster_);
       TRY(player.repeat([&] { return fill(turn_of(env, 110)); }));
       return player.repeat([&] { return switch_off(turn_of(env, 110)); });
@@ -64,8 +61,15 @@ class CacheUsers final : public RunPart {
     return is_error(reply) ? not_yet("CONFIG SET -> {}", reply.text) : Result<void>();
   }
 
-  Result<void> keep_writing(Env& env, uint32_t client) {
-    for (; world_.now() < time_of(WorldOption::duration); sleep_for(env, 20ms)) {
+  Result<void> write_until(Env& env, WorldTime end) {
+    return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
+      for (const uint32_t client : {111, 112, 113, 114})
+        scope.spawn("cache", [this, &env, client, end] { return keep_writing(env, client, end); });
+    });
+  }
+
+  Result<void> keep_writing(Env& env, uint32_t client, WorldTime end) {
+    for (; world_.now() < end; sleep_for(env, 20ms)) {
       Result<Caller> caller = turn_of(env, client).connect_anywhere();
       if (!caller) continue;
       caller->may_lack_memory = true;
@@ -92,6 +96,15 @@ class CacheUsers final : public RunPart {
     return error_of(caller.call({"MNEME.BACKUP", "RESUME"}, {.error = ""}));
   }
 
+  // BUGGIFY causes elections in a healed cluster, too, so few runs of several hundred commands would succeed at once.
+  static Result<protocol::Reply> insist(Caller& caller, const Words& command) {
+    for (int left = 3;; --left) {
+      Result<protocol::Reply> reply = caller.call(command);
+      const bool is_passing = caller.last_reply().starts_with("-UNCERTAIN") || is_temporary_error(caller.last_reply());
+      if (reply || !is_passing || left == 0) return reply;
+    }
+  }
+
   Result<void> fill(Turn turn) const {
     const std::vector<uint32_t> serving = cluster_.serving();
     if (serving.empty() || map_.layout().staged) return not_yet("the cluster is not at rest");
@@ -115,10 +128,10 @@ class CacheUsers final : public RunPart {
     };
     uint64_t late_misses = 0;
     for (uint64_t nth = 0; nth < kKeys; ++nth) {
-      TRY(writer.call(write_of(key(nth), turn)));
+      TRY(insist(writer, write_of(key(nth), turn)));
       if (nth == kHotKeys) TRY(watcher.call({"WATCH", key(nth)}));
-      if (is_null(TRY(reader.call({"GET", key(nth % kHotKeys)})))) {
-        TRY(writer.call(write_of(key(nth % kHotKeys), turn)));
+      if (is_null(TRY(insist(reader, {"GET", key(nth % kHotKeys)})))) {
+        TRY(insist(writer, write_of(key(nth % kHotKeys), turn)));
         late_misses += nth >= kKeys / 2 ? 1 : 0;
       }
       TRY(listen());
@@ -127,7 +140,7 @@ class CacheUsers final : public RunPart {
     sleep_for(turn.env, duration_of(KvOption::election_timeout));
     std::set<std::string> gone;
     for (uint64_t nth = 0; nth < kKeys; ++nth)
-      if (TRY(writer.call({"EXISTS", key(nth)})).integer == 0) gone.insert(key(nth));
+      if (TRY(insist(writer, {"EXISTS", key(nth)})).integer == 0) gone.insert(key(nth));
     if (kKeys - gone.size() > kValuesInBound)
       return not_yet("{} values remain, where max-data has room for {}", kKeys - gone.size(), kValuesInBound);
     if (gone.contains(key(kHotKeys)) && !is_null(TRY(watcher.transact({{"GET", key(kHotKeys)}}))))
