@@ -39,7 +39,7 @@ Report random_report(Random& random) {
 }
 
 Command random_command(Random& random) {
-  switch (random.below(15)) {
+  switch (random.below(18)) {
     case 0: {
       FoundCluster found;
       found.cluster = random_id<ClusterId>(random);
@@ -111,6 +111,18 @@ Command random_command(Random& random) {
     case 11: return ChangeUsers{random.number(), {{random.text(9), random.text(40)}}};
     case 12: return SetRack{random_id<NodeId>(random), random.number(), random.text(9)};
     case 13: return NoteBackup{static_cast<int64_t>(random.number()), static_cast<int64_t>(random.number())};
+    case 14: return SetEviction{random.number(), static_cast<EvictionPolicy>(1 + random.below(8)), random.number()};
+    case 15:
+      return BeginReshard{random.number(),
+                          {static_cast<uint32_t>(random.number()),
+                           SlotRules::parse("a*:").value(),
+                           random.number(),
+                           random_id<NodeId>(random),
+                           {random_id<NodeId>(random)},
+                           {{random_id<GroupId>(random), random_id<NodeId>(random)}}}};
+    case 16:
+      return EndReshard{random.number(),
+                        {static_cast<ReshardOutcome>(1 + random.below(3)), random.number(), random.text(9)}};
     default: return random_report(random);
   }
 }
@@ -228,7 +240,7 @@ TEST_CASE("unknown versions, kinds and values are refused with the right error c
   bytes[0] = 2;
   CHECK(decode_command(bytes).error().code == ErrorCode::kUnsupported);
   bytes[0] = 1;
-  for (char kind : {'\0', '\x10', '\xff'}) {
+  for (char kind : {'\0', '\x13', '\xff'}) {
     bytes[1] = kind;
     CHECK(decode_command(bytes).error().code == ErrorCode::kUnsupported);
   }
