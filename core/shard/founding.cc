@@ -25,10 +25,12 @@ Configuration initial_configuration(std::span<const NodeId> circle, size_t shard
 std::vector<NodeId> across_racks(const std::vector<Founder>& nodes) {
   std::map<std::string_view, size_t> in_rack;
   std::vector<std::tuple<size_t, std::string_view, NodeId>> order;
+  order.reserve(nodes.size());
   for (const Founder& node : nodes)
     order.emplace_back(node.rack.empty() ? 0 : in_rack[node.rack]++, node.rack, node.id);
   std::sort(order.begin(), order.end());
   std::vector<NodeId> ids;
+  ids.reserve(order.size());
   for (const auto& [rank, rack, id] : order) ids.push_back(id);
   return ids;
 }

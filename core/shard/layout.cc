@@ -50,6 +50,7 @@ Result<Answer> Map::on(const BeginReshard& command) {
   TRY(check_plan(command.plan));
   StagedLayout staged{command.plan, next_ids_.group, replication_factor_};
   std::vector<Founder> nodes;
+  nodes.reserve(command.plan.nodes.size());
   for (const NodeId id : command.plan.nodes) nodes.push_back({.id = id, .rack = node(id)->rack});
   staged.plan.nodes = across_racks(nodes);
   next_ids_.group = GroupId(next_ids_.group.value + command.plan.shards);

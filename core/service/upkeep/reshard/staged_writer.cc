@@ -70,7 +70,7 @@ GroupId StagedWriter::target_of(std::string_view name) const {
 }
 
 void StagedWriter::add(GroupId group, uint8_t database, std::vector<std::string> words) {
-  Request& request = batches_[group].emplace_back(std::move(words));
+  Request& request = batches_[group].emplace_back(std::exchange(words, {}));
   request.meta.database = database;
   bytes_ += request.encoded_bytes();
 }
