@@ -19,7 +19,7 @@ SECONDS_BEFORE = 5
 
 class BusyQueue:
     def __init__(self, cluster: Cluster, deployment: Deployment) -> None:
-        self.backlog = Backlog(Case("bullmq"), cluster, deployment)
+        self.backlog = Backlog(Case("bullmq", drain=True), cluster, deployment)  # so the jobs have no delay
         self.ordered = 0
         self.top_up(0)
         harness.wait_until(lambda: len(self.backlog.enqueued.lines()) == self.ordered, 120, "the jobs are enqueued")
