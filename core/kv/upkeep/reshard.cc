@@ -87,10 +87,10 @@ bool Remainder::merge(const Remainder& other) {
 }
 
 std::span<const CommandSpec> reshard_commands() {
-  constexpr uint64_t kOfReshard = kInternal | kWrite | kPassesSeal | kNoScript | kNoMulti | kVersion4;
+  constexpr uint64_t kOfReshard = kInternal | kWrite | kPassesSeal | kNoScript | kVersion4;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"mneme.seal", 2, kOfReshard, 0, 0, 0, "mneme", "0.3.0", "Stops a shard for the end of a reshard", seal_shard},
+    {"mneme.seal", 2, kOfReshard | kNoMulti, 0, 0, 0, "mneme", "0.3.0", "Stops a shard for the end of a reshard", seal_shard},
     {"mneme.take", -3, kOfReshard | kLongArgument, 3, 3, 1, "mneme", "0.3.0", "Gives a staged shard a key or a script", take_copied},
   };
   // clang-format on
