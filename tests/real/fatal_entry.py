@@ -34,7 +34,8 @@ def wedged_cluster(binary, count, wrapper):
     client = Connection(cluster.nodes[0].port, 60)
     require(int(client.ask("CLUSTER", "KEYSLOT", "b")[1:]) < 8192 < int(client.ask("CLUSTER", "KEYSLOT", "a")[1:]),
             "the keys are in different shards")
-    client.ask_all([("SET", "a", 1), ("SET", "{b}before", 1), ("SET", "{b}", bytes(8_000_000))])
+    writes = [("SET", "a", 1), ("SET", "{b}before", 1), ("SET", "{b}", bytes(8_000_000))]
+    wait_until(lambda: set(client.ask_all(writes)) == {b"+OK\r\n"}, 60, "the keys are written", 0.5)
     try:
         Connection(cluster.nodes[0].port, 60).ask_all(COSTLY)
     except Closed:
@@ -50,13 +51,21 @@ def recover(binary, *words, code=0):
 
 def one_node_takes_a_snapshot(binary):
     cluster = wedged_cluster(binary, 3, lambda id: CAPPED if id == 3 else ())
-    small = cluster.nodes[2]
+    small, client = cluster.nodes[2], Connection(cluster.nodes[0].port, 60)
+
+    def is_executed():
+        """On a busy machine, an election can take the transaction's entry away."""
+        reply = client.ask("EXISTS", "{b}during")
+        if reply == b":0\r\n":
+            client.ask_all(COSTLY)
+        return reply == b":1\r\n"
 
     def has_passed():
         halt_of(small)
         with open(small.log, errors="replace") as log:
             return "its replica has got beyond" in log.read() and small.info().get("ready") == "1"
 
+    wait_until(is_executed, 60, "the other nodes have executed the transaction", 0.5)
     wait_until(has_passed, 90, "the small node gets beyond the entry")
     wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "it has the state of the others")
     cluster.kill()
