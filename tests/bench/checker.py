@@ -1,4 +1,9 @@
-"""Measures the linearizability checker with recorded, generated and very long histories, and `mneme check`."""
+"""Measures the linearizability checker with recorded, generated and very long histories, and `mneme check`.
+
+Times cover the verdict alone, except for the transactions and the slowest history, which `mneme check` judges as a
+process. Half of the generated histories are falsified. The twenty histories of etcd are not in the repository. The time
+of Porcupine, a checker in Go, for them is a constant in `tests/bench/checker.py`, measured once on a similar machine.
+"""
 import json
 import os
 import re

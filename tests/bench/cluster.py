@@ -1,8 +1,9 @@
 """Compares a cluster of three Mneme nodes with one of three etcd nodes, on loopback. For each measurement both get the
-same load in turns, at their leaders.
+same load in turns, at their leaders. Mneme has one shard.
 
-etcd's clients use gRPC: h2load sends Put and Range requests, with one stream per connection. It repeats the same bytes
-and so the same key, so Mneme is measured with a single key, too (redis-benchmark without -r).
+etcd's clients use gRPC: `h2load` sends Put and Range requests, with one stream per connection. It repeats the same
+bytes and so the same key, so Mneme is measured with a single key, too. `mneme bench` needs less CPU time than
+`redis-benchmark`, and so leaves more to the servers.
 """
 import json
 import os

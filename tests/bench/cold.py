@@ -1,4 +1,9 @@
-"""What large values cost beyond CPU time: the bytes that a cold command reads, and the waits of other clients."""
+"""Measures what large values cost beyond CPU time: the bytes that a cold command reads, and the waits of others.
+
+A node with 128 MiB has five collections of a million elements and a string of 100 MB. The first row is the most that
+the first command on one of them reads. The other rows time another client's commands while pages are loaded, evicted
+and deleted. A shard applies its writes in order, so the loads of many cold writes add up.
+"""
 import argparse
 import time
 from collections.abc import Callable, Iterator

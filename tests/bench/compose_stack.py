@@ -1,4 +1,9 @@
-"""Measures the Compose file in stack/: a seed beside a native run, and the work to find and explain its planted bug."""
+"""Measures a Compose file: a seed beside a native run, and the work to find and explain its planted bug.
+
+`tests/bench/stack` has PostgreSQL, Redis, a service in Python with a planted bug, and a test that sends requests for 20
+s. The first row compares CPU times: of a seed that finds the disks of the first start, and of the same programs outside
+the simulator, with their first start. The other rows use default faults and flags.
+"""
 import argparse
 import glob
 import json

@@ -1,7 +1,8 @@
-"""Counts what three real nodes do together for one request of three_nodes.py. Needs Valgrind, and perf as root.
+"""Counts what three real nodes do together for one request of the part `three`. Needs Valgrind, and perf as root.
 
 Counts vary much less than times. Instructions and allocations are those under Valgrind, where batches are a little
-different; the others are of a run at full speed.
+different; the others are of a run at full speed. `tests/golden/request_costs.txt` has the exact entries, syncs and
+messages in the simulator, so a change of cost shows in a diff.
 """
 import argparse
 import os

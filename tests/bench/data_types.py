@@ -1,4 +1,13 @@
-"""Compares lists, sets, sorted sets, streams, scripts and BullMQ with Valkey and Kvrocks, which sync every write."""
+"""Compares lists, sets, sorted sets, streams, scripts and BullMQ with Valkey and Kvrocks, which sync every write.
+
+One node has 50 connections. Lists and sets begin with 100,000 members, and the stream is trimmed to that length.
+*Churned* follows a million insertions and removals. The script is a rate limiter. Without pipelines, `redis-benchmark`
+needs most of a core, which limits Mneme and Valkey alike. The three nodes of BullMQ have one shard, and stand beside a
+single Valkey.
+
+Kvrocks gets one short turn. One shared collection is its worst case: it syncs the writes of a key one by one, and walks
+to a rank.
+"""
 import os
 import shutil
 import socket

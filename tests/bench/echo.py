@@ -1,6 +1,7 @@
-"""Compares an echo server on mneme::runtime with one on Asio: one thread each, and the same load generator.
+"""Compares an echo server on `mneme::runtime` with one on Asio: one thread each, and the same load generator.
 
-The generator does as much work as a server, so it can limit both rates. The servers' CPU time is compared, too.
+The generator does as much work as a server, so it can limit both rates; the servers' CPU time is compared, too. With
+100 connections the generator takes a whole core, and the turns of either server vary by a quarter.
 """
 import functools
 import os

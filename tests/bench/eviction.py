@@ -1,4 +1,10 @@
-"""Compares the hit rate of eviction with Valkey's, and measures what eviction costs SET."""
+"""Compares the hit rate of eviction with Valkey's, and measures what eviction costs SET.
+
+A client reads 100,000 keys with Zipf's distribution (exponent 0.9) through all three nodes, and sets each key that it
+misses. `max-data` has room for about a tenth of them. Valkey gets the same requests at the same pace, and the memory
+for as many keys. Its buffers take a part of that memory, so it ends with fewer keys, which favours Mneme's hit rate.
+Hits count in the second half. The rate of SET is that of new keys at the bound, beside the same cluster without one.
+"""
 import argparse
 import itertools
 import random

@@ -1,4 +1,9 @@
-"""Measures what a frequent backup costs three nodes, and how fast some keys come back from it."""
+"""Measures what a frequent backup costs three nodes, and how fast some keys come back from it.
+
+The nodes get a million SETs of random keys. Twenty times, 10,000 further SETs and a backup follow, with no other client
+during the backup. The pause is their median, and the copied bytes are their mean. Then a tenth of the keys is restored
+with `--replace`, which includes verifying the generation.
+"""
 import argparse
 import json
 import os

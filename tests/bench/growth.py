@@ -1,7 +1,9 @@
 """Runs every command that has a key on cached values of two sizes, and finds those that cost much more than in Valkey.
 
-Reports each case that takes over three times Valkey's CPU time, or whose time grows over twice as fast with the size.
---only also shows the others.
+The values have 5,000 and 50,000 elements, or 200 KB and 2 MB. A case gets a row if it takes over three times Valkey's
+CPU time, or if its time grows over twice as fast with the size; `--only` also shows the others. A key's letter gives
+its type (`v` is a string, `p` a HyperLogLog, `x` a stream), and words in braces vary. The times are those of both
+sizes.
 """
 import argparse
 import functools

@@ -1,4 +1,8 @@
-"""Measures stock programs under the simulator."""
+"""Measures stock programs under the simulator.
+
+Only one process of a run works at a time, so rows without faults are in real time. Rows with faults are seeds 1 to 3,
+or fewer with fewer turns, with their setup and checks. Starts are expensive, so shorter runs have lower rates.
+"""
 import json
 import os
 import statistics

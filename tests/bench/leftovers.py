@@ -1,4 +1,9 @@
-"""Measures what earlier work leaves behind on one default node: memory after a load, and the cost of deletions."""
+"""Measures what earlier work leaves behind on one default node: memory after a load, and the cost of deletions.
+
+One node gets 360,000 SETs, 5 million values of 100 bytes by MSET, and 500,000 GETs; then `FLUSHALL`. Another has one
+key left after 300,000 deletions. Its first listings take long, and cause a compaction. The result is the median of the
+later ones.
+"""
 import argparse
 import os
 import shutil

@@ -1,6 +1,12 @@
 """Measures transactions over shards on three nodes: latency, rates, fairness, and pauses in failures and backups.
 
-The figures of 30 contending clients, for any binary and without a build:
+The nodes have 16 shards, and the clients know no slots. A transaction moves a number between two keys, which are in one
+slot or in two shards; each client goes round 16 pairs of its own. With 50 clients on 10 keys, the longest wait of any
+client shows whether one starves. During the backup of 200,000 keys, a client writes one key repeatedly. The killed node
+leads shards and runs transactions; the time ends when another node has read all their keys. BullMQ passes empty jobs
+under its default key names, 50 at a time.
+
+This gives the figures of 30 contending clients, for any binary and without a build:
 
     MNEME_BENCH_BINARY=/usr/bin/mneme python3 tests/bench/main.py loans --only contended --turns 1 --scale 0.3
 """

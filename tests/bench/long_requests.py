@@ -1,4 +1,8 @@
-"""Sends the longest requests that the limits admit to three nodes, and counts the elections that they cause."""
+"""Sends the longest requests that the limits admit to three nodes, and counts the elections that they cause.
+
+The requests go through a follower. The nodes have 1,800 MiB each, the default on a machine of 4 GiB, and share the
+cores and one disk.
+"""
 import argparse
 import re
 import time

@@ -6,47 +6,12 @@ import signal
 import sys
 
 import against
-import checker
-import cluster
-import cold
-import compose_stack
-import costly
-import counts
-import data_types
-import echo
-import eviction
-import frequent_backups
-import growth
-import guests
-import hashmap
-import leftovers
-import loans
-import long_requests
-import moving
-import nodes
-import operations
-import resharding
-import scale
-import sharding
-import sick
-import simulator
-import single
-import storage
+import parts
+import publish
 import tables
-import threads
-import three_nodes
-import values
 from common import Problem, Report
 
-PARTS = {"three": three_nodes.measure, "counts": counts.measure, "leftovers": leftovers.measure,
-         "sim": simulator.measure, "checker": checker.measure, "single": single.measure,
-         "cluster": cluster.measure, "sharding": sharding.measure, "loans": loans.measure, "nodes": nodes.measure,
-         "threads": threads.measure, "hashmap": hashmap.measure,
-         "storage": storage.measure, "types": data_types.measure, "operations": operations.measure,
-         "values": values.measure, "growth": growth.measure, "cold": cold.measure, "long": long_requests.measure,
-         "costly": costly.measure, "sick": sick.measure, "guests": guests.measure, "echo": echo.measure,
-         "stack": compose_stack.measure, "moving": moving.measure, "undo": frequent_backups.measure,
-         "reshard": resharding.measure, "eviction": eviction.measure, "scale": scale.measure}
+PARTS = {name: part.module.measure for name, part in parts.PARTS.items()}
 
 
 def commit_to_write(flags: argparse.Namespace) -> str:
@@ -57,19 +22,20 @@ def commit_to_write(flags: argparse.Namespace) -> str:
     for peer in ("valkey-server", "kvrocks") if needs_kvrocks else ("valkey-server",):
         if not shutil.which(peer):
             raise Problem(f"--write needs {peer} on PATH")
-    tables.replaced(tables.PAGE.read_text(), dict.fromkeys(PARTS, ""))
+    publish.read()
+    publish.draw({})
     return tables.measured_commit()
 
 
-def write(commit: str, sections: dict[str, str]) -> bool:
-    """Returns false, and says why, if the page was not written."""
+def write(commit: str, sections: tables.Sections) -> bool:
+    """Returns false, and says why, if the pages were not all written."""
     try:
         if tables.measured_commit() != commit:
             raise Problem("the commit has changed during the run")
-        tables.PAGE.write_text(tables.replaced(tables.PAGE.read_text(), sections))
+        publish.renew(sections)
         return True
     except (Problem, OSError) as problem:
-        print(f"script/bench: {tables.PAGE.name} is not written: {problem}", file=sys.stderr)
+        print(f"script/bench: the pages are not renewed: {problem}", file=sys.stderr)
         return False
 
 
@@ -83,7 +49,7 @@ def main():
     parser.add_argument("--scale", type=float, help="factor for the data and the length of turns (default: 1)")
     parser.add_argument("--only", default="", help="of loads: only figures with this name part")
     parser.add_argument("--json", action="store_true", help="print only one JSON object, at the end")
-    parser.add_argument("--write", action="store_true", help="renew the table of each part in BENCHMARKS.md")
+    parser.add_argument("--write", action="store_true", help="renew FIGURES.md, BENCHMARKS.md and the plots")
     parser.add_argument("--against", metavar="COMMIT", help="instead of parts: CPU time and memory beside that commit")
     flags = parser.parse_args()
     if flags.against and (flags.parts or flags.write):
@@ -102,7 +68,6 @@ def main():
         parser.error(str(problem))
     report = Report(flags.json)
     failed = False
-    origin = f"Commit {commit}, `--turns {flags.turns}`, {tables.processors()}."
     names = flags.parts or [part for part in PARTS if flags.write or part not in ("counts", "scale")]
     chosen = {"against": against.measure} if flags.against else {part: PARTS[part] for part in names}
     for part, measure in chosen.items():
@@ -114,7 +79,8 @@ def main():
             failed = True
             report.skip(part, str(problem))
         reasons = [skip["why"] for skip in report.skipped[first_skip:]]
-        if flags.write and not write(commit, {part: tables.section(origin, report.figures[first_figure:], reasons)}):
+        figures = report.figures[first_figure:]
+        if flags.write and not write(commit, {part: tables.section(commit, flags.turns, figures, reasons)}):
             failed = True
             break
     report.finish()

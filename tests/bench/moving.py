@@ -1,4 +1,10 @@
-"""Measures imports of files, following a source, and exports, with the memory of each tool."""
+"""Measures imports of files, following a source, and exports, with the memory of each tool.
+
+The RDB file has 5 million strings and goes to one node; the time includes checking it. Beside it, `redis-cli --pipe`
+loads the same keys by MSET. `--follow` writes to three nodes with 16 shards, while Redis takes 20,000 writes a second
+to strings, counters, hashes and one list, for 20 s. The lag is the age of a time that is written to Redis and read from
+the cluster.
+"""
 import argparse
 import os
 import signal

@@ -1,10 +1,18 @@
 """Measures how much more load several nodes can carry than one.
 
-All nodes share the cores of this machine, so their rates say little. Instead this takes the CPU time of the busiest
-node for one command of the whole cluster. Its inverse is the rate that the cluster could reach with a core for each
-node. Every node has 16 connections of redis-benchmark, with pipelines of 16.
+Every node has 16 connections of `redis-benchmark` with pipelines of 16, over 200,000 keys, and a shard has three
+replicas. The clients know no slots, except in the rows with *slots*.
 
-Two equal processes differ by up to a sixth for as long as they live, so each row starts its nodes several times.
+All nodes share the cores of the machine, so their rates say little. Instead, a figure compares the CPU time that the
+busiest node takes for one command of the whole cluster with that of a single node. That is the most that a cluster with
+a core for each node can gain. Nodes that wait for a core gather larger batches, as they do at full load.
+
+Two equal processes differ by up to a sixth for as long as they live, so each row starts its nodes several times. The
+first two rows should be 1, so they show the error of the method.
+
+The simulated clusters run the production program under the same load, with two shards for each node. A node is busy for
+four costs, which are fitted to the measured rows and to a GET without pipelines (`tests/bench/capacity.py`). The row
+*simulated time* shows the error of that fit; read the larger clusters as upper bounds.
 """
 import argparse
 import collections
@@ -149,4 +157,4 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
     # The machine's speed changes between the rows, so all times are scaled to that of the first.
     times = {point: value if point.nodes == 1 else measured[capacity.Point(1, 1, False, point.test)] / value
              for point, value in measured.items()}
-    capacity.extend(report, times, lone_get_us(), flags.write)
+    capacity.extend(report, times, lone_get_us())

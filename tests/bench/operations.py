@@ -1,4 +1,11 @@
-"""Measures what operating a node costs: TLS beside Valkey's, metrics, and a backup beside the disk."""
+"""Measures what operating a node costs: TLS beside Valkey's, metrics, and a backup beside the disk.
+
+One node has 50 connections. *Metrics* are histograms, the slow log and a scrape each second, switched on and off in
+alternate turns; the turns vary by more than the cost to be measured. `redis-benchmark` limits the rates of GET.
+
+The backup is a full one of 5 million keys, to the node's own disk. It raises the p99 because it competes with the node
+and the load generator for the cores. The rows *on idle cores* run it as `chrt --idle 0 mneme backup`.
+"""
 import itertools
 import os
 import shutil

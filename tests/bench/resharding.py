@@ -1,4 +1,9 @@
-"""Measures the pause and the rate of a job queue while three nodes change their shards."""
+"""Measures the pause and the rate of a job queue while three nodes change their shards.
+
+The nodes have a million keys of 100 bytes and `--max-memory 512mb`. Thirty BullMQ workers work off a backlog while the
+cluster goes from 16 shards to one, and then to eight with the rule `bull:*:`. The pause is the longest time without a
+finished job. The rate during the reshard is compared with that of the five seconds before it.
+"""
 import argparse
 import json
 import os

@@ -1,7 +1,7 @@
 """Measures the cost of changing shards: splits, moves, failovers, forwarding and many shards, on three nodes.
 
-A prober writes one key repeatedly on its own connection, while the key's shard changes. The stall is the longest time
-between two acknowledgements. The figures also show the longest such time without a change.
+A prober writes one key repeatedly on its own connection, while the key's shard splits, moves or loses its leader. The
+figure is the longest time between two acknowledgements, as the median of the turns.
 """
 import binascii
 import json

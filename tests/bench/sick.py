@@ -1,4 +1,7 @@
-"""Measures how long three nodes serve no client after one of them has become sick (tests/real/sick_node.py)."""
+"""Measures how long three nodes serve no client after one of them has become sick (`tests/real/sick_node.py`).
+
+The figure is the time until all healthy nodes serve again, in the longest turn.
+"""
 import json
 import os
 import statistics

@@ -1,4 +1,9 @@
-"""Measures the simulator: time to a given reach, overhead per seed and memory."""
+"""Measures the simulator: time to a given reach, overhead per seed and memory.
+
+The scenario is `kv`, from seed 1. A build with counters (`script/coverage`) shows how many seeds take a share of the
+branches of `core`, and the release build gives their time. The overhead is the time of a run with one node and one
+operation.
+"""
 import json
 import os
 import statistics

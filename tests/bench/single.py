@@ -1,4 +1,8 @@
-"""Compares a single node with Redis. Both sync every write before they acknowledge it."""
+"""Compares a single node with Redis. Both sync every write before they acknowledge it.
+
+`redis-benchmark` draws from 100,000 keys. The rows *on redis* put the same Redis under `mneme bench` and under
+`redis-benchmark`, to show how much of a ratio is due to the generator.
+"""
 import os
 
 from common import Workspace, compare, free_ports, mneme_bench, redis_benchmark, start_node, wait_for

@@ -1,6 +1,13 @@
 """Compares the storage engine with Valkey while all keys fit into memory, and with Kvrocks when a fifth of them do.
 
-All three sync every write before they acknowledge it. Files stay in the page cache of the operating system.
+One node has 5 million keys of 16 + 100 bytes, whose values do not compress. Files stay in the page cache of the
+operating system, so no figure is that of a cold disk. The rows *small* are those beside Kvrocks. There Mneme gets
+`--max-memory 164mb`, a fifth of what Valkey needs; Kvrocks gets about as much, with 16 workers and LZ4. Kvrocks reads
+files on all cores, and Mneme on one.
+
+Skewed keys follow Zipf's law. Written bytes are those that reach the device. A restart replays up to 100,000 keys from
+files, so its time depends on the age of the last checkpoint. *Ten times the keys* compares the loads of 5 million keys
+and of a tenth, with `--max-memory 100mb`; the smaller one fits into memory.
 """
 import os
 import random

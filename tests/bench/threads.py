@@ -1,7 +1,13 @@
 """Measures how much of the reactor's work the other threads of a node take over, and what that costs in total.
 
-Two nodes take short turns: one with `--threads 1`, and one with four, whatever the machine has. Valkey does the same
-with `io-threads`, if it is on PATH.
+A node with `--threads 4` and one with `--threads 1` take short turns, however many cores the machine has. The figures
+are CPU times for one command, of the reactor and of all threads, so less is better. The reactor's time bounds the rate
+of a node. The node and its load share the cores; that rates on more cores rise as the reactor's time falls is an
+estimate.
+
+The bulk load has 2 million keys, and the nodes 100 MiB for them. `mneme bench` makes the load of 50 connections,
+without pipelines. Valkey, if it is on `PATH`, has `io-threads 2` against 1; its threads spin, and go on for a while
+after each turn.
 """
 import argparse
 import os

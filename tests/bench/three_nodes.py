@@ -1,7 +1,15 @@
-"""Compares three nodes with a Valkey primary and two replicas that all sync, under the requests of applications.
+"""Compares three nodes with a Valkey primary and two replicas, under the requests of applications.
 
-The loads are in application_loads.h. Their 32 connections are at the node that Sentinel names. CPU time is that of all
-three servers.
+The nodes have default settings apart from `--shards`, and Valkey has `appendfsync always`. Valkey waits for no replica,
+so a failover can lose its writes. In the column *x WAITAOF*, its clients wait for one replica's sync after each write,
+which is nearer to Mneme's promise.
+
+32 connections are at the node that Sentinel names, each with one request at a time (`tests/bench/application_loads.h`).
+With 16 shards, the leaders have already followed these clients. CPU time is that of all three servers for one request.
+Pairs of figures are Mneme's and Valkey's, and *turns* is the range of the ratio.
+
+The generator needs most of a core for Valkey's `GET` of 1 kB, so those two ratios may be too high. A turn lasts a
+second, so the rate of large `SET`s is that of a burst. Their CPU time includes the flush that follows.
 """
 import argparse
 import json

@@ -1,6 +1,8 @@
-"""CPU time of commands on large values: cached, beside Valkey; and with a budget of 128 MiB, beside Kvrocks.
+"""Measures the CPU time of commands on large values: cached, beside Valkey; and with 128 MiB, beside Kvrocks.
 
-All three sync every write. Values are random hexadecimal digits, and files stay in the operating system's cache.
+A figure is the CPU time of all threads of a server for one command in pipelines of 16, so less is better. Values are
+random hexadecimal digits, and files stay in the page cache of the operating system. The bitmap of `BITCOUNT` does not
+change, so its chunks remember their counts; a first count takes longer than Valkey's.
 """
 import argparse
 import random
