@@ -1,7 +1,8 @@
 """Compares 1,000 SETs and GETs, each SET synced, with the same operations on a hash map in memory.
 
-The system that inspired this project was 480 times slower than the map, in memory and without a network.
+Mneme gets them over the network.
 """
+# The system that inspired this project was 480 times slower than the map, in memory and without a network.
 import json
 import os
 import statistics
