@@ -66,73 +66,94 @@ class Exposition {
 void expose_commands(const Server& server, Exposition& out) {
   const Stats& stats = server.clients.stats;
   const CommandStats::ByName& used = stats.by_command.all();
-  out.counter("mneme_commands_total", "Commands of this node's clients.");
+  out.counter("mneme_commands_total", "Commands that this node's clients have sent, by command.");
   for (const auto& [name, counts] : used) out.add(counts->durations.count(), metric_label("command", name));
-  out.counter("mneme_command_errors_total", "Commands that were answered with an error.");
+  out.counter("mneme_command_errors_total", "Commands of this node's clients that got an error reply, by command.");
   for (const auto& [name, counts] : used) out.add(counts->rejected + counts->failed, metric_label("command", name));
-  out.histogram("mneme_command_duration_seconds", "Time from reading a command to its reply, without time blocked.");
+  out.histogram("mneme_command_duration_seconds",
+                "Time from reading a command until its reply is ready, without waits in commands such as BLPOP.");
   for (const auto& [name, counts] : used) out.add(counts->durations, metric_label("command", name));
-  out.counter("mneme_slow_commands_total", "Entries added to SLOWLOG.").add(server.monitoring.latency.slow_commands());
-  out.counter("mneme_unknown_outcomes_total", "Commands answered with UNCERTAIN.").add(stats.unknown_outcomes);
+  out.counter("mneme_slow_commands_total", "Entries added to this node's SLOWLOG.")
+      .add(server.monitoring.latency.slow_commands());
+  out.counter("mneme_unknown_outcomes_total",
+              "Commands answered with UNCERTAIN, which may or may not have been executed.")
+      .add(stats.unknown_outcomes);
   const kv::Lookups& lookups = server.local.storage.announcer.lookups;
-  out.counter("mneme_keyspace_hits_total", "Keys that reads have found.").add(lookups.hits);
-  out.counter("mneme_keyspace_misses_total", "Keys that reads have not found.").add(lookups.misses);
+  out.counter("mneme_keyspace_hits_total", "Lookups by read commands that found their key.").add(lookups.hits);
+  out.counter("mneme_keyspace_misses_total", "Lookups by read commands of a key that does not exist.")
+      .add(lookups.misses);
 }
 
 void expose_clients(const Server& server, Exposition& out) {
   const Stats& stats = server.clients.stats;
-  out.counter("mneme_connections_total", "Accepted connections.").add(stats.connections);
-  out.counter("mneme_rejected_connections_total", "Clients beyond the limit.").add(stats.rejected_connections);
-  out.counter("mneme_access_denied_total", "Refused logins, and commands that a user may not run.");
+  out.counter("mneme_connections_total", "Client connections that this node has accepted.").add(stats.connections);
+  out.counter("mneme_rejected_connections_total",
+              "Client connections refused because the node was at its limit of clients.")
+      .add(stats.rejected_connections);
+  out.counter("mneme_access_denied_total", "Refused logins, and commands refused for lack of permission, by reason.");
   for (size_t i = 0; i < kDenialReasons.size(); ++i)
     out.add(stats.denials[i], metric_label("reason", kDenialReasons[i]));
-  out.gauge("mneme_clients", "Connected clients.").add(server.clients.table.size());
-  out.gauge("mneme_clients_limit", "The most clients that may connect.").add(server.clients.table.places());
+  out.gauge("mneme_clients", "Clients that are connected to this node.").add(server.clients.table.size());
+  out.gauge("mneme_clients_limit",
+            "The most clients that may connect: --max-clients, or less if open files are limited.")
+      .add(server.clients.table.places());
   out.gauge("mneme_blocked_clients", "Clients that wait in a command such as BLPOP.")
       .add(blocked_clients(server.clients));
-  out.counter("mneme_network_received_bytes_total", "Bytes from clients.").add(stats.received.bytes);
-  out.counter("mneme_network_sent_bytes_total", "Bytes for clients.").add(stats.sent.bytes);
+  out.counter("mneme_network_received_bytes_total", "Bytes received from clients, without traffic between nodes.")
+      .add(stats.received.bytes);
+  out.counter("mneme_network_sent_bytes_total", "Bytes sent to clients, without traffic between nodes.")
+      .add(stats.sent.bytes);
 }
 
 void expose_loans(const Server& server, const Readings& readings, Exposition& out) {
   const Coordinator::Counts& counts = server.router.coordinator().counts;
-  out.counter("mneme_loans_total", "Transactions, scripts and commands that have used keys of several shards.")
+  out.counter("mneme_loans_total",
+              "Cross-shard commands, transactions and scripts of this node's clients that have committed.")
       .add(counts.committed);
   out.counter("mneme_cross_shard_commits_total",
-              "Commits across shards. Transactions that wait for the same key share one.")
+              "Commits of cross-shard transactions. Transactions that wait for the same key share one commit.")
       .add(counts.commits);
   out.counter("mneme_loan_waits_total",
-              "Times that a cross-shard transaction waited for the keys of another, or began again.")
+              "Times that a cross-shard transaction waited for the locks of another, or began again.")
       .add(counts.waits + counts.restarts);
   out.counter("mneme_loans_refused_total", "Cross-shard transactions rejected for their size or cost.")
       .add(counts.refused);
-  out.gauge("mneme_locked_keys", "Lent keys in the shards that this node leads.").add(readings.locked_keys);
-  out.gauge("mneme_oldest_lock_seconds", "For how long the first of these keys has been lent.")
+  out.gauge("mneme_locked_keys", "Keys that cross-shard transactions have locked in the shards that this node leads.")
+      .add(readings.locked_keys);
+  out.gauge("mneme_oldest_lock_seconds",
+            "Age of the oldest lock of a cross-shard transaction in the shards that this node leads.")
       .add(Duration(1ms * readings.oldest_lock_ms));
-  out.gauge("mneme_loan_debts", "Committed transactions whose changes other shards may still lack.")
+  out.gauge("mneme_loan_debts", "Committed cross-shard transactions whose writes some shard may not have applied yet.")
       .add(readings.debts);
 }
 
 void expose_raft(const Server& server, const Readings& readings, Exposition& out) {
   const replica::Activity& activity = server.local.storage.activity;
-  out.counter("mneme_raft_committed_entries_total", "Log entries committed by all replicas here.")
+  out.counter("mneme_raft_committed_entries_total", "Raft log entries committed, summed over this node's replicas.")
       .add(activity.committed_entries);
-  out.counter("mneme_raft_elections_won_total", "Times that a replica here became leader.").add(activity.elections_won);
-  out.counter("mneme_raft_leader_changes_total", "Times that a replica here learnt of a new leader.")
+  out.counter("mneme_raft_elections_won_total", "Times that a replica on this node became the leader of its shard.")
+      .add(activity.elections_won);
+  out.counter("mneme_raft_leader_changes_total", "Times that a replica on this node learnt of a new leader.")
       .add(activity.leader_changes);
-  out.counter("mneme_raft_snapshots_installed_total", "Snapshots from other nodes.").add(activity.installed_snapshots);
-  out.gauge("mneme_replicas", "Replicas on this node.").add(server.local.replicas.all().size());
-  out.gauge("mneme_replicas_leading", "Replicas that lead their group.").add(readings.leading);
-  out.gauge("mneme_replicas_leaderless", "Replicas that know no leader.").add(readings.leaderless);
-  out.gauge("mneme_replicas_suspect", "Replicas that may have lost log entries.").add(readings.suspect);
-  out.gauge("mneme_raft_apply_lag_entries", "The most committed entries that a replica here has not applied.")
+  out.counter("mneme_raft_snapshots_installed_total", "Snapshots of shards that this node has received and installed.")
+      .add(activity.installed_snapshots);
+  out.gauge("mneme_replicas", "Replicas on this node, of shards and of the shard map.")
+      .add(server.local.replicas.all().size());
+  out.gauge("mneme_replicas_leading", "Replicas on this node that lead their shard or the shard map.")
+      .add(readings.leading);
+  out.gauge("mneme_replicas_leaderless", "Replicas on this node that know no leader.").add(readings.leaderless);
+  out.gauge("mneme_replicas_suspect",
+            "Replicas on this node that may have lost log entries, and wait for a leader to restore them.")
+      .add(readings.suspect);
+  out.gauge("mneme_raft_apply_lag_entries", "Committed log entries not yet applied by this node's slowest replica.")
       .add(readings.apply_lag);
-  out.gauge("mneme_raft_follower_lag_entries", "The most committed entries that the peer lacks in a group led here.");
+  out.gauge("mneme_raft_follower_lag_entries",
+            "Committed log entries that the peer lacks: the maximum over the shards that this node leads.");
   for (const auto& [peer, lag] : readings.follower_lag) out.add(lag, metric_label("peer", peer.value));
 }
 
 void expose_sickness(const Server& server, Exposition& out) {
-  out.gauge("mneme_sick", "1 if the node runs, but is sick in this way.");
+  out.gauge("mneme_sick", "1 if the node runs but has the fault that the label state names, such as disk_stalled.");
   for (const auto& [state, holds] : sick_states(server.clients)) out.add(holds, metric_label("state", state));
 }
 
@@ -140,9 +161,11 @@ void expose_digests(const Server& server, Exposition& out) {
   std::map<NodeId, uint64_t> odd_replicas{{server.local.identity.node, 0}};
   for (const auto& [group, mismatch] : server.monitoring.digest_watch.mismatches())
     for (const NodeId node : mismatch.odd) ++odd_replicas[node];
-  out.counter("mneme_digest_comparisons_total", "Times that a replica here was compared with others.")
+  out.counter("mneme_digest_comparisons_total",
+              "Times that the digest of a replica's data on this node was compared with other replicas.")
       .add(server.monitoring.digest_watch.comparisons());
-  out.gauge("mneme_digest_mismatches", "Groups of this node in which the peer's data is not that of a majority.");
+  out.gauge("mneme_digest_mismatches",
+            "Shards of this node in which the peer's data differs from that of a majority of replicas.");
   for (const auto& [node, count] : odd_replicas) out.add(count, metric_label("peer", node.value));
 }
 
@@ -164,60 +187,85 @@ void expose_map(const Server& server, Exposition& out) {
     ++nodes;
     silent += !server.local.peers.liveness.seems_alive(id);
   }
-  out.gauge("mneme_node_info", "The ids of this node and its cluster.")
+  out.gauge("mneme_node_info", "Always 1. The labels have the ids of this node and its cluster.")
       .add(1, fmt::format(R"(node="{}",cluster_id="{:016x}")", server.local.identity.node.value, map.cluster().value));
-  out.gauge("mneme_cluster_version", "The version that the cluster uses.").add(map.cluster_version());
-  out.gauge("mneme_shards", "Shards of the cluster.").add(server.local.data_shards());
-  out.gauge("mneme_shards_underreplicated", "Shards, and the shard map, with fewer live voters than wanted.")
+  out.gauge("mneme_cluster_version", "The cluster version, which rises when all nodes support a higher one.")
+      .add(map.cluster_version());
+  out.gauge("mneme_shards", "Shards of the cluster, without the shard map.").add(server.local.data_shards());
+  out.gauge("mneme_shards_underreplicated",
+            "Shards, including the shard map, with fewer live voters than the replication factor.")
       .add(underreplicated);
-  out.gauge("mneme_shard_operations_pending", "Moves, splits and other changes under way.").add(pending);
-  out.gauge("mneme_nodes", "Nodes of the cluster.").add(nodes);
-  out.gauge("mneme_nodes_silent", "Neighbours that this node has not heard for two election timeouts.").add(silent);
+  out.gauge("mneme_shard_operations_pending",
+            "Moves, splits and other changes of shards that are under way in the cluster.")
+      .add(pending);
+  out.gauge("mneme_nodes", "Nodes of the cluster, including nodes that are down.").add(nodes);
+  out.gauge("mneme_nodes_silent", "Peers that this node expects to hear, but has not heard for two election timeouts.")
+      .add(silent);
 }
 
 void expose_storage(const Server& server, const Readings& readings, Exposition& out) {
   const replica::Storage& storage = server.local.storage;
   const kv::Cache::Counts& cache = storage.cache->counts;
-  out.gauge("mneme_keys", "Keys of the shards that this node leads.").add(readings.led_keys);
-  out.gauge("mneme_data_bytes", "Keys and values that count against max-data.").add(server.clients.data_bound.bytes());
-  out.gauge("mneme_max_data_bytes", "The cluster's max-data; 0: none.").add(server.local.map.map().eviction().max_data);
-  out.gauge("mneme_evicted_keys", "Keys that the present replicas on this node have deleted to make room.")
+  out.gauge("mneme_keys", "Keys in the shards that this node leads. The sum over all nodes counts each key once.")
+      .add(readings.led_keys);
+  out.gauge("mneme_data_bytes",
+            "Size of keys and values: of the cluster if it has max-data or evicts, else of this node's replicas.")
+      .add(server.clients.data_bound.bytes());
+  out.gauge("mneme_max_data_bytes",
+            "The cluster's setting max-data, which bounds its keys and values; 0 if there is no bound.")
+      .add(server.local.map.map().eviction().max_data);
+  out.gauge("mneme_evicted_keys", "Keys deleted by maxmemory-policy, summed over the replicas that this node has now.")
       .add(readings.evicted_keys);
-  out.counter("mneme_cache_lookups_total", "Lookups of keys in the cache.").add(cache.lookups);
-  out.counter("mneme_cache_misses_total", "Keys that commands have needed from files.").add(cache.misses);
-  out.counter("mneme_cache_evictions_total", "Keys that have left the cache.").add(cache.evicted_keys);
-  out.gauge("mneme_compaction_debt_bytes", "Entries that begun merges must still read.")
+  out.counter("mneme_cache_lookups_total", "Lookups of keys in this node's memory cache.").add(cache.lookups);
+  out.counter("mneme_cache_misses_total", "Lookups of keys that missed the memory cache and went to the files on disk.")
+      .add(cache.misses);
+  out.counter("mneme_cache_evictions_total", "Keys dropped from the memory cache. They stay on disk.")
+      .add(cache.evicted_keys);
+  out.gauge("mneme_compaction_debt_bytes", "Bytes that the compactions under way on this node must still read.")
       .add(readings.compaction_debt_bytes);
-  out.gauge("mneme_sorted_runs_max", "The most runs of files that a replica has.").add(readings.most_runs);
-  out.gauge("mneme_sorted_files", "Sorted files.").add(storage.files.counts().files);
-  out.counter("mneme_sorted_reads_total", "Reads from sorted files.").add(storage.files.counts().reads);
-  out.histogram("mneme_checkpoint_duration_seconds", "Time to take a checkpoint.").add(storage.activity.checkpoints);
-  out.histogram("mneme_compaction_step_duration_seconds", "Time to write one file of a merge.")
+  out.gauge("mneme_sorted_runs_max",
+            "Sorted runs of the replica that has most. A read from disk may have to search each run.")
+      .add(readings.most_runs);
+  out.gauge("mneme_sorted_files", "Sorted files (SSTs), which hold this node's keys on disk.")
+      .add(storage.files.counts().files);
+  out.counter("mneme_sorted_reads_total", "Reads from the sorted files (SSTs) on this node's disk.")
+      .add(storage.files.counts().reads);
+  out.histogram("mneme_checkpoint_duration_seconds",
+                "Time that a replica needs to save its state to disk as a checkpoint.")
+      .add(storage.activity.checkpoints);
+  out.histogram("mneme_compaction_step_duration_seconds", "Time that a compaction needs to write one sorted file.")
       .add(storage.activity.compaction_steps);
 }
 
 void expose_disk(const Server& server, Exposition& out) {
   const replica::SyncWatch& syncs = server.local.storage.activity.syncs;
   const DiskHealth disk = disk_health(server.clients);
-  out.gauge("mneme_disk_used_bytes", "Size of this node's files.");
+  out.gauge("mneme_disk_used_bytes", "Size of this node's write-ahead log (wal) and of its sorted files (sorted).");
   out.add_part("wal", server.local.storage.activity.wal_bytes());
   out.add_part("sorted", server.local.storage.files.counts().bytes);
-  out.counter("mneme_disk_written_bytes_total", "Bytes of log records and of sorted files.");
+  out.counter("mneme_disk_written_bytes_total",
+              "Bytes written to the write-ahead log (wal) and to sorted files (sorted).");
   out.add_part("wal", syncs.written_bytes());
   out.add_part("sorted", server.local.storage.files.counts().written_bytes);
-  if (disk.free_bytes) out.gauge("mneme_disk_free_bytes", "Free space for the data directory.").add(*disk.free_bytes);
-  out.gauge("mneme_disk_needed_bytes", "With less free space, writes are refused.")
+  if (disk.free_bytes)
+    out.gauge("mneme_disk_free_bytes", "Free space on the file system of the data directory.").add(*disk.free_bytes);
+  out.gauge("mneme_disk_needed_bytes", "Free space below which this node's disk counts as full.")
       .add(server.clients.memory.needed_room());
-  out.gauge("mneme_disk_full", "1 if the disk has no room for writes.").add(disk.is_full);
-  out.gauge("mneme_disk_slow", "1 if a sync is slow now, or one was lately.").add(disk.slow_sync > 0s);
-  out.histogram("mneme_wal_sync_duration_seconds", "Time to write to the log and sync it.").add(syncs.durations());
-  out.gauge("mneme_wal_sync_pending_seconds", "For how long the current sync has run.").add(syncs.pending());
-  out.counter("mneme_wal_slow_syncs_total", "Syncs that made the disk count as slow.").add(syncs.slow_syncs());
+  out.gauge("mneme_disk_full", "1 if this node's disk has no room for writes.").add(disk.is_full);
+  out.gauge("mneme_disk_slow", "1 if a sync of the write-ahead log has taken 500 ms or more within the last 30 s.")
+      .add(disk.slow_sync > 0s);
+  out.histogram("mneme_wal_sync_duration_seconds", "Time to write a batch to the write-ahead log and sync it.")
+      .add(syncs.durations());
+  out.gauge("mneme_wal_sync_pending_seconds",
+            "Time that the current sync of the write-ahead log has taken so far; 0 if none runs.")
+      .add(syncs.pending());
+  out.counter("mneme_wal_slow_syncs_total", "Syncs of the write-ahead log that took 500 ms or more.")
+      .add(syncs.slow_syncs());
 }
 
 void expose_memory(const Server& server, const Readings& readings, Exposition& out) {
   kv::Cache& cache = *server.local.storage.cache;
-  out.gauge("mneme_memory_bytes", "Memory that the node accounts for.");
+  out.gauge("mneme_memory_bytes", "Memory that this node uses, by kind of data.");
   out.add_part("records", cache.heap().bytes());
   out.add_part("unflushed", *cache.run_bytes());
   out.add_part("index", cache.page_bytes());
@@ -227,31 +275,39 @@ void expose_memory(const Server& server, const Readings& readings, Exposition& o
   out.add_part("requests", server.clients.memory.buffers.bytes());
   out.add_part("replies", server.clients.memory.replies.unsent_bytes);
   out.add_part("peers", peer_queue_bytes(server.clients));
-  out.gauge("mneme_memory_account_bytes", "Memory by consumer. The cache gets what the others leave of the limit.");
+  out.gauge("mneme_memory_account_bytes",
+            "Memory by consumer. The cache gets what the other consumers leave of --max-memory.");
   for (const auto& [consumer, bytes] : server.local.storage.account.statement())
     out.add(bytes, metric_label("consumer", consumer));
-  out.gauge("mneme_memory_used_bytes", "Memory that counts against the limit.").add(server.clients.memory.bytes());
-  out.gauge("mneme_memory_full", "1 if writes are refused for lack of memory.")
+  out.gauge("mneme_memory_used_bytes", "Memory that counts against --max-memory.").add(server.clients.memory.bytes());
+  out.gauge("mneme_memory_full", "1 if writes are refused because this node lacks memory.")
       .add((memory_flags(server.clients) & kMemoryFull) != 0);
   if (server.clients.memory.limit() == 0) return;
-  out.gauge("mneme_memory_limit_bytes", "The value of --max-memory.").add(server.clients.memory.limit());
-  if (server.local.ready) out.gauge("mneme_cache_limit_bytes", "The cache's share of the limit.").add(cache.limit);
+  out.gauge("mneme_memory_limit_bytes", "This node's memory budget, --max-memory.").add(server.clients.memory.limit());
+  if (server.local.ready)
+    out.gauge("mneme_cache_limit_bytes", "The part of --max-memory that the cache of keys may use now.")
+        .add(cache.limit);
 }
 
 void expose_process(const Server& server, Exposition& out) {
   const Config& config = server.local.config;
-  out.gauge("mneme_build_info", "The release of this node.").add(1, metric_label("version", MNEME_VERSION));
+  out.gauge("mneme_build_info", "Always 1. The label version names the release that this node runs.")
+      .add(1, metric_label("version", MNEME_VERSION));
   if (config.certificate_expiry)
     out.gauge("mneme_tls_certificate_expiry_timestamp_seconds",
-              "When the certificate or one of its authorities expires, in Unix time.")
+              "Unix time at which this node's TLS certificate, or an authority of its chain, expires first.")
         .add(config.certificate_expiry());
-  out.gauge("process_start_time_seconds", "When the node started, in Unix time.")
+  out.gauge("process_start_time_seconds", "Unix time at which the node started.")
       .add(server.monitoring.started_wall_ms / 1000);
-  if (config.max_descriptors != 0) out.gauge("process_max_fds", "The limit of open files.").add(config.max_descriptors);
+  if (config.max_descriptors != 0)
+    out.gauge("process_max_fds", "The most files and sockets that the node's process may have open.")
+        .add(config.max_descriptors);
   if (!config.process_usage) return;
   const ProcessUsage usage = config.process_usage();
-  out.counter("process_cpu_seconds_total", "User and system CPU time.").add(usage.cpu.user + usage.cpu.system);
-  out.gauge("process_resident_memory_bytes", "Resident memory, including the program.").add(usage.resident_bytes);
+  out.counter("process_cpu_seconds_total", "User and system CPU time of the node's process.")
+      .add(usage.cpu.user + usage.cpu.system);
+  out.gauge("process_resident_memory_bytes", "Resident memory of the node's process, including the program's code.")
+      .add(usage.resident_bytes);
 }
 
 }  // namespace
@@ -262,7 +318,8 @@ std::string metrics_text(const Server& server) {
   expose_commands(server, out);
   expose_clients(server, out);
   expose_loans(server, readings, out);
-  out.gauge("mneme_last_backup_timestamp_seconds", "When the last complete backup began; 0: none is known.")
+  out.gauge("mneme_last_backup_timestamp_seconds",
+            "Unix time at which the cluster's last complete backup began; 0 if none is known.")
       .add(static_cast<uint64_t>(server.local.map.map().last_backup_ms() / 1000));
   expose_raft(server, readings, out);
   expose_sickness(server, out);
