@@ -4,10 +4,11 @@
 usage: commands.py MNEME [PAGE...]
 
 All blocks of a page that are fenced as `sh` run in one bash, line by line, in an empty folder where build/release/mneme
-is MNEME. The pages name fixed ports, so the test runs in a network namespace of its own.
+is MNEME and on the PATH. The pages name fixed ports, so the test runs in a network namespace of its own.
 
   - Each line must end with exit code 0.
   - A line with the comment `# prints: TEXT` must print TEXT. With `# fails: TEXT`, its exit code must be 1.
+  - A block of `output` shows lines that the last command before it must print, apart from numbers and spacing.
   - Blocks of `cpp`, `cmake`, `yaml` and `bash` are files in that folder, whose names are in their first lines.
 
   - A line that begins with `script/` would build or test the project, so it is not run; the script must exist.
@@ -37,6 +38,8 @@ PAGES = ("README.md", "docs/store/OPERATING.md", "docs/simulator/YOUR-SYSTEM.md"
 PAGE_SECONDS = 280  # a busy machine needs several times what an idle one does
 BLOCK = re.compile(r"^```sh\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 FILE = re.compile(r"^```(?:cpp|cmake|yaml|bash)\n(?://|#) (\S+)\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
+OUTPUT = re.compile(r"^([^\n]*)\n```\n\n```output\n(.*?)^```\n", re.MULTILINE | re.DOTALL)  # with its command
+NUMBER = re.compile(r"\b[0-9a-f]{16}\b|\d[\d,.]*(?: bytes| KiB)?")  # also a size, or the id of a cluster
 MARK = "--- next command ---"
 
 
@@ -65,6 +68,18 @@ def commands_of(page, binary):
     return commands
 
 
+def shape_of(text):
+    return " ".join(NUMBER.sub("0", text).split())
+
+
+def check_shown_output(page, results):
+    """`results` yields each command of the page with its output, in order."""
+    for last_line, shown in OUTPUT.findall((ROOT / page).read_text()):
+        output = next(output for command, output in results if command.endswith(last_line))
+        for line in shown.splitlines():
+            require(shape_of(line) in shape_of(output), f"{page}: {last_line}\ndid not print: {line}\nbut:\n{output}")
+
+
 def kill_group(group):
     """Kills the processes of the group. Returns whether there were any."""
     try:
@@ -79,6 +94,7 @@ def run_in_bash(commands, folder):
     script = "set -e -o pipefail\n" + "".join(f"echo '{MARK}'\n{command}\n" for command in commands)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("MNEME_")}
     environment["HOME"] = str(folder)
+    environment["PATH"] = f"{folder}/build/release:{environment['PATH']}"
     with open(folder / "output", "w+", errors="replace") as output:
         bash = subprocess.Popen(["bash", "-c", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
                                 stdout=output, stderr=output, start_new_session=True)
@@ -113,6 +129,7 @@ def check_page(page, binary):
     if problem:
         logs = "".join(f"\n{log.name} ends with:\n{log.read_text()[-1500:]}" for log in sorted(folder.rglob("*.log")))
         raise harness.Failed(f"{page}: {problem}: {commands[len(outputs) - 1]}\n{outputs[-1]}{logs}")
+    check_shown_output(page, zip(commands, outputs))
     print(f"{page}: {len(commands)} lines work")
 
 
