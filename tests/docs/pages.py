@@ -3,6 +3,7 @@
 
 A path is a word in backticks that begins with a folder of the repository, such as `core/base/limits.h`. It may have
 wildcards. A link may name a heading of its page. Comments, messages and scripts may name only pages that exist.
+The page on troubleshooting must name each alert, and no other.
 """
 import re
 import shutil
@@ -18,6 +19,8 @@ FOLDERS = (".ci", ".github", "cmd", "core", "disk", "docs", "net", "script", "si
 PATH = re.compile(rf"(?<![\w./-])(?:{'|'.join(map(re.escape, FOLDERS))})/[\w./*-]*")
 PAGE = re.compile(r"(?<![\w-])docs/[\w/-]+\.md\b")
 URL = re.compile(r"\w+://\S+")
+ALERTS = "docs/monitoring/alerts.yml"
+TROUBLESHOOTING = "docs/store/TROUBLESHOOTING.md"
 RELEASED = ("tests/golden/released/*/*", "tests/released/*.txt")  # written by earlier releases, and never changed
 
 
@@ -61,6 +64,15 @@ def problems_of_readme():
             yield f"the table of pages lacks {page.relative_to(ROOT)}"
 
 
+def problems_of_alerts():
+    alerts = set(re.findall(r"- alert: (\w+)", (ROOT / ALERTS).read_text()))
+    named = set(re.findall(r"`(Mneme[A-Z]\w+)`", (ROOT / TROUBLESHOOTING).read_text()))
+    for alert in sorted(alerts - named):
+        yield f"{TROUBLESHOOTING}: the alert {alert} has no place"
+    for alert in sorted(named - alerts):
+        yield f"{TROUBLESHOOTING}: {ALERTS} has no alert {alert}"
+
+
 def source_files() -> list[str]:
     """Returns the tracked files or, in a copy without git, all files of the source folders."""
     if (ROOT / ".git").exists() and shutil.which("git"):
@@ -90,6 +102,7 @@ def main():
     problems = [f"README.md: {problem}" for problem in problems_of_readme()]
     problems += [f"{page.relative_to(ROOT)}: {problem}" for page in sorted(pages) for problem in problems_of(page)]
     problems += missing_pages()
+    problems += problems_of_alerts()
     print("\n".join(problems) or f"ok: {len(pages)} pages")
     return 1 if problems else 0
 
