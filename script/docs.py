@@ -6,6 +6,7 @@ Only the text between the two markers of a page is replaced. Exit code 1: --chec
 """
 import argparse
 import difflib
+import itertools
 import os
 import re
 import socket
@@ -135,24 +136,18 @@ def commands_part(binary: Path) -> str:
 
 # --- docs/reference/CLI.md
 
-# An entry of --help, with its lines joined. The versions of CLI11 differ in blanks and in the form of a default:
+# An entry of --help, with its lines joined by two blanks. cmd/common/help.h describes the form.
 #
-#   2.1   -j,--jobs UINT:INT in [1 - 9]=2 (Env:MNEME_JOBS) Needs: --seeds number of processes
-#   2.4   -j,--jobs UINT:INT in [1 - 9] [2]  (Env:MNEME_JOBS) Needs: --seeds number of processes
-#   2.5   -j,     --jobs UINT:INT in [1 - 9] [2]  (Env:MNEME_JOBS) Needs: --seeds number of processes
-ENTRY = re.compile(r"""
-    (?P<names>[\w-]+(?:,\ *-[\w-]+)*)
-    (?:\ (?!REQUIRED)(?P<type>[A-Z]{3,})(?::\{(?P<choices>[^}]*)\}|:\w+\ in\ \[(?P<range>[^]]*)\])?(?=[\ =]|$)
-       (?:=(?P<old_default>\S+)|\ \[(?P<default>\S*)\])?)?
-    (?:\ \[0\])?  # 2.4 shows that a flag which may be repeated counts from 0
-    (?P<several>\ +\.\.\.)?
-    (?:\ +REQUIRED)?
-    (?:\ +\(Env:(?P<variable>\w+)\))?
-    (?:\ +Needs:(?P<needs>(?:\ --[\w-]+)+))?
-    (?:\ +Excludes:(?P<excludes>(?:\ --[\w-]+)+))?
-    (?P<meaning>.*)""", re.VERBOSE)
+#   -j, --jobs N  number of processes [1 to 9; default: 2; needs --seeds]
+NOTE = r"(?:-?\d+ to \d+|at least \d+|required|repeatable|no variable|(?:default:|variable:|needs|excludes) [^;]+)"
+ENTRY = re.compile(rf"(?P<names>[\w-]+(?:, [\w-]+)*)(?: (?P<value>\S+))?"
+                   rf"(?P<meaning>  .*?)??(?: +\[(?P<notes>{NOTE}(?:; {NOTE})*)\])?")
+VARIABLES = re.compile(r"Each option is also a variable, such as (\w+) for (--[\w-]+)\.")
 DESCRIPTION_COLUMN = 20  # a line that is indented further continues the entry above
-TYPES = {"INT": "number", "UINT": "number"}
+
+
+def variable_ending(names: str) -> str:
+    return names.split()[-1].lstrip("-").replace("-", "_").upper()
 
 
 @dataclass(frozen=True)
@@ -162,10 +157,11 @@ class Option:
     default: str
     variable: str
     meaning: str
+    section: str = "Options"  # its heading in --help
 
     def prefix(self) -> str:
         """Returns the variable without the option's name: MNEME_SIM_ for --keep-going of `mneme sim`."""
-        return self.variable.removesuffix(self.names.split()[-1].lstrip("-").replace("-", "_").upper())
+        return self.variable.removesuffix(variable_ending(self.names))
 
     def cells(self, prefix: str) -> list[str]:
         """Names the variable only if it does not follow from `prefix`."""
@@ -187,11 +183,10 @@ class Help:
     footer: str  # notes and examples
 
 
-def entries(text: str, heading: str) -> list[str]:
-    """Returns the entries under a heading of --help, each as one line."""
-    section = re.search(rf"^{heading}:\n((?: .*\n)*)", text, re.MULTILINE | re.IGNORECASE)
+def entries(lines: str) -> list[str]:
+    """Returns the entries of a list of --help, each as one line."""
     found: list[str] = []
-    for line in section[1].splitlines() if section else []:
+    for line in lines.splitlines():
         if line[:DESCRIPTION_COLUMN].strip():
             found.append(line.strip())
         else:
@@ -199,25 +194,30 @@ def entries(text: str, heading: str) -> list[str]:
     return found
 
 
-def parse_option(entry: str) -> Option:
+def parse_option(entry: str, section: str, prefix: str, usage: str) -> Option:
+    """`prefix` is that of the variables which the help does not name; empty: it names all."""
     match = ENTRY.fullmatch(entry)
     if not match:
         raise Problem(f"cannot parse this entry of --help: {entry}")
-    kind = match["type"] or ""
-    value = TYPES.get(kind, kind.lower())
-    if match["choices"]:
-        value = ", ".join(f"`{choice}`" for choice in match["choices"].split(","))
-    elif match["range"]:
-        value = match["range"].replace(" - ", " to ")
-    if match["several"]:
-        value += ", repeatable"
-    meaning = " ".join(match["meaning"].split())
-    for relation in ("needs", "excludes"):
-        if match[relation]:  # CLI11 orders these by their addresses in memory
-            meaning += f"; {relation} {' and '.join(sorted(match[relation].split()))}"
-    default = match["old_default"] or match["default"] or ""
-    return Option(re.sub(", *", ", ", match["names"]), value, "" if default in ("[]", "{}") else default,
-                  match["variable"] or "", meaning)
+    names, is_flag = match["names"], entry.startswith("-")
+    word = match["value"] or ("" if is_flag else "TEXT")
+    value = ", ".join(f"`{choice}`" for choice in word.split("|")) if "|" in word else word.lower()
+    value = "number" if word == "N" else value
+    meaning, default = " ".join((match["meaning"] or "").split()), ""
+    variable = prefix + variable_ending(names) if prefix and is_flag else ""
+    is_repeatable = not is_flag and f"{names}..." in usage
+    for note in match["notes"].split("; ") if match["notes"] else []:
+        if note.startswith("default: "):
+            default = note.removeprefix("default: ")
+        elif note.startswith(("variable: ", "no variable")):
+            variable = note.partition(": ")[2]
+        elif note == "repeatable":
+            is_repeatable = True
+        elif note[-1].isdigit():
+            value = note
+        else:
+            meaning += "; " + note.replace(", ", " and ")
+    return Option(names, value + ", repeatable" * is_repeatable, default, variable, meaning, section)
 
 
 def read_help(binary: Path, words: list[str]) -> Help:
@@ -225,15 +225,24 @@ def read_help(binary: Path, words: list[str]) -> Help:
     done = subprocess.run([*words, "--help"], executable=binary, env=environment(), capture_output=True, text=True,
                           timeout=SECONDS)
     name = " ".join(words)
-    usage = re.search(rf"{name} \[OPTIONS\].*", done.stdout)
-    if done.returncode != 0 or not usage:
+    head, *paragraphs = done.stdout.split("\n\n")
+    summary, _, usage = head.partition("\nUsage: ")
+    if done.returncode != 0 or not usage.startswith(name):
         raise Problem(f"{name} --help printed no usage: {done.stderr}")
-    summary = " ".join(done.stdout[:usage.start()].replace("Usage:", "").split())
-    options = [parse_option(entry) for heading in ("Positionals", "Options") for entry in entries(done.stdout, heading)]
-    footer = re.split(r"(?mi)^(?:Options|Subcommands):\n(?: .*\n)*", done.stdout)[-1]
-    return Help(name, usage[0].strip(), summary, [one for one in options if not one.names.endswith("--help")],
-                [read_help(binary, [*words, entry.split()[0].rstrip(",")])  # aliases follow a comma
-                 for entry in entries(done.stdout, "Subcommands")], footer)
+    example = VARIABLES.search(done.stdout)
+    prefix = example[1].removesuffix(variable_ending(example[2])) if example else ""
+    command = Help(name, usage, " ".join(summary.split()), [], [], "")
+    for paragraph in paragraphs:
+        heading, _, lines = paragraph.partition(":\n")
+        if heading == "Subcommands":  # aliases follow a comma
+            command.subcommands = [read_help(binary, [*words, one.split()[0].rstrip(",")]) for one in entries(lines)]
+        elif heading == "Arguments" or lines.startswith("  -"):
+            section = "Options" if heading == "Arguments" else heading
+            options = (parse_option(entry, section, prefix, usage) for entry in entries(lines))
+            command.options += [one for one in options if not one.names.endswith("--help")]
+        elif not VARIABLES.match(paragraph):
+            command.footer += paragraph + "\n\n"
+    return command
 
 
 def options_table(options: Sequence[Option], prefix: str) -> str:
@@ -264,8 +273,10 @@ def help_blocks(command: Help, access: Sequence[Option], listed_above: Sequence[
     if not command.usage.endswith("[OPTIONS]"):
         yield f"    {command.usage}\n"
     yield " ".join(sentences) + "\n"
-    if own := [one for one in options if one not in others]:
-        yield options_table(own, prefix)
+    for section, own in itertools.groupby((one for one in options if one not in others), lambda one: one.section):
+        if section != "Options":
+            yield f"**{section}**\n"
+        yield options_table(list(own), prefix)
     uses = Counter(one for one in inner if one.names.startswith("-") and one.names != "--config")
     shared = [one for one, count in uses.items() if count > max(1, len(command.subcommands) // 2)]
     if shared:

@@ -76,9 +76,13 @@ def man_page(command: Help, version: str) -> Iterator[str]:
         yield ".SH COMMANDS"
     for sub in command.subcommands:
         yield f".TP\n.BR {roff(page_of(sub.name))} (1)\n{roff(sub.summary)}"
+    section = "Options"
     if command.options:
         yield ".SH OPTIONS"
     for one in command.options:
+        if one.section != section:
+            section = one.section
+            yield f".SS {roff(section)}"
         yield f".TP\n\\fB{roff(one.names)}\\fR \\fI{roff(one.value.replace('`', ''))}\\fR\n{roff(one.meaning)}"
         for label, fact in ("Default", one.default), ("Environment", one.variable):
             if fact:

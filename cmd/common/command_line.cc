@@ -9,6 +9,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/help.h"
 #include "cmd/common/process.h"
 #include "cmd/input/redis_url.h"
 
@@ -125,6 +126,7 @@ int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
   if (first == "node") restart_with_allocator_settings(kAllocatorOfNodes, argv);
   try {
     app.name(program);
+    format_help(app);
     defer_variables(app);
     read_numbers_as_decimal(app);
     remove_end_marks(app);

@@ -83,9 +83,7 @@ CLI::Option* add_size(CLI::App& app, const std::string& name, uint64_t& bytes, c
     if (!size) throw CLI::ValidationError(name, size.error().message);
     bytes = *size;
   };
-  return app.add_option_function<std::string>(name, store, help)
-      ->type_name("SIZE")
-      ->default_str(fmt::format("{}", bytes / rule.bare_unit));
+  return app.add_option_function<std::string>(name, store, help)->type_name("SIZE")->default_str(format_size(bytes));
 }
 
 void read_numbers_as_decimal(CLI::App& app) {

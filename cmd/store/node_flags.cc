@@ -7,12 +7,37 @@
 #include <variant>
 
 #include "cmd/common/flags.h"
+#include "cmd/common/help.h"
 #include "cmd/common/local_path.h"
 #include "cmd/store/observe/json_errors.h"
 
 namespace mneme::cmd {
 
 namespace {
+
+// The sections of --help, the usual ones first. A flag that is not named here appears under "Other options".
+std::vector<HelpSection> node_help_sections() {
+  return {
+      {"Usual options",
+       {"--data DIR", "--listen HOST:PORT", "--requirepass", "--password-file FILE", "--max-memory",
+        "--admin HOST:PORT", "--config"}},
+      {"Founding or joining a cluster",
+       {"--id", "--cluster LIST", "--secret-file FILE", "--shards", "--join LIST", "--advertise HOST:PORT",
+        "--founders LIST", "--copies", "--together RULE", "--rack NAME"}},
+      {"TLS", {"--tls-cert FILE", "--tls-key FILE", "--tls-ca FILE", "--tls-client-certs", "--tls-mode"}},
+      {"Eviction", {"--max-data", "--maxmemory-policy"}},
+      {"Clients",
+       {"--no-auth", "--max-clients", "--request-timeout MS", "--idle-timeout", "--client-silence MS",
+        "--notify-keyspace-events", "--appear", "--keyspace", "--master-name NAME", "--sentinel HOST:PORT",
+        "--unixsocket", "--unixsocketperm"}},
+      {"Logging", {"--log", "--log-format", "--log-probes LIST", "--slow-turns MS"}},
+      {"Upgrades and emergencies", {"--cluster-version", "--unlock-default", "--accept-loss"}},
+      {"Repair and balancing",
+       {"--lost-after TIME", "--snapshot-rate", "--split-bytes", "--split-writes", "--no-balance"}},
+      {"Elections and leases", {"--election-timeout MS", "--heartbeat MS", "--lease MS", "--max-drift"}},
+      {"Cores and disk", {"--threads", "--io", "--segment", "--checkpoint"}},
+  };
+}
 
 // Tells CLI11 how to read each kind of argument, and keeps the arguments.
 class NodeFlagReader {
@@ -96,6 +121,7 @@ class NodeFlagReader {
 
 std::function<node::NodeFlags()> add_node_options(CLI::App& app) {
   auto reader = std::make_shared<NodeFlagReader>(app);
+  divide_help(app, node_help_sections());
   // During parsing, so that mistakes in later options are JSON, too.
   app.get_option("--log-format")->each([](const std::string& format) {
     if (format == "json") report_errors_as_json();

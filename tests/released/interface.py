@@ -23,6 +23,10 @@ from typing import Any, Iterator
 from nodes import PORT, Connection, Nodes, harness, host_of, reserve_addresses
 
 HERE = pathlib.Path(__file__).resolve().parent
+sys.path.append(str(HERE.parents[1] / "script"))
+
+import docs  # noqa: E402
+
 MNEME = os.path.abspath(sys.argv[1])
 # The cluster cannot recover in time, so this seed fails in every build.
 FAILING = ["--set", "latency=500ms", "--set", "heal_timeout=1s", "--set", "duration=2s"]
@@ -44,25 +48,25 @@ def takes_key(command: list[str], key: str) -> bool:
     return "config.toml" in error and f"unknown key '{key}'" not in error
 
 
-def commands(command: list[str]) -> Iterator[str]:
+def commands(page: docs.Help) -> Iterator[str]:
     """Yields the lines for a command and its sub-commands, from --help."""
+    command = page.name.split()[1:]
     name = " ".join(command) or "mneme"
-    text = run(*command, "--help").stdout
-    sections = dict(re.findall(r"^(\w+):\n((?: .*\n)+)", text, re.MULTILINE))
+    flags = [option for option in page.options if option.names.startswith("-")]
     yield f"command {name}"
-    for number, _ in enumerate(re.findall(r"^  \S", sections.get("Positionals", ""), re.MULTILINE), 1):
-        yield f"argument {name} {number}"
-    yield from (f"variable {name} {variable}" for variable in re.findall(r"\(Env:(\w+)\)", text))
-    for flags, rest in re.findall(r"^  (-[-\w,]+)(.*)", sections["Options"], re.MULTILINE):
-        yield from (f"flag {name} {flag}" for flag in flags.split(","))
-        longest = flags.split(",")[-1]
-        for values in re.findall(r"TEXT:\{(.*?)\}", rest):
-            yield from (f"value {name} {longest} {value}" for value in values.split(","))
+    yield from (f"argument {name} {number + 1}" for number in range(len(page.options) - len(flags)))
+    yield from (f"variable {name} {option.variable}" for option in page.options if option.variable)
+    yield from (f"flag {name} {flag}" for flag in ("-h", "--help") if "Usage: " in run(*command, flag).stdout)
+    has_config = any(option.names == "--config" for option in flags)
+    for option in flags:
+        yield from (f"flag {name} {flag}" for flag in option.names.split(", "))
+        longest = option.names.split(", ")[-1]
+        yield from (f"value {name} {longest} {value}" for value in re.findall("`(.*?)`", option.value))
         key = longest.lstrip("-")
-        if "--config" in sections["Options"] and key not in ("help", "config") and takes_key(command, key):
+        if has_config and key != "config" and takes_key(command, key):
             yield f"key {name} {key}"
-    for below in re.findall(r"^  (\w+)", sections.get("Subcommands", ""), re.MULTILINE):
-        yield from commands([*command, below])
+    for below in page.subcommands:
+        yield from commands(below)
 
 
 def scenarios() -> Iterator[str]:
@@ -161,7 +165,8 @@ def headers(source: pathlib.Path) -> Iterator[str]:
 
 
 def all_but_options(source: pathlib.Path) -> set[str]:
-    return {*commands([]), *scenarios(), *json_of_simulator(), *json_of_nodes(), *headers(source)}
+    page = docs.read_help(pathlib.Path(MNEME), ["mneme"])
+    return {*commands(page), *scenarios(), *json_of_simulator(), *json_of_nodes(), *headers(source)}
 
 
 def compare() -> int:

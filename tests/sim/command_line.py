@@ -199,7 +199,7 @@ def a_spent_budget_is_inconclusive(mneme):
 
 def help_explains(mneme):
     """Returns the mistakes."""
-    wanted = (("sim", "Slurm"), ("node", "elected"), ("check", "EDN map"), ("client", "MNEME_PASSWORD)"))
+    wanted = (("sim", "Slurm"), ("node", "elected"), ("check", "EDN map"), ("client", "variable: MNEME_PASSWORD"))
     return [f"{command} --help lacks '{words}'" for command, words in wanted
             if words not in run(mneme, command, "--help").stdout]
 
