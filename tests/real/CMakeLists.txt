@@ -73,6 +73,7 @@ mneme_real_test(upgrade_from_3 upgrade.py --from-3)
 mneme_real_test(torture torture.py minute)
 mneme_real_test(torture_itself torture.py planted interrupted)
 mneme_real_test(package package.py)
+mneme_real_test(release release.py)
 mneme_real_test(stateful_set stateful_set.py)
 mneme_real_test(one_app ../apps/run.py rq --on three)
 mneme_real_test(apps ../apps/run.py --on three)
@@ -103,7 +104,7 @@ list(APPEND slow torture torture_itself costly_inputs costly_rows large_values m
 list(TRANSFORM slow PREPEND real_)
 mneme_nightly(nodes ${slow})
 mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring real_package real_sentinel_clients
-              real_stateful_set real_eviction_disk real_resharded_queue)
+              real_release real_stateful_set real_eviction_disk real_resharded_queue)
 mneme_nightly(peers real_restless)
 
 # The same tests with newer servers. They are skipped until .ci/nightly has installed these.
