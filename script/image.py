@@ -13,7 +13,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 import tarfile
@@ -39,7 +38,7 @@ def with_dependencies(wanted: list[str]) -> set[str]:
         status, name, full_name, provides, needs = line.split("\t")
         if status == "installed":
             installed[name] = (full_name, needs)
-            for other in provides.split(","):
+            for other in filter(None, provides.split(",")):
                 installed.setdefault(other.strip().split(" ")[0], (full_name, needs))
     if missing := [name for name in wanted if name not in installed]:
         sys.exit(f"image: first run `apt install {' '.join(missing)}`")
@@ -111,6 +110,11 @@ def digest_of(file: Path) -> str:
         return "sha256:" + hashlib.file_digest(content, "sha256").hexdigest()
 
 
+def write_gzip(path: Path, plain: Path) -> None:
+    """The result has no name and no time, so it depends only on the content."""
+    path.write_bytes(gzip.compress(plain.read_bytes(), compresslevel=6, mtime=0))
+
+
 def write_archive(path: Path, name: str, layer: Path, settings: Mapping[str, object], compress: bool = False) -> None:
     """Writes an image with one layer. Further files are made in the folder of `layer`."""
     blobs: list[str] = []
@@ -131,10 +135,9 @@ def write_archive(path: Path, name: str, layer: Path, settings: Mapping[str, obj
 
     stored = layer.with_suffix(".gz") if compress else layer
     if compress:
-        with layer.open("rb") as plain, gzip.GzipFile(stored, "wb", compresslevel=6, mtime=0) as packed:
-            shutil.copyfileobj(plain, packed)
-    platform = {"architecture": output_of("dpkg", "--print-architecture").strip(), "os": "linux"}
-    configuration = {**platform, "config": settings, "rootfs": {"type": "layers", "diff_ids": [digest_of(layer)]}}
+        write_gzip(stored, layer)
+    configuration = {"architecture": output_of("dpkg", "--print-architecture").strip(), "os": "linux",
+                     "config": settings, "rootfs": {"type": "layers", "diff_ids": [digest_of(layer)]}}
     with tarfile.open(path, "w") as archive:
         for folder in "blobs", "blobs/sha256":
             add_folder(archive, folder, 0o755)

@@ -10,7 +10,6 @@ The archive has the layout of /usr/local, and the manuals and units of the Debia
 
 The image has the archive in /usr/local, glibc, a shell, and the public certificate authorities.
 """
-import gzip
 import hashlib
 import os
 import re
@@ -94,9 +93,10 @@ def make_tree(binary: Path, package: Path, work: Path) -> Path:
 
 
 def write_archive(path: Path, tree: Path, top: str) -> None:
-    with gzip.GzipFile(path, "wb", compresslevel=6, mtime=0) as file:
-        with tarfile.open(fileobj=file, mode="w", format=tarfile.GNU_FORMAT) as archive:
-            archive.add(tree, top, filter=normalised)
+    plain = tree.with_name("archive.tar")
+    with tarfile.open(plain, "w", format=tarfile.GNU_FORMAT) as archive:
+        archive.add(tree, top, filter=normalised)
+    image.write_gzip(path, plain)
 
 
 def fill_layer(layer: tarfile.TarFile, tree: Path, work: Path) -> None:
