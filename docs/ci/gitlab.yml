@@ -1,23 +1,27 @@
 # GitLab: simulates 20,000 seeds on 8 machines for every push. Include this file in .gitlab-ci.yml, or copy it there.
-image: debian:bookworm
-stages: [build, simulate, join]
-
-build:
-  stage: build
-  script:
-    - apt-get update && apt-get install -y git
-    - git config --global --add safe.directory '*'  # the build is named after its commit
-    - script/build release
-    - build/release/mneme corpus run  # failures that were found earlier
-  artifacts:
-    paths: [build/release/mneme]
+# Set the project's variable MNEME_ARCHIVE to the URL of Mneme's archive, or to its path in the repository.
+stages: [corpus, simulate, join]
 
 .with_mneme:
+  image: debian:13  # stock programs and Compose files need a privileged runner
+  variables:
+    MNEME_SIM_SCENARIO: kv  # or your scenario file or Compose file
   before_script:
-    - apt-get update
-    - apt-get install -y libboost-context1.74.0 libfmt9 libssl3 libtomlplusplus3 libseccomp2 liburing2
-    - install -m 755 build/release/mneme /usr/local/bin/
+    # Add the programs that your scenario runs. binutils names the functions in the report of a crash.
+    - apt-get update && apt-get install -y --no-install-recommends binutils ca-certificates curl
+    - |
+      case ${MNEME_ARCHIVE:?must be the URL or the path of the archive} in
+        *://*) curl -fsSL -o /tmp/mneme.tar.gz "$MNEME_ARCHIVE" ;;
+        *) cp "$MNEME_ARCHIVE" /tmp/mneme.tar.gz ;;
+      esac
+      tar -xzf /tmp/mneme.tar.gz -C /usr/local --strip-components=1
     - mkdir -p results
+
+corpus:
+  extends: .with_mneme
+  stage: corpus
+  script:
+    - mneme corpus run  # failures that were found earlier
 
 simulate:
   extends: .with_mneme
@@ -39,5 +43,4 @@ join:
   stage: join
   when: always
   script:
-    - |
-      mneme sim --merge results
+    - mneme sim --merge results

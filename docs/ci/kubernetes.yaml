@@ -1,5 +1,6 @@
-# Kubernetes: simulates 20,000 seeds in 8 pods. Replace REGISTRY (see Dockerfile) and the name of the volume claim. All
-# pods must be able to write to the volume (ReadWriteMany). When the job has ended, join the results in its folder:
+# Kubernetes: simulates 20,000 seeds in 8 pods. Push the image of script/release, which has the archive's program, to
+# your registry. Then replace its name here, and that of the volume claim. All pods must be able to write to the volume
+# (ReadWriteMany), as user 6399. When the job has ended, join the results in its folder:
 #
 #   mneme sim --merge .
 apiVersion: batch/v1
@@ -14,9 +15,10 @@ spec:
   template:
     spec:
       restartPolicy: Never
+      securityContext: {fsGroup: 6399}
       containers:
         - name: mneme
-          image: REGISTRY/mneme
+          image: registry.example/mneme:0.2.0
           workingDir: /results
           # Without --jobs or a CPU limit, a pod starts a process for each core of its node.
           command:

@@ -1,5 +1,5 @@
 # A nightly backup of the cluster of kubernetes.yaml. The Secret `mneme-s3` has the variables AWS_*: see
-# docs/store/BACKUP.md.
+# docs/store/BACKUP.md. The image is the same as in kubernetes.yaml.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

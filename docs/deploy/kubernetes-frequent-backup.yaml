@@ -1,5 +1,5 @@
 # A backup of the cluster of kubernetes.yaml every minute. The Secret `mneme-s3` has the variables AWS_*: see
-# docs/store/BACKUP.md.
+# docs/store/BACKUP.md. The image is the same as in kubernetes.yaml.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,5 @@
-# A cluster of three or more pods. It needs the Secret `mneme` and an image: see docs/store/INSTALLING.md.
+# A cluster of three or more pods. It needs the Secret `mneme`, and the image of script/release in your registry: see
+# docs/store/INSTALLING.md.
 apiVersion: v1
 kind: Service
 metadata:
