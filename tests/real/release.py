@@ -121,7 +121,7 @@ def archive_runs_anywhere(root: BareRoot, archive: Path) -> None:
     require((root.path / "tmp/report.html").stat().st_size > 0, "explain writes its page")
 
     program = folder / "bin/mneme"
-    address = next(line.split()[0] for line in output("nm", program).splitlines() if line.endswith(" T main"))
+    address = next(line.split()[0] for line in output("nm", program).splitlines() if line.endswith(" main"))
     require("main.cc:" in output("addr2line", "-e", program, address), "the program has its line numbers")
     for library in "libssl.so.3", "libcurl.so.4":
         notices = list((folder / "share/doc/mneme/libraries").glob(f"{library.split('.')[0]}*.copyright"))
