@@ -272,10 +272,12 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
   }
 }
 
-// The caller must get memory for the result before it suspends.
+// The caller must get memory for the result before it suspends. The result's work includes that before the pauses.
 kv::PrivateResult Coordinator::run(Try& one) {
   Unit& unit = one.unit;
+  uint64_t all_work = 0;
   const auto spend = [&](uint64_t work) {
+    all_work += work;
     storage_.tidy();
     env_.clock.spend(Duration(work));
     unit.place.touch();
@@ -295,6 +297,7 @@ kv::PrivateResult Coordinator::run(Try& one) {
   kv::PrivateResult result =
       kv::run_privately(storage_.resources, unit.runnable, one.attempt.fetched(), turn ? &pauses : nullptr);
   spend(result.work);
+  result.work = all_work;
   if (unit.is_slow) {  // computing is no outage
     unit.place.deadline = unit.place.deadline + (env_.clock.now() - begun);
     unit.place.pass_time();
