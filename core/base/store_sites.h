@@ -39,6 +39,7 @@ enum class Site : uint32_t {
   kQueuedReply = 114,        // node: queue replies that the connection would accept at once
   kLateJoin = 115,           // Joiner: wait up to 40 ms for the commands of further clients
   kSlowLoan = 116,           // wait before a COMMIT or an UNLOCK; CommitResolver: do not ask the coordinator
+  kNoReshardBarrier = 117,   // ReshardDriver: seal the shards although transactions may be under way
   // BUGGIFY sites that override a preference: a choice that is usually best, but that nothing may rely on.
   kAnyFirstLeader = 150,  // ReplicaManager: other replicas than the parent's leader stand first in a split child
   kAnyTransferee = 151,   // a leader hands over to another voter than the best one
@@ -64,6 +65,7 @@ inline constexpr SiteHint kSiteHints[] = {
     {Site::kAnyTransferee, 25},
     {Site::kLateJoin, 25},
     {Site::kSlowLoan, 25},
+    {Site::kNoReshardBarrier, 25},
 };
 inline const bool kSiteHintsAreRegistered = register_site_hints(kSiteHints);
 

@@ -94,9 +94,14 @@ class KvRun {
     if (hooks_.white_box && !cluster_.is_fully_connected())
       add(make_neighbours(cluster_, [this] { return has_trouble(); }));
     add(make_recoveries(faults_));
-    if (options_[KvOption::max_data] > 0) add(make_cache_users(cluster_, [this] { return progress_.must_progress(); }));
+    const auto must_succeed = [this] { return progress_.must_progress(); };
+    const bool reshards = options_["reshards"] > 0 && !cluster_.external_node;
+    if (reshards && hooks_.white_box) add(make_reshard_spec(cluster_, oracle_));
+    if (reshards && options_[KvOption::max_data] == 0 && options_[KvOption::previous_release] == 0)
+      add(make_reshard_users(cluster_, must_succeed));
+    if (options_[KvOption::max_data] > 0) add(make_cache_users(cluster_, must_succeed));
     if (options_[KvOption::max_data] > 0 && hooks_.white_box) add(make_eviction_spec(cluster_, oracle_));
-    if (options_[KvOption::backups] > 0) add(make_backups(cluster_, [this] { return progress_.must_progress(); }));
+    if (options_[KvOption::backups] > 0) add(make_backups(cluster_, must_succeed));
   }
 
   void connect_oracle() {

@@ -328,6 +328,7 @@ Coordinator::Answer Coordinator::gather(Try& one) {
   Instant begun = env_.clock.now();
   for (Backoff backoff;;) {
     const Instant deadline = unit.end_of_step(begun);
+    // A lock in a new shard could never be resolved by a primary that a reshard has retired.
     if (calls_.is_retired(one.attempt.id().primary)) return Answer::kBroken;
     const Answer answer = ask(one.attempt, deadline);
     hot_keys_.note_refusal(one.attempt.refused_keys());

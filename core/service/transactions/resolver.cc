@@ -84,9 +84,6 @@ void CommitResolver::resolve_locks(const Task& task) {
   const kv::CommitState* participant = state_of(task.group);
   if (participant == nullptr || !participant->locks.has_locks_of(task.transaction)) return;
   replica::Request resolved = calls_.send(task.transaction.primary, resolve_request(task.transaction), deadline());
-  // The primary was sealed before this shard began to serve, so before this lock was taken.
-  if (calls_.is_retired(task.transaction.primary) && !calls_.is_retired(task.group))
-    resolved.settle(replica::Outcome::kDone, ":0\r\n");
   participant = state_of(task.group);
   if (participant == nullptr) return;
   Unlocking unlocking = Unlocking::of_locks(participant->locks, task.transaction, resolved);

@@ -20,6 +20,7 @@ PartPtr make_key_tracer(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_monitor(KvCluster& cluster);
 // `has_trouble`: whether a fault lasts, or a node is down.
 PartPtr make_neighbours(KvCluster& cluster, std::function<bool()> has_trouble);
+PartPtr make_reshard_spec(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_targets(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_upgrade(KvCluster& cluster);
 

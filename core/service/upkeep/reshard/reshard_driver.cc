@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/store_probes.h"
+#include "core/base/store_sites.h"
 #include "core/transport/backoff.h"
 
 namespace mneme::node {
@@ -120,8 +121,10 @@ Result<bool> ReshardDriver::can_pause(const Statuses& statuses) const {
   return all_are_quick;
 }
 
+// The barrier only makes success likely: it may expire at any time, and a shard with locks refuses its seal.
 Result<void> ReshardDriver::finish_copy(ClusterBarrier& barrier, Instant deadline) {
-  if (!barrier.raise(deadline)) return interrupt_reshard("a shard has not answered, or a transaction has not ended");
+  if (!local_.env.random.rarely(Site::kNoReshardBarrier, attempt_) && !barrier.raise(deadline))
+    return interrupt_reshard("a shard has not answered, or a transaction has not ended");
   TRY(seal(deadline));
   return settle(TRY(await_last_passes(deadline)), deadline);
 }
