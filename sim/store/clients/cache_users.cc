@@ -40,6 +40,7 @@ class CacheUsers final : public RunPart {
       return player.repeat([&] { return switch_off(turn_of(env, 110)); });
     };
     machine.boot(cluster_.scope(), examine, [&](Result<void> end) { result = std::move(end); });
+    fill_one_disk();
     while (!result) world_.sleep_for(10 * kMillisecond);
     if (is_corrupt(*result) || must_succeed_()) report_error("eviction", *result);
   }
@@ -49,6 +50,18 @@ class CacheUsers final : public RunPart {
     const uint32_t nth = ++turns_[client];
     const uint64_t bits = world_.fate().draw(Choice::kClient, client, nth);
     return {env, world_, nodes_, duration_of(KvOption::request_timeout) + 2s, client, nth, bits};
+  }
+
+  // That must cause no eviction. During the faults, such a node seldom runs long enough to report its disk.
+  void fill_one_disk() const {
+    const std::vector<uint32_t> serving = cluster_.serving();
+    if (serving.size() < 3 || map_.replication_factor() < 3) return;
+    world_.sleep_for(1500 * kMillisecond);
+    const uint32_t n = serving[pick(serving.size(), 34) - 1];
+    world_.trace().record(0, "fault", fmt::format("another program fills the disk of n{} for 1 s", n));
+    world_.machine(n).disk().failures.space = 0;
+    world_.sleep_for(1000 * kMillisecond);
+    world_.machine(n).disk().failures.space = UINT64_MAX;
   }
 
   Words write_of(const std::string& key, const Turn& turn) const {
