@@ -264,19 +264,33 @@ std::vector<std::string> troubles(const Survey& all) {
   return out;
 }
 
+// Also false if transactions are too small a part of the load to matter.
+bool most_transactions_cross(const Survey& all) {
+  constexpr uint64_t kFewestCrossing = 1000;
+  constexpr uint64_t kMostCommandsForEach = 100;
+  uint64_t commands = 0;
+  uint64_t transactions = 0;
+  for (const auto& [id, own] : all.nodes) {
+    commands += own.value("commands", uint64_t{0});
+    transactions += own.value("transactions_and_scripts", uint64_t{0});
+  }
+  const uint64_t crossing = loans_of(all)["committed"];
+  return crossing >= std::max({kFewestCrossing, transactions / 2, commands / kMostCommandsForEach});
+}
+
 // Empty if the number of shards suits the cluster.
 std::string reshard_advice(const Survey& all) {
-  constexpr uint64_t kManyCrossing = 1000;
   const auto up = static_cast<uint64_t>(
       std::ranges::count_if(all.map["nodes"], [](const Json& node) { return node["state"] == "up"; }));
   const bool has_one_shard = all.map["shards"].size() == 2;
   const bool all_have_all = up <= all.map["copies"].get<uint64_t>();
-  if (has_one_shard && !all_have_all && all.map["copies"] > 1)
+  const bool all_answer = std::ranges::none_of(all.nodes, [](const auto& one) { return one.second.contains("error"); });
+  if (has_one_shard && !all_have_all && all_answer && all.map["copies"] > 1)
     return fmt::format(
         "the only shard uses {} of {} nodes; `mneme cluster reshard --shards 16 --dry-run` shows what "
         "spreading it would mean",
         all.map["copies"].get<uint64_t>(), up);
-  if (!has_one_shard && all_have_all && loans_of(all)["committed"] >= kManyCrossing)
+  if (!has_one_shard && all_have_all && most_transactions_cross(all))
     return "each node has all keys, so `mneme cluster reshard --shards 1` would make these transactions faster";
   return {};
 }
@@ -294,9 +308,9 @@ void print(const Survey& all, bool every_shard) {
     print_nodes(all, colors);
     print_shards(all, every_shard, colors);
     fmt::print("\n{}", safety_text(all));
-    if (const std::string rules = all.map.value("together", ""); !rules.empty())
-      fmt::print("placement rules: {}\n", printable(rules));
-    if (const std::string loans = loans_text(loans_of(all)); !loans.empty()) fmt::print("\n{}\n", loans);
+    const std::string rules = all.map.value("together", "");
+    if (!rules.empty()) fmt::print("placement rules: {}\n", printable(rules));
+    if (const std::string loans = loans_text(loans_of(all), rules); !loans.empty()) fmt::print("\n{}\n", loans);
     if (const std::string advice = reshard_advice(all); !advice.empty()) fmt::print("\n{}\n", wrapped(advice, 3));
     const auto changes = std::count_if(all.plan.begin(), all.plan.end(), is_plan_of_change);
     if (changes > 0 && !all.map["balance"])

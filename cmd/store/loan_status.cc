@@ -23,12 +23,15 @@ std::map<uint64_t, Json> locks_by_shard(const Survey& all) {
   return locks;
 }
 
-// "bull:mail:" gives "bull:*:", which also serves the other queues. Null: no rule can name this prefix.
-Json rule_for(std::string_view prefix) {
+// "bull:mail:" gives "bull:*:", which also serves the other queues. Null: no rule can name this prefix, or
+// its keys are together by now; the nodes count since they started.
+Json rule_for(std::string_view prefix, const Json& map) {
+  if (map.is_null() || map["shards"].size() == 2) return {};
   const size_t colon = prefix.substr(0, prefix.size() - 1).rfind(':');
   const std::string rule =
       colon == std::string_view::npos ? std::string(prefix) : fmt::format("{}:*:", prefix.substr(0, colon));
-  return !rule.contains(',') && shard::SlotRules::parse(rule) ? Json(rule) : Json();
+  const bool is_in_force = fmt::format(",{},", map.value("together", "")).contains(fmt::format(",{},", rule));
+  return !is_in_force && !rule.contains(',') && shard::SlotRules::parse(rule) ? Json(rule) : Json();
 }
 
 }  // namespace
@@ -54,11 +57,11 @@ Json loans_of(const Survey& all) {
   ranked.resize(std::min(ranked.size(), kShownPrefixes));
   out["prefixes"] = Json::array();
   for (const auto& [prefix, loans] : ranked)
-    out["prefixes"].push_back({{"prefix", prefix}, {"loans", loans}, {"rule", rule_for(prefix)}});
+    out["prefixes"].push_back({{"prefix", prefix}, {"loans", loans}, {"rule", rule_for(prefix, all.map)}});
   return out;
 }
 
-std::string loans_text(const Json& loans) {
+std::string loans_text(const Json& loans, std::string_view rules) {
   const auto number = [&](const char* name) { return grouped(loans[name].get<uint64_t>()); };
   if (loans["committed"] == 0 && loans["locked_keys"] == 0 && loans["refused"] == 0) return {};
   std::string text =
@@ -69,8 +72,8 @@ std::string loans_text(const Json& loans) {
     text += fmt::format("\n  {} had the prefix {}", grouped(one["loans"].get<uint64_t>()),
                         printable(one["prefix"].get<std::string>()));
     if (!one["rule"].is_null())
-      text += fmt::format(" and would be faster after `mneme cluster reshard --together '{}'`",
-                          one["rule"].get<std::string>());
+      text += fmt::format(" and would be faster after `mneme cluster reshard --together '{}{}{}'`", printable(rules),
+                          rules.empty() ? "" : ",", one["rule"].get<std::string>());
   }
   return text;
 }
@@ -81,7 +84,7 @@ std::vector<std::string> stuck_locks(const Survey& all) {
   for (const auto& [group, locks] : locks_by_shard(all))
     if (const uint64_t ms = locks["oldest_ms"]; ms >= kStuckMs)
       sentences.push_back(
-          fmt::format("shard {0} has lent keys to a transaction of shard {1} for {2} s; commands on "
+          fmt::format("shard {0} has had keys locked by a transaction of shard {1} for {2} s; commands on "
                       "these keys wait until shard {1} has a majority",
                       group, locks["home"].get<uint64_t>(), ms / 1000));
   return sentences;

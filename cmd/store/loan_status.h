@@ -12,8 +12,8 @@ namespace mneme::cmd {
 // keys that cross most.
 Json loans_of(const Survey& all);
 
-// A few sentences about the result of loans_of(); empty if there was no loan.
-std::string loans_text(const Json& loans);
+// A few sentences about the result of loans_of(); empty if there was no loan. `rules`: those in force.
+std::string loans_text(const Json& loans, std::string_view rules);
 
 // A sentence for each shard whose keys have been locked for seconds.
 std::vector<std::string> stuck_locks(const Survey& all);

@@ -51,6 +51,15 @@ class Counter(threading.Thread):
             self.unknown += reply.startswith(b"-UNCERTAIN")
 
 
+def advice_follows_the_share_of_crossing_transactions(site):
+    client = site.client()
+    for keys, count, is_advised in (("a", "b"), 1100, True), (("a",), 1200, False):
+        client.call_all([["MULTI"], *(["INCR", key] for key in keys), ["EXEC"]] * count)
+        advice = site.run("cluster", "status", "--json")["advice"]
+        require(("reshard --shards 1`" in advice) == is_advised, f"after transactions of {keys}, the advice is '{advice}'")
+    client.call("DEL", "a", "b")
+
+
 def all_data_and_clients_stay(site):
     client = site.client()
     fill(client)
@@ -73,6 +82,8 @@ def all_data_and_clients_stay(site):
     site.reshard("--shards", 1, says="the cluster has 1 shard without placement rules")
     site.reshard("--shards", 3, "--together", "list:", says="the cluster has 3 shards with --together 'list:'")
     site.reshard("--shards", 3, says="already")
+    client.call_all([["MULTI"], *(["DEL", f"cart:{nth}"] for nth in range(9)), ["EXEC"]] * 3000)
+    site.run("cluster", "status", says="reshard --together 'list:,cart:'")
     for counter in counters:
         counter.goes_on = False
         counter.join()
@@ -118,6 +129,7 @@ def interruptions_leave_one_layout(site, expected):
 
 def test(binary, _):
     site = Site(binary)
+    advice_follows_the_share_of_crossing_transactions(site)
     interruptions_leave_one_layout(site, all_data_and_clients_stay(site))
     site.cluster.terminate()
     harness.require_intact(binary, site.node.data)

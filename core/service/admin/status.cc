@@ -130,6 +130,13 @@ Json digest_mismatches(const Server& server) {
   return list;
 }
 
+uint64_t transactions_and_scripts(const CommandStats& stats) {
+  uint64_t calls = 0;
+  for (const auto& [name, counts] : stats.all())
+    if (name == "exec" || name.starts_with("eval") || name.starts_with("fcall")) calls += counts->durations.count();
+  return calls;
+}
+
 Json loans_json(const Coordinator::Counts& counts) {
   Json prefixes = Json::array();
   for (const auto& [prefix, loans] : counts.crossings.all())
@@ -209,6 +216,8 @@ Json own_status(const Server& server) {
   out["full"] = (memory_flags(server.clients) & kMemoryFull) != 0;
   out["older_copy"] = server.local.peers.rollback_watch.rolled_back();
   out["loans"] = loans_json(server.router.coordinator().counts);
+  out["commands"] = server.clients.stats.commands;
+  out["transactions_and_scripts"] = transactions_and_scripts(server.clients.stats.by_command);
   const replica::LimitLog& limits = server.local.storage.announcer.limits;
   if (const uint64_t count = limits.count(server.local.env.clock.now()))
     out["over_limit"] = json_object({{"count", count}, {"error", json_bytes(limits.last_error())}});
