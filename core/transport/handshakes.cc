@@ -135,7 +135,7 @@ Result<Handshakes::Accepted> Handshakes::check(env::Stream& stream, std::string&
   auto hello = handshake.check_hello(text_of(said));
   if (!hello) {
     env_.trace.reached(Probe::stranger_refused);
-    return refuse(stream, "this node has another cluster secret: give both the same --secret-file");
+    return refuse(stream, "one of the two nodes has another cluster secret: give both the same --secret-file");
   }
   // From here on the other side is known to have the secret.
   const protocol::Answer answer = judge(*hello);

@@ -38,7 +38,8 @@ void subscribe(Server& server, Client& client, kv::Args args, std::string& out) 
   if (!are_short(topic, names, out)) return;
   if (!server.notify.channels.subscriptions.has_room_for(names))
     return protocol::put_error(out, fmt::format("OOM the subscriptions of this node would exceed {} bytes",
-                                                server.local.env.tuning.subscription_bytes));
+                                                std::min<size_t>(server.local.env.tuning.subscription_bytes,
+                                                                 server.clients.memory.replies.most_unsent_bytes())));
   for (const std::string_view name : names) {
     client.subscriber->add(topic, name);
     confirm(*client.subscriber, topic, "subscribe", name, out);
