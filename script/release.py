@@ -24,9 +24,8 @@ import image
 from image import output_of
 
 # The program finds its libraries by this run path, so the programs that it starts inherit no LD_LIBRARY_PATH. As
-# DT_RPATH, it also holds for the libraries' own dependencies. The second folder is for simulated machines: they see the
-# program alone as /run/bin/mneme, and the host's /usr.
-RUN_PATH = "$ORIGIN/../lib/mneme:/usr/local/lib/mneme"
+# DT_RPATH, it also holds for the libraries' own dependencies.
+RUN_PATH = "$ORIGIN/../lib/mneme"
 # The program loads this library only for S3. That of a newer system would not work with the archive's OpenSSL.
 CURL = "libcurl.so.4"
 IMAGE_PACKAGES = ["libc6", "dash", "coreutils"]

@@ -106,8 +106,12 @@ std::vector<Tree> trees_of_host(const Command& command) {
     for (const char* path : {"/usr", "/etc", "/opt", "/bin", "/sbin", "/lib", "/lib64"})
       if (fs::exists(path, ignored)) add(path, path);
     // The file is out of reach if a build has just replaced it.
-    if (const fs::path own = fs::read_symlink("/proc/self/exe", ignored); fs::exists(own, ignored))
+    if (const fs::path own = fs::read_symlink("/proc/self/exe", ignored); fs::exists(own, ignored)) {
       add("/run/bin/mneme", own);
+      // The program of a release's archive loads its libraries from ../lib/mneme.
+      if (const fs::path libraries = own.parent_path().parent_path() / "lib/mneme"; fs::exists(libraries, ignored))
+        add("/run/lib/mneme", libraries);
+    }
   }
   for (const std::string& path : command.mounts) add(path, path);
   for (const Volume& volume : command.container.value_or(Container()).volumes) {
