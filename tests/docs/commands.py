@@ -12,8 +12,7 @@ is MNEME and on the PATH. The pages name fixed ports, so the test runs in a netw
   - Blocks of `cpp`, `cmake`, `yaml` and `bash` are files in that folder, whose names are in their first lines.
 
   - A line that begins with `script/` would build or test the project, so it is not run; the script must exist.
-    But `script/package` packs MNEME, `script/install` installs the library from MNEME's build folder, and
-    `script/image` runs.
+    But `script/install` installs the library from MNEME's build folder, and `script/image` runs.
   - A page that this machine cannot run guests for is left out, unless MNEME_TEST_GUESTS is "required".
   - A loop counts as one line.
   - At its end, a page must have stopped all processes that it has started.
@@ -48,9 +47,7 @@ def commands_of(page, binary):
     require("build/release/mneme" not in BLOCK.sub("", text), f"{page} has a command outside of a block of sh")
     commands = []
     for line in "".join(BLOCK.findall(text)).splitlines():
-        if line.startswith("script/package"):
-            commands.append(shlex.join([str(ROOT / "script/package"), "build/release/mneme", "build/release"]))
-        elif line.startswith("script/install"):
+        if line.startswith("script/install"):
             build = shlex.quote(os.path.dirname(binary))
             commands.append(f"cmake --install {build} --component harness --prefix {line.split()[1]}")
         elif line.startswith("script/image"):

@@ -19,7 +19,7 @@ from harness import Connection, Node, require, wait_until
 INTEGERS = [sign * 2**bits + step for bits in (2, 7, 12, 15, 23, 31, 63) for sign in (1, -1) for step in (0, -1)]
 SHORT_WORDS = INTEGERS + [0, 12, 13, "", "007", "-0", b"\0\xff\r\n", "x" * 63, "x" * 64]
 LONG_WORDS = [random.Random(size).randbytes(size) for size in (125, 126, 254, 4095, 4096, 16377, 16379, 16384)]
-# Later releases refuse the listpack that Redis 7 makes of this word (docs/store/IMPORT.md).
+# Later releases refuse the listpack that Redis 7 makes of this word (docs/reference/MIGRATION.md).
 DISPUTED_WORD = random.Random(0).randbytes(16378)
 YEAR_MS = 365 * 86400 * 1000
 
