@@ -98,7 +98,7 @@ class KvRun {
     const bool reshards = options_["reshards"] > 0 && !cluster_.external_node;
     if (reshards && hooks_.white_box) add(make_reshard_spec(cluster_, oracle_));
     if (reshards && options_[KvOption::max_data] == 0 && options_[KvOption::previous_release] == 0)
-      add(make_reshard_users(cluster_, must_succeed));
+      add(make_reshard_users(faults_, must_succeed));
     if (options_[KvOption::max_data] > 0) add(make_cache_users(cluster_, must_succeed));
     if (options_[KvOption::max_data] > 0 && hooks_.white_box) add(make_eviction_spec(cluster_, oracle_));
     if (options_[KvOption::backups] > 0) add(make_backups(cluster_, must_succeed));

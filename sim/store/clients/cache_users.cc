@@ -118,6 +118,18 @@ class CacheUsers final : public RunPart {
     }
   }
 
+  // Faster than eviction, so the writes must wait for it.
+  Result<void> write_bursts(const Turn& turn, Caller& writer) const {
+    constexpr uint64_t kBurst = kValuesInBound / 4;
+    for (uint64_t nth = 0; nth < 2 * kValuesInBound;) {
+      std::vector<Words> writes;
+      while (writes.size() < kBurst) writes.push_back(write_of(fmt::format("{}+{}", turn.name(), nth++), turn));
+      TRY(writer.send(writes));
+      for (const Words& write : writes) TRY(writer.receive(write[0], {}));
+    }
+    return {};
+  }
+
   Result<void> fill(Turn turn) const {
     const std::vector<uint32_t> serving = cluster_.serving();
     if (serving.empty() || map_.layout().staged) return not_yet("the cluster is not at rest");
@@ -127,6 +139,7 @@ class CacheUsers final : public RunPart {
     Caller watcher = TRY(turn.connect_to_one_of(serving));
     writer.may_lack_memory = true;
     TRY(configure(writer));
+    TRY(write_bursts(turn, writer));
     TRY(subscriber.call({"CONFIG", "SET", "notify-keyspace-events", "Ee"}, {.error = ""}));
     TRY(subscriber.call({"SUBSCRIBE", "__keyevent@0__:evicted"}));
     TRY(reader.call({"READONLY"}));

@@ -10,7 +10,7 @@ PartPtr make_idle_clients(KvCluster& cluster);
 PartPtr make_administrators(KvCluster& cluster);
 // `must_succeed`: whether the cluster is intact enough to serve.
 PartPtr make_cache_users(KvCluster& cluster, std::function<bool()> must_succeed);
-PartPtr make_reshard_users(KvCluster& cluster, std::function<bool()> must_succeed);
+PartPtr make_reshard_users(KvFaults& faults, std::function<bool()> must_succeed);
 // `must_succeed`: whether the cluster is intact enough for a backup.
 PartPtr make_backups(KvCluster& cluster, std::function<bool()> must_succeed);
 PartPtr make_recoveries(KvFaults& faults);

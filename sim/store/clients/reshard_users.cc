@@ -18,8 +18,8 @@ constexpr Duration kAttemptPoll = 20ms;
 
 class ReshardUsers final : public RunPart {
  public:
-  ReshardUsers(KvCluster& cluster, std::function<bool()> must_succeed)
-      : RunPart(cluster), must_succeed_(std::move(must_succeed)) {}
+  ReshardUsers(KvFaults& faults, std::function<bool()> must_succeed)
+      : RunPart(faults.cluster()), faults_(faults), must_succeed_(std::move(must_succeed)) {}
 
   void begin() override {
     start("switch", [this](Env& env) { return use_while(env, [] { return true; }); });
@@ -61,7 +61,8 @@ class ReshardUsers final : public RunPart {
   Result<void> use_while(Env& env, const std::function<bool()>& goes_on) {
     constexpr Use kUses[] = {&ReshardUsers::count,    &ReshardUsers::count, &ReshardUsers::transfer,
                              &ReshardUsers::transfer, &ReshardUsers::scan,  &ReshardUsers::watch,
-                             &ReshardUsers::flush,    &ReshardUsers::pop,   &ReshardUsers::age};
+                             &ReshardUsers::flush,    &ReshardUsers::pop,   &ReshardUsers::age,
+                             &ReshardUsers::erase,    &ReshardUsers::retry};
     goes_on_ = goes_on;
     const auto repeat = [this, &env](Use use, uint32_t client) -> Result<void> {
       for (; goes_on_(); sleep_for(env, 10 * kAttemptPoll)) {
@@ -154,23 +155,44 @@ class ReshardUsers final : public RunPart {
     return demand(is_null(TRY(caller.transact({{"GET", key}}))), "a reshard hides a change of {} from WATCH", key);
   }
 
-  // The flush interrupts the attempt, so most turns leave it out.
+  Result<void> erase(Turn& turn, Caller& caller) {
+    return remove_when_copied(turn, caller, {"DEL", key_of(turn, turn.nth)});
+  }
+
+  // A flush interrupts the attempt, so most turns have theirs before it.
   Result<void> flush(Turn& turn, Caller& caller) {
-    const std::string key = key_of(turn, turn.nth);
     if (map_.layout().staged) return {};
     TRY(caller.call({"SELECT", kFlushedDatabase}));
     TRY(caller.call({"FLUSHDB"}));
+    const bool interrupts = turn.draw(2) == 0 && attempts_ < kRiskyAttempts;
+    return interrupts ? remove_when_copied(turn, caller, {"FLUSHDB"}) : await_attempt(turn);
+  }
+
+  Result<void> remove_when_copied(const Turn& turn, Caller& caller, const Words& removal) const {
+    const std::string key = key_of(turn, turn.nth);
     TRY(caller.call({"SET", key, "x"}));
-    if (turn.draw(3) != 0 || attempts_ >= kRiskyAttempts) return await_attempt(turn);
-    bool has_flushed = false;
+    bool is_removed = false;
     TRY(during_attempt(turn, [&]() -> Result<void> {
-      sleep_for(turn.env, kAttemptPoll);
-      if (has_flushed || !copied_keys_.contains(key)) return {};
-      has_flushed = true;
-      return error_of(caller.call({"FLUSHDB"}));
+      sleep_for(turn.env, kAttemptPoll / 4);
+      if (is_removed || !copied_keys_.contains(key)) return {};
+      is_removed = true;
+      return error_of(caller.call(removal));
     }));
-    return demand(!has_flushed || TRY(caller.call({"EXISTS", key})).integer == 0, "a reshard undoes FLUSHDB for {}",
-                  key);
+    if (!is_removed) return {};
+    return demand(TRY(caller.call({"EXISTS", key})).integer == 0, "a reshard undoes {} for {}", removal[0], key);
+  }
+
+  Result<void> retry(Turn& turn, Caller& caller) {
+    const std::string key = key_of(turn, turn.nth);
+    const auto increment = [&]() -> Result<void> {
+      TRY(caller.call({"SESSION", "SEQ", "1"}));
+      return demand(TRY(caller.call({"INCR", key})).integer == 1, "a reshard lets a session repeat INCR {}", key);
+    };
+    caller.may_lose_session = true;
+    TRY(caller.call({"SESSION", "RESUME", std::to_string(TRY(caller.call({"SESSION", "OPEN"})).integer)}));
+    TRY(increment());
+    TRY(await_attempt(turn));
+    return increment();
   }
 
   // Only a healed cluster must wake a client in time.
@@ -255,11 +277,20 @@ class ReshardUsers final : public RunPart {
       return is_error(reply) ? not_yet("the healed cluster refuses a reshard: {}", reply.text) : Result<void>();
     }));
     for (const WorldTime until = world_.now() + 2 * time_of(WorldOption::heal_timeout);
-         map_.layout().staged && world_.now() < until;)
+         map_.layout().staged && world_.now() < until;) {
       sleep_for(player.env(), kAttemptPoll);
+      copy_for_recovery();
+    }
     if (map_.layout().number != layout) return {};
     return not_yet("the healed cluster completes no reshard: {}",
                    map_.layout().staged ? "it does not end" : map_.layout().last_end.reason);
+  }
+
+  // Once, when the disks have the shards of two layouts: during the copy, or right after the switch.
+  void copy_for_recovery() {
+    const bool is_due = pick(2, 34) == 1 ? !copied_keys_.empty() : !map_.layout().staged;
+    if (is_due && !std::exchange(has_copied_disks_, true))
+      faults_.copy_for_recovery(uint64_t{2} * pick(7, 35), pick(UINT32_MAX, 36));
   }
 
   // Each connection gets its own invalidations.
@@ -285,9 +316,11 @@ class ReshardUsers final : public RunPart {
   static constexpr int kRiskyAttempts = 2;  // in the healed cluster
   static constexpr int kMostAttempts = 12;
 
+  const KvFaults& faults_;
   const std::function<bool()> must_succeed_;
   std::function<bool()> goes_on_;  // whether the uses are to wait for a further attempt
   bool is_healed_ = false;
+  bool has_copied_disks_ = false;
   int attempts_ = 0;                                // in the healed cluster
   std::set<std::string, std::less<>> copied_keys_;  // by the attempt that is under way
   std::map<uint32_t, uint32_t> turns_;              // by client
@@ -295,8 +328,8 @@ class ReshardUsers final : public RunPart {
 
 }  // namespace
 
-PartPtr make_reshard_users(KvCluster& cluster, std::function<bool()> must_succeed) {
-  return std::make_unique<ReshardUsers>(cluster, std::move(must_succeed));
+PartPtr make_reshard_users(KvFaults& faults, std::function<bool()> must_succeed) {
+  return std::make_unique<ReshardUsers>(faults, std::move(must_succeed));
 }
 
 }  // namespace mneme::sim
