@@ -56,6 +56,17 @@ bool is_finished(const Request* request) {
   return request->outcome != Outcome::kPending && request->outcome != Outcome::kNotDone;
 }
 
+// True if a command for all shards was refused by the only shard, which has split. Sent to the two halves without a
+// number, it could reach only one of them for good.
+bool needs_number_now(auto& scatters, const shard::Map& map) {
+  if (map.shards().size() <= 2 || !map.rules().ordered_commands) return false;
+  return std::ranges::any_of(scatters, [](Scatter& scatter) {
+    const Scatter::Part& part = scatter.parts().front();
+    return scatter.parts().size() == 1 && part.spec->is(kv::kOrdered) && !part.meta.session &&
+           part.outcome == Outcome::kNotDone;
+  });
+}
+
 }  // namespace
 
 Router::Router(Env& env, const Config& config, const Identity& identity, replica::ReplicaTable& replicas, MapCache& map,
@@ -197,7 +208,7 @@ void Router::run(Work& work, Instant& deadline) {
     if (has_new_layout(work)) break;
     const bool pauses = next == Next::kPause;
     if (pauses ? work.tries_once || !backoff.sleep(env_, deadline) : env_.clock.now() + kFirstPause >= deadline) break;
-    if (has_new_layout(work)) break;
+    if (has_new_layout(work) || needs_number_now(work.scatters, map_.map())) break;
     if (std::exchange(version, map_.version()) != map_.version()) follow_splits(work, unfinished);
   }
   for (Request* request : unfinished)
@@ -410,10 +421,10 @@ void Router::execute_together(Requests requests, Reads reads, Instant& deadline,
   work.reads = reads;
   run(work, deadline);
   for (Scatter& scatter : work.scatters) scatter.finish(mix(dispatcher_.last_request()), env_.tuning.reply_bytes);
-  if (has_new_layout(work)) execute_again(requests, reads);
+  if (has_new_layout(work) || needs_number_now(work.scatters, map_.map())) execute_again(requests, reads);
 }
 
-// Slots, parts and ways were chosen for shards that a reshard has retired. A write whose parts were executed only in
+// Slots, parts and ways were chosen for other shards than the map has now. A write whose parts were executed only in
 // part has an unknown outcome by now, and is not repeated.
 void Router::execute_again(Requests requests, Reads reads) {
   std::vector<Request*> left;

@@ -1,6 +1,7 @@
 // Tests that a connection's commands keep their order, database and outcome on their way to the shards.
 #include <regex>
 
+#include "core/base/store_probes.h"
 #include "core/kv/refusal.h"
 #include "tests/unit/node/dialogue.h"
 
@@ -16,6 +17,18 @@ TEST_CASE("FLUSHALL during a split does not delete the next write of its pipelin
       REQUIRE(client.ask("GET foo; FLUSHALL; SET foo v") == "v; OK; OK");
     CHECK(cluster.map(4)["shards"].size() == 3);
   });
+}
+
+TEST_CASE("a command for all shards that meets the first split gets a number", "[node][routing]") {
+  Cluster cluster(one_data_shard);
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    Talker client(cluster, 4), admin(cluster, 1);
+    CHECK(client.ask("SET foo v") == "OK");
+    admin.send("MNEME.SPLIT 2 AT 8192");
+    for (const Instant end = cluster.now() + 1s; cluster.now() < end;) REQUIRE(client.ask("SWAPDB 0 1") == "OK");
+  });
+  CHECK(cluster.world().trace().times_reached(Probe::request_routed_again) == 1);
 }
 
 TEST_CASE("commands over all shards keep their place in a pipeline, and their database", "[node][routing]") {
