@@ -94,7 +94,7 @@ def man_page(command: Help, version: str) -> Iterator[str]:
     yield ".SH SEE ALSO"
     if parent := command.name.rpartition(" ")[0]:
         yield f".BR {roff(page_of(parent))} (1),"
-    yield ".I /usr/share/doc/mneme"
+    yield ".I share/doc/mneme/README.md\nin /usr, or where the archive was unpacked"
 
 
 # --- Completion

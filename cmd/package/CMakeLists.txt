@@ -38,7 +38,15 @@ install(FILES mneme.toml DESTINATION etc/mneme)
 install(FILES backup.env frequent-backup.env DESTINATION etc/mneme PERMISSIONS OWNER_READ OWNER_WRITE)
 install(FILES mneme.service mneme-backup.service mneme-backup.timer mneme-frequent-backup.service
         DESTINATION usr/lib/systemd/system)
-install(DIRECTORY ${root}/docs/ DESTINATION usr/share/doc/mneme)
+# The manual has the layout of the repository, so its links and its paths of scenarios hold.
+install(FILES ${root}/README.md ${root}/CHANGELOG.md ${root}/ARCHITECTURE.md ${root}/CONTRIBUTING.md ${root}/LICENSE
+        DESTINATION usr/share/doc/mneme)
+install(DIRECTORY ${root}/docs DESTINATION usr/share/doc/mneme)
+install(DIRECTORY ${root}/sim/guest/scenarios DESTINATION usr/share/doc/mneme/sim/guest)
+install(DIRECTORY ${root}/sim/store/scenarios DESTINATION usr/share/doc/mneme/sim/store)
+install(FILES ${root}/sim/store/scripts/README.md DESTINATION usr/share/doc/mneme/sim/store/scripts)
+install(PROGRAMS ${root}/script/image DESTINATION usr/share/mneme/script)
+install(FILES ${root}/script/image.py DESTINATION usr/share/mneme/script)
 # Prometheus and Grafana read these, and a system may leave out /usr/share/doc.
 install(DIRECTORY ${root}/docs/monitoring DESTINATION usr/share/mneme)
 
@@ -54,7 +62,7 @@ set(CPACK_DEBIAN_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, libcurl4")
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)
-set(CPACK_DEBIAN_PACKAGE_SUGGESTS redis-tools)
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS "redis-tools, python3")
 file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA debian/*)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 include(CPack)

@@ -8,6 +8,7 @@ command with its user and variables.
 
 import json
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -126,6 +127,11 @@ def archive_runs_anywhere(root: BareRoot, archive: Path) -> None:
     for library in "libssl.so.3", "libcurl.so.4":
         notices = list((folder / "share/doc/mneme/libraries").glob(f"{library.split('.')[0]}*.copyright"))
         require((folder / "lib/mneme" / library).exists() and notices, f"the archive has {library} and its licence")
+    manual = folder / "share/doc/mneme"
+    for page in manual / "README.md", *manual.rglob("*.md"):
+        for link in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text()):
+            require((page.parent / link).exists(), f"the archive has {link}, to which {page.name} links")
+    output(folder / "share/mneme/script/image", "--help")
 
 
 def test(binary: str, arguments: list[str]) -> str | None:
