@@ -205,7 +205,8 @@ std::unexpected<Error> not_found(const std::string& name, const fs::path& beside
   std::string file = short_name_of(name);
   std::ranges::replace_if(file, std::not_fn(is_plain), '-');
   return fail(ErrorCode::kNotFound,
-              fmt::format("the image is not here{0}{1}; save it with `mkdir -p {2} && docker save -o {2}/{3}.tar {4}`",
+              fmt::format("the image is not here{0}{1}; save it with `mkdir -p {2} && docker save -o {2}/{3}.tar {4}`, "
+                          "or make one from Debian's packages with Mneme's script/image",
                           others.empty() ? "" : ", only ", fmt::join(others | std::views::take(10), ", "),
                           shell_word((beside / "images").string()), file, shell_word(name)));
 }

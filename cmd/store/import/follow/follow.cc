@@ -159,8 +159,8 @@ Result<void> follow_source(const Job& job, Source& source, const SourceState& st
   for (const Master& master : state.masters) TRY(followers.emplace_back(job, source, master).open());
   if (!std::ranges::all_of(followers, &Follower::can_continue))
     TRY(job.require_empty({},
-                          "--follow can only continue an import whose first copy is complete and whose source has "
-                          "moved no slots, so send FLUSHALL first"));
+                          "--follow needs an empty cluster, unless it continues a complete copy of a source that has "
+                          "moved no slots; if these keys can go, send FLUSHALL first"));
   if (Result<void> ended = follow_until_switch(job, source, followers, users, hooks); !ended) {
     if (ended.error().code == kLostTrack) (void)overwrite_markers(job.target, Marker().encode());
     return ended;
