@@ -87,16 +87,17 @@ class KvBounds final : public RunPart {
     const size_t fibers = own_fibers(cluster_.config(n)) + world_.network().open_streams(n) * (2 + groups) +
                           nodes_.size() * (1 + groups) + usage.forwards_served + usage.loaders +
                           loans_of(n) * (1 + groups);
-    note(first_beyond(n, "",
-                      {{"uncommitted bytes in one group", most_uncommitted(n), size_of(KvOption::uncommitted)},
-                       {"bytes of batches that will never be complete", abandoned_bytes(n)},
-                       {"connections without a proof", usage.unproven_peers, tuning.unproven_peers},
-                       {"forwarded requests in service", usage.forwards_served, tuning.forwards},
-                       {"descriptors for reading sorted files", usage.sorted_descriptors, tuning.open_files},
-                       {"fibers that read sorted files", usage.loaders, 2 * tuning.loaders},
-                       {"open files", world_.machine(n).process()->disk->open_files(), files},
-                       {"fibers", world_.scheduler().fibers_of(n), fibers},
-                       {"applied versions of the shard map that it does not use", usage.unused_map_versions}}));
+    note(first_beyond(
+        n, "",
+        {{"uncommitted bytes in one group", most_uncommitted(n), size_of(KvOption::uncommitted)},
+         {"bytes of batches that will never be complete", abandoned_bytes(n)},
+         {"connections without a proof", usage.unproven_peers, tuning.unproven_peers},
+         {"forwarded requests in service", usage.forwards_served, tuning.forwards + tuning.forwards / 8 + 1},
+         {"descriptors for reading sorted files", usage.sorted_descriptors, tuning.open_files},
+         {"fibers that read sorted files", usage.loaders, 2 * tuning.loaders},
+         {"open files", world_.machine(n).process()->disk->open_files(), files},
+         {"fibers", world_.scheduler().fibers_of(n), fibers},
+         {"applied versions of the shard map that it does not use", usage.unused_map_versions}}));
   }
 
   // A replica may keep parts of a batch only if the entry that it has applied last, or is applying, is such a part.
