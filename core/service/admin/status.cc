@@ -9,6 +9,7 @@
 #include "core/control/reconciler.h"
 #include "core/kv/table/table.h"
 #include "core/raft/text.h"
+#include "core/service/admin/commands.h"
 #include "core/service/admin/observe/readings.h"
 
 namespace mneme::node {
@@ -133,7 +134,9 @@ Json digest_mismatches(const Server& server) {
 uint64_t transactions_and_scripts(const CommandStats& stats) {
   uint64_t calls = 0;
   for (const auto& [name, counts] : stats.all())
-    if (name == "exec" || name.starts_with("eval") || name.starts_with("fcall")) calls += counts->durations.count();
+    if (const kv::CommandSpec* spec = commands().find(name);
+        spec != nullptr && (spec->is(kv::kScript) || spec->traits.transaction == kv::TransactionEffect::kExecutes))
+      calls += counts->durations.count();
   return calls;
 }
 
