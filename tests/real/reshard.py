@@ -56,7 +56,7 @@ def advice_follows_the_share_of_crossing_transactions(site):
     for keys, count, is_advised in (("a", "b"), 1100, True), (("a",), 1200, False):
         client.call_all([["MULTI"], *(["INCR", key] for key in keys), ["EXEC"]] * count)
         advice = site.run("cluster", "status", "--json")["advice"]
-        require(("reshard --shards 1`" in advice) == is_advised, f"after transactions of {keys}, the advice is '{advice}'")
+        require(("reshard --shards 1`" in advice) == is_advised, f"after transactions of {keys}: '{advice}'")
     client.call("DEL", "a", "b")
 
 

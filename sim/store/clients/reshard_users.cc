@@ -127,6 +127,7 @@ class ReshardUsers final : public RunPart {
     constexpr size_t kScannedKeys = 16;
     std::set<std::string> missing;
     std::vector<Words> writes;
+    writes.reserve(kScannedKeys);
     for (size_t nth = 0; nth < kScannedKeys; ++nth)
       writes.push_back({"SET", *missing.insert(fmt::format("scanned{}", nth)).first, "x"});
     TRY(caller.send(writes));
