@@ -18,7 +18,7 @@ constexpr size_t kMaxIdentityBytes = 64 * limits::kKiB;
 
 std::unexpected<Error> damaged_identity(std::string_view why) {
   return fail(ErrorCode::kCorrupt,
-              fmt::format("file {}: {}; restore it from a backup, or replace this node", kIdentityFile, why));
+              fmt::format("file {}: {}; replace this node, or restore a backup into a new one", kIdentityFile, why));
 }
 
 }  // namespace

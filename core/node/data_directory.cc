@@ -78,7 +78,7 @@ Result<Identity> open_identity(Env& env, const Config& config) {
                 "this folder is a backup; start a node with an empty one, and use `mneme restore`");
   if (!name.empty())
     return fail(ErrorCode::kCorrupt, fmt::format("the data directory has {} but no file identity, so it is damaged: "
-                                                 "restore it from a backup, or replace this node",
+                                                 "replace this node, or restore a backup into a new one",
                                                  name));
   Identity identity;
   if (config.join.empty() && config.founders.empty()) identity.node = config.id ? config.id : NodeId(1);

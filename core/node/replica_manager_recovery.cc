@@ -90,7 +90,7 @@ Result<void> ReplicaManager::announce_restoring(GroupId group, const Error& dama
                                                 const std::vector<wal::GroupState>& states) {
   if (!is_restorable(group, states))
     return fail(ErrorCode::kCorrupt,
-                fmt::format("{}; no other node has a copy: restore a backup of the data directory", damage.message));
+                fmt::format("{}; no other node has a copy: restore a backup into a new node", damage.message));
   env::log(env_.trace, env::Level::kWarn, "node", "{}; the other replicas of group {} will restore this one",
            damage.message, group.value);
   return {};

@@ -56,7 +56,7 @@ struct ChainSearch {
     if (chain.log_id != 0 && log_id != chain.log_id)
       return fail(ErrorCode::kCorrupt,
                   fmt::format("{} belongs to another log than the segments before it, so files of two directories were "
-                              "mixed: restore it from a backup or replace the node",
+                              "mixed: replace this node, or restore a backup into a new one",
                               file));
     chain.log_id = log_id;
     return {};

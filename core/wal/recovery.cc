@@ -104,7 +104,7 @@ struct Recovery {
         return fail(added.error().code, fmt::format("{}: {}; {}", path(segment.number), added.error().message,
                                                     added.error().code == ErrorCode::kUnsupported
                                                         ? "start the newer release again"
-                                                        : "restore the log from a backup or replace the node"));
+                                                        : "replace this node, or restore a backup into a new one"));
     }
     if (segments.empty()) TRY(replay.add_nothing());
     log.table_ = std::move(replay.table());
@@ -173,8 +173,8 @@ struct Recovery {
   Result<void> give_up(const std::string& where) {
     if (!repairs())
       return fail(ErrorCode::kCorrupt,
-                  fmt::format("{}. It may have acknowledged writes that no other node has: restore the log "
-                              "from a backup, or start once with --accept-loss, which drops the log from there on",
+                  fmt::format("{}. It may have acknowledged writes that no other node has: restore a backup "
+                              "into a new node, or start once with --accept-loss, which drops the log from there on",
                               where));
     // A log whose creation was interrupted has only its first summary, so it has held no vote.
     const bool is_new = may_be_unfinished() && cut.sequence <= 2 && cut.lost_records == 0;
@@ -259,9 +259,9 @@ struct Recovery {
 
   Result<void> create() {
     if (log.options_.must_exist)
-      return fail(
-          ErrorCode::kCorrupt,
-          fmt::format("{}: the log is missing: restore it from a backup or replace the node", log.options_.directory));
+      return fail(ErrorCode::kCorrupt,
+                  fmt::format("{}: the log is missing: replace this node, or restore a backup into a new one",
+                              log.options_.directory));
     TRY(make_directory());
     TRY(begin(1, 0, 0));
     return hand_over();

@@ -165,7 +165,7 @@ TEST_CASE("a node does not start if its damaged checkpoint is the only copy, and
     CHECK(result.error().code == ErrorCode::kCorrupt);
     CHECK_THAT(result.error().message,
                Catch::Contains("group-3/checkpoint-") &&
-                   Catch::Contains("no other node has a copy: restore a backup of the data directory"));
+                   Catch::Contains("no other node has a copy: restore a backup into a new node"));
   });
 }
 

@@ -39,7 +39,7 @@ TEST_CASE("an unreadable identity file is read from its copy; two are reported, 
     REQUIRE_FALSE(loaded.has_value());
     CHECK(loaded.error().code == ErrorCode::kCorrupt);
     CHECK_THAT(loaded.error().message, Catch::Contains("identity") && Catch::Contains("input/output error") &&
-                                           Catch::Contains("restore it from a backup"));
+                                           Catch::Contains("replace this node"));
   });
 }
 
@@ -54,7 +54,7 @@ TEST_CASE("an identity file that is truncated or far too long is reported as dam
       });
       REQUIRE_FALSE(loaded.has_value());
       CHECK(loaded.error().code == ErrorCode::kCorrupt);
-      CHECK_THAT(loaded.error().message, Catch::Contains("identity") && Catch::Contains("restore it from a backup"));
+      CHECK_THAT(loaded.error().message, Catch::Contains("identity") && Catch::Contains("replace this node"));
     });
   }
 }

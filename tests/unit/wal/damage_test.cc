@@ -394,7 +394,7 @@ TEST_CASE("a damaged last frame makes the groups suspect if there are peers, and
       if (!peers) {
         CHECK(log.error().code == ErrorCode::kCorrupt);
         CHECK_THAT(log.error().message, Catch::Contains("may have acknowledged writes that no other node has") &&
-                                            Catch::Contains("restore the log from a backup") &&
+                                            Catch::Contains("restore a backup into a new node") &&
                                             Catch::Contains("--accept-loss"));
         // The refusal has changed nothing: once the bit is restored, the whole log is recovered.
         w.disk.flip(kPath, sample.end[5] + 300, 1);
