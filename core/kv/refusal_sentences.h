@@ -18,7 +18,7 @@ inline constexpr std::string_view kUnknownToLeader = "this node does not know on
 [[nodiscard]] Refusal refusal_in_reply(std::string_view reply);
 
 // For the reply of a script that was executed. Inserts "ERR script: " before an error that would make a client repeat
-// the script's writes (docs/store/GUARANTEES.md), or that an older peer would take for a refusal.
+// the script's writes (docs/reference/LIMITS.md), or that an older peer would take for a refusal.
 void mark_script_error(std::string& reply, const Rules& rules);
 
 // The bytes of KeptReplies (session.h): each reply with a 4-byte length in front. If scripts have returned the very

@@ -153,7 +153,7 @@ struct Row {
   Setting setting;
 };
 
-// In the order of --help.
+// --help sorts them into groups.
 [[nodiscard]] std::span<const Row> rows();
 
 }  // namespace options
