@@ -9,6 +9,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/input/values.h"
 #include "cmd/store/connect.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/first_byte.h"
@@ -24,6 +25,7 @@ namespace {
 struct ClientFlags {
   std::string host = "127.0.0.1";
   uint16_t port = 6399;
+  std::string node;                // replaces both
   std::vector<std::string> words;  // a list of S-expressions in one word, or one Redis command
   bool session = false;
   bool raw = false;
@@ -196,7 +198,13 @@ int run_command(const ClientFlags& flags) {
   return exit;
 }
 
-int run_client(const ClientFlags& flags) {
+int run_client(ClientFlags flags) {
+  if (!flags.node.empty()) {
+    const auto address = parse_address_of("--node", flags.node);
+    if (!address) return complain(kUsage, address.error().message);
+    flags.host = address->host;
+    flags.port = address->port;
+  }
   const std::string& first = flags.words[0];
   const size_t begin = first.find_first_not_of(" \t\r\n");
   const bool list = flags.words.size() == 1 && begin != std::string::npos && first[begin] == '(';
@@ -211,6 +219,7 @@ void add_client(CLI::App& app, Run& run) {
   client->set_help_flag("--help", "print this help");
   client->add_option("-h,--host", flags->host, "host of the node")->transform(as_host())->capture_default_str();
   client->add_option("-p,--port", flags->port, "port of the node")->capture_default_str();
+  client->add_option("--node", flags->node, "HOST:PORT in place of -h and -p; MNEME_NODE does not set it");
   client->add_option("--timeout", flags->timeout_ms, "time limit in milliseconds")
       ->transform(as_milliseconds())
       ->check(CLI::Range(1, 3'600'000))

@@ -115,6 +115,9 @@ def own(binary, port):
     require("changes the state of a connection" in ask("MULTI", exit=2), "mneme client refuses commands about a connection")
     require(ask("((Get (String own)))") == "((Got (String own) (String Oslo)))", "mneme client sends S-expressions")
     require("write a list such as" in ask("((Get", exit=2), "mneme client refuses a malformed S-expression")
+    done = harness.run([binary, "client", "--node", f"127.0.0.1:{port}", "GET", "own"], 30)
+    require(done.stdout == "Oslo\n", f"--node names the node: {done.stdout} {done.stderr}")
+    require("--node" in ask("PING", exit=2, flags=("--node", "no-port")), "a malformed --node is refused")
     [closed] = harness.free_ports(1)
     done = harness.run([binary, "client", "-p", str(closed), "--timeout", "300", "SET", "own", "x"], 30)
     require(done.returncode == 69 and "not executed" in done.stderr,
