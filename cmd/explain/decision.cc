@@ -191,7 +191,7 @@ nlohmann::ordered_json to_json(const std::optional<TimedText>& moment) {
 
 std::string in_words(const Decision& decision) {
   return decision.at ? fmt::format("decided at {}: {}", format_seconds(decision.at->at), decision.at->text)
-                     : "decided by these faults and operations: it fails with nearly any timing";
+                     : "decided from the start: it fails with nearly any timing";
 }
 
 }  // namespace mneme::cmd

@@ -60,24 +60,16 @@ void print_text(const Failure& failure, const sim::Recipe& recipe) {
   print_plain(stdout, "  {}\n", result.summary);
   print_plain(stdout, "{}", indented(result.details));
   if (!result.cause.empty()) print_plain(stdout, "{}\n", wrapped("  why: " + result.cause, 4));
-  if (auto options = recipe.options.expand(sim::Fate(o.seed))) {
-    print_plain(stdout, "  recipe   build {}, scenario {}, {}\n", program_build(), printable(recipe.scenario),
-                name_of(o.seed, o.branches));
-    std::string text = options->text();
-    std::string line = "          ";
-    for (size_t at = 0; at < text.size();) {
-      const size_t end = std::min(text.find(' ', at), text.size());
-      if (line.size() + (end - at) + 1 > 100) {
-        print_plain(stdout, "{}\n", line);
-        line = "          ";
-      }
-      line += " " + text.substr(at, end - at);
-      at = end + 1;
-    }
-    print_plain(stdout, "{}\n", line);
-  }
+  print_plain(stdout, "  recipe   build {}, scenario {}, {}\n", program_build(), printable(recipe.scenario),
+              name_of(o.seed, o.branches));
+  constexpr size_t kTwoLines = 180;  // more options would hide the failure
+  const auto options = recipe.options.expand(sim::Fate(o.seed));
+  const std::string drawn = options ? options->text() : "";
+  if (!drawn.empty() && drawn.size() <= kTwoLines) print_plain(stdout, "{}\n", wrapped("           " + drawn, 11));
   print_plain(stdout, "  replay   {}\n", printable(failure.replay));
   print_plain(stdout, "           {} --trace     what happened, in about a hundred lines\n", printable(failure.replay));
+  if (drawn.size() > kTwoLines)
+    print_plain(stdout, "           {} --options   the options that the seed has drawn\n", printable(failure.replay));
   if (recipe.system->has_guests)
     print_plain(stdout, "           {} --at failure --export DIR     disks, threads and core files\n",
                 printable(failure.replay));

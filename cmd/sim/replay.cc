@@ -50,6 +50,7 @@ struct ReplayFlags {
   std::string export_to;
   std::string history;
   bool plan = false;
+  bool options = false;
   bool black_box_only = false;
 
   bool filters() const { return !nodes.empty() || !logs.empty() || client || !keys.empty() || !groups.empty(); }
@@ -337,6 +338,7 @@ int run_replay(const ReplayFlags& flags, const Harness& harness) {
     hooks.until = selection->until;
     c.trace_hash = 0;  // a run that failed and then ended early has another hash than the recorded one
   }
+  if (flags.options) print_plain(stdout, "{}\n", wrapped(printable(options->text()), 0));
   if (flags.plan) {
     const auto plan = c.recipe.system->plan(c.recipe, *options);
     if (!plan) return complain(kUsage, plan.error().message);
@@ -423,6 +425,7 @@ void add_replay(CLI::App& app, Run& run, const Harness& harness) {
   replay->add_option("--history", flags->history, "write what the clients did to this file, for `check`");
   replay->add_flag("--black-box-only", flags->black_box_only,
                    "check only what clients see, not the state of the servers");
+  replay->add_flag("--options", flags->options, "print the options of the run first, as the seed has drawn them");
   replay->add_flag("--plan", flags->plan, "print the planned faults first; branches replace them");
   add_config(*replay, "MNEME_REPLAY_");
   replay->footer(

@@ -158,6 +158,10 @@ def stories_have_about_100_lines(mneme):
 def plans_are_printed(mneme):
     done = run(mneme, "replay", "7", "--plan", "--until", "1s")
     require(done.returncode == 0 and re.match(r" *\d+ +\d+\.\d+ s  \w", done.stdout), "--plan lists faults", done)
+    done = run(mneme, "replay", "7", "--options", "--set", "kind=cluster", "--set", "nodes=5", "--until", "1s")
+    drawn = dict(re.findall(r"(\w+)=(\S+)", done.stdout))
+    require(done.returncode == 0 and drawn["nodes"] == "5" and drawn["strategy"].isalpha(),
+            "--options lists the given and the drawn options", done)
 
 
 def traces_end_with_their_output(mneme, case):
