@@ -260,7 +260,8 @@ def images_come_in_all_forms(mneme, folder):
 
 def bad_images_are_refused(mneme, folder):
     refused = functools.partial(printed, mneme, folder, "services: {s: {image: box, command: 'true'}}", code=USAGE)
-    refused(words=["compose.yaml:1: box", "docker pull box", "docker save -o images/box-latest.tar box"])
+    refused(words=["compose.yaml:1: box", "script/image box images/box-latest.tar PACKAGE",
+                   "docker save -o images/box-latest.tar box`, after `docker pull box`"])
     huge = tarfile.TarInfo("huge")
     huge.size = 17 << 30
     for layer, words in ((tar_of({"../../out": b""}), "leads out of its folder"),

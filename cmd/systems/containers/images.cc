@@ -198,6 +198,14 @@ std::vector<fs::path> holders_for(const fs::path& beside) {
   return holders;
 }
 
+// A release has the script beside the program. In the repository, users run it from the top.
+std::string image_script() {
+  std::error_code failed;
+  const fs::path installed =
+      fs::read_symlink("/proc/self/exe", failed).parent_path().parent_path() / "share/mneme/script/image";
+  return !failed && fs::exists(installed, failed) ? shell_word(installed.string()) : "script/image";
+}
+
 std::unexpected<Error> not_found(const std::string& name, const fs::path& beside, const std::set<std::string>& others) {
   const auto is_plain = [](char c) {
     return is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z') || c == '.' || c == '_';
@@ -205,10 +213,10 @@ std::unexpected<Error> not_found(const std::string& name, const fs::path& beside
   std::string file = short_name_of(name);
   std::ranges::replace_if(file, std::not_fn(is_plain), '-');
   return fail(ErrorCode::kNotFound,
-              fmt::format("the image is not here{0}{1}; save it with `mkdir -p {2} && docker save -o {2}/{3}.tar {4}`, "
-                          "or make one from Debian's packages with Mneme's script/image",
+              fmt::format("the image is not here{0}{1}; make it from Debian's packages with `{5} {4} {2}/{3}.tar "
+                          "PACKAGE...`, or save it with `mkdir -p {2} && docker save -o {2}/{3}.tar {4}`",
                           others.empty() ? "" : ", only ", fmt::join(others | std::views::take(10), ", "),
-                          shell_word((beside / "images").string()), file, shell_word(name)));
+                          shell_word((beside / "images").string()), file, shell_word(name), image_script()));
 }
 
 Error in_holder(const fs::path& holder, const Error& error) {
