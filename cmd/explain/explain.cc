@@ -103,6 +103,8 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
             "\n";
   if (!what.complete) foot += "  the time was up before the search had ended; --within and --for allow more\n";
   foot += fmt::format("  see   {} replay {} --trace\n", program, printable(what.path));
+  if (what.c.recipe.system->has_guests)
+    foot += fmt::format("        {} replay {} -v   with the programs' output\n", program, printable(what.path));
   if (!html.empty()) foot += fmt::format("  page  {}\n", printable(html));
   const size_t taken = std::min(count_lines(head + text_of(story.steps, c) + foot), kScreenLines);
   foot.insert(after_details, losses_text(what.run, story, std::max(kScreenLines - taken, kLossLines)));

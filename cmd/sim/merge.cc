@@ -151,8 +151,9 @@ void print_text(const Json& sum, const Properties& properties, size_t machines, 
   const VerdictCounts counts{sum["passed"], sum["failed"], sum["inconclusive"], sum["diverged"].size(),
                              sum.value("not_run", uint64_t{0})};
   properties.print();
-  print_plain(stdout, "{}, on {} machines{}{}\n", verdicts_in_words("scenario " + shown(sum["scenario"]), counts),
-              machines, unmet_in_words(properties.unmet().size()), complete ? "" : "; the results are incomplete");
+  print_plain(stdout, "{}, on {} machine{}{}{}\n", verdicts_in_words("scenario " + shown(sum["scenario"]), counts),
+              machines, machines == 1 ? "" : "s", unmet_in_words(properties.unmet().size()),
+              complete ? "" : "; the results are incomplete");
   if (sum.contains("crash_points")) print_plain(stdout, "  {}", CrashCounts::from(sum["crash_points"]).in_words());
 }
 

@@ -55,7 +55,8 @@ int exit_of(const Error& error) { return error.code == ErrorCode::kInvalid ? kUs
 // Prints an error of a command that was sent to the cluster. Returns the exit code.
 int complain_of(const Asker& asker, const Error& error) {
   const bool from_cluster = error.code == ErrorCode::kInvalid || error.code == ErrorCode::kRefused;
-  if (from_cluster) return complain(exit_of(error), fmt::format("{}; nothing was changed", error.message));
+  const char* advice = error.message.starts_with("cannot connect") ? "; name a running node with --node" : "";
+  if (from_cluster) return complain(exit_of(error), fmt::format("{}; nothing was changed{}", error.message, advice));
   return complain(exit_of(error), fmt::format("{}: {}", asker.node(), error.message));
 }
 

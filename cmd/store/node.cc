@@ -11,6 +11,7 @@
 #include <filesystem>
 #include <optional>
 
+#include "cmd/common/child_program.h"
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/node_heap.h"
@@ -324,6 +325,9 @@ bool deserves_one_shard(const NodeFlags& flags, const node::Config& config) {
 int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, const node::Config& config,
                      const NodeFlags& flags, NodeTls& tls, AdminPort& admin) {
   node::Ending ending(env.scheduler);
+  std::string access = flags.uses_tls() ? " --tls" : "";
+  if (flags.uses_tls() && !flags.tls_authority.empty()) access += " --cacert " + shell_word(flags.tls_authority);
+  if (!config.password.empty()) access += " --askpass";
   auto say_address = [&](const env::Address& address) {
     const std::string name = config.id                                        ? fmt::format("node {}", config.id.value)
                              : config.join.empty() && config.founders.empty() ? std::string("node 1")
@@ -331,8 +335,7 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
     const bool is_default =
         address.host == "127.0.0.1" || address.host == "localhost" || address.host == "0.0.0.0" || address.host == "::";
     trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli {}-p {}{}", name, env::to_string(address),
-                          flags.data, is_default ? "" : fmt::format("-h {} ", address.host), address.port,
-                          flags.uses_tls() ? " --tls" : ""));
+                          flags.data, is_default ? "" : fmt::format("-h {} ", address.host), address.port, access));
   };
   const bool advises_one_shard = deserves_one_shard(flags, config) && lacks_identity(flags.data);
   Result<void> allowed;

@@ -111,7 +111,9 @@ class Comparer {
       }));
     }
     if (markers > 0)
-      warn("an import is not finished, so no key expires; let its --follow end, or run `mneme import --finish`");
+      warn(
+          "an import is not finished, so no key expires. That is normal while its --follow runs; if that was "
+          "interrupted, run `mneme import --finish`");
     job_.account.extra_keys = all - std::min(all, found_);
     return {};
   }
