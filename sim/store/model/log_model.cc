@@ -241,7 +241,7 @@ void KvModel::note_deadlines(const Command& take, uint8_t database) {
   if (take[2] == "d" || take[2] == "f") copied_.erase(name);
   if (take[2] != "f" && take[2] != "m") return;
   types::Stored& copy = copied_[name];
-  if (const int64_t ms = std::stoll(std::string(take[5])); ms != 0) copy.deadline = {{ms, ms}};
+  if (const int64_t ms = std::stoll(std::string(take[5])); ms != 0) copy.deadline = types::Moment{{ms, ms}};
   if (!kv::is_timed(static_cast<kv::Kind>(std::stoi(std::string(take[4]))))) return;
   for (size_t at = kFirstField; at + 1 < take.size(); at += 2)
     if (const int64_t ms = kv::TimedValue::decode(take[at + 1]).deadline_ms; ms != 0)
