@@ -168,21 +168,36 @@ def slow_disk(ward, node):
 
 @contextlib.contextmanager
 def full_disk(ward, node):
-    """Shrinks the file system first, so that little memory is needed to fill it."""
+    """Keeps the disk full: also takes the room that the node frees.
+
+    Shrinks the file system first, so that little memory is needed to fill it."""
     def resize(size):
         return harness.run(["mount", "-t", "tmpfs", "-o", f"remount,size={size}", "--options-mode", "ignore", "tmpfs",
                             node.disk]).returncode == 0
 
+    def fill(ballast):
+        while (free := shutil.disk_usage(node.disk).free) > 0:
+            try:
+                os.posix_fallocate(ballast.fileno(), ballast.seek(0, os.SEEK_END), free)
+            except OSError as error:  # the node may have taken some of the room meanwhile
+                if error.errno != errno.ENOSPC:
+                    raise
+
+    def keep_full(ballast):
+        while not is_over.wait(0.05):
+            fill(ballast)
+
+    is_over = threading.Event()
     wait_until(lambda: resize(shutil.disk_usage(node.disk).used + (8 << 20)), PATIENCE, "the disk can be shrunk")
     try:
-        with tempfile.TemporaryFile(dir=node.disk) as ballast:
-            while (free := shutil.disk_usage(node.disk).free) > 0:
-                try:
-                    os.posix_fallocate(ballast.fileno(), ballast.seek(0, os.SEEK_END), free)
-                except OSError as error:  # the node may have taken some of the room meanwhile
-                    if error.errno != errno.ENOSPC:
-                        raise
-            yield ward.others(node)
+        with tempfile.TemporaryFile(dir=node.disk) as ballast, ThreadPoolExecutor(1) as pool:
+            fill(ballast)
+            filling = pool.submit(keep_full, ballast)
+            try:
+                yield ward.others(node)
+            finally:
+                is_over.set()
+            filling.result()
     finally:
         require(resize(ward.disk_bytes), "the disk gets its size back")
 
