@@ -51,7 +51,7 @@ class KeySender {
   int64_t cluster_time_ms() const { return began_ms_ + (env_.clock.now() - began_) / 1ms; }
   Result<void> send_key(ShardReader& reader, const SavedKey& key, const kv::Summary& summary);
   Result<void> send_part(const SavedKey& key, ValuePart& part, bool is_last);
-  Result<void> expect_reply(const SavedKey& key);
+  Result<void> expect_reply();
   Result<void> send_window();
 
   Env& env_;
@@ -61,6 +61,7 @@ class KeySender {
   RestoredKeys& result_;
   NumberedCommands commands_{env_.clock, cluster_};
   std::vector<std::string> waiting_;  // the key of each command in the window
+  std::string name_;                  // in the cluster, of the key that is being sent
   std::string temporary_;             // the name of the large value that is being built, if any
   Instant began_;
   int64_t began_ms_ = 0;  // by the cluster's wall clock
@@ -93,14 +94,15 @@ Result<void> KeySender::send_key(ShardReader& reader, const SavedKey& key, const
     ++result_.expired;
     return {};
   }
+  name_.assign(choice_.prefix).append(key.name);
   if (choice_.is_dry_run) {
     TRY(commands_.begin(key.database));
-    commands_.window().add({"EXISTS", key.name});
-    return expect_reply(key);
+    commands_.window().add({"EXISTS", name_});
+    return expect_reply();
   }
   if (kv::is_large(key.value.kind) && !replaces()) {  // only saves work
     client::Commands question;
-    question.add({"SELECT", fmt::to_string(int{key.database})}).add({"EXISTS", key.name});
+    question.add({"SELECT", fmt::to_string(int{key.database})}).add({"EXISTS", name_});
     if (TRY(cluster_.execute(question)).integer != 0) {
       ++result_.existing;
       return {};
@@ -111,14 +113,14 @@ Result<void> KeySender::send_key(ShardReader& reader, const SavedKey& key, const
     if (!is_last || !temporary_.empty()) return send_part(key, part, is_last);
     TRY(commands_.begin(key.database));
     part.move_to(commands_.window(),
-                 {"MNEME.RESTORE", "KEY", mode(), key.name, fmt::to_string(static_cast<int>(key.value.kind)), expiry});
+                 {"MNEME.RESTORE", "KEY", mode(), name_, fmt::to_string(static_cast<int>(key.value.kind)), expiry});
     return {};
   }));
-  if (temporary_.empty()) return expect_reply(key);
+  if (temporary_.empty()) return expect_reply();
   TRY(commands_.begin(key.database));
-  commands_.window().add({"EVAL", kRenameScript, "2", std::exchange(temporary_, ""), key.name, mode(), expiry,
+  commands_.window().add({"EVAL", kRenameScript, "2", std::exchange(temporary_, ""), name_, mode(), expiry,
                           fmt::to_string(kv::is_timed(key.value.kind))});
-  TRY(expect_reply(key));
+  TRY(expect_reply());
   return send_window();  // the next chosen key may come after the temporary one has expired
 }
 
@@ -128,7 +130,7 @@ Result<void> KeySender::send_part(const SavedKey& key, ValuePart& part, bool is_
   if (is_first) TRY(send_window());
   TRY(commands_.begin(key.database));
   if (is_first)
-    temporary_ = fmt::format("{}{}:{}", kv::kRestorePrefix, hash_tag_for(key.name, cluster_.map().slot_rules()),
+    temporary_ = fmt::format("{}{}:{}", kv::kRestorePrefix, hash_tag_for(name_, cluster_.map().slot_rules()),
                              commands_.id_of_command());
   if (is_first && kv::is_timed(key.value.kind)) {  // a placeholder keeps the hash when its first fields expire
     part.add(temporary_);
@@ -141,11 +143,11 @@ Result<void> KeySender::send_part(const SavedKey& key, ValuePart& part, bool is_
   const std::vector<int64_t> replies = TRY(commands_.send());
   if (std::ranges::count(replies, static_cast<int64_t>(KeyRestored::kYes)) == std::ssize(replies)) return {};
   return fail(ErrorCode::kRefused,
-              fmt::format("the temporary key for '{}' was deleted, or has expired", printable(key.name, 200)));
+              fmt::format("the temporary key for '{}' was deleted, or has expired", printable(name_, 200)));
 }
 
-Result<void> KeySender::expect_reply(const SavedKey& key) {
-  waiting_.emplace_back(key.name);
+Result<void> KeySender::expect_reply() {
+  waiting_.emplace_back(name_);
   return commands_.is_full(options_.window_bytes) ? send_window() : Result<void>();
 }
 

@@ -16,6 +16,7 @@ struct KeyChoice {
   std::string pattern = "*";  // as for KEYS
   std::optional<uint8_t> database;
   bool is_dry_run = false;  // only count
+  std::string prefix{};     // goes before the name of each chosen key
 };
 
 struct RestoredKeys {

@@ -72,6 +72,19 @@ def deletions_are_undone(site):
     require(client.call("GET", "cart:7") == b"7", "--replace overwrites")
 
 
+def a_busy_queue_gets_its_jobs_back(site):
+    client = site.client
+    jobs = [b"%d" % number for number in range(5000)]
+    client.call("LPUSH", "jobs", *jobs[:4000])
+    before = site.wait_for_backup()
+    client.call("DEL", "jobs")
+    client.call("LPUSH", "jobs", *jobs[4000:])
+    site.run("restore", "--at", before, "--match", "jobs", "--prefix", "old:", "--missing", says="'old:jobs'")
+    client.call_all([["LMOVE", "old:jobs", "jobs", "LEFT", "RIGHT"]] * 4000)
+    require(client.call("LRANGE", "jobs", 0, -1) == jobs[::-1], "the queue has the old and the new jobs, in order")
+    client.call("DEL", "jobs")
+
+
 def a_flush_is_undone(site):
     client = site.client
     client.call_all([["SWAPDB", 0, 3], ["MULTI"], ["FLUSHDB"], ["EXEC"]])
@@ -100,6 +113,7 @@ def test(binary, _):
     site.cluster.nodes[0].kill()
     site.wait_for_backup()
     deletions_are_undone(site)
+    a_busy_queue_gets_its_jobs_back(site)
     a_flush_is_undone(site)
 
 

@@ -104,6 +104,7 @@ void add_key_choice(CLI::App& command, RestoreFlags& flags) {
       .add_flag_callback(
           "--replace", [&choice] { choice.mode = kReplace; }, "into a cluster with data: overwrite existing keys")
       ->excludes("--missing");
+  command.add_option("--prefix", choice.prefix, "put this before the name of each restored key, such as old:");
   command.add_flag("--dry-run", choice.is_dry_run, "only show which keys would be restored");
 }
 
@@ -130,7 +131,7 @@ void add_restore(CLI::App& app, Run& run) {
   restore->callback([flags, &run] {
     const backup::KeyChoice& choice = flags->choice;
     flags->chooses_keys = choice.mode != backup::KeyChoice::Mode::kEmptyCluster || choice.pattern != "*" ||
-                          choice.database.has_value() || choice.is_dry_run;
+                          choice.database.has_value() || choice.is_dry_run || !choice.prefix.empty();
     run = [flags] { return read_backup(*flags, std::bind_front(restore_backup, *flags)); };
   });
 }

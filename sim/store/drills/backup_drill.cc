@@ -246,10 +246,18 @@ class BackupDrill {
     return {};
   }
 
+  // Each copy takes the place of its key, so the audit judges all copies. A copy may expire at any time.
+  Result<void> rename_copies() {
+    return visit_keys("copy:*", [&](const std::string& copy) -> Result<void> {
+      return error_of(connection_.call({"RENAME", copy, copy.substr(choice_.prefix.size())}, {.error = "no such key"}));
+    });
+  }
+
   // The backup has the present keys, so the model need not know of the mistakes.
   Result<void> undo_mistakes() {
     using enum backup::KeyChoice::Mode;
     choice_.mode = draw(0, 1) == 0 ? kMissing : kReplace;
+    choice_.prefix = choice_.mode == kMissing && draw(0, 2) == 0 ? "copy:" : "";
     uint64_t deleted = 0;
     TRY(visit_keys("*", [&](const std::string& key) -> Result<void> {
       if (draw(0, 2) == 0) return {};
@@ -260,7 +268,9 @@ class BackupDrill {
       return error_of(connection_.call({"DEL", key}));
     }));
     TRY(run_with_failures(Tool::kRestoreKeys));
-    if (choice_.mode == kMissing && restored_keys_ > deleted)
+    if (!choice_.prefix.empty())
+      TRY(rename_copies());
+    else if (choice_.mode == kMissing && restored_keys_ > deleted)
       return corrupt("{} missing keys were restored, but only {} deleted", restored_keys_, deleted);
     TRY(visit_keys("mneme-restore:*", [&](const std::string& key) -> Result<void> {
       if (TRY(connection_.call({"PTTL", key})).integer == -1) return corrupt("a restore leaves {} for ever", key);
