@@ -87,7 +87,9 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
     // A stack, the output of a program, or a list under a heading says more than the story.
     const bool has_heading = result.details.substr(0, result.details.find('\n')).ends_with(':');
     const size_t most = has_heading || is_crash(result) || what.c.recipe.system->has_guests ? 12 : 4;
+    const bool is_cut = count_lines(foot) > most;
     while (count_lines(foot) > most) foot.resize(foot.rfind('\n', foot.size() - 2) + 1);
+    if (is_cut) foot += "    ...\n";
   } else if (!result.evidence.front().dependency.empty()) {
     foot = "  the cycle:\n" + result.details;
   }

@@ -162,12 +162,14 @@ Story tell(const RecordedRun& run) {
   std::map<uint32_t, int> ends;         // by server, since the last fault
   std::map<std::string, Step> leaders;  // before the story begins, by part
   std::vector<Step>& steps = story.steps;
+  sim::WorldTime healed_at = -1;
   for (const LogLine& line : run.lines) {
     if (line.at > story.violated) break;
     if (line.is_fault()) {
       steps.push_back({line.at, Step::Kind::kFault, "", fault_in_words(line.text)});
       ends.clear();
     }
+    if (line.area == "world" && line.text.starts_with("healed")) healed_at = line.at;
     if (line.area == "difference" && result.cause.empty())
       steps.push_back({line.at, Step::Kind::kEffect, "", line.text});
     if (line.actor == 0 || line.actor > run.servers || line.level < env::Level::kNotice) continue;
@@ -176,7 +178,8 @@ Story tell(const RecordedRun& run) {
       if (ends[line.actor] >= 2) continue;  // the server ends after each start
       ends[line.actor] += line.is(env::TraceEvent::kProcessFailed);
       if (line.is(env::TraceEvent::kProcessStarted) && !started.insert(line.actor).second)
-        steps.push_back({line.at, Step::Kind::kRestart, machine, "starts again"});
+        steps.push_back({line.at, Step::Kind::kRestart, machine,
+                         line.at == healed_at ? "starts again, because all faults end now" : "starts again"});
       if (line.is(env::TraceEvent::kProcessFailed)) steps.push_back({line.at, Step::Kind::kOther, machine, line.text});
       continue;
     }
