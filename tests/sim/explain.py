@@ -23,7 +23,7 @@ def check_text(done):
     require(all(len(line) <= 100 for line in lines if not line.startswith(paths)), "the text fits 100 columns", done)
     require(re.search(r"^  needs \d+ of \d+ faults and \d+ of [\d,]+ operations$", done.stdout, re.M),
             "the text tells what is needed", done)
-    require(re.search(r"^  decided (at [\d.]+ s|by these faults and operations): ", done.stdout, re.M),
+    require(re.search(r"^  decided (at [\d.]+ s|from the start): ", done.stdout, re.M),
             "the text tells when the failure could no longer be avoided", done)
 
 
