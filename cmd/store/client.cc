@@ -219,7 +219,8 @@ void add_client(CLI::App& app, Run& run) {
   client->set_help_flag("--help", "print this help");
   client->add_option("-h,--host", flags->host, "host of the node")->transform(as_host())->capture_default_str();
   client->add_option("-p,--port", flags->port, "port of the node")->capture_default_str();
-  client->add_option("--node", flags->node, "HOST:PORT in place of -h and -p; MNEME_NODE does not set it");
+  client->add_option("--node", flags->node, "HOST:PORT in place of -h and -p; MNEME_NODE does not set it")
+      ->excludes("--host", "--port");
   client->add_option("--timeout", flags->timeout_ms, "time limit in milliseconds")
       ->transform(as_milliseconds())
       ->check(CLI::Range(1, 3'600'000))

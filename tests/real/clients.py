@@ -117,7 +117,9 @@ def own(binary, port):
     require("write a list such as" in ask("((Get", exit=2), "mneme client refuses a malformed S-expression")
     done = harness.run([binary, "client", "--node", f"127.0.0.1:{port}", "GET", "own"], 30)
     require(done.stdout == "Oslo\n", f"--node names the node: {done.stdout} {done.stderr}")
-    require("--node" in ask("PING", exit=2, flags=("--node", "no-port")), "a malformed --node is refused")
+    done = harness.run([binary, "client", "--node", "127.0.0.1:none", "PING"], 30)
+    require(done.returncode == 2 and "--node" in done.stderr, f"a malformed --node is refused: {done.stderr}")
+    require("--node" in ask("PING", exit=2, flags=("--node", f"127.0.0.1:{port}")), "--node does not override -p")
     [closed] = harness.free_ports(1)
     done = harness.run([binary, "client", "-p", str(closed), "--timeout", "300", "SET", "own", "x"], 30)
     require(done.returncode == 69 and "not executed" in done.stderr,
