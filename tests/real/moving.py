@@ -296,6 +296,22 @@ def drawn_commands(binary):
     following.finish()
 
 
+def expiry_during_a_comparison(binary):
+    """A key that has expired on the source is no difference, although the cluster waits for its DEL."""
+    redis = Redis("--repl-diskless-sync-delay", 0, "--enable-debug-command", "yes")
+    node, mneme = start_node(binary)
+    following = Following(node, redis.url)
+    redis.call_all([["DEBUG", "SET-ACTIVE-EXPIRE", 0], ["SET", "kept", 1, "PX", YEAR_MS], ["SET", "brief", 1, "PX", 1]])
+    following.catches_up(redis)
+    with following.paused():
+        wait_until(lambda: redis.call("EXISTS", "brief") == 0, 20, "the key has expired")
+        require(mneme.call("EXISTS", "brief") == 1, "the cluster holds the key's time")
+        run_import(node, redis.url, "--verify", says="only in the cluster: 0")
+        redis.call("DEL", "kept")
+        run_import(node, redis.url, "--verify", code=1, says="only in the cluster: 1")
+    following.finish()
+
+
 def lost_backlog(binary):
     redis = Redis("--repl-backlog-size", "16kb", "--repl-diskless-sync", "no")
     redis.call("SET", "k", 1, "PX", YEAR_MS)
@@ -394,7 +410,8 @@ def run_tests(tests, binary, arguments):
 
 
 TESTS = (rdb_files, values_beyond_a_reply, fields_that_expire, bad_files, append_only_files, users_and_commands,
-         job_queue, drawn_commands, lost_backlog, refused_writes, following_a_cluster, failover_of_the_source)
+         job_queue, drawn_commands, expiry_during_a_comparison, lost_backlog, refused_writes, following_a_cluster,
+         failover_of_the_source)
 
 if __name__ == "__main__":
     harness.main(lambda binary, arguments: run_tests(TESTS, binary, arguments), 230)

@@ -100,12 +100,23 @@ class Comparer {
   }
 
   Result<void> count_extra_keys(std::optional<uint32_t> only_database) {
+    // During --follow, a key whose time is over stays until the source's DEL arrives. The source no longer shows it.
+    const auto is_alive = [this](const Reply& time) {
+      return is_error(time) || time.integer == -1 || released_time(time.integer) > job_.clock.wall().ms;
+    };
     uint64_t all = 0;
     uint64_t markers = 0;
     for (uint32_t database = 0; database < limits::kDatabases; ++database) {
       if (database != only_database.value_or(database) || !TRY(job_.target.has_keys(database))) continue;
       TRY(job_.target.scan(database, [&](std::span<const Reply> names) -> Result<void> {
-        for (const Reply& name : names) ++(is_marker(database, name.text) ? markers : all);
+        Commands times;
+        for (const Reply& name : names) {
+          if (is_marker(database, name.text))
+            ++markers;
+          else
+            times.add({"PEXPIRETIME", name.text});
+        }
+        if (times.count > 0) all += std::ranges::count_if(TRY(job_.target.exchange(database, times)), is_alive);
         log_progress("counted " + number_of(all, "key"));
         return {};
       }));
