@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <cerrno>
 #include <charconv>
 #include <filesystem>
 #include <fstream>
@@ -271,7 +272,8 @@ Result<void> save_text(const std::string& path, std::string_view text) {
   std::ofstream file(path, std::ios::trunc);
   file << text;
   file.close();
-  if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));
+  if (!file)
+    return fail(ErrorCode::kIo, fmt::format("cannot write {}: {}", path, std::generic_category().message(errno)));
   return {};
 }
 

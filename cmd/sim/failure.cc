@@ -6,11 +6,11 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <nlohmann/json.hpp>
 
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
+#include "cmd/sim/case_file.h"
 #include "cmd/sim/harness.h"
 
 namespace mneme::cmd {
@@ -155,27 +155,24 @@ Result<void> write_junit(const std::string& path, const std::string& group, cons
   };
   const auto failed = static_cast<size_t>(std::ranges::count_if(problems, is_failure));
   const std::string suite = xml(printable(group));
-  std::ofstream file(path, std::ios::trunc);
-  file << fmt::format(
+  std::string text = fmt::format(
       "<?xml version=\"1.0\"?>\n<testsuite name=\"mneme sim {}\" tests=\"{}\" failures=\"{}\" errors=\"{}\">\n", suite,
       failures.size() + problems.size() + properties.size() + 1, failures.size() + failed, problems.size() - failed);
   for (const Failure& f : failures) {
     const sim::RunResult result = for_display(f.outcome.result);
-    file << fmt::format(
+    text += fmt::format(
         "  <testcase classname=\"{}\" name=\"{}\"><failure type=\"{}\" message=\"{}\">{}</failure></testcase>\n", suite,
         xml(printable(f.name)), xml(result.property), xml(result.summary),
         xml(fmt::format("property: {}\n{}\n\n{}", result.property, how_to_repeat(f), result.details)));
   }
   for (const Problem& one : problems)
-    file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"><{} type=\"{}\" message=\"{}\"/></testcase>\n", suite,
+    text += fmt::format("  <testcase classname=\"{}\" name=\"{}\"><{} type=\"{}\" message=\"{}\"/></testcase>\n", suite,
                         xml(printable(one.name)), is_failure(one) ? "failure" : "error", one.kind,
                         xml(printable(one.summary)));
   for (const std::string& message : properties)
-    file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n", suite, xml(printable(message)));
-  file << fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n</testsuite>\n", suite, xml(passed));
-  file.close();
-  if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));
-  return {};
+    text += fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n", suite, xml(printable(message)));
+  text += fmt::format("  <testcase classname=\"{}\" name=\"{}\"/>\n</testsuite>\n", suite, xml(passed));
+  return save_text(path, text);
 }
 
 Result<void> write_history(const std::string& path, const SeedOutcome& outcome) {
@@ -183,11 +180,7 @@ Result<void> write_history(const std::string& path, const SeedOutcome& outcome) 
     return fail(ErrorCode::kIo, fmt::format("cannot write {}: {}", path,
                                             outcome.crashed ? "the history was lost when the run crashed"
                                                             : "this system records no history of its clients"));
-  std::ofstream file(path, std::ios::trunc);
-  file << outcome.result.history;
-  file.close();
-  if (!file) return fail(ErrorCode::kIo, fmt::format("cannot write {}", path));
-  return {};
+  return save_text(path, outcome.result.history);
 }
 
 }  // namespace mneme::cmd

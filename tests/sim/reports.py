@@ -72,8 +72,11 @@ def json_has_the_promised_fields(done):
 
 def unwritable_files_are_errors(mneme, folder):
     calm = ["sim", "calm", "--seed", "1", "--set", "duration=2000", "--set", "operations=100"]
-    done = run(mneme, *calm, "--junit", os.path.join(folder, "none", "junit.xml"))
-    require(done.returncode == IO and "cannot write" in done.stderr, "a missing folder is an error", done)
+    report = os.path.join(folder, "new", "junit.xml")
+    done = run(mneme, *calm, "--junit", report)
+    require(done.returncode == 0 and os.path.exists(report), "a missing folder is created", done)
+    done = run(mneme, *calm, "--junit", os.path.join(report, "junit.xml"))
+    require(done.returncode == IO and "junit.xml: Not a directory" in done.stderr, "the error has its reason", done)
     # A case needs a folder, and this one is a file.
     done = run(mneme, "sim", *FAILING, "--out", os.path.join(folder, "junit.xml"))
     require(done.returncode == VIOLATED and "cannot write" in done.stderr, "a case that is not written is named", done)
