@@ -50,6 +50,8 @@ std::string mistake(CLI::App& app, const CLI::ParseError& error) {
     constexpr std::string_view kNotConverted = "Could not convert: ";
     std::string sentence = error.what();
     if (sentence.starts_with(kNotConverted)) sentence = sentence.substr(kNotConverted.size()) + " is not a valid value";
+    if (const size_t at = sentence.find(": At Most 1 required"); at != std::string::npos)
+      sentence = sentence.substr(0, at) + " can be given only once";
     return sentence;
   }
   std::vector<std::string> words;

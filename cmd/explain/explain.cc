@@ -105,6 +105,8 @@ void print_story(const Explained& what, const sim::RunResult& result, const Stor
             "\n";
   if (!what.complete) foot += "  the time was up before the search had ended; --within and --for allow more\n";
   foot += fmt::format("  see   {} replay {} --trace\n", program, printable(what.path));
+  if (what.needed.items() == 0 && what.planned.items() > 0 && decision && !decision->at)
+    foot += fmt::format("        {} replay {} --options   an option may be the cause\n", program, printable(what.path));
   if (what.c.recipe.system->has_guests)
     foot += fmt::format("        {} replay {} -v   with the programs' output\n", program, printable(what.path));
   if (!html.empty()) foot += fmt::format("  page  {}\n", printable(html));

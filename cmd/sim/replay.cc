@@ -255,6 +255,11 @@ int exit_of(const Case& c, const sim::RunResult& result) {
   const int exit = result.verdict == sim::RunVerdict::kPassed   ? kOk
                    : result.verdict == sim::RunVerdict::kFailed ? kViolated
                                                                 : kInconclusive;
+  if (!c.property.empty() && exit == kOk && c.recipe.system->has_guests && c.build == program_build())
+    return complain(kNotReproduced,
+                    fmt::format("the case no longer fails; it violated the property '{}' with this same build, so its "
+                                "programs, files or variables have changed",
+                                safe_line(c.property)));
   if (!c.property.empty() && exit == kOk)
     return complain(kNotReproduced, fmt::format("the case no longer fails; {}, it violated the property '{}'",
                                                 safe_line(in_build(c.build)), safe_line(c.property)));

@@ -57,10 +57,11 @@ std::string text_of(const SeedRange& seeds) { return fmt::format("{}..{}", seeds
 
 std::string part_in_words(const Wanted& wanted) {
   const SeedPart& part = wanted.part;
-  std::string words = wanted.is_endless() ? fmt::format("seeds from {} on", wanted.seeds.first)
-                                          : fmt::format("seeds {} of {}", text_of(wanted.seeds), text_of(wanted.all));
-  words += fmt::format(": part {} of {} (from 0), ", part.index, part.count);
-  return words + (part.chosen_by.empty() ? "no flag or variable divides them" : "chosen by " + part.chosen_by);
+  const std::string words = wanted.is_endless()
+                                ? fmt::format("seeds from {} on", wanted.seeds.first)
+                                : fmt::format("seeds {} of {}", text_of(wanted.seeds), text_of(wanted.all));
+  if (part.chosen_by.empty()) return words + ", not divided among CI jobs";
+  return fmt::format("{}: part {} of {} (from 0), chosen by {}", words, part.index, part.count, part.chosen_by);
 }
 
 void announce_part(const Wanted& wanted) {

@@ -49,7 +49,8 @@ int inspect_path(const std::string& path, const InspectedKind& kind) {
         files.push_back(entry.path());
     std::sort(files.begin(), files.end());
     if (files.empty())
-      return complain(kUsage, fmt::format("{} has no {} (files named {}*)", path, kind.many, kind.prefix));
+      return complain(kUsage, fmt::format("{} has no {} (files named {}*); give {} or its directory", path, kind.many,
+                                          kind.prefix, kind.one));
   } else if (fs::is_regular_file(path, error)) {
     files.push_back(path);
   } else if (fs::exists(path, error)) {

@@ -9,6 +9,7 @@ import re
 
 from common import PASSED, VIOLATED, expect_of, require, run_tests, write
 
+NOT_REPRODUCED = 5
 REPLACING = """duration = "2s"
 [machine.a]
 restart = "never"
@@ -35,6 +36,7 @@ def seeds_find_a_gap_and_its_case_outlives_changes(mneme, folder):
         expect(VIOLATED, ["f is lost"], "corpus", "run")
     replacing(folder, 'rename "t", "f"')
     expect(PASSED, ["situation was not reached"], "corpus", "run", "--near", "4")
+    expect(NOT_REPRODUCED, ["programs, files or variables have changed"], "replay", found["failures"][0]["case"])
 
 
 def all_crash_points_are_tried(mneme, folder):

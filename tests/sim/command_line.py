@@ -31,6 +31,7 @@ MISTAKES = [
     (["sim", "--color=alwys"], "--color: 'alwys' is not one of auto, always, never; the nearest is 'always'"),
     (["check", "x", "--model", "registr"], "the nearest is 'register'"),
     (["sim", "--branch", "x"], "--branch = x is not a valid value; see"),
+    (["restore", "place", "--match", "a*", "--match", "b*"], "--match can be given only once; see"),
     (["corpus", "rnu"], "unknown command 'rnu'; the nearest is 'run'"),
     (["corpus"], "a command is missing: list, run, add, prune; see"),
     ([], "a command is missing: sim, replay, "),

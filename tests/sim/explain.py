@@ -74,6 +74,9 @@ def main():
         check_text(done)
         check_page(page, told["steps"], done)
 
+        done = run(mneme, "explain", "7", "--set", "latency=500ms", "heal_timeout=1s", "--out", folder)
+        require("--options   an option may be the cause" in done.stdout, "a failure without faults has a lead", done)
+
         passing = run(mneme, "explain", "1", "--set", "duration=2000", "--set", "operations=50")
         require(passing.returncode == NOT_REPRODUCED and "does not fail" in passing.stderr, "nothing to explain", passing)
         wrong = run(mneme, "explain", "nonsense")

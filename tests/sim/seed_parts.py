@@ -116,7 +116,7 @@ def parts_are_named(mneme):
         if ("parallel:matrix" in done.stderr) != ("[" in variables.get("CI_JOB_NAME", "")):
             wrong.append(f"{variables}: only a job of a matrix gets a warning: {done.stderr}")
     whole = sim(mneme, "1..2", [], {}, output=())
-    if "seeds 1..2 of 1..2: part 0 of 1" not in whole.stdout or whole.stderr:
+    if "seeds 1..2 of 1..2, not divided among CI jobs" not in whole.stdout or whole.stderr:
         wrong.append(f"all seeds are not named: {whole.stdout}{whole.stderr}")
     return wrong
 
