@@ -57,6 +57,14 @@ def matches(pattern, reply):
                for one in pattern.split(" | "))
 
 
+def with_long_coordinates(reply):
+    """Redis 8 prints a coordinate with as few digits as identify its double, Redis 7 with 17 decimals."""
+    def long(number):
+        return f"{float(number):.17f}".rstrip("0")
+
+    return re.sub(r"\['(-?\d+\.\d+)' '(-?\d+\.\d+)'\]", lambda pair: f"['{long(pair[1])}' '{long(pair[2])}']", reply)
+
+
 class Player:
     def __init__(self, port, tag, record):
         self.port, self.record = port, record
@@ -112,6 +120,8 @@ class Player:
             if not arrow:
                 return line
             reply = self.receive(self.connections[number], pattern)
+            if re.match("GEOPOS |GEO.* WITHCOORD", request) and has_version(self.port, b"8."):
+                reply = with_long_coordinates(reply)
             if self.record and not pattern:
                 return f"{line} {self.as_pattern(reply)}"
             if matches(CAPTURES.get(pattern) or self.filled_in(pattern, escaped(self.captured)), reply):
@@ -124,11 +134,11 @@ class Player:
             connection.close()
 
 
-def answers_as_redis_7(port):
+def has_version(port, prefix):
     connection = harness.Connection(port)
     info = connection.ask("INFO", "server")
     connection.close()
-    return b"redis_version:7.0." in info
+    return b"redis_version:" + prefix in info
 
 
 def play_file(file, ports, record):
@@ -137,7 +147,7 @@ def play_file(file, ports, record):
     for number, section in enumerate(sections):
         heading, *lines = section.split("\n")
         port = ports["[Valkey]" not in heading]
-        if port and "[ours]" not in heading and ("[Redis 7]" not in heading or answers_as_redis_7(port)):
+        if port and "[ours]" not in heading and ("[Redis 7]" not in heading or has_version(port, b"7.0.")):
             player = Player(port, f"t.{file.stem}{number}", record)
             sections[number] = "\n".join([heading, *map(player.play, lines)])
             player.close()
