@@ -191,13 +191,17 @@ Result<void> Demand::load_pages(const Miss& miss, Table& table, storage::Pace& p
     const Record* now = table.contents.keys.record_of(key);
     return generation_of(now) == generation ? now->fields() : nullptr;
   };
+  // Each pause of a slow unit evicts the pages that were read ahead, if they or the unit's replies overfill the cache.
+  const auto loses_read_ahead = [&] {
+    const bool has_long_replies = cache_->slow_unit_bytes > cache_->tuning().reply_bytes / 2;
+    return (has_long_replies || (table.meter.lane() != nullptr && has_loaded_enough())) && cache_->is_overfull();
+  };
   ++cache_->counts.misses;
   ValueReader reader(key.space, key.slot, record->value());
   GapSearch search(*miss.pages);
   size_t bytes = 0;
   for (Fields* fields = record->fields(); fields != nullptr && bytes < 8 * cache_->tuning().read_ahead_bytes;) {
-    // While the replies of a slow unit overfill the cache, each pause evicts the pages that were read ahead.
-    if (bytes > 0 && cache_->slow_unit_bytes > cache_->tuning().reply_bytes / 2 && cache_->is_overfull()) break;
+    if (bytes > 0 && loses_read_ahead()) break;
     const std::optional<FieldTree::Gap> gap = search.next(fields->tree(order));
     if (!gap) break;
     const OwnedFieldKey bound = OwnedFieldKey::of(gap->bound);
