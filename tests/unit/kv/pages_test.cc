@@ -271,18 +271,23 @@ TEST_CASE("the budget bounds the loading of a script that passes the same pages 
   CHECK(table.work() - worked < uint64_t{3000} * kKilowork);
 }
 
-TEST_CASE("a unit whose replies overfill the cache reads no pages ahead, which would be evicted", "[kv][pages]") {
+TEST_CASE("a slow unit reads no pages ahead that would be evicted before it uses them", "[kv][pages]") {
   constexpr uint64_t kBytes = 4'000'000;
-  Host host({.cache_bytes = 1, .turn_work = 1000});
-  REQUIRE(host.run({{lua(fmt::format("redis.call('set', 's', ('s'):rep({}))", kBytes))}}).at(0) == kNull);
-  host.driver.flush();
-  const auto loaded_with = [&](size_t reply_bytes) {
+  const auto loaded_with = [&](size_t cache_bytes, size_t reply_bytes) {
+    Host host({.cache_bytes = cache_bytes, .turn_work = 1000});
+    REQUIRE(host.run({{lua(fmt::format("redis.call('set', 's', ('s'):rep({}))", kBytes))}}).at(0) == kNull);
+    host.driver.flush();
     host.driver.engine().slow_unit_bytes = reply_bytes;
     const uint64_t before = host.driver.machine().table().loading_work;
     CHECK(host.run({{lua("for i = 1, 5e6 do end return redis.call('bitcount', 's')")}}).at(0) == integer(5 * kBytes));
     return host.driver.machine().table().loading_work - before;
   };
-  CHECK(loaded_with(limits::kMaxReplyBytes) < loaded_with(0) / 2);
+  const uint64_t with_tiny_cache = loaded_with(1, 0);
+  const uint64_t with_long_replies = loaded_with(8 * limits::kMiB, limits::kMaxReplyBytes);
+  for (const uint64_t loaded : {with_tiny_cache, with_long_replies}) {
+    CHECK(loaded > kBytes / 2);
+    CHECK(loaded < kBytes * 5 / 4);
+  }
 }
 
 TEST_CASE("an old collection becomes paged at its first write, with the same digest", "[kv][pages]") {
