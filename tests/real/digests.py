@@ -46,7 +46,7 @@ def test(binary, _arguments):
     client = Connection(first.port)
     wait_until(lambda: client.ask("INCR", "load") and metric(first.admin, "mneme_digest_comparisons_total") >= 2,
                SECONDS, "replicas are compared under load")
-    require(not any("differ" in node.output() for node in cluster.nodes), "equal replicas raise no alarm")
+    require(not any("differ" in node.whole_output() for node in cluster.nodes), "equal replicas raise no alarm")
     try:
         make_odd(first, odd)
     except PermissionError:

@@ -68,7 +68,7 @@ def filled_by_the_node(node):
                 break
         require(reply == OK, f"write {count} succeeds or is refused with 'disk full', not {reply!r}: {node.output()}")
     require(count * VALUE_BYTES > DISK_BYTES / 4, f"the node uses a good part of the disk: {count} values")
-    require("disk full" in node.output(), f"the log reports the full disk: {node.output()}")
+    require("disk full" in node.whole_output(), f"the log reports the full disk: {node.output()}")
 
     node.kill()
     connection = Connection(node.started().port)

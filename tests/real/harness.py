@@ -346,9 +346,13 @@ class Node:
         if not self.alive():
             raise Failed(f"node {self.id} ended with {self.process.poll()}: {self.output()}")
 
-    def output(self):
+    def whole_output(self):
         with open(self.log, errors="replace") as f:
-            return f.read()[-3000:]
+            return f.read()
+
+    def output(self):
+        """Returns the end of the log. A busy node soon pushes a line out of it."""
+        return self.whole_output()[-3000:]
 
     def kill(self):
         self.process.kill()

@@ -118,7 +118,7 @@ def test(binary, arguments):
     tools(binary, node.port)
     changed_while_running(node.port)
     require(node.terminate() == 0, "SIGTERM ends the node")
-    require("secret" not in node.output(), "the password is not in the log")
+    require("secret" not in node.whole_output(), "the password is not in the log")
     beyond_loopback(binary, directory)
 
 

@@ -97,7 +97,7 @@ def a_flush_is_undone(site):
     client.call("FLUSHALL")
     site.wait_for_backup()
     lines = re.findall(r"^(\S+) .* (SWAPDB 0 3|FLUSHDB of database 0|FLUSHALL) by user 'default' at 127.0.0.1:\d+$",
-                       site.node.output(), re.MULTILINE)
+                       site.node.whole_output(), re.MULTILINE)
     require(len(lines) == 3, site.node.output())
     waiter = Client(site.node.port)
     waiter.send(harness.request("BLMOVE", "list:short", "list:short", "LEFT", "LEFT", 0))

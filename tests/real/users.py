@@ -133,7 +133,7 @@ def hidden_names(node, admin):
 def refused_logins(node, admin):
     node.connect(20).ask_all([["AUTH", "x\n\x1b[2Jforged", "plain-guess"]] * 100)
     require(b"acl_access_denied_auth:100\r\n" in admin.ask("INFO", "stats"), "refused logins are counted")
-    lines = [line for line in node.output().splitlines() if "forged" in line]
+    lines = [line for line in node.whole_output().splitlines() if "forged" in line]
     require(0 < len(lines) <= 10 and all(r"'x\n\x1b[2Jforged'" in line for line in lines), f"few are logged: {lines}")
 
 
