@@ -197,7 +197,8 @@ Result<void> demand_patience(Turn& turn, uint32_t machine, Duration request_time
   if (!TRY(has_version_4(first))) return {};
   TRY(queue_slow_unit(first));
   const auto begun = turn.env.clock.now();
-  TRY(first.call({"EXEC"}));
+  // On a slow disk, its rounds take longer than one timeout, and the node grants overtime.
+  TRY(first.call({"EXEC"}, {.wait = 12 * request_timeout}));
   const int64_t clients = 2 * request_timeout / (turn.env.clock.now() - begun + 1us);
   if (clients > kMostClients) return {};
   const auto elections = turn.world.trace().times_reached(Probe::election_won);
