@@ -35,8 +35,10 @@ Result<void> KvClient::run(Env& env) {
 }
 
 // The pipeline grows while its reads succeed. After a failure a single read follows, which must meet the deadline.
-Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldTime deadline, WorldTime each) {
+Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldTime deadline, WorldTime each,
+                                Duration longest_read) {
   constexpr size_t kLongestPipeline = 32;
+  constexpr Duration kPause = 100ms;
   drop();
   std::string last = "no connection";
   size_t answered = 0;  // since the last failure
@@ -50,7 +52,8 @@ Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldT
       size_t record = open.front().records[0];
       const size_t end = record + open.size();
       const bool is_pipeline = open.size() > 1;
-      exchange(env, open);
+      const bool is_last = own_.world.now() + (own_.timeout + kPause).count() >= deadline;
+      exchange(env, open, is_last ? std::max(longest_read - own_.timeout, Duration::zero()) : Duration::zero());
       for (; record < end && recorder_.record(record).outcome == ClientOutcome::kOk; ++record, ++key) ++answered;
       if (record == end || is_pipeline) deadline = std::max(deadline, own_.world.now() + each);
       if (record == end) continue;
@@ -58,7 +61,7 @@ Result<void> KvClient::read_all(Env& env, const std::set<uint32_t>& keys, WorldT
       if (last.starts_with("-LOADING")) drop();  // the node may have been removed from the cluster
     }
     answered = 0;
-    sleep_for(env, 100ms);
+    sleep_for(env, kPause);
   }
   drop();
   return {};
@@ -124,7 +127,7 @@ KvClient::Units KvClient::begin(Group group) {
 }
 
 // Sends all units at once, and removes those that need no other attempt. Drops the connection if a reply is missing.
-void KvClient::exchange(Env& env, Units& open) {
+void KvClient::exchange(Env& env, Units& open, Duration extra_wait) {
   std::vector<Words> commands;
   std::vector<size_t> ends;  // of each unit's commands
   if (session_ != 0 && !std::exchange(session_bound_, true))
@@ -146,7 +149,7 @@ void KvClient::exchange(Env& env, Units& open) {
   if (auto sent = connection_->send_commands(commands); !sent) reply = std::unexpected(sent.error());
   for (size_t nth = 0, read = 0; Unit & unit : std::exchange(open, {})) {
     for (const size_t end = ends[nth++]; reply && read < end; ++read)
-      reply = connection_->receive(begun - env.clock.now());
+      reply = connection_->receive(begun - env.clock.now() + extra_wait);
     if (!conclude(unit, reply.value_or(""))) open.push_back(std::move(unit));
   }
   if (!succeeded("replies", error_of(reply))) drop();

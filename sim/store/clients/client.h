@@ -26,8 +26,10 @@ class KvClient final : public KvClientProcess {
 
   // The auditor's process: reads the keys with GET, again and again until there is a reply. kTimeout: a key has no
   // reply at its deadline, which is `deadline` for the first key, and for later keys at least `each` after the previous
-  // reply.
-  Result<void> read_all(Env& env, const std::set<uint32_t>& keys, WorldTime deadline, WorldTime each);
+  // reply. The last attempt before a deadline waits at least `longest_read`: the client's own timeout is drawn to make
+  // it give up early, so it may be too short for a large value on disk.
+  Result<void> read_all(Env& env, const std::set<uint32_t>& keys, WorldTime deadline, WorldTime each,
+                        Duration longest_read = {});
   // Makes one attempt through this node, and returns its record. Errors: those of connecting.
   Result<OpRecord> perform_at(Env& env, uint32_t node, const PlannedOp& op);
   // Closes the connection. The process that has called perform_at() does so before it ends.
@@ -46,7 +48,7 @@ class KvClient final : public KvClientProcess {
   void perform(Env& env, Group group);
   void perform_in_session(Env& env, Group group);
   Units begin(Group group);
-  void exchange(Env& env, Units& open);
+  void exchange(Env& env, Units& open, Duration extra_wait = {});
   bool conclude(Unit& unit, const std::string& reply);
   void finish(const Unit& unit, ClientOutcome outcome, std::string_view reply);
   uint32_t next_node() const;

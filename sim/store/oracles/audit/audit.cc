@@ -77,7 +77,9 @@ class KvAudit : public ClusterView {
     const WorldTime deadline = begun + time_of(WorldOption::heal_timeout);
     const WorldTime each =
         (options_[KvOption::client_timeout] + 4 * options_[KvOption::election_timeout]) * kMillisecond;
-    const auto result = run_on(machine_, [&](Env& env) { return run_.client.read_all(env, keys_, deadline, each); });
+    const auto result = run_on(machine_, [&](Env& env) {
+      return run_.client.read_all(env, keys_, deadline, each, duration_of(KvOption::request_timeout));
+    });
     if (result) return true;
     if (excuses_standstill()) return false;
     if (!progress_.can_progress(machines)) {
