@@ -25,11 +25,11 @@ struct NewGroup {
   std::shared_ptr<kv::StateMachine> machine;  // null: the shard is unavailable
 };
 
-NewGroup new_meta_group(const Survivor& owner, LogIndex index) {
+std::shared_ptr<kv::StateMachine> empty_machine(const Survivor& owner, LogIndex index, const kv::ShardState& shard) {
   auto machine = std::make_shared<kv::StateMachine>(owner.storage.resources);
-  machine->saver.restore(std::make_shared<kv::Summary>(kv::Summary{.index = index, .shard = {Epoch(1), Epoch(1), {}}}),
+  machine->saver.restore(std::make_shared<kv::Summary>(kv::Summary{.index = index, .shard = shard}),
                          std::make_shared<storage::Version>());
-  return {shard::kMetaGroup, owner.identity.node, {}, std::move(machine)};
+  return machine;
 }
 
 void make_only_voter(kv::StateMachine& machine, NodeId node) {
@@ -80,9 +80,13 @@ Result<std::map<NodeId, Journal>> prepare(Plan plan, const shard::Map& old_map, 
   const LogIndex meta_index(plan.last_meta_index.value + kSkippedMetaIndexes);
   const NodeId placeholder = std::max(old_map.next_ids().node, survivors.rbegin()->first.next());
 
-  std::vector<NewGroup> groups{new_meta_group(first, meta_index)};
+  std::vector<NewGroup> groups{
+      {shard::kMetaGroup, first.identity.node, {}, empty_machine(first, meta_index, {Epoch(1), Epoch(1), {}})}};
   for (size_t i = 0; i < plan.machines.size(); ++i) {
     const ShardReport& each = plan.report.shards[i];
+    // At index 1, the node would take its first checkpoint of the old cluster for this one, if somebody copied it back.
+    if (each.verdict == Verdict::kEmptied)
+      plan.machines[i] = empty_machine(survivors.at(each.node), meta_index, plan.machines[i]->shard());
     groups.push_back({each.group, each.node ? each.node : placeholder, shard::SlotSet(each.slots), plan.machines[i]});
   }
   std::vector<shard::Shard> shards;

@@ -1,5 +1,6 @@
 // Recoveries in chosen situations. The key "b" is in the lower half of the slots, and "a" in the upper.
 #include "core/cluster/identity.h"
+#include "core/kv/stored/manifest.h"
 #include "tests/unit/recover/directories.h"
 
 using namespace mneme;
@@ -144,6 +145,12 @@ TEST_CASE("a shard without a survivor is unavailable until its loss is accepted"
     cluster.recover_and_start(cluster.lose_all_but({4}), {.accepted_losses = {GroupId(2), GroupId(3)}});
     CHECK(cluster.answer(4, {"APPEND", "b", "new"}).integer == 3);
     CHECK(cluster.answer(4, {"GET", "a"}).text == "older");
+
+    // The log names a checkpoint by index and term, so the emptied shard must not count from 1 as the old one did.
+    const Files files = cluster.lose_all_but({4}).at(4);
+    const auto manifest = files.lower_bound("group-2/checkpoint-");
+    REQUIRE((manifest != files.end() && manifest->first.starts_with("group-2/")));
+    CHECK(kv::decode_manifest(manifest->second).value().summary.index > LogIndex(1'000'000));
   });
 }
 
