@@ -237,8 +237,15 @@ void Shrinker::keep_suspects() {
 
 void Shrinker::lower_options(bool by_section) {
   std::map<std::pair<bool, std::string_view>, std::vector<size_t>> groups;
-  for (const size_t option : lowerable_options(best_.base.options)) {
-    const OptionSpec& spec = best_.base.options.table()[option];
+  const Options& drawn = best_.base.options;
+  std::vector<size_t> lowerable = lowerable_options(drawn);
+  // The sizes of storage disturb when they are below their real values.
+  for (size_t option = 0; option < drawn.table().size(); ++option)
+    if (const OptionSpec& spec = drawn.table()[option];
+        spec.section == "storage" && spec.spread != Spread::kSeldom && drawn.at(option) < spec.benign())
+      lowerable.push_back(option);
+  for (const size_t option : lowerable) {
+    const OptionSpec& spec = drawn.table()[option];
     if (by_section && (spec.section == "schedule" || spec.name == "clients")) continue;
     groups[{spec.section == "schedule", by_section ? spec.section : spec.name}].push_back(option);
   }
