@@ -103,10 +103,15 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   // The model of the data types judges less in these runs, so they get its clients only on request.
   if ((drawn[KvOption::memory] != 0 || drawn[KvOption::previous_release] != 0) && !asked.asked(KvOption::data_types))
     drawn.fix(KvOption::data_types, 0);
+  const int64_t largest = drawn[KvOption::value_bytes] * (drawn[KvOption::large_values] > 0 ? 100 : 1);  // bytes
+  // Each attempt to read a value that exceeds the cache seeks its hundred pages in all files. With few descriptors that
+  // takes over a thousand opens, of a tenth of a sync each, and no attempt might end within the request timeout.
+  if (drawn[KvOption::large_values] > 0 && drawn["cache_bytes"] < largest &&
+      drawn[KvOption::request_timeout] < 150 * slowest_sync)
+    raise("open_files", 64);
   // A slower link could hardly carry the heartbeats, or a large value would take longer than the client's timeout. The
   // value passes two links and shares them with other traffic.
   if (drawn[WorldOption::bandwidth] > 0) {
-    const int64_t largest = drawn[KvOption::value_bytes] * (drawn[KvOption::large_values] > 0 ? 100 : 1);  // bytes
     const int64_t usable = 8 * largest * 1000 / 1024 / drawn[KvOption::client_timeout];  // KiB per second
     raise(WorldOption::bandwidth, std::max<int64_t>(usable, 256));
   }

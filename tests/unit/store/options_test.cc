@@ -134,6 +134,24 @@ TEST_CASE("a link carries the largest value within the client's timeout", "[scen
   CHECK((*given.expand(Fate(1)))[WorldOption::bandwidth] == 1);
 }
 
+TEST_CASE("a slow disk need not open its files again for each page of a large value", "[scenarios]") {
+  const auto open_files = [](std::string_view sync_latency, std::string_view cache_bytes) {
+    KvOptions options;
+    for (const auto& [name, value] : {std::pair<std::string_view, std::string_view>{"sync_latency", sync_latency},
+                                      {"cache_bytes", cache_bytes},
+                                      {"sync_spread", "2"},
+                                      {"request_timeout", "900"},
+                                      {"value_bytes", "100"},
+                                      {"large_values", "1 %"},
+                                      {"open_files", "1..3"}})
+      REQUIRE(options.set(name, value).has_value());
+    return (*options.expand(Fate(1)))["open_files"];
+  };
+  CHECK(open_files("3 ms", "100") == 64);
+  CHECK(open_files("1 ms", "100") <= 3);
+  CHECK(open_files("3 ms", "100000") <= 3);
+}
+
 TEST_CASE("timeouts that are drawn leave time for the slowest disk", "[scenarios]") {
   KvOptions options;
   REQUIRE(options.set("sync_latency", "20 ms").has_value());
