@@ -9,6 +9,9 @@
 // A crash at any point leaves the checkpoint that the durable log names. After a step of compaction, take() replaces
 // the manifest of that checkpoint, which frees the files that were merged. In the middle of an entry it can only
 // spill: flush without a manifest.
+//
+// While room on the disk is scarce, take() and compact() alternate, so that neither uses up the room of the other: a
+// step waits until a manifest has freed the files of the last one, and a small checkpoint waits for the next step.
 #pragma once
 
 #include <functional>
@@ -99,6 +102,8 @@ class Checkpointer {
   void append_again();
   // Flushes and merges all runs, if listings have lost about as much time to tombstones as that takes.
   void review_tombstones(uint64_t& passed);
+  // Merges the runs that are in files, however little garbage they have.
+  void merge_all_runs();
 
   // The replica was removed: nothing more is written.
   void retire();
@@ -115,6 +120,7 @@ class Checkpointer {
   Result<void> write(std::shared_ptr<void> owner);
   Result<void> spill();
   bool crowds_memory() const;
+  bool waits_for_compaction() const;
   bool is_manifest_old() const;
   bool is_covered(LogIndex index) const;
   void forget_covered(const raft::LogPosition& position);
@@ -142,6 +148,9 @@ class Checkpointer {
   bool asked_ = false;  // for a new checkpoint
   bool spill_asked_ = false;
   bool compacts_next_ = false;  // all runs, after the next checkpoint
+  // While room is scarce: no compact() has ended since the last checkpoint, and no take() has followed the last step.
+  bool is_compaction_next_ = false;
+  bool is_manifest_next_ = false;
   bool taking_ = false;
   bool failing_ = false;  // the last take() has found no room
   bool retired_ = false;

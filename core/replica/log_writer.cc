@@ -121,7 +121,10 @@ Result<void> LogWriter::run_segments() {
       segment_work_.wait();
       continue;
     }
-    if (auto prepared = log_.prepare_next(); !prepared) {
+    // Only a segment that is needed may take room from the reserve (disk/disk_reserve.h).
+    if (env_.disk.free_bytes() < log_.segments().back().bytes) {
+      env_.clock.sleep_for(env_.scheduler, kAppendRetryPause);
+    } else if (auto prepared = log_.prepare_next(); !prepared) {
       if (prepared.error().code != ErrorCode::kNoSpace) return prepared;
       env_.trace.reached(Probe::disk_full_met);
       env_.clock.sleep_for(env_.scheduler, kAppendRetryPause);

@@ -14,6 +14,7 @@
 #include "core/replica/announcer.h"
 #include "core/replica/budgets.h"
 #include "core/replica/disk/disk_watch.h"
+#include "core/replica/disk/merge_turn.h"
 #include "core/replica/flush_queue.h"
 #include "core/replica/loader.h"
 #include "core/replica/memory_account.h"
@@ -57,6 +58,8 @@ class Storage {
     review_due_ = false;
     reviewed_growth_ = growth();
   }
+  // True if the next steps of merges may need the reserve (disk_reserve.h). Does not wait for the next review.
+  bool is_room_scarce() const { return is_short_of_space || env_.disk.free_bytes() < 2 * env_.tuning.file_bytes; }
   // For a flush.
   storage::Pace pace() const { return storage::Pace(env_, &cache->counts.applied_bytes); }
   // A slice of a merge can be a value of 8 MiB. Taking turns with it, a shard's slow unit would wait for all of the
@@ -83,6 +86,7 @@ class Storage {
   MemoryAccount account;
   WritePressure pressure;
   FlushQueue flush_queue;
+  MergeTurn merge_turn;
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
   kv::Meter::Budget read_budget;      // for each unit of reads outside the log

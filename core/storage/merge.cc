@@ -137,6 +137,24 @@ uint64_t Compactor::debt_bytes(const Version& version) const {
   return bytes;
 }
 
+bool Compactor::is_one_step(std::span<const Run> inputs) const {
+  uint64_t bytes = 0;
+  for (const Run& run : inputs) bytes += run.entry_bytes();
+  return bytes <= store_.tuning().file_bytes;
+}
+
+// For a file of each input, beside the file that is being written. Two inputs always have room.
+bool Compactor::has_room(std::span<const Run> inputs) const {
+  const uint64_t file_bytes = store_.tuning().file_bytes;
+  uint64_t bytes = file_bytes;
+  for (const Run& run : inputs) bytes += std::min(run.entry_bytes(), file_bytes);
+  return !may_take_room || bytes <= kFilesOfRoom * file_bytes;
+}
+
+bool Compactor::may_begin(std::span<const Run> inputs) const {
+  return !may_take_room || is_one_step(inputs) || (merges_.empty() && has_room(inputs) && may_take_room());
+}
+
 void Compactor::begin_merge(const Version& version, size_t first, size_t end) {
   Merge merge{.output_id = store_.next_run_id()};
   for (size_t run = first; run < end; ++run) merge.input_ids.push_back(version.runs[run].id);
@@ -153,13 +171,17 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   drops_tombstones = drops_tombstones && !is_whole && !runs.empty();
   if (merges_.empty() && !is_whole && (drops_tombstones || version.entry_bytes() > live_bytes * percent / 100 + tiny)) {
     // One entry can spill hundreds of runs, so the newest are merged first until few are left.
-    if (runs.size() > most_runs) return begin_merge(version, 0, most_runs);
-    store_.reached(Probe::all_runs_merged);
-    if (std::exchange(drops_tombstones, false)) store_.reached(Probe::tombstones_compacted);
-    begin_merge(version, 0, runs.size());
-    whole_run_id_ = merges_.back().output_id;
-    whole_live_bytes_ = live_bytes;
-    return;
+    std::span<const Run> newest = std::span(runs).first(std::min(runs.size(), most_runs));
+    while (!has_room(newest)) newest = newest.first(newest.size() - 1);
+    if (may_begin(newest)) {
+      begin_merge(version, 0, newest.size());
+      if (newest.size() < runs.size()) return;
+      store_.reached(Probe::all_runs_merged);
+      if (std::exchange(drops_tombstones, false)) store_.reached(Probe::tombstones_compacted);
+      whole_run_id_ = merges_.back().output_id;
+      whole_live_bytes_ = live_bytes;
+      return;
+    }
   }
   for (size_t first = 0; first < runs.size(); ++first) {
     size_t end = first;
@@ -168,7 +190,8 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
          runs[end].entry_bytes() <= 2 * largest;
          ++end)
       largest = std::max(largest, runs[end].entry_bytes());
-    if (end - first >= least_runs) begin_merge(version, first, end);
+    if (end - first >= least_runs && may_begin(std::span(runs).subspan(first, end - first)))
+      begin_merge(version, first, end);
   }
 }
 
@@ -176,7 +199,9 @@ std::optional<MergeStep> Compactor::plan(const Version& version, uint64_t live_b
   const std::vector<Run>& runs = version.runs;
   auto is_input = [](const Merge& merge, const Run& run) { return std::ranges::count(merge.input_ids, run.id) > 0; };
   std::erase_if(merges_, [&](const Merge& merge) {
-    return std::ranges::none_of(runs, [&](const Run& run) { return is_input(merge, run); });
+    const auto is_own = [&](const Run& run) { return is_input(merge, run); };
+    const auto first = std::ranges::find_if(runs, is_own);
+    return first == runs.end() || !has_room({first, std::find_if_not(first, runs.end(), is_own)});
   });
   begin_merges(version, live_bytes);
   // The merge of the newest runs comes first: those are the smallest, and each of them slows lookups down.
@@ -185,6 +210,7 @@ std::optional<MergeStep> Compactor::plan(const Version& version, uint64_t live_b
     if (merge == merges_.end()) continue;
     MergeStep step{.output_id = merge->output_id};
     for (; run != runs.end() && is_input(*merge, *run); ++run) step.inputs.push_back(*run);
+    if (may_take_room && !is_one_step(step.inputs) && !may_take_room()) break;
     if (run != runs.end() && run->id == step.output_id) ++run;
     step.is_oldest = run == runs.end();
     return step;

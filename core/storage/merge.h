@@ -13,6 +13,9 @@
 // The result of each step is a valid Version. So a merge needs room for only a few files, a merge of small runs never
 // waits for one of large runs, and a crash loses one step.
 //
+// A merge of several steps takes up to one file of room for each input, because a file goes only when all its keys are
+// merged. If room is scarce, such a merge therefore has few inputs, and needs the permission of its owner.
+//
 //   std::optional<MergeStep> step = compactor.plan(*version, live_bytes);
 //   MergedStep merged = TRY(run_step(*step, output));       // suspends; flushes may add runs meanwhile
 //   version = apply_step(*version, *step, merged);
@@ -21,6 +24,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -28,6 +32,9 @@
 #include "core/storage/version.h"
 
 namespace mneme::storage {
+
+// The room that the merges of a node need at least, in files of Tuning::file_bytes.
+inline constexpr uint64_t kFilesOfRoom = 4;
 
 // Where and how new files are written.
 struct MergeOutput {
@@ -66,10 +73,14 @@ class Compactor {
   bool is_short_of_space = false;     // less dead data is then enough for a merge of all runs
   bool drops_tombstones = false;      // asks for one merge of all runs, and is reset when that begins
   size_t affordable_runs = SIZE_MAX;  // the memory has room for the longest block of so many runs
+  // Set while room is scarce. Asked before a merge of several steps begins or goes on. Must not suspend.
+  std::function<bool()> may_take_room;
 
   // `live_bytes`: at least the entry bytes of a single run with the same keys. Nothing: no merge is needed.
   std::optional<MergeStep> plan(const Version& version, uint64_t live_bytes);
   bool is_merging() const { return !merges_.empty(); }
+  // The next plan() begins anew, as after a restart, and so includes the latest deletions.
+  void abandon() { merges_.clear(); }
   // The entry bytes that the merges which have begun must still read.
   uint64_t debt_bytes(const Version& version) const;
 
@@ -80,6 +91,9 @@ class Compactor {
   };
 
   bool is_merging(const Run& run) const;
+  bool is_one_step(std::span<const Run> inputs) const;
+  bool has_room(std::span<const Run> inputs) const;
+  bool may_begin(std::span<const Run> inputs) const;
   void begin_merges(const Version& version, uint64_t live_bytes);
   void begin_merge(const Version& version, size_t first, size_t end);
 

@@ -7,7 +7,7 @@
 //   DiskReserve reserve(env, segment_bytes);
 //   reserve.measure();                // then use reserve.env() for all files
 //   scope.spawn("reserve", [&] { return reserve.run(); });
-//   reserve.want(bytes);              // again and again; core/service/clients/memory.h decides the size
+//   reserve.want(bytes);              // again and again; core/service/clients/disk_room.h decides the size
 //
 // The file has no content, so it may be missing, shorter or damaged.
 #pragma once

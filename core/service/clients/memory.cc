@@ -19,6 +19,7 @@ constexpr Duration kMeasureInterval = 100ms;
 constexpr Duration kReviewInterval = 5s;  // of an idle node
 constexpr Duration kShortReviewInterval = 1s;
 constexpr Duration kRoomPoll = 10ms;  // of a write that waits for compaction
+constexpr Duration kLongestDeletionWait = 1s;
 // The program's code; buffers of the log, of flushes and of compaction; stacks.
 constexpr size_t kFixedMargin = 48 * limits::kMiB;
 // The measured memory should stay so far below the budget: it lacks the program's code, and peaks between measurements.
@@ -78,8 +79,7 @@ static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1
 bool is_freeing_evicted_keys(const Clients& clients) {
   const LocalNode& local = clients.local;
   if (!local.map.map().eviction().evicts()) return false;
-  if ((clients.memory.own_flags() & kDiskFull) != 0 && local.env.disk.free_bytes() >= clients.memory.needed_room())
-    return true;
+  if ((clients.memory.own_flags() & kDiskFull) != 0 && !clients.memory.disk.is_full()) return true;
   uint64_t live_bytes = 0;
   for (const auto& [group, replica] : local.replicas.all()) {
     if (replica->checkpointer().is_merging() || replica->checkpointer().taking()) return true;
@@ -95,12 +95,12 @@ MemoryBudget::MemoryBudget(Env& env, const Config& config, const Identity& ident
     : buffers(config.max_buffered_bytes),
       intake(env),
       replies(replicas.forwards().reply_memory),
+      disk(env, config, replicas, storage, reserve),
       env_(env),
       config_(config),
       identity_(identity),
       replicas_(replicas),
       storage_(storage),
-      reserve_(reserve),
       limit_(config.max_memory_bytes),
       extra_margin_(config.process_memory ? limit_ / 16 : 0) {
   using replica::Consumer;
@@ -197,20 +197,6 @@ void MemoryBudget::bound_requests() {
   buffers.set_bound(std::min(config_.max_buffered_bytes, std::max(of_unit / 2, kLeastBufferedBytes)));
 }
 
-void MemoryBudget::note_disk(Alarm& full) {
-  storage_.activity.syncs.review();
-  reserve_.want(working_room());
-  const bool is_full = (own_flags() & kDiskFull) != 0;
-  storage_.is_short_of_space = is_full;
-  if (!is_full && full.clear())
-    env::log(env_.trace, env::Level::kNotice, "storage", "the disk has room for writes again");
-  if (!is_full || !full.raise(env_.clock.now())) return;
-  env::log(env_.trace, env::Level::kWarn, "storage",
-           "disk full: {} KiB are free, and the log and compaction need {} KiB; shards that need this node for a "
-           "majority refuse all writes except deletions",
-           env_.disk.free_bytes() / limits::kKiB, needed_room() / limits::kKiB);
-}
-
 size_t MemoryBudget::bytes() const {
   const size_t data = storage_.cache->bytes();
   if (!config_.process_memory) return data;
@@ -231,8 +217,8 @@ size_t MemoryBudget::log_bytes() const {
 uint8_t MemoryBudget::own_flags() const {
   if (const Instant now = env_.clock.now(); now >= flagged_at_ + kMeasureInterval) {
     flagged_at_ = now;
-    flags_ = env_.disk.free_bytes() < needed_room() ? kDiskFull : 0;
-    if (flags_ != 0 && env_.disk.free_bytes() + reserve_.bytes() < working_room() / 2) flags_ |= kReserveLow;
+    flags_ = disk.is_full() ? kDiskFull : 0;
+    if (flags_ != 0 && disk.is_half_used()) flags_ |= kReserveLow;
     if (limit_ != 0 && session_bytes() > limit_ / 2) flags_ |= kMemoryFull;
   }
   return flags_;
@@ -284,29 +270,16 @@ void MemoryBudget::set_cache_limit() {
   limit = std::min(limit, std::max(budget - std::min(budget, others), least_cache_limit()));
 }
 
-uint64_t MemoryBudget::needed_room() const {
-  const uint64_t room = working_room() + reserve_.margin_bytes();
-  return room - std::min(room, reserve_.bytes());
-}
-
-uint64_t MemoryBudget::working_room() const {
-  uint64_t unflushed = 0;
-  for (const auto& [group, replica] : replicas_.all())
-    unflushed += replica->machine().table().contents.runs.unflushed_bytes();
-  return 2 * config_.segment_bytes + unflushed +
-         std::min<uint64_t>(storage_.files.counts().bytes, 4 * env_.tuning.file_bytes);
-}
-
 Result<void> MemoryBudget::run() {
   const uint64_t& applied = storage_.cache->counts.applied_bytes;
-  Alarm full_disk;
   Instant make_room_at{INT64_MIN};  // each flush adds a run, and reviews may follow each other at once
   size_t cached_peak = 0;           // since the last rest
   for (uint64_t rested_at = applied;;) {
     trim_logs();
     set_cache_limit();
     bound_requests();
-    note_disk(full_disk);
+    storage_.activity.syncs.review();
+    disk.review((own_flags() & kDiskFull) != 0);
     const bool makes_room = storage_.is_short_of_space && env_.clock.now() >= make_room_at;
     if (makes_room) make_room_at = env_.clock.now() + kShortReviewInterval / 2;
     flush_early(makes_room);
@@ -372,6 +345,22 @@ std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandS
   }
   clients.local.env.trace.reached((flags & kDiskFull) != 0 ? Probe::disk_full_refused : Probe::out_of_memory_refused);
   return std::string((flags & kDiskFull) != 0 ? kv::kDiskIsFull : kv::kOutOfMemory);
+}
+
+void slow_down_deletion(Clients& clients, const kv::CommandSpec& spec, kv::Args args, Instant arrived) {
+  const LocalNode& local = clients.local;
+  if (!local.storage.is_short_of_space || !local.ready) return;
+  const bool may_delete = spec.is(kv::kDenyOom) ? spec.is(kv::kDrains) || spec.is(kv::kScript) : spec.is(kv::kWrite);
+  if (!may_delete || !clients.memory.disk.holds_deletions()) return;
+  uint8_t flags = 0;
+  kv::for_each_key(spec, args, [&](std::string_view key) {
+    if (const shard::Shard* shard = local.map.map().shard(local.map.map().owner_of_key(key)))
+      flags |= flags_of_voters(clients, *shard);
+  });
+  if ((flags & kDiskFull) == 0) return;
+  const Instant until = arrived + std::min(kLongestDeletionWait, local.config.request_timeout / 4);
+  while (local.env.clock.now() < until && clients.memory.disk.holds_deletions())
+    local.env.clock.sleep_for(local.env.scheduler, kRoomPoll);
 }
 
 }  // namespace mneme::node

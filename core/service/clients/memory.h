@@ -9,7 +9,8 @@
 //   - while the shard has no majority without voters whose disks have only the room left that flushes and compaction
 //     need. A minority of such voters goes on until its disks have no room at all, and catches up later;
 //   - while the sessions of a voter, which always stay in memory, take half of its budget.
-// Every ping tells both, so the node that receives a write knows them of all voters. Deletions are never refused.
+// Every ping tells both, so the node that receives a write knows them of all voters. Deletions are never refused, but
+// slow down if they outrun the merges on a full disk (disk_room.h).
 //
 // Only its execution shows whether a script deletes, so on a full disk a script enters the log with kv::kOnFullDisk.
 // Such scripts can add data, so they get only half of the reserve. The other half stays for plain deletions.
@@ -22,16 +23,15 @@
 #include <optional>
 #include <string>
 
-#include "core/base/alarm.h"
 #include "core/base/error.h"
 #include "core/base/time.h"
 #include "core/cluster/config.h"
 #include "core/cluster/identity.h"
 #include "core/kv/command.h"
-#include "core/replica/disk/disk_reserve.h"
 #include "core/replica/replica_table.h"
 #include "core/replica/storage.h"
 #include "core/service/clients/buffers.h"
+#include "core/service/clients/disk_room.h"
 #include "core/service/clients/intake.h"
 
 namespace mneme::node {
@@ -63,11 +63,6 @@ class MemoryBudget {
   size_t bytes() const;
   // Applied log entries that Raft still has.
   size_t log_bytes() const;
-  // The room that the log, a flush and a step of compaction need, whose inputs stay until their manifest is replaced.
-  // The node holds this room in its reserve.
-  uint64_t working_room() const;
-  // With less free space, the disk counts as full: the reserve's margin, and the working room that the reserve lacks.
-  uint64_t needed_room() const;
   // kMemoryFull, kDiskFull and kReserveLow, determined at most every 100 ms, and after each review.
   uint8_t own_flags() const;
 
@@ -81,13 +76,14 @@ class MemoryBudget {
   Intake intake;
   replica::ReplyMemory& replies;
 
+  DiskRoom disk;
+
  private:
   size_t session_bytes() const;
   size_t script_bytes() const;
   size_t most_unsaved_bytes() const;
   size_t least_cache_limit();
   void bound_requests();
-  void note_disk(Alarm& full);
   void flush_early(bool makes_room);
   void trim_logs();
   bool rest();
@@ -97,7 +93,6 @@ class MemoryBudget {
   const Identity& identity_;
   replica::ReplicaTable& replicas_;
   replica::Storage& storage_;
-  replica::DiskReserve& reserve_;
   size_t limit_;
   mutable Instant measured_at_{INT64_MIN};
   mutable size_t process_ = 0;  // bytes of the process at `measured_at_`
@@ -117,5 +112,9 @@ uint8_t memory_flags(const Clients& clients);
 // `batch_flags`: if not null, gets kv::kOnFullDisk for a script that may run with that flag.
 std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandSpec& spec, kv::Args args,
                                             uint8_t* batch_flags = nullptr);
+
+// Call before any command of a client. Suspends a deletion while DiskRoom holds it back, but at most until a second
+// after its batch has `arrived`.
+void slow_down_deletion(Clients& clients, const kv::CommandSpec& spec, kv::Args args, Instant arrived);
 
 }  // namespace mneme::node

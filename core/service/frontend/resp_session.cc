@@ -157,6 +157,7 @@ void RespSession::dispatch_checked(const kv::CommandSpec& spec, Args args) {
   client_.last_command = spec.name;
   if (const auto refusal = refuse_command(spec, args)) return transaction_.answer_refusal(spec, *refusal);
   if (!server_.monitoring.monitors.is_empty()) server_.monitoring.monitors.show(client_, spec, args);
+  slow_down_deletion(server_.clients, spec, args, client_.last_active);
   execute(spec, args);
   if (client_.tracking != nullptr && !transaction_.is_open()) client_.tracking->end_command(client_.commands);
 }

@@ -72,6 +72,7 @@ const kv::CommandSpec& redis_equivalent(const kv::CommandSpec& spec) {
 std::string refusal_of(Server& server, const Client& client, const Request& request) {
   std::string error;
   const kv::CommandSpec* spec = kv::store_commands().check(request.args(), error, kv::Sender::kClient, {});
+  if (spec) slow_down_deletion(server.clients, *spec, request.args(), client.last_active);
   if (const auto refusal = spec ? refusal_for_room(server.clients, *spec, request.args()) : std::nullopt)
     error = fmt::format("-{}\r\n", *refusal);
   if (const auto refusal =

@@ -2,7 +2,8 @@
 // never gives it back. The node may crash before each of the following steps, and must start again.
 //
 //   - The node refuses writes, and still saves a checkpoint, as a backup needs.
-//   - After most keys are deleted, the node accepts writes again, and the other keys have their values.
+//   - After most keys are deleted, the node accepts writes again, and the other keys have their values. That holds
+//     also if the client deletes or saves faster than the node merges.
 #include <fmt/format.h>
 
 #include "core/node/node.h"
@@ -19,11 +20,16 @@ namespace {
 class SpaceDrill {
  public:
   explicit SpaceDrill(ToolMachine& machine) : machine_(machine) {
-    tuning_.file_bytes = 16 * limits::kKiB << machine.draw(0, 2);
+    // With many shards, each has several files, so that their merges together would need more room than the reserve.
+    const bool is_large = machine.draw(0, 1) == 0;
+    keys_ = is_large ? 512 : 64;
+    // A tombstone has its key, so with long keys the deletions need more room than the reserve.
+    if (is_large && machine.draw(0, 1) == 0) key_bytes_ = kEntryBytes / 4;
+    tuning_.file_bytes = is_large ? 64 * limits::kKiB : 16 * limits::kKiB << machine.draw(0, 2);
     config_.listen = {machine.name(), 7000};
     config_.request_timeout = config_.client_silence = kPatience;
-    config_.shards = static_cast<uint32_t>(machine.draw(1, 2));
-    config_.segment_bytes = 32 * limits::kKiB;
+    config_.shards = static_cast<uint32_t>(machine.draw(1, is_large ? 8 : 2));
+    config_.segment_bytes = (is_large ? 256 : 32) * limits::kKiB;
     config_.checkpoint_log_bytes = 32 * limits::kKiB << machine.draw(0, 4);
   }
 
@@ -50,18 +56,18 @@ class SpaceDrill {
 
  private:
   static constexpr Duration kPatience = 30s;
-  static constexpr uint64_t kKeys = 64;
+  static constexpr uint64_t kMostTries = 64;
   static constexpr uint64_t kKeptShare = 8;
-  static constexpr size_t kValueBytes = 4000;
+  static constexpr size_t kEntryBytes = 4000;  // of a value and two copies of its key
 
-  static std::string key_of(uint64_t number) { return fmt::format("key{}", number); }
-
-  // Compression does not shorten the value.
-  static std::string value_of(uint64_t number) {
-    std::string value;
-    while (value.size() < kValueBytes) Writer(value).u64(mix(number * kValueBytes + value.size()));
-    return value;
+  // Compression does not shorten the text.
+  static std::string noise(uint64_t seed, size_t bytes) {
+    std::string text;
+    while (text.size() < bytes) Writer(text).u64(mix(seed * kEntryBytes + text.size()));
+    return text;
   }
+  std::string key_of(uint64_t number) const { return noise(2 * number, key_bytes_); }
+  std::string value_of(uint64_t number) const { return noise(2 * number + 1, kEntryBytes - 2 * key_bytes_); }
 
   Result<Caller> connect(Env& env) { return Caller::open(env, machine_.world(), config_.listen, kPatience); }
 
@@ -79,7 +85,7 @@ class SpaceDrill {
 
   Result<void> fill(Env& env) {
     Caller caller = TRY(connect(env));
-    for (uint64_t number = 0; number < kKeys; ++number) TRY(caller.call({"SET", key_of(number), value_of(number)}));
+    for (uint64_t number = 0; number < keys_; ++number) TRY(caller.call({"SET", key_of(number), value_of(number)}));
     sleep_for(env, 7s);  // an idle node adapts its reserve every five seconds
     machine_.tell("another program takes the last byte of the disk");
     machine_.disk().failures.space = machine_.disk().bytes_used();
@@ -89,7 +95,7 @@ class SpaceDrill {
   // The node may find some room first, such as old segments of its log.
   Result<void> check_full(Env& env) {
     Caller caller = TRY(connect(env));
-    for (uint64_t tries = 0; tries < kKeys; ++tries) {
+    for (uint64_t tries = 0; tries < kMostTries; ++tries) {
       machine_.disk().failures.space = machine_.disk().bytes_used();
       sleep_for(env, 200ms);
       if (!caller.call({"SET", "a0", "1"})) break;
@@ -103,19 +109,25 @@ class SpaceDrill {
     Caller caller = TRY(connect(env));
     is_flushed_ = machine_.draw(0, 2) == 0;
     if (is_flushed_) TRY(caller.call({"FLUSHALL"}));
-    for (uint64_t number = 0; number < kKeys && !is_flushed_; ++number)
-      if (number % kKeptShare != 0) TRY(caller.call({"DEL", key_of(number)}));
+    const bool saves_each = machine_.draw(0, 1) == 0;   // makes files of a single tombstone
+    const uint64_t pause_at = machine_.draw(0, keys_);  // so that merges begin which free little
+    for (uint64_t number = 0; number < keys_ && !is_flushed_; ++number) {
+      if (number == pause_at) sleep_for(env, 3s);
+      if (number % kKeptShare == 0) continue;
+      TRY(caller.call({"DEL", key_of(number)}));
+      if (saves_each) TRY(caller.call({"BGSAVE"}));
+    }
     return {};
   }
 
   Result<void> check_recovered(Env& env) {
-    for (uint64_t number = kKeys; number < kKeys + kKeys / kKeptShare; ++number)
+    for (uint64_t number = keys_; number < keys_ + keys_ / kKeptShare; ++number)
       TRY(await(env, {"SET", key_of(number), value_of(number)}, "+OK"));
     Caller caller = TRY(connect(env));
-    for (uint64_t number = 0; number < kKeys; ++number) {
+    for (uint64_t number = 0; number < keys_; ++number) {
       const protocol::Reply reply = TRY(caller.call({"GET", key_of(number)}));
       const bool is_kept = !is_flushed_ && number % kKeptShare == 0;
-      if (is_kept ? reply.text != value_of(number) : !is_null(reply)) return corrupt("{} is wrong", key_of(number));
+      if (is_kept ? reply.text != value_of(number) : !is_null(reply)) return corrupt("key {} is wrong", number);
     }
     return {};
   }
@@ -123,6 +135,8 @@ class SpaceDrill {
   ToolMachine& machine_;
   Tuning tuning_;
   node::Config config_;
+  uint64_t keys_ = 0;
+  size_t key_bytes_ = 8;
   bool is_flushed_ = false;
 };
 

@@ -216,3 +216,28 @@ TEST_CASE("a shard with megabytes of scripts and few keys takes no checkpoint fo
     CHECK(times_reached(cluster, Probe::checkpoint_completed) == before);
   });
 }
+
+TEST_CASE("on a full disk, small checkpoints wait for a slow merge, and follow it", "[node]") {
+  constexpr uint64_t kShard = 2;
+  Cluster cluster([](Config& config) { config.shards = 1; });
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    set_all(cluster, "value");
+    REQUIRE(cluster.ask(3, {"SAVE"}).text == "OK");
+    sim::DiskState& disk = cluster.machine(3).disk();
+    cluster.in_world([&] { disk.failures.space = disk.bytes_used(); });
+    REQUIRE(cluster.within(30, [&] { return cluster.ask(3, {"INFO", "storage"}).text.contains("disk_full:1"); }));
+    const uint64_t files_before = disk.contents("sorted").files;
+    cluster.in_world([&] { disk.failures.hang = sim::DiskFailures::Hang::kReads; });
+    for (int i = 0; i < kKeys; ++i) {
+      CHECK(cluster.ask(1, {"DEL", key_of(i)}).integer == 1);
+      cluster.sleep(10ms);
+      cluster.ask(3, {"BGSAVE"});
+    }
+    CHECK(disk.contents("sorted").files <= files_before + 2 * Tuning().merge_runs);
+    const Json waiting = cluster.replica(3, kShard);
+    CHECK(waiting["checkpoint"] < waiting["applied"]);
+    cluster.in_world([&] { disk.failures.hang = sim::DiskFailures::Hang::kNone; });
+    CHECK(cluster.within(30, [&] { return cluster.replica(3, kShard)["checkpoint"] >= waiting["applied"]; }));
+  });
+}

@@ -80,6 +80,9 @@ class Tree {
     return entries;
   }
 
+  uint64_t stored_bytes() const { return layers.files->entry_bytes(); }
+  Compactor& compactor() { return *compactor_; }
+
   Files files;
   Layers layers;
   Model model;
@@ -139,6 +142,8 @@ TEST_CASE("the runs agree with a std::map after every flush and every step of a 
     };
     for (int round = 0; round < 120; ++round) {
       if (random.one_in(20)) tree.reopen();
+      tree.compactor().may_take_room = nullptr;
+      if (seed % 2 == 0 && random.one_in(3)) tree.compactor().may_take_room = [] { return true; };
       const auto meanwhile = [&] {
         if (random.one_in(5)) write_and_flush();
       };
@@ -177,6 +182,30 @@ TEST_CASE("a merge of newer runs keeps the tombstones whose keys an older run ha
   tree.flush();
   while (tree.step(0)) continue;
   CHECK(tree.stored_entries() == 99);
+}
+
+TEST_CASE("while room is scarce, a merge of all runs waits for its turn, and takes only a few files of room") {
+  constexpr uint64_t kFileBytes = 1000;
+  constexpr int kRuns = 12;
+  for (const bool is_scarce : {false, true}) {
+    Tree tree({.file_bytes = kFileBytes});
+    for (int run = 0; run < kRuns; ++run) {
+      for (int i = 0; i < 90; ++i) tree.put(fmt::format("k{}.{}", i, run), "some value");
+      tree.flush();
+    }
+    bool has_turn = false;
+    if (is_scarce) {
+      tree.compactor().may_take_room = [&] { return has_turn; };
+      CHECK_FALSE(tree.step(0));
+    }
+    has_turn = true;
+    const uint64_t before = tree.stored_bytes();
+    uint64_t most = before;
+    while (tree.step(0)) most = std::max(most, tree.stored_bytes());
+    CHECK((most <= before + (kFilesOfRoom - 1) * kFileBytes) == is_scarce);
+    CHECK(tree.layers.files->runs.size() == 1);
+    CHECK((tree.read() == tree.model));
+  }
 }
 
 TEST_CASE("a cursor sees the entries of its beginning, although a merge replaces its files") {

@@ -187,7 +187,7 @@ void put_storage(const Server& server, Fields field) {
   field("compaction_debt_bytes", readings.compaction_debt_bytes);
   const DiskHealth disk = disk_health(server.clients);
   if (disk.free_bytes) field("disk_free_bytes", *disk.free_bytes);
-  field("disk_needed_bytes", server.clients.memory.needed_room());
+  field("disk_needed_bytes", server.clients.memory.disk.needed_bytes());
   field("disk_reserve_bytes", server.local.reserve.bytes());
   field("disk_full", disk.is_full ? 1 : 0);
   field("disk_slow", disk.slow_sync > 0s ? 1 : 0);

@@ -250,7 +250,7 @@ void expose_disk(const Server& server, Exposition& out) {
   if (disk.free_bytes)
     out.gauge("mneme_disk_free_bytes", "Free space on the file system of the data directory.").add(*disk.free_bytes);
   out.gauge("mneme_disk_needed_bytes", "Free space below which this node's disk counts as full.")
-      .add(server.clients.memory.needed_room());
+      .add(server.clients.memory.disk.needed_bytes());
   out.gauge("mneme_disk_full", "1 if this node's disk has no room for writes.").add(disk.is_full);
   out.gauge("mneme_disk_slow", "1 if a sync of the write-ahead log has taken 500 ms or more within the last 30 s.")
       .add(disk.slow_sync > 0s);

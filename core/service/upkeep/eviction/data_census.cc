@@ -113,7 +113,7 @@ DiskUse DataCensus::disk_use() const {
   const uint64_t all =
       std::min<uint64_t>(local_.env.disk.free_bytes(), INT64_MAX) + local_.storage.files.counts().bytes;
   return {.live = static_cast<uint64_t>(static_cast<unsigned __int128>(live) * std::min(stored, unpacked) / unpacked),
-          .room = all - std::min(all, clients_.memory.needed_room())};
+          .room = all - std::min(all, clients_.memory.disk.needed_bytes())};
 }
 
 void DataCensus::review_access_times() {

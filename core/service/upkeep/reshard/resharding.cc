@@ -134,7 +134,7 @@ std::string Resharding::answer(std::string_view question) {
   status.drives = driven_.contains(attempt);
   status.live_bytes = census_.disk_use().live;
   // The attempt ends before the node would refuse the writes of clients.
-  const uint64_t kept_free = clients_.memory.needed_room() + clients_.memory.working_room() / 2;
+  const uint64_t kept_free = clients_.memory.disk.needed_bytes() + clients_.memory.disk.working_bytes() / 2;
   const uint64_t free_bytes = local_.env.disk.free_bytes();
   status.free_bytes = free_bytes - std::min(free_bytes, kept_free);
   return status.encoded();

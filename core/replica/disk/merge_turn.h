@@ -1,0 +1,40 @@
+// The right to run a merge of several steps on a nearly full disk. One replica of a node has it at a time.
+//
+// Such a merge takes room before it frees any. If those of all replicas took turns step by step, they could use up the
+// reserve together, and none would end. No function suspends.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <utility>
+
+#include "core/base/ids.h"
+
+namespace mneme::replica {
+
+class MergeTurn {
+ public:
+  // False: another group has the turn, and `wake` is called when that releases it.
+  bool take(GroupId group, const std::function<void()>& wake) {
+    if (holder_ == GroupId()) holder_ = group;
+    if (holder_ != group) waiting_[group] = wake;
+    return holder_ == group;
+  }
+  // Does nothing unless the group has the turn.
+  void release(GroupId group) {
+    if (holder_ != group) return;
+    holder_ = {};
+    for (const auto& [other, wake] : std::exchange(waiting_, {})) wake();
+  }
+  // For a replica that is removed.
+  void forget(GroupId group) {
+    waiting_.erase(group);
+    release(group);
+  }
+
+ private:
+  GroupId holder_;  // 0: none
+  std::map<GroupId, std::function<void()>> waiting_;
+};
+
+}  // namespace mneme::replica
