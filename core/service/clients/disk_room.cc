@@ -8,16 +8,23 @@
 
 namespace mneme::node {
 
+namespace {
+// In the entry and in both indexes; for a deletion also about what the log and the flush take together.
+constexpr uint64_t kCopiesOfKey = 3;
+}  // namespace
+
 uint64_t DiskRoom::working_bytes() const { return 2 * config_.segment_bytes + flush_bytes() + merge_bytes(); }
 
-// A flush also writes indexes of the keys, which the runs in memory lack.
+// A flush also writes indexes of the keys, which the runs in memory lack. The growth of the table includes them, but
+// for a split child without a checkpoint it is the whole table.
 uint64_t DiskRoom::flush_bytes() const {
   uint64_t bytes = 0;
   for (const auto& [group, replica] : replicas_.all()) {
     const kv::Table& table = replica->machine().table();
     const uint64_t live = table.totals().entry_bytes;
     const uint64_t saved = table.summary() ? table.summary()->entry_bytes : 0;
-    bytes += std::max<uint64_t>(table.contents.runs.unflushed_bytes(), live - std::min(live, saved));
+    const uint64_t in_memory = table.contents.runs.unflushed_bytes();
+    bytes += std::clamp(live - std::min(live, saved), in_memory, kCopiesOfKey * in_memory);
   }
   return bytes;
 }
@@ -39,7 +46,6 @@ bool DiskRoom::is_merging() const {
 
 // Between two merges some deletions go on however little room is left, because only they can make more.
 bool DiskRoom::holds_deletions() const {
-  constexpr uint64_t kCopiesOfKey = 3;  // in the log, in the tombstone and in that of the index
   const uint64_t left = left_bytes();
   const uint64_t pending = kCopiesOfKey * flush_bytes();
   return left < merge_bytes() + pending && (pending > left / 4 || is_merging());

@@ -241,3 +241,28 @@ TEST_CASE("on a full disk, small checkpoints wait for a slow merge, and follow i
     CHECK(cluster.within(30, [&] { return cluster.replica(3, kShard)["checkpoint"] >= waiting["applied"]; }));
   });
 }
+
+TEST_CASE("a split child without a checkpoint needs no reserve for the files that it shares", "[node]") {
+  constexpr size_t kValueBytes = 100'000;
+  Cluster cluster([](Config& config) {
+    config.shards = 1;
+    config.segment_bytes = 256 * limits::kKiB;
+  });
+  cluster.run([&] {
+    const auto room = [&] {
+      const std::string info = cluster.ask(2, {"INFO", "storage"}).text;
+      const auto field = [&](std::string_view name) { return std::stoull(info.substr(info.find(name) + name.size())); };
+      return field("disk_needed_bytes:") + field("disk_reserve_bytes:");
+    };
+    REQUIRE(cluster.serves());
+    set_all(cluster, std::string(kValueBytes, 'v'));
+    REQUIRE(cluster.ask(2, {"SAVE"}).text == "OK");
+    cluster.sleep(2min);  // until the reserve has shrunk
+    const uint64_t before = room();
+    cluster.in_world([&] { cluster.machine(2).disk().failures.full = true; });  // prevents the child's checkpoint
+    REQUIRE(cluster.outcome(4, cluster.begin(4, {"MNEME.SPLIT", "2", "AT", "8192"})) == "done");
+    REQUIRE(cluster.within(30, [&] { return cluster.replica(2, kChild).is_object(); }));
+    REQUIRE_FALSE(has_checkpoint(cluster, 2, kChild));
+    CHECK(room() < before + kValueBytes);
+  });
+}
