@@ -76,6 +76,16 @@ Result<void> DiskReserve::rename(const std::string& from, const std::string& to)
   return with_room(0, [&] { return disk_.rename(from, to); });
 }
 
+// Takes back at once what the reserve has lent, before another program gets it.
+Result<void> DiskReserve::remove(const std::string& path) {
+  TRY(disk_.remove(path));
+  if (bytes_ < wanted_bytes_) {
+    is_resize_due_ = true;
+    resize_due_.notify_one();
+  }
+  return {};
+}
+
 // The file does not stay open, so an operator who removes it gets its space.
 Result<std::unique_ptr<env::File>> DiskReserve::open_reserve(bool may_create) {
   auto file = disk_.open(kReserveFile, env::OpenMode::kReadWrite);

@@ -44,7 +44,7 @@ class DiskReserve final : private env::Disk {
   Result<void> make_dir(const std::string& path) override;
   Result<void> rename(const std::string& from, const std::string& to) override;
   Result<std::vector<std::string>> list(const std::string& directory) override { return disk_.list(directory); }
-  Result<void> remove(const std::string& path) override { return disk_.remove(path); }
+  Result<void> remove(const std::string& path) override;
   Result<void> sync_dir(const std::string& directory) override { return disk_.sync_dir(directory); }
   Result<std::unique_ptr<env::DirectoryLock>> lock(const std::string& directory) override {
     return disk_.lock(directory);
