@@ -124,6 +124,7 @@ namespace mneme {
   X(loan_committed)                  \
   X(group_committed)                 \
   X(group_dissolved)                 \
+  X(group_shrank)                    \
   X(group_had_guest)                 \
   X(lock_wait_excused)               \
   X(units_joined)                    \

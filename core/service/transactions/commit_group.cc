@@ -75,7 +75,7 @@ CommitGroup::CommitGroup(KeyQueues& queues, KeyQueues::Place& first, std::span<R
 }
 
 void CommitGroup::add(KeyQueues::Place& place) {
-  followers_.push_back({place.board(), requests_.size(), place.shared_requests});
+  followers_.push_back({place.board(first_), requests_.size(), place.shared_requests});
   has_guest_ |= place.is_guest();
   const auto kept = [this](std::string_view text) {
     return text.empty() ? std::string_view() : texts_.emplace_front(text);

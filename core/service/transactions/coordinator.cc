@@ -23,8 +23,9 @@ namespace {
 
 constexpr unsigned kNodeBitsOfAge = 16;
 
-// A group that has given way so often may have a member whose key stays locked.
-constexpr size_t kConflictsOfGroup = 3;
+// A group that has waited long, or without an answer, so often may have a member whose key stays locked. Short waits
+// do not count, because a group that dissolves leaves reservations behind, which stall their keys.
+constexpr size_t kSlowWaitsOfGroup = 3;
 
 // A script without named keys queues with the other calls of that script.
 std::vector<uint64_t> queues_of(std::span<Request* const> unit, std::span<const kv::WantedPart> parts) {
@@ -46,6 +47,7 @@ void rarely_dawdle(Env& env, Duration longest, uint64_t cause) {
 // What stays the same over all attempts of a unit.
 struct Coordinator::Unit {
   Instant end_of_step(Instant now) const { return std::min(place.deadline, now + longest_step); }
+  bool had_group() const { return members > 1; }  // so the obstacle may be another member's
 
   std::span<Request* const> requests;
   Need need;
@@ -58,9 +60,9 @@ struct Coordinator::Unit {
   Instant answered_at;  // when a participant last did
   Overtime overtime;
   size_t listed_bytes = 0;
-  size_t conflicts = 0;    // of its groups
-  bool had_group = false;  // in its last attempt, so the obstacle may be another member's
-  bool has_turn = false;   // the keys for which it has waited are free
+  size_t slow_waits = 0;  // of its groups
+  size_t members = 0;     // in its last attempt
+  bool has_turn = false;  // the keys for which it has waited are free
   bool is_slow = false;
   bool is_large = false;
   bool has_been_large = false;
@@ -167,7 +169,7 @@ Coordinator::Ending Coordinator::keep_attempting(Unit& unit) {
     if (ending == Ending::kRestartLater && !backoff.sleep(env_, place.deadline)) break;
     // Otherwise the next attempt could meet the locks of this one, and leave its own for the attempt after it. But a
     // shard that only another member needs must not hold this unit up.
-    const Instant until = unit.had_group ? env_.clock.now() + config_.heartbeat_interval : place.deadline;
+    const Instant until = unit.had_group() ? env_.clock.now() + config_.heartbeat_interval : place.deadline;
     closed->wait_until(env_.clock.timers(), until, [&] { return !is_open(id); });
   }
   return Ending::kTimeout;
@@ -179,11 +181,12 @@ bool Coordinator::await_obstacle(Unit& unit, const kv::TransactionId& id) {
   if (!obstacle.group) return true;
   const Instant begun = env_.clock.now();
   const bool has_answered = calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys,
-                                         unit.had_group ? unit.end_of_step(begun) : unit.place.deadline);
+                                         unit.had_group() ? unit.end_of_step(begun) : unit.place.deadline);
   unit.has_turn = env_.clock.now() < begun + config_.heartbeat_interval;
   if (!unit.has_turn) unit.place.turn_guests_away();
+  if (unit.had_group() && !(has_answered && unit.has_turn)) ++unit.slow_waits;
   if (has_answered) grant_overtime(unit);
-  return has_answered || unit.had_group;
+  return has_answered || unit.had_group();
 }
 
 // After an answer of a participant. A longer silence than a step counts against the timeout.
@@ -203,7 +206,7 @@ Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<
   unit.place.deadline = unit.place.deadline + (env_.clock.now() - begun);
 
   CommitGroup group(queues_, unit.place, unit.requests, {env_.tuning.loan_units, memory_.small_bytes() / 2});
-  unit.had_group = group.members() > 1;
+  if (std::exchange(unit.members, group.members()) > group.members()) env_.trace.reached(Probe::group_shrank);
   const std::optional<std::string_view> key = group.primary_key();
   const GroupId primary = key ? map_.map().owner_of_key(*key) : map_.map().owner_of(0);
   const auto round = news_.rounds.find(primary);
@@ -249,7 +252,7 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
   runnable.most_changed_bytes = memory_.most_changed_bytes();
 
   UnitScripts scripts(one.group.requests(), script_cache_, env_.tuning.eval_script_bytes);
-  one.attempt.want(one.unit.had_group ? named_parts(one.group.requests()) : one.unit.parts, scripts.wanted());
+  one.attempt.want(one.unit.had_group() ? named_parts(one.group.requests()) : one.unit.parts, scripts.wanted());
   if (const Answer gathered = gather(one); gathered != Answer::kTaken) return stop(one, gathered);
   auto learnt =
       scripts.complete(one.attempt.fetched().scripts, calls_, map_.map(), one.unit.end_of_step(env_.clock.now()));
@@ -393,7 +396,7 @@ Coordinator::Ending Coordinator::stop(Try& one, Answer why) {
   Unit& unit = one.unit;
   const bool needs_turn = why == Answer::kTooLong && !one.open->share.is_large();
   if (why >= Answer::kTooLong && !needs_turn) return refuse(one, one.attempt.exceeded());
-  const bool gives_way = why == Answer::kGiveWay && !(unit.had_group && ++unit.conflicts > kConflictsOfGroup);
+  const bool gives_way = why == Answer::kGiveWay && !(unit.had_group() && unit.slow_waits >= kSlowWaitsOfGroup);
   unlock(one.open, gives_way ? unit.age : 0);
   unit.is_large |= needs_turn;
   if (!gives_way) unit.place.turn_guests_away();

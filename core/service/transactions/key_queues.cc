@@ -88,9 +88,11 @@ void KeyQueues::Place::pass_time() const {
   }
 }
 
-// Not if one of its other keys is in use, because the whole group would wait for that.
+// Not if one of its other keys is in use, because the whole group would wait for that. But a group that begins again
+// keeps its members: it has reserved their keys, which nobody could lock if it did not come back for them.
 bool KeyQueues::Place::can_follow(const Place& first) const {
-  return state_ == State::kWaiting && !shared_requests.empty() && std::ranges::all_of(keys_, [&](uint64_t key) {
+  if (state_ != State::kWaiting || shared_requests.empty()) return false;
+  return followed_ == first.ticket_ || std::ranges::all_of(keys_, [&](uint64_t key) {
            return std::ranges::binary_search(first.keys_, key) ||
                   queues_.by_key_.at(key).first()->state_ == State::kWaiting;
          });
@@ -105,13 +107,14 @@ std::vector<KeyQueues::Place*> KeyQueues::Place::followers(size_t most) const {
       if (place->state_ == State::kWaiting) all.push_back(place);
     }
   }
-  std::ranges::sort(all, {}, &Place::ticket_);
+  std::ranges::sort(all, {}, [this](const Place* one) { return std::pair(one->followed_ != ticket_, one->ticket_); });
   all.erase(std::ranges::unique(all).begin(), all.end());
   std::erase_if(all, [this](const Place* place) { return !place->can_follow(*this); });
   return all;
 }
 
-uint64_t KeyQueues::Place::board() {
+uint64_t KeyQueues::Place::board(const Place& first) {
+  followed_ = first.ticket_;
   state_ = State::kAboard;
   return ticket_;
 }

@@ -41,9 +41,11 @@ class KeyQueues {
     void touch() const;
     void pass_time() const;  // the timeouts of the units behind begin again
 
-    // The waiting places that could share a commit with this one, in their order; at most `most` of each queue.
+    // The waiting places that could share a commit with this one: those of its last group, then the others, each in
+    // their order. At most `most` of each queue.
     std::vector<Place*> followers(size_t most) const;
-    uint64_t board();  // wait() does not end before alight(). Returns the ticket for KeyQueues::find()
+    // wait() does not end before alight(). Returns the ticket for KeyQueues::find().
+    uint64_t board(const Place& first);
     void alight(bool is_served);
 
     Instant deadline;
@@ -62,6 +64,7 @@ class KeyQueues {
     const bool is_guest_;
     bool is_host_ = !is_guest_;
     State state_ = State::kWaiting;
+    uint64_t followed_ = 0;  // the ticket of the unit that last took this one along
     fiber::Condition moved_;
   };
 
