@@ -7,12 +7,13 @@
 //   libraries   FUNCTION LOAD beside FUNCTION LOAD. Also after a crash, all shards end with the same edition.
 //   shortcuts   See shortcuts.h.
 //
-// The audit adds what holds only without faults (same_results.h).
+// The audit adds what holds only without faults (same_results.h, tangle.h).
 #include <set>
 
 #include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/same_results.h"
 #include "sim/store/clients/workloads/shortcuts.h"
+#include "sim/store/clients/workloads/tangle.h"
 #include "sim/store/plan/limits.h"
 
 namespace mneme::sim {
@@ -96,7 +97,8 @@ class Rivals final : public Workload {
     TRY(demand_same_results(turn, machines, tuning));
     // Each unit that waits for a lock takes one of these places, and a lowered limit leaves none for the holder.
     if (tuning.forwards < kRealTuning.forwards || tuning.waiting_reads < kRealTuning.waiting_reads) return {};
-    return demand_patience(turn, machines[turn.draw(machines.size())], 1ms * (*options_)[KvOption::request_timeout]);
+    TRY(demand_patience(turn, machines[turn.draw(machines.size())], 1ms * (*options_)[KvOption::request_timeout]));
+    return demand_whole_groups(turn, machines, *options_);
   }
 
  private:
