@@ -122,8 +122,9 @@ def fight(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
     seconds = 5 * flags.scale
     taken = latencies(cluster.ports, 50, request, seconds)
     counts = [len(some) for some in taken]
-    report.add(Figure("loans", "50 clients on 10 keys, longest wait", "ms", 1000 * max(map(max, taken)), None, details={
-        "transactions/s": sum(counts) / seconds, "fewest of a client": min(counts), "most": max(counts)}))
+    report.add(Figure("loans", "50 clients on 10 keys, longest wait", "ms", 1000 * max(map(max, taken)), 250, True,
+                      details={"transactions/s": sum(counts) / seconds, "fewest of a client": min(counts),
+                               "most": max(counts)}))
 
 
 def backup(report: Report, flags: argparse.Namespace, cluster: Cluster) -> None:
