@@ -10,7 +10,6 @@ import json
 import os
 import resource
 import shutil
-import signal
 import statistics
 import subprocess
 import tempfile
@@ -45,8 +44,8 @@ def native_seconds() -> float:
         try:
             run(glob.glob(f"{folder}/checks/main/*"), 120, env=variables)
         finally:
-            for server in servers:
-                server.send_signal(signal.SIGINT)
+            for server in reversed(servers):  # PostgreSQL waits for its clients
+                server.terminate()
                 server.wait(30)
         return cpu_of_children() - before
 
