@@ -115,13 +115,13 @@ bool WaitQueues::tell(const Ticket& ticket) {
                                    .turn = ticket.turn});
 }
 
-void WaitQueues::review() {
+void WaitQueues::review(const std::function<bool(NodeId node, uint64_t waiter)>& is_ready) {
   const Instant now = env_.clock.now();
   for (auto next = tickets_.begin(); next != tickets_.end();) {
     const Ticket& ticket = (next++)->second;
     if (term_as_leader(ticket.group, ticket.epoch) != ticket.term)
       refuse(ticket.id, ticket.group);
-    else if (now >= ticket.expires_at)
+    else if (now >= ticket.expires_at && !is_ready(ticket.id.first, ticket.id.second))
       remove(ticket.id);
   }
   serve_due_queues();

@@ -40,8 +40,9 @@ class WaitQueues final : public replica::KeyListener {
       : env_(env), config_(config), replicas_(replicas), notify_(std::move(notify)) {}
 
   void take(NodeId from, const WaitRequest& request);
-  // Forgets the waiters that have expired, and those of shards that this node no longer leads.
-  void review();
+  // Forgets the waiters that have expired, and those of shards that this node no longer leads. `is_ready`: the waiter
+  // is known to act as soon as it runs, so it does not expire.
+  void review(const std::function<bool(NodeId node, uint64_t waiter)>& is_ready);
   size_t size() const { return tickets_.size(); }
 
   bool has_waiters() const override { return !queues_.empty(); }

@@ -133,8 +133,10 @@ bool Waiter::step() {
   if (now() >= time_out_at_) return time_out();
   const Instant until = std::min(next_renewal(), time_out_at_);
   const Instant since = now();
+  is_asleep_ = true;
   woken_.wait_until(local_.env.clock.timers(), until,
                     [&] { return has_turn_ || unblocked_ || next_renewal() < until; });
+  is_asleep_ = false;
   waited_ += now() - since;
   return false;
 }

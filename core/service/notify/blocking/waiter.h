@@ -52,7 +52,8 @@ class Waiter {
   // --- For Waiters
 
   void take(NodeId from, const WaitNotice& notice);
-  void follow_leader();  // leaders or shards may have changed
+  void follow_leader();                          // leaders or shards may have changed
+  bool is_asleep() const { return is_asleep_; }  // it waits for a turn or a renewal, and for no shard
 
  private:
   // The keys of one shard.
@@ -103,6 +104,7 @@ class Waiter {
 
   bool has_turn_ = false;
   bool has_claim_ = false;  // see Waiters::claim()
+  bool is_asleep_ = false;
   bool is_attempting_ = false;
   bool has_found_nothing_ = false;  // in an attempt, which is the linearization point of a timeout
   std::optional<Unblock> unblocked_;

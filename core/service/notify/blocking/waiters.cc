@@ -36,9 +36,15 @@ void Waiters::run() {
   for (;;) {
     in_use_.wait_until([this] { return !waiters_.empty() || queues_.has_waiters(); });
     replicas_.wait_for_change(env_.clock.timers(), env_.clock.now() + config_.heartbeat_interval);
-    queues_.review();
+    queues_.review([this](NodeId node, uint64_t number) { return is_asleep_here(node, number); });
     for (const auto& [number, waiter] : waiters_) waiter->follow_leader();
   }
+}
+
+// Such a waiter is late only if the whole process is, and must not lose its element to one that happens to run first.
+bool Waiters::is_asleep_here(NodeId node, uint64_t number) const {
+  const auto found = waiters_.find(number);
+  return node == identity_.node && found != waiters_.end() && found->second->is_asleep();
 }
 
 uint64_t Waiters::add(Waiter& waiter) {

@@ -45,6 +45,7 @@ class Waiters {
   std::string reply_without_keys(const replica::Request& request);
 
  private:
+  bool is_asleep_here(NodeId node, uint64_t number) const;
   bool notify(NodeId to, const WaitNotice& notice);
   void deliver(NodeId from, const WaitNotice& notice);
   bool reads_claimed_key(std::span<replica::Request* const> requests) const;
