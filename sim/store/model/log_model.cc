@@ -29,6 +29,14 @@ std::string_view first_key(const std::vector<std::string_view>& args) {
   return shared != args.end() ? *shared : args[1];
 }
 
+// The key that decides the shard of a command, also of one that the model does not follow, such as a script.
+std::string_view routing_key(const std::vector<std::string_view>& args) {
+  std::optional<std::string_view> first;
+  if (const kv::CommandSpec* spec = std::ranges::none_of(args, is_shared_key) ? store_row_of(args) : nullptr)
+    kv::for_each_key(*spec, args, [&](std::string_view key) { first = first.value_or(key); });
+  return first.value_or(first_key(args));
+}
+
 }  // namespace
 
 const KvModel::Version& KvModel::version_at(std::string_view key, LogIndex at) const {
@@ -217,7 +225,7 @@ bool KvModel::is_stale(kv::BatchReader reader) const {
 
 bool KvModel::owns(const std::vector<std::string_view>& args) const {
   if (args.size() < 2 || args[0] == "SESSION" || args[0].starts_with("mneme.")) return true;
-  return shard_.slots.contains(shard_.rules.slot_of(first_key(args)));
+  return shard_.slots.contains(shard_.rules.slot_of(routing_key(args)));
 }
 
 void KvModel::split(GroupId id, const kv::ShardState& state) {
