@@ -118,6 +118,12 @@ class CacheUsers final : public RunPart {
     }
   }
 
+  // False: the key may have been evicted before WATCH arrived.
+  static Result<bool> watch(Caller& watcher, const std::string& key) {
+    TRY(watcher.call({"WATCH", key}));
+    return TRY(insist(watcher, {"EXISTS", key})).integer == 1;
+  }
+
   // Faster than eviction, so the writes must wait for it.
   Result<void> write_bursts(const Turn& turn, Caller& writer) const {
     constexpr uint64_t kBurst = kValuesInBound / 4;
@@ -153,9 +159,10 @@ class CacheUsers final : public RunPart {
       return {};
     };
     uint64_t late_misses = 0;
+    bool is_watched = false;
     for (uint64_t nth = 0; nth < kKeys; ++nth) {
       TRY(insist(writer, write_of(key(nth), turn)));
-      if (nth == kHotKeys) TRY(watcher.call({"WATCH", key(nth)}));
+      if (nth == kHotKeys) is_watched = TRY(watch(watcher, key(nth)));
       if (is_null(TRY(insist(reader, {"GET", key(nth % kHotKeys)})))) {
         TRY(insist(writer, write_of(key(nth % kHotKeys), turn)));
         late_misses += nth >= kKeys / 2 ? 1 : 0;
@@ -169,7 +176,7 @@ class CacheUsers final : public RunPart {
       if (TRY(insist(writer, {"EXISTS", key(nth)})).integer == 0) gone.insert(key(nth));
     if (kKeys - gone.size() > kValuesInBound)
       return not_yet("{} values remain, where max-data has room for {}", kKeys - gone.size(), kValuesInBound);
-    if (gone.contains(key(kHotKeys)) && !is_null(TRY(watcher.transact({{"GET", key(kHotKeys)}}))))
+    if (is_watched && gone.contains(key(kHotKeys)) && !is_null(TRY(watcher.transact({{"GET", key(kHotKeys)}}))))
       return corrupt("WATCH has not noticed the eviction of {}", key(kHotKeys));
     if ((policy_.ends_with("lru") || policy_.ends_with("lfu")) && late_misses > kHotKeys / 2)
       return not_yet("under {}, {} reads miss keys that are read all the time", policy_, late_misses);
