@@ -59,6 +59,12 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   raise("segment_fill_bytes", drawn[KvOption::segment] * 400);
   // Each file of a merge takes four syncs, so a thousand tiny ones would not be done when the cluster must be at rest.
   raise("file_bytes", drawn[KvOption::bulk_keys]);
+  // Through a narrow window, each tiny part of a request waits for a sync, and a dump of functions has dozens.
+  if (drawn[KvOption::max_append] * drawn[KvOption::max_inflight] < 2048 &&
+      drawn[KvOption::request_timeout] < 100 * slowest_sync)
+    raise("staged_bytes", 256);
+  // A queue must hold one round of all groups' messages, or a starved node loses some whenever it runs.
+  raise("peer_queue_bytes", 512 * (drawn[KvOption::shards] + 1));
   if (drawn[KvOption::heartbeat] * 2 > drawn[KvOption::election_timeout]) {
     if (asked.given(KvOption::heartbeat) && asked.given(KvOption::election_timeout))
       return contradiction(fmt::format("heartbeat = {} ms must be at most half of election_timeout = {} ms",
