@@ -47,16 +47,17 @@ class Specification final : public replica::RaftObserver {
   }
 
   void receiving(const Message& message, Instant now) override {
-    now_ = now;
+    pass_time(now);
     received_ = message;
     if (message.to == id_) message_ = &received_;
     is_needed_ = false;
     if (message_ != nullptr && message.type == kPreVote && !is_up_to_date(message.log))
-      is_needed_ = !std::exchange(knows_shorter_log_, true) && now >= promised_until_ && !real_.status.quiescent;
+      is_needed_ = !std::exchange(knows_shorter_log_, true) && now >= std::max(promised_until_, trusts_until_);
   }
 
   void stepped() override {
     if (broken_.empty()) step();
+    was_quiescent_ |= real_.status.quiescent;
     message_ = nullptr;
     if (!broken_.empty() && violated_) std::exchange(violated_, nullptr)(broken_);
   }
@@ -67,7 +68,7 @@ class Specification final : public replica::RaftObserver {
   }
 
   void ready(const raft::Ready& ready, Instant now) override {
-    now_ = now;
+    pass_time(now);
     if (leads()) append_own_entries();
     if (ready.needs_persisting()) write(ready);
     require(written_hard_ == HardState{term_, vote_} && written_.last() == log_.last(),
@@ -135,6 +136,12 @@ class Specification final : public replica::RaftObserver {
     if (const auto& target = current_->restore_target;
         target && std::min(current_->matched, disk_.last().index) >= *target)
       restored_ = true;
+  }
+
+  void pass_time(Instant now) {
+    now_ = now;
+    if (std::exchange(was_quiescent_, real_.status.quiescent) || was_quiescent_)
+      trusts_until_ = now + config_.election_timeout;
   }
 
   void receive(const Message& m) {
@@ -549,6 +556,8 @@ class Specification final : public replica::RaftObserver {
   bool is_needed_ = false;           // the last message was the first of such a pre-candidate, and the leader is silent
   bool stands_reluctantly_ = false;  // has become a pre-candidate since the last Ready
   Instant promised_until_;           // a leader's lease may depend on this replica until then
+  bool was_quiescent_ = false;       // since the last pass_time()
+  Instant trusts_until_;             // after its quiescence, the replica gives the leader until then to speak
   std::vector<DueReply> due_replies_;
   bool& suspect_ = obligations_.suspect;
   bool restored_ = false;  // the durable log has reached a restore_target
