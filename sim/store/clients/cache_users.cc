@@ -4,9 +4,10 @@
 // their time to live or are locked, keys of an import, and the pauses of a backup. In the healed cluster, one client
 // then demands that
 //   - no write is refused, and the keys that remain fit the bound;
-//   - a subscriber hears of each key that is gone, and WATCH notices it;
+//   - a subscriber hears of each key that is gone, unless an election loses its event, and WATCH notices it;
 //   - under LRU and LFU, keys stay that are read often, also if only through followers.
 // Finally the policy is switched off, because the audit expects its keys to stay.
+#include "core/base/store_probes.h"
 #include "sim/store/clients/parts.h"
 #include "sim/store/clients/player.h"
 #include "sim/store/clients/workloads/workload.h"
@@ -151,6 +152,7 @@ class CacheUsers final : public RunPart {
     TRY(reader.call({"READONLY"}));
     sleep_for(turn.env, duration_of(KvOption::election_timeout));
 
+    const uint64_t earlier_elections = world_.trace().times_reached(Probe::election_won);
     const auto key = [&](uint64_t nth) { return fmt::format("{}-{}", turn.name(), nth); };
     std::set<std::string> announced;
     const auto listen = [&]() -> Result<void> {
@@ -182,7 +184,9 @@ class CacheUsers final : public RunPart {
       return not_yet("under {}, {} reads miss keys that are read all the time", policy_, late_misses);
     TRY(listen());
     for (const std::string& name : announced) gone.erase(name);
-    return gone.empty() ? Result<void>() : not_yet("no subscriber hears that {} is evicted", *gone.begin());
+    const bool had_election = world_.trace().times_reached(Probe::election_won) != earlier_elections;
+    if (gone.size() <= (had_election ? kKeys / 10 : 0)) return {};
+    return not_yet("no subscriber hears that {} is evicted", *gone.begin());
   }
 
   Result<void> switch_off(const Turn& turn) const {

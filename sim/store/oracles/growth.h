@@ -38,8 +38,8 @@ class KvGrowth {
         largest_planned, static_cast<uint64_t>(o[KvOption::value_bytes]) * (o[KvOption::large_values] > 0 ? 100 : 1));
     const auto in_ten_seconds =
         static_cast<uint64_t>(o[KvOption::operations] * 10'000 / o[WorldOption::duration] * o[KvOption::value_bytes]);
-    const uint64_t while_written =
-        std::max(kWhileWritten, kWhileWritten * static_cast<uint64_t>(o[KvOption::clients]) / 12);
+    const int64_t clients = o[KvOption::clients] + (o[KvOption::max_data] != 0 ? kClientsLikeCache : 0);
+    const uint64_t while_written = std::max(kWhileWritten, kWhileWritten * static_cast<uint64_t>(clients) / 12);
     span_bytes_ =
         kSpans *
         (std::max({static_cast<uint64_t>(o[KvOption::checkpoint]) * limits::kKiB, while_written, in_ten_seconds}) +
@@ -103,6 +103,8 @@ class KvGrowth {
   // The most that is applied while a checkpoint is written, or by a node that catches up before a checkpoint begins.
   // That is for up to 12 clients. With large values it is more: what clients write in ten seconds.
   static constexpr uint64_t kWhileWritten = 128 * limits::kKiB;
+  // The users of a cache (clients/cache_users.cc) are not in the plan, and write as much as so many clients.
+  static constexpr int64_t kClientsLikeCache = 36;
   // Spans in the log when a checkpoint frees it: one was applied before the checkpoint began, one while it was written,
   // and one before an earlier checkpoint that failed because the disk was full.
   static constexpr uint64_t kSpans = 3;
