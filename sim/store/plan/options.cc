@@ -47,11 +47,19 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   const int64_t slowest_sync =
       drawn[WorldOption::sync_latency] * (1 + drawn[WorldOption::sync_spread]) / 1000;  // ms, at least
   const int64_t round_trips = 20 * drawn[WorldOption::latency] / 1000;                  // ms
+  // Disks that are slower than any default one cannot keep up with the audit, if they also block their node, or need a
+  // sync for each record.
+  if (slowest_sync > 40) {
+    if (!asked.given(WorldOption::disk_blocks)) drawn.fix(WorldOption::disk_blocks, 0);
+    raise("group_commit_bytes", 8192);
+  }
   // On a disk that blocks its node, a message also waits for the syncs of flushes, compaction and the map.
   const int64_t syncs = drawn[WorldOption::disk_blocks] != 0 ? 14 : 7;
   for (const char* timeout :
        {"request_timeout", "election_timeout", "client_timeout", "handshake_timeout", "join_timeout"})
     raise(timeout, syncs * slowest_sync + round_trips);
+  // A write across shards takes several such replies in a row. But the audit must have time for a few attempts.
+  raise("request_timeout", std::min(4 * (syncs * slowest_sync + round_trips), drawn[WorldOption::heal_timeout] / 4));
   // The syncs of a checkpoint stall a node whose disk blocks it, so not every few commands may cause one.
   if (drawn[WorldOption::disk_blocks] != 0)
     for (const char* bytes : {"unsaved_bytes", "least_share_bytes"}) raise(bytes, 8192);
@@ -83,6 +91,7 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
         return contradiction(fmt::format("max_data needs {} = 0", writers));
       drawn.fix(writers, 0);
     }
+    raise("request_timeout", 2000);  // a burst waits for several rounds of eviction, each of which asks all shards
   }
   int64_t weights = 0;
   for (KvOption mix : {KvOption::mix_get, KvOption::mix_set, KvOption::mix_del, KvOption::mix_cas, KvOption::mix_incr,
@@ -115,6 +124,10 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   if (drawn[KvOption::large_values] > 0 && drawn["cache_bytes"] < largest &&
       drawn[KvOption::request_timeout] < 150 * slowest_sync)
     raise("open_files", 64);
+  // The pages of the longest values are in dozens of files, and take as many reads even if all files stay open.
+  if (largest > 100'000 &&
+      std::min(drawn[KvOption::request_timeout], drawn[KvOption::client_timeout]) < 300 * slowest_sync)
+    raise("cache_bytes", largest);
   // A slower link could hardly carry the heartbeats, or a large value would take longer than the client's timeout. The
   // value passes two links and shares them with other traffic.
   if (drawn[WorldOption::bandwidth] > 0) {
