@@ -92,6 +92,7 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
       drawn.fix(writers, 0);
     }
     raise("request_timeout", 2000);  // a burst waits for several rounds of eviction, each of which asks all shards
+    raise("file_bytes", 4096);       // and a round samples all files
   }
   int64_t weights = 0;
   for (KvOption mix : {KvOption::mix_get, KvOption::mix_set, KvOption::mix_del, KvOption::mix_cas, KvOption::mix_incr,
