@@ -130,9 +130,10 @@ class KvService {
   }
 
   Result<void> visit(Env& env, KvClient& auditor, uint32_t machine, std::vector<PlannedOp> commands) {
-    // A large cluster closes unused links, so the first command may wait for a handshake in each direction.
+    // A large cluster closes unused links, so the first command may wait for a handshake in each direction. The
+    // node doubles its pauses meanwhile, so it may notice their end twice as late.
     constexpr int64_t kHandshakeHops = 6;
-    WorldTime handshakes = keeps_links_ ? 0 : 2 * kHandshakeHops * 3 * options_[WorldOption::latency] * 1000;
+    WorldTime handshakes = keeps_links_ ? 0 : 2 * 2 * kHandshakeHops * 3 * options_[WorldOption::latency] * 1000;
     for (PlannedOp& command : commands) {
       const WorldTime allowed = lone_latency() + std::exchange(handshakes, 0);
       command.nth = commands_++;
