@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/base/busy_leader.h"
 #include "core/base/limits.h"
 #include "core/base/store_probes.h"
 #include "core/raft/state.h"
@@ -301,7 +302,7 @@ Result<LogPosition> Raft::propose_all(std::span<std::shared_ptr<const std::strin
   size_t bytes = 0;
   for (const auto& payload : payloads) bytes += payload ? payload->size() : 0;
   if (c.uncommitted_bytes > 0 && c.uncommitted_bytes + bytes > c.config.max_uncommitted_bytes)
-    return fail(ErrorCode::kUnavailable, "too many proposals are not committed yet");
+    return fail(ErrorCode::kUnavailable, std::string(kTooManyProposals));
   for (auto& payload : payloads) append_own(c, EntryKind::kData, std::move(payload));
   return c.log.last_position();
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/busy_leader.h"
 #include "core/kv/table/table.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/unit_budget.h"
@@ -35,7 +36,7 @@ void Proposer::propose(Call& call) {
     return refuse_call(call, raft_, "the leader is leaving the shard");
   std::string payload = call.payload.empty() ? call.encoded() : std::string(call.payload);
   if (payload.size() > env_.tuning.long_request_bytes && storage_.pressure.is_too_high_to_lead(log_.waiting_bytes()))
-    return refuse_call(call, raft_, "the leader has too many long writes to apply");
+    return refuse_call(call, raft_, kTooManyLongWrites);
   // The shard map is read from entries that are not applied yet, so those of the meta group stay whole.
   const bool is_staged =
       kv::needs_staging(payload.size(), call.rules(), env_.tuning) && config_.group != shard::kMetaGroup;

@@ -5,13 +5,13 @@
 #include <algorithm>
 #include <forward_list>
 
+#include "core/base/busy_leader.h"
 #include "core/base/store_probes.h"
 #include "core/kv/commands/streams/id.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/elements.h"
 #include "core/service/notify/blocking/waiters.h"
-#include "core/transport/busy_leader.h"
 
 namespace mneme::node {
 
@@ -147,8 +147,9 @@ bool Waiter::attempt() {
   is_attempting_ = true;
   router_.try_once(request_, has_claim_);
   // The waiter keeps its turn meanwhile, or the next one would take its element.
-  const Instant until = now() + local_.config.heartbeat_interval;
-  while (request_.outcome == Outcome::kNotDone && request_.text == kLeaderIsBusy && now() < until && !client_.killed) {
+  const Instant until = now() + local_.config.election_timeout / 2;
+  while (request_.outcome == Outcome::kNotDone && means_busy_leader(request_.text) && now() < until &&
+         !client_.killed) {
     local_.env.clock.sleep_for(local_.env.scheduler, kShortestWaiterPause);
     if (!client_.killed && !check_user_()) router_.try_once(request_, has_claim_);
   }
