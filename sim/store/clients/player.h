@@ -38,12 +38,14 @@ class KvPlayer : public ClusterView {
   }
 
   // Calls `attempt` until it succeeds, fails with kCorrupt, or the time is up: `heal_timeout`, and twice `lost_after`
-  // for operations that wait for a dead node. Returns its last result.
+  // for operations that wait for a dead node. It counts from the first failure, because an attempt may do much work
+  // before it meets trouble. Returns the last result.
   Result<void> repeat(const std::function<Result<void>()>& attempt) {
     const int64_t timeout_ms = options_[WorldOption::heal_timeout] + 2 * options_[KvOption::lost_after];
-    for (const WorldTime deadline = world_.now() + timeout_ms * kMillisecond;;) {
+    for (std::optional<WorldTime> deadline;;) {
       Result<void> result = attempt();
-      if (result || result.error().code == ErrorCode::kCorrupt || world_.now() >= deadline) return result;
+      if (!deadline) deadline = world_.now() + timeout_ms * kMillisecond;
+      if (result || result.error().code == ErrorCode::kCorrupt || world_.now() >= *deadline) return result;
       sleep_for(env_, 2 * duration_of(KvOption::heartbeat));
     }
   }
