@@ -2,6 +2,7 @@
 #pragma once
 
 #include "core/base/limits.h"
+#include "core/kv/staging.h"
 #include "core/replica/request.h"
 
 namespace mneme::replica {
@@ -13,6 +14,12 @@ namespace mneme::replica {
   for (const Request* request : requests)
     for (const std::string_view word : request->words) bytes += word.size() + kBytesLikeWord;
   return 1 + static_cast<int>(bytes / limits::kMaxEntryBytes);
+}
+
+// About the same by the number of parts, for commands that nodes repeat until one succeeds. If they gave up sooner,
+// each attempt would only add a copy to the log, and delay the next one.
+[[nodiscard]] inline int timeouts_to_stage(size_t bytes, const Tuning& tuning) {
+  return 1 + static_cast<int>(bytes / (kv::kMostPartsInEntry * tuning.staged_bytes));
 }
 
 // Further election timeouts that any replica may need to apply the requests, whose encoding has `bytes`. Each word may

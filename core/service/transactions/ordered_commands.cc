@@ -2,6 +2,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/kv/executor/obstacle.h"
+#include "core/replica/long_requests.h"
 #include "core/service/elements.h"
 #include "core/transport/backoff.h"
 
@@ -77,7 +78,8 @@ void OrderedCommands::adopt(uint64_t number, std::string_view command) {
   const kv::CommandSpec* spec =
       decoded && !decoded->words.empty() ? kv::store_commands().check(decoded->words, error) : nullptr;
   if (spec == nullptr) return;
-  const Instant deadline = env_.clock.now() + config_.request_timeout;
+  const Instant deadline =
+      env_.clock.now() + replica::timeouts_to_stage(command.size(), env_.tuning) * config_.request_timeout;
   with_all_shards(*spec, deadline, [&] {
     if (complete(number, command, deadline)) env_.trace.reached(Probe::ordered_command_adopted);
   });

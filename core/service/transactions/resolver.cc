@@ -4,6 +4,7 @@
 
 #include "core/base/store_probes.h"
 #include "core/base/store_sites.h"
+#include "core/replica/long_requests.h"
 
 namespace mneme::node {
 
@@ -66,6 +67,10 @@ std::string CommitResolver::answer(std::string_view question) const {
       (is_command ? ordered_.is_sending(transaction->number) : coordinator_.is_open(*transaction)) ? kOpen : "");
 }
 
+Instant CommitResolver::deadline(size_t bytes) const {
+  return env_.clock.now() + replica::timeouts_to_stage(bytes, env_.tuning) * config_.request_timeout;
+}
+
 bool CommitResolver::is_open(const kv::TransactionId& transaction) {
   if (transaction.coordinator == identity_.node) return coordinator_.is_open(transaction);
   const std::set<NodeId> asked{transaction.coordinator};
@@ -96,9 +101,10 @@ void CommitResolver::finish_commit(const Task& task) {
   if (primary == nullptr) return;
   Unlocking unlocking = Unlocking::of_record(*primary, task.transaction);
   if (!unlocking.has_changes()) return;
+  const size_t bytes = primary->records().at(task.transaction)->size();
   // The coordinator's own UNLOCK may take a while, and a second one would only slow it down.
-  if (primary->records().at(task.transaction)->size() > coordinator_.large_bytes() && is_open(task.transaction)) return;
-  if (!calls_.unlock(unlocking, deadline())) return;
+  if (bytes > coordinator_.large_bytes() && is_open(task.transaction)) return;
+  if (!calls_.unlock(unlocking, deadline(bytes))) return;
   env_.trace.reached(Probe::debt_paid_by_home);
   calls_.send(task.group, forget_request({task.transaction}), deadline());
 }

@@ -54,7 +54,7 @@ class CommitResolver {
   std::set<Task> find_tasks() const;
   void start_tasks(fiber::Scope& scope, std::vector<Task> due);
   const kv::CommitState* state_of(GroupId group) const;
-  Instant deadline() const { return env_.clock.now() + config_.request_timeout; }
+  Instant deadline(size_t bytes = 0) const;  // for a command of this size
   bool is_open(const kv::TransactionId& transaction);
   void resolve_locks(const Task& task);
   void finish_commit(const Task& task);
