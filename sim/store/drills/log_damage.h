@@ -8,6 +8,8 @@
 //   - Files that are no part of the log appear beside it.
 #pragma once
 
+#include <set>
+
 #include "core/wal/anchor.h"
 #include "core/wal/segment_file.h"
 #include "sim/store/cluster/disks/image.h"
@@ -81,7 +83,7 @@ class LogDamage {
 
   void remove(const std::string& path) {
     files_.erase(path);
-    unreadable_.erase(path);
+    std::erase_if(unreadable_, [&](const auto& sector) { return sector.first == path; });
     machine_.tell(path + " is missing");
   }
 
@@ -127,6 +129,8 @@ class LogDamage {
     SparseBytes& bytes = *files_.at(path);
     const uint64_t end = std::min(first + count, bytes.size() / kSector);
     for (uint64_t at = first, from = draw(0, source.size() / kSector); at < end; ++at, ++from) {
+      // Other damage would stay hidden until the next image, which has no read errors.
+      if (unreadable_.contains({path, at})) continue;
       SparseBytes::Sector sector;
       sector.fill(how == How::kZeros ? 0 : '?');
       if (const SparseBytes::Content misplaced = source.sector(from)) sector = *misplaced;
@@ -154,7 +158,7 @@ class LogDamage {
   const DiskImage foreign_;
   Target target_;
   DiskImage files_;
-  std::multimap<std::string, uint64_t> unreadable_;  // sectors
+  std::set<std::pair<std::string, uint64_t>> unreadable_;  // sectors
 };
 
 }  // namespace mneme::sim
