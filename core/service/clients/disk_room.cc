@@ -29,8 +29,11 @@ uint64_t DiskRoom::flush_bytes() const {
   return bytes;
 }
 
+// The merge may follow a flush, and then has that file among its inputs.
 uint64_t DiskRoom::merge_bytes() const {
-  return std::min<uint64_t>(storage_.files.counts().bytes, storage::kFilesOfRoom * env_.tuning.file_bytes);
+  const uint64_t most = storage::kFilesOfRoom * env_.tuning.file_bytes;
+  const uint64_t in_files = storage_.files.counts().bytes;
+  return in_files >= most ? most : std::min(in_files + flush_bytes(), most);
 }
 
 uint64_t DiskRoom::left_bytes() const { return std::min(env_.disk.free_bytes(), UINT64_MAX / 2) + reserve_.bytes(); }
