@@ -51,7 +51,8 @@ bool DiskRoom::is_merging() const {
 bool DiskRoom::holds_deletions() const {
   const uint64_t left = left_bytes();
   const uint64_t pending = kCopiesOfKey * flush_bytes();
-  return left < merge_bytes() + pending && (pending > left / 4 || is_merging());
+  // The log may begin a segment during the merge.
+  return left < merge_bytes() + config_.segment_bytes + pending && (pending > left / 4 || is_merging());
 }
 
 void DiskRoom::review(bool is_full) {
