@@ -125,10 +125,12 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   if (drawn[KvOption::large_values] > 0 && drawn["cache_bytes"] < largest &&
       drawn[KvOption::request_timeout] < 150 * slowest_sync)
     raise("open_files", 64);
-  // The pages of the longest values are in dozens of files, and take as many reads even if all files stay open.
-  if (largest > 100'000 &&
-      std::min(drawn[KvOption::request_timeout], drawn[KvOption::client_timeout]) < 300 * slowest_sync)
-    raise("cache_bytes", largest);
+  // The pages of the longest values are in dozens of files. Unless the cache holds their indexes, a value takes many
+  // thousand reads; and a slow disk has no time for a hundred.
+  if (largest > 100'000) {
+    const int64_t timeout = std::min(drawn[KvOption::request_timeout], drawn[KvOption::client_timeout]);
+    raise("cache_bytes", timeout < 300 * slowest_sync ? largest : 65'536);
+  }
   // A slower link could hardly carry the heartbeats, or a large value would take longer than the client's timeout. The
   // value passes two links and shares them with other traffic.
   if (drawn[WorldOption::bandwidth] > 0) {
