@@ -121,10 +121,11 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
     drawn.fix(KvOption::data_types, 0);
   const int64_t largest = drawn[KvOption::value_bytes] * (drawn[KvOption::large_values] > 0 ? 100 : 1);  // bytes
   // Each attempt to read a value that exceeds the cache seeks its hundred pages in all files. With few descriptors that
-  // takes over a thousand opens, of a tenth of a sync each, and no attempt might end within the request timeout.
-  if (drawn[KvOption::large_values] > 0 && drawn["cache_bytes"] < largest &&
-      drawn[KvOption::request_timeout] < 150 * slowest_sync)
-    raise("open_files", 64);
+  // takes over a thousand opens, of a tenth of a sync each, and no attempt might end within the request timeout. So
+  // does the audit's command on a hundred of many bulk keys.
+  const bool seeks_much =
+      (drawn[KvOption::large_values] > 0 && drawn["cache_bytes"] < largest) || drawn[KvOption::bulk_keys] > 1000;
+  if (seeks_much && drawn[KvOption::request_timeout] < 150 * slowest_sync) raise("open_files", 64);
   // The pages of the longest values are in dozens of files. Unless the cache holds their indexes, a value takes many
   // thousand reads; and a slow disk has no time for a hundred.
   if (largest > 100'000) {
