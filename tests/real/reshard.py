@@ -118,7 +118,10 @@ def interruptions_leave_one_layout(site, expected):
         site.cluster.kill()
         site.cluster.start(seconds=60)
         client = site.client()
-        wait_until(lambda: b'"under_way":false' in client.ask("MNEME.RESHARD", "STATUS"), 60, "the attempt has ended")
+        # A node answers by its own map, which may be older than the attempt. After this write, the leader's is not.
+        wait_until(lambda: client.ask("SESSION", "OPEN").startswith(b":"), 60, "the meta group takes writes")
+        for node in [Client(port, 60) for port in site.cluster.ports]:
+            wait_until(lambda: b'"under_way":false' in node.ask("MNEME.RESHARD", "STATUS"), 60, "the attempt has ended")
         wait_until(lambda: client.ask("DEL", "no", "such", "keys") == b":0\r\n", 60, "the cluster takes writes")
         require_contents(client, expected)
     shards = len(site.run("cluster", "status", "--json")["shards"]) - 1
