@@ -95,6 +95,7 @@ struct ChainSearch {
     // A segment is created only after the one before it was begun, so all files but the last were begun.
     if (!unsorted.empty() && !TRY(is_begun(unsorted.back()))) {
       chain.never_begun = unsorted.back().number;
+      chain.ends_in_spare = !unsorted.back().decoded.header;
       unsorted.pop_back();
     }
     const uint64_t before_spare = std::max<uint64_t>(chain.never_begun, 1) - 1;

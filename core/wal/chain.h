@@ -28,6 +28,7 @@ struct Chain {
 
   std::vector<Segment> segments;    // ascending; each has a valid header
   uint64_t never_begun = 0;         // the last file, if it was only created; 0: there is none
+  bool ends_in_spare = false;       // that file has no header either, so not even a repair can have emptied it
   std::vector<uint64_t> void_ones;  // given up by a repair, or to be given up because of the gap
   uint64_t last_begun = 0;          // the highest number of a segment that was begun, even if it is missing; 0: none
   uint64_t log_id = 0;              // 0: no file has one

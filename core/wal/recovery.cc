@@ -132,8 +132,8 @@ struct Recovery {
       cut.hard_state_lost = !anchor;
       return chain.gap;
     }
-    // A segment that was never begun proves that no later one was, as the anchor does.
-    if (log.options_.must_have_anchor && !anchor && chain.never_begun == 0) {
+    // A spare segment proves that no later one was begun, as the anchor does.
+    if (log.options_.must_have_anchor && !anchor && !chain.ends_in_spare) {
       cut.hard_state_lost = true;
       return fmt::format("{} and {} are missing or damaged, so a segment from {} on may be missing, too",
                          log.anchor_files_.path(0), log.anchor_files_.path(1), path(chain.last_begun + 1));

@@ -221,6 +221,17 @@ TEST_CASE("the votes survive if a repair is damaged before the anchor has named 
   });
 }
 
+TEST_CASE("a segment that a repair has emptied does not pass for the end of the log", "[wal]") {
+  Harmed w(stopped_log(), true);
+  w.change(path_of(3), [](Bytes& bytes) { std::fill(bytes.begin() + kSegmentHeaderBytes, bytes.end(), 0); });
+  w.run([&] {
+    REQUIRE(w.start() == Start::kSuspect);
+    for (const std::string& file : w.disk.files())
+      if (file.contains("anchor") || file > path_of(3)) w.lose(file);
+    CHECK(w.start() == Start::kRefused);
+  });
+}
+
 TEST_CASE("the decoder of anchors refuses every changed or shortened one", "[wal]") {
   const Anchor anchor{{ClusterId(1), NodeId(2), Incarnation(3)}, 4, {5, 6}, Bytes(72, 7)};
   const Bytes bytes = encode(anchor);
