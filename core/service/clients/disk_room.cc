@@ -15,8 +15,9 @@ constexpr uint64_t kCopiesOfKey = 3;
 
 uint64_t DiskRoom::working_bytes() const { return 2 * config_.segment_bytes + flush_bytes() + merge_bytes(); }
 
-// A flush also writes indexes of the keys, which the runs in memory lack. The growth of the table includes them, but
-// for a split child without a checkpoint it is the whole table.
+// A flush also writes indexes of the keys, which the runs in memory lack; for tombstones, too. The change of the
+// table's size includes them, but also deleted values, and for a split child without a checkpoint it is the whole
+// table.
 uint64_t DiskRoom::flush_bytes() const {
   uint64_t bytes = 0;
   for (const auto& [group, replica] : replicas_.all()) {
@@ -24,7 +25,7 @@ uint64_t DiskRoom::flush_bytes() const {
     const uint64_t live = table.totals().entry_bytes;
     const uint64_t saved = table.summary() ? table.summary()->entry_bytes : 0;
     const uint64_t in_memory = table.contents.runs.unflushed_bytes();
-    bytes += std::clamp(live - std::min(live, saved), in_memory, kCopiesOfKey * in_memory);
+    bytes += std::clamp(std::max(live, saved) - std::min(live, saved), in_memory, kCopiesOfKey * in_memory);
   }
   return bytes;
 }
@@ -50,7 +51,9 @@ bool DiskRoom::is_merging() const {
 // Between two merges some deletions go on however little room is left, because only they can make more.
 bool DiskRoom::holds_deletions() const {
   const uint64_t left = left_bytes();
-  const uint64_t pending = kCopiesOfKey * flush_bytes();
+  uint64_t pending = 0;
+  for (const auto& [group, replica] : replicas_.all())
+    pending += kCopiesOfKey * replica->machine().table().contents.runs.unflushed_bytes();
   // The log may begin a segment during the merge.
   return left < merge_bytes() + config_.segment_bytes + pending && (pending > left / 4 || is_merging());
 }

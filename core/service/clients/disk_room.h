@@ -27,6 +27,8 @@ class DiskRoom {
   // With less free space, the disk counts as full: the reserve's margin, and the working room that the reserve lacks.
   uint64_t needed_bytes() const;
   bool is_full() const { return env_.disk.free_bytes() < needed_bytes(); }
+  // After writes of so many bytes, an earlier answer of is_full() is out of date.
+  uint64_t outdating_bytes() const { return reserve_.margin_bytes() / 4; }
   bool is_half_used() const { return left_bytes() < working_bytes() / 2; }
   // True if further tombstones would take the share of the merge, and should wait for a flush or merge to end.
   bool holds_deletions() const;

@@ -75,6 +75,14 @@ uint8_t flags_by_leader(const Clients& clients, const shard::Shard& shard) {
 static_assert(kVoterFull == kMemoryFull << 1 && kVoterDiskFull == kDiskFull << 1 &&
               kVoterReserveLow == kReserveLow << 1);
 
+// This node's flags. If the disk has just become full, also asks for the review that logs it and makes room, which
+// would otherwise come only seconds later. Deletions fill a disk, too.
+uint8_t flags_for_write(const Clients& clients) {
+  const uint8_t own = clients.memory.own_flags();
+  if ((own & kDiskFull) != 0 && !clients.local.storage.is_short_of_space) clients.local.storage.ask_for_review();
+  return own;
+}
+
 // Whether the cluster makes room by eviction, and this node's files have garbage that it will soon drop, or just has.
 bool is_freeing_evicted_keys(const Clients& clients) {
   const LocalNode& local = clients.local;
@@ -215,8 +223,11 @@ size_t MemoryBudget::log_bytes() const {
 }
 
 uint8_t MemoryBudget::own_flags() const {
-  if (const Instant now = env_.clock.now(); now >= flagged_at_ + kMeasureInterval) {
+  const uint64_t applied = storage_.cache->counts.applied_bytes;
+  if (const Instant now = env_.clock.now();
+      now >= flagged_at_ + kMeasureInterval || applied - applied_when_flagged_ >= disk.outdating_bytes()) {
     flagged_at_ = now;
+    applied_when_flagged_ = applied;
     flags_ = disk.is_full() ? kDiskFull : 0;
     if (flags_ != 0 && disk.is_half_used()) flags_ |= kReserveLow;
     if (limit_ != 0 && session_bytes() > limit_ / 2) flags_ |= kMemoryFull;
@@ -319,9 +330,7 @@ std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandS
     if (!spec.is(kv::kScript) || batch_flags == nullptr) return std::string(kAboveMaxData);
     *batch_flags |= kv::kOnFullDisk;
   }
-  const uint8_t own = clients.memory.own_flags();
-  // Without writes, the review that logs the full disk and makes room would come only seconds later.
-  if ((own & kDiskFull) != 0 && !clients.local.storage.is_short_of_space) clients.local.storage.ask_for_review();
+  const uint8_t own = flags_for_write(clients);
   if (own == 0 && !clients.local.peers.map_gossip.hears_of_full_node()) return std::nullopt;
   uint8_t flags = 0;
   auto look_at = [&](GroupId group) {
@@ -349,9 +358,9 @@ std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandS
 
 void slow_down_deletion(Clients& clients, const kv::CommandSpec& spec, kv::Args args, Instant arrived) {
   const LocalNode& local = clients.local;
-  if (!local.storage.is_short_of_space || !local.ready) return;
   const bool may_delete = spec.is(kv::kDenyOom) ? spec.is(kv::kDrains) || spec.is(kv::kScript) : spec.is(kv::kWrite);
-  if (!may_delete || !clients.memory.disk.holds_deletions()) return;
+  if (!may_delete || !local.ready || (flags_for_write(clients) & kDiskFull) == 0) return;
+  if (!clients.memory.disk.holds_deletions()) return;
   uint8_t flags = 0;
   kv::for_each_key(spec, args, [&](std::string_view key) {
     if (const shard::Shard* shard = local.map.map().shard(local.map.map().owner_of_key(key)))

@@ -63,7 +63,7 @@ class MemoryBudget {
   size_t bytes() const;
   // Applied log entries that Raft still has.
   size_t log_bytes() const;
-  // kMemoryFull, kDiskFull and kReserveLow, determined at most every 100 ms, and after each review.
+  // kMemoryFull, kDiskFull and kReserveLow, determined every 100 ms, after many writes, and after each review.
   uint8_t own_flags() const;
 
   // Must be called once before the replicas are opened.
@@ -97,6 +97,7 @@ class MemoryBudget {
   mutable Instant measured_at_{INT64_MIN};
   mutable size_t process_ = 0;  // bytes of the process at `measured_at_`
   mutable Instant flagged_at_{INT64_MIN};
+  mutable uint64_t applied_when_flagged_ = 0;
   mutable uint8_t flags_ = 0;
   Instant adjusted_at_{INT64_MIN};  // the measurement by which extra_margin_ was last changed
   size_t extra_margin_ = 0;
