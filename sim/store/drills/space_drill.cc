@@ -23,8 +23,10 @@ class SpaceDrill {
     // With many shards, each has several files, so that their merges together would need more room than the reserve.
     const bool is_large = machine.draw(0, 1) == 0;
     keys_ = is_large ? 512 : 64;
-    // A tombstone has its key, so with long keys the deletions need more room than the reserve.
-    if (is_large && machine.draw(0, 1) == 0) key_bytes_ = kEntryBytes / 4;
+    // A tombstone has its key, so with long keys the deletions need more room than the reserve. With the longest, a
+    // flush is twice as large as the runs in memory.
+    if (is_large && machine.draw(0, 1) == 0)
+      key_bytes_ = machine.draw(0, 1) == 0 ? kEntryBytes / 4 : kEntryBytes / 2 - 8;
     tuning_.file_bytes = is_large ? 64 * limits::kKiB : 16 * limits::kKiB << machine.draw(0, 2);
     config_.listen = {machine.name(), 7000};
     config_.request_timeout = config_.client_silence = kPatience;
