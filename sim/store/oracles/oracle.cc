@@ -27,7 +27,7 @@ void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex
   Group& group = groups_[id];
   replica_removed(node, id);
   replicas_.erase({node, id});
-  group.replica[node.value] = raft.status().id;
+  group.replicas.insert(raft.status().id);
   running_.insert(node.value);
   shape_.in_force(id, raft.memberships().index(), raft.memberships().now());
   if (!violated_) return raft_changed(node, id, raft);
@@ -157,8 +157,10 @@ void KvOracle::stopped(NodeId node) {
 
 void KvOracle::rolled_back(NodeId node) {
   rolled_back_.insert(node.value);
+  // The disk may bring back a replica that the node has removed since.
   for (auto& [id, group] : groups_)
-    if (auto own = group.replica.find(node.value); own != group.replica.end()) group.cluster.rolled_back(own->second);
+    for (const ReplicaId replica : group.replicas)
+      if (replica.node() == node) group.cluster.rolled_back(replica);
 }
 
 const raft::View* KvOracle::last_seen(NodeId node, GroupId id) const {

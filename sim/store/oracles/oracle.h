@@ -104,7 +104,7 @@ class KvOracle final : public KvReplicas {
     std::map<uint64_t, Stopped> stopped;  // by node; until the replica starts again
     raft::ClusterInvariants cluster;
     std::map<uint64_t, raft::View> last_seen;  // by node
-    std::map<uint64_t, ReplicaId> replica;     // by node: its last replica
+    std::set<ReplicaId> replicas;              // all that have ever started
     std::map<uint64_t, Instant> lease_end;     // by node: of its last step as leader, by its own clock
     LogIndex applied;                          // by any replica
     std::set<uint64_t> timed;  // nodes that run and have heard from a leader, so they know the group's time
