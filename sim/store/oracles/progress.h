@@ -3,6 +3,8 @@
 // Sets of machines are bit sets: bit n stands for machine n (cluster/nodes.h).
 #pragma once
 
+#include <functional>
+
 #include "sim/store/cluster/part.h"
 #include "sim/store/oracles/oracle.h"
 
@@ -90,26 +92,26 @@ class KvProgress : public ClusterView {
     for (int64_t i = 0; i <= options_[KvOption::shards]; ++i)
       if (shape_.configurations(GroupId(shard::kMetaGroup.value + static_cast<uint64_t>(i))).empty())
         return machines == ~uint64_t{0};
+    const auto counts = [&](NodeId node, GroupId group) {
+      const uint32_t n = nodes_.machine_of(node);
+      return (machines >> n & 1) != 0 && (!intact_only || n == 0 || damage_.is_intact(n, group));
+    };
     for (GroupId group : replicas_.groups())
-      if (!shape_.has_majority(group, [&](ReplicaId replica) {
-            const uint32_t n = nodes_.machine_of(replica.node());
-            return (machines >> n & 1) != 0 && (!intact_only || n == 0 || damage_.is_intact(n, group));
-          }))
-        return false;
+      if (!shape_.has_majority(group, [&](ReplicaId replica) { return counts(replica.node(), group); })) return false;
     for (const auto& [group, shard] : map_.shards())
-      if (!can_progress(machines, shard)) return false;
+      if (!will_have_majority(shard, [&](NodeId node) { return counts(node, group); })) return false;
     return true;
   }
 
-  // Whether the shard will have a majority on these machines when its pending operation is done.
-  bool can_progress(uint64_t machines, const shard::Shard& shard) const {
+  // Whether the nodes that count will be a majority of the shard when its pending operation is done.
+  static bool will_have_majority(const shard::Shard& shard, const std::function<bool(NodeId)>& counts) {
     const shard::Operation* operation = shard.pending();
     if (!operation || operation->step == shard::Step::kTransfer || operation->step == shard::Step::kSplit) return true;
     size_t voters = 0;
     size_t up = 0;
     auto count = [&](NodeId node) {
       ++voters;
-      up += machines >> nodes_.machine_of(node) & 1;
+      up += counts(node);
     };
     for (const shard::Member& member : shard.configuration())
       if (member.role != shard::Role::kLearner && member.replica != operation->source &&
