@@ -256,7 +256,10 @@ TEST_CASE("a split child without a checkpoint needs no reserve for the files tha
     };
     REQUIRE(cluster.serves());
     set_all(cluster, std::string(kValueBytes, 'v'));
+    cluster.sleep(1s);  // until the follower has applied all values, so that SAVE puts them into files
     REQUIRE(cluster.ask(2, {"SAVE"}).text == "OK");
+    // In slot 15495. A child with nothing to flush would count as flushed even on a full disk.
+    REQUIRE(cluster.ask(1, {"SET", "a", "short"}).text == "OK");
     cluster.sleep(2min);  // until the reserve has shrunk
     const uint64_t before = room();
     cluster.in_world([&] { cluster.machine(2).disk().failures.full = true; });  // prevents the child's checkpoint
