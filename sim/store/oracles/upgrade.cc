@@ -13,7 +13,7 @@ namespace mneme::sim {
 
 namespace {
 
-static_assert(kClusterVersion == 5, "name the commands of the new version in this class");
+static_assert(kClusterVersion == 6, "name the commands of the new version in this class");
 static_assert(kClusterVersion - kReleasesBeforeBudgets + 1 == first_version_with(&Rules::unit_budgets));
 
 class KvUpgrade final : public RunPart {
