@@ -16,9 +16,11 @@
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/store/cluster_asker.h"
+#include "cmd/store/cluster_init.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/loan_status.h"
+#include "cmd/store/progress_line.h"
 #include "cmd/store/recover/command.h"
 #include "cmd/store/reshard/command.h"
 #include "cmd/store/secret.h"
@@ -69,22 +71,6 @@ std::string number_in(std::string_view text) {
 // Names a shard for people, like shard::name_of_shard().
 std::string shard_named(const std::string& number) { return number == "1" ? "the shard map" : "shard " + number; }
 
-// A progress line on stderr that is replaced in place. Prints nothing if stderr is not a terminal.
-class Progress {
- public:
-  void show(std::string_view line) {
-    if (!::isatty(STDERR_FILENO) || line == shown_) return;
-    shown_ = line;
-    fmt::print(stderr, "\r\033[K{}", line.substr(0, 99));
-  }
-  ~Progress() {
-    if (!shown_.empty()) fmt::print(stderr, "\r\033[K");
-  }
-
- private:
-  std::string shown_;
-};
-
 struct Context {
   Asker& asker;
   const ClusterFlags& flags;
@@ -107,57 +93,8 @@ int show_status(Context& context) {
   return sicknesses(*all).empty() && repeated_refusals(*all).empty() ? kOk : kViolated;
 }
 
-size_t shards_without_all_copies(const Json& map) {
-  auto votes = [](const Json& replica) { return replica["role"] != "learner"; };
-  return std::count_if(map["shards"].begin(), map["shards"].end(), [&](const Json& shard) {
-    const auto voters = std::count_if(shard["replicas"].begin(), shard["replicas"].end(), votes);
-    return shard["group"] != 1 && voters < map["copies"].get<int64_t>();
-  });
-}
-
 int wait_for_founding(Context& context) {
-  const Instant begun = context.asker.now();
-  constexpr Duration kDeniedForGood = 3s;  // a node that starts may not know the user yet
-  Instant last_hope = begun;
-  Progress progress;
-  for (;;) {
-    auto all = survey(context.asker);
-    std::vector<std::string> missing;
-    if (!all)
-      missing.push_back(fmt::format("{}: {}", context.flags.node, all.error().message));
-    else if (all->map.is_null())
-      missing = troubles(*all);
-    else
-      for (const Json& shard : all->map["shards"])
-        if (!all->leader_of(shard["group"]))
-          missing.push_back(
-              fmt::format("{} has no leader yet", shard_named(std::to_string(shard["group"].get<uint64_t>()))));
-    if (missing.empty()) {
-      const size_t shards = all->map["shards"].size() - 1;
-      const uint64_t copies = all->map["copies"];
-      if (context.flags.json)
-        fmt::print("{}\n", Json{{"cluster", all->map["cluster"]},
-                                {"nodes", all->nodes.size()},
-                                {"shards", shards},
-                                {"copies", copies},
-                                {"ms", context.ms_since(begun)}}
-                               .dump());
-      else
-        fmt::print("cluster {} is ready: {}, {}, {} of each\n", all->map["cluster"].get<std::string>(),
-                   number_of(all->nodes.size(), "node"), number_of(shards, "shard"), number_of(copies, "replica"));
-      if (const size_t lacking = shards_without_all_copies(all->map); lacking > 0)
-        warn(fmt::format("replicas of {} are still missing; `mneme cluster status` shows them",
-                         number_of(lacking, "shard")));
-      return kOk;
-    }
-    progress.show(missing.front());
-    if (all || !denies_access(all.error())) last_hope = context.asker.now();
-    if (context.asker.now() - last_hope > kDeniedForGood) return complain(kUnavailable, missing.front());
-    if (context.asker.now() - begun > context.timeout)
-      return complain(kUnavailable, fmt::format("the cluster is not ready after {}: {}", context.flags.wait,
-                                                fmt::join(missing, "; ")));
-    context.asker.sleep(kLook);
-  }
+  return wait_until_complete(context.asker, context.timeout, context.flags.wait, context.flags.json);
 }
 
 // --- One operation on one shard
@@ -170,7 +107,7 @@ struct Ended {
 // Polls until the operation has ended. Suspends.
 Result<Ended> watch(Context& context, int64_t operation) {
   const Instant begun = context.asker.now();
-  Progress progress;
+  ProgressLine progress;
   for (;;) {
     auto reply = context.asker.ask({"MNEME.OPERATION", std::to_string(operation)});
     // Errors are ignored, because the node may be unreachable for a moment. A good reply has 6 names and 6 values.
@@ -267,7 +204,7 @@ Result<void> carry_out(Context& context, const std::vector<std::string>& rebalan
   const Instant begun = context.asker.now();
   Instant stirred = begun;  // when an operation was last pending or began
   Instant asked = begun - kRetryAfter;
-  Progress progress;
+  ProgressLine progress;
   for (;; context.asker.sleep(kLook)) {
     if (context.asker.now() - begun > context.timeout)
       return fail(
@@ -507,7 +444,7 @@ bool is_joining(const Json& map) {
 // kDeadWithin. Returns the leader's map. kRefused: the node is alive. Suspends.
 Result<Json> map_without(Context& context, const std::string& id) {
   const Instant begun = context.asker.now();
-  Progress progress;
+  ProgressLine progress;
   for (;; context.asker.sleep(kLook)) {
     auto map = context.asker.leaders_map();
     const bool is_late = context.asker.now() - begun > kDeadWithin;
@@ -662,8 +599,9 @@ struct Command {
 
 // In the order in which --help lists them.
 constexpr Command kCommands[] = {
-    {"init", "Wait until a new cluster is ready, and describe it",
-     "To found a cluster, start its nodes with the same --cluster list. This command only waits for them.\n\n"
+    {"init", "Wait until all nodes run and all shards have their replicas",
+     "To found a cluster, start its nodes with the same --cluster list. This command only waits for them.\n"
+     "After --wait it names what is missing, and exits with 69.\n\n"
      "Examples:\n  mneme cluster init --node 127.0.0.1:7001\n  mneme cluster init --wait 30s --json",
      wait_for_founding,
      [](CLI::App& app, ClusterFlags& flags) {
