@@ -7,6 +7,7 @@
 #include "cmd/common/common.h"
 #include "cmd/store/cluster_asker.h"
 #include "cmd/store/loan_status.h"
+#include "cmd/store/restore_status.h"
 #include "cmd/store/safety_status.h"
 #include "cmd/store/sickness.h"
 #include "core/base/printable.h"
@@ -174,8 +175,6 @@ void add_shard_troubles(const Survey& all, const Json& shard, std::vector<std::s
                                     name, replicas_of(shard, ", ")));
     return;
   }
-  if (all.leader_of(shard["group"])->contains("restoring"))
-    out.push_back(fmt::format("{} has a part of a backup; if `mneme restore` is not running, repeat it", name));
   size_t voters = 0;
   for (const Json& replica : shard["replicas"]) {
     voters += replica["role"] == "voter";
@@ -256,6 +255,7 @@ std::vector<std::string> troubles(const Survey& all) {
   for (const Json& node : all.map["nodes"]) add_node_troubles(all, node, out);
   for (const Sickness& sickness : sicknesses(all)) out.push_back(sickness.sentence);
   add_recovery_trouble(all.map, out);
+  add_restore_trouble(all, out);
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);
   std::ranges::move(stuck_locks(all), std::back_inserter(out));
   if (std::string refusals = repeated_refusals(all); !refusals.empty()) out.push_back(std::move(refusals));

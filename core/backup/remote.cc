@@ -11,6 +11,10 @@ using protocol::Reply;
 
 namespace {
 
+// A node learns the size of the data only at intervals, so it may refuse writes for so long after a FLUSHALL. Further
+// retries do not help.
+constexpr Duration kStaleDataSize = 3s;
+
 std::string_view remedy_for(std::string_view error) {
   if (error.starts_with("NOAUTH")) return "; give --password, or set MNEME_PASSWORD";
   if (error.starts_with("NOPERM")) return "; a backup needs +mneme.backup +acl|list %R~*, and a restore +@all ~*";
@@ -67,6 +71,15 @@ Result<void> RemoteCluster::renew_map() {
   return {};
 }
 
+Result<void> RemoteCluster::refresh_map() {
+  return retry([this]() -> Result<void> {
+    if (!connection_) return renew_map();
+    Result<void> read = read_map(*connection_);
+    if (!read) connection_.reset();
+    return read;
+  });
+}
+
 NodeId RemoteCluster::next_node() {
   std::vector<NodeId> nodes;
   for (const auto& [id, node] : map_.nodes())
@@ -85,7 +98,7 @@ Result<Connection> RemoteCluster::connect(NodeId node) {
 
 Result<Reply> RemoteCluster::execute(const client::Commands& commands, std::vector<int64_t>* numbers) {
   Reply last;
-  TRY(retry([&]() -> Result<void> {
+  const auto send = [&]() -> Result<void> {
     if (!connection_) TRY(renew_map());  // also proves that the node belongs to this cluster
     Connection connection = *std::exchange(connection_, std::nullopt);
     TRY(connection.send(commands));
@@ -96,12 +109,25 @@ Result<Reply> RemoteCluster::execute(const client::Commands& commands, std::vect
     }
     connection_ = std::move(connection);
     return {};
+  };
+  Instant full_since = kNever;
+  TRY(retry([&]() -> Result<void> {
+    Result<void> sent = send();
+    if (sent || !sent.error().message.contains("exceeds 'max-data'")) return sent;
+    full_since = std::min(full_since, dialer_.clock.now());
+    if (dialer_.clock.now() >= full_since + kStaleDataSize) sent.error().code = ErrorCode::kRefused;
+    return sent;
   }));
   return last;
 }
 
 Result<Reply> RemoteCluster::call(std::initializer_list<std::string_view> words) {
   return execute(client::Commands().add(words));
+}
+
+Result<void> RemoteCluster::tell(std::initializer_list<std::string_view> words) {
+  TRY(call(words));
+  return {};
 }
 
 }  // namespace mneme::backup

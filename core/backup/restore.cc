@@ -3,81 +3,21 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <ranges>
 #include <set>
 
+#include "core/backup/restore_target.h"
+#include "core/backup/restore_users.h"
 #include "core/backup/value_parts.h"
+#include "core/base/printable.h"
 #include "core/base/store_probes.h"
-#include "core/base/tuning.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/scripting/libraries.h"
-#include "core/kv/text.h"
 
 namespace mneme::backup {
 
 namespace {
 
-// What the shards of the target say together.
-struct TargetState {
-  uint64_t keys = 0;
-  kv::RestoreMark last;    // of the highest attempt; open if it is on any shard
-  bool has_ended = false;  // on some shard, so that attempt has written everything
-};
-
-Result<TargetState> ask_state(RemoteCluster& cluster) {
-  const protocol::Reply shards = TRY(cluster.call({"MNEME.RESTORE", "STATE"}));
-  TargetState state;
-  uint64_t flushed = 0;  // the highest attempt that FLUSHALL has ended on some shard
-  for (const protocol::Reply& shard : shards.elements) {
-    Reader in(shard.text);
-    state.keys += in.u64();
-    const kv::RestoreMark mark = kv::RestoreMark::decode(in);
-    if (mark.backup == 0) flushed = std::max(flushed, mark.attempt);
-    if (mark.attempt > state.last.attempt) state = {.keys = state.keys, .last = mark};
-    if (mark.attempt == state.last.attempt) (mark.is_open ? state.last.is_open : state.has_ended) = true;
-  }
-  if (flushed == state.last.attempt) state.last = {.attempt = flushed};
-  return state;
-}
-
-Result<void> check_memory(RemoteCluster& cluster, const Tuning& tuning, uint64_t largest_collection) {
-  const uint64_t least = tuning.least_collection_bytes;
-  if (largest_collection <= least) return {};
-  // Only flat collections must fit into the memory.
-  const std::string info = TRY(cluster.call({"INFO", "consensus"})).text;
-  if (!info.contains("\ncluster_version:3\r")) return {};
-  const std::vector<std::string> setting = texts_of(TRY(cluster.call({"CONFIG", "GET", "maxmemory"})));
-  const auto budget = static_cast<uint64_t>(setting.empty() ? 0 : kv::parse_integer(setting.back()).value_or(0));
-  if (budget == 0 || largest_collection < kv::kRestoredExcess * std::max(budget / 4, least)) return {};
-  const uint64_t mib = largest_collection / limits::kMiB + 1;
-  return fail(
-      ErrorCode::kRefused,
-      fmt::format("the backup has a collection of {} MiB; give the nodes --max-memory {}MiB or more", mib, 4 * mib));
-}
-
-Result<void> check_target(const TargetState& target, uint64_t backup) {
-  if (target.keys == 0 || (target.last.is_open && target.last.backup == backup)) return {};
-  const bool was_restored = target.last.backup == backup;
-  const std::string reason = was_restored ? "this backup was restored into it completely"
-                             : target.last.is_open
-                                 ? "it has a part of another backup"
-                                 : fmt::format("it has {} key{}", target.keys, target.keys == 1 ? "" : "s");
-  return fail(
-      was_restored ? ErrorCode::kExists : ErrorCode::kRefused,
-      fmt::format(
-          "the cluster is not empty: {}; restore into a new cluster, or after FLUSHALL, or give --missing or --replace",
-          reason));
-}
-
-// "user alice on ..." has the words "user", "alice", "on", ...; at least two.
-std::vector<std::string_view> words_of_user(std::string_view line) {
-  std::vector<std::string_view> words;
-  for (const auto word : std::views::split(line, ' ')) words.emplace_back(word.begin(), word.end());
-  words.resize(std::max<size_t>(words.size(), 2));
-  return words;
-}
-
-// One attempt, from BEGIN to the last command before END.
+// Sends the keys, scripts and libraries of one attempt, which is open.
 class Sender {
  public:
   Sender(Env& env, RemoteCluster& cluster, const SendOptions& options, const Progress& progress, uint64_t attempt,
@@ -94,7 +34,7 @@ class Sender {
  private:
   Result<void> send_shard(const SavedShard& saved);
   Result<void> send_key(ShardReader& reader, const SavedKey& key, int64_t to_unix_ms);
-  Result<void> send_users(const std::vector<std::string>& existing);
+  Result<void> send_library(const kv::StoredLibrary& library);
   Result<void> add_put(const SavedKey& key, int64_t expiry_ms, ValuePart& part);
   Result<void> send_window();
 
@@ -111,13 +51,9 @@ class Sender {
 };
 
 Result<void> Sender::run() {
-  // These two fail before any change if the user lacks a permission.
-  const std::vector<std::string> existing = texts_of(TRY(cluster_.call({"ACL", "LIST"})));
-  TRY(cluster_.call({"SELECT", "0"}));
-  TRY(cluster_.call({"MNEME.RESTORE", "BEGIN", attempt_, fmt::to_string(restored_.catalogue.id())}));
   for (const SavedShard& saved : restored_.catalogue.shards) TRY(send_shard(saved));
   restored_.scripts = scripts_.size();
-  return send_users(existing);
+  return {};
 }
 
 Result<void> Sender::send_shard(const SavedShard& saved) {
@@ -140,9 +76,26 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
       TRY(cluster_.call({"SCRIPT", "LOAD", *script.source}));
   // Shards are saved one after the other, so their libraries may differ. Those of one shard fit together.
   if (!std::exchange(has_sent_libraries_, true))
-    for (const kv::StoredLibrary& library : kv::all_libraries(reader.scripts()))
-      TRY(cluster_.call({"FUNCTION", "LOAD", "REPLACE", std::string(library.code)}));
+    for (const kv::StoredLibrary& library : kv::all_libraries(reader.scripts())) TRY(send_library(library));
   return send_window();
+}
+
+// Clients may load libraries at any time, so one that exists is not replaced.
+Result<void> Sender::send_library(const kv::StoredLibrary& library) {
+  Result<void> loaded = cluster_.tell({"FUNCTION", "LOAD", library.code});
+  if (loaded || loaded.error().code != ErrorCode::kRefused) return loaded;
+  const protocol::Reply listed = TRY(cluster_.call({"FUNCTION", "LIST", "LIBRARYNAME", library.name, "WITHCODE"}));
+  for (const protocol::Reply& one : listed.elements) {
+    // "library_name", the name, further pairs, "library_code", the code
+    if (one.elements.size() < 4 || one.elements[1].text != library.name) continue;
+    if (one.elements.back().text != library.code)
+      progress_.warn(
+          fmt::format("the library '{}' keeps the code that it has in this cluster, which differs from that in the "
+                      "backup; after FUNCTION DELETE, a restore brings back the saved one",
+                      printable(library.name, 200)));
+    return {};
+  }
+  return loaded;
 }
 
 Result<void> Sender::send_key(ShardReader& reader, const SavedKey& key, int64_t to_unix_ms) {
@@ -166,51 +119,76 @@ Result<void> Sender::send_window() {
   return {};
 }
 
-Result<void> Sender::send_users(const std::vector<std::string>& existing) {
-  for (const std::string& line : restored_.catalogue.users) {
-    std::vector<std::string_view> words = words_of_user(line);
-    const auto same = std::ranges::find(existing, words[1], [](const auto& one) { return words_of_user(one)[1]; });
-    if (same == existing.end()) {
-      words[0] = "SETUSER";
-      words.insert(words.begin(), "ACL");
-      words.insert(words.begin() + 3, "reset");  // so that a repetition adds nothing
-      TRY(cluster_.execute(client::Commands().add(words)));
-      ++restored_.users;
-    } else if (*same != line) {
-      progress_.warn(fmt::format(
-          "the user '{}' keeps the rules that it has in this cluster, which differ from those in the backup; "
-          "ACL SETUSER changes them",
-          words[1]));
-    }
-  }
-  return {};
+// If a client has written to some shard since the check, the others must not stay closed.
+Result<void> begin_attempt(RemoteCluster& cluster, uint64_t attempt, uint64_t backup) {
+  Result<void> begun = cluster.tell({"MNEME.RESTORE", "BEGIN", fmt::to_string(attempt), fmt::to_string(backup)});
+  if (begun || begun.error().code != ErrorCode::kRefused || !cluster.map().rules().restores_load) return begun;
+  TRY(abort_attempt(cluster, attempt, backup));
+  return begun;
+}
+
+Result<void> finish_attempt(RemoteCluster& cluster, uint64_t attempt) {
+  return cluster.tell({"MNEME.RESTORE", "END", fmt::to_string(attempt)});
+}
+
+std::unexpected<Error> incomplete(const Error& error) {
+  return fail(error.code,
+              error.message + "; the restore is incomplete: repeat it, or end it with `mneme restore --abort`");
+}
+
+// A new cluster gets its version only in its first moments, for which STATE waits. So the map is read after that.
+Result<TargetState> open_target(RemoteCluster& cluster) {
+  TRY(cluster.open());
+  TargetState target = TRY(ask_state(cluster));
+  TRY(cluster.refresh_map());
+  return target;
 }
 
 }  // namespace
 
-Result<void> check_empty(RemoteCluster& cluster) {
-  return check_target({.keys = TRY(ask_state(cluster)).keys}, /*backup=*/1);
-}
-
 Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress) {
   Restored restored{TRY(TRY(Catalogue::read(env.disk)).only_generation(options.generation))};
+  const uint64_t backup = restored.catalogue.id();
   const uint64_t largest_collection = TRY(verify_generation(env.disk, env.scheduler, restored.catalogue, progress));
   if (!options.accepts_partial) TRY(restored.catalogue.check_complete());
   RemoteCluster cluster(env, access);
-  TRY(cluster.open());
-  const TargetState target = TRY(ask_state(cluster));
-  TRY(check_target(target, restored.catalogue.id()));
-  TRY(check_memory(cluster, env.tuning, largest_collection));
+  const TargetState target = TRY(open_target(cluster));
+  const bool refuses_clients = cluster.map().rules().restores_load;
+  TRY(check_target(target, backup, refuses_clients));
   if (target.last.is_open) env.trace.reached(Probe::restore_repeated);
+  if (target.keys > 0 && target.has_ended) {
+    if (const Result<void> ended = finish_attempt(cluster, target.last.attempt); !ended)
+      return incomplete(ended.error());
+    return restored;
+  }
+  TRY(check_memory(cluster, env.tuning, largest_collection));
+  TRY(check_max_data(env, cluster, restored.catalogue, [](const SavedKey&) { return true; }));
+  // These two fail before any change if the user lacks a permission.
+  const std::vector<std::string> users = texts_of(TRY(cluster.call({"ACL", "LIST"})));
+  TRY(cluster.call({"SELECT", "0"}));
+  if (!refuses_clients) progress.warn(kClientsAreNotRefused);
 
-  Result<void> done = [&]() -> Result<void> {
-    uint64_t attempt = target.last.attempt;
-    if (target.keys == 0 || !target.has_ended) TRY(Sender(env, cluster, options, progress, ++attempt, restored).run());
-    TRY(cluster.call({"MNEME.RESTORE", "END", fmt::to_string(attempt)}));
-    return {};
+  const uint64_t attempt = target.last.attempt + 1;
+  if (const Result<void> begun = begin_attempt(cluster, attempt, backup); !begun) {
+    if (begun.error().code != ErrorCode::kRefused) return incomplete(begun.error());
+    return fail(ErrorCode::kRefused, begun.error().message + "; no key was restored");
+  }
+  const Result<void> done = [&]() -> Result<void> {
+    TRY(Sender(env, cluster, options, progress, attempt, restored).run());
+    restored.users = TRY(restore_users(cluster, restored.catalogue.users, users, progress));
+    return finish_attempt(cluster, attempt);
   }();
-  if (!done) return fail(done.error().code, done.error().message + "; the restore is incomplete, and can be repeated");
+  if (!done) return incomplete(done.error());
   return restored;
+}
+
+Result<Aborted> abort_restore(Env& env, const Access& access) {
+  RemoteCluster cluster(env, access);
+  const TargetState target = TRY(open_target(cluster));
+  for (const auto& [attempt, backup] : target.open) TRY(abort_attempt(cluster, attempt, backup));
+  const TargetState after = TRY(ask_state(cluster));
+  if (!after.open.empty()) return fail(ErrorCode::kBusy, "another restore has begun meanwhile; stop it first");
+  return Aborted{.was_open = !target.open.empty(), .keys = after.keys};
 }
 
 }  // namespace mneme::backup

@@ -3,10 +3,11 @@
 //   verify the backup  ->  ask all shards for their state  ->  BEGIN  ->  keys, scripts, users  ->  END
 //
 // Keys travel as commands through the logs of their new shards (core/kv/commands/restore/commands.cc). The cluster must
-// be empty, or hold an interrupted restore of the same backup, which then begins again.
+// be empty, or hold an interrupted restore of the same backup, which then begins again. From BEGIN to END, other
+// clients get LOADING. That lasts after an interruption, too, until the restore is repeated or aborted.
 //
-// Keys expire at the same time of day as they would have in the old cluster. A user that the new cluster has already
-// stays as it is there, so a restore never locks out its operator.
+// Keys expire at the same time of day as they would have in the old cluster. A user or a library that the new cluster
+// has already stays as it is there.
 #pragma once
 
 #include "core/backup/catalogue.h"
@@ -14,6 +15,11 @@
 #include "core/backup/remote.h"
 
 namespace mneme::backup {
+
+// A warning of restore().
+inline constexpr std::string_view kClientsAreNotRefused =
+    "the cluster is not upgraded yet, so it serves clients during the restore, which may overwrite their keys; keep "
+    "them away";
 
 struct SendOptions {
   size_t command_bytes = 64 * limits::kKiB;  // a command of this size takes no further field of its collection
@@ -29,11 +35,15 @@ struct Restored {
   uint64_t users = 0;  // that were created
 };
 
-// Suspends. kRefused: the cluster is not empty. kExists: the same, and its last restore was a complete one of this
-// backup. Also the errors of reader.h and remote.h.
+// Suspends. Errors: those of restore_target.h, reader.h and remote.h.
 Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress);
 
-// Suspends. kRefused: the cluster has keys.
-Result<void> check_empty(RemoteCluster& cluster);
+struct Aborted {
+  bool was_open = false;
+  uint64_t keys = 0;  // that the cluster has
+};
+
+// Ends any restore that is open, and keeps the keys. Suspends. kBusy: another one has begun meanwhile.
+Result<Aborted> abort_restore(Env& env, const Access& access);
 
 }  // namespace mneme::backup

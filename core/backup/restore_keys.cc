@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/backup/numbered_commands.h"
+#include "core/backup/restore_target.h"
 #include "core/backup/value_parts.h"
 #include "core/base/printable.h"
 #include "core/kv/commands/restore/stored_form.h"
@@ -36,6 +37,22 @@ std::string hash_tag_for(std::string_view key, const shard::SlotRules& rules) {
   const uint16_t slot = rules.slot_of(key);
   for (uint32_t number = 0;; ++number)
     if (std::string tag = fmt::format("{{{}}}", number); rules.slot_of(tag) == slot) return tag;
+}
+
+bool is_chosen(const KeyChoice& choice, const SavedKey& key) {
+  return choice.database.value_or(key.database) == key.database &&
+         (choice.pattern == "*" || kv::glob_matches(choice.pattern, key.name));
+}
+
+Result<void> check_room(Env& env, RemoteCluster& cluster, const KeyChoice& choice, const Catalogue& generation) {
+  if (choice.mode != KeyChoice::Mode::kReplace) {
+    const TargetState target = TRY(ask_state(cluster));
+    if (choice.mode == KeyChoice::Mode::kEmptyCluster)
+      TRY(check_target({.keys = target.keys, .open = target.open}, /*backup=*/1, /*refuses_clients=*/true));
+    // It is not known yet which of the chosen keys are missing.
+    if (target.keys > 0) return {};
+  }
+  return check_max_data(env, cluster, generation, std::bind_front(is_chosen, std::cref(choice)));
 }
 
 class KeySender {
@@ -79,9 +96,7 @@ Result<void> KeySender::run(const Progress& progress) {
     uint64_t keys = 0;
     TRY(reader.visit_keys([&](const SavedKey& key) {
       if (keys++ % kKeysPerProgress == 0) progress.advanced(Phase::kRestoring, saved.group, keys, summary.keys);
-      const bool is_chosen = choice_.database.value_or(key.database) == key.database &&
-                             (choice_.pattern == "*" || kv::glob_matches(choice_.pattern, key.name));
-      return is_chosen ? send_key(reader, key, summary) : Result<void>();
+      return is_chosen(choice_, key) ? send_key(reader, key, summary) : Result<void>();
     }));
   }
   return send_window();
@@ -173,7 +188,7 @@ Result<RestoredKeys> restore_keys(Env& env, const Access& access, const KeyChoic
   if (!options.accepts_partial) TRY(result.catalogue.check_complete());
   RemoteCluster cluster(env, access);
   TRY(cluster.open());
-  if (choice.mode == KeyChoice::Mode::kEmptyCluster) TRY(check_empty(cluster));
+  TRY(check_room(env, cluster, choice, result.catalogue));
   const Result<void> sent = KeySender(env, cluster, choice, options, result).run(progress);
   if (sent) return result;
   return fail(

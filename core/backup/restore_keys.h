@@ -30,8 +30,8 @@ struct RestoredKeys {
   std::vector<std::string> examples;  // the first restored keys
 };
 
-// Suspends. kRefused: the mode needs an empty cluster, or its version is too low. Also the errors of reader.h and
-// remote.h.
+// Suspends. kRefused: the mode needs an empty cluster, the keys exceed its max-data, or its version is too low. Also
+// the errors of reader.h and remote.h.
 Result<RestoredKeys> restore_keys(Env& env, const Access& access, const KeyChoice& choice, const SendOptions& options,
                                   const Progress& progress);
 

@@ -208,11 +208,11 @@ Result<void> Copier::add_source(uint16_t slot, NodeId node) {
   TRY(ask_for_checkpoint(source));
   TRY(note_checkpoint(source));
   TRY(pin(source, env_.clock.now() + access_.retry.timeout));
-  if (const kv::RestoreMark& mark = source.manifest.summary.restore_mark; mark.is_open)
+  if (source.manifest.summary.restore_mark.is_open)
     return fail(ErrorCode::kBusy,
                 fmt::format("shard {} has only a part of a backup; let `mneme restore` finish, or repeat it; to keep "
-                            "the cluster as it is, send MNEME.RESTORE END {}",
-                            source.group.value, mark.attempt));
+                            "the cluster as it is, run `mneme restore --abort`",
+                            source.group.value));
   if (!sources_.empty() && shard::layout_of(sources_.front().manifest.summary.shard.epoch) !=
                                shard::layout_of(source.manifest.summary.shard.epoch)) {
     sources_.clear();

@@ -87,8 +87,9 @@ enum CommandFlag : uint64_t {
   kCallsFunction = uint64_t{1} << 50,       // with kNamesScript: its second word is the name of a function
   kCommitStep = uint64_t{1} << 49,          // no lock stops it; mainly those of transactions/messages.h
   kDrains = uint64_t{1} << 51,              // with kDenyOom: adds little, and workers need it on a full disk
-  kOrdered = uint64_t{1} << 53,     // with kAllKeys: all shards execute such commands in one order (command_order.h)
-  kPassesSeal = uint64_t{1} << 54,  // with kInternal: a sealed shard executes it (upkeep/reshard.h)
+  kOrdered = uint64_t{1} << 53,        // with kAllKeys: all shards execute such commands in one order (command_order.h)
+  kPassesSeal = uint64_t{1} << 54,     // with kInternal: a sealed shard executes it (upkeep/reshard.h)
+  kDuringRestore = uint64_t{1} << 60,  // uses keys, but a shard that is loading a backup executes it
 
   // The remaining flags are for local commands.
   // Waits for the earlier commands of its pipeline: it shows or resets their effects, or changes which messages the

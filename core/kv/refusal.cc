@@ -37,6 +37,7 @@ std::string_view sentence_pattern(Refusal::Reason reason) {
       return "ERR session {} holds too many replies, acknowledge some with SESSION SEQ n ACK m";
     case Refusal::kReplyNotKept:
       return "EXPIRED the reply was too long to be kept for a retry; the command was executed";
+    case Refusal::kRestoring: return "LOADING a backup is being restored; see `mneme cluster status`";
   }
   return {};
 }

@@ -31,8 +31,9 @@ struct Refusal {
     kReplyNotKept,      // of a retry. Unlike all others, this command has had its effect
     kOverFetchedBytes,  // the limit of a cross-shard transaction
     kOverCommitRecord,  // the same
+    kRestoring,         // the shard has only a part of a backup (stored/restore_mark.h)
   };
-  static constexpr Reason kLastReason = kOverCommitRecord;
+  static constexpr Reason kLastReason = kRestoring;
 
   Reason reason = kNone;
   uint64_t number = 0;

@@ -18,6 +18,7 @@ struct RestoreFlags : BackupToolFlags {
   backup::KeyChoice choice;
   std::string at;
   bool chooses_keys = false;
+  bool aborts = false;
 };
 
 Result<uint64_t> generation_for_time(const std::string& text, const backup::Catalogue& newest, WallTime now) {
@@ -83,6 +84,19 @@ Result<std::string> restore_backup(RestoreFlags flags, const BackupTool& tool) {
   return (flags.chooses_keys ? restore_chosen_keys : restore_everything)(flags, tool, began);
 }
 
+Result<std::string> abort_open_restore(const RestoreFlags& flags, const BackupTool& tool) {
+  const auto [was_open, keys] = TRY(backup::abort_restore(tool.env, tool.access));
+  if (flags.json) return nlohmann::ordered_json{{"aborted", was_open}, {"keys", keys}}.dump();
+  if (!was_open) return "no restore is under way";
+  return fmt::format("the restore is aborted; the cluster serves the {} that it has", number_of(keys, "key"));
+}
+
+int run_restore(RestoreFlags flags) {
+  if (!flags.aborts) return read_backup(flags, std::bind_front(restore_backup, flags));
+  flags.place.clear();  // a backup that is lost must not keep the cluster closed
+  return run_backup_tool(flags, std::bind_front(abort_open_restore, flags));
+}
+
 void add_key_choice(CLI::App& command, RestoreFlags& flags) {
   using enum backup::KeyChoice::Mode;
   backup::KeyChoice& choice = flags.choice;
@@ -114,25 +128,28 @@ void add_restore(CLI::App& app, Run& run) {
   auto flags = std::make_shared<RestoreFlags>();
   CLI::App* restore =
       app.add_subcommand("restore", "Verify a backup, and write it or some keys into a running cluster");
-  restore->add_option("DIR", flags->place, kPlaceHelp)->required()->check(backup_place());
+  restore->add_option("DIR", flags->place, kPlaceHelp)->check(backup_place());
   add_generation(*restore, flags->sending.generation);
   add_key_choice(*restore, *flags);
   add_backup_flags(*restore, *flags);
   restore->add_flag("--accept-partial", flags->sending.accepts_partial,
                     "also take a backup of a cluster whose own restore had not ended");
+  restore->add_flag("--abort", flags->aborts, "end an interrupted restore, and keep the keys so far; needs no DIR")
+      ->excludes("--at", "--generation", "--match", "--db", "--missing", "--replace", "--prefix", "--dry-run");
   restore->footer(
       "The cluster may have any number of nodes and shards. Repeat the command after an interruption.\n"
-      "Without --missing or --replace, the cluster must be empty.\n"
-      "Exit codes: 0 done, 2 the folder has no backup, 69 the cluster is unavailable or not empty,\n"
-      "74 the backup is damaged, 78 a newer release has written it.\n\n"
+      "Without --missing or --replace, the cluster must be empty, and clients get LOADING until the end.\n"
+      "Exit codes: 0 done, 2 the folder has no backup, 69 the cluster is unavailable, not empty or too\n"
+      "small, 74 the backup is damaged, 78 a newer release has written it.\n\n"
       "Examples:\n  mneme restore nightly\n  mneme restore nightly --node 127.0.0.1:6399 --json\n"
       "  mneme restore nightly --at now --match 'cart:*' --missing");
   add_config(*restore, "MNEME_RESTORE_", Configurable::kFlagsOnly);
   restore->callback([flags, &run] {
+    if (flags->place.empty() && !flags->aborts) throw CLI::RequiredError("DIR");
     const backup::KeyChoice& choice = flags->choice;
     flags->chooses_keys = choice.mode != backup::KeyChoice::Mode::kEmptyCluster || choice.pattern != "*" ||
                           choice.database.has_value() || choice.is_dry_run || !choice.prefix.empty();
-    run = [flags] { return read_backup(*flags, std::bind_front(restore_backup, *flags)); };
+    run = [flags] { return run_restore(*flags); };
   });
 }
 

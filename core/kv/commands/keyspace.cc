@@ -270,8 +270,8 @@ std::span<const CommandSpec> keyspace_commands() {
   static constexpr CommandSpec kRows[] = {
     {"cluster|countkeysinslot", 3, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Counts the keys in a slot", count_keys_in_slot},
     {"cluster|getkeysinslot", 4, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Lists keys in a slot", list_keys_in_slot},
-    {"dbsize", 1, kReadFast | kAllKeys | kPerMaster, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, {.gather = Gather::kSum}},
-    {"flushall", -1, kWrite | kDangerous | kAllKeys | kOrdered, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, {.gather = Gather::kAllOk, .find_databases = acl::all_databases}},
+    {"dbsize", 1, kReadFast | kAllKeys | kPerMaster | kDuringRestore, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, {.gather = Gather::kSum}},
+    {"flushall", -1, kWrite | kDangerous | kAllKeys | kOrdered | kDuringRestore, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, {.gather = Gather::kAllOk, .find_databases = acl::all_databases}},
     {"flushdb", -1, kWrite | kDangerous | kAllKeys | kOrdered, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<&Store::clear_database>, {.gather = Gather::kAllOk}},
     {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, {.gather = Gather::kConcatenated}},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},

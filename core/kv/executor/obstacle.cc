@@ -15,6 +15,12 @@ bool has_fixed_slot(std::string_view pattern) {
   return close != std::string_view::npos && close > open + 1 && close < pattern.find('*');
 }
 
+bool waits_for_restore(const CommandSpec& spec) {
+  if (spec.is(kDuringRestore)) return false;
+  if (spec.is(kInternal)) return spec.lists() || spec.is(kReturnsAnyValue);
+  return spec.first_key != 0 || spec.is(kScript) || concerns_all_keys(spec);
+}
+
 Refusal lock_before(const Store& store, const CommandSpec& spec, Args args, uint64_t last_lock_id) {
   const Locks& locks = store.commits.locks;
   if (spec.is(kCommitStep)) return {};

@@ -31,6 +31,10 @@ bool has_all_keys(const CommandSpec& spec, Args args, Fn is_here) {
   return has_all;
 }
 
+// True if a shard that is loading a backup refuses the command, because it would see or change a part of the data.
+// Of the nodes' own commands, only FETCH and those for SCAN count. PREPARE refuses by itself.
+[[nodiscard]] bool waits_for_restore(const CommandSpec& spec);
+
 // The lock or barrier that stops the command. A command about all keys ignores the locks after `last_lock_id`.
 [[nodiscard]] Refusal lock_before(const Store& store, const CommandSpec& spec, Args args,
                                   uint64_t last_lock_id = UINT64_MAX);

@@ -58,6 +58,12 @@ Refusal Admission::check_slots() const {
   return {all_served ? Refusal::kNone : Refusal::kWrongShard};
 }
 
+Refusal Admission::check_restore() const {
+  bool waits = false;
+  visit([&](const CommandSpec* spec, Args /*args*/) { waits |= spec != nullptr && waits_for_restore(*spec); });
+  return {waits ? Refusal::kRestoring : Refusal::kNone};
+}
+
 Refusal Admission::check_locks() const {
   Locks& locks = store_.commits.locks;
   Refusal obstacle;

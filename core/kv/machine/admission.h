@@ -1,8 +1,9 @@
 // Decides, before a unit of a log entry runs, whether the shard has all of its named keys and none is locked.
 //
 //   const Admission admission(store, reader, meta, args);
-//   admission.check_slots();   // unless the shard has all slots
-//   admission.check_locks();   // if that has found nothing
+//   admission.check_slots();     // unless the shard has all slots
+//   admission.check_restore();   // if that has found nothing
+//   admission.check_locks();     // the same
 #pragma once
 
 #include "core/kv/batch.h"
@@ -28,6 +29,7 @@ class Admission {
       : store_(store), rest_(rest), meta_(meta), args_(args) {}
 
   Refusal check_slots() const;
+  Refusal check_restore() const;  // for a shard that is loading a backup
   // If one of the unit's keys is locked, reserves all of them. Otherwise ends their reservations.
   Refusal check_locks() const;
   SlotUse slots() const;

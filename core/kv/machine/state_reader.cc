@@ -15,6 +15,10 @@ ReadResult StateReader::read(const Command& command, std::shared_ptr<Demand>& de
     table_.refuse({Refusal::kWrongShard}, out);
     return ReadResult::kDone;
   }
+  if (table_.restore_mark.is_loading && waits_for_restore(command.spec)) {
+    table_.refuse({Refusal::kRestoring}, out);
+    return ReadResult::kDone;
+  }
   if (options_.heeds_locks && !table_.commits.locks.all().empty()) {
     if (const Refusal obstacle = lock_before(table_, command.spec, command.args, options_.last_lock_id)) {
       table_.refuse(obstacle, out);

@@ -59,6 +59,7 @@ UnitApplier::Step UnitApplier::admit(BatchReader& reader, ReplySink& sink, Lane*
   }
   const Admission admission(table_, reader, meta_, args_);
   Refusal refusal = machine_.has_all_slots() ? Refusal() : admission.check_slots();
+  if (!refusal && table_.restore_mark.is_loading) refusal = admission.check_restore();
   if (!refusal && !table_.commits.locks.is_idle()) refusal = admission.check_locks();
   // A unit that crosses slots or is locked now may have been executed before, so look in the session first.
   if (meta_.session && !refusal.is(Refusal::kWrongShard))

@@ -5,6 +5,7 @@
 //   - a command with a key whose slot the shard does not have;
 //   - a transaction with a command about all keys, unless the shard has all slots; without
 //     Rules::cross_shard_transactions also any other transaction over several slots;
+//   - a unit that uses keys, while the shard is loading a backup (stored/restore_mark.h);
 //   - a unit that meets a locked key or one of another shard (executor/obstacle.h), and the later units of its client;
 //   - a unit that exceeds its budget (meter.h), and all units once the entry has used up its own (entry_budget.h).
 // Refused commands have had no effect, so the sender may send them again.

@@ -40,7 +40,8 @@
 //                number of scripts; the spaces of the 16 databases (core/kv/spaces.h); index of the last SWAPDB
 //                number of creations (core/kv/stored/watch_history.h). Each: its index minus the one before, hash u32
 //   only if a backup was restored into the shard:
-//            25  the mark (core/kv/stored/restore_mark.h): attempt, backup, wall clock minus log time; 1 if open u8
+//            25  the mark (core/kv/stored/restore_mark.h): attempt, backup, wall clock minus log time; phase u8:
+//                0 ended, 1 open, 2 open and loading
 //
 // Versions 1 to 4 begin with the same block, and have the whole state in further blocks (old_checkpoint.h). So each
 // release sees which version a checkpoint has.

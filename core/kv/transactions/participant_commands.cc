@@ -27,6 +27,7 @@ void prepare_keys(Args args, RunningUnit& unit, std::string& out) {
   const Args keys = args.subspan(2);
   if (!claim) return protocol::put_error(out, kMalformedStep);
   if (!serves_keys(table, keys)) return table.refuse({Refusal::kWrongShard}, out);
+  if (table.restore_mark.is_loading) return table.refuse({Refusal::kRestoring}, out);
   Locks& locks = table.commits.locks;
   const PrepareVerdict verdict = locks.prepare(claim->transaction, claim->age, keys, table.log_time_ms());
   // Replicas of earlier releases report a key as changed when it is locked, and all must report the same.

@@ -134,7 +134,7 @@ std::span<const CommandSpec> eviction_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.evict", -4, kOfNodes | kWrite, 0, 0, 0, "mneme", "0.3.0", "Deletes unchanged keys to make room", evict_keys},
-    {"mneme.sample", 5, kOfNodes | kRead | kCommitStep, 0, 0, 0, "mneme", "0.3.0", "Lists candidates for eviction", sample_keys},
+    {"mneme.sample", 5, kOfNodes | kRead | kCommitStep | kDuringRestore, 0, 0, 0, "mneme", "0.3.0", "Lists candidates for eviction", sample_keys},
   };
   // clang-format on
   return kRows;

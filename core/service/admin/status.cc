@@ -98,6 +98,7 @@ Json group_json(const replica::Replica& replica, Instant now) {
                           {"commit", raft.status().commit.value},
                           {"applied", machine.applied().value}});
   if (machine.table().restore_mark.is_open) out["restoring"] = true;
+  if (machine.table().restore_mark.is_loading) out["loading"] = true;
   if (const kv::Lock* oldest = machine.store().commits.locks.oldest())
     out["locks"] = json_object({{"keys", machine.store().commits.locks.all().size()},
                                 {"oldest_ms", oldest_lock_ms(replica, now)},

@@ -22,6 +22,7 @@
 //     leader, handing_to   the leader's node, and the node that leadership is being transferred to; 0: unknown, none
 //     suspect              the log may have lost acknowledged entries (core/raft/raft.h)
 //     restoring            only from the beginning of a restore to its end: true
+//     loading              the same, if the shard answers clients with LOADING meanwhile
 //     log_first, log_last, persisted, commit, applied, checkpoint    log indexes
 //     members              of each: node, replica, role; on the leader also match, the index up to which it has the log
 //

@@ -28,6 +28,8 @@ void scan_shards(Env& env, const MapCache& map, const ShardFilter& covers, repli
     if (part.outcome != Outcome::kDone || part.refusal.is_obstacle()) {
       if (part.text == kv::kUnknownToLeader) return refuse(kScanNeedsUpgrade);
       if (!backoff.sleep(env, deadline)) return request.settle(Outcome::kNotDone, part.text);
+    } else if (part.refusal.is(kv::Refusal::kRestoring)) {
+      return refuse(kv::sentence_of(part.refusal));
     } else if (auto taken = scan->take(part.text); !taken) {
       return refuse(fmt::format("ERR {}", taken.error().message));
     }

@@ -189,10 +189,13 @@ void Scatter::finish(uint64_t pick, size_t reply_bytes) {
     const auto failed = std::ranges::find_if(outcomes, [](Outcome o) { return o != Outcome::kDone; });
     return whole_.settle(outcome, texts[static_cast<size_t>(failed - outcomes.begin())]);
   }
-  // Each shard has its own sessions. EXPIRED would tell the client that nothing was executed.
-  const auto session_refuses = [](const Part& part) { return part.refusal.is_of_session(); };
-  if (const auto refused = std::ranges::find_if(parts_, session_refuses);
-      refused != parts_.end() && !whole_.spec->is(kv::kRead) && !std::ranges::all_of(parts_, session_refuses))
+  // Each shard has its own sessions, and begins and ends a restore by itself. EXPIRED or LOADING would tell the client
+  // that nothing was executed.
+  const auto is_refused = [](const Part& part) {
+    return part.refusal.is_of_session() || part.refusal.is(kv::Refusal::kRestoring);
+  };
+  if (const auto refused = std::ranges::find_if(parts_, is_refused);
+      refused != parts_.end() && !whole_.spec->is(kv::kRead) && !std::ranges::all_of(parts_, is_refused))
     return whole_.settle(Outcome::kUnknown, "only some parts were executed: " + kv::sentence_of(refused->refusal));
   size_t bytes = 0;
   for (const std::string_view text : texts) bytes += text.size();

@@ -72,6 +72,7 @@ void CommitAttempt::add_requests(const Asking& asking, std::deque<Request>& requ
 CommitAttempt::Answer CommitAttempt::take(GroupId group, const Asking& asking, std::deque<Request>& requests,
                                           ShardClocks::RoundTrip trip) {
   if (!asking.prepares) return take_fetched(group, asking.fetch, requests.back());
+  if (requests.front().refusal.is(kv::Refusal::kRestoring)) return Answer::kRestoring;
   const auto reply = reply_of<kv::PrepareReply>(requests.front());
   if (!reply) return Answer::kAskAgain;
   context_.news.newest_age = std::max(context_.news.newest_age, reply->newest_age);

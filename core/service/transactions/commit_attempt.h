@@ -57,12 +57,13 @@ class CommitAttempt {
   // The worst is last.
   enum class Answer : uint8_t {
     kTaken,
-    kWait,      // for a younger transaction, at obstacle()
-    kAskAgain,  // the participant at obstacle() has not answered, or was split
-    kGiveWay,   // to an older transaction or a barrier, at obstacle()
-    kBroken,    // a lock is lost
-    kTooLong,   // the values exceed Context::most_bytes
-    kTooLarge,  // for the caller: another limit is exceeded
+    kWait,       // for a younger transaction, at obstacle()
+    kAskAgain,   // the participant at obstacle() has not answered, or was split
+    kGiveWay,    // to an older transaction or a barrier, at obstacle()
+    kBroken,     // a lock is lost
+    kTooLong,    // the values exceed Context::most_bytes
+    kTooLarge,   // for the caller: another limit is exceeded
+    kRestoring,  // a participant is loading a backup
   };
   Answer take(ShardBatches& answered, ShardClocks::RoundTrip trip = {});
   void allow(size_t most_bytes) { context_.most_bytes = most_bytes; }  // after kTooLong, the attempt may then go on

@@ -394,6 +394,11 @@ Coordinator::Ending Coordinator::add_listing(Try& one, kv::ListingCall call) {
 
 Coordinator::Ending Coordinator::stop(Try& one, Answer why) {
   Unit& unit = one.unit;
+  if (why == Answer::kRestoring) {
+    // Unlike a limit, this is final: the router must not try the unit in parts.
+    const Ending ending = refuse(one, {kv::Refusal::kRestoring});
+    return ending == Ending::kRefused ? Ending::kSettled : ending;
+  }
   const bool needs_turn = why == Answer::kTooLong && !one.open->share.is_large();
   if (why >= Answer::kTooLong && !needs_turn) return refuse(one, one.attempt.exceeded());
   const bool gives_way = why == Answer::kGiveWay && !(unit.had_group() && unit.slow_waits >= kSlowWaitsOfGroup);

@@ -27,7 +27,12 @@ class OrderedCommands {
   bool with_all_shards(const kv::CommandSpec& spec, Instant deadline, const std::function<void()>& fn);
 
  private:
-  bool do_all_answer(Instant deadline);
+  enum class Shards : uint8_t { kAnswer, kOneIsSilent, kOneIsRestoring };
+
+  Shards ask_all_shards(Instant deadline);
+  // `shards`: the result of ask_all_shards(), just now.
+  bool with_answering_shards(Shards shards, const kv::CommandSpec& spec, Instant deadline,
+                             const std::function<void()>& fn);
   void order(replica::Request& request, Instant deadline);
   // Returns the command's reply, which may be empty. Nothing: some shard has not confirmed it.
   std::optional<std::string> complete(uint64_t number, std::string_view command, Instant deadline);

@@ -102,7 +102,9 @@ class BackupDrill {
     GuardedDisk folder(env_, std::move(guard), kBackupDirectory);
     Env env = folder.env(env_.tuning);
     has_warned_ = false;
-    const backup::Progress progress{.warn = [this](std::string_view) { has_warned_ = true; }};
+    const backup::Progress progress{.warn = [this](std::string_view sentence) {
+      has_warned_ |= sentence != backup::kClientsAreNotRefused || !node_.has_previous_version();
+    }};
     if (tool == Tool::kBackup)
       TRY(backup::take(env, access, {}, progress));
     else if (tool == Tool::kRestore)
@@ -226,7 +228,8 @@ class BackupDrill {
       case 1: return refuses(tool, node_.access(env_, kWeakUser), "a backup needs");
       case 2:
         TRY(connection_.call({"MNEME.RESTORE", "BEGIN", fmt::to_string(round * kAttemptsPerRound), "2"}));
-        TRY(connection_.call({"SET", "restored", "in part"}));
+        TRY(connection_.call(
+            {"MNEME.RESTORE", "PUT", fmt::to_string(round * kAttemptsPerRound), "restored", "0", "0", "in part"}));
         TRY(refuses(Tool::kRestore, access_, "a part of another backup"));
         if (const Result<void> taken = run_tool(Tool::kBackup, access_);
             taken || taken.error().code != ErrorCode::kBusy)

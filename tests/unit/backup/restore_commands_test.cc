@@ -1,5 +1,6 @@
 // Tests how a shard takes the commands of a restore when they are repeated, late or malformed.
 #include "core/kv/commands/streams/layout.h"
+#include "core/kv/transactions/messages.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 
@@ -45,6 +46,28 @@ TEST_CASE("FLUSHALL ends an attempt, and later keys are not taken for a part of 
   CHECK(restoring(shard, {"PUT", "1", "k", "0", "0", "old"}).starts_with("-REFUSED"));
   CHECK(restoring(shard, {"END", "1"}).starts_with("-REFUSED"));
   CHECK(restoring(shard, {"BEGIN", "2", "77"}) == error("REFUSED the cluster is not empty"));
+}
+
+TEST_CASE("only an attempt that begins under Rules::restores_load refuses clients, also after a restart") {
+  for (const bool loads : {false, true}) {
+    Driver shard;
+    shard.cluster_version = first_version_with(&Rules::restores_load) - (loads ? 0 : 1);
+    restoring(shard, {"BEGIN", "1", "77"});
+    restoring(shard, {"PUT", "1", "k", "0", "0", "v"});
+    shard.cluster_version = kClusterVersion;
+    shard.replace(load(checkpoint_of(shard.machine())).value());
+    CHECK(shard.run({"SET", "k", "mine"}).starts_with(loads ? "-LOADING" : "+OK"));
+    CHECK(restoring(shard, {"BEGIN", "2", "77"}) == (loads ? kOk : error("REFUSED the cluster is not empty")));
+  }
+}
+
+TEST_CASE("a restore does not begin on a shard whose locked key may still get an acknowledged write") {
+  Driver shard;
+  shard.cluster_version = kClusterVersion;
+  const Words prepare{"mneme.lend", encode_word(Claim{{GroupId(3), 0, NodeId(1), 1}, 1}), "k"};
+  shard.run(prepare);
+  CHECK(restoring(shard, {"BEGIN", "1", "77"}).starts_with("-TRYAGAIN"));
+  CHECK(!shard.machine().table().restore_mark.is_open);
 }
 
 TEST_CASE("a collection that has expired does not come back in part when the wall clock is set back") {

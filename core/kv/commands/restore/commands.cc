@@ -1,13 +1,18 @@
 // The commands with which `mneme restore` fills a cluster (core/backup/restore.h).
 //
 //   MNEME.RESTORE STATE                  an array with a string for each shard: its number of keys u64, its RestoreMark
-//   MNEME.RESTORE BEGIN attempt backup   opens the attempt on all shards. A shard must be empty or have a mark of this
+//   MNEME.RESTORE BEGIN attempt backup   opens the attempt on all shards. A shard must be empty or be loading this
 //                                        backup, and must not know a higher attempt
 //   MNEME.RESTORE PUT attempt key kind expiry string
 //   MNEME.RESTORE PUT attempt key kind expiry name value [name value ...]
 //                                        sets a string, or some fields of a large value, in their stored form. `kind`
 //                                        is a Kind. All times are Unix time in milliseconds; expiry 0: never
 //   MNEME.RESTORE END attempt            closes the attempt on all shards
+//   MNEME.RESTORE ABORT attempt backup   the same for an attempt that is incomplete; its keys stay
+//
+// From BEGIN to END, ABORT or FLUSHALL, a shard refuses its keys to other clients. So one log entry both finds the
+// shard empty and keeps it so, and PUT cannot overwrite a write of a client. Without Rules::restores_load, clients are
+// not refused, and any mark of the same backup allows BEGIN.
 //
 // Each command may be repeated. A shard refuses PUT unless its attempt is open, so a copy that was delayed beyond END
 // cannot overwrite what clients have written since. The commands are part of no transaction or script, and those that
@@ -52,16 +57,34 @@ void begin_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
   RestoreMark& mark = unit.table.restore_mark;
   if (mark.is_open && attempt == mark.attempt && backup == mark.backup) return protocol::put_ok(out);
   if (attempt <= mark.attempt) return protocol::put_error(out, kAttemptNotOpen);
-  if (backup != mark.backup && unit.table.totals().keys > 0)
+  const bool loads = unit.rules().restores_load || mark.is_loading;
+  const bool has_only_this_backup = backup == mark.backup && (mark.is_loading || !loads);
+  if (!has_only_this_backup && unit.table.totals().keys > 0)
     return protocol::put_error(out, "REFUSED the cluster is not empty");
-  mark = {attempt, backup, unit.table.wall_minus_log_ms(), true};
+  // A lock may belong to a write that is acknowledged, and whose key has yet to arrive here.
+  if (const Lock* lock = unit.table.commits.locks.oldest(); loads && lock != nullptr) {
+    unit.obstacle = {Refusal::kLocked, lock->lock_id};
+    return;
+  }
+  mark = {attempt, backup, unit.table.wall_minus_log_ms(), /*is_open=*/true, /*is_loading=*/loads};
   protocol::put_ok(out);
 }
 
 void end_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
   RestoreMark& mark = unit.table.restore_mark;
   if (mark.backup == 0 || restore_number(args[2]) != mark.attempt) return protocol::put_error(out, kAttemptNotOpen);
-  mark.is_open = false;
+  mark.is_open = mark.is_loading = false;
+  protocol::put_ok(out);
+}
+
+// A shard that the attempt has not reached notes its number, so a delayed BEGIN is refused.
+void abort_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
+  const uint64_t attempt = restore_number(args[2]);
+  const uint64_t backup = restore_number(args[3]);
+  if (attempt == 0 || backup == 0) return protocol::put_error(out, kNotAnInteger);
+  RestoreMark& mark = unit.table.restore_mark;
+  if (mark.is_open ? attempt == mark.attempt && backup == mark.backup : attempt > mark.attempt)
+    mark = {.attempt = attempt};
   protocol::put_ok(out);
 }
 
@@ -111,10 +134,11 @@ std::span<const CommandSpec> restore_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.restore", -2, kLocal | kContainer | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Commands that `mneme restore` sends"},
+    {"mneme.restore|abort", 4, kRestoring | kWrite | kAllKeys | kVersion4, 0, 0, 0, "mneme", "0.3.0", "Ends an attempt to restore a backup that is incomplete", abort_restore_attempt, {.gather = Gather::kAllOk, .find_version = [](Args /*args*/) { return first_version_with(&Rules::restores_load); }}},
     {"mneme.restore|begin", 4, kRestoring | kWrite | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Begins an attempt to restore a backup", begin_restore_attempt, {.gather = Gather::kAllOk}},
     {"mneme.restore|end", 3, kRestoring | kWrite | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Ends an attempt to restore a backup", end_restore_attempt, {.gather = Gather::kAllOk}},
     {"mneme.restore|key", -7, kRestoring | kGrow | kMayExpire | kVersion4, 3, 3, 1, "mneme", "0.2.0", "Brings a key from a backup into a working cluster", restore_single_key, {.find_version = [](Args /*args*/) { return 5U; }}},
-    {"mneme.restore|put", -7, kRestoring | kGrow | kMayExpire, 3, 3, 1, "mneme", "0.2.0", "Sets a string, or fields of a collection, from a backup", put_restored_key},
+    {"mneme.restore|put", -7, kRestoring | kGrow | kMayExpire | kDuringRestore, 3, 3, 1, "mneme", "0.2.0", "Sets a string, or fields of a collection, from a backup", put_restored_key},
     {"mneme.restore|state", 2, kRestoring | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Returns each shard's number of keys and last attempt to restore", show_restore_state, {.gather = Gather::kConcatenated}},
   };
   // clang-format on

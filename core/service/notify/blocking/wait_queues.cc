@@ -187,6 +187,7 @@ bool WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
   const std::optional<std::string> reply =
       replica.reads().peek(counting_read(name.source, name.awaited), name.database);
   const bool is_error = reply && reply->starts_with('-');
+  const bool is_restoring = replica.machine().table().restore_mark.is_loading;
   const uint64_t elements = is_error ? UINT64_MAX : counted_elements(reply);
   uint64_t set_aside = 0;
   bool is_deferred = false;
@@ -199,8 +200,8 @@ bool WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
     // This waiter has found the key empty. An attempt of a later one could take the next element out of order.
     if (!reply && !ticket->turn_in && ticket->turn > queue->second.changed_at) break;
     if (ticket->turn_in || ticket->turn > queue->second.changed_at) continue;
-    // As in Redis, a key of another type ends only the wait of a consumer group.
-    if (is_error && ticket->is_blocked && name.source != WaitSource::kConsumerGroup) continue;
+    // As in Redis, a key of another type ends only the wait of a consumer group. A restore ends all waits.
+    if (is_error && ticket->is_blocked && name.source != WaitSource::kConsumerGroup && !is_restoring) continue;
     is_deferred = is_deferred || (is_ordered && prefers_other_key(*ticket, queue, replica));
     if (is_ordered && (is_deferred || set_aside != 0 || (in_turn && in_turn != ticket->id.first))) {
       set_aside += ticket->count;

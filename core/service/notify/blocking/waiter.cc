@@ -180,7 +180,7 @@ bool Waiter::time_out() {
     request_.settle(Outcome::kNotDone, "no leader has served the command in time");
     return true;
   }
-  bool has_wrong_type = false;
+  bool has_error = false;
   if (!command_.reads_streams()) {
     std::vector<Request> reads;
     for (const AwaitedKey& awaited : keys_) {
@@ -190,12 +190,13 @@ bool Waiter::time_out() {
     router_.read(reads, request_.meta.database);
     if (std::ranges::all_of(reads, [](const Request& read) { return read.text == ":0\r\n"; }))
       return finish_with_null();
-    has_wrong_type =
-        std::ranges::any_of(reads, [](const Request& read) { return read.text.starts_with("-WRONGTYPE"); });
+    has_error = std::ranges::any_of(reads, [](const Request& read) {
+      return read.text.starts_with("-WRONGTYPE") || read.refusal.is(kv::Refusal::kRestoring);
+    });
   }
   time_out_at_ = now() + std::max(places_.front().pause, kShortestWaiterPause);
-  // Such a key gives a blocked client no turn, but may have had its type all the time.
-  return has_wrong_type && attempt();
+  // A key of another type gives a blocked client no turn, but may have had its type all the time.
+  return has_error && attempt();
 }
 
 bool Waiter::finish_with_error(std::string_view text) {

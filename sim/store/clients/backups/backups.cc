@@ -7,6 +7,8 @@
 //   restore()              into new nodes with another number of shards and other wall clocks. Shards split and nodes
 //                          lose power meanwhile, and the restore is interrupted and repeated. Then commands that would
 //                          overwrite the new cluster or the backup must be refused
+//   race_restore()         after a FLUSHALL, the restore again, while a client writes its keys (rival.h). The restore
+//                          may be refused, or be interrupted and aborted. Afterwards the cluster must serve
 
 #include "core/backup/progress.h"
 #include "core/backup/reader.h"
@@ -14,7 +16,9 @@
 #include "core/backup/restore.h"
 #include "core/backup/take.h"
 #include "sim/store/clients/backups/oracle.h"
+#include "sim/store/clients/backups/rival.h"
 #include "sim/store/clients/parts.h"
+#include "sim/store/clients/resp_connection.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/cluster/disks/tool_machine.h"
 
@@ -95,7 +99,63 @@ class KvBackups final : public RunPart {
       if (!saved.keys.empty()) world_.trace().note(Probe::restore_judged);
       return judge_restore(saved, TRY(read_contents(env)));
     }));
-    return check_refusals(access);
+    TRY(check_refusals(access));
+    for (uint64_t left = draw(1, 4); left > 0 && flush_targets(access); --left) TRY(race_restore(access, saved));
+    return target_end_;
+  }
+
+  // Only one attempt, because a FLUSHALL with an unknown outcome could delete later writes.
+  bool flush_targets(const backup::Access& access) {
+    const Result<void> flushed = checker_.run([&](Env& env) -> Result<void> {
+      if (TRY(ask_once(env, access.node, access.reply_timeout, {"FLUSHALL"})) == "+OK\r\n") return {};
+      return fail(ErrorCode::kUnavailable, "FLUSHALL has failed");
+    });
+    return flushed.has_value();
+  }
+
+  Result<void> race_restore(const backup::Access& access, const BackupContents& saved) {
+    std::vector<env::Address> nodes;
+    for (const auto& member : target_config_.cluster) nodes.push_back(member.address);
+    Rival rival(saved, std::move(nodes), draw(0, UINT32_MAX));
+    bool has_connected = false;  // the restore, which is about to check that the cluster is empty
+    const auto head_start = static_cast<WorldTime>(draw(0, 1'000'000ULL << draw(0, 7)));
+    const backup::SendOptions sending{.window_bytes = 1ULL << draw(8, 16)};
+    auto program = [&, change = draw(0, 3), shards = fmt::to_string(draw(1, 4))](Env& env) -> Result<void> {
+      if (change == 0) (void)ask_once(env, access.node, 1s, {"MNEME.SPLIT", "2"});
+      if (change == 1) (void)ask_once(env, access.node, 1s, {"MNEME.RESHARD", "BEGIN", shards, "", "2000"});
+      backup::Access watched = access;
+      watched.connect = [&](const env::Address& address) {
+        has_connected = true;
+        return env.network.connect(address);
+      };
+      return error_of(backup::restore(env, watched, sending, progress_));
+    };
+    Result<void> restored;
+    TRY(fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) {
+      scope.spawn("disturb", [this] { disturb_targets(); });
+      scope.spawn("rival", [&] {
+        while (!has_connected) world_.sleep_for(kMillisecond / 4);
+        world_.sleep_for(head_start);
+        return checker_.run([&](Env& env) -> Result<void> {
+          rival.write(env);
+          return {};
+        });
+      });
+      restored = run_tool(program, true);
+      has_connected = true;
+      rival.stop();
+    }));
+    // A restore that does not call itself incomplete must leave no shard closed.
+    const bool is_open = fails_with(restored, ErrorCode::kClosed) ||
+                         (!restored && restored.error().message.contains("the restore is incomplete"));
+    if (is_open) world_.sleep_for(access.reply_timeout.count());  // for its last command, which may be BEGIN
+    return checker_.run([&](Env& env) -> Result<void> {
+      backup::RemoteCluster cluster(env, access);
+      TRY(cluster.retry([&] { return cluster.open(); }));
+      if (is_open) TRY(backup::abort_restore(env, access));
+      TRY(cluster.call({"RANDOMKEY"}));
+      return rival.judge(cluster);
+    });
   }
 
   uint64_t draw(uint64_t lowest, uint64_t highest) { return tool_.draw(lowest, highest); }

@@ -1,0 +1,14 @@
+// What `mneme cluster status` says about a restore that has not ended.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "cmd/store/cluster_asker.h"
+
+namespace mneme::cmd {
+
+// Adds one sentence for all shards, with the ways out.
+void add_restore_trouble(const Survey& all, std::vector<std::string>& out);
+
+}  // namespace mneme::cmd

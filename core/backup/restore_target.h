@@ -1,0 +1,35 @@
+// The cluster into which a backup is restored: the marks of its shards (core/kv/stored/restore_mark.h), and whether it
+// can take the backup. All functions that get a RemoteCluster suspend, and may return its errors.
+#pragma once
+
+#include <set>
+
+#include "core/backup/reader.h"
+#include "core/backup/remote.h"
+
+namespace mneme::backup {
+
+// What the shards say together.
+struct TargetState {
+  uint64_t keys = 0;
+  kv::RestoreMark last;                          // of the highest attempt; open or loading if it is so on any shard
+  bool has_ended = false;                        // on some shard, so that attempt has written everything
+  std::set<std::pair<uint64_t, uint64_t>> open;  // each attempt that is open on some shard, with its backup
+};
+Result<TargetState> ask_state(RemoteCluster& cluster);
+
+// Succeeds if the cluster is empty, or has nothing but a part of this backup. kRefused. kExists: its last restore was
+// a complete one of this backup. `refuses_clients`: the cluster has Rules::restores_load.
+Result<void> check_target(const TargetState& target, uint64_t backup, bool refuses_clients);
+
+// kRefused: the nodes lack the memory for a collection of so many bytes.
+Result<void> check_memory(RemoteCluster& cluster, const Tuning& tuning, uint64_t largest_collection);
+
+// kRefused: the chosen keys of the backup on Env::disk that have not expired exceed the cluster's max-data.
+Result<void> check_max_data(Env& env, RemoteCluster& cluster, const Catalogue& generation,
+                            const std::function<bool(const SavedKey&)>& is_chosen);
+
+// Ends an attempt on the shards where it is open, and keeps their keys.
+Result<void> abort_attempt(RemoteCluster& cluster, uint64_t attempt, uint64_t backup);
+
+}  // namespace mneme::backup
