@@ -6,10 +6,12 @@
 PROGRAM takes the place of redis-server: another release, or valkey-server.
 """
 import argparse
+import os
 import random
 import shutil
 import signal
 import subprocess
+from pathlib import Path
 
 import harness
 from certificates import Authority
@@ -174,10 +176,13 @@ def export_for_each_server(binary):
     mneme.call_all(stream("portable", LONG_WORDS + [bytes(122)]) + collections("disputed", [DISPUTED_WORD]))
     export()
     require_contents(loaded(), contents(mneme))
+    whole = Path(folder, "dump.rdb").read_bytes()
     entries = [["f", DISPUTED_WORD], [DISPUTED_WORD, "v"], ["f", bytes(2097146)]]
     for entry in entries:
         mneme.call_all([["DEL", "s"], ["XADD", "s", "*", *entry]])
-        export(says="would abort on a string in the stream 's'")
+        export(code=2, says="name the server with --for")
+        require(os.listdir(folder) == ["dump.rdb"] and Path(folder, "dump.rdb").read_bytes() == whole,
+                "an export that fails leaves the earlier file, and no other")
     mneme.call_all([["XADD", "s", "*", *entry] for entry in entries])
     for wrong in "valkey", "valkey-9", "redis-6.2", "other-9.1":
         export("--for", wrong, code=2, says="--for needs")

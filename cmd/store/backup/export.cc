@@ -101,9 +101,7 @@ Result<void> refuse_marker(uint8_t database, std::string_view key) {
 }
 
 const char* readers_of(const backup::rdb::Written& written) {
-  if (written.timed_hashes > 0) return written.unportable_stream ? "Valkey 9.0" : "Valkey 9 or later";
-  return written.unportable_stream ? "Valkey before 9.1, and Redis from 7.0 but before 8.8"
-                                   : "Valkey, and Redis 7.0 or later";
+  return written.timed_hashes > 0 ? "Valkey 9 or later" : "Valkey, and Redis 7.0 or later";
 }
 
 Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool) {
@@ -120,11 +118,6 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
                                               std::bind_front(&ExportedFile::write, &file), tool.progress));
   TRY(file.finish());
   const Duration took = env.clock.now() - began;
-  if (written.unportable_stream && flags.target.empty())
-    tool.progress.warn(
-        fmt::format("do not load this file into Valkey 9.1, Redis 8.8 or later, which would abort on a string in the "
-                    "stream '{}'; for these, export with --for, such as --for valkey-9.1",
-                    printable(*written.unportable_stream, 200)));
   if (written.timed_hashes > 0 && flags.target.empty())
     tool.progress.warn(
         fmt::format("Redis cannot load this file, only Valkey 9: hash fields have a time to live in {}, such as '{}'; "
@@ -169,8 +162,9 @@ void add_export(CLI::App& app, Run& run) {
   add_backup_flags(*command, *flags);
   command->footer(
       "The file has one moment of all shards. A running cluster is first saved in $TMPDIR or /var/tmp.\n"
-      "Exit codes: 0 done, 2 wrong arguments, 69 the cluster is unavailable or refuses, 74 a file cannot\n"
-      "be written or is damaged.\n\n"
+      "An existing FILE stays until the new one is whole.\n"
+      "Exit codes: 0 done, 2 wrong arguments or the data needs --for, 69 the cluster is unavailable or\n"
+      "refuses, 74 a file cannot be written or is damaged.\n\n"
       "Examples:\n  mneme export dump.rdb\n  mneme export dump.rdb --from nightly");
   add_config(*command, "MNEME_EXPORT_", Configurable::kFlagsOnly);
   command->callback([flags, &run] { run = [flags] { return run_export(*flags); }; });

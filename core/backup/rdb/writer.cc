@@ -148,7 +148,11 @@ class KeyWriter {
       return out.pass_on();
     }));
     stream.finish(out.bytes);
-    if (!stream.is_portable()) out_.written.unportable_stream = key_.name;
+    if (!stream.is_portable() && !out_.target)
+      return fail(ErrorCode::kInvalid,
+                  fmt::format("the stream '{}' has one form for Valkey 9.1, Redis 8.8 and later, and another for "
+                              "earlier releases; name the server with --for, such as --for valkey-9.1",
+                              printable(key_.name, kShownNameBytes)));
     return stream.nodes();
   }
 

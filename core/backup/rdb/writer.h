@@ -27,13 +27,12 @@ struct Written {
   uint64_t bytes = 0;
   uint64_t timed_hashes = 0;  // which decide the version
   std::string first_timed_hash;
-  std::optional<std::string> unportable_stream;  // its form depends on the target; without one, that of Redis 7.0
 };
 
 using Sink = std::function<Result<void>(std::string_view bytes)>;
 using KeyCheck = std::function<Result<void>(uint8_t database, std::string_view name)>;
 // The generation is in the root of Env::disk, and verified. Suspends. Errors: those of the sink, of `check` and of a
-// ShardReader. kInvalid: the target cannot load some key.
+// ShardReader. kInvalid: the target cannot load some key, or there is no target and the form of a stream depends on it.
 Result<Written> write(Env& env, const Catalogue& generation, const std::optional<TargetServer>& target,
                       const KeyCheck& check, const Sink& sink, const Progress& progress);
 
