@@ -8,7 +8,7 @@ The archive has the layout of /usr/local, and the manuals and units of the Debia
     share/mneme/etc/               the files that the package puts into /etc/mneme
     share/doc/mneme/libraries/     the licence, version and source package of each library
 
-The image has the archive in /usr/local, glibc, a shell, and the public certificate authorities.
+The image has the archive in /usr/local, glibc, a shell, the time zones, and the public certificate authorities.
 """
 import hashlib
 import os
@@ -29,6 +29,7 @@ RUN_PATH = "$ORIGIN/../lib/mneme"
 # The program loads this library only for S3. That of a newer system would not work with the archive's OpenSSL.
 CURL = "libcurl.so.4"
 IMAGE_PACKAGES = ["libc6", "dash", "coreutils"]
+ZONES = Path("/usr/share/zoneinfo")  # of the package tzdata, which would bring Perl with it
 AUTHORITIES = Path("/usr/share/ca-certificates/mozilla")  # /etc/ssl may also have private ones of this machine
 USER = 6399  # fixed, so that a volume fits every release
 
@@ -100,8 +101,9 @@ def write_archive(path: Path, tree: Path, top: str) -> None:
 
 def fill_layer(layer: tarfile.TarFile, tree: Path, work: Path) -> None:
     image.add_packages(layer, IMAGE_PACKAGES, normalised)
+    layer.add(ZONES, filter=normalised)
     layer.add(tree, "usr/local", filter=normalised)
-    write_notices(image.with_dependencies(IMAGE_PACKAGES), work / "notices")
+    write_notices(image.with_dependencies(IMAGE_PACKAGES) | {"tzdata"}, work / "notices")
     layer.add(work / "notices", "usr/share/doc/image", filter=normalised)
     for folder in "etc/ssl", "etc/ssl/certs", "usr/lib/ssl", "run":
         image.add_folder(layer, folder, 0o755)
@@ -128,7 +130,7 @@ def write_image(path: Path, tree: Path, version: str, work: Path) -> None:
 
 
 def main(binary: Path, folder: Path) -> None:
-    if not all(map(shutil.which, ("patchelf", "objcopy"))) or not AUTHORITIES.is_dir():
+    if not all(map(shutil.which, ("patchelf", "objcopy"))) or not AUTHORITIES.is_dir() or not ZONES.is_dir():
         sys.exit("release: first run `script/bootstrap release`")
     package = Path(output_of(str(Path(__file__).with_name("package")), str(binary), str(folder)).strip())
     _, version, architecture = package.stem.split("_")

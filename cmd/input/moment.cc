@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <ctime>
+#include <fstream>
 #include <optional>
 
 #include "cmd/input/values.h"
@@ -13,6 +15,26 @@
 namespace mneme::cmd {
 
 namespace {
+
+// The value of TZ if this system lacks that zone; the C library then takes UTC without a word. Otherwise empty.
+std::string_view unknown_zone() {
+  const char* variable = std::getenv("TZ");
+  std::string_view zone = variable != nullptr ? variable : "";
+  if (zone.starts_with(':')) zone.remove_prefix(1);
+  if (zone.empty() || zone == "UTC" || zone == "GMT" || zone == "Etc/UTC") return {};
+  // A rule such as CET-1CEST,M3.5.0,M10.5.0/3 or <+03>-3 needs no file.
+  const size_t offset_at = zone.starts_with('<') ? zone.find('>') + 1 : zone.find_first_of("+-0123456789");
+  if (offset_at >= 3 && offset_at < zone.size() && !zone.substr(0, offset_at).contains('/') &&
+      zone.find_first_of("0123456789", offset_at) <= offset_at + 1)
+    return {};
+  const char* folder = std::getenv("TZDIR");
+  std::ifstream file(
+      zone.starts_with('/')
+          ? std::string(zone)
+          : fmt::format("{}/{}", folder != nullptr && *folder != '\0' ? folder : "/usr/share/zoneinfo", zone));
+  std::string magic(4, '\0');
+  return file.read(magic.data(), std::ssize(magic)) && magic == "TZif" ? std::string_view() : zone;
+}
 
 // Reads the parts of a time from left to right. A function that fails takes nothing.
 class MomentReader {
@@ -35,6 +57,7 @@ class MomentReader {
     if (is_yesterday || (!has_date && !has_day && seconds_of(date, time) > now)) --date.tm_mday;
     return 1000 * seconds_of(date, time) + ms;
   }
+  bool is_local() const { return !offset_; }  // after read()
 
  private:
   bool take(std::string_view word) {
@@ -92,6 +115,7 @@ class MomentReader {
   std::optional<int64_t> offset_;  // seconds east of UTC; nothing: local time
 };
 
+// A time that no zone affects.
 std::optional<int64_t> milliseconds_of_moment(const std::string& text, WallTime now) {
   constexpr int64_t kNsPerMs = 1'000'000;
   if (text == "now") return now.ms;
@@ -99,7 +123,7 @@ std::optional<int64_t> milliseconds_of_moment(const std::string& text, WallTime 
     if (const auto ago = parse_duration(text.substr(0, text.size() - 3))) return now.ms - *ago / kNsPerMs;
   if (text.starts_with('@') && is_digit(text.back()))
     if (const auto since_epoch = parse_duration(text.substr(1) + "s")) return *since_epoch / kNsPerMs;
-  return MomentReader(text).read(now.ms / 1000);
+  return std::nullopt;
 }
 
 }  // namespace
@@ -108,8 +132,18 @@ Result<WallTime> parse_moment(std::string_view text, WallTime now) {
   constexpr size_t kLongestMoment = 80;
   std::string lower(without_blanks(text));
   std::ranges::transform(lower, lower.begin(), to_lower);
-  if (lower.size() <= kLongestMoment)
-    if (const auto ms = milliseconds_of_moment(lower, now); ms && *ms >= 0) return WallTime{*ms};
+  if (lower.size() <= kLongestMoment) {
+    std::optional<int64_t> ms = milliseconds_of_moment(lower, now);
+    if (MomentReader reader(lower); !ms) {
+      ms = reader.read(now.ms / 1000);
+      if (ms && reader.is_local() && !unknown_zone().empty())
+        return fail(ErrorCode::kInvalid,
+                    fmt::format("TZ names the zone '{}', which this system lacks; correct it, install tzdata, or add "
+                                "the offset, as in '14:05 +01:00'",
+                                printable(unknown_zone(), kLongestMoment)));
+    }
+    if (ms && *ms >= 0) return WallTime{*ms};
+  }
   return fail(ErrorCode::kInvalid,
               fmt::format("'{}' is not a time; write it like 14:05, '10m ago' or '2027-01-03 14:05 +01:00'",
                           printable(text, kLongestMoment)));

@@ -14,7 +14,7 @@
 
 namespace mneme::cmd {
 
-// kInvalid.
+// kInvalid, also for a local time if the variable TZ names a zone that this system lacks.
 Result<WallTime> parse_moment(std::string_view text, WallTime now);
 
 }  // namespace mneme::cmd
