@@ -1,4 +1,6 @@
 // The program `mneme`: the commands of the harness, for the store and for stock programs, and the store's own commands.
+#include <unistd.h>
+
 #include <csignal>
 
 #include "cmd/common/flags.h"
@@ -10,9 +12,27 @@
 #include "cmd/systems/seed_kinds.h"
 #include "core/fiber/stack_overflow.h"
 
+namespace {
+
+// Linux ignores each signal for which process 1, as in a container, has no handler. Commands that stop in a better way
+// replace these handlers.
+void end_at_signals_as_process_1() {
+  if (::getpid() != 1) return;
+  struct sigaction action {};
+  action.sa_flags = SA_RESETHAND | SA_NODEFER;
+  action.sa_handler = [](int number) {
+    (void)std::raise(number);  // ends a child that has inherited the handler
+    ::_exit(128 + number);
+  };
+  for (const int number : {SIGHUP, SIGINT, SIGTERM}) ::sigaction(number, &action, nullptr);
+}
+
+}  // namespace
+
 int main(int argc, char** argv) {
   using namespace mneme::cmd;
   std::signal(SIGPIPE, SIG_IGN);
+  end_at_signals_as_process_1();
   mneme::fiber::report_stack_overflows();
   program = argv[0];
   program_is_mneme = true;
