@@ -48,6 +48,40 @@ Result<bool> is_in_bucket(Bucket& bucket, const Bucket::Sizes& listed, const sto
   return TRY(std::move(object)).bytes.size() == file.bytes;
 }
 
+// A backup removes files only after it has replaced the catalogue. So a file is lost only if the present one names it.
+Result<std::string> fetch_file(Bucket& bucket, const storage::FileInfo& file) {
+  Result<Bucket::Object> object = bucket.get(file.path());
+  if (!object && object.error().code == ErrorCode::kNotFound) {
+    if (TRY(TRY(read_catalogue(bucket)).kept_files()).contains(file.number))
+      return fail(ErrorCode::kNotFound, "it is missing");
+    return fail(ErrorCode::kBusy, "a new backup has just dropped this generation; see `mneme backup --list`");
+  }
+  std::string bytes = TRY(std::move(object)).bytes;
+  if (bytes.size() != file.bytes) return fail(ErrorCode::kCorrupt, "it has a wrong size");
+  return bytes;
+}
+
+// `fetched`: the numbers of the files that the folder has.
+Result<void> fetch_files(Bucket& bucket, const Catalogue& catalogue, const Progress& progress, Folder& folder,
+                         std::set<uint64_t>& fetched) {
+  const auto files = TRY(catalogue.kept_files());
+  uint64_t done = 0;
+  uint64_t total = 0;
+  for (const auto& [number, file] : files) total += file.bytes;
+  for (const auto& [number, file] : files) {
+    progress.advanced(Phase::kDownloading, {}, std::exchange(done, done + file.bytes), total);
+    if (fetched.contains(number)) continue;
+    Result<void> added = folder.add(file, [&] { return fetch_file(bucket, file); });
+    if (!added && added.error().code == ErrorCode::kNotFound)
+      return fail(ErrorCode::kCorrupt, fmt::format("{} is missing", file.path()));
+    if (!added && added.error().code == ErrorCode::kCorrupt)
+      return fail(ErrorCode::kCorrupt, fmt::format("{} is damaged: {}", file.path(), added.error().message));
+    TRY(std::move(added));
+    fetched.insert(number);
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<BucketWriter> BucketWriter::open(Bucket& bucket, uint64_t nonce, const Progress& progress, Writers writers) {
@@ -147,25 +181,20 @@ Result<Catalogue> read_catalogue(Bucket& bucket) { return Catalogue::decode(TRY(
 
 Result<void> download(Env& env, Bucket& bucket, const Catalogue& catalogue, const Progress& progress) {
   Folder folder = TRY(Folder::open(env));
-  const auto files = TRY(catalogue.kept_files());
-  uint64_t done = 0;
-  uint64_t total = 0;
-  for (const auto& [number, file] : files) total += file.bytes;
-  for (const auto& [number, file] : files) {
-    progress.advanced(Phase::kDownloading, {}, std::exchange(done, done + file.bytes), total);
-    Result<void> added = folder.add(file, [&]() -> Result<std::string> {
-      std::string bytes = TRY(bucket.get(file.path())).bytes;
-      if (bytes.size() != file.bytes) return fail(ErrorCode::kCorrupt, "it has a wrong size");
-      return bytes;
-    });
-    if (!added && added.error().code == ErrorCode::kNotFound)
-      return fail(ErrorCode::kCorrupt,
-                  fmt::format("{} is missing, or a new backup has just dropped its generation", file.path()));
-    if (!added && added.error().code == ErrorCode::kCorrupt)
-      return fail(ErrorCode::kCorrupt, fmt::format("{} is damaged: {}", file.path(), added.error().message));
-    TRY(std::move(added));
-  }
+  std::set<uint64_t> fetched;
+  TRY(fetch_files(bucket, catalogue, progress, folder, fetched));
   return folder.commit(catalogue);
+}
+
+// Each round needs only the files of the backups that have ended during the round before.
+Result<void> download_all(Env& env, Bucket& bucket, const Progress& progress) {
+  Folder folder = TRY(Folder::open(env));
+  for (std::set<uint64_t> fetched;;) {
+    const Catalogue catalogue = TRY(read_catalogue(bucket));
+    Result<void> done = fetch_files(bucket, catalogue, progress, folder, fetched);
+    if (done) return folder.commit(catalogue);
+    if (done.error().code != ErrorCode::kBusy) return done;
+  }
 }
 
 }  // namespace mneme::backup

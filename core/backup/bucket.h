@@ -21,7 +21,8 @@
 namespace mneme::backup {
 
 // The objects below one prefix. All functions may suspend. They retry by themselves, and then fail with kIo; a request
-// may have taken effect all the same.
+// may have taken effect all the same. kClosed: the server rejects the credentials or lacks the bucket, so later
+// requests will fail, too.
 class Bucket {
  public:
   virtual ~Bucket() = default;
@@ -78,7 +79,9 @@ class BucketWriter final : public Destination {
 // Also kNotFound.
 Result<Catalogue> read_catalogue(Bucket& bucket);
 // Makes the root of Env::disk a backup with this catalogue. Readers jump between files, which would cost a request
-// each time. kCorrupt: a file is damaged or missing.
+// each time. kCorrupt: a file is damaged or missing. kBusy: a new backup has dropped a generation meanwhile.
 Result<void> download(Env& env, Bucket& bucket, const Catalogue& catalogue, const Progress& progress);
+// The same for all generations that the bucket has, although backups drop some meanwhile. Also kNotFound.
+Result<void> download_all(Env& env, Bucket& bucket, const Progress& progress);
 
 }  // namespace mneme::backup

@@ -43,20 +43,24 @@ bool cover_slots(shard::SlotSet& missing, const shard::SlotSet& slots) {
   return true;
 }
 
+int64_t Catalogue::period_ms() const { return keep_for_ms != 0 || keep != 0 ? keep_for_ms : kDefaultKeepForMs; }
+
 Result<void> Catalogue::follow(const Catalogue& before) {
   if (keep == 0) keep = before.keep;
   if (keep_for_ms == 0) keep_for_ms = before.keep_for_ms;
-  if (keep == 0 && keep_for_ms == 0) return {};
   generation = before.generation + 1;
   earlier = before.earlier;
   earlier.insert(earlier.begin(), before.only_generation(0)->encode());
-  if (keep_for_ms == 0) {
+  if (period_ms() == 0) {
     earlier.resize(std::min<size_t>(earlier.size(), keep - 1));
     return {};
   }
-  std::vector<int64_t> times_ms{began.ms};
-  for (const std::string& one : earlier) times_ms.push_back(TRY(decode(one)).began.ms);
-  const std::vector<bool> kept = kept_generations(times_ms, keep_for_ms);
+  std::vector<GenerationFacts> facts{{began.ms, keys()}};
+  for (const std::string& encoded : earlier) {
+    const Catalogue one = TRY(decode(encoded));
+    facts.push_back({one.began.ms, one.keys()});
+  }
+  const std::vector<bool> kept = kept_generations(facts, period_ms());
   for (size_t nth = 0; std::string & one : std::exchange(earlier, {}))
     if (kept[++nth]) earlier.push_back(std::move(one));
   return {};
@@ -158,7 +162,8 @@ std::string Catalogue::encode() const {
   Writer out(body);
   const bool has_pages =
       std::ranges::any_of(shards, [](const SavedShard& saved) { return saved.manifest.summary.has_pages; });
-  out.u32(keep_for_ms != 0 ? kFirstThinnedFormat : has_pages || keep != 0 ? 2 : 1);
+  const bool is_thinned = keep_for_ms != 0 || (keep == 0 && generation > 1);
+  out.u32(is_thinned ? kFirstThinnedFormat : has_pages || keep != 0 ? 2 : 1);
   out.id(cluster);
   out.i64(began.ms);
   out.u32(static_cast<uint32_t>(shards.size()));
@@ -169,13 +174,13 @@ std::string Catalogue::encode() const {
   }
   out.u32(static_cast<uint32_t>(users.size()));
   for (const std::string& user : users) out.blob(user);
-  if (keep != 0 || keep_for_ms != 0) {
+  if (keep != 0 || is_thinned) {
     out.u64(generation);
     out.u32(keep);
     out.u32(static_cast<uint32_t>(earlier.size()));
     for (const std::string& one : earlier) out.blob(one);
   }
-  if (keep_for_ms != 0) out.i64(keep_for_ms);
+  if (is_thinned) out.i64(keep_for_ms);
   std::string head(kMagic);
   Writer(head).u64(xxh3(body));
   return head + body;

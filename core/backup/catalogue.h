@@ -16,12 +16,12 @@
 //       36    4  number of shards. Each: group u64, the node that it was copied from u64, and as a string its
 //                manifest (core/kv/stored/manifest.h), with the numbers that the files have in this folder
 //             4  number of users. Each: a line of ACL LIST, as a string
-//   from version 2 on, and only if --keep or --keep-for was ever given:
+//   from version 2 on, and not for the first generation of a place without --keep or --keep-for:
 //             8  number of this generation
-//             4  generations to keep
+//             4  generations to keep; 0: they are kept by their age
 //             4  number of earlier generations, newest first. Each: as a string, a catalogue without earlier ones
-//   only in version 3, which a place has from its first --keep-for on. Its generations are not consecutive:
-//             8  milliseconds for which generations are kept (retention.h)
+//   only in version 3, which a place has if it keeps its generations by their age:
+//             8  milliseconds for which generations are kept (retention.h); 0: the default
 //
 // Each hash slot belongs to exactly one shard.
 #pragma once
@@ -54,10 +54,12 @@ struct Catalogue {
   std::vector<SavedShard> shards;
   std::vector<std::string> users;
   uint64_t generation = 1;
-  uint32_t keep = 0;                 // 0: one, by default
+  uint32_t keep = 0;                 // 0: by their age
   std::vector<std::string> earlier;  // encoded, because a decoded generation may take megabytes
   int64_t keep_for_ms = 0;           // unless 0, it decides instead of `keep`
 
+  // For how long generations are kept; 0: `keep` decides.
+  int64_t period_ms() const;
   // Makes this the generation after `before`, and keeps those that its own fields say, or else those of `before`.
   // kCorrupt.
   Result<void> follow(const Catalogue& before);

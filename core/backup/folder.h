@@ -28,8 +28,14 @@ class Folder final : public Destination {
   Result<void> commit(const Catalogue& catalogue) override;
   Result<void> remove_unfinished() override;
 
+  // Makes room on a full disk: removes the generations that are not among the encoded ones of `kept`, and returns their
+  // number. The newest one stays, and so does the newest good one, which has keys and undamaged files. Needs earlier().
+  Result<size_t> thin(const std::vector<std::string>& kept);
+
  private:
   explicit Folder(const Env& env) : disk_(env.disk), tuning_(env.tuning) {}
+  bool is_good(const Catalogue& generation);
+  Result<void> store(const Catalogue& catalogue);
   Result<void> keep_only(const Catalogue& catalogue);
 
   env::Disk& disk_;

@@ -1,17 +1,25 @@
 #include "core/backup/retention.h"
 
+#include <algorithm>
+
 namespace mneme::backup {
 
-std::vector<bool> kept_generations(std::span<const int64_t> times_ms, int64_t keep_for_ms) {
+std::vector<bool> kept_generations(std::span<const GenerationFacts> generations, int64_t keep_for_ms) {
   constexpr int64_t kMinute = 60'000, kHour = 60 * kMinute, kDay = 24 * kHour;
   constexpr size_t kUnthinned = 60;
-  std::vector<bool> kept(times_ms.size(), true);
-  for (size_t nth = 2; nth < times_ms.size(); ++nth) {
-    const int64_t age = times_ms.front() - times_ms[nth];
+  std::vector<bool> kept(generations.size(), true);
+  size_t fullest = 0;
+  for (size_t nth = 1; nth < generations.size(); ++nth) {
+    const auto [began_ms, keys] = generations[nth];
+    const int64_t age = generations.front().began_ms - began_ms;
     const int64_t period = age < kHour ? kMinute : age < kDay ? kHour : kDay;
-    const bool is_first = nth + 1 == times_ms.size() || times_ms[nth + 1] / period != times_ms[nth] / period;
-    kept[nth] = age <= keep_for_ms && (is_first || (age < kHour && nth < kUnthinned));
+    const bool is_first = nth + 1 == generations.size() || generations[nth + 1].began_ms / period != began_ms / period;
+    kept[nth] = nth == 1 || (age <= keep_for_ms && (is_first || (age < kHour && nth < kUnthinned)));
+    if (age <= keep_for_ms && keys > generations[fullest].keys) fullest = nth;
   }
+  if (fullest != 0 && 2 * generations.front().keys < generations[fullest].keys) kept[fullest] = true;
+  const auto with_keys = std::ranges::find_if(generations, [](const GenerationFacts& one) { return one.keys > 0; });
+  if (with_keys != generations.end()) kept[static_cast<size_t>(with_keys - generations.begin())] = true;
   return kept;
 }
 

@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "core/backup/folder.h"
+#include "core/backup/retention.h"
 #include "core/base/store_probes.h"
 
 namespace mneme::backup {
@@ -129,7 +130,7 @@ Result<void> Copier::commit(Catalogue& catalogue) {
   if (earlier && 2 * catalogue.keys() < earlier->keys())
     progress_.warn(
         fmt::format("the number of keys has fallen by over half, from {} to {}; {}", earlier->keys(), catalogue.keys(),
-                    catalogue.earlier.empty() ? "the earlier backup is replaced, which --keep prevents"
+                    catalogue.earlier.empty() ? "the earlier backup is replaced, because of --keep 1"
                                               : fmt::format("generation {} still has them", earlier->generation)));
   return {};
 }
@@ -387,6 +388,17 @@ Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, c
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress) {
   Folder folder = TRY(Folder::open(env));
   if (options.trusts_last_generation) folder.trust_last_generation();
+  Result<Taken> taken = take(env, access, options, progress, folder);
+  if (taken || taken.error().code != ErrorCode::kNoSpace || !folder.earlier()) return taken;
+  // The generations that the new one would have left, if it had as many keys as the last.
+  Catalogue next = TRY(folder.earlier()->only_generation(0));
+  next.began = {std::clamp<int64_t>(env.clock.wall().ms, 0, limits::kMaxTimeMs)};
+  next.keep = options.keep;
+  next.keep_for_ms = options.keep_for_ms;
+  TRY(next.follow(*folder.earlier()));
+  const size_t removed = TRY(folder.thin(next.earlier));
+  if (removed == 0) return taken;
+  progress.warn(fmt::format("the disk is full, so the generations that are due were removed first: {}", removed));
   return take(env, access, options, progress, folder);
 }
 

@@ -124,7 +124,7 @@ def check_later_backups(tool, folder, source):
     # Compaction may still replace files. The pause itself is a change of each shard, which makes a tiny file.
     wait_until(lambda: tool.succeeds("backup", folder, source)["copied_bytes"] < 4096, 60, "a backup copies no data")
     flip(largest_file(folder))
-    last = tool.succeeds("backup", folder, source)
+    last = tool.succeeds("backup", folder, source, "--keep", "1")
     require(last["files"] == len(os.listdir(folder / "sorted")), "the folder has files that the backup does not need")
     harness.require_intact(tool.binary, folder)
 

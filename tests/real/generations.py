@@ -4,6 +4,7 @@
 usage: generations.py MNEME [s3://BUCKET/PREFIX]     an unused prefix on the server that the variables AWS_* name
 """
 import os
+from pathlib import Path
 
 import harness
 from harness import require, wait_until
@@ -28,23 +29,26 @@ class Tools:
 def survives_flushall(tools, place):
     client = tools.client
     tools.run("restore", place, code=2, says="has succeeded")
-    client.call("MSET", *range(200))
+    client.call_all([["FLUSHALL"], ["MSET", *range(200)]])
     tools.run("backup", place)
     client.call("FLUSHALL")
-    tools.run("backup", place, says="which --keep prevents")
+    tools.run("backup", place, says="generation 1 still has them")
+    tools.run("backup", place, "--list", says="with --keep-for 30d")
+    tools.run("restore", place, "--generation", 1, says="restored 100 keys")
+    client.call("FLUSHALL")
     client.call("MSET", *(os.urandom(200) for _ in range(2000)))
-    tools.run("backup", place, "--keep", 3, says="generation 2")
+    tools.run("backup", place, "--keep", 3, says="generation 3")
     client.call("RPUSH", "list", *range(999))
     expected = contents(client)
     tools.run("backup", place)
     client.call("FLUSHALL")
-    tools.run("backup", place, says="generation 3 still has them")
+    tools.run("backup", place, says="generation 4 still has them")
     listed = tools.run("backup", place, "--list", "--json")["generations"]
-    require([(one["generation"], one["keys"]) for one in listed] == [(2, 1000), (3, 1001), (4, 0)], str(listed))
+    require([(one["generation"], one["keys"]) for one in listed] == [(3, 1000), (4, 1001), (5, 0)], str(listed))
     tools.run("verify", place, says="is intact")
-    tools.run("export", "/dev/null", "--from", place, "--generation", 2, says="1,000 keys")
-    tools.run("restore", place, "--generation", 1, code=2, says="the oldest is 2")
-    tools.run("restore", place, "--generation", 3)
+    tools.run("export", "/dev/null", "--from", place, "--generation", 3, says="1,000 keys")
+    tools.run("restore", place, "--generation", 1, code=2, says="the oldest is 3")
+    tools.run("restore", place, "--generation", 4)
     require_contents(client, expected)
     wait_until(lambda: 10 * (taken := tools.run("backup", place, "--json"))["copied_bytes"] < taken["bytes"], 30,
                "generations share their files, once compaction has ended")
@@ -101,6 +105,42 @@ def conditions_of_other_servers(tools, server, place):
     tools.run("backup", "s3://bucket/single", "--single-writer", code=69, says="another backup")
 
 
+def verify_beside_backups(tools, server):
+    place = "s3://bucket/busy"
+    tools.run("backup", place, "--keep", 1)
+    older = dict(server.objects)
+    tools.client.call_all([["FLUSHALL"], ["SET", "new", 1]])
+    tools.run("backup", place)
+    newer = dict(server.objects)
+    require(older.keys() - newer.keys(), "the second backup has removed files")
+
+    def end_backup(key):
+        if "/sorted/" in key:
+            server.objects = dict(newer)
+
+    server.on_get = end_backup
+    for words, code, says in (["verify"], 0, "is intact"), (["restore", "--replace"], 69, "has just dropped"):
+        server.objects = dict(older)
+        tools.run(*words, place, code=code, says=says)
+    server.on_get = lambda key: None
+
+
+def frequent_backups_end_when_they_are_locked_out(tools, server):
+    def require_end(lock_out, code, says):
+        log = Path(harness.temporary_directory(), "log")
+        series = harness.start([tools.binary, "backup", "s3://bucket/frequent", "--every", "1s", "--user", "saver"],
+                               log, {**tools.variables, "MNEME_PASSWORD": "first"})
+        wait_until(lambda: "generation" in log.read_text(), 60, "the first backup ends")
+        lock_out()
+        wait_until(lambda: series.poll() is not None, 60, "the command ends")
+        require(series.returncode == code and says in log.read_text(), log.read_text())
+
+    tools.client.call("ACL", "SETUSER", "saver", "on", ">first", "+mneme.backup", "+acl|list", "%R~*")
+    require_end(lambda: setattr(server, "has_expired", True), 74, "with new credentials")
+    server.has_expired = False
+    require_end(lambda: tools.client.call("ACL", "SETUSER", "saver", "resetpass", ">second"), 69, "the password")
+
+
 def test(binary, arguments):
     if arguments:
         return survives_flushall(Tools(binary, {}), arguments[0])
@@ -119,6 +159,9 @@ def test(binary, arguments):
     failures_of_s3(tools, server, place)
     vanishing_files(tools, server)
     conditions_of_other_servers(tools, server, place)
+    server.obeys_conditions, server.refusal, server.matches, server.on_put = True, None, str.__eq__, lambda key: None
+    verify_beside_backups(tools, server)
+    frequent_backups_end_when_they_are_locked_out(tools, server)
 
 
 harness.main(test, 120)

@@ -54,11 +54,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return 200, f"<ListBucketResult>{text}</ListBucketResult>".encode()
 
     def execute(self, body):
-        url, objects = urllib.parse.urlsplit(self.path), self.server.objects
+        url = urllib.parse.urlsplit(self.path)
         path, query = urllib.parse.unquote(url.path), dict(urllib.parse.parse_qsl(url.query))
         bucket, _, key = path[1:].partition("/")
         if not self.is_signed(path, query, body):
             return error(403, "SignatureDoesNotMatch")
+        if self.server.has_expired:
+            return error(400, "ExpiredToken")
+        if self.command == "GET":
+            self.server.on_get(key)
+        objects = self.server.objects
         if bucket != "bucket":
             return error(404, "NoSuchBucket")
         if not key:
@@ -102,6 +107,7 @@ class S3Server(http.server.HTTPServer):
         self.refusal = None  # the status for each request with a condition
         self.matches = str.__eq__  # given If-Match and the object's tag
         self.on_put, self.unlisted = lambda key: None, set()
+        self.on_get, self.has_expired = lambda key: None, False
         self.variables = {"AWS_ENDPOINT_URL_S3": f"http://127.0.0.1:{self.server_port}/", "AWS_REGION": REGION,
                           "AWS_ACCESS_KEY_ID": CREDENTIALS.access_key, "AWS_SESSION_TOKEN": CREDENTIALS.token,
                           "AWS_SECRET_ACCESS_KEY": CREDENTIALS.secret_key + "\n", "no_proxy": "127.0.0.1"}

@@ -46,9 +46,9 @@ Result<std::string> list_generations(const BackupFlags& flags, const BackupTool&
         {{"generation", one.generation}, {"began_ms", one.began.ms}, {"keys", one.keys()}, {"bytes", one.bytes()}});
     return {};
   }));
-  json["keep_for_ms"] = newest.keep_for_ms;
+  json["keep_for_ms"] = newest.period_ms();
   const std::string rule =
-      newest.keep_for_ms != 0 ? "--keep-for " + in_largest_unit(newest.keep_for_ms) : fmt::format("--keep {}", keep);
+      newest.period_ms() != 0 ? "--keep-for " + in_largest_unit(newest.period_ms()) : fmt::format("--keep {}", keep);
   return flags.json ? json.dump() : fmt::format("{}together {}, with {}", text, format_size(bytes), rule);
 }
 
@@ -88,14 +88,30 @@ Result<backup::Taken> take_through_any(std::vector<env::Address>& nodes, const B
   for (size_t left = nodes.size();;) {
     backup::Access access = tool.access;
     access.node = nodes.front();
+    bool is_locked_out = false;
+    access.connect = [&](const env::Address& node) {
+      auto stream = tool.access.connect(node);
+      is_locked_out = !stream && stream.error().message.contains("rejects the password");
+      return stream;
+    };
     Result<backup::Taken> taken = take_to_place(flags, {tool.env, access, tool.bucket, tool.progress});
     if (taken) return taken;
+    if (is_locked_out) return fail(ErrorCode::kRefused, taken.error().message);
     std::ranges::rotate(nodes, nodes.begin() + 1);
-    if (--left == 0 || taken.error().code != ErrorCode::kUnavailable) return taken;
+    // A node's address may have gone to another cluster.
+    const ErrorCode code = taken.error().code;
+    if (--left == 0 || (code != ErrorCode::kUnavailable && code != ErrorCode::kRefused && code != ErrorCode::kInvalid))
+      return taken;
   }
 }
 
-// Ends only if the first backup fails, which is likely a mistake in the flags.
+// False if the command would fail until somebody starts it anew, as after its token has expired.
+bool may_pass(const Error& error) {
+  using enum ErrorCode;
+  return error.code == kUnavailable || error.code == kBusy || error.code == kNoSpace || error.code == kIo;
+}
+
+// Ends at an error that will not pass, or if the first backup fails, which is likely a mistake in the flags.
 Result<std::string> take_series(BackupFlags flags, const BackupTool& tool) {
   constexpr Duration kTrustedFor = 1h;  // reading all files of a folder each minute would keep its disk busy
   Env& env = tool.env;
@@ -117,7 +133,7 @@ Result<std::string> take_series(BackupFlags flags, const BackupTool& tool) {
       show_progress("");
       fmt::print("{}\n", describe_taken(flags, *taken, took));
       (void)std::fflush(stdout);
-    } else if (has_begun || taken.error().code == ErrorCode::kBusy) {
+    } else if ((has_begun && may_pass(taken.error())) || taken.error().code == ErrorCode::kBusy) {
       trusted_until = began;
       tool.progress.warn("this backup has failed, and another will follow: " + taken.error().message);
     } else {
@@ -140,7 +156,8 @@ void add_period(CLI::App& command, const char* name, int64_t& ms, const char* he
 }
 
 Result<std::string> check_backup(const BackupToolFlags& flags, const BackupTool& tool) {
-  TRY(tool.fetch(TRY(tool.catalogue())));
+  TRY(tool.catalogue());
+  if (tool.bucket != nullptr) TRY(backup::download_all(tool.env, *tool.bucket, tool.progress));
   const backup::Catalogue catalogue = TRY(backup::verify(tool.env.disk, tool.env.scheduler, tool.progress));
   TRY(catalogue.check_complete());
   return fmt::format("{}{} is intact", describe_backup(catalogue), safe_line(flags.place));
@@ -157,11 +174,12 @@ void add_backup_and_restore(CLI::App& app, Run& run) {
   auto flags = std::make_shared<BackupFlags>();
   CLI::App* take = app.add_subcommand("backup", "Copy the data of a running cluster into a folder, or to S3");
   take->add_option("DIR", flags->place, kPlaceHelp)->required()->check(backup_place());
-  take->add_option("--keep", flags->copying.keep, "generations to keep, from now on; at first 1")
+  take->add_option("--keep", flags->copying.keep,
+                   "keep so many generations from now on, instead of thinning them by age")
       ->check(CLI::Range(1U, backup::kMaxGenerations));
   add_period(*take, "--every", flags->every_ms, "go on, with a backup at this interval, such as 1m");
   add_period(*take, "--keep-for", flags->copying.keep_for_ms,
-             "thin the generations over this time, from now on; with --every at first 30d");
+             "thin the generations over this time, from now on; at first 30d");
   take->add_flag("--list", flags->lists, "only show the generations");
   take->add_flag("--single-writer", flags->is_single_writer,
                  "no other backup to this place runs, so S3 needs no conditional writes");

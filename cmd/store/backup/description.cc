@@ -12,7 +12,7 @@ std::string describe_backup(const backup::Catalogue& catalogue) {
                                  utc_text(catalogue.began.ms), number_of(catalogue.keys(), "key"),
                                  number_of(catalogue.users.size(), "user"), number_of(catalogue.files().size(), "file"),
                                  format_size(catalogue.bytes()));
-  if (catalogue.keep != 0 || catalogue.keep_for_ms != 0)
+  if (catalogue.keep != 0 || catalogue.keep_for_ms != 0 || catalogue.generation > 1)
     text.insert(0, fmt::format("generation {} of the ", catalogue.generation));
   for (const auto& [group, node, manifest] : catalogue.shards)
     text +=

@@ -35,7 +35,8 @@ std::string advice_for(const HttpClient::Reply& reply, std::string_view code, co
   if (code == "NoSuchBucket") return "; create the bucket first";
   if (code == "RequestTimeTooSkewed") return "; correct the clock of this machine";
   if (code == "AccessDenied") return "; a backup needs s3:ListBucket, GetObject, PutObject and DeleteObject";
-  if (reply.status == 403 || code.ends_with("Token"))
+  if (code == "ExpiredToken") return "; run the command again with new credentials";
+  if (reply.status == 403 || code.contains("Token"))
     return "; check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN";
   return reply.status <= 400 ? "; check AWS_REGION and AWS_ENDPOINT_URL" : "";
 }
@@ -98,8 +99,10 @@ class S3Bucket final : public backup::Bucket {
                             code == "RequestTimeout" || code == "BadDigest";
     const bool refuses_condition =
         (request.headers.contains("if-match") || request.headers.contains("if-none-match")) &&
-        (status == 501 || (status == 400 && !code.ends_with("Token")));
+        (status == 501 || status == 400);
+    const bool is_denied = status == 401 || status == 403 || code.contains("Token") || code == "NoSuchBucket";
     return fail(is_passing            ? ErrorCode::kUnavailable
+                : is_denied           ? ErrorCode::kClosed
                 : refuses_condition   ? ErrorCode::kUnsupported
                 : status == 412       ? ErrorCode::kBusy
                 : code == "NoSuchKey" ? ErrorCode::kNotFound

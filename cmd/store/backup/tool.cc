@@ -67,7 +67,8 @@ int report_backup_error(const std::string& directory, const Error& error) {
     case ErrorCode::kInvalid: return complain(kUsage, in_folder);
     case ErrorCode::kUnsupported: return complain(kConfiguration, in_folder);
     case ErrorCode::kCorrupt: return complain(kIo, in_folder + "; use another folder or copy");
-    case ErrorCode::kNoSpace: return complain(kIo, error.message + "; make room, and repeat the command");
+    case ErrorCode::kNoSpace:
+      return complain(kIo, error.message + "; make room, or keep fewer generations with --keep-for or --keep");
     default: return complain(kIo, error.message);
   }
 }

@@ -106,7 +106,7 @@ class BackupDrill {
       has_warned_ |= sentence != backup::kClientsAreNotRefused || !node_.has_previous_version();
     }};
     if (tool == Tool::kBackup)
-      TRY(backup::take(env, access, {}, progress));
+      TRY(backup::take(env, access, {.keep = 1}, progress));  // so each backup removes files
     else if (tool == Tool::kRestore)
       TRY(backup::restore(env, access, draw_sizes(), progress));
     else

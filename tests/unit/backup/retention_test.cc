@@ -1,4 +1,4 @@
-// Tests which generations a place with --keep-for keeps.
+// Tests which generations a place without --keep keeps.
 #include "core/backup/retention.h"
 
 #include "tests/test.h"
@@ -8,17 +8,35 @@ using namespace mneme;
 
 namespace {
 constexpr int64_t kMinuteMs = 60'000, kHourMs = 60 * kMinuteMs, kDayMs = 24 * kHourMs;
+
+void add_and_thin(std::vector<backup::GenerationFacts>& place, backup::GenerationFacts newest) {
+  place.insert(place.begin(), newest);
+  const std::vector<bool> kept = backup::kept_generations(place, 30 * kDayMs);
+  for (size_t nth = 0; const backup::GenerationFacts one : std::exchange(place, {}))
+    if (kept[nth++]) place.push_back(one);
+}
+}  // namespace
+
+TEST_CASE("backups after a FLUSHALL do not thin out the last one before it") {
+  for (const uint64_t keys_afterwards : {0, 3}) {
+    std::vector<backup::GenerationFacts> place;
+    add_and_thin(place, {0, 900});
+    add_and_thin(place, {20 * kMinuteMs, 1000});
+    for (int64_t now = 30 * kMinuteMs; now < 40 * kDayMs; now += kHourMs) {
+      add_and_thin(place, {now, keys_afterwards});
+      const bool is_kept = std::ranges::count(place, 1000U, &backup::GenerationFacts::keys) == 1;
+      CHECK(is_kept == (keys_afterwards == 0 || now < 30 * kDayMs));
+    }
+  }
 }
 
 TEST_CASE("frequent backups are thinned to minutes, hours and days") {
   storage::testing::SplitMix random(1);
+  std::vector<backup::GenerationFacts> place;
+  for (int64_t now = 0; now < 40 * kDayMs; now += kMinuteMs - 500 + static_cast<int64_t>(random.below(1000)))
+    add_and_thin(place, {now, 1});
   std::vector<int64_t> times;
-  for (int64_t now = 0; now < 40 * kDayMs; now += kMinuteMs - 500 + static_cast<int64_t>(random.below(1000))) {
-    times.insert(times.begin(), now);
-    const std::vector<bool> kept = backup::kept_generations(times, 30 * kDayMs);
-    for (size_t nth = 0; const int64_t time : std::exchange(times, {}))
-      if (kept[nth++]) times.push_back(time);
-  }
+  for (const backup::GenerationFacts& one : place) times.push_back(one.began_ms);
   CHECK(times.size() <= 61 + 24 + 30);
   CHECK((times.front() - times.back()) / kDayMs == 29);
   for (size_t nth = 1; nth < times.size(); ++nth) {

@@ -178,7 +178,9 @@ class KvBackups final : public RunPart {
                                       .keep = keeps_one ? 1 : static_cast<uint32_t>(draw(0, 3))};
     auto program = [this, access, copying](Env& env) -> Result<void> {
       const LogEnds at_start = logs_ != nullptr ? logs_->ends() : LogEnds();
-      TRY(backup::take(env, access, copying, progress_));
+      const backup::Catalogue taken = TRY(backup::take(env, access, copying, progress_)).catalogue;
+      if (promised_ && taken.keep != 1 && taken.earlier.empty())
+        return tool_.violation("a backup has replaced the one before, although nobody has asked for that");
       promised_ = at_start;
       return {};
     };
@@ -186,6 +188,7 @@ class KvBackups final : public RunPart {
   }
 
   Result<void> judge_folder() {
+    TRY(tool_.verdict());
     if (tool_.running() || draw(0, 1) == 0) tool_.crash(tool_.draw_crash());
     return run_tool([this](Env& env) -> Result<void> {
       const auto catalogue = backup::verify(env.disk, env.scheduler, {});
