@@ -69,13 +69,16 @@ struct Rules {
   bool eviction = version >= 5;        // core/shard/eviction.h
   bool resharding = version >= 5;      // core/shard/layout.h
 
-  bool cluster_settings = version >= 6;    // in the shard map: what the cluster calls itself, and the wanted replicas
-  bool cluster_password = version >= 6;    // the stored user `default` has it, instead of each node
-  bool encrypted_frames = version >= 6;    // nodes refuse frames that are only authenticated
-  bool numbered_messages = version >= 6;   // a subscriber's node notices a published message that is missing
-  bool restores_load = version >= 6;       // a whole restore answers other clients with LOADING
-  bool digest_repair = version >= 6;       // a replica that differs from the majority is replaced
-  bool access_of_keys = version >= 6;      // CLIENT NO-TOUCH, OBJECT FREQ and OBJECT IDLETIME
+  bool cluster_settings = version >= 6;   // in the shard map: what the cluster calls itself, and the wanted replicas
+  bool cluster_password = version >= 6;   // the stored user `default` has it, instead of each node
+  bool encrypted_frames = version >= 6;   // nodes refuse frames that are only authenticated
+  bool numbered_messages = version >= 6;  // a subscriber's node notices a published message that is missing
+  bool restores_load = version >= 6;      // a whole restore answers other clients with LOADING
+  bool digest_repair = version >= 6;      // a replica that differs from the majority is replaced
+  bool access_of_keys = version >= 6;     // CLIENT NO-TOUCH, OBJECT FREQ and OBJECT IDLETIME
+
+  // Other clients only read, and nothing is evicted (core/service/clients/open_import.h).
+  bool imports_exclude_writers = version >= 6;
 
   // `needed`: as a row of the command table names it.
   constexpr bool has_commands_of(uint32_t needed) const { return version >= needed; }

@@ -23,7 +23,7 @@ constexpr uint64_t kMaxRetryDoublings = 6;
 constexpr std::string_view kOfConnections[] = {
     "asking",    "auth", "discard",      "exec",         "hello",       "monitor", "multi",   "psubscribe",
     "psync",     "quit", "readonly",     "readwrite",    "reset",       "select",  "session", "ssubscribe",
-    "subscribe", "sync", "sunsubscribe", "punsubscribe", "unsubscribe", "unwatch", "watch"};
+    "subscribe", "sync", "sunsubscribe", "punsubscribe", "unsubscribe", "unwatch", "watch",   "mneme.import"};
 
 bool belongs_to_connection(kv::Args args) {
   if (args.size() > 1 && equals_ignoring_case(args[0], "client") && equals_ignoring_case(args[1], "reply")) return true;

@@ -115,7 +115,8 @@ def hidden_names(node, admin):
         found = set()
         for name in texts(admin, "COMMAND", "LIST"):
             if re.match(r"flush|quit|reset|multi|auth|hello|client\|(reply|kill)|b[lrz]|wait|.*subscribe|"
-                        r"monitor|.*\|(reset|flush)|acl\|(set|del)|swapdb|select|mneme\.(rebalance|restore)", name):
+                        r"monitor|.*\|(reset|flush)|acl\|(set|del)|swapdb|select|"
+                        r"mneme\.(import|rebalance|restore)", name):
                 continue  # they would change the connection or the cluster, or wait
             connection = node.connect(20)
             if b"hidden name" in b"".join(connection.ask_all([login, *([*name.split("|"), *rest]

@@ -49,7 +49,8 @@ void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
   const std::optional<StringValue> value = reading.string(args[1]);
   if (!value) return put_integer(out, 0);
   if (type_of(value->kind) != type) return put_error(out, kWrongType);
-  if (is_timed(value->kind) && (!is_large(value->kind) || value->due_ms() <= reading.now_ms))
+  if (is_timed(value->kind) &&
+      (!is_large(value->kind) || reading.store.clock.true_time(value->due_ms()) <= reading.now_ms))
     return put_integer(out, static_cast<int64_t>(reading.collection(args[1], type).value_or(CollectionView()).size()));
   const uint64_t count = is_large(value->kind) ? CollectionHead::decode(value->bytes).sums.count
                                                : CollectionView(type, value->bytes).size();

@@ -33,6 +33,7 @@ enum class TimeForm : uint8_t { kLeftSeconds, kLeftMs, kAtSeconds, kAtMs };
 // As TTL and its relatives reply; -1 for never.
 inline int64_t shown_expiry(int64_t expire_at_ms, TimeForm form, const Reading& reading) {
   if (expire_at_ms == 0) return -1;
+  expire_at_ms = reading.store.clock.true_time(expire_at_ms);
   const bool is_absolute = form == TimeForm::kAtSeconds || form == TimeForm::kAtMs;
   int64_t ms = std::max<int64_t>(expire_at_ms - reading.now_ms, 0);
   if (is_absolute && __builtin_add_overflow(expire_at_ms, reading.store.wall_minus_log_ms(), &ms)) ms = INT64_MAX;

@@ -10,7 +10,7 @@ class InstantReader final : public KeyReader {
  public:
   // `now_ms`: see StateReader. `work`: gets that of each read; from Tuning::turn_work on, the reader declines.
   InstantReader(GroupState& state, int64_t now_ms, uint64_t pick, uint64_t& work)
-      : state_(state), reader_(state, {.now_ms = now_ms}), pick_(pick), work_(work) {}
+      : state_(state), reader_(state, {.now_ms = now_ms, .shows_true_times = false}), pick_(pick), work_(work) {}
 
   bool read(const CommandSpec& spec, Args args, uint8_t database, std::string& out) override;
   Lookups take_lookups() { return reader_.take_lookups(); }

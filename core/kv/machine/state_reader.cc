@@ -8,6 +8,31 @@
 
 namespace mneme::kv {
 
+namespace {
+
+// Sets EntryClock::true_read_ms for one read, which may end by an exception.
+class TrueTimeRead {
+ public:
+  TrueTimeRead(EntryClock& clock, int64_t now_ms)
+      : clock_(clock), outer_ms_(std::exchange(clock.true_read_ms, now_ms)) {}
+  ~TrueTimeRead() { clock_.true_read_ms = outer_ms_; }
+  TrueTimeRead(const TrueTimeRead&) = delete;
+  TrueTimeRead& operator=(const TrueTimeRead&) = delete;
+
+ private:
+  EntryClock& clock_;
+  const int64_t outer_ms_;  // of a read that is suspended in a lane
+};
+
+}  // namespace
+
+// An internal read of keys, such as a participant's fetch, feeds a write, which must see the stored times. An internal
+// listing is a client's SCAN.
+bool StateReader::reads_true_times(const Command& command) const {
+  return table_.cache()->has_held_times && options_.shows_true_times &&
+         (!command.spec.is(kInternal) || command.spec.lists());
+}
+
 ReadResult StateReader::read(const Command& command, std::shared_ptr<Demand>& demand, std::string& out) {
   CHECK(!table_.clock.in_entry());
   table_.refusal.reason = Refusal::kNone;
@@ -33,6 +58,7 @@ ReadResult StateReader::read(const Command& command, std::shared_ptr<Demand>& de
 ReadResult StateReader::read_keys(const Command& command, std::shared_ptr<Demand>& demand, std::string& out) {
   Meter& meter = table_.meter;
   Reading reading{.store = table_, .now_ms = std::max(options_.now_ms, table_.log_time_ms()), .pick = command.pick};
+  const TrueTimeRead times(table_.clock, reads_true_times(command) ? reading.now_ms : 0);
   const size_t begin = out.size();
   table_.lookups = lookups_;
   bool was_stopped = false;
@@ -58,8 +84,10 @@ ReadResult StateReader::read_keys(const Command& command, std::shared_ptr<Demand
 ReadResult StateReader::list(const Command& command, std::shared_ptr<Demand>& demand, std::string& out) {
   const auto listed = demand_in(demand, table_).listed.extract(command.position);
   if (!listed) {
-    demand->want(
-        Demand::ListCommand::of(table_, command.spec, command.args, command.position, options_.now_ms, command.pick));
+    auto wanted =
+        Demand::ListCommand::of(table_, command.spec, command.args, command.position, options_.now_ms, command.pick);
+    wanted.listing.reads_true_times = reads_true_times(command);
+    demand->want(std::move(wanted));
     return ReadResult::kWaiting;
   }
   out += listed.mapped().reply;

@@ -33,6 +33,7 @@ class StateReader {
     uint32_t cluster_version = kClusterVersion;  // of the batch
     bool heeds_locks = true;
     uint64_t last_lock_id = UINT64_MAX;  // see lock_before()
+    bool shows_true_times = true;        // during an import; its own scripts need the held ones (core/kv/held_time.h)
   };
   struct Command {
     const CommandSpec& spec;  // has the flag kRead
@@ -51,6 +52,7 @@ class StateReader {
   Lookups take_lookups() { return std::exchange(lookups_, {}); }
 
  private:
+  bool reads_true_times(const Command& command) const;
   ReadResult read_keys(const Command& command, std::shared_ptr<Demand>& demand, std::string& out);
   ReadResult list(const Command& command, std::shared_ptr<Demand>& demand, std::string& out);
 

@@ -1,5 +1,6 @@
 #include "core/kv/stored/listing.h"
 
+#include "core/kv/held_time.h"
 #include "core/kv/stored/value_reader.h"
 #include "core/kv/work.h"
 
@@ -38,7 +39,9 @@ Listing::Visitor without_expired(Listing& listing, const Listing::Visitor& visit
   return [&listing, &visitor](const KeyEntry& entry) {
     listing.work += work_of_listing_key(entry.key.size() + entry.value.bytes.size());
     if (listing.work > listing.most_work) return false;
-    return (entry.value.end_ms() != 0 && entry.value.end_ms() <= listing.log_time_ms) || visitor(entry);
+    const int64_t end_ms = entry.value.end_ms();
+    if (listing.reads_true_times && is_held(end_ms) && released_time(end_ms) <= listing.now_ms) return true;
+    return (end_ms != 0 && end_ms <= listing.log_time_ms) || visitor(entry);
   };
 }
 

@@ -41,6 +41,7 @@ struct Listing {
   LogIndex index = {};            // of the last entry that has ended
   uint64_t shard_bytes = 0;       // Totals::bytes of all databases
   uint64_t layout = 0;            // of the shard (core/shard/layout.h)
+  bool reads_true_times = false;  // leaves out the keys whose held time is over (core/kv/held_time.h)
 
   // Each visitor returns false to stop.
   using Visitor = std::function<bool(const KeyEntry& entry)>;

@@ -41,6 +41,7 @@ class Cache {
   size_t slow_unit_bytes = 0;     // that the unit in the lane (core/kv/lane.h) takes outside the heap
   size_t event_bytes = 0;         // of the keyspace events that the node has not sent yet
   size_t largest_used = 0;        // the size of the largest value that a command has used since the node cleared this
+  bool has_held_times = false;    // an import is open (core/kv/held_time.h); only reads outside the log heed it
 
   size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + event_bytes + slow_unit_bytes; }
   // A slow unit takes memory faster than eviction frees it, or needs more than the limit.

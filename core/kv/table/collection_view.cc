@@ -48,7 +48,7 @@ Deadlines CollectionView::deadlines() const { return {packed_deadlines_, large_,
 int64_t CollectionView::deadline_of(std::string_view name) const { return is_timed() ? deadlines().find(name) : 0; }
 
 bool CollectionView::has_due_deadlines() const {
-  return first_deadline_ms_ <= (reading != nullptr ? reading->now_ms : log_time_ms_);
+  return first_deadline_ms_ <= (reading != nullptr ? std::max(reading->now_ms, log_time_ms_) : log_time_ms_);
 }
 
 bool CollectionView::has_expired(std::string_view name) const {

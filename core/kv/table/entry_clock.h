@@ -8,6 +8,7 @@
 
 #include "core/base/ids.h"
 #include "core/base/limits.h"
+#include "core/kv/held_time.h"
 #include "core/kv/locks/locks.h"
 
 namespace mneme::kv {
@@ -17,6 +18,8 @@ inline constexpr int64_t kMaxWallDeviationMs = 250;
 class EntryClock {
  public:
   const Locks* locks = nullptr;  // of the table; may be null
+  // During a client's read while an import is open: the reader's estimate of log time. Otherwise 0.
+  int64_t true_read_ms = 0;
 
   EntryClock() = default;
   // The clock after the entry at `index`.
@@ -53,7 +56,17 @@ class EntryClock {
   }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
 
+  // These three differ from the plain case only for a read that sees through held times (core/kv/held_time.h).
+  int64_t true_time(int64_t deadline_ms) const { return reads_true_times() ? released_time(deadline_ms) : deadline_ms; }
+  bool hides(int64_t end_ms) const { return reads_true_times() && released_time(end_ms) <= true_read_ms; }
+  // The fields of the key whose stored deadline is at most this have expired.
+  int64_t time_of_fields(std::string_view key) const {
+    return reads_true_times() ? true_read_ms + kHoldMs : log_time_of(key);
+  }
+
  private:
+  bool reads_true_times() const { return true_read_ms != 0 && !in_entry_; }
+
   uint64_t version_base_ = 0;
   uint64_t version_ = 0;
   int64_t log_time_ms_ = 0;

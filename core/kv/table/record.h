@@ -103,7 +103,9 @@ inline Generation generation_of(const Record* record) {
 inline bool is_live(const Record* record, const EntryClock& clock) {
   if (!is_key(record)) return false;
   const int64_t end_ms = record->end_ms();
-  return end_ms == 0 || end_ms > clock.log_time_ms() || end_ms > clock.log_time_of(record->key());
+  if (end_ms == 0) return true;
+  if (clock.hides(end_ms)) return false;
+  return end_ms > clock.log_time_ms() || end_ms > clock.log_time_of(record->key());
 }
 
 }  // namespace mneme::kv

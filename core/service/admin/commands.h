@@ -19,6 +19,7 @@ namespace mneme::node {
 [[nodiscard]] std::span<const kv::CommandSpec> pubsub_commands();      // frontend/commands/pubsub_commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> latency_commands();     // observe/commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> backup_commands();      // backup_commands.cc
+[[nodiscard]] std::span<const kv::CommandSpec> import_commands();      // import_commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> resharding_commands();  // reshard_commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> acl_commands();         // access/commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> sentinel_commands();    // sentinel/sentinel.cc

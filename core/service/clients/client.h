@@ -46,6 +46,7 @@ struct Client {
   bool is_monitor = false;
   bool is_on_sentinel_port = false;
   uint64_t written_slots = 0;                    // for WAIT; see replica_count.h
+  uint64_t joined_import = 0;                    // see open_import.h
   std::shared_ptr<BackupPin> backup_pin;         // of MNEME.BACKUP PIN
   std::shared_ptr<ClusterBarrier> backup_pause;  // of MNEME.BACKUP PAUSE
 

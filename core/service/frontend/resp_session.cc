@@ -13,6 +13,7 @@
 #include "core/service/admin/commands.h"
 #include "core/service/admin/observe/monitor.h"
 #include "core/service/admin/sentinel/ports.h"
+#include "core/service/clients/open_import.h"
 #include "core/service/frontend/commands/replica_count.h"
 #include "core/service/notify/blocking/blocking_command.h"
 #include "core/service/notify/blocking/waiter.h"
@@ -186,6 +187,8 @@ std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& sp
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
         "context",
         spec.name);
+  if (auto refusal = refusal_for_import(server_.local.map.map(), client_, spec, args, numbering_.has_number()))
+    return refusal;
   if (server_.local.map.map().rules().is_newest()) return std::nullopt;
   const uint8_t database = transaction_.database();
   return refusal_for_version(server_.local, spec, args, database,
@@ -228,10 +231,12 @@ void RespSession::block(const kv::CommandSpec& spec, Args args) {
   ClientRequest request(client_, spec, args);
   request.keep_args();  // reading invalidates `args`
   if (client_.tracking != nullptr) request.meta.sequence = client_.tracking->writer;
-  Waiter waiter(
-      server_.local, server_.router, server_.notify.waiters, client_, request,
-      *BlockingCommand::parse(spec, request.args()),
-      [&] { return refusal_for_user(server_.clients, client_, spec, request.args()); }, server_.notify.tracker);
+  const auto refusal = [&] {
+    if (auto denied = refusal_for_user(server_.clients, client_, spec, request.args())) return denied;
+    return refusal_for_import(server_.local.map.map(), client_, spec, request.args());
+  };
+  Waiter waiter(server_.local, server_.router, server_.notify.waiters, client_, request,
+                *BlockingCommand::parse(spec, request.args()), refusal, server_.notify.tracker);
   if (!waiter.run_at_once())
     watch_client_during([&] { waiter.run(); }, [&] { waiter.unblock(Waiter::Unblock::kTimeout); });
   batch_.measure_from(begun + waiter.waited());
@@ -299,6 +304,7 @@ void RespSession::reset(Args /*args*/) {
   client_.is_monitor = false;
   client_.subscriber->remove_all();
   client_.database = 0;
+  client_.joined_import = 0;
   transaction_.clear();
   numbering_.unbind();
   client_.name.clear();

@@ -13,6 +13,7 @@
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/access/replication.h"
 #include "core/service/admin/observe/batch_meter.h"
+#include "core/service/clients/open_import.h"
 #include "core/service/frontend/linger.h"
 #include "core/transport/peers.h"
 
@@ -74,6 +75,9 @@ std::string refusal_of(Server& server, const Client& client, const Request& requ
   const kv::CommandSpec* spec = kv::store_commands().check(request.args(), error, kv::Sender::kClient, {});
   if (spec) slow_down_deletion(server.clients, *spec, request.args(), client.last_active);
   if (const auto refusal = spec ? refusal_for_room(server.clients, *spec, request.args()) : std::nullopt)
+    error = fmt::format("-{}\r\n", *refusal);
+  if (const auto refusal =
+          spec ? refusal_for_import(server.local.map.map(), client, *spec, request.args()) : std::nullopt)
     error = fmt::format("-{}\r\n", *refusal);
   if (const auto refusal =
           spec ? refusal_for_user(server.clients, client, redis_equivalent(*spec), request.args()) : std::nullopt)

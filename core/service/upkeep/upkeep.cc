@@ -2,6 +2,8 @@
 
 #include <functional>
 
+#include "core/service/clients/open_import.h"
+
 namespace mneme::node {
 
 Upkeep::Upkeep(Clients& clients, Router& router, Reconciler& reconciler)
@@ -27,6 +29,7 @@ Result<void> Upkeep::run() {
       });
     };
     for (;; local_.map.wait_for_change(local_.map.version())) {
+      local_.storage.cache->has_held_times = open_import(local_.map.map()) != 0;
       if (local_.map.map().eviction().is_on()) start("eviction", evicts, [this] { eviction.run(); });
       if (local_.map.map().layout().staged) start("reshard watch", watches, [this] { resharding.watch(); });
     }

@@ -128,7 +128,8 @@ Result<Contents> contents_of(Reading& reading, std::string_view key, Type type) 
       if (type == Type::kList || type == Type::kHash) contents.words.push_back(field.value);
       if (type == Type::kSortedSet) contents.scores.push_back(decode_score(field.value));
       if (view.is_timed())
-        contents.deadlines.push_back(shifted_expiry(view.deadline_of(field.name), reading.store.wall_minus_log_ms()));
+        contents.deadlines.push_back(shifted_expiry(reading.store.clock.true_time(view.deadline_of(field.name)),
+                                                    reading.store.wall_minus_log_ms()));
       return true;
     });
   }

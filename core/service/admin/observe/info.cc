@@ -357,7 +357,8 @@ void put_database(const Server& server, uint8_t database, Fields field) {
     timed += live.timed;
     ttl_sum_ms += live.expiry_sum - std::min(live.expiry_sum, static_cast<unsigned __int128>(now_ms) * live.expiring);
   }
-  const int64_t mean_ttl_ms = expires == 0 ? 0 : static_cast<int64_t>(ttl_sum_ms / expires);
+  const bool has_mean = expires != 0 && !server.local.storage.cache->has_held_times;
+  const int64_t mean_ttl_ms = has_mean ? static_cast<int64_t>(ttl_sum_ms / expires) : 0;
   if (keys > 0)
     field(fmt::format("db{}", database),
           fmt::format("keys={},expires={},avg_ttl={},keys_with_volatile_items={}", keys, expires, mean_ttl_ms, timed));

@@ -305,6 +305,7 @@ std::span<const CommandSpec> command_commands() {
     {"memory|help", 2, kAnywhere, 0, 0, 0, "server", "4.0.0", "Lists the sub-commands", help_of_container},
     {"mneme.backup|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
     {"slowlog|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "server", "6.2.0", "Lists the sub-commands", help_of_container},
+    {"mneme.import|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.3.0", "Lists the sub-commands", help_of_container},
     {"mneme.reshard|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.3.0", "Lists the sub-commands", help_of_container},
     {"mneme.restore|help", 2, kAnywhere, 0, 0, 0, "mneme", "0.2.0", "Lists the sub-commands", help_of_container},
     {"pubsub|help", 2, kAnywhere | kAfterEarlier, 0, 0, 0, "pubsub", "6.2.0", "Lists the sub-commands", help_of_container, {.subject = acl::categories({})}},

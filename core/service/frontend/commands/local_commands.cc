@@ -316,13 +316,13 @@ std::span<const kv::CommandSpec> connection_commands() {
 }
 
 const kv::CommandTable& commands() {
-  static const kv::CommandTable table({kv::data_commands(),    kv::group_commands(),  kv::container_commands(),
-                                       kv::commit_commands(),  kv::order_commands(),  kv::eviction_commands(),
-                                       kv::reshard_commands(), connection_commands(), command_commands(),
-                                       operator_commands(),    resharding_commands(), client_commands(),
-                                       pubsub_commands(),      latency_commands(),    backup_commands(),
-                                       acl_commands(),         sentinel_commands(),   tracking_commands(),
-                                       waiting_commands(),     saving_commands(),     RespSession::commands()});
+  static const kv::CommandTable table(
+      {kv::data_commands(),     kv::group_commands(),    kv::container_commands(), kv::commit_commands(),
+       kv::order_commands(),    kv::eviction_commands(), kv::reshard_commands(),   connection_commands(),
+       command_commands(),      operator_commands(),     resharding_commands(),    client_commands(),
+       pubsub_commands(),       latency_commands(),      backup_commands(),        acl_commands(),
+       sentinel_commands(),     tracking_commands(),     waiting_commands(),       saving_commands(),
+       RespSession::commands(), import_commands()});
   return table;
 }
 

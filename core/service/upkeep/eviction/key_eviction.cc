@@ -5,6 +5,7 @@
 
 #include "core/base/hash.h"
 #include "core/kv/stored/layout.h"
+#include "core/service/clients/open_import.h"
 
 namespace mneme::node {
 
@@ -35,7 +36,7 @@ Duration KeyEviction::run_round() {
   const Duration idle_pause = local_.config.heartbeat_interval;
   const Duration busy_pause =
       std::min(idle_pause, std::max<Duration>(idle_pause / 20, 1ms * local_.map.map().nodes().size()));
-  Round round{.settings = local_.map.map().eviction(), .sizes = census.measure(verdict_)};
+  Round round{.settings = eviction_in_force(local_.map.map()), .sizes = census.measure(verdict_)};
   round.excess = excess_of(local_.map.map(), round.sizes);
   if (round.settings.evicts() && round.excess.bytes > 0) sample(round);
   kv::Evicted evicted;
@@ -132,7 +133,7 @@ bool KeyEviction::still_holds(const shard::Eviction& settings) {
   const replica::Request read =
       calls_.send(shard::kMetaGroup, replica::Request(std::vector<std::string>{"mneme.turn", "0"}), deadline());
   return read.succeeded() && local_.replicas.has_leader_of(shard::kMetaGroup) &&
-         local_.map.map().eviction() == settings;
+         eviction_in_force(local_.map.map()) == settings;
 }
 
 kv::Evicted KeyEviction::evict(const Round& round) {
