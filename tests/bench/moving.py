@@ -92,8 +92,8 @@ def follow(report: Report, flags: argparse.Namespace, space: Workspace) -> None:
         await_line("switch is safe")
         peak = field_of(tool.pid, "status", "VmHWM") / 1024
         tool.send_signal(signal.SIGINT)
-        await_line("cluster now")
         safe_at = time.monotonic()
+        await_line("cluster now")
         await_line("imported")
     report.add(Figure("moving", "--follow, longest lag", "s", max(lags), 1.0, True,
                       {"median": statistics.median(lags)}))

@@ -31,6 +31,7 @@ mneme_real_test(tls tls.py)
 mneme_real_test(migration migration.py)
 mneme_real_test(moving moving.py)
 mneme_real_test(following following.py)
+mneme_real_test(switching switching.py)
 mneme_real_test(restless restless.py)
 mneme_real_test(generations generations.py)
 mneme_real_test(undo undo.py)
@@ -111,7 +112,7 @@ mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring re
 mneme_nightly(peers real_restless)
 
 # The same tests with newer servers. They are skipped until .ci/nightly has installed these.
-foreach(test following migration moving restless)
+foreach(test following migration moving restless switching)
   set(peers ${CMAKE_SOURCE_DIR}/build/peers)
   mneme_real_test(${test}_valkey ${test}.py --server ${peers}/valkey-server/bin/valkey-server)
   mneme_real_test(${test}_redis_8 ${test}.py --server ${peers}/redis-server/bin/redis-server)

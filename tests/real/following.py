@@ -113,7 +113,7 @@ def fields_that_are_renewed(binary):
         return {round(mneme.call("HPTTL", key, "FIELDS", 1, 2999)[0] / YEAR_MS)
                 for key in ("large", "copied", "restored", "late")}
     following.catches_up(redis)
-    require(years() == {6201}, f"all times are held: {years()}")
+    require(years() == {1}, f"no field has expired, and reads show the true times: {years()}")
     following.restarted().finish()
     require(years() == {1}, f"all times are released: {years()}")
     require(max(mneme.call("HPTTL", "large", "FIELDS", 3000, *range(3000))) < 2 * YEAR_MS, "also in a large hash")

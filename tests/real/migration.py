@@ -21,7 +21,7 @@ from harness import Connection, Node, require, wait_until
 INTEGERS = [sign * 2**bits + step for bits in (2, 7, 12, 15, 23, 31, 63) for sign in (1, -1) for step in (0, -1)]
 SHORT_WORDS = INTEGERS + [0, 12, 13, "", "007", "-0", b"\0\xff\r\n", "x" * 63, "x" * 64]
 LONG_WORDS = [random.Random(size).randbytes(size) for size in (125, 126, 254, 4095, 4096, 16377, 16379, 16384)]
-# Later releases refuse the listpack that Redis 7 makes of this word (docs/reference/MIGRATION.md).
+# Later releases refuse the listpack that Redis 7 makes of this word (docs/store/IMPORT.md).
 DISPUTED_WORD = random.Random(0).randbytes(16378)
 YEAR_MS = 365 * 86400 * 1000
 
@@ -50,7 +50,8 @@ class Redis(Client):
         self.port = harness.free_ports(1)[0]
         self.url = f"redis://127.0.0.1:{self.port}"
         self.process = harness.start([self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--dir", directory,
-                                      "--save", "", *map(str, flags)], directory + "/log")
+                                      "--save", "", "--repl-diskless-sync-delay", "0", *map(str, flags)],
+                                     directory + "/log")
         wait_until(lambda: harness.listens(self.port), 20, "Redis listens")
         super().__init__(self.port)
 
@@ -131,6 +132,11 @@ def require_contents(client, expected):
     require(expected and not wrong, f"these keys differ: {wrong}")
 
 
+def drafts(client):
+    """The keys in which an import builds large values."""
+    return client.call("KEYS", "mneme:import:draft:*")
+
+
 def import_command(node, *words):
     return [node.command[0], "import", "--node", f"127.0.0.1:{node.port}", *words]
 
@@ -208,13 +214,16 @@ def all_databases_and_large_keys(binary):
                     ["SET", "spooled", longest * 2 + b"!"], ["SET", "compressed", (longest[:5000] + bytes(700)) * 2000],
                     ["RPUSH", "beyond a request", longest, longest[:5 << 20]]])
     redis.call("MSET", *range(2400))  # more than one page
-    report = run_import(node, redis.url, "--json")
-    require(report["source_changes"] == 0 and report["expiring_keys"] == 3, f"the report is {report}")
-    for database in ("0", "15"):
-        for client in (redis, mneme):
-            client.call("SELECT", database)
-        require_contents(mneme, contents(redis))
-        require(report["databases"][database] == redis.call("DBSIZE"), f"the report is {report}")
+    for flags in ([], ["--scan"]):
+        mneme.call("FLUSHALL")
+        report = run_import(node, redis.url, "--json", *flags)
+        require((report["snapshot"], report["source_changes"], report["expiring_keys"]) == (not flags, 0, 3),
+                f"the report is {report}")
+        for database in ("0", "15"):
+            for client in (redis, mneme):
+                client.call("SELECT", database)
+            require_contents(mneme, contents(redis))
+            require(report["databases"][database] == redis.call("DBSIZE"), f"the report is {report}")
 
 
 def refusals(binary):
@@ -290,7 +299,7 @@ def interruption_and_lost_leader(binary):
 
         def has_begun():
             process.send_signal(signal.SIGSTOP)
-            if mark in mneme.ask("LINDEX", "list", 0):
+            if any(mark in mneme.ask("LINDEX", key, 0) for key in (*drafts(mneme), "list")):
                 return True
             process.send_signal(signal.SIGCONT)
 

@@ -83,8 +83,8 @@ class Following:
         """Those of all masters, with line breaks between them."""
         with contextlib.closing(Client(self.node.port)) as client:
             client.call("SELECT", 15)
-            names = generators.strings_of(client.ask("KEYS", "mneme:import:*"))[1]
-            return b"\n".join(generators.strings_of(client.ask("MGET", *names))[1])
+            names = generators.strings_of(client.ask("KEYS", "mneme:import:position*"))[1]
+            return b"\n".join(client.call("GET", name) or b"" for name in names)
 
     def catches_up(self, master):
         state = info(master)
@@ -305,7 +305,7 @@ def expiry_during_a_comparison(binary):
     following.catches_up(redis)
     with following.paused():
         wait_until(lambda: redis.call("EXISTS", "brief") == 0, 20, "the key has expired")
-        require(mneme.call("EXISTS", "brief") == 1, "the cluster holds the key's time")
+        require(mneme.call("DBSIZE") == 2, "the cluster still stores the key")
         run_import(node, redis.url, "--verify", says="only in the cluster: 0")
         redis.call("DEL", "kept")
         run_import(node, redis.url, "--verify", code=1, says="only in the cluster: 1")

@@ -31,13 +31,11 @@ TEMPLATES = """SET {s} {n} PX {ms}; PEXPIRE {s} {ms}; INCR {s}; SET {s} {n} IFNE
     COPY {s} {s2} REPLACE; RPUSH {{t}}all {n}; INCR {{t}}count""".replace("\n", ";").split(";")
 
 
-def years(ms, held):
-    """`held`: the years that the import adds to times within centuries."""
-    whole = min(round(ms / YEAR_MS), 7000)
-    return ms if ms < 0 else whole - held if held <= whole < held + 500 else whole
+def years(ms):
+    return ms if ms < 0 else min(round(ms / YEAR_MS), 7000)
 
 
-def value_of(client, key, held):
+def value_of(client, key):
     """Leaves out the counters of groups, which no replica learns exactly."""
     kind = client.call("TYPE", key)[1:-2]
     if kind == b"hash":
@@ -55,17 +53,17 @@ def value_of(client, key, held):
         value = value[:8] + value[16:]  # without the cached count
     if kind == b"hash":
         times = client.call("HPTTL", key, "FIELDS", len(value), *value) if knows(client, "hpttl") else [-1] * len(value)
-        value = value, {field: years(ms, held) for field, ms in zip(value, times)}
-    return value, years(client.call("PTTL", key), held)
+        value = value, {field: years(ms) for field, ms in zip(value, times)}
+    return value, years(client.call("PTTL", key))
 
 
-def data_of(client, databases, held=0):
+def data_of(client, databases, is_followed=False):
     data = {}
     for database in databases:
         client.call("SELECT", database)
-        data |= {(database, key): value for key in client.call("KEYS", "*") if (value := value_of(client, key, held))}
+        data |= {(database, key): value for key in client.call("KEYS", "*") if (value := value_of(client, key))}
     client.call("SELECT", 0)
-    return {name: value for name, value in data.items() if not (held and name[1].startswith(b"mneme:import:"))}
+    return {name: value for name, value in data.items() if not (is_followed and name[1].startswith(b"mneme:import:"))}
 
 
 class Migration:
@@ -123,7 +121,7 @@ class Migration:
     def crash_of_the_master(self):
         """The replica lacks the last writes, which the import may have. The new copy would hide earlier errors."""
         self.settle()
-        self.compare(held=6200)
+        self.compare(is_followed=True)
         self.replica.call_all([["CONFIG", "SET", "masterauth", "wrong"], ["CLIENT", "KILL", "TYPE", "master"]])
         self.write()
         self.master.process.kill()
@@ -178,7 +176,7 @@ class Migration:
             return "the import has named the moved slots"
         self.settle()
         self.following.finish()
-        return self.compare(held=0)
+        return self.compare(is_followed=False)
 
     def settle(self):
         """Waits until the short times have passed, and the import has the deletions that they cause."""
@@ -192,8 +190,8 @@ class Migration:
         self.following.catches_up(self.master)
         self.following.wait_for(lambda _: b"{t}" not in self.following.marker())  # no key is stale
 
-    def compare(self, held):
-        ours, theirs = data_of(Client(self.target.nodes[0].port), range(16), held), {}
+    def compare(self, is_followed):
+        ours, theirs = data_of(Client(self.target.nodes[0].port), range(16), is_followed), {}
         for master in (self.master, *self.steady):
             theirs |= data_of(master, [0] if self.is_cluster else range(16))
         # A replica of Redis repeats SORT, and orders ties in its own way. So a failover changes these two keys without
@@ -203,7 +201,7 @@ class Migration:
                 print(f"  {key} of database {database} is compared with the former master")
                 self.master.call("WAIT", 1, 1000 * PATIENCE)
                 self.replica.call(*["READONLY"] if self.is_cluster else ["SELECT", database])
-                theirs[database, key] = value_of(self.replica, key, 0)
+                theirs[database, key] = value_of(self.replica, key)
         wrong = [f"{key}: {str(ours.get(key))[:400]}, not {str(theirs.get(key))[:400]}"
                  for key in {*ours, *theirs} if ours.get(key) != theirs.get(key)]
         require(theirs and not wrong, "\n".join([*wrong, self.following.log.read_text()]))

@@ -6,6 +6,7 @@
 #include "cmd/input/credentials.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/import/compare.h"
+#include "cmd/store/import/finish.h"
 #include "cmd/store/import/follow/follow.h"
 #include "cmd/store/import/from_files.h"
 #include "cmd/store/import/from_server.h"
@@ -35,6 +36,7 @@ struct ImportFlags {
   bool dry_run = false;
   bool replace = false;
   bool skip_unknown = false;
+  bool scan = false;
   bool json = false;
 };
 
@@ -59,6 +61,8 @@ Result<void> check_modes(const ImportFlags& flags) {
     return refuse("--dry-run comes before an import, and --verify after it; give one of them");
   if (flags.follow && flags.replace)
     return refuse("--follow needs an empty cluster, or continues its own import; leave out --replace");
+  if (flags.scan && (flags.follow || names_files(flags.urls[0])))
+    return refuse("--scan is for the copy of a server without --follow");
   if (flags.follow && names_files(flags.urls[0])) return refuse("--follow needs the URL of a server, not a file");
   return {};
 }
@@ -88,12 +92,13 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
       fmt::print(flags.json ? stderr : stdout, "{}\n", sentence);
       (void)std::fflush(stdout);
     };
-    const char* next =
-        flags.verify ? "keep the clients away until the comparison has ended" : "point the clients at the cluster now";
-    TRY(follow_source(job, source, state, users, {tell, [&] { tell(next); }}));
+    TRY(follow_source(job, source, state, users, tell));
+    if (job.account.late_changes == 0)
+      tell(flags.verify ? "keep the clients away until the comparison has ended"
+                        : "point the clients at the cluster now");
     if (flags.verify) state = TRY(survey_source(source));
   } else if (!flags.verify) {
-    report.source_changes = TRY(import_keys(job, source, state));
+    report.exactness = TRY(import_keys(job, source, state));
     std::vector<env::Address> masters;
     std::ranges::transform(state.masters, std::back_inserter(masters), &Master::address);
     if (!flags.dry_run) TRY(users.copy(job.target, source, masters));
@@ -116,7 +121,8 @@ Result<void> connect_and_import(fiber::Scheduler& scheduler, net::EventLoop& loo
   const auto to_node = [&](const env::Address& address) { return connect(network, address); };
   const Duration timeout = std::chrono::milliseconds(flags.timeout_ms);
   Target target({scheduler, loop, to_node, std::min(timeout, kNodeSilence)}, node, timeout);
-  const Job job{scheduler, loop, target, report.account, timeout, flags.replace, flags.dry_run, flags.skip_unknown};
+  const Job job{scheduler,          loop,      target, report.account, timeout, flags.replace, flags.dry_run,
+                flags.skip_unknown, flags.scan};
   if (flags.finish) {
     TRY(job.open_target());
     return finish_interrupted_import(job);
@@ -149,7 +155,7 @@ int run_import(const ImportFlags& flags) {
   if (!done) return complain(exit_of_import(done.error().code, report.files > 0), done.error().message);
   report.took = loop.now() - began;
   if (!flags.finish) return print_report(report, flags.json);
-  fmt::print("{}\n", flags.json ? R"({"finished":true})" : "the import is finished, and its keys expire again");
+  fmt::print("{}\n", flags.json ? R"({"finished":true})" : "the import is finished, and clients can write");
   if (report.account.gaps() == 0) return kOk;
   (void)std::fflush(stdout);
   return complain(kViolated,
@@ -168,9 +174,11 @@ void mneme::cmd::add_import(CLI::App& app, Run& run) {
                       "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]; rediss:// for TLS.\n"
                       "Or an RDB file, an append-only file or its folder; - for standard input");
   command->add_flag("--follow", flags->follow, "go on as a replica of the source, and say when the switch is safe");
-  command->add_flag("--finish", flags->finish, "only end an interrupted --follow, so that its keys expire again");
+  command->add_flag("--finish", flags->finish, "only end an interrupted --follow, so that clients can write");
   command->add_flag("--verify", flags->verify, "write nothing, and compare both sides; with --follow, at its end");
   command->add_flag("--dry-run", flags->dry_run, "only tell what would not work; needs no cluster");
+  command->add_flag("--scan", flags->scan,
+                    "ask for no snapshot, so the source does not fork; its writers must be stopped");
   command->add_flag("--skip-unknown", flags->skip_unknown, "leave out keys of types that Mneme lacks, such as JSON");
   command->add_option("--acl-file", flags->acl_file, "take the users from this file instead of the server");
   command->add_flag("--no-users", flags->no_users, "copy no users of the server");
@@ -191,9 +199,10 @@ void mneme::cmd::add_import(CLI::App& app, Run& run) {
   add_password(*command);
   command->footer(
       "Copies all types, databases and times to live; of a Redis Cluster, from all masters. Without\n"
-      "--follow, the copy may lack writes that the source gets meanwhile.\n"
-      "Exit codes: 0 done, 1 keys, writes or users are missing or differ, 2 wrong arguments, 69 a side\n"
-      "is unavailable or refuses, or the cluster is not empty, 74 a file is damaged, 130 interrupted.\n\n"
+      "--follow, the copy is a snapshot. If the source gives none, it must get no writes meanwhile.\n"
+      "Exit codes: 0 done, 1 keys, writes or users may be missing or differ, 2 wrong arguments, 69 a side\n"
+      "is unavailable or refuses, the cluster is not empty, or there is nothing to finish, 74 a file is\n"
+      "damaged, 130 interrupted.\n\n"
       "Examples:\n  mneme import redis://127.0.0.1:6379\n"
       "  mneme import redis://127.0.0.1:6379/0 --node 127.0.0.1:6399 --replace");
   add_config(*command, "MNEME_IMPORT_", Configurable::kFlagsOnly);

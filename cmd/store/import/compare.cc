@@ -123,7 +123,7 @@ class Comparer {
     }
     if (markers > 0)
       warn(
-          "an import is not finished, so no key expires. That is normal while its --follow runs; if that was "
+          "an import is not finished. That is normal while its --follow runs; if that was "
           "interrupted, run `mneme import --finish`");
     job_.account.extra_keys = all - std::min(all, found_);
     return {};
@@ -160,7 +160,8 @@ class Comparer {
 }  // namespace
 
 Result<void> compare_keys(const Job& job, const Job::ReadPages& read, std::optional<uint32_t> only_database) {
-  TRY(job.target.require_loans());
+  TRY(job.target.require(&Rules::cross_shard_transactions));
+  TRY(job.target.join_open_import());  // for the scripts that list the keys
   Comparer comparer(job);
   TRY(job.pass_pages(read, [&](const Page& page) { return comparer.compare(page); }));
   return comparer.count_extra_keys(only_database);

@@ -111,7 +111,6 @@ void Copier::show(size_t pieces) const {
                            pieces == 0 ? "" : fmt::format("; piece {} of a large key", grouped(pieces))));
 }
 
-// The time to live comes last; otherwise the key could expire between two pieces, and the later ones would stay.
 Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key) {
   const Result<kv::dump::Contents> outline = outline_of(key);
   if (!outline || target_ == nullptr) {
@@ -119,18 +118,15 @@ Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key) {
     return {};
   }
   size_t pieces = 0;
-  Result<void> written = for_each_piece(key, *outline, [&](const Commands& piece) {
+  const std::string draft = draft_name(key.name, target_->map().slot_rules());
+  Result<void> written = for_each_piece(key, *outline, draft, [&](Commands piece, bool is_last) {
     show(++pieces);
+    if (is_last && key.ttl_ms) piece.add({page.read_at ? "PEXPIRE" : "PEXPIREAT", key.name, ttl_of(page, key)});
     return write_piece(page.database, piece);
   });
   if (!written && written.error().code != ErrorCode::kTooLarge) return written;
-  if (!written || key.ttl_ms) {
-    TRY(target_->execute(page.database, 1, [&](size_t /*unit*/, Commands& out) {
-      written ? out.add({page.read_at ? "PEXPIRE" : "PEXPIREAT", key.name, ttl_of(page, key)})
-              : out.add({"DEL", key.name});
-    }));
-  }
-  record(page, key, written ? "" : written.error().message + "; the cluster now has no key of this name");
+  if (!written) TRY(target_->erase(page.database, std::array{std::string_view(draft)}));
+  record(page, key, written ? "" : written.error().message);
   return {};
 }
 

@@ -5,7 +5,7 @@
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/compare.h"
 #include "cmd/store/import/copier.h"
-#include "cmd/store/import/follow/follow.h"
+#include "cmd/store/import/finish.h"
 #include "cmd/store/import/held_times.h"
 #include "cmd/store/import/replayer.h"
 #include "cmd/store/import/source_files.h"
@@ -98,16 +98,22 @@ class FileImport {
     if (!is_prepared_) return "nothing was written";
     const std::string keys = number_of(job_.account.keys, "key");
     if (!is_log_) return fmt::format("the cluster has got {}, so repeat the import with --replace", keys);
-    return fmt::format("the cluster has got {} and {}, so send FLUSHALL before another import", keys,
-                       number_of(job_.account.writes, "write"));
+    return fmt::format(
+        "the cluster has got {} and {}, so send FLUSHALL before another import, or keep them with --finish", keys,
+        number_of(job_.account.writes, "write"));
   }
 
  private:
   // Only the first records of a file tell whether commands follow.
   Result<void> prepare() {
     if (is_prepared_ || job_.is_dry_run) return {};
-    if (is_log_) TRY(job_.target.require_loans());
-    if (is_log_ || !job_.replaces) TRY(job_.require_empty({}, is_log_ ? kLogNeedsEmptyCluster : kAdviceToReplace));
+    if (is_log_) {
+      TRY(job_.target.require(&Rules::imports_exclude_writers));
+      TRY(job_.target.join_open_import());
+      TRY(job_.take_empty_cluster(kLogNeedsEmptyCluster));
+    } else {
+      TRY(job_.prepare_copy({}));
+    }
     is_prepared_ = true;
     return {};
   }

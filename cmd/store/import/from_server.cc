@@ -5,6 +5,7 @@
 #include "cmd/common/common.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/copier.h"
+#include "cmd/store/import/snapshot.h"
 #include "core/base/printable.h"
 #include "core/service/admin/commands.h"
 
@@ -51,11 +52,10 @@ void copy_libraries(const Source& source, const Master& master, Target& target, 
                    env::to_string(master.address), copied.error().message));
 }
 
-// Of replicas and operators, not of applications.
-bool is_administration(std::string_view name) {
-  constexpr std::string_view kNames[] = {"bgrewriteaof", "cluster", "config",   "debug",     "failover", "migrate",
-                                         "module",       "psync",   "replconf", "replicaof", "slaveof",  "sync"};
-  return std::ranges::count(kNames, name.substr(0, name.find('|'))) != 0;
+Result<void> copy_by_scan(const Job& job, const Source& source, const Master& master, Copier& copier) {
+  if (!job.is_dry_run) copy_libraries(source, master, job.target, job.account);
+  return job.pass_pages([&](const TakePage& take) { return read_all_pages(source, {{master}}, take); },
+                        [&](const Page& page) { return copier.copy(page); });
 }
 
 // A key that moves between masters can escape both of their scans.
@@ -82,35 +82,32 @@ Result<void> read_all_pages(const Source& source, const SourceState& state, cons
   return {};
 }
 
-Result<std::optional<uint64_t>> import_keys(const Job& job, const Source& source, const SourceState& state) {
-  if (!job.replaces && !job.is_dry_run) TRY(job.require_empty(source.url().database, kAdviceToReplace));
+Result<Exactness> import_keys(const Job& job, const Source& source, const SourceState& state) {
+  if (!job.is_dry_run) TRY(job.prepare_copy(source.url().database));
   uint64_t expected = 0;
-  for (const Master& master : state.masters) {
-    expected += master.all_keys();
-    if (!job.is_dry_run) copy_libraries(source, master, job.target, job.account);
-  }
+  for (const Master& master : state.masters) expected += master.all_keys();
   Copier copier(job, job.is_dry_run ? nullptr : &job.target, expected);
   const std::string_view advice = job.is_dry_run
                                       ? "nothing was written"
                                       : "the import is incomplete, so remove the cause and repeat it with --replace";
-  TRY(with_advice(job.pass_pages([&](const TakePage& take) { return read_all_pages(source, state, take); },
-                                 [&](const Page& page) { return copier.copy(page); }),
-                  advice));
-  return with_advice(count_source_changes(source, state), advice);
+  Exactness exactness;
+  if (job.scans || job.is_dry_run) exactness.why_scanned = "--scan is given";
+  for (const Master& master : state.masters) {
+    if (!exactness.why_scanned)
+      exactness.why_scanned = TRY(with_advice(copy_snapshot(job, source, master.address, copier), advice));
+    if (exactness.why_scanned) TRY(with_advice(copy_by_scan(job, source, master, copier), advice));
+  }
+  exactness.is_snapshot = !exactness.why_scanned && state.masters.size() == 1;
+  exactness.source_changes = TRY(with_advice(count_source_changes(source, state), advice));
+  return exactness;
 }
 
 Result<void> find_missing_commands(const Source& source, const SourceState& state, Account& account) {
-  constexpr std::string_view kPrefix = "cmdstat_";
   for (const Master& master : state.masters) {
     Connection server = TRY(source.log_in(master.address));
-    for (const auto& [field, value] : TRY(info_of(server, "commandstats"))) {
-      if (!field.starts_with(kPrefix)) continue;  // cmdstat_client|list:calls=2,usec=30
-      const std::string name = field.substr(kPrefix.size());
-      const std::string first = value.substr(0, value.find(','));
-      const int64_t calls = kv::parse_integer(first.substr(first.find('=') + 1)).value_or(0);
-      if (calls > 0 && node::commands().find(name) == nullptr && !is_administration(name))
+    for (const auto& [name, calls] : TRY(count_calls(server)))
+      if (node::commands().find(name) == nullptr)
         account.missing_commands[printable(name, 64)] += static_cast<uint64_t>(calls);
-    }
   }
   return {};
 }

@@ -1,7 +1,8 @@
-// Imports or compares the keys of a running server, or of its cluster, by SCAN and DUMP. All functions suspend.
+// Imports or compares the keys of a running server, or of its cluster. All functions suspend.
 #pragma once
 
 #include "cmd/store/import/job.h"
+#include "cmd/store/import/report.h"
 #include "cmd/store/import/source.h"
 
 namespace mneme::cmd::importing {
@@ -10,8 +11,8 @@ namespace mneme::cmd::importing {
 Result<SourceState> survey_source(const Source& source);
 Result<void> read_all_pages(const Source& source, const SourceState& state, const TakePage& take);
 
-// Returns the number of changes that the source has had meanwhile; nothing: unknown.
-Result<std::optional<uint64_t>> import_keys(const Job& job, const Source& source, const SourceState& state);
+// Takes a snapshot of each master (snapshot.h). After one master has refused that, it uses SCAN and DUMP.
+Result<Exactness> import_keys(const Job& job, const Source& source, const SourceState& state);
 // Notes the commands in the statistics of the source that Mneme lacks.
 Result<void> find_missing_commands(const Source& source, const SourceState& state, Account& account);
 

@@ -34,8 +34,8 @@ end
 return {released, page[1] == '0' and {} or {{key, page[1]}}})";
 
 void add_release(Commands& out, std::string_view script, std::vector<std::string_view> keys, std::string_view last) {
-  const std::string numbers[] = {std::to_string(keys.size()), std::to_string(kEarliestHeldMs),
-                                 std::to_string(kHoldMs + kLatestHeldMs), std::to_string(kHoldMs)};
+  const std::string numbers[] = {std::to_string(keys.size()), std::to_string(kv::kEarliestHeldMs),
+                                 std::to_string(kv::kHoldMs + kv::kLatestHeldMs), std::to_string(kv::kHoldMs)};
   keys.insert(keys.begin(), {"EVAL", script, numbers[0]});
   keys.insert(keys.end(), {numbers[1], numbers[2], numbers[3], last});
   out.add(keys);
@@ -62,21 +62,6 @@ Result<int64_t> release_keys(Target& target, uint32_t database, std::span<const 
   return released;
 }
 
-Result<int64_t> release_in_pass(Target& target, int pass, bool of_fields) {
-  uint64_t visited = 0;
-  int64_t released = 0;
-  for (uint32_t database = 0; database < limits::kDatabases; ++database) {
-    if (!TRY(target.has_keys(database))) continue;
-    TRY(target.scan(database, [&](std::span<const protocol::Reply> names) -> Result<void> {
-      log_progress(
-          fmt::format("letting keys expire again: {} visited in pass {}", grouped(visited += names.size()), pass));
-      released += TRY(release_keys(target, database, names, of_fields));
-      return {};
-    }));
-  }
-  return released;
-}
-
 }  // namespace
 
 // A malformed payload stays as it is, so the Copier names its key.
@@ -97,10 +82,17 @@ Result<void> hold_times(Page& page, Account& account) {
   return {};
 }
 
-// A client may rename a key from before the cursor to behind it.
-Result<void> release_times(Target& target, bool of_fields) {
-  for (int pass = 1;; ++pass)
-    if (TRY(release_in_pass(target, pass, of_fields)) == 0) return {};
+Result<int64_t> release_times(Target& target, bool of_fields) {
+  uint64_t visited = 0;
+  int64_t released = 0;
+  for (uint32_t database = 0; database < limits::kDatabases; ++database) {
+    TRY(target.scan(database, [&](std::span<const protocol::Reply> names) -> Result<void> {
+      log_progress(fmt::format("letting keys expire again: {} visited", grouped(visited += names.size())));
+      released += TRY(release_keys(target, database, names, of_fields));
+      return {};
+    }));
+  }
+  return released;
 }
 
 }  // namespace mneme::cmd::importing

@@ -10,8 +10,8 @@ namespace mneme::cmd::importing {
 
 Result<void> hold_times(Page& page, Account& account);  // kIo
 
-// Visits all keys, and with `of_fields` all fields of hashes, until it finds no time that is held. May be repeated, and
-// clients may use the cluster meanwhile. Suspends.
-Result<void> release_times(Target& target, bool of_fields);
+// Visits all keys once, and with `of_fields` all fields of hashes. Returns how many times were held. It may miss a key
+// that a client renames meanwhile. May be repeated. Suspends.
+Result<int64_t> release_times(Target& target, bool of_fields);
 
 }  // namespace mneme::cmd::importing

@@ -16,6 +16,26 @@ Result<void> Job::require_empty(std::optional<uint32_t> only_database, std::stri
   return {};
 }
 
+Result<void> Job::prepare_copy(std::optional<uint32_t> only_database) const {
+  if (TRY(target.join_open_import())) {
+    TRY(require_empty({}, "an earlier import is not finished, so run `mneme import --finish`, or send FLUSHALL"));
+    return target.end_import();
+  }
+  if (replaces) return {};
+  return require_empty(
+      only_database,
+      "give --replace to overwrite the keys that the source has too, for example after an interrupted import");
+}
+
+// The first check spares a cluster that is in use; the second finds a write that has come in between.
+Result<void> Job::take_empty_cluster(std::string_view advice) const {
+  TRY(require_empty({}, advice));
+  TRY(target.begin_import());
+  Result<void> is_empty = require_empty({}, advice);
+  if (!is_empty) (void)target.end_import();
+  return is_empty;
+}
+
 // If reading fails, the pages before are still taken, so the account says what was written.
 Result<void> Job::pass_pages(const ReadPages& read, const TakePage& take) const {
   fiber::Channel<Page> pages(scheduler, 1);

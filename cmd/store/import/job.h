@@ -16,17 +16,19 @@ struct Job {
   bool replaces = false;  // the target may have keys
   bool is_dry_run = false;
   bool skips_unknown_types = false;
+  bool scans = false;  // asks the source for no snapshot
 
   Result<void> open_target() const;
   // kExists, with `advice`.
   Result<void> require_empty(std::optional<uint32_t> only_database, std::string_view advice) const;
+  // For an import that only writes whole keys. It cannot work beside an unfinished one that replays writes.
+  Result<void> prepare_copy(std::optional<uint32_t> only_database) const;
+  // For an import that replays writes: keeps other writers out of the empty cluster until Target::end_import().
+  Result<void> take_empty_cluster(std::string_view advice) const;
   // Reads the next page while `take` waits for the cluster.
   using ReadPages = std::function<Result<void>(const TakePage&)>;
   Result<void> pass_pages(const ReadPages& read, const TakePage& take) const;
 };
-
-inline constexpr std::string_view kAdviceToReplace =
-    "give --replace to overwrite the keys that the source has too, for example after an interrupted import";
 
 template <class T>
 Result<T> with_advice(Result<T> result, std::string_view advice) {

@@ -49,7 +49,7 @@ Result<uint32_t> checked_database(uint64_t number) {
 }
 
 Result<void> read_pages(backup::rdb::ByteStream& in, const TakePage& take, std::vector<std::string>& libraries,
-                        const std::function<void()>& commands_follow) {
+                        const std::function<void()>& commands_follow, std::optional<uint32_t> only_database) {
   constexpr size_t kBytesOfPage = 2 * limits::kMiB;
   Page page;
   size_t page_bytes = 0;
@@ -62,6 +62,10 @@ Result<void> read_pages(backup::rdb::ByteStream& in, const TakePage& take, std::
                                    .commands_follow = commands_follow};
   if (take) visitor.payload = [&](std::string_view piece) { return next.append(piece); };
   visitor.key = [&](backup::rdb::FileKey key) -> Result<void> {
+    if (only_database && key.database != *only_database) {
+      next = DumpedKey();
+      return {};
+    }
     const uint32_t database = TRY(checked_database(key.database));
     if (!take) return {};
     if (database != page.database) TRY(end_page());

@@ -39,7 +39,7 @@ using TakePage = std::function<Result<void>(Page)>;
 // kInvalid: it has a database that Mneme lacks.
 Result<void> read_pages(
     backup::rdb::ByteStream& in, const TakePage& take, std::vector<std::string>& libraries,
-    const std::function<void()>& commands_follow = [] {});
+    const std::function<void()>& commands_follow = [] {}, std::optional<uint32_t> only_database = {});
 Result<uint32_t> checked_database(uint64_t number);
 
 }  // namespace mneme::cmd::importing

@@ -7,6 +7,7 @@
 
 #include "core/kv/commands/dump/payload.h"
 #include "core/kv/commands/score.h"
+#include "core/kv/upkeep/eviction.h"
 
 namespace mneme::cmd::importing {
 
@@ -23,20 +24,30 @@ static_assert(2 * kFullPieceBytes + limits::kMaxValueBytes + 2 * limits::kMaxKey
 // A stream's further pending entries need XCLAIM, which marks their consumers as seen now.
 constexpr size_t kMaxRestoredPending = 20'000;
 
+// From its last piece on, so the draft of an interrupted import goes by itself.
+constexpr std::string_view kDraftSeconds = "3600";
+
 std::string text_of(kv::streams::EntryId id) { return fmt::format("{}-{}", id.ms, id.sequence); }
 
 class PieceWriter {
  public:
-  PieceWriter(const DumpedKey& key, const Contents& outline, const std::function<Result<void>(const Commands&)>& take)
-      : key_(key), outline_(outline), take_(take) {}
+  PieceWriter(const DumpedKey& key, const Contents& outline, const std::string& draft, const TakePiece& take)
+      : key_(key), outline_(outline), draft_(draft), take_(take) {}
 
   Result<void> write() {
     TRY(add("DEL", {}));
+    // A field of the draft's name keeps a hash whose first fields expire.
+    const bool is_hash = outline_.type == Type::kHash;
+    if (is_hash) TRY(add("HSET", {draft_, ""}));
     if (outline_.type == Type::kStream)
       TRY(add_stream());
     else
       TRY(for_each_part([this](const Contents& part) { return add_elements(part); }));
-    return take_(piece_);
+    TRY(end_piece());
+    piece_.add({"PERSIST", draft_});
+    piece_.add({"RENAME", draft_, key_.name});
+    if (is_hash) piece_.add({"HDEL", key_.name, draft_});
+    return take_(std::move(piece_), /*is_last=*/true);
   }
 
  private:
@@ -45,12 +56,17 @@ class PieceWriter {
     const StreamContents::Pending& pending;
   };
 
+  Result<void> end_piece() {
+    piece_.add({"EXPIRE", draft_, kDraftSeconds});
+    TRY(take_(std::exchange(piece_, {}), /*is_last=*/false));
+    piece_bytes_ = 0;
+    piece_.add({"RENAME", draft_, draft_});  // changes nothing, but fails without the draft
+    return {};
+  }
+
   Result<void> add(std::string_view command, std::vector<std::string_view> words) {
-    if (piece_bytes_ >= kFullPieceBytes) {
-      TRY(take_(std::exchange(piece_, {})));
-      piece_bytes_ = 0;
-    }
-    words.insert(words.begin(), {command, key_.name});
+    if (piece_bytes_ >= kFullPieceBytes) TRY(end_piece());
+    words.insert(words.begin(), {command, draft_});
     for (const std::string_view word : words) piece_bytes_ += kWordBytes + word.size();
     piece_.add(words);
     return {};
@@ -153,16 +169,25 @@ class PieceWriter {
 
   const DumpedKey& key_;
   const Contents& outline_;
-  const std::function<Result<void>(const Commands&)>& take_;
+  const std::string& draft_;
+  const TakePiece& take_;
   Commands piece_;
   size_t piece_bytes_ = 0;
 };
 
 }  // namespace
 
-Result<void> for_each_piece(const DumpedKey& key, const Contents& outline,
-                            const std::function<Result<void>(const Commands&)>& take) {
-  return PieceWriter(key, outline, take).write();
+// The tags up to 109,757 cover all slots.
+std::string draft_name(std::string_view key, const shard::SlotRules& rules) {
+  const uint16_t slot = rules.slot_of(key);
+  uint32_t tag = 0;
+  while (slot_of(fmt::format_int(tag).c_str()) != slot) ++tag;
+  return fmt::format("{}draft:{{{}}}{:016x}", kv::kImportPrefix, tag, xxh3(key));
+}
+
+Result<void> for_each_piece(const DumpedKey& key, const Contents& outline, const std::string& draft,
+                            const TakePiece& take) {
+  return PieceWriter(key, outline, draft, take).write();
 }
 
 }  // namespace mneme::cmd::importing

@@ -49,7 +49,7 @@ void note_flaws(const Write& write, Account& account) {
 Replayer::Replayer(Target& target, Account& account, const std::string& part)
     : target_(target),
       account_(account),
-      marker_(fmt::format("{}position{}", kMarkerPrefix, part)),
+      marker_(fmt::format("{}{}", kMarkerPrefix, part)),
       is_part_(!part.empty()),
       serial_(uint64_t{std::random_device()()} << 32) {}
 

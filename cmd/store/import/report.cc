@@ -15,6 +15,7 @@ namespace {
 void print_as_json(const Report& report) {
   using Object = nlohmann::ordered_json;
   const Account& account = report.account;
+  const std::optional<uint64_t> changes = report.exactness.source_changes;
   Object json{{"keys", account.keys},
               {"expiring_keys", account.expiring_keys},
               {"expired_keys", account.expired_keys},
@@ -26,7 +27,8 @@ void print_as_json(const Report& report) {
               {"source_evicts", account.source_evicts},
               {"databases", Object::object()},
               {"masters", report.masters},
-              {"source_changes", report.source_changes ? Object(*report.source_changes) : Object()},
+              {"snapshot", report.exactness.is_snapshot},
+              {"source_changes", changes ? Object(*changes) : Object()},
               {"took_ms", report.took / 1ms}};
   for (const auto& [database, keys] : account.keys_by_database) json["databases"][std::to_string(database)] = keys;
   const auto add = [&](const char* count, const char* list, const Account::Flaws& flaws) {
@@ -69,18 +71,22 @@ void print_copy(const Report& report) {
   if (report.is_dry_run && account.missing_commands.empty() && account.gaps() == 0)
     fmt::print("Mneme can hold all {}keys, and lacks no command that the source shows\n",
                account.skipped.count > 0 ? "other " : "");
-  else if (!report.is_dry_run && !report.has_followed && report.masters > 0 && report.source_changes == 0)
+  else if (!report.is_dry_run && !report.has_followed && report.masters > 0 && report.exactness.source_changes == 0)
     fmt::print("the source had no writes meanwhile\n");
 }
 
-void warn_of_changes(std::optional<uint64_t> changes) {
-  if (!changes)
-    warn("the source does not tell whether it had writes meanwhile, as after a save; the copy may lack such writes");
-  else if (*changes > 0)
-    warn(
-        fmt::format("the source had {} meanwhile, which the copy may lack; for an exact copy, import into an empty "
-                    "cluster with --follow, or stop the writers",
-                    number_of(*changes, "change")));
+std::string changes_in_words(std::optional<uint64_t> changes) {
+  return changes ? fmt::format("the source had {} meanwhile", number_of(*changes, "change"))
+                 : "the source may have had writes meanwhile";
+}
+
+std::string why_inexact(const Exactness& exactness) {
+  const std::string cause = exactness.why_scanned ? "there was no snapshot: " + *exactness.why_scanned
+                                                  : "each master was copied at its own moment";
+  return fmt::format(
+      "{}, so the copy may lack data that has moved between keys ({}); stop the writers, send FLUSHALL to the cluster, "
+      "and import again",
+      changes_in_words(exactness.source_changes), cause);
 }
 
 }  // namespace
@@ -94,7 +100,11 @@ int print_report(const Report& report, bool as_json) {
                grouped(account.differing.count), grouped(account.extra_keys));
   (void)std::fflush(stdout);
   if (report.is_dry_run) return account.gaps() == 0 && account.missing_commands.empty() ? kOk : kViolated;
-  warn_of_changes(report.source_changes);
+  const Exactness& exactness = report.exactness;
+  if (!exactness.is_certain()) return complain(kViolated, why_inexact(exactness));
+  if (exactness.source_changes != 0)
+    warn(changes_in_words(exactness.source_changes) +
+         "; the copy is a snapshot of the import's beginning, and only --follow also copies later writes");
   if (account.refused.count > 0)
     return complain(kViolated, fmt::format("the copy lacks {} that the warnings name; all others are imported",
                                            number_of(account.refused.count, "key")));

@@ -8,6 +8,15 @@
 
 namespace mneme::cmd::importing {
 
+// Whether a copy has the keys that its source had at one moment.
+struct Exactness {
+  bool is_snapshot = false;                    // so later changes cannot have mixed with it
+  std::optional<std::string> why_scanned;      // why the import has read each key at its own moment
+  std::optional<uint64_t> source_changes = 0;  // during the import; nothing: unknown
+
+  bool is_certain() const { return is_snapshot || source_changes == 0; }
+};
+
 struct Report {
   bool is_dry_run = false;
   bool has_followed = false;
@@ -15,7 +24,7 @@ struct Report {
   size_t masters = 0;
   size_t files = 0;
   Account account;
-  std::optional<uint64_t> source_changes = 0;  // that the copy may lack; nothing: unknown
+  Exactness exactness;
   Duration took{0};
 };
 

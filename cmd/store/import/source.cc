@@ -8,6 +8,7 @@
 #include "core/client/outcome.h"
 #include "core/client/topology.h"
 #include "core/kv/text.h"
+#include "core/service/admin/commands.h"
 
 namespace mneme::cmd::importing {
 
@@ -22,10 +23,30 @@ constexpr int64_t kGuessedKeyBytes = kFullPageBytes / 64;  // if the source refu
 
 constexpr const char* kSlotsAreMoving = "the source is moving slots between its nodes";
 
-Master describe_master(const env::Address& address, InfoFields info) {
+// Of replicas and operators, not of applications.
+bool is_administration(std::string_view name) {
+  constexpr std::string_view kNames[] = {"bgrewriteaof", "cluster", "config",   "debug",     "failover", "migrate",
+                                         "module",       "psync",   "replconf", "replicaof", "slaveof",  "sync"};
+  return std::ranges::count(kNames, name.substr(0, name.find('|'))) != 0;
+}
+
+// A command that Mneme lacks may write. Nothing: the server shows no statistics.
+std::optional<int64_t> count_write_calls(Connection& server) {
+  const auto calls = count_calls(server);
+  if (!calls || calls->empty()) return std::nullopt;
+  uint64_t sum = 0;
+  for (const auto& [name, count] : *calls)
+    if (const kv::CommandSpec* spec = node::commands().find(name); spec == nullptr || spec->is(kv::kWrite))
+      sum += static_cast<uint64_t>(count);
+  return static_cast<int64_t>(sum);
+}
+
+Master describe_master(Connection& server, const env::Address& address, InfoFields info) {
   Master master{.address = address,
                 .keys = {{0, 0}},
                 .changes = kv::parse_integer(info["rdb_changes_since_last_save"]),
+                .run_id = info["run_id"],
+                .write_calls = count_write_calls(server),
                 .last_reset = info["run_id"] + " " + info["rdb_last_save_time"] + " " + info["rdb_saves"],
                 .function_libraries = kv::parse_integer(info["number_of_libraries"]).value_or(0),
                 .is_stale_replica = info["master_link_status"] == "down"};
@@ -40,6 +61,19 @@ Master describe_master(const env::Address& address, InfoFields info) {
 }
 
 }  // namespace
+
+Result<std::map<std::string, int64_t>> count_calls(Connection& server) {
+  constexpr std::string_view kPrefix = "cmdstat_";
+  std::map<std::string, int64_t> calls;
+  for (const auto& [field, value] : TRY(info_of(server, "commandstats"))) {
+    if (!field.starts_with(kPrefix)) continue;  // cmdstat_client|list:calls=2,usec=30
+    const std::string name = field.substr(kPrefix.size());
+    const std::string first = value.substr(0, value.find(','));
+    const int64_t count = kv::parse_integer(first.substr(first.find('=') + 1)).value_or(0);
+    if (count > 0 && !is_administration(name)) calls[name] = count;
+  }
+  return calls;
+}
 
 Result<std::vector<std::span<const Reply>>> paginate(Connection& server, std::span<const Reply> names) {
   Commands commands;
@@ -99,9 +133,10 @@ std::optional<uint64_t> SourceState::changes_since(const SourceState& earlier) c
   for (size_t i = 0; i < masters.size(); ++i) {
     const Master& before = earlier.masters[i];
     const Master& after = masters[i];
-    if (before.changes.value_or(-1) < 0 || after.changes < before.changes || after.last_reset != before.last_reset)
+    if (before.changes.value_or(-1) >= 0 && after.changes >= before.changes && after.last_reset == before.last_reset)
+      changes += *after.changes - *before.changes;
+    else if (!before.write_calls || after.write_calls != before.write_calls || after.run_id != before.run_id)
       return std::nullopt;
-    changes += *after.changes - *before.changes;
   }
   return changes;
 }
@@ -134,7 +169,7 @@ Result<SourceState> Source::survey(std::span<const env::Address> others) const {
                 "the source is a Sentinel; give the URL of its master, which SENTINEL MASTERS shows");
   if (info["loading"] == "1") return fail(ErrorCode::kUnavailable, "the source is still loading its keys");
   if (info["cluster_enabled"] == "1") return survey_cluster(server);
-  return SourceState{{describe_master(url_.address, std::move(info))}};
+  return SourceState{{describe_master(server, url_.address, std::move(info))}};
 }
 
 Result<SourceState> Source::survey_cluster(Connection& any_node) const {
@@ -150,7 +185,7 @@ Result<SourceState> Source::survey_cluster(Connection& any_node) const {
   SourceState state;
   for (auto& [address, slots] : slots_of) {
     Connection server = TRY(log_in(address));
-    state.masters.emplace_back(describe_master(address, TRY(info_of(server)))).slots = std::move(slots);
+    state.masters.emplace_back(describe_master(server, address, TRY(info_of(server)))).slots = std::move(slots);
     std::ranges::copy(topology.nodes(), std::back_inserter(state.masters.back().peers));
     // A node that receives its first slot has keys, but is not in CLUSTER SLOTS yet. Only the giving node tells.
     if (TRY(server.call({"CLUSTER", "NODES"})).text.contains("->-"))

@@ -18,10 +18,12 @@ namespace mneme::cmd::importing {
 
 struct Master {
   env::Address address;
-  std::vector<uint16_t> slots;        // empty without a cluster
-  std::map<uint32_t, uint64_t> keys;  // by database; always has database 0
-  std::optional<int64_t> changes;     // a counter of writes, which each save and restart resets
-  std::string last_reset;             // differs after such a reset
+  std::vector<uint16_t> slots;         // empty without a cluster
+  std::map<uint32_t, uint64_t> keys;   // by database; always has database 0
+  std::optional<int64_t> changes;      // a counter of writes, which each save and restart resets
+  std::string run_id;                  // differs after a restart
+  std::optional<int64_t> write_calls;  // of commands that may write, which no save resets
+  std::string last_reset;              // differs after such a reset
   int64_t function_libraries = 0;
   bool is_stale_replica = false;    // the server of the URL is a replica that has lost its master
   std::string eviction_policy;      // empty: it evicts no keys
@@ -37,6 +39,9 @@ struct SourceState {
   // For a state with the same slots. Nothing: unknown.
   std::optional<uint64_t> changes_since(const SourceState& earlier) const;
 };
+
+// How often the server has executed each command, such as "client|list", except those of replicas and operators.
+Result<std::map<std::string, int64_t>> count_calls(Connection& server);
 
 // Divides the names of keys into pages.
 Result<std::vector<std::span<const protocol::Reply>>> paginate(Connection& server,

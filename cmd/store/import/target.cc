@@ -48,14 +48,37 @@ Result<void> Target::read_map() {
   return {};
 }
 
-Result<void> Target::require_loans() {
-  for (const Instant deadline = dialer_.clock.now() + std::min<Duration>(retry_timeout_, 5s); !has_loans();) {
+Target Target::sibling() const {
+  Target other(dialer_, nodes_.front(), retry_timeout_);
+  other.import_ = import_;
+  return other;
+}
+
+Result<void> Target::require(bool Rules::*rule) {
+  const Instant deadline = dialer_.clock.now() + std::min<Duration>(retry_timeout_, 5s);
+  while (!(map_.rules().*rule)) {
     if (dialer_.clock.now() >= deadline)
-      return fail(ErrorCode::kRefused, fmt::format("this needs cluster version {}; upgrade all nodes first",
-                                                   first_version_with(&Rules::cross_shard_transactions)));
+      return fail(ErrorCode::kRefused,
+                  fmt::format("this needs cluster version {}; upgrade all nodes first", first_version_with(rule)));
     dialer_.clock.sleep_for(dialer_.scheduler, 50ms);
     TRY(read_map());
   }
+  return {};
+}
+
+Result<bool> Target::join_open_import() {
+  if (map_.rules().imports_exclude_writers) *import_ = TRY(call(0, {"MNEME.IMPORT", "STATE"})).integer;
+  return *import_ != 0;
+}
+
+Result<void> Target::begin_import() {
+  *import_ = TRY(call(0, {"MNEME.IMPORT", "BEGIN", std::to_string(*import_)})).integer;
+  return {};
+}
+
+Result<void> Target::end_import() {
+  if (*import_ != 0) TRY(call(0, {"MNEME.IMPORT", "END", std::to_string(*import_)}));
+  *import_ = 0;
   return {};
 }
 
@@ -91,7 +114,14 @@ Result<void> Target::scan(uint32_t database, const std::function<Result<void>(st
 
 // Not by DBSIZE, for the same reason.
 Result<bool> Target::has_keys(uint32_t database) {
-  return TRY(call(database, {"RANDOMKEY"})).kind != Reply::Kind::kNull;
+  bool has_any = TRY(call(database, {"RANDOMKEY"})).kind != Reply::Kind::kNull;
+  if (has_any || *import_ == 0) return has_any;
+  // During an import, only a script sees the keys whose held time is over.
+  TRY(scan(database, [&](std::span<const Reply> names) -> Result<void> {
+    has_any = has_any || !names.empty();
+    return {};
+  }));
+  return has_any;
 }
 
 Result<std::vector<std::string>> Target::execute(uint32_t database, size_t units, const PutUnit& put) {
@@ -164,10 +194,15 @@ Result<void> Target::prepare(Lane& lane, uint32_t database) const {
   if (!lane.connection) {
     lane.connection = TRY(Connection::open(dialer_, nodes_[lane.node]));
     lane.database = 0;
+    lane.import = 0;
     // From here, as through a tunnel, an advertised address may lead elsewhere.
     if (!cluster_id_.empty() && TRY(info_of(*lane.connection))["cluster_id"] != cluster_id_)
       return fail(ErrorCode::kUnavailable, env::to_string(nodes_[lane.node]) + " is no node of this cluster");
     if (!session_.empty()) TRY(lane.connection->call({"SESSION", "RESUME", session_}));
+  }
+  if (const int64_t import = *import_; import != lane.import) {
+    TRY(lane.connection->call({"MNEME.IMPORT", "JOIN", std::to_string(import)}));
+    lane.import = import;
   }
   if (database != lane.database) TRY(lane.connection->call({"SELECT", std::to_string(database)}));
   lane.database = database;

@@ -26,10 +26,15 @@ class Target {
   // Call first. Fails at once if the node takes no connection.
   Result<void> open();
   // Another Target for the same nodes, which is not open yet. Each serves one fiber.
-  Target sibling() const { return {dialer_, nodes_.front(), retry_timeout_}; }
+  Target sibling() const;
   const shard::Map& map() const { return map_; }  // as of open()
   bool has_loans() const { return map_.rules().cross_shard_transactions; }
-  Result<void> require_loans();  // waits briefly, because a new cluster begins with a lower version
+  Result<void> require(bool Rules::*rule);  // waits briefly, because a new cluster begins with a lower version
+
+  // An open import keeps other writers out of the cluster (core/service/clients/open_import.h). Siblings share theirs.
+  Result<bool> join_open_import();  // false: none is open
+  Result<void> begin_import();      // shuts out the one that this Target has joined
+  Result<void> end_import();        // the one that this Target has begun or joined, if any
 
   // These three are for commands that may be repeated. exchange() returns the error replies that are final.
   Result<protocol::Reply> call(uint32_t database, std::initializer_list<std::string_view> words);
@@ -56,6 +61,7 @@ class Target {
     std::optional<Connection> connection;
     size_t node = 0;        // in nodes_
     uint32_t database = 0;  // that the connection has selected
+    int64_t import = 0;     // that it has joined
   };
 
   Result<void> read_map();
@@ -69,8 +75,9 @@ class Target {
   Duration retry_timeout_;
   std::array<Lane, kLanes> lanes_;
   shard::Map map_;
-  std::string cluster_id_;  // empty: only the given node is known
-  std::string session_;     // empty: not opened yet
+  std::shared_ptr<int64_t> import_ = std::make_shared<int64_t>(0);  // its number; 0: none
+  std::string cluster_id_;                                          // empty: only the given node is known
+  std::string session_;                                             // empty: not opened yet
   Instant session_end_;
   uint64_t answered_ = 0;  // the number of the last unit of execute()
 };

@@ -11,6 +11,7 @@
 #include "core/base/text.h"
 #include "core/kv/acl/selector.h"
 #include "core/service/admin/commands.h"
+#include "core/service/clients/open_import.h"
 
 namespace mneme::cmd::importing {
 
@@ -137,7 +138,7 @@ Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
   if (!std::exchange(has_listed_others_, true)) {
     const protocol::Reply all = TRY(target.call(0, {"ACL", "USERS"}));
     for (const protocol::Reply& name : all.elements)
-      if (!present.contains(name.text) && !account_.users.contains(name.text))
+      if (!present.contains(name.text) && !account_.users.contains(name.text) && name.text != node::kImportUser)
         warn_of_user(name.text, "exists only in the cluster, and stays");
   }
   std::erase_if(handled_, [&](const auto& one) { return !present.contains(one.first); });

@@ -6,8 +6,8 @@
 #include <list>
 
 #include "cmd/store/directory_tools.h"
+#include "cmd/store/import/finish.h"
 #include "cmd/store/import/follow/follower.h"
-#include "cmd/store/import/held_times.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd::importing {
@@ -17,9 +17,7 @@ namespace {
 constexpr Duration kInterval = 20ms;
 constexpr Duration kQuietSource = 1s;
 constexpr Duration kUsersInterval = 1s;
-constexpr std::string_view kFinishing = "finishing";  // in place of a marker
 constexpr Duration kWaitAfterSignal = 3s;
-constexpr std::string_view kAdviceToFinish = "some keys do not expire until `mneme import --finish` has succeeded";
 
 volatile std::sig_atomic_t has_signal = 0;
 
@@ -44,9 +42,9 @@ const char* verdict_on(const Job& job, std::list<Follower>& followers) {
 }
 
 // Returns when a signal has come, and the switch is safe.
-Result<void> await_switch(const Job& job, std::list<Follower>& followers, const FollowHooks& hooks) {
+Result<void> await_switch(const Job& job, std::list<Follower>& followers, const Tell& tell) {
   catch_first_signal();
-  hooks.tell("following the source; to switch, stop its writers");
+  tell("following the source; to switch, stop its writers");
   const Instant began = job.clock.now();
   Instant signalled_at = kNever;
   bool was_safe = false;
@@ -66,7 +64,7 @@ Result<void> await_switch(const Job& job, std::list<Follower>& followers, const 
         is_safe ? verdict_on(job, followers)
                 : "do not switch: " + (doubt.empty() ? "the source has new writes, or does not answer" : doubt);
     // That the source has writes is no news, unless the switch was safe.
-    if (verdict != told && (is_safe || !doubt.empty() || was_safe)) hooks.tell(verdict);
+    if (verdict != told && (is_safe || !doubt.empty() || was_safe)) tell(verdict);
     told = verdict;
     was_safe = is_safe;
     if (std::ranges::all_of(followers, &Follower::is_linked))
@@ -77,26 +75,22 @@ Result<void> await_switch(const Job& job, std::list<Follower>& followers, const 
     if (is_safe && current_at >= signalled_at) return {};
     if (now >= signalled_at + kWaitAfterSignal)
       return fail(ErrorCode::kClosed,
-                  "interrupted before the switch was safe; no imported key expires until you repeat the command and "
+                  "interrupted before the switch was safe; clients cannot write until you repeat the command and "
                   "let it end, or run `mneme import --finish`");
   }
 }
 
-Result<std::vector<std::string>> find_markers(Target& target) {
-  std::vector<std::string> markers;
-  TRY(target.scan(kMarkerDatabase, [&](std::span<const protocol::Reply> names) -> Result<void> {
-    for (const protocol::Reply& name : names)
-      if (name.text.starts_with(kMarkerPrefix)) markers.push_back(name.text);
-    return {};
-  }));
-  return markers;
-}
-
-// Afterwards no import can continue. Returns the names of the markers.
-Result<std::vector<std::string>> overwrite_markers(Target& target, std::string_view value) {
-  std::vector<std::string> markers = TRY(find_markers(target));
-  for (const std::string& marker : markers) TRY(target.call(kMarkerDatabase, {"SET", marker, value, "XX"}));
-  return markers;
+Result<void> take_cluster(const Job& job, bool continues, bool was_open) {
+  if (!continues)
+    return job.take_empty_cluster(
+        "--follow needs an empty cluster, unless it continues a complete copy of a source that has moved no slots; if "
+        "these keys can go, send FLUSHALL first");
+  // The import of an older release has not stopped eviction, so its keys may be fragments.
+  if (!was_open && job.target.map().eviction().evicts())
+    return fail(ErrorCode::kRefused,
+                "the cluster may have evicted keys of the import that this one would continue; send FLUSHALL to the "
+                "cluster, and begin again");
+  return job.target.begin_import();
 }
 
 std::vector<env::Address> masters_of(std::list<Follower>& followers) {
@@ -107,7 +101,7 @@ std::vector<env::Address> masters_of(std::list<Follower>& followers) {
 }
 
 Result<void> follow_until_switch(const Job& job, const Source& source, std::list<Follower>& followers,
-                                 UserCopier& users, const FollowHooks& hooks) {
+                                 UserCopier& users, const Tell& tell) {
   Target of_users = job.target.sibling();  // its fiber may be cancelled in the middle of a reply
   TRY(of_users.open());
   TRY(fiber::with_scope(job.scheduler, [&](fiber::Scope& scope) {
@@ -117,7 +111,7 @@ Result<void> follow_until_switch(const Job& job, const Source& source, std::list
       for (;; job.clock.sleep_for(job.scheduler, kUsersInterval))
         (void)users.copy(of_users, source, masters_of(followers));  // only the last copy must succeed
     });
-    return await_switch(job, followers, hooks);
+    return await_switch(job, followers, tell);
   }));
   // The import may have replayed the deletion of moved keys since the last sample.
   constexpr std::string_view kAdvice = "repeat the command";
@@ -129,44 +123,22 @@ Result<void> follow_until_switch(const Job& job, const Source& source, std::list
 
 }  // namespace
 
-// The markers first lose their positions, because writes cannot be replayed on keys that expire.
-Result<void> finish_import(const Job& job, const std::function<void()>& after_last_write) {
-  const std::string value = job.account.gaps() == 0 ? std::string(kFinishing) : Marker().encode();
-  const std::vector<std::string> markers = TRY(overwrite_markers(job.target, value));
-  after_last_write();
-  TRY(release_times(job.target, job.account.has_held_fields));
-  for (const std::string& marker : markers) TRY(job.target.call(kMarkerDatabase, {"DEL", marker}));
-  return {};
-}
-
-Result<void> finish_interrupted_import(const Job& job) {
-  const std::vector<std::string> names = TRY(find_markers(job.target));
-  for (const std::string& name : names) {
-    const std::string value = TRY(job.target.call(kMarkerDatabase, {"GET", name})).text;
-    const Marker marker = Marker::decode(value);
-    job.account.earlier_gaps += marker.gaps + (marker.position.history.empty() && value != kFinishing ? 1 : 0);
-    for (const auto& [database, key] : marker.stale)
-      job.account.refused_writes.add({database, key, "the import had yet to fetch it from the source"});
-  }
-  job.account.has_held_fields = true;  // a marker may be missing
-  return finish_import(job);
-}
-
 Result<void> follow_source(const Job& job, Source& source, const SourceState& state, UserCopier& users,
-                           const FollowHooks& hooks) {
-  TRY(job.target.require_loans());
+                           const Tell& tell) {
+  TRY(job.target.require(&Rules::imports_exclude_writers));
+  const bool was_open = TRY(job.target.join_open_import());
   std::list<Follower> followers;
   for (const Master& master : state.masters) TRY(followers.emplace_back(job, source, master).open());
-  if (!std::ranges::all_of(followers, &Follower::can_continue))
-    TRY(job.require_empty({},
-                          "--follow needs an empty cluster, unless it continues a complete copy of a source that has "
-                          "moved no slots; if these keys can go, send FLUSHALL first"));
-  if (Result<void> ended = follow_until_switch(job, source, followers, users, hooks); !ended) {
-    if (ended.error().code == kLostTrack) (void)overwrite_markers(job.target, Marker().encode());
+  TRY(take_cluster(job, std::ranges::all_of(followers, &Follower::can_continue), was_open));
+  if (Result<void> ended = follow_until_switch(job, source, followers, users, tell); !ended) {
+    if (std::ranges::none_of(followers, &Follower::has_keys))
+      (void)job.target.end_import();
+    else if (ended.error().code == kLostTrack)
+      (void)forbid_continuing(job.target);
     return ended;
   }
   source.move_to(masters_of(followers).front());
-  TRY(with_advice(finish_import(job, hooks.after_last_write), kAdviceToFinish));
+  TRY(with_advice(finish_import(job), "run `mneme import --finish` before you point the clients at the cluster"));
   for (Follower& follower : followers) job.account.late_changes += follower.watch().count_late_changes();
   return {};
 }

@@ -11,19 +11,10 @@
 
 namespace mneme::cmd::importing {
 
-struct FollowHooks {
-  std::function<void(std::string_view sentence)> tell;
-  std::function<void()> after_last_write;  // until then, a DEL of the source could remove what a client has written
-};
+using Tell = std::function<void(std::string_view sentence)>;
 
 // Returns once the import is finished; `source` then names a present master. kClosed: it was interrupted. Suspends.
 Result<void> follow_source(const Job& job, Source& source, const SourceState& state, UserCopier& users,
-                           const FollowHooks& hooks);
-
-// Lets the keys expire again (held_times.h), and removes the markers. May be repeated. Suspends.
-Result<void> finish_import(
-    const Job& job, const std::function<void()>& after_last_write = [] {});
-// The same for the import of another process. Adds what the markers know of missing data to the account.
-Result<void> finish_interrupted_import(const Job& job);
+                           const Tell& tell);
 
 }  // namespace mneme::cmd::importing

@@ -21,11 +21,6 @@ std::string part_name(const Master& master) {
   return master.slots.empty() ? "" : fmt::format(":{:016x}", xxh3(fmt::to_string(fmt::join(master.slots, ","))));
 }
 
-bool has_sentinels(Connection& server) {
-  const Result<protocol::Reply> reply = server.call({"PUBSUB", "NUMSUB", "__sentinel__:hello"});
-  return reply && reply->elements.size() == 2 && reply->elements[1].integer > 0;
-}
-
 }  // namespace
 
 Follower::Follower(const Job& job, const Source& source, const Master& master)
@@ -90,7 +85,7 @@ Result<void> Follower::follow_link(MasterLink& link, fiber::Scope& scope, const 
     TRY(replayer_.take_over());  // the outcome of the last batch may be unknown
     if (!can_continue()) return fail(ErrorCode::kRefused, "the cluster no longer has the position of the import");
   }
-  const Position first = TRY(link.start(scope, replayer_.position(), is_under_sentinel_));
+  const Position first = TRY(link.start(scope, replayer_.position(), {.is_under_sentinel = is_under_sentinel_}));
   const env::Address address = watch_.master().address;
   if (last_master_ && last_master_ != address) warn("the source's master is now " + env::to_string(address));
   if (link.has_snapshot()) {

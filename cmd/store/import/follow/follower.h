@@ -17,6 +17,7 @@ class Follower {
   bool can_continue() const { return !replayer_.position().history.empty(); }
   Result<void> follow();  // returns only an error
 
+  bool has_keys() const { return has_keys_; }
   bool is_linked() const { return is_linked_; }
   bool has_stale_keys() const { return !replayer_.stale().empty(); }
   std::string doubt() const;  // why the target may lack data although the source is quiet; or empty

@@ -9,16 +9,22 @@
 
 namespace mneme::cmd::importing {
 
+bool has_sentinels(Connection& server) {
+  const Result<protocol::Reply> reply = server.call({"PUBSUB", "NUMSUB", "__sentinel__:hello"});
+  return reply && reply->elements.size() == 2 && reply->elements[1].integer > 0;
+}
+
 MasterLink::~MasterLink() {
   if (file_ >= 0) ::close(file_);
 }
 
-Result<Position> MasterLink::start(fiber::Scope& scope, const Position& from, bool is_under_sentinel) {
+Result<Position> MasterLink::start(fiber::Scope& scope, const Position& from, Greeting asked) {
   Commands greeting;  // older masters refuse what they do not know
   greeting.add({"REPLCONF", "capa", "eof", "capa", "psync2"});
   greeting.add({"REPLCONF", "version", "9.0.0"});  // otherwise Valkey sends no fields that expire
   // Sentinel remembers each replica for ever, unless its port is invalid. But Lettuce fails on such a port in INFO.
-  if (is_under_sentinel) greeting.add({"REPLCONF", "listening-port", "-1"});
+  if (asked.is_under_sentinel) greeting.add({"REPLCONF", "listening-port", "-1"});
+  if (asked.wants_only_snapshot) greeting.add({"REPLCONF", "rdb-only", "1"});
   TRY(master_->exchange(greeting));
   Commands psync;
   from.history.empty() ? psync.add({"PSYNC", "?", "-1"})
@@ -42,6 +48,7 @@ Result<Position> MasterLink::start(fiber::Scope& scope, const Position& from, bo
   if (is_accepted_) return next;
   const std::string answer = fmt::format("the source answers PSYNC with \"{}\"", printable(line.substr(1), 200));
   if (verb == "-LOADING" || verb == "-NOMASTERLINK" || verb == "-BUSY") return fail(ErrorCode::kUnavailable, answer);
+  if (asked.wants_only_snapshot) return fail(ErrorCode::kRefused, answer);
   return fail(ErrorCode::kRefused,
               answer + "; allow +psync +replconf, or stop its writers and import without --follow");
 }

@@ -1,7 +1,7 @@
 // One connection on which the import is a replica of a master (PSYNC).
 //
 //   MasterLink link(job, connection, obstacle);
-//   link.start(scope, position, false);   // then read in(): an RDB file if has_snapshot(), and then commands
+//   link.start(scope, position, {});   // then read in(): an RDB file if has_snapshot(), and then commands
 //
 // A fiber writes all that arrives to a temporary file. Otherwise the writes during the first copy would gather in the
 // master's memory, until the master drops the replica.
@@ -17,8 +17,15 @@
 
 namespace mneme::cmd::importing {
 
+bool has_sentinels(Connection& server);  // suspends
+
 class MasterLink {
  public:
+  struct Greeting {
+    bool is_under_sentinel = false;
+    bool wants_only_snapshot = false;  // so the master need not keep its writes for this link
+  };
+
   // The connection is closed as soon as `obstacle` is not empty.
   MasterLink(const Job& job, Connection master, const std::string& obstacle)
       : job_(job), master_(std::move(master)), obstacle_(obstacle), arrived_(job.scheduler) {}
@@ -27,7 +34,7 @@ class MasterLink {
   MasterLink& operator=(const MasterLink&) = delete;
 
   // Returns the position of the first command. The link outlives `scope`. kRefused: the master allows no replica.
-  Result<Position> start(fiber::Scope& scope, const Position& from, bool is_under_sentinel);
+  Result<Position> start(fiber::Scope& scope, const Position& from, Greeting asked);
   bool has_snapshot() const { return has_snapshot_; }  // the master could not continue at `from`
   // Calls `read` for the RDB file.
   Result<void> read_snapshot(const std::function<Result<void>()>& read);

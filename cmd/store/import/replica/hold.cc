@@ -14,8 +14,8 @@ namespace {
 // `word`: a time or a duration. `name`: of its command or option, which begins with P for milliseconds.
 void hold_word(std::string& word, std::string_view name) {
   const int64_t unit_ms = to_lower(name[0]) == 'p' ? 1 : 1000;
-  if (const auto number = kv::parse_integer(word); number && *number < kLatestHeldMs / unit_ms)
-    word = std::to_string(std::max<int64_t>(*number, 0) + kHoldMs / unit_ms);
+  if (const auto number = kv::parse_integer(word); number && *number < kv::kLatestHeldMs / unit_ms)
+    word = std::to_string(std::max<int64_t>(*number, 0) + kv::kHoldMs / unit_ms);
 }
 
 void hold_options(std::vector<std::string>& command, size_t first) {
@@ -38,10 +38,6 @@ bool hold_payload(std::string& payload) {
 }
 
 }  // namespace
-
-int64_t held_time(int64_t ms) { return ms < kLatestHeldMs ? std::max<int64_t>(ms, 0) + kHoldMs : ms; }
-
-int64_t released_time(int64_t ms) { return ms >= kEarliestHeldMs && ms < kHoldMs + kLatestHeldMs ? ms - kHoldMs : ms; }
 
 bool hold_time(std::vector<std::string>& command) {
   if (command.size() < 3) return false;

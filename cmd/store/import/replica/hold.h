@@ -1,8 +1,4 @@
-// Keeps keys and fields from expiring while an import replays writes.
-//
-// A write arrives later than it was made. If its key had expired meanwhile, a renewed session would be lost, and a
-// counter would begin again without a time to live. So, as on a replica of Redis, only the source's DEL or HDEL ends a
-// key or field: each expiry is held, which puts it 6,200 years later. ../held_times.h takes that back at the end.
+// Gives the commands and payloads of a source held times (core/kv/held_time.h). ../held_times.h takes that back.
 #pragma once
 
 #include <functional>
@@ -10,19 +6,12 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/limits.h"
+#include "core/kv/held_time.h"
 
 namespace mneme::cmd::importing {
 
-inline constexpr int64_t kYearMs = int64_t{365} * 86'400'000;
-inline constexpr int64_t kHoldMs = 6200 * kYearMs;
-inline constexpr int64_t kLatestHeldMs = 500 * kYearMs;        // a later time stays as it is
-inline constexpr int64_t kEarliestHeldMs = kHoldMs - kYearMs;  // the wall clocks of leaders may differ
-static_assert(kHoldMs + kLatestHeldMs < limits::kMaxTimeMs);
-
-// Of Unix times or durations in milliseconds.
-[[nodiscard]] int64_t held_time(int64_t ms);
-[[nodiscard]] int64_t released_time(int64_t ms);
+using kv::held_time;
+using kv::released_time;
 
 // For a command in Mneme's syntax. Returns whether it may give fields a time to live.
 bool hold_time(std::vector<std::string>& command);

@@ -15,7 +15,8 @@
 
 namespace mneme::cmd::importing {
 
-inline constexpr std::string_view kMarkerPrefix = kv::kImportPrefix;
+inline constexpr std::string_view kMarkerPrefix = "mneme:import:position";
+static_assert(kMarkerPrefix.starts_with(kv::kImportPrefix));
 inline constexpr uint32_t kMarkerDatabase = limits::kDatabases - 1;
 [[nodiscard]] inline bool is_marker(uint32_t database, std::string_view key) {
   return database == kMarkerDatabase && key.starts_with(kMarkerPrefix);

@@ -1,0 +1,15 @@
+// Copies the keys that one master has at one moment. The import asks for them as a new replica does, and takes no
+// writes.
+#pragma once
+
+#include "cmd/store/import/copier.h"
+#include "cmd/store/import/source.h"
+
+namespace mneme::cmd::importing {
+
+// Returns why the master gives no snapshot that the import can read, or nothing after a complete copy. In the first
+// case the cluster may have got some keys, but the account is unchanged. An error is the cluster's. Suspends.
+Result<std::optional<std::string>> copy_snapshot(const Job& job, const Source& source, const env::Address& master,
+                                                 Copier& copier);
+
+}  // namespace mneme::cmd::importing
