@@ -64,7 +64,8 @@ def backup_is_restored(binary, library, folder, contents):
     harness.require_intact(binary, f"{folder}/backup")
     nodes = Nodes(binary, harness.temporary_directory(), 1, {"LD_PRELOAD": library, "SHIFT_WALL_CLOCK_S": str(shift)})
     nodes.tool("restore", f"{folder}/backup")
-    compare_keys(1, {**contents, "nodes": 1}, shift)
+    dialogue = [step for step in contents["dialogue"] if step[0][0] != "CONFIG"]  # a backup has no settings
+    compare_keys(1, {**contents, "nodes": 1, "dialogue": dialogue}, shift)
     nodes.terminate()
 
 
@@ -101,7 +102,7 @@ def opens_whole(binary, library, archive):
 def test(binary, arguments):
     reserve_addresses()
     archives = sorted(GOLDEN.glob("*/*.tar.xz"))
-    require(len(archives) >= 8, "the golden directories exist")
+    require(len(archives) >= 10, "the golden directories exist")
     for archive in archives:
         print(archive.relative_to(GOLDEN), flush=True)
         opens_whole(binary, arguments[0], archive)

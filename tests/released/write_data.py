@@ -11,7 +11,8 @@ The archive has the directories n1, n2..., a backup of them, and contents.json, 
     other_keys   in hex: the keys of database 0 that are not in `keys`
     dialogue     commands that read all data types, scripts and users, each with the SHA-256 of its reply
 
-Some of each are in checkpoints from before a split, some in checkpoints from after it, and some only in the log.
+Some of each are in checkpoints from before a reshard and a split, some in checkpoints from after them, and some only in
+the log. The last node ends by a kill.
 """
 import glob
 import hashlib
@@ -163,7 +164,7 @@ def back_up(binary: str, folder: str, count: int) -> None:
     copy = shutil.copytree(folder, harness.temporary_directory(), dirs_exist_ok=True)
     nodes = Nodes(binary, copy, count)
     for _ in range(2):
-        nodes.tool("backup", f"{folder}/backup", "--keep", "2")
+        nodes.tool("backup", f"{folder}/backup", "--keep-for", "30d")
     nodes.terminate()
 
 
@@ -179,16 +180,18 @@ def write(binary: str, arguments: list[str]) -> None:
     writer.write_all_kinds(b"first")
     nodes.tool("backup", harness.temporary_directory())  # the shard map notes its time
     writer.force_checkpoints()
+    writer.run(["CONFIG", "SET", "maxmemory-policy", "volatile-lru", "max-data", "1gb"])
+    writer.reads += [["CONFIG", "GET", "maxmemory-policy"], ["CONFIG", "GET", "max-data"]]
+    nodes.cluster("reshard", "--shards", "2", "--together", RULE + "*:", "--together", "other:")
     if count > 1:
-        nodes.cluster("split", "2")
-        writer.write_all_kinds(b"second")
-        writer.force_checkpoints()
+        nodes.cluster("split", str(json.loads(nodes.cluster("status", "--json"))["shards"][1]["group"]))
+    writer.write_all_kinds(b"second")
+    writer.force_checkpoints()
     writer.write_all_kinds(b"last")
     time.sleep(2)  # until the checkpoints are complete
     shards = len(json.loads(nodes.cluster("status", "--json"))["shards"])  # with the meta group
     dialogue = writer.dialogue()
-    if count >= 3:
-        nodes.nodes[2].process.kill()
+    nodes.nodes[-1].process.kill()
     nodes.terminate()
     for node in range(1, count + 1):
         checkpoints = {os.path.dirname(path) for path in glob.glob(f"{folder}/n{node}/group-*/checkpoint-*")}
