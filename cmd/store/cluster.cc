@@ -20,6 +20,7 @@
 #include "cmd/store/connect.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/loan_status.h"
+#include "cmd/store/password_status.h"
 #include "cmd/store/progress_line.h"
 #include "cmd/store/recover/command.h"
 #include "cmd/store/reshard/command.h"
@@ -90,7 +91,8 @@ int show_status(Context& context) {
   else
     print(*all, context.flags.all);
   if (!all->is_served()) return kUnavailable;
-  return sicknesses(*all).empty() && repeated_refusals(*all).empty() ? kOk : kViolated;
+  return sicknesses(*all).empty() && repeated_refusals(*all).empty() && password_troubles(*all).empty() ? kOk
+                                                                                                        : kViolated;
 }
 
 int wait_for_founding(Context& context) {

@@ -7,6 +7,7 @@
 #include "cmd/common/common.h"
 #include "cmd/store/cluster_asker.h"
 #include "cmd/store/loan_status.h"
+#include "cmd/store/password_status.h"
 #include "cmd/store/restore_status.h"
 #include "cmd/store/safety_status.h"
 #include "cmd/store/sickness.h"
@@ -116,17 +117,20 @@ void add_node_troubles(const Survey& all, const Json& node, std::vector<std::str
                       name_of_shard(group)));
 }
 
-// Nodes that join do not raise the replication factor. The operator may have chosen a low one, so this is no trouble.
+// The operator may have chosen a low replication factor, so this is no trouble.
 void add_replication_warning(const Json& map, std::vector<std::string>& out) {
   constexpr uint64_t kSafeCopies = 3;
   const uint64_t copies = map["copies"];
   uint64_t nodes = 0;
   for (const Json& node : map["nodes"]) nodes += node["state"] == "up" && !is_placeholder(node) ? 1 : 0;
   if (nodes <= copies || map.value("wanted_copies", copies) >= kSafeCopies) return;
-  out.push_back(
-      fmt::format("the cluster has {} nodes, but each shard has only {}; {}run `mneme cluster copies {}`", nodes,
-                  copies == 1 ? "1 replica, so a lost node loses data" : "2 replicas, so a lost node stops it",
-                  nodes < kSafeCopies ? "add a node, and " : "", kSafeCopies));
+  const std::string remedy =
+      map.value("eventual_copies", copies) >= kSafeCopies
+          ? fmt::format("add a node, and the cluster makes {} replicas", kSafeCopies)
+          : fmt::format("{}run `mneme cluster copies {}`", nodes < kSafeCopies ? "add a node, and " : "", kSafeCopies);
+  out.push_back(fmt::format(
+      "the cluster has {} nodes, but each shard has only {}; {}", nodes,
+      copies == 1 ? "1 replica, so a lost node loses data" : "2 replicas, so a lost node stops it", remedy));
 }
 
 // Unlike troubles, these may be intended, or may pass by themselves.
@@ -190,10 +194,12 @@ void add_shard_troubles(const Survey& all, const Json& shard, std::vector<std::s
 void add_recovery_trouble(const Json& map, std::vector<std::string>& out) {
   const uint64_t copies = map["copies"];
   if (const uint64_t wanted = map.value("wanted_copies", copies); wanted > copies)
-    out.push_back(
-        fmt::format("since the recovery, each shard has only {0} of {1} replicas; add nodes and run `mneme "
-                    "cluster copies {1}`, or accept that with `mneme cluster copies {0}`",
-                    copies, wanted));
+    out.push_back(fmt::format(
+        "since the recovery, each shard has only {0} of {1} replicas; add nodes{2}, or accept that "
+        "with `mneme cluster copies {0}`",
+        copies, wanted,
+        map.value("eventual_copies", copies) >= wanted ? ""
+                                                       : fmt::format(" and run `mneme cluster copies {}`", wanted)));
 }
 
 void print_nodes(const Survey& all, const Colors& colors) {
@@ -254,6 +260,7 @@ std::vector<std::string> troubles(const Survey& all) {
   }
   for (const Json& node : all.map["nodes"]) add_node_troubles(all, node, out);
   for (const Sickness& sickness : sicknesses(all)) out.push_back(sickness.sentence);
+  std::ranges::move(password_troubles(all), std::back_inserter(out));
   add_recovery_trouble(all.map, out);
   add_restore_trouble(all, out);
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);
@@ -285,9 +292,9 @@ std::string reshard_advice(const Survey& all) {
   const bool has_one_shard = all.map["shards"].size() == 2;
   const bool all_have_all = up <= all.map["copies"].get<uint64_t>();
   const bool all_answer = std::ranges::none_of(all.nodes, [](const auto& one) { return one.second.contains("error"); });
-  if (has_one_shard && !all_have_all && all_answer && all.map["copies"] > 1)
+  if (has_one_shard && !all_have_all && all_answer && up > all.map.value("eventual_copies", uint64_t{0}))
     return fmt::format(
-        "the only shard uses {} of {} nodes; `mneme cluster reshard --shards 16 --dry-run` shows what "
+        "the only shard uses {0} of {1} nodes; `mneme cluster reshard --shards {1} --dry-run` shows what "
         "spreading it would mean",
         all.map["copies"].get<uint64_t>(), up);
   if (!has_one_shard && all_have_all && most_transactions_cross(all))

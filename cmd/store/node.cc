@@ -29,6 +29,7 @@
 #include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"
 #include "core/fiber/scope.h"
+#include "core/node/data_directory.h"
 #include "disk/real_disk.h"
 #include "net/address.h"
 #include "net/event_loop.h"
@@ -46,7 +47,6 @@ using node::NodeFlags;
 
 constexpr int64_t kPpm = 1'000'000;
 constexpr size_t kThreadsPerSender = 4;
-constexpr uint32_t kShardsOfCluster = 16;  // default of --shards with --cluster; splits add more shards later
 
 // Parses the list "1=HOST:PORT,2=HOST:PORT". Returns the members sorted by id.
 Result<std::vector<node::Member>> parse_cluster(const std::vector<std::string>& arguments) {
@@ -171,11 +171,10 @@ Result<void> check_combinations(const NodeFlags& flags, const node::Config& conf
   }
   const size_t founders = std::max<size_t>({config.cluster.size(), config.founders.size(), 1});
   if (flags.copies > founders && !only_joins)
-    return impossible(
-        fmt::format("{} founding node{} cannot hold {} replicas of each shard; add nodes to {}, or give "
-                    "--copies {} and raise it later with `mneme cluster copies`",
-                    founders, founders == 1 ? "" : "s", flags.copies,
-                    config.founders.empty() ? "--cluster" : "--founders", founders));
+    return impossible(fmt::format(
+        "{} founding node{} cannot hold {} replicas of each shard; add nodes to {}, or leave out "
+        "--copies, and the cluster gets three replicas as nodes join",
+        founders, founders == 1 ? "" : "s", flags.copies, config.founders.empty() ? "--cluster" : "--founders"));
   if (config.heartbeat_interval * 2 > config.election_timeout)
     return impossible("--heartbeat must be at most half of --election-timeout");
   TRY(check_tls_flags(flags));
@@ -203,6 +202,12 @@ Result<shard::SlotRules> placement_rules(const NodeFlags& flags) {
   return rules;
 }
 
+// While every node holds all keys, more shards store no more, and only cost time.
+uint32_t default_shards(const node::Config& config) {
+  const auto founders = static_cast<uint32_t>(std::max(config.cluster.size(), config.founders.size()));
+  return founders > config.replication_factor ? founders : 1;
+}
+
 // Makes the configuration from the flags. complete() adds later what depends on the data directory. All errors are
 // usage errors.
 Result<node::Config> make_config(const NodeFlags& flags) {
@@ -221,12 +226,10 @@ Result<node::Config> make_config(const NodeFlags& flags) {
   if (flags.max_drift_ppm) config.drift_ppm = flags.max_drift_ppm;
   if (config.lost_after < 5 * config.election_timeout)
     return impossible("--lost-after must be at least 5 times --election-timeout");
-  config.shards = flags.shards                                        ? flags.shards
-                  : config.cluster.empty() && config.founders.empty() ? 1
-                                                                      : kShardsOfCluster;
+  if (flags.copies) config.replication_factor = flags.copies;
+  config.shards = flags.shards ? flags.shards : default_shards(config);
   config.together = TRY(placement_rules(flags));
   config.wants_one_shard = flags.shards == 1;
-  if (flags.copies) config.replication_factor = flags.copies;
   config.max_memory_bytes = TRY(memory_limit(flags.max_memory));
   config.process_memory = [](size_t, size_t bound) { return process_memory(bound); };
   config.monitored = true;
@@ -270,6 +273,8 @@ Result<void> complete(const NodeFlags& flags, bool listen_given, Env& env, node:
   const auto identity = node::load_identity(env.disk);
   if (!identity) return {};
   if (!config.id) config.id = identity->node;
+  // A founder needs that number to make a lost file `map` again, and the default depends on the release.
+  if (const uint32_t shards = flags.shards ? 0 : node::founding_shards(*identity, config)) config.shards = shards;
   TRY(take_address(flags, listen_given, config));
   node::MapCache map(env);
   if (listen_given || !config.cluster.empty() || !map.load()) return {};
@@ -313,13 +318,6 @@ Result<node::Config> make_checked_config(const NodeFlags& flags, bool listen_giv
   return config;
 }
 
-// If each node has all shards, more shards hold no more data. Placement rules show that the operator wants several.
-bool deserves_one_shard(const NodeFlags& flags, const node::Config& config) {
-  const bool is_founder = !config.cluster.empty() || std::ranges::count(config.founders, config.advertise) > 0;
-  return is_founder && !flags.shards && flags.together.empty() &&
-         std::max(config.cluster.size(), config.founders.size()) <= config.replication_factor;
-}
-
 // Runs the node until it ends by itself or by signals: the first one asks for an orderly end, and the second one ends
 // the node at once. Returns the exit code. Suspends.
 int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, const node::Config& config,
@@ -337,7 +335,6 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
     trace.say(fmt::format("{} listens on {}, data in {}; try: redis-cli {}-p {}{}", name, env::to_string(address),
                           flags.data, is_default ? "" : fmt::format("-h {} ", address.host), address.port, access));
   };
-  const bool advises_one_shard = deserves_one_shard(flags, config) && lacks_identity(flags.data);
   Result<void> allowed;
   const auto ended = fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
     loop.on_signals({SIGTERM, SIGINT, SIGHUP}, [&](int signal) {
@@ -354,11 +351,6 @@ int run_until_signal(Env& env, net::EventLoop& loop, net::StderrTrace& trace, co
           !config.unix_socket.empty() && ::chmod(config.unix_socket.c_str(), mode) != 0)
         env::log(env.trace, env::Level::kWarn, "node", "cannot apply --unixsocketperm to {}", config.unix_socket);
       say_address(bound);
-      if (advises_one_shard)
-        env::log(env.trace, env::Level::kNotice, "node",
-                 "a new cluster gets {} shards; on so few nodes, --shards 1 on each founder holds "
-                 "as much and makes transactions faster",
-                 config.shards);
       scope.spawn_daemon("systemd", [&] { report_to_systemd(*config.server); });
     };
     scope.spawn_daemon("admin", [&] { return admin.run(); });
@@ -444,7 +436,7 @@ void add_node(CLI::App& app, Run& run) {
   add_config(*node, "MNEME_");
   node->footer(
       "Examples (the last two need the file from `mneme cluster secret > secret`):\n  mneme node\n"
-      "  mneme node --id 1 --data n1 --secret-file secret --shards 1 \\\n"
+      "  mneme node --id 1 --data n1 --secret-file secret \\\n"
       "    --cluster 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003\n"
       "  mneme node --listen 127.0.0.1:7004 --data n4 --secret-file secret --join 127.0.0.1:7001");
   node->callback([flags, node, &run] {

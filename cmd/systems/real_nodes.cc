@@ -60,7 +60,8 @@ guest::Command command_of(const node::Config& config, std::string_view io) {
       "exec 2>&1 /run/bin/mneme node --data /data --no-auth --id {} --listen {} --shards {} --copies {} --io {} "
       "--election-timeout {} --heartbeat {} --request-timeout {} --lost-after {}ms --segment {} --checkpoint {} "
       "--log-probes {}",
-      config.id.value, env::to_string(config.listen), config.shards, config.replication_factor, io,
+      config.id.value, env::to_string(config.listen), config.shards,
+      std::min<size_t>(config.replication_factor, std::max<size_t>(config.cluster.size(), 1)), io,
       config.election_timeout / 1ms, config.heartbeat_interval / 1ms, config.request_timeout / 1ms,
       std::max(config.lost_after, 5 * config.election_timeout) / 1ms, mib(config.segment_bytes),
       mib(config.checkpoint_log_bytes), fmt::join(probes, ","));

@@ -71,6 +71,7 @@ struct Rules {
 
   bool cluster_settings = version >= 6;   // in the shard map: what the cluster calls itself, and the wanted replicas
   bool cluster_password = version >= 6;   // the stored user `default` has it, instead of each node
+  bool database_counts = version >= 6;    // for INFO keyspace, from the leaders of all shards
   bool encrypted_frames = version >= 6;   // nodes refuse frames that are only authenticated
   bool numbered_messages = version >= 6;  // a subscriber's node notices a published message that is missing
   bool restores_load = version >= 6;      // a whole restore answers other clients with LOADING

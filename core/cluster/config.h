@@ -75,7 +75,7 @@ struct Config {
   std::vector<Member> cluster;
   uint32_t shards = 1;              // of a cluster that is founded
   bool wants_one_shard = false;     // the operator has chosen that, so a cluster with more is worth a warning
-  uint32_t replication_factor = 3;  // of each shard, if the cluster has that many nodes
+  uint32_t replication_factor = 3;  // of each shard, as soon as the cluster has that many nodes
   shard::SlotRules together;        // of a cluster that is founded
   // To join a running cluster: the addresses of some of its nodes, tried in turn. `id` and `cluster` mean nothing then.
   std::vector<env::Address> join;
@@ -131,7 +131,7 @@ struct Config {
   size_t max_descriptors = 0;       // open files and sockets of the process, which limits the clients, too; 0: no limit
   size_t reserved_descriptors = 0;  // of these, for parts of the process other than the node
   size_t max_buffered_bytes = limits::kMaxBufferedBytes;  // for unfinished requests on all connections
-  std::string password;                                   // of clients; empty: none is needed
+  std::string password;                                   // for a cluster that has none (user_table.h); may be empty
   bool unlock_default = false;                            // ignore the stored rules of the user `default`
 
   // The node judges its readiness (core/service/admin/health.h) and serves a status page. `mneme node` always sets
@@ -141,7 +141,7 @@ struct Config {
   // DBSIZE, KEYS and SCAN answer for the shards that this node leads, as a master of Redis Cluster does, because
   // cluster clients add up the replies of all nodes. False: they answer for all shards.
   bool led_keyspace = false;
-  bool appears_standalone = false;       // clients are told of one server, whatever the cluster has
+  std::string appear;                    // "cluster" or "standalone" (appearance.h); empty: as the cluster has it
   std::string master_name = "mymaster";  // for clients of Sentinel (core/service/admin/sentinel/sentinel.h)
   env::Address sentinel;                 // a further port, which is only a Sentinel; no host: none
   std::string unix_socket;               // a path at which clients can connect, too; empty: none

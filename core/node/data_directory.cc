@@ -113,7 +113,23 @@ shard::FoundCluster founding_command(const Config& config, const Identity& ident
     command.nodes.push_back({node, incarnation, address, address, {}});
   }
   command.replication_factor = std::min(config.replication_factor, static_cast<uint32_t>(command.nodes.size()));
+  const auto knows_settings = [](const shard::Founder& founder) {
+    return rules_of(version_of(founder.incarnation, kClusterVersion)).cluster_settings;
+  };
+  // All founders make the same map, so the settings depend only on what the cluster id covers.
+  if (std::ranges::all_of(command.nodes, knows_settings))
+    command.settings = {.revision = 1,
+                        .appearance = config.shards == 1 ? shard::Appearance::kStandalone : shard::Appearance::kCluster,
+                        .replicas = config.replication_factor,
+                        .has_passwords = true};
   return command;
+}
+
+uint32_t founding_shards(const Identity& identity, Config config) {
+  if (identity.members.empty()) return 0;
+  for (config.shards = 1; config.shards <= kSlots; ++config.shards)
+    if (cluster_id_of(identity.members, config) == identity.cluster) return config.shards;
+  return 0;
 }
 
 void warn_of_late_options(Env& env, const Config& config, const shard::Map& map) {

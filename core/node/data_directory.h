@@ -27,6 +27,9 @@ Result<void> check_cluster_version(const Config& config, const shard::Map& map);
 
 // The command that founds the shard map. Every founder makes the same one, without asking the others.
 shard::FoundCluster founding_command(const Config& config, const Identity& identity);
+// The number of shards with which this node has founded its cluster, whatever Config::shards says. 0: the node is no
+// founder, or has other founding options by now.
+[[nodiscard]] uint32_t founding_shards(const Identity& identity, Config config);
 // Logs the options of founders that the existing cluster does not follow.
 void warn_of_late_options(Env& env, const Config& config, const shard::Map& map);
 

@@ -15,8 +15,10 @@
 #include "core/node/replica_manager.h"
 #include "core/node/rescue.h"
 #include "core/protocol/first_byte.h"
+#include "core/service/admin/access/password.h"
 #include "core/service/admin/access/replication.h"
 #include "core/service/admin/client_commands.h"
+#include "core/service/admin/config/cluster_settings.h"
 #include "core/service/admin/config/eviction_settings.h"
 #include "core/service/admin/observe/readings.h"
 #include "core/service/admin/sentinel/ports.h"
@@ -186,6 +188,7 @@ Result<std::string> Node::answer(std::string_view question) {
   if (question.starts_with(Resharding::kQuestion)) return server_.upkeep.resharding.answer(question);
   if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_.local, question);
   if (question.starts_with(kUsersQuestion)) return answer_about_users(server_.clients);
+  if (question.starts_with(kFlagsQuestion)) return answer_about_flags(server_.local);
   if (question.starts_with(kClientsQuestion)) return answer_about_clients(server_, question);
   if (question.starts_with(kReplicasQuestion)) return answer_about_replicas(server_, question);
   if (question.starts_with(kSentinelPortQuestion)) return answer_about_sentinel_port(server_);
@@ -284,6 +287,8 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     reconciler_.start(scope);
     scope.spawn("rescue", [this] { rescue_halted_replicas(server_.local); });
     scope.spawn("users", [this] { follow_users(server_.clients); });
+    scope.spawn("password", [this] { seed_password(server_.clients, reconciler_); });
+    scope.spawn("settings", [this] { settle_cluster_settings(server_); });
     if (config_.monitored) scope.spawn("health", [this] { server_.monitoring.health.run(); });
     if (config_.monitored) scope.spawn("digests", [this] { server_.monitoring.digest_watch.run(); });
     scope.spawn("waiters", [this] { server_.notify.waiters.run(); });

@@ -3,6 +3,7 @@
 
 #include <string_view>
 
+#include "core/cluster/appearance.h"
 #include "core/cluster/config.h"
 #include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"
@@ -34,12 +35,15 @@ struct LocalNode {
     return map.map().nodes().size() > 1 || map.map().shards().size() > 2 ? &map.map() : nullptr;
   }
   size_t data_shards() const { return std::max<size_t>(map.map().shards().size(), 2) - 1; }  // all but the meta group
+  bool appears_standalone() const { return node::appears_standalone(config, map.map()); }
   // Whether to tell clients that this is a cluster. A node that starts for the first time has no map yet, but must not
-  // deny the cluster: clients would believe it and give up.
+  // deny a cluster that it may be about to enter: clients would believe it and give up.
   bool clustered() const {
-    if (config.appears_standalone) return false;
+    if (appears_standalone()) return false;
     if (map.version() != 0) return shards() != nullptr;
-    return config.cluster.size() > 1 || config.shards > 1 || !config.join.empty() || config.founders.size() > 1;
+    const size_t founders = std::max(config.cluster.size(), config.founders.size());
+    if (founders == 0 && !config.join.empty()) return true;
+    return config.shards > 1 || (founders > 1 && appearance_of(config) == shard::Appearance::kCluster);
   }
   // What cluster clients are shown. shards() must not be null. `replicas`: see Topology.
   Topology topology(bool replicas = false) const {

@@ -52,6 +52,8 @@ class Encoder {
   void rules(const SlotRules& value) {
     if (!value.empty()) writer_.blob(value.text());
   }
+  // Whether an optional part follows at the end of the encoding.
+  static bool has_more(bool is_present) { return is_present; }
   template <class T, class Each>
   void list(const std::vector<T>& values, size_t, Each each) {
     writer_.u32(static_cast<uint32_t>(values.size()));
@@ -114,6 +116,7 @@ class Decoder {
     value = SlotRules::parse(reader_.blob()).value_or(SlotRules());
     if (value.empty()) refuse(ErrorCode::kCorrupt, "the bytes after its end are no placement rules");
   }
+  bool has_more(bool /*is_present*/) const { return ok() && !reader_.at_end(); }
   template <class T, class Each>
   void list(std::vector<T>& values, size_t max, Each each) {
     uint32_t count = reader_.u32();
@@ -256,13 +259,26 @@ void fields(auto& c, Of<Founder> auto& f) {
   c.text(f.rack, limits::kMaxRackBytes);
 }
 
+void fields(auto& c, Of<Settings> auto& s) {
+  c.number(s.revision);
+  c.choice(s.appearance, Appearance::kStandalone);
+  c.number(s.replicas);
+  c.flag(s.has_passwords);
+  if constexpr (std::same_as<decltype(c), Decoder&>)
+    if (s.revision == 0 || s.replicas >= limits::kMaxReplicas)
+      c.refuse(ErrorCode::kCorrupt, "the settings are not valid");
+}
+
+// Without rules and settings, the encoding is that of releases that know neither.
 void fields(auto& c, Of<FoundCluster> auto& f) {
   c.id(f.cluster);
   c.number(f.cluster_version);
   c.number(f.replication_factor);
   c.number(f.shards);
   c.list(f.nodes, limits::kMaxClusterNodes, kEach);
-  c.rules(f.rules);
+  if (!c.has_more(!f.rules.empty() || f.settings.revision != 0)) return;
+  c.any_rules(f.rules);
+  if (c.has_more(f.settings.revision != 0) || f.rules.empty()) fields(c, f.settings);
 }
 
 void fields(auto& c, Of<AddNode> auto& a) {
@@ -392,6 +408,14 @@ void fields(auto& c, Of<UserEdit> auto& e) {
 void fields(auto& c, Of<ChangeUsers> auto& u) {
   c.number(u.revision);
   c.list(u.edits, limits::kMaxUsers, kEach);
+}
+
+void fields(auto& c, Of<TakePasswords> auto& t) { fields(c, t.change); }
+
+void fields(auto& c, Of<SetSettings> auto& s) {
+  c.number(s.revision);
+  c.choice(s.appearance, Appearance::kStandalone);
+  c.number(s.replicas);
 }
 
 void fields(auto& c, Of<StoredUser> auto& u) {

@@ -18,6 +18,7 @@
 #include "core/base/ids.h"
 #include "core/shard/eviction.h"
 #include "core/shard/layout.h"
+#include "core/shard/settings.h"
 #include "core/shard/slot_rules.h"
 #include "core/shard/types.h"
 
@@ -45,6 +46,7 @@ struct FoundCluster {
   uint32_t shards = 0;
   std::vector<Founder> nodes;  // sorted by id
   SlotRules rules;
+  Settings settings;
 
   bool operator==(const FoundCluster&) const = default;
 };
@@ -193,10 +195,26 @@ struct EndReshard {
   bool operator==(const EndReshard&) const = default;
 };
 
+struct SetSettings {
+  uint64_t revision = 0;  // Settings::revision when this was decided
+  Appearance appearance = Appearance::kUndecided;
+  uint32_t replicas = 0;
+
+  bool operator==(const SetSettings&) const = default;
+};
+
+// Changes the users, and sets Settings::has_passwords in the same step.
+struct TakePasswords {
+  ChangeUsers change;
+
+  bool operator==(const TakePasswords&) const = default;
+};
+
 // The position of a type is its kind in the encoding, so add new types only at the end. A Report updates Shard::last.
-using Command = std::variant<FoundCluster, AddNode, NodeUp, DrainNode, RemoveNode, SetReplicationFactor,
-                             RaiseClusterVersion, BeginOperation, AdvanceOperation, AbandonOperation, Report,
-                             SetAddress, ChangeUsers, SetRack, NoteBackup, SetEviction, BeginReshard, EndReshard>;
+using Command =
+    std::variant<FoundCluster, AddNode, NodeUp, DrainNode, RemoveNode, SetReplicationFactor, RaiseClusterVersion,
+                 BeginOperation, AdvanceOperation, AbandonOperation, Report, SetAddress, ChangeUsers, SetRack,
+                 NoteBackup, SetEviction, BeginReshard, EndReshard, SetSettings, TakePasswords>;
 
 // Whether `encoded` has the kind of a T. Does not validate the rest.
 template <class T>

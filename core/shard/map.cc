@@ -166,21 +166,24 @@ std::optional<std::string> Map::check_operation(const Shard& shard, const Operat
 
 void Map::put_format(Encoder& c, bool has_users) const {
   const int parts = (last_backup_ms_ != 0 ? kMapHasBackupTime : 0) | (eviction_.revision != 0 ? kMapHasEviction : 0) |
-                    (layout_.attempts != 0 ? kMapHasLayout : 0);
+                    (layout_.attempts != 0 ? kMapHasLayout : 0) | (settings_.revision != 0 ? kMapHasSettings : 0);
   c.number(static_cast<uint8_t>((has_users ? kMapVersionWithUsers : kMapVersion) | parts));
   if (parts & kMapHasBackupTime) c.number(last_backup_ms_);
   if (parts & kMapHasEviction) fields(c, eviction_);
   if (parts & kMapHasLayout) fields(c, layout_);
+  if (parts & kMapHasSettings) fields(c, settings_);
 }
 
 uint8_t Map::take_format(Decoder& c) {
   uint8_t format = 0;
   c.number(format);
-  const auto version = static_cast<uint8_t>(format & ~(kMapHasBackupTime | kMapHasEviction | kMapHasLayout));
+  const auto version =
+      static_cast<uint8_t>(format & ~(kMapHasBackupTime | kMapHasEviction | kMapHasLayout | kMapHasSettings));
   if (version != kMapVersion && version != kMapVersionWithUsers) return format;
   last_backup_ms_ = 0;
   eviction_ = {};
   layout_ = {};
+  settings_ = {};
   if (format & kMapHasBackupTime) {
     c.number(last_backup_ms_);
     if (last_backup_ms_ <= 0 || last_backup_ms_ > limits::kMaxTimeMs)
@@ -194,6 +197,7 @@ uint8_t Map::take_format(Decoder& c) {
     fields(c, layout_);
     if (layout_.attempts == 0) c.refuse(ErrorCode::kCorrupt, "the layout has had no attempt");
   }
+  if (format & kMapHasSettings) fields(c, settings_);
   return version;
 }
 

@@ -54,6 +54,7 @@ inline constexpr uint8_t kMapVersionWithUsers = 2;
 inline constexpr uint8_t kMapHasBackupTime = 0x80;
 inline constexpr uint8_t kMapHasEviction = 0x40;
 inline constexpr uint8_t kMapHasLayout = 0x20;
+inline constexpr uint8_t kMapHasSettings = 0x10;
 
 // The ids that a command created or found; 0 for those that do not apply.
 struct Answer {
@@ -85,10 +86,14 @@ class Map {
   // The command that created this map. Call it only if no other command was applied since.
   [[nodiscard]] FoundCluster founding() const;
   uint32_t replication_factor() const { return replication_factor_; }
-  // The replication factor; but if successor() has lowered it, the one before, until the next SetReplicationFactor.
+  // The replication factor; but if successor() has lowered it, the one before, until that is reached or
+  // the next SetReplicationFactor.
   uint32_t wanted_replicas() const {
     return factor_before_recovery_ != 0 ? factor_before_recovery_ : replication_factor_;
   }
+  // What the replication factor rises to by itself, when enough nodes are up.
+  uint32_t eventual_replicas() const;
+  const Settings& settings() const { return settings_; }
   const Table<NodeId, Node>& nodes() const { return nodes_; }
   const Table<GroupId, Shard>& shards() const { return shards_; }  // the live ones, and the meta group
   // Null if unknown. Valid until the next apply().
@@ -150,6 +155,11 @@ class Map {
   Result<Answer> on(const RaiseClusterVersion& command);
   // users.cc
   Result<Answer> on(const ChangeUsers& command);
+  Result<Answer> on(const TakePasswords& command);
+  Result<Users> changed_users(const ChangeUsers& command) const;
+  // settings.cc
+  Result<Answer> on(const SetSettings& command);
+  void grow_replication_factor();
   // eviction.cc
   Result<Answer> on(const SetEviction& command);
   // layout.cc
@@ -194,6 +204,7 @@ class Map {
   uint64_t version_ = 0;
   int64_t last_backup_ms_ = 0;
   Eviction eviction_;
+  Settings settings_;
   Layout layout_;
   Table<GroupId, Shard> staged_;  // derived from layout_
   NextIds next_ids_;

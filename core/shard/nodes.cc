@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/limits.h"
 #include "core/shard/founding.h"
@@ -75,6 +76,7 @@ Result<Answer> Map::on(const FoundCluster& command) {
   cluster_ = command.cluster;
   founding_ = founding;
   rules_ = command.rules;
+  settings_ = command.settings;
   cluster_version_ = command.cluster_version;
   replication_factor_ = static_cast<uint16_t>(command.replication_factor);
   for (const Founder& f : command.nodes)
@@ -103,6 +105,7 @@ void Map::change_state(Node node, NodeState state) {
   ++node.revision;
   ++version_;
   nodes_.set(node.id, std::move(node));
+  if (state == NodeState::kUp) grow_replication_factor();
 }
 
 Result<const Node*> Map::known_node(NodeId id) {
@@ -121,7 +124,8 @@ FoundCluster Map::founding() const {
                        .cluster_version = cluster_version_,
                        .replication_factor = replication_factor_,
                        .shards = static_cast<uint32_t>(shards_.size() - 1),
-                       .rules = rules_};
+                       .rules = rules_,
+                       .settings = settings_};
   for (const auto& [id, node] : nodes_)
     command.nodes.push_back({id, node.incarnation, node.peer_address, node.client_address, node.rack});
   return command;
@@ -265,7 +269,7 @@ Result<Answer> Map::on(const NoteBackup& command) {
 }
 
 Result<Answer> Map::on(const SetReplicationFactor& command) {
-  if (replication_factor_ == command.to && factor_before_recovery_ == 0) return Answer{};
+  if (replication_factor_ == command.to && factor_before_recovery_ == 0 && settings_.replicas == 0) return Answer{};
   if (replication_factor_ != command.from)
     return fail(ErrorCode::kRefused,
                 fmt::format("the replication factor is {} by now, not {}; check `mneme cluster status` and try again",
@@ -279,6 +283,7 @@ Result<Answer> Map::on(const SetReplicationFactor& command) {
         fmt::format("{} nodes are up, too few for {} replicas of each shard; add nodes first", nodes_up(), command.to));
   replication_factor_ = static_cast<uint16_t>(command.to);
   factor_before_recovery_ = 0;
+  if (std::exchange(settings_.replicas, 0) != 0) ++settings_.revision;
   ++version_;
   return Answer{};
 }
@@ -287,6 +292,7 @@ Result<Answer> Map::on(const RaiseClusterVersion& command) {
   if (command.to > cluster_version_) {
     cluster_version_ = command.to;
     ++version_;
+    grow_replication_factor();
   }
   return Answer{};
 }

@@ -295,6 +295,8 @@ class Planner {
   }
 
   void balance_replicas() {
+    // A move of the only replica would make the cluster depend on two machines, until a third one joins.
+    if (map_.replication_factor() == 1 && map_.eventual_replicas() > 1) return;
     const MeanLoad mean = at_.mean_weight();
     for (size_t from : heaviest_first(&NodeView::weight)) {
       // Try heavy replicas first, so that few moves are enough.

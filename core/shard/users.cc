@@ -22,7 +22,7 @@ const StoredUser* Users::find(std::string_view name) const {
   return place != all.end() && (*place)->name == name ? &**place : nullptr;
 }
 
-Result<Answer> Map::on(const ChangeUsers& command) {
+Result<Users> Map::changed_users(const ChangeUsers& command) const {
   if (!rules().users)
     return fail(ErrorCode::kRefused, fmt::format("users need cluster version {}", first_version_with(&Rules::users)));
   if (command.revision != users_->revision)
@@ -34,13 +34,32 @@ Result<Answer> Map::on(const ChangeUsers& command) {
     if (old != nullptr) next.all.erase(place_of_user(next, name));
     if (!rules.empty()) next.all.emplace(place_of_user(next, name), std::move(user));
   }
-  if (next.all == users_->all) return Answer{};
   size_t bytes = 0;
   for (const auto& user : next.all) bytes += user->name.size() + user->rules.size();
   if (next.all.size() > limits::kMaxUsers || bytes > limits::kMaxAllUsersBytes)
     return fail(ErrorCode::kTooLarge, fmt::format("a cluster has at most {} users with {} bytes of rules; delete some",
                                                   limits::kMaxUsers, limits::kMaxAllUsersBytes));
+  return next;
+}
+
+Result<Answer> Map::on(const ChangeUsers& command) {
+  Users next = TRY(changed_users(command));
+  if (next.all == users_->all) return Answer{};
   users_ = Shared(std::move(next));
+  ++version_;
+  return Answer{};
+}
+
+// The users get a new revision even if none changes, so that every node loads them again without its own password.
+Result<Answer> Map::on(const TakePasswords& command) {
+  if (!rules().cluster_password)
+    return fail(ErrorCode::kRefused,
+                fmt::format("a password of the cluster needs cluster version {}; upgrade all nodes",
+                            first_version_with(&Rules::cluster_password)));
+  if (settings_.has_passwords) return on(command.change);
+  users_ = Shared(TRY(changed_users(command.change)));
+  settings_.has_passwords = true;
+  ++settings_.revision;
   ++version_;
   return Answer{};
 }

@@ -78,7 +78,6 @@ spec:
             - --advertise=$(POD).$(DOMAIN):6399
             - --founders=mneme-0.$(DOMAIN):6399,mneme-1.$(DOMAIN):6399,mneme-2.$(DOMAIN):6399
             - --join=mneme-3.$(DOMAIN):6399  # if this pod exists, it knows the cluster even when all founders are empty
-            - --shards=1  # the best for three pods; an existing cluster keeps its shards
             - --secret-file=/etc/mneme/secret
             - --password-file=/etc/mneme/password
             - --admin=0.0.0.0:9399

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Upgrades a default cluster of the previous release and reshards it to one shard, while BullMQ works and a node is
+"""Upgrades a cluster of cluster version 4 with 16 shards and reshards it to one shard, while BullMQ works and a node is
 killed. Every job must be done.
 
 usage: resharded_queue.py MNEME [--old BINARY]
@@ -20,7 +20,7 @@ JOBS = 40_000
 
 def test(binary, arguments):
     old, hold = (arguments[1], []) if arguments else (binary, ["--cluster-version", "4"])
-    cluster = harness.Cluster(old, shards=None, flags=hold, balance=True).start(4)
+    cluster = harness.Cluster(old, shards=16, flags=hold, balance=True).start(4)
     first, second, _ = cluster.nodes
     with Deployment() as deployment:
         backlog = Backlog(Case("bullmq", jobs=JOBS, kill=True), cluster, deployment)

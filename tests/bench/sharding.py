@@ -67,7 +67,7 @@ class Prober(threading.Thread):
 
 def warm_cluster(space, shards, *flags, binary=MNEME):
     """Returns three nodes whose shards all have a leader and have taken a write."""
-    cluster = Cluster(space, shards, *flags, binary=binary)
+    cluster = Cluster(space, shards, "--appear", "cluster", *flags, binary=binary)
     space.wait_until("a cluster", lambda: all(s["leader"] for s in cluster.status()["shards"]))
     step = SLOTS // min(shards, 16)
     for slot in range(0, SLOTS, step):

@@ -135,7 +135,7 @@ def test(binary, arguments):
         part(node)
     require(node.terminate() == 0, "SIGTERM ends the node")
     os.mkdir(directory + "/four")
-    cluster = Cluster(binary, directory + "/four", 4).start()
+    cluster = Cluster(binary, directory + "/four", 4, flags=["--appear", "cluster"]).start()
     print("four nodes", flush=True)
     frozen_leader(cluster)
     no_majority(cluster)

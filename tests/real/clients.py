@@ -84,9 +84,8 @@ def python(port, nodes):
     require(r.append("s", "abc") == 3 and r.getrange("s", 1, 1) == "b" and r.strlen("s") == 3, "append, getrange, strlen")
     require(r.type("s") == "string" and r.exists("s", "a", "nothing") == 2 and r.delete("s", "nothing") == 1, "type, exists, delete")
     keys = [redis.Redis(host="127.0.0.1", port=n.port).info("keyspace").get("db0", {}).get("keys", 0) for n in nodes]
-    require(r.dbsize() == sum(keys), f"dbsize is the sum of the keys in INFO of all nodes: {keys}")
-    mode = "cluster" if len(nodes) > 1 else "standalone"
-    require(r.info()["redis_mode"] == mode and int(r.config_get("maxmemory")["maxmemory"]) > 0, "info and config_get")
+    require(set(keys) == {r.dbsize()}, f"INFO of each node counts the keys of DBSIZE: {keys}")
+    require(r.info()["redis_mode"] == "standalone" and int(r.config_get("maxmemory")["maxmemory"]) > 0, "info and config_get")
     r.client_setname("me")
     require(r.client_id() > 0 and len(r.client_list()) >= 1, "client_list")
     try:

@@ -245,7 +245,7 @@ def work(client, job):
 def job_queue(binary):
     redis = filled_redis("--repl-backlog-size", "64mb")
     redis.call("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM")
-    cluster = harness.Cluster(binary, shards=None, balance=True).start()
+    cluster = harness.Cluster(binary, shards=16, balance=True).start()
     first, second, _ = cluster.nodes
     mneme, stopped = Client(second.port), threading.Event()
 

@@ -230,30 +230,23 @@ def wiped(binary, directory):
     require(connection.ask("GET", "after1") == b"$1\r\n1\r\n", "the cluster still serves reads")
 
 
-def one_shard_is_advised_and_stops_no_cluster(binary, directory):
-    """A cluster with the default shards gets the `shards` of the package's example, node by node."""
-    package = (Path(__file__).parents[2] / "cmd/package/mneme.toml").read_text()
-    require(not re.search(r"(?m)^shards", package), "the file as it is also suits a node that joins")
-    example = next(block for block in package.split("\n\n") if "#cluster =" in block)
-    Path(directory, "mneme.toml").write_text(re.search(r"(?m)^#(shards = 1.*)", example)[1])
-    cluster = Cluster(binary, directory, shards=None).start()
+def late_shards_stop_no_cluster(binary, directory):
+    """A cluster with 16 shards gets `shards = 1`, node by node."""
+    Path(directory, "mneme.toml").write_text("shards = 1")
+    cluster = Cluster(binary, directory, shards=16).start()
     Connection(cluster.nodes[0].port).ask("SET", "k", "v")
-    cluster.nodes[0].terminate()
-    cluster.nodes[0].started()
     for node in cluster.nodes:
         node.terminate()
-        node.command += ["--config", directory + "/mneme.toml"]
+        node.command[node.command.index("--shards"):] = ["--config", directory + "/mneme.toml"]
         require(Connection(node.started().port).ask("GET", "k") == b"$1\r\nv\r\n", "the node serves")
         log = Path(node.log).read_text()
-        require(log.count("--shards 1 on each founder") == 1, "only the first start gives the advice")
         require("no effect: the cluster has 16 shards" in log, "the cluster keeps its shards")
     cluster.kill()
 
 
 def test(binary, arguments):
     directory = harness.temporary_directory()
-    for part in (version, flags, config_file, places, formats, damaged_log, wiped,
-                 one_shard_is_advised_and_stops_no_cluster):
+    for part in (version, flags, config_file, places, formats, damaged_log, wiped, late_shards_stop_no_cluster):
         here = os.path.join(directory, part.__name__)
         os.mkdir(here)
         print(part.__name__, flush=True)

@@ -167,10 +167,10 @@ def test(binary, arguments):
             "pods start and get names before any is ready, as they do here")
     a_new_cluster_has_one_shard(binary, hosts)
 
-    # This cluster is founded with the default shards, and gets the manifest's --shards at each later start.
+    # This cluster is founded with 16 shards, as earlier releases did by default, and keeps them without the flag.
     pods = [Pod(binary, ordinal) for ordinal in range(SET["spec"]["replicas"])]
     for count, pod in enumerate(pods, 1):
-        pod.start([word for word in CONTAINER["args"] if not word.startswith("--shards")])
+        pod.start([*CONTAINER["args"], "--shards=16"])
         pod.require_waiting()
         publish(hosts, pods[:count])
     cluster = wait_for_members(pods, [1, 2, 3])

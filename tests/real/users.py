@@ -170,11 +170,11 @@ def lock_out(cluster, admin):
     unlocked = restarted(cluster.nodes[0], "--unlock-default")
     require(unlocked.ask("ACL", "LIST").startswith(b"-NOAUTH"), "an unlocked node still needs its own password")
     unlocked.ask("AUTH", "own")
-    harness.wait_until(lambda: unlocked.ask("ACL", "SETUSER", "default", "on", ">new", "+@all") == b"+OK\r\n", 30,
-                       "the operator repairs the user")
+    harness.wait_until(lambda: unlocked.ask("ACL", "SETUSER", "default", "on", "resetpass", ">new", "+@all")
+                       == b"+OK\r\n", 30, "the operator repairs the user")
     other = cluster.nodes[1].connect(20)
     harness.wait_until(lambda: other.ask("AUTH", "new") == b"+OK\r\n", 30, "the repair reaches other nodes")
-    require(other.ask("AUTH", "own").startswith(b"-WRONGPASS"), "a node's own password is not replicated")
+    require(other.ask("AUTH", "own").startswith(b"-WRONGPASS"), "the password of the unlocked node is replaced")
 
 
 def test(binary, arguments):

@@ -116,7 +116,7 @@ void print_recovery(const recover::Report& report, bool dry_run) {
   if (dry_run) return;
   fmt::print("next: start each survivor with its directory and the cluster secret, and keep the old nodes off\n");
   if (report.nodes.size() < report.old_copies)
-    fmt::print("then: add {} with --join, and run `mneme cluster copies {}`\n",
+    fmt::print("then: add {} with --join, and the cluster makes {} replicas again\n",
                number_of(report.old_copies - report.nodes.size(), "empty node"), report.old_copies);
 }
 

@@ -223,6 +223,16 @@ void count_keys(Args /*args*/, Listing& listing, std::string& out) {
   put_integer(out, static_cast<int64_t>(listing.count(std::nullopt)));
 }
 
+// For INFO keyspace. Nodes send it alone, so it is never part of a log entry.
+void count_databases(Args /*args*/, Reading& reading, std::string& out) {
+  std::vector<DatabaseCounts> used;
+  for (size_t database = 0; database < limits::kDatabases; ++database)
+    if (const auto counts = reading.store.counts(static_cast<uint8_t>(database), reading.now_ms); counts.keys > 0)
+      used.push_back(counts);
+  put_array(out, used.size());
+  for (const DatabaseCounts& counts : used) put_bulk(out, counts.encode());
+}
+
 std::optional<uint16_t> parse_slot(std::string_view text) {
   auto number = parse_integer(text);
   if (!number || *number < 0 || *number >= kSlots) return std::nullopt;
@@ -274,6 +284,7 @@ std::span<const CommandSpec> keyspace_commands() {
     {"flushall", -1, kWrite | kDangerous | kAllKeys | kOrdered | kDuringRestore, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, {.gather = Gather::kAllOk, .find_databases = acl::all_databases}},
     {"flushdb", -1, kWrite | kDangerous | kAllKeys | kOrdered, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<&Store::clear_database>, {.gather = Gather::kAllOk}},
     {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, {.gather = Gather::kConcatenated}},
+    {"mneme.databases", 1, kRead | kInternal | kNoMulti | kAllKeys | kPerMaster, 0, 0, 0, "mneme", "0.3.0", "Counts the keys of each database", count_databases, {.gather = Gather::kConcatenated}},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},
     {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots in byte order", page_by_key},
     {"randomkey", 1, kRead | kAllKeys, 0, 0, 0, "generic", "1.0.0", "Returns some key", random_key, {.gather = Gather::kAny}},

@@ -32,6 +32,7 @@
 #include "core/base/hash.h"
 #include "core/base/limits.h"
 #include "core/base/tuning.h"
+#include "core/kv/database_counts.h"
 #include "core/kv/effects.h"
 #include "core/kv/events.h"
 #include "core/kv/locks/commit_state.h"
@@ -108,6 +109,9 @@ class Store : public UnitContext {
   // Removes the ranks [begin, end), which are not all, without reading each of them. False, and no change: that would
   // not be much faster than erase_field().
   virtual bool erase_ranks(std::string_view key, size_t begin, size_t end) = 0;
+
+  // Leaves out the expired keys that are known without reading files, so replicas may differ: never call it in apply.
+  virtual DatabaseCounts counts(uint8_t of_database, int64_t now_ms) const = 0;
 
   // For WATCH. The index of the last entry that has ended.
   virtual LogIndex last_index() const = 0;

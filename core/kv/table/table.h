@@ -79,6 +79,7 @@ class Table final : public Store {
   void clear() override;
   void clear_database() override;
   void swap_databases(uint8_t a, uint8_t b) override;
+  DatabaseCounts counts(uint8_t of_database, int64_t now_ms) const override;
   LogIndex last_index() const override { return LogIndex(clock.index().value - (clock.in_entry() ? 1 : 0)); }
   bool has_changed(std::string_view key, LogIndex index, bool existed) override;
   std::optional<CollectionView> collection(std::string_view key, Type type) override;

@@ -68,7 +68,7 @@ Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAc
   const size_t most_bytes = server.local.env.tuning.reply_bytes;
   Affected all = apply_here(server, action, filter, caller.id, most_bytes);
   if (all.count == Affected::kTooLong) return kv::rejected(kv::kReplyTooLong);
-  if (!can_ask || !filter.covers_all_nodes.value_or(server.local.config.appears_standalone)) return all;
+  if (!can_ask || !filter.covers_all_nodes.value_or(server.local.appears_standalone())) return all;
 
   std::string question{kClientsQuestion, static_cast<char>(action)};
   Writer(question).u64(caller.id);
@@ -141,7 +141,7 @@ void client_pause(Server& server, Client& /*client*/, Args args, std::string& ou
                               : holds_writes   ? ClientAction::kPauseWrites
                                                : ClientAction::kPause;
   pause_here(server, action, static_cast<uint64_t>(*ms));
-  if (server.local.config.appears_standalone && server.local.map.map().rules().clients_of_all_nodes) {
+  if (server.local.appears_standalone() && server.local.map.map().rules().clients_of_all_nodes) {
     std::string question{kClientsQuestion, static_cast<char>(action)};
     Writer(question).i64(*ms);
     server.local.peers.broadcast.ask(question);

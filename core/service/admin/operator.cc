@@ -143,7 +143,7 @@ class Operator {
       return fail(ErrorCode::kInvalid,
                   fmt::format("the replication factor must be from 1 to {}, not {}", limits::kMaxReplicas - 1, copies));
     return tell_and_confirm(shard::SetReplicationFactor{map().replication_factor(), static_cast<uint32_t>(copies)},
-                            [&] { return map().wanted_replicas() == copies; });
+                            [&] { return map().wanted_replicas() == copies && map().eventual_replicas() == copies; });
   }
 
   Result<void> show_operation(Args args) {

@@ -195,6 +195,15 @@ Json shard_json(const shard::Shard& shard) {
   return out;
 }
 
+// How this node departs from the cluster's password; empty: it does not.
+std::string_view password_state(const Server& server) {
+  const shard::Map& map = server.local.map.map();
+  if (server.local.config.unlock_default) return "unlocked";
+  if (server.local.config.password.empty() || !map.rules().cluster_password) return {};
+  if (!map.settings().has_passwords) return "own";
+  return server.clients.access.users.ignores_own_password() ? "ignored" : "";
+}
+
 Json own_status(const Server& server) {
   const Identity& identity = server.local.identity;
   Json out = json_object({{"node", identity.node.value},
@@ -219,6 +228,7 @@ Json own_status(const Server& server) {
   out["map_version"] = server.local.map.version();
   out["full"] = (memory_flags(server.clients) & kMemoryFull) != 0;
   out["older_copy"] = server.local.peers.rollback_watch.rolled_back();
+  if (const std::string_view state = password_state(server); !state.empty()) out["password"] = state;
   out["loans"] = loans_json(server.router.coordinator().counts);
   out["commands"] = server.clients.stats.commands;
   out["transactions_and_scripts"] = transactions_and_scripts(server.clients.stats.by_command);
@@ -281,6 +291,7 @@ std::string map_json(const Server& server) {
                                 {"cluster_version", map->cluster_version()},
                                 {"copies", map->replication_factor()},
                                 {"wanted_copies", map->wanted_replicas()},
+                                {"eventual_copies", map->eventual_replicas()},
                                 {"balance", server.local.config.balance},
                                 {"last_backup_ms", map->last_backup_ms()},
                                 {"together", json_bytes(map->slot_rules().text())},

@@ -22,7 +22,7 @@ struct Login {
 
 struct Access {
   Access(Env& env, const Config& config, const MapCache& map)
-      : users(config, map.map().users()), map_version_at_start(map.version()), updated(env.scheduler) {}
+      : users(config, map.map()), map_version_at_start(map.version()), updated(env.scheduler) {}
 
   UserTable users;
   const uint64_t map_version_at_start;

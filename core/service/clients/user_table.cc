@@ -1,5 +1,7 @@
 #include "core/service/clients/user_table.h"
 
+#include <algorithm>
+
 namespace mneme::node {
 
 acl::User stored_user(const shard::Users& users, std::string_view name) {
@@ -13,12 +15,15 @@ acl::User stored_user(const shard::Users& users, std::string_view name) {
   return blank.with_rules(acl::split_rules(rules), nullptr).value_or(blank);  // unreadable rules allow nothing
 }
 
-UserTable::UserTable(const Config& config, const shard::Users& users)
-    : unlocks_default_(config.unlock_default), password_(config.password) {
-  load(users);
+UserTable::UserTable(const Config& config, const shard::Map& map)
+    : unlocks_default_(config.unlock_default),
+      own_password_(config.password),
+      is_seeding_(!own_password_.empty() && !unlocks_default_) {
+  load(map);
 }
 
-void UserTable::load(const shard::Users& users) {
+void UserTable::load(const shard::Map& map) {
+  const shard::Users& users = map.users();
   ByName loaded;
   for (const auto& user : users.all) {
     const shard::StoredUser* old = stored_.find(user->name);
@@ -28,17 +33,36 @@ void UserTable::load(const shard::Users& users) {
   }
   users_ = std::move(loaded);
   stored_ = users;
+  cluster_has_passwords_ = map.settings().has_passwords;
   load_default();
 }
 
-void UserTable::set_password(std::string password) {
-  password_ = std::move(password);
+void UserTable::end_seeding() {
+  is_seeding_ = false;
   load_default();
+}
+
+bool UserTable::has_password(std::string_view password) const {
+  return !password.empty() &&
+         std::ranges::count(find(acl::kDefaultUser)->credentials.hashes, acl::hash_password(password)) > 0;
+}
+
+bool UserTable::ignores_own_password() const {
+  // A cluster with named users only turns `default` off, and its nodes still need the flag to listen beyond loopback.
+  return !own_password_.empty() && !has_password(own_password_) && find(acl::kDefaultUser)->credentials.is_enabled;
+}
+
+std::string UserTable::shown_password() const {
+  if (!find(acl::kDefaultUser)->credentials.needs_password) return {};
+  if (has_password(remembered_password_)) return remembered_password_;
+  return has_password(own_password_) ? own_password_ : std::string(kUnknownPassword);
 }
 
 void UserTable::load_default() {
   acl::User user = stored_user(unlocks_default_ ? shard::Users() : stored_, acl::kDefaultUser);
-  if (!password_.empty()) user.credentials.add(acl::hash_password(password_));
+  const bool adds_own =
+      unlocks_default_ || !cluster_has_passwords_ || (is_seeding_ && !user.credentials.needs_password);
+  if (adds_own && !own_password_.empty()) user.credentials.add(acl::hash_password(own_password_));
   is_open_ = user.credentials.accept("");
   users_[std::string(acl::kDefaultUser)] = std::make_shared<const acl::User>(std::move(user));
 }

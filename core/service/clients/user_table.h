@@ -1,7 +1,10 @@
 // The users of this node's shard map, parsed.
 //
-// The user `default` always exists, and the node's settings add to it: the node's own password is one of its
-// passwords, and with Config::unlock_default its stored rules are ignored.
+// The user `default` always exists, and its passwords are those of the cluster. The password of the node's own flags is
+// added to them in three cases only:
+//   - the cluster has none, until this node has given it its own (core/service/admin/access/password.h);
+//   - the cluster is from before version 6, and has not taken over the passwords of its nodes yet;
+//   - with Config::unlock_default, which also ignores the stored rules.
 #pragma once
 
 #include <map>
@@ -9,9 +12,11 @@
 
 #include "core/cluster/config.h"
 #include "core/service/clients/user.h"
-#include "core/shard/users.h"
+#include "core/shard/map.h"
 
 namespace mneme::node {
+
+inline constexpr std::string_view kUnknownPassword = "(hidden)";
 
 using SharedUser = std::shared_ptr<const acl::User>;
 
@@ -22,14 +27,22 @@ class UserTable {
  public:
   using ByName = std::map<std::string, SharedUser, std::less<>>;
 
-  UserTable(const Config& config, const shard::Users& users);
+  UserTable(const Config& config, const shard::Map& map);
 
   // After these, call review_logins() (logins.h). Only `default` and the users that have changed get new objects.
-  void load(const shard::Users& users);
-  void set_password(std::string password);
+  void load(const shard::Map& map);
+  void end_seeding();
+
+  // True from the start of a node with a password, until the cluster is known to have one.
+  bool is_seeding() const { return is_seeding_; }
+  // True if the node was started with a password that the cluster does not accept.
+  bool ignores_own_password() const;
+  // For CONFIG GET. The cluster stores only hashes, so this is kUnknownPassword unless the password is that of the
+  // node's flags or of remember_password(). Empty: none is needed.
+  std::string shown_password() const;
+  void remember_password(std::string password) { remembered_password_ = std::move(password); }
 
   uint64_t revision() const { return stored_.revision; }
-  const std::string& password() const { return password_; }  // the node's own; empty: none
   const ByName& all() const { return users_; }
   SharedUser find(std::string_view name) const;  // null: unknown
   bool is_open() const { return is_open_; }      // clients need not log in
@@ -37,8 +50,13 @@ class UserTable {
  private:
   void load_default();
 
+  bool has_password(std::string_view password) const;
+
   const bool unlocks_default_;
-  std::string password_;
+  const std::string own_password_;  // empty: none
+  std::string remembered_password_;
+  bool is_seeding_;
+  bool cluster_has_passwords_ = false;  // shard::Settings::has_passwords, as of `stored_`
   shard::Users stored_;
   ByName users_;
   bool is_open_ = false;

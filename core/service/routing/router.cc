@@ -6,6 +6,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/store_probes.h"
+#include "core/cluster/appearance.h"
 #include "core/kv/errors.h"
 #include "core/kv/refusal_sentences.h"
 #include "core/protocol/reply.h"
@@ -109,7 +110,8 @@ Router::Work Router::route(std::span<Request* const> requests, bool divides) con
   Work work{.layout = map_.map().layout().number};
   kv::SlotUse transaction;
   bool computes = false;  // that transaction
-  work.has_waves = config_.appears_standalone;
+  const bool is_standalone = appears_standalone(config_, map_.map());
+  work.has_waves = is_standalone;
   const bool one_data_shard = map_.map().shards().size() == 2;  // one data shard and the meta group
   for (size_t i = 0; i < requests.size(); ++i) {
     Request& request = *requests[i];
@@ -127,7 +129,7 @@ Router::Work Router::route(std::span<Request* const> requests, bool divides) con
     }
     Route route = route_of(*request.spec, request.args(), map_.map().slot_rules());
     const bool is_read = request.spec->is(kv::kRead);
-    if (route.spread == Spread::kSlots && has_two_phase_commit() && (is_read || config_.appears_standalone)) {
+    if (route.spread == Spread::kSlots && has_two_phase_commit() && (is_read || is_standalone)) {
       route.spread = Spread::kAtomicOverSlots;
       if (is_read && request.meta.session) request.meta = {.database = request.meta.database};  // a retry reads again
     }
@@ -221,7 +223,8 @@ Router::Next Router::attempt_wave(Work& work, const std::vector<Request*>& unfin
     if (const std::optional<Next> next = follow_hints(unfinished, deadline)) return *next;
   if (!work.has_waves || !has_two_phase_commit() || map_.map().shards().size() <= 2)
     return attempt_batches(work, unfinished, is_first, deadline);
-  const auto [way, size] = next_wave(unfinished, map_.map(), config_.appears_standalone, env_.tuning.loan_units);
+  const auto [way, size] =
+      next_wave(unfinished, map_.map(), appears_standalone(config_, map_.map()), env_.tuning.loan_units);
   const Requests wave = Requests(unfinished).first(size);
   if (way != Wave::Way::kBatches && is_first && snapshots_.execute(wave)) return Next::kNewTimeout;
   if (way == Wave::Way::kCoordinator) return coordinate(wave, deadline, Coordinator::Need::kLocks);
@@ -474,6 +477,10 @@ void Router::read(std::span<Request> reads, uint8_t database) {
     requests.push_back(&request);
   }
   execute(requests, Reads::kLeader);
+}
+
+void Router::read_until(Request& read, Instant deadline) {
+  execute_together(std::array{&read}, Reads::kLeader, deadline);
 }
 
 void Router::try_once(Request& request, bool is_due) {

@@ -61,6 +61,8 @@ class Router {
   void execute(std::span<replica::Request* const> requests, Reads reads = Reads::kJoined);
   // The same for reads that the node itself needs of one database.
   void read(std::span<replica::Request> reads, uint8_t database);
+  // The same for one such read, with another timeout.
+  void read_until(replica::Request& read, Instant deadline);
   // Like execute(), but gives up when the request's shard cannot be reached. `is_due`: an element waits for this
   // blocked client, so no later command of this node overtakes it.
   void try_once(replica::Request& request, bool is_due);

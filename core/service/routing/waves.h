@@ -2,7 +2,7 @@
 //
 // Batches for different shards run at the same time. That keeps the order of the commands on each key, unless a unit
 // crosses shards. So a unit that may do so overlaps only with the commands in its own batch, whose shard defers them if
-// it must. With Config::appears_standalone the same holds for all commands, so a pipeline takes effect in its order.
+// it must. If the node appears standalone, the same holds for all commands, so a pipeline takes effect in its order.
 //
 // Pure.
 #pragma once

@@ -74,10 +74,11 @@ void KvCluster::make_config(uint32_t n) {
   }
   // Real nodes always judge their readiness. Its reads wake groups, which would hide a lost wake-up in all runs.
   config.monitored = world_.fate().between(0, 1, Choice::kMachine, 0, 0, 7) == 1;
+  if (world_.fate().between(0, 1, Choice::kMachine, 0, 0, 91) == 1) config.appear = "cluster";
   config.observer = &replicas_;
   config.secrets = {"the secret of the cluster"};
   config.shards = static_cast<uint32_t>(options_[KvOption::shards]);
-  config.replication_factor = static_cast<uint32_t>(std::min(options_[KvOption::copies], options_[KvOption::nodes]));
+  config.replication_factor = static_cast<uint32_t>(options_[KvOption::copies]);
   if (options_[KvOption::together] != 0 && options_[KvOption::previous_release] == 0)
     config.together = shard::SlotRules::parse(kPlacementRules).value();
   config.balance = options_[KvOption::balance] != 0;

@@ -45,7 +45,7 @@ Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
     files.insert(strays.begin(), strays.end());
     install(machine.disk(), files);
   }
-  return {};
+  return machine.draw(0, 3) == 0 ? drill_passwords(machine, machine.draw(1, 4)) : Result<void>();
 }
 
 }  // namespace mneme::sim

@@ -100,7 +100,7 @@ class RaiseFactor final : public KvFault<> {
     return true;
   }
   void strike(KvFaults& run) const override {
-    const uint32_t first = run.cluster().config(1).replication_factor;
+    const uint32_t first = std::min(run.cluster().config(1).replication_factor, run.cluster().nodes().founders());
     run.command(0, {"MNEME.COPIES", std::to_string(first + 1)});
     run.later(duration, [&run, first] { run.command(0, {"MNEME.COPIES", std::to_string(first)}); });
   }

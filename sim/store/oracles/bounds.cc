@@ -84,9 +84,10 @@ class KvBounds final : public RunPart {
     const size_t files = kOwnFiles + kPassingFiles + groups + 1 + tuning.snapshot_transfers + usage.sorted_descriptors;
     // A connection has a fiber that reads, one that writes, and one for each shard that its batch concerns. For each
     // peer there is a link, and each group may have a snapshot waiting for it.
-    const size_t fibers = own_fibers(cluster_.config(n)) + world_.network().open_streams(n) * (2 + groups) +
-                          nodes_.size() * (1 + groups) + usage.forwards_served + usage.loaders +
-                          loans_of(n) * (1 + groups);
+    constexpr size_t kSettlingFibers = 2;  // tell the cluster of the node's password and settings, and then end
+    const size_t fibers = own_fibers(cluster_.config(n)) + kSettlingFibers +
+                          world_.network().open_streams(n) * (2 + groups) + nodes_.size() * (1 + groups) +
+                          usage.forwards_served + usage.loaders + loans_of(n) * (1 + groups);
     note(first_beyond(
         n, "",
         {{"uncommitted bytes in one group", most_uncommitted(n), size_of(KvOption::uncommitted)},

@@ -15,7 +15,7 @@ namespace mneme::sim {
 #define MNEME_KV_OPTIONS(X)                                                                                            \
   X(cluster, nodes, "", 1, 9, 3, 5, "number of nodes; drawn values are odd")                                           \
   X(cluster, shards, "", 1, 64, 1, 4, "number of shards at the beginning")                                             \
-  X(cluster, copies, "", 1, 9, 3, 5, "replication factor, limited by the number of nodes")                             \
+  X(cluster, copies, "", 1, 9, 3, 5, "replication factor, once that many nodes are up")                                \
   X(cluster, balance, "", 0, 1, 0, 1, "1: repair, spread and balance replicas automatically")                          \
   X(cluster, lost_after, "ms", 100, 86400000, 3000, 30000, "silence after which a node's replicas are replaced")       \
   X(cluster, election_timeout, "ms", 20, 60000, 300, 1200, "minimum election timeout")                                 \

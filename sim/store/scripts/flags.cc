@@ -58,7 +58,7 @@ constexpr ScriptFlag kScriptFlags[] = {
     script_flag<&node::Config::id>("--id"),
     script_flag<&node::Config::join>("--join"),
     script_flag<&node::Config::led_keyspace>("--led-keyspace"),
-    script_flag<&node::Config::appears_standalone>("--appears-standalone"),
+    script_flag<&node::Config::appear>("--appear"),
     script_flag<&node::Config::listen>("--listen"),
     script_flag<&node::Config::lost_after>("--lost-after"),
     script_flag<&node::Config::max_buffered_bytes>("--max-buffered"),

@@ -63,6 +63,7 @@ TEST_CASE("without a shard map a node replies like a Redis server that is not in
 TEST_CASE("a node that is configured for a cluster replies LOADING until it has a shard map", "[node]") {
   std::vector<Config> configs(3);
   configs[0].cluster = {{NodeId(1), {"n1", 1}}, {NodeId(2), {"n2", 1}}};
+  configs[0].appear = "cluster";
   configs[1].join = {{"n1", 1}};
   configs[2].shards = 4;
   for (const Config& config : configs) {

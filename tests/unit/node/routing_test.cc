@@ -39,9 +39,10 @@ TEST_CASE("commands over all shards keep their place in a pipeline, and their da
         CHECK(client.ask("SET zero v; SELECT 5; SET a v; SCAN 0; DEL a; SCAN 0") == "OK; OK; OK; [0 [a]]; 1; [0 []]");
         CHECK(client.ask("MSET foo 1 bar 2; DBSIZE; MGET foo zero; KEYS b*") == "OK; 2; [1 nil]; [bar]");
         CHECK(client.ask("CLIENT INFO").contains(" db=5 "));
-        std::string keyspaces;
-        for (uint64_t node = 1; node <= 3; ++node) keyspaces += cluster.ask(node, {"INFO", "keyspace"}).text;
-        CHECK((keyspaces.contains("db0:keys=1,") && keyspaces.contains("db5:keys=")));
+        for (uint64_t node = 1; node <= 3; ++node) {
+          const std::string keyspace = cluster.ask(node, {"INFO", "keyspace"}).text;
+          CHECK((keyspace.contains("db0:keys=1,") && keyspace.contains("db5:keys=2,")));
+        }
         CHECK(client.ask("FLUSHDB; DBSIZE; SELECT 0; DBSIZE") == "OK; 0; OK; 1");
       });
 }

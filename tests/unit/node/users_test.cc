@@ -173,12 +173,11 @@ TEST_CASE("a founder that enters a cluster with a password late is never open", 
     boot(cluster, 3);
     Talker stranger(cluster, 3);
     if (is_cut_off) {
-      CHECK(stranger.ask("CONFIG SET requirepass mine") == "OK");  // as on any node that waits for its founders
-      CHECK(stranger.ask("AUTH mine") == "OK");
+      CHECK(stranger.ask("CONFIG SET requirepass mine") == "CLUSTERDOWN the node is starting");
       heal(cluster);
       cluster.sleep(10s);
       CHECK(Talker(cluster, 3).ask("AUTH mine").starts_with("WRONGPASS"));
-      CHECK(std::ranges::count(logged_in(cluster, 3, "secret").ask("CLIENT LIST"), '\n') == 1);
+      CHECK(stranger.ask("CLIENT LIST") == kNoLogin);
     }
     CHECK(Talker(cluster, 3).ask("CONFIG SET maxmemory 0") == kNoLogin);
   });

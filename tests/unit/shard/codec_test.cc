@@ -39,7 +39,7 @@ Report random_report(Random& random) {
 }
 
 Command random_command(Random& random) {
-  switch (random.below(18)) {
+  switch (random.below(20)) {
     case 0: {
       FoundCluster found;
       found.cluster = random_id<ClusterId>(random);
@@ -54,6 +54,8 @@ Command random_command(Random& random) {
         founder.client_address = random.text(limits::kMaxAddressBytes);
         founder.rack = random.text(limits::kMaxRackBytes);
       }
+      if (random.one_in(2)) found.rules = SlotRules::parse("a*:").value();
+      if (random.one_in(2)) found.settings = {1, Appearance::kStandalone, 3, true};
       return found;
     }
     case 1: {
@@ -123,6 +125,8 @@ Command random_command(Random& random) {
     case 16:
       return EndReshard{random.number(),
                         {static_cast<ReshardOutcome>(1 + random.below(3)), random.number(), random.text(9)}};
+    case 17: return SetSettings{random.number(), static_cast<Appearance>(1 + random.below(3)), 3};
+    case 18: return TakePasswords{{random.number(), {{random.text(9), random.text(40)}}}};
     default: return random_report(random);
   }
 }

@@ -8,6 +8,7 @@
 #include "core/base/printable.h"
 #include "core/base/store_sites.h"
 #include "core/kv/errors.h"
+#include "core/service/admin/access/password.h"
 #include "core/service/admin/access/replication.h"
 
 namespace mneme::node::acl_command {
@@ -30,20 +31,12 @@ void put_field(std::string& out, std::string_view name, std::string_view value) 
 }
 
 // False, and an error reply: the change has failed.
-bool commit(Server& server, Client& client, const EditUsers& edit, std::string& out) {
+bool commit(Server& server, Client& client, const EditUsers& edit, Passwords passwords, std::string& out) {
   if (!server.local.ready) {
     put_error(out, kStarting);
     return false;
   }
-  client.login.is_changing_users = true;
-  const Result<void> changed =
-      change_users(server.clients, server.reconciler, [&](const shard::Users& users) -> Result<Edits> {
-        if (client.killed || server.clients.must_authenticate(client))
-          return fail(ErrorCode::kRefused, "another change has ended this login; log in again");
-        return edit(users);
-      });
-  client.login.proposed_rules.clear();
-  client.login.is_changing_users = false;
+  const Result<void> changed = change_users_for(server.clients, server.reconciler, client, edit, passwords);
   if (!changed) put_operator_error(out, changed.error());
   return changed.has_value();
 }
@@ -60,10 +53,9 @@ void set_user(Server& server, Client& client, Args args, std::string& out) {
     return put_error(out, fmt::format("ERR a user's name must have 1 to {} bytes", limits::kMaxUserNameBytes));
   const auto edit = [&](const shard::Users& users) -> Result<Edits> {
     const acl::User user = TRY(stored_user(users, name).with_rules(args.subspan(3), &commands()));
-    if (name == client.login.user->name) client.login.proposed_rules = user.text();
     return Edits{{user.name, user.text()}};
   };
-  if (!commit(server, client, edit, out)) return;
+  if (!commit(server, client, edit, effect_on_passwords(server.local, name, args.subspan(3)), out)) return;
   log_change(server, client, "set", name);
   put_ok(out);
 }
@@ -87,7 +79,7 @@ void delete_users(Server& server, Client& client, Args args, std::string& out) {
       if (names.contains(user->name)) deletions.push_back({user->name});
     return deletions;
   };
-  if (!commit(server, client, edit, out)) return;
+  if (!commit(server, client, edit, Passwords::kKept, out)) return;
   for (const shard::UserEdit& deletion : deletions) log_change(server, client, "deleted", deletion.name);
   put_integer(out, std::ssize(deletions));
 }

@@ -44,16 +44,15 @@ bool may_stay_subscribed(const Client& client, const acl::User& user) {
 }
 
 // False: the connection must be closed.
-bool review_login(const Clients& clients, Client& client, GivenPasswords passwords) {
+bool review_login(const Clients& clients, Client& client) {
   Login& login = client.login;
   const SharedUser user = clients.access.users.find(login.user->name);
   if (user == login.user) return true;
   if (!user || user->created != login.user->created) return false;
   const shard::StoredUser* stored = clients.local.map.map().users().find(user->name);
   const bool is_own_change = stored != nullptr && stored->rules == login.proposed_rules;
-  const bool is_revoked = passwords == GivenPasswords::kRecheck && !is_own_change &&
-                          user->credentials != login.user->credentials &&
-                          !user->credentials.accept(login.password_hash);
+  const bool is_revoked =
+      !is_own_change && user->credentials != login.user->credentials && !user->credentials.accept(login.password_hash);
   login.user = user;
   if (!is_revoked) return !client.is_subscribed() || may_stay_subscribed(client, *user);
   login.is_accepted = false;
@@ -78,7 +77,7 @@ std::optional<std::string_view> log_in(Clients& clients, Client& client, std::st
   if (!is_right()) {
     note_refused_login(clients, client, name);
     const bool is_certain = knows_users(clients) || (!clients.local.identity.founded() && name == acl::kDefaultUser &&
-                                                     !users.password().empty());
+                                                     !clients.local.config.password.empty());
     return is_certain ? kWrongPassword : kUsersUnknown;
   }
   client.login = {.user = users.find(name), .is_accepted = true, .password_hash = std::move(hash)};
@@ -105,9 +104,9 @@ void note_script_reply(Clients& clients, const Client& client, const replica::Re
       note_denial(clients, client, {reason_of(kind), "lua", std::string(request.spec->name), client.login.user->name});
 }
 
-void review_logins(Clients& clients, GivenPasswords passwords) {
+void review_logins(Clients& clients) {
   for (const auto& [id, client] : clients.table) {
-    if (review_login(clients, *client, passwords)) continue;
+    if (review_login(clients, *client)) continue;
     client->login.user = std::make_shared<const acl::User>();  // for commands that the connection has read already
     client->killed = true;
     if (!client->login.is_changing_users) client->stream->close();

@@ -25,9 +25,8 @@ void note_script_reply(Clients& clients, const Client& client, const replica::Re
 // Gives each client the current version of its user. Closes the connections of deleted users, and of subscribers that
 // have lost a channel.
 //
-// With kRecheck, a login also ends if it would now be refused. Redis keeps such logins. But a node may hear of a change
-// late, and a login that it has accepted meanwhile must not last.
-enum class GivenPasswords : uint8_t { kKeep, kRecheck };
-void review_logins(Clients& clients, GivenPasswords passwords);
+// A login also ends if it would now be refused. Redis keeps such logins. But a node may hear of a change late, and a
+// login that it has accepted meanwhile must not last.
+void review_logins(Clients& clients);
 
 }  // namespace mneme::node

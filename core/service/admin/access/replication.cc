@@ -66,19 +66,15 @@ void follow_users(Clients& clients) {
              "--unlock-default gives the user 'default' all permissions here; repair the users, then start without it");
   for (const Instant ready_at = clients.local.env.clock.now(); !has_waited_after_start(clients, ready_at);)
     clients.local.env.clock.sleep_for(clients.local.env.scheduler, kUsersPoll);
-  // A client that set a password before the node had entered its cluster may be none of the users.
-  if (clients.local.map.newest_users_revision() != 0 && access.users.password() != clients.local.config.password) {
-    env::log(clients.local.env.trace, env::Level::kWarn, "node",
-             "the cluster has users, so CONFIG SET requirepass is undone");
-    access.users.set_password(clients.local.config.password);
-    review_logins(clients, GivenPasswords::kRecheck);
-  }
+  // A node that has entered its cluster since its start has loaded nothing of it yet.
+  access.users.load(clients.local.map.map());
+  review_logins(clients);
   access.has_started = true;
   for (;;) {
     access.updated.notify_all();
     clients.local.map.wait_for_other_users(access.users.revision());
-    access.users.load(clients.local.map.map().users());
-    review_logins(clients, GivenPasswords::kRecheck);
+    access.users.load(clients.local.map.map());
+    review_logins(clients);
   }
 }
 
@@ -101,12 +97,14 @@ bool needs_current_users(const LocalNode& local, const kv::CommandSpec& spec) {
   return spec.group == "pubsub" || (spec.is(kv::kAdmin) && !spec.is(kv::kStaleUsers));
 }
 
-Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUsers& edit) {
+Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUsers& edit, Passwords passwords) {
   const Instant deadline = clients.local.env.clock.now() + clients.local.config.request_timeout;
   for (;;) {
     shard::Map changed = clients.local.map.map();
     const uint64_t revision = changed.users().revision;
-    const shard::ChangeUsers command{revision, TRY(edit(changed.users()))};
+    const shard::ChangeUsers change{revision, TRY(edit(changed.users()))};
+    const shard::Command command =
+        passwords == Passwords::kReplaced ? shard::Command(shard::TakePasswords{change}) : shard::Command(change);
     TRY(changed.apply(command));  // so the meta group refuses only if this node's users are old
     const Result<shard::Answer> answer = TRY(reconciler.tell({command}, deadline)).front();
     if (answer) {
@@ -117,6 +115,28 @@ Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUs
                                       [&] { return clients.access.users.revision() > revision; });
     if (clients.local.env.clock.now() >= deadline) return std::unexpected(answer.error());
   }
+}
+
+Result<void> change_users_for(Clients& clients, Reconciler& reconciler, Client& client, const EditUsers& edit,
+                              Passwords passwords) {
+  // A change that overtook the password of this node's flags would be undone by it, or would lose it.
+  const Instant deadline = clients.local.env.clock.now() + clients.local.config.request_timeout;
+  if (!clients.access.updated.wait_until(clients.local.env.clock.timers(), deadline,
+                                         [&] { return !clients.access.users.is_seeding(); }))
+    return fail(ErrorCode::kUnavailable, "the cluster has not got the password of this node yet; nothing was changed");
+  const auto edit_if_logged_in = [&](const shard::Users& users) -> Result<std::vector<shard::UserEdit>> {
+    if (client.killed || clients.must_authenticate(client))
+      return fail(ErrorCode::kRefused, "another change has ended this login; log in again");
+    std::vector<shard::UserEdit> edits = TRY(edit(users));
+    if (const auto own = std::ranges::find(edits, client.login.user->name, &shard::UserEdit::name); own != edits.end())
+      client.login.proposed_rules = own->rules;
+    return edits;
+  };
+  client.login.is_changing_users = true;
+  Result<void> changed = change_users(clients, reconciler, edit_if_logged_in, passwords);
+  client.login.proposed_rules.clear();
+  client.login.is_changing_users = false;
+  return changed;
 }
 
 }  // namespace mneme::node

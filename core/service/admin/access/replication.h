@@ -37,6 +37,11 @@ bool wait_for_users(Clients& clients, const Client& client);
 // Commits the edits that `edit` returns for the current users, and calls it again if another change came between.
 // Fails like `edit`, Map::apply() or Reconciler::tell(). Suspends.
 using EditUsers = std::function<Result<std::vector<shard::UserEdit>>(const shard::Users&)>;
-Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUsers& edit);
+// kReplaced: the edits give `default` all its passwords, so those of the nodes' own flags end (user_table.h).
+enum class Passwords : uint8_t { kKept, kReplaced };
+Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUsers& edit, Passwords passwords);
+// The same on behalf of a client, whose own login outlasts the change.
+Result<void> change_users_for(Clients& clients, Reconciler& reconciler, Client& client, const EditUsers& edit,
+                              Passwords passwords);
 
 }  // namespace mneme::node

@@ -7,7 +7,7 @@
 #include "core/base/text.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
-#include "core/service/admin/access/logins.h"
+#include "core/service/admin/access/password.h"
 #include "core/service/admin/commands.h"
 #include "core/service/admin/config/ignored.h"
 #include "core/service/admin/config/options.h"
@@ -47,7 +47,6 @@ std::optional<std::string> stage_setting(Server& server, std::string_view name, 
 
 LiveSettings current_settings(const Server& server) {
   return {.max_memory_bytes = server.clients.memory.limit(),
-          .password = server.clients.access.users.password(),
           .latency = server.monitoring.latency.settings,
           .idle_timeout_s = server.clients.idle.timeout_s(),
           .tracked_keys = server.notify.tracker.most_keys(),
@@ -57,8 +56,6 @@ LiveSettings current_settings(const Server& server) {
 
 void apply_settings(Server& server, LiveSettings next) {
   server.clients.memory.set_limit(next.max_memory_bytes);
-  server.clients.access.users.set_password(std::move(next.password));
-  review_logins(server.clients, GivenPasswords::kKeep);
   server.monitoring.latency.settings = next.latency;
   server.clients.idle.set_timeout(next.idle_timeout_s);
   server.notify.tracker.set_most_keys(next.tracked_keys);
@@ -90,7 +87,7 @@ void config_get(Server& server, Client& client, kv::Args args, std::string& out)
   }
 }
 
-void config_set(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
+void config_set(Server& server, Client& client, kv::Args args, std::string& out) {
   if (args.size() % 2 != 0) return kv::put_arity_error(out, "config|set");
   LiveSettings next = current_settings(server);
   for (size_t i = 2; i < args.size(); i += 2) {
@@ -104,6 +101,10 @@ void config_set(Server& server, Client& /*client*/, kv::Args args, std::string& 
   }
   if (next.eviction)
     if (const Result<void> changed = change_eviction(server, next.eviction); !changed)
+      return put_operator_error(out, changed.error());
+  if (next.password)
+    if (const Result<void> changed = replace_password(server.clients, server.reconciler, client, *next.password);
+        !changed)
       return put_operator_error(out, changed.error());
   apply_settings(server, std::move(next));
   protocol::put_ok(out);

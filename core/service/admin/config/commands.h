@@ -13,7 +13,7 @@ namespace mneme::node {
 // All that can change while a node runs. CONFIG SET edits a copy and applies it only if all arguments are valid.
 struct LiveSettings {
   size_t max_memory_bytes = 0;
-  std::string password;
+  std::optional<std::string> password;  // nothing: unchanged
   LatencySettings latency;
   uint32_t idle_timeout_s = 0;
   uint64_t tracked_keys = 0;

@@ -33,7 +33,7 @@ Mistake check_client_silence(const Config& config) {
 }
 
 Mistake check_appearance(const Config& config) {
-  if (!config.appears_standalone || !config.led_keyspace) return std::nullopt;
+  if (config.appear != "standalone" || !config.led_keyspace) return std::nullopt;
   return "standalone contradicts --keyspace led, which is for cluster clients";
 }
 
@@ -93,6 +93,7 @@ Mistake set_zone(std::string_view value, LiveSettings& next) {
 
 Mistake set_password(std::string_view value, LiveSettings& next) {
   if (value.size() > kMaxPasswordBytes) return "the password is too long";
+  if (value == kUnknownPassword) return "CONFIG GET shows that in place of a password that this node does not know";
   next.password = value;
   return std::nullopt;
 }
@@ -183,8 +184,8 @@ std::span<const Row> rows() {
       // Shards
       {.flag = "--shards",
        .value = Number<uint32_t>{&NodeFlags::shards, 1, kSlots},
-       .help = "number of shards of a new cluster; default: 16 with --cluster or\n"
-               "--founders, else 1. A single shard never splits by itself"},
+       .help = "number of shards of a new cluster; default: 1, or one for each founder\n"
+               "if these are more than --copies. A single shard never splits by itself"},
       {.flag = "--together",
        .value = List{&NodeFlags::together},
        .help = "placement rule of a new cluster, such as 'bull:*:': keys with the same\n"
@@ -194,8 +195,8 @@ std::span<const Row> rows() {
                    [](const Server& server) { return std::string(server.local.map.map().slot_rules().text()); }}},
       {.flag = "--copies",
        .value = Number<uint32_t>{&NodeFlags::copies, 1, limits::kMaxReplicas - 1},
-       .help = "replicas of each shard of a new cluster; default: 3, or the number of\n"
-               "nodes if that is less"},
+       .help = "replicas of each shard of a new cluster; default: 3, as soon as the\n"
+               "cluster has three nodes"},
       {.flag = "--rack",
        .value = Text{&Config::rack},
        .help = "rack or zone of this node; the replicas of a shard are spread over\n"
@@ -310,9 +311,8 @@ std::span<const Row> rows() {
                    set_count<&LiveSettings::idle_timeout_s>}},
       {.flag = "--requirepass",
        .value = Text{&Config::password},
-       .help = "password that clients must give; --password-file is safer, because\n"
-               "other users can see the command line",
-       .setting = {"requirepass", [](const Server& server) { return server.clients.access.users.password(); },
+       .help = "password for clients, which the whole cluster gets unless it has one",
+       .setting = {"requirepass", [](const Server& server) { return server.clients.access.users.shown_password(); },
                    set_password}},
       {.flag = "--password-file",
        .value = Text{&NodeFlags::password_file},
@@ -354,9 +354,10 @@ std::span<const Row> rows() {
        .help = "shards that DBSIZE, KEYS and SCAN cover: all, or those that this node\n"
                "leads (led), for cluster clients that add up the replies of all nodes"},
       {.flag = "--appear",
-       .value = Either{&Config::appears_standalone, "cluster", "standalone"},
-       .help = "what INFO, HELLO and CLUSTER say of several nodes or shards: cluster,\n"
-               "or standalone, with which CLIENT LIST and KILL cover all nodes",
+       .value = Choice{&Config::appear, {"cluster", "standalone"}},
+       .help = "what INFO, HELLO and CLUSTER say of several nodes or shards; set for\n"
+               "the whole cluster at each start. A cluster that is founded with one\n"
+               "shard is standalone, with which CLIENT LIST and KILL cover all nodes",
        .check = check_appearance},
       {.flag = "--master-name",
        .value = Text{&Config::master_name},

@@ -7,6 +7,7 @@
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/table/keyspaces.h"
 #include "core/kv/table/table.h"
+#include "core/service/admin/observe/keyspace_counts.h"
 #include "core/service/admin/observe/readings.h"
 #include "core/service/admin/sentinel/sentinel.h"
 #include "core/service/admin/server.h"
@@ -326,47 +327,11 @@ void put_errors(const Server& server, Fields field) {
 
 void put_cluster(const Server& server, Fields field) { field("cluster_enabled", server.local.clustered() ? 1 : 0); }
 
-// Counts the shards that this node leads, so the sum over all nodes has each key once. With
-// Config::led_keyspace, these are the shards that DBSIZE counts. A node that appears as the only server counts all its
-// replicas.
-void put_database(const Server& server, uint8_t database, Fields field) {
-  size_t keys = 0;
-  size_t expires = 0;
-  size_t timed = 0;
-  unsigned __int128 ttl_sum_ms = 0;
-  const ShardFilter as_dbsize = server.router.shards_covered_by(*kv::store_commands().find("dbsize"));
-  for (const auto& [group, replica] : server.local.replicas.all()) {
-    const shard::Shard* shard = server.local.map.map().shard(group);
-    if (shard == nullptr && replica->machine().seal() != 0) continue;
-    if (as_dbsize ? shard == nullptr || !as_dbsize(*shard)
-                  : !server.local.config.appears_standalone && !server.local.replicas.has_leader_of(group))
-      continue;
-    const kv::Table& table = replica->machine().table();
-    kv::Totals live = kv::totals_of_database(table.contents.keys, database);
-    if (live.keys == 0) continue;
-    // Leaves out the expired keys that are known without reading files.
-    for (const auto& [expire_at_ms, space, key] : table.contents.expiries.items) {
-      if (expire_at_ms > table.log_time_ms()) break;
-      if (space == table.contents.keys.spaces[database] && live.timed == 0)  // else it may be only a field
-        live -= {.keys = 1, .expiring = 1, .expiry_sum = static_cast<uint64_t>(expire_at_ms)};
-    }
-    // The table's log time stands still while the shard is idle.
-    const int64_t now_ms = std::max(table.log_time_ms(), server.local.env.clock.wall().ms - table.wall_minus_log_ms());
-    keys += live.keys;
-    expires += live.expiring;
-    timed += live.timed;
-    ttl_sum_ms += live.expiry_sum - std::min(live.expiry_sum, static_cast<unsigned __int128>(now_ms) * live.expiring);
-  }
-  const bool has_mean = expires != 0 && !server.local.storage.cache->has_held_times;
-  const int64_t mean_ttl_ms = has_mean ? static_cast<int64_t>(ttl_sum_ms / expires) : 0;
-  if (keys > 0)
-    field(fmt::format("db{}", database),
-          fmt::format("keys={},expires={},avg_ttl={},keys_with_volatile_items={}", keys, expires, mean_ttl_ms, timed));
-}
-
-void put_keyspace(const Server& server, Fields field) {
-  for (size_t database = 0; database < limits::kDatabases; ++database)
-    put_database(server, static_cast<uint8_t>(database), field);
+void put_keyspace(const KeyspaceCounts& databases, Fields field) {
+  for (size_t database = 0; database < databases.size(); ++database)
+    if (const kv::DatabaseCounts& counts = databases[database]; counts.keys > 0)
+      field(fmt::format("db{}", database), fmt::format("keys={},expires={},avg_ttl={},keys_with_volatile_items={}",
+                                                       counts.keys, counts.expiring, counts.mean_ttl_ms, counts.timed));
 }
 
 struct Section {
@@ -389,7 +354,6 @@ constexpr Section kSections[] = {
     {"errorstats", "Errorstats", put_errors},
     {"latencystats", "Latencystats", put_latency_stats, false},
     {"cluster", "Cluster", put_cluster},
-    {"keyspace", "Keyspace", put_keyspace},
 };
 constexpr Section kSentinelSections[] = {
     {"server", "Server", put_server<true>},
@@ -397,19 +361,26 @@ constexpr Section kSentinelSections[] = {
     {"sentinel", "Sentinel", put_sentinel},
 };
 
+bool names_section(kv::Args sections, std::string_view name) {
+  return std::ranges::any_of(sections, [&](std::string_view word) { return equals_ignoring_case(word, name); });
+}
+
+bool is_asked_for(kv::Args sections, std::string_view name, bool is_default) {
+  if (names_section(sections, name) || names_section(sections, "all") || names_section(sections, "everything"))
+    return true;
+  return is_default && (sections.empty() || names_section(sections, "") || names_section(sections, "default"));
+}
+
+Fields begin_section(std::string& out, std::string_view title) {
+  if (!out.empty()) out += "\r\n";
+  out += fmt::format("# {}\r\n", title);
+  return Fields(out);
+}
+
 std::string text_of_sections(const Server& server, std::span<const Section> known, kv::Args sections) {
-  auto named = [&](std::string_view name) {
-    return std::ranges::any_of(sections, [&](std::string_view word) { return equals_ignoring_case(word, name); });
-  };
-  const bool all = named("all") || named("everything");
-  const bool defaults = sections.empty() || named("") || named("default");
   std::string out;
-  for (const Section& one : known) {
-    if (!all && !(defaults && one.is_default) && !named(one.name)) continue;
-    if (!out.empty()) out += "\r\n";
-    out += fmt::format("# {}\r\n", one.title);
-    one.put(server, Fields(out));
-  }
+  for (const Section& one : known)
+    if (is_asked_for(sections, one.name, one.is_default)) one.put(server, begin_section(out, one.title));
   return out;
 }
 
@@ -426,6 +397,18 @@ void reset_stats(Server& server) {
 }
 
 std::string info_text(const Server& server, kv::Args sections) { return text_of_sections(server, kSections, sections); }
+
+Result<std::string> info_with_keyspace(Server& server, kv::Args sections) {
+  if (!is_asked_for(sections, "keyspace", true)) return info_text(server, sections);
+  // Health checks and clients that connect ask for everything, and need their answer also without a quorum.
+  const bool is_named = names_section(sections, "keyspace");
+  const Config& config = server.local.config;
+  const auto counts = read_keyspace_counts(server, is_named ? config.request_timeout : config.election_timeout / 2);
+  if (!counts && is_named) return std::unexpected(counts.error());
+  std::string out = info_text(server, sections);
+  put_keyspace(counts ? *counts : local_keyspace_counts(server), begin_section(out, "Keyspace"));
+  return out;
+}
 
 std::string sentinel_info_text(const Server& server, kv::Args sections) {
   return text_of_sections(server, kSentinelSections, sections);

@@ -186,8 +186,10 @@ void config_rewrite(Server& /*server*/, Client& /*client*/, Args /*args*/, std::
 }
 
 void info(Server& server, Client& client, Args args, std::string& out) {
-  const auto text_of = client.is_on_sentinel_port ? sentinel_info_text : info_text;
-  protocol::put_verbatim(out, "txt", text_of(server, args.subspan(1)));
+  const Result<std::string> text = client.is_on_sentinel_port ? sentinel_info_text(server, args.subspan(1))
+                                                              : info_with_keyspace(server, args.subspan(1));
+  if (!text) return put_operator_error(out, text.error());
+  protocol::put_verbatim(out, "txt", *text);
 }
 
 void memory_report(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {

@@ -191,9 +191,9 @@ class KvRest : public ClusterView {
     if (!usage) return {};
     const size_t streams = world_.network().open_streams(n);
     const size_t peers = map_.nodes().size() - 1;
-    // One fiber waits for the cluster version to rise, which a node that was lost before its upgrade prevents. A second
-    // one waits for that to tell the map the node's rack.
-    const size_t raising = map_.cluster_version() >= kClusterVersion ? 0 : cluster_.config(n).rack.empty() ? 1 : 2;
+    // One fiber waits for the cluster version to rise, which a node that was lost before its upgrade prevents. Others
+    // wait for that to tell the map the node's settings and its rack.
+    const size_t raising = map_.cluster_version() >= kClusterVersion ? 0 : cluster_.config(n).rack.empty() ? 2 : 3;
     return first_beyond(
         n, " at rest",
         {{"clients", usage->clients},

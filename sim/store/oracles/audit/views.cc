@@ -61,8 +61,8 @@ std::string redirections(const shard::Map& map, NodeId self) {
   return lines;
 }
 
-std::string client_view(const shard::Map& map, NodeId self) {
-  if (map.nodes().size() == 1 && map.shards().size() == 2)
+std::string client_view(const shard::Map& map, NodeId self, bool is_standalone) {
+  if (is_standalone || (map.nodes().size() == 1 && map.shards().size() == 2))
     return "CLUSTER SLOTS -> -ERR This instance has cluster support disabled\n";
   std::string nodes;
   size_t known = 0;
@@ -120,7 +120,12 @@ struct ViewAudit : ClusterView {
         map_.nodes(), [](const auto& node) { return node.second.state != shard::NodeState::kRemoved; });
     std::string lines = operator_view(map_, self) + users_view(map_);
     if (std::ssize(cluster_.serving()) == members) lines += replication_view(map_);
-    auto played = player.play(transcript_of(lines + client_view(map_, self)), n);
+    // An upgraded cluster keeps what it showed, which depends on when its nodes have joined.
+    const bool is_standalone =
+        cluster_.config(n).appear.empty() &&
+        (options_[KvOption::previous_release] == 0 ? options_[KvOption::shards] == 1
+                                                   : map_.settings().appearance == shard::Appearance::kStandalone);
+    auto played = player.play(transcript_of(lines + client_view(map_, self, is_standalone)), n);
     if (!played && player.common_map() != version) played.error().code = ErrorCode::kUnavailable;
     return error_of(played);
   }

@@ -1,0 +1,14 @@
+// What `mneme cluster status` says about nodes that depart from the cluster's password.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "cmd/store/cluster_asker.h"
+
+namespace mneme::cmd {
+
+// One sentence for each kind of problem, with the nodes and what to do.
+std::vector<std::string> password_troubles(const Survey& all);
+
+}  // namespace mneme::cmd

@@ -1,0 +1,90 @@
+#include "core/service/admin/config/cluster_settings.h"
+
+#include <algorithm>
+#include <set>
+
+#include "core/control/reconciler.h"
+#include "core/service/admin/access/password.h"
+
+namespace mneme::node {
+
+namespace {
+
+using shard::Appearance;
+
+// Nodes that disagree are asked ever less often, down to once in so many election timeouts.
+constexpr int kLongestSettingsPause = 16;
+
+bool set_settings(Server& server, const shard::SetSettings& command) {
+  const auto told =
+      server.reconciler.tell({command}, server.local.env.clock.now() + server.local.config.request_timeout);
+  return told && told->front();
+}
+
+// The flags of all nodes; empty if one has not answered. Suspends.
+std::vector<std::string> ask_for_flags(const LocalNode& local) {
+  std::vector<std::string> answers = local.peers.broadcast.ask({&kFlagsQuestion, 1});
+  answers.push_back(answer_about_flags(local));
+  std::erase(answers, "");
+  const auto members = std::ranges::count_if(
+      local.map.map().nodes(), [](const auto& entry) { return entry.second.state != shard::NodeState::kRemoved; });
+  if (std::ssize(answers) != members) answers.clear();
+  return answers;
+}
+
+void adopt_common_flags(Server& server) {
+  const LocalNode& local = server.local;
+  const std::vector<std::string> answers = ask_for_flags(local);
+  if (answers.empty()) return;
+  std::set<bool> are_clusters;
+  std::set<std::string> hashes;
+  for (const std::string& answer : answers) {
+    are_clusters.insert(answer.front() != 0);
+    if (answer.size() > 1) hashes.insert(answer.substr(1));
+  }
+  const shard::Settings settings = local.map.map().settings();
+  if (settings.appearance == Appearance::kUndecided && are_clusters.size() == 1) {
+    // With several nodes, a low replication factor may be the operator's choice.
+    const uint32_t replicas = local.map.map().nodes().size() == 1 ? local.config.replication_factor : 0;
+    set_settings(server,
+                 {settings.revision, *are_clusters.begin() ? Appearance::kCluster : Appearance::kStandalone, replicas});
+  }
+  if (!settings.has_passwords && hashes.size() <= 1)
+    (void)adopt_password(server.clients, server.reconciler, hashes.empty() ? "" : *hashes.begin());
+}
+
+// Suspends. True: there is nothing left to tell.
+bool tell_appearance(Server& server) {
+  const Appearance own = appearance_of(server.local.config);
+  if (own == Appearance::kUndecided) return true;
+  // Even an equal setting is sent, because this node's map may be old.
+  const shard::Settings settings = server.local.map.map().settings();
+  return settings.appearance != Appearance::kUndecided &&
+         set_settings(server, {settings.revision, own, settings.replicas});
+}
+
+}  // namespace
+
+std::string answer_about_flags(const LocalNode& local) {
+  // The password of an unlocked node is only for a repair.
+  if (!local.ready || local.config.unlock_default) return {};
+  const std::string& password = local.config.password;
+  return static_cast<char>(local.clustered() ? 1 : 0) + (password.empty() ? "" : acl::hash_password(password));
+}
+
+void settle_cluster_settings(Server& server) {
+  const LocalNode& local = server.local;
+  while (!local.map.map().rules().cluster_settings) local.map.wait_for_change(local.map.version());
+  bool has_told = false;
+  for (Duration pause = local.config.heartbeat_interval;;
+       pause = std::min(2 * pause, kLongestSettingsPause * local.config.election_timeout)) {
+    const auto map = local.map.shared();
+    has_told = has_told || tell_appearance(server);
+    const bool is_settled = map->settings().has_passwords && map->settings().appearance != Appearance::kUndecided;
+    if (is_settled && has_told) return;
+    if (!is_settled && local.replicas.has_leader_of(shard::kMetaGroup)) adopt_common_flags(server);
+    local.map.wait_for_change(map->version(), local.env.clock.now() + pause);
+  }
+}
+
+}  // namespace mneme::node

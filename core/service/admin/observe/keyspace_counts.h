@@ -1,0 +1,20 @@
+// The counts of INFO keyspace. They cover the same shards as DBSIZE, KEYS and SCAN, because tools ask INFO which
+// databases exist, and then scan only those.
+#pragma once
+
+#include <array>
+
+#include "core/kv/database_counts.h"
+#include "core/service/admin/server.h"
+
+namespace mneme::node {
+
+using KeyspaceCounts = std::array<kv::DatabaseCounts, limits::kDatabases>;
+
+// Reads the counts from the shards' leaders, so they include every acknowledged write. kUnavailable: a shard has not
+// answered within `timeout`. Suspends.
+Result<KeyspaceCounts> read_keyspace_counts(Server& server, Duration timeout);
+// The counts of this node's replicas, which may be behind, and may lack shards.
+[[nodiscard]] KeyspaceCounts local_keyspace_counts(const Server& server);
+
+}  // namespace mneme::node
