@@ -4,10 +4,12 @@
 #include "cmd/input/moment.h"
 #include "cmd/store/backup/description.h"
 #include "cmd/store/backup/tool.h"
+#include "cmd/store/default_user.h"
 #include "cmd/store/directory_tools.h"
 #include "core/backup/restore_keys.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
+#include "core/kv/acl/permissions.h"
 
 namespace mneme::cmd {
 
@@ -37,9 +39,30 @@ Result<uint64_t> generation_for_time(const std::string& text, const backup::Cata
   return generation;
 }
 
-Result<std::string> restore_everything(const RestoreFlags& flags, const BackupTool& tool, Instant began) {
+// Returns why the user `default` lacks a restriction that it has in the backup; empty: it lacks none.
+Result<std::string> restrict_default_user(const backup::Catalogue& catalogue, const BackupTool& tool) {
+  constexpr std::string_view kHead = "user default ";
+  const auto line = std::ranges::find_if(catalogue.users, [&](const auto& one) { return one.starts_with(kHead); });
+  if (line == catalogue.users.end()) return std::string();
+  backup::RemoteCluster cluster(tool.env, tool.access);
+  TRY(cluster.open());
+  const DefaultUserPlan plan =
+      TRY(plan_default_user(acl::split_rules(std::string_view(*line).substr(kHead.size())), [&] {
+        return cluster.call({"ACL", "LIST"});
+      }));
+  if (plan.command.empty()) return plan.refusal;
+  TRY(cluster.execute(client::Commands().add(std::vector<std::string_view>(plan.command.begin(), plan.command.end()))));
+  show_progress("");
+  fmt::print(stderr, "{}\n", plan.effect);
+  return plan.refusal;
+}
+
+// `shortfall`: see restrict_default_user().
+Result<std::string> restore_everything(const RestoreFlags& flags, const BackupTool& tool, Instant began,
+                                       std::string& shortfall) {
   const auto [catalogue, expired, scripts, users] =
       TRY(backup::restore(tool.env, tool.access, flags.sending, tool.progress));
+  shortfall = TRY(restrict_default_user(catalogue, tool));
   const Duration took = tool.env.clock.now() - began;
   if (flags.json)
     return backup_json(
@@ -76,12 +99,13 @@ Result<std::string> restore_chosen_keys(const RestoreFlags& flags, const BackupT
   return text;
 }
 
-Result<std::string> restore_backup(RestoreFlags flags, const BackupTool& tool) {
+Result<std::string> restore_backup(RestoreFlags flags, const BackupTool& tool, std::string& shortfall) {
   const Instant began = tool.env.clock.now();
   const backup::Catalogue newest = TRY(tool.catalogue());
   if (!flags.at.empty()) flags.sending.generation = TRY(generation_for_time(flags.at, newest, tool.env.clock.wall()));
   TRY(tool.fetch(TRY(newest.only_generation(flags.sending.generation))));
-  return (flags.chooses_keys ? restore_chosen_keys : restore_everything)(flags, tool, began);
+  if (flags.chooses_keys) return restore_chosen_keys(flags, tool, began);
+  return restore_everything(flags, tool, began, shortfall);
 }
 
 Result<std::string> abort_open_restore(const RestoreFlags& flags, const BackupTool& tool) {
@@ -92,9 +116,14 @@ Result<std::string> abort_open_restore(const RestoreFlags& flags, const BackupTo
 }
 
 int run_restore(RestoreFlags flags) {
-  if (!flags.aborts) return read_backup(flags, std::bind_front(restore_backup, flags));
-  flags.place.clear();  // a backup that is lost must not keep the cluster closed
-  return run_backup_tool(flags, std::bind_front(abort_open_restore, flags));
+  if (flags.aborts) {
+    flags.place.clear();  // a backup that is lost must not keep the cluster closed
+    return run_backup_tool(flags, std::bind_front(abort_open_restore, flags));
+  }
+  std::string shortfall;
+  const int exit = read_backup(flags, [&](const BackupTool& tool) { return restore_backup(flags, tool, shortfall); });
+  (void)std::fflush(stdout);
+  return exit == kOk && !shortfall.empty() ? complain(kViolated, "all keys are restored, but " + shortfall) : exit;
 }
 
 void add_key_choice(CLI::App& command, RestoreFlags& flags) {
@@ -139,8 +168,9 @@ void add_restore(CLI::App& app, Run& run) {
   restore->footer(
       "The cluster may have any number of nodes and shards. Repeat the command after an interruption.\n"
       "Without --missing or --replace, the cluster must be empty, and clients get LOADING until the end.\n"
-      "Exit codes: 0 done, 2 the folder has no backup, 69 the cluster is unavailable, not empty or too\n"
-      "small, 74 the backup is damaged, 78 a newer release has written it.\n\n"
+      "Exit codes: 0 done, 1 done, but the user 'default' lacks restrictions of the backup, 2 the folder\n"
+      "has no backup, 69 the cluster is unavailable, not empty or too small, 74 the backup is damaged,\n"
+      "78 a newer release has written it.\n\n"
       "Examples:\n  mneme restore nightly\n  mneme restore nightly --node 127.0.0.1:6399 --json\n"
       "  mneme restore nightly --at now --match 'cart:*' --missing");
   add_config(*restore, "MNEME_RESTORE_", Configurable::kFlagsOnly);

@@ -9,6 +9,9 @@
 
 namespace mneme::cmd::importing {
 
+inline constexpr std::string_view kLacksDefaultRules =
+    "the user 'default' lacks restrictions that it has in the source; give it those with ACL SETUSER";
+
 struct Account {
   static constexpr size_t kMostListed = 1000;
 
@@ -38,7 +41,8 @@ struct Account {
   bool source_evicts = false;
   std::set<std::string> users;  // that this run or those which it continues have created
   std::set<std::string> refused_users;
-  uint64_t late_changes = 0;  // that the source has had after the switch
+  bool lacks_default_rules = false;  // the source restricts the user `default` more than the cluster does
+  uint64_t late_changes = 0;         // that the source has had after the switch
   Flaws skipped{"is skipped"};
   Flaws inexact{"may differ"};  // of a file
   Flaws refused{"is not copied"};

@@ -93,6 +93,7 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
       (void)std::fflush(stdout);
     };
     TRY(follow_source(job, source, state, users, tell));
+    if (!flags.verify) TRY(users.restrict_default(job.target));
     if (job.account.late_changes == 0)
       tell(flags.verify ? "keep the clients away until the comparison has ended"
                         : "point the clients at the cluster now");
@@ -127,12 +128,17 @@ Result<void> connect_and_import(fiber::Scheduler& scheduler, net::EventLoop& loo
     TRY(job.open_target());
     return finish_interrupted_import(job);
   }
-  if (!names_files(flags.urls[0])) return work_on_server(job, loop, flags, users, report);
+  if (!names_files(flags.urls[0])) {
+    TRY(work_on_server(job, loop, flags, users, report));
+    return users.restrict_default(target);
+  }
   const std::vector<std::string> paths = TRY(find_source_files(flags.urls[0]));
   report.files = paths.size();
   if (flags.verify) return compare_file(job, paths);
   TRY(import_files(job, paths));
-  return flags.dry_run ? Result<void>() : users.copy_given(target);
+  if (flags.dry_run) return {};
+  TRY(users.copy_given(target));
+  return users.restrict_default(target);
 }
 
 int exit_of_import(ErrorCode code, bool reads_files) {
@@ -156,8 +162,9 @@ int run_import(const ImportFlags& flags) {
   report.took = loop.now() - began;
   if (!flags.finish) return print_report(report, flags.json);
   fmt::print("{}\n", flags.json ? R"({"finished":true})" : "the import is finished, and clients can write");
-  if (report.account.gaps() == 0) return kOk;
   (void)std::fflush(stdout);
+  if (report.account.gaps() == 0)
+    return report.account.lacks_default_rules ? complain(kViolated, kLacksDefaultRules) : kOk;
   return complain(kViolated,
                   "the cluster lacks keys or writes of the source; --verify names them while the source runs");
 }

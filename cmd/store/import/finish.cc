@@ -43,6 +43,7 @@ Result<void> note_missing_data(const Job& job, const MarkerNames& markers) {
     const std::string value = TRY(job.target.call(kMarkerDatabase, {"GET", name})).text;
     const Marker marker = Marker::decode(value);
     job.account.earlier_gaps += marker.gaps + (marker.position.history.empty() && value != kFinishing ? 1 : 0);
+    job.account.lacks_default_rules |= marker.lacks_default_rules;
     for (const auto& [database, key] : marker.stale)
       job.account.refused_writes.add({database, key, "the import had yet to fetch it from the source"});
   }

@@ -72,7 +72,8 @@ Result<void> Replayer::take_over() {
 }
 
 std::string Replayer::marker_at(const Position& position) const {
-  return Marker{serial_, position, account_.gaps(), account_.has_held_fields, account_.users, peers_, stale_.names()}
+  return Marker{serial_,        position, account_.gaps(), account_.has_held_fields,
+                account_.users, peers_,   stale_.names(),  account_.lacks_default_rules}
       .encode();
 }
 

@@ -116,6 +116,7 @@ int print_report(const Report& report, bool as_json) {
   if (!account.refused_users.empty())
     return complain(kViolated, fmt::format("the cluster lacks {} that the warnings name",
                                            number_of(account.refused_users.size(), "user")));
+  if (account.lacks_default_rules) return complain(kViolated, kLacksDefaultRules);
   if (account.late_changes > 0)
     return complain(
         kViolated,

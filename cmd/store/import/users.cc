@@ -127,13 +127,19 @@ Result<void> UserCopier::copy(Target& target, const Source& source, const std::v
 }
 
 Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
-  std::set<std::string> present{"default"};
+  std::set<std::string> present;
   for (const std::string& line : lines) {
     const std::vector<std::string> words = words_of_rules(line);
     if (words.size() < 2 || !present.insert(words[1]).second || handled_[words[1]] == line) continue;
-    TRY(set_user(target, words[1], std::span(words).subspan(2)));
+    if (std::string left_out; words[1] == "default") {
+      default_rules_ = translate_rules(std::span(words).subspan(2), left_out);
+      account_.lacks_default_rules = TRY(plan_default(target)).is_needed();
+    } else {
+      TRY(set_user(target, words[1], std::span(words).subspan(2)));
+    }
     handled_[words[1]] = line;
   }
+  present.insert("default");
   if (given_) return {};
   if (!std::exchange(has_listed_others_, true)) {
     const protocol::Reply all = TRY(target.call(0, {"ACL", "USERS"}));
@@ -149,6 +155,31 @@ Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
     account_.users.erase(name);
     warn_of_user(name, "is deleted, because the source no longer has it");
   }
+  return {};
+}
+
+Result<DefaultUserPlan> UserCopier::plan_default(Target& target) const {
+  if (!default_rules_) return DefaultUserPlan{};
+  return plan_default_user(std::vector<std::string_view>(default_rules_->begin(), default_rules_->end()), [&] {
+    return target.call(0, {"ACL", "LIST"});
+  });
+}
+
+Result<void> UserCopier::restrict_default(Target& target) {
+  if (!default_rules_) return {};
+  DefaultUserPlan plan = TRY(plan_default(target));
+  default_rules_.reset();
+  show_progress("");
+  if (!plan.command.empty()) {
+    Commands command;
+    command.add(std::vector<std::string_view>(plan.command.begin(), plan.command.end()));
+    if (const protocol::Reply reply = TRY(target.exchange(0, command)).front(); is_error(reply))
+      plan.refusal = "the user 'default' is not restricted: " + without_passwords(reply.text, plan.command);
+    else
+      fmt::print(stderr, "{}\n", plan.effect);
+  }
+  if (!plan.refusal.empty()) warn(plan.refusal);
+  account_.lacks_default_rules = !plan.refusal.empty();
   return {};
 }
 

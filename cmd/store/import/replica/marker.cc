@@ -12,7 +12,7 @@ std::string Marker::encode() const {
   std::string value =
       fmt::format("{} {} {} {} {}\n", serial, position.offset, position.database, gaps, position.history);
   Writer out(value);
-  out.u8(has_held_fields ? 1 : 0);
+  out.u8((has_held_fields ? 1 : 0) | (lacks_default_rules ? 2 : 0));
   out.u32(users.size());
   for (const std::string& user : users) out.blob(user);
   out.u32(peers.size());
@@ -35,7 +35,9 @@ Marker Marker::decode(std::string_view value) {
       marker.gaps >> position.history;
   if (end == std::string_view::npos) return marker;
   Reader in(value.substr(end + 1));
-  marker.has_held_fields = in.u8() != 0;
+  const uint8_t flags = in.u8();
+  marker.has_held_fields = (flags & 1) != 0;
+  marker.lacks_default_rules = (flags & 2) != 0;
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left) marker.users.emplace(in.blob());
   for (uint32_t left = in.u32(); left > 0 && in.ok(); --left)
     marker.peers.push_back({std::string(in.blob()), in.u16()});

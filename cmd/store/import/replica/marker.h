@@ -1,7 +1,7 @@
 // The state of an import that replays writes, as the value of a key of the cluster. There is one for each master.
 //
 //   SERIAL OFFSET DATABASE GAPS HISTORY    as text; a marker of release cead539 ends here
-//   '\n', u8 has_held_fields
+//   '\n', u8: 1 for has_held_fields, plus 2 for lacks_default_rules
 //   u32 n, n times blob user
 //   u32 n, n times blob host and u16 port of a peer
 //   to the end: u32 database and blob name of a stale key
@@ -38,6 +38,7 @@ struct Marker {
   std::set<std::string> users;      // that the import has created
   std::vector<env::Address> peers;  // see MasterWatch
   std::vector<KeyName> stale;
+  bool lacks_default_rules = false;  // see Account
 
   std::string encode() const;
   static Marker decode(std::string_view value);  // a malformed value gives an empty history
