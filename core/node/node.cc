@@ -248,6 +248,8 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
         ending->wait();
         server_.monitoring.health.note_stopping();
         hand_over();
+        // The messages of a committed script leave with its reply. Without them, all subscribers are disconnected.
+        disconnect_clients(server_.clients, env_.clock.now() + config_.heartbeat_interval);
         note_ends();
         scope.cancel();
       });
@@ -292,7 +294,7 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     if (config_.monitored) scope.spawn("health", [this] { server_.monitoring.health.run(); });
     if (config_.monitored) scope.spawn("digests", [this] { server_.monitoring.digest_watch.run(); });
     scope.spawn("waiters", [this] { server_.notify.waiters.run(); });
-    scope.spawn("events", [this] { server_.notify.channels.notifier.run(); });
+    scope.spawn("events", [this] { server_.notify.channels.run(); });
     scope.spawn("sentinel", [this] { announce_masters(server_); });
     if (sentinel_listener_) scope.spawn("sentinel ports", [this] { follow_sentinel_ports(server_); });
     scope.spawn("tracker", [this] { server_.notify.tracker.run(); });

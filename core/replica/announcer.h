@@ -2,7 +2,8 @@
 // Replicas and the coordinator of cross-shard transactions share it. No function suspends.
 //
 // Every replica applies a unit, but only one node is *responsible* for its events and statistics: the leader that has
-// appended its entry, or its coordinator. So neither a failover nor a replay repeats them.
+// appended its entry, or its coordinator. So neither a failover nor a replay repeats them. With
+// Rules::numbered_messages, the events of entries go to the EntryWatcher instead, on every replica.
 #pragma once
 
 #include <functional>
@@ -10,6 +11,7 @@
 #include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/kv/effects.h"
+#include "core/replica/entry_watcher.h"
 #include "core/replica/limit_log.h"
 
 namespace mneme::replica {
@@ -45,6 +47,7 @@ class Announcer {
   LimitLog limits;
   kv::Lookups lookups;                      // keyspace hits and misses, as in Redis
   ScriptWatcher* script_watcher = nullptr;  // may be null
+  EntryWatcher* entry_watcher = nullptr;    // may be null
   std::function<void()> on_recent_changes;  // an entry has added to a shard's kv::RecentChanges; may be empty
 
  private:

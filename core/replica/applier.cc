@@ -53,9 +53,27 @@ void Applier::find_call(const raft::Entry& entry) {
     replying_ = forwards_.find(*origin);
 }
 
+void Applier::start_at(Term term, raft::LogPosition recovered) {
+  term_ = term;
+  recovered_ = recovered;
+  entry_.unbroken_after = machine_->applied();
+}
+
+EntryWatcher::Entry Applier::watched_entry() const {
+  EntryWatcher::Entry entry = entry_;
+  entry.is_numbered = !entry.is_empty && machine_->store().rules->numbered_messages;
+  return entry;
+}
+
 Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   if (!machine_->waiting()) work_before_entry_ = machine_->work();
   find_call(entry);  // it may have gone while the entry waited
+  entry_ = {.group = group_,
+            .index = entry.index,
+            .unbroken_after = entry_.unbroken_after,
+            .leads = leads,
+            .is_replayed = entry.index <= recovered_.index && entry.term <= recovered_.term,
+            .is_empty = entry.kind != raft::EntryKind::kData || entry.payload_bytes() <= kv::kBatchHeaderBytes};
   TRY(apply_entry(*machine_, entry, *this, lane));
   if (machine_->waiting()) {
     leave_call();
@@ -63,6 +81,7 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   }
   const bool new_term = std::exchange(term_, entry.term) < entry.term;
   ++entries_;
+  if (announcer_.entry_watcher != nullptr) announcer_.entry_watcher->applied(watched_entry());
   if (machine_->store().recent_changes.bytes() > 0 && announcer_.on_recent_changes) announcer_.on_recent_changes();
   if (wants_changed_keys()) keys_->entry_applied();
   if (Call* call = std::exchange(replying_, nullptr)) {
@@ -98,6 +117,7 @@ void Applier::review_forwards(const std::deque<raft::Entry>& backlog, Duration t
 void Applier::replace(std::shared_ptr<kv::StateMachine> machine, Term term) {
   machine_ = std::move(machine);
   interrupted_.reset();
+  entry_.unbroken_after = machine_->applied();
   forwards_.entries_skipped(group_);
   term_ = term;
 }
@@ -117,21 +137,42 @@ void Applier::stale(const kv::BatchHeader& header, size_t commands) {
   if (Call* call = std::exchange(replying_, nullptr)) call->settle(Outcome::kNotDone, kSlotsChanged);
 }
 
+void Applier::split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) {
+  if (announcer_.entry_watcher != nullptr) announcer_.entry_watcher->splits(watched_entry());
+  on_split_(request, std::move(child));
+}
+
+bool Applier::has_watched_events() const {
+  return announcer_.entry_watcher != nullptr && announcer_.events.filter.is_on() &&
+         announcer_.entry_watcher->takes_events(watched_entry());
+}
+
+kv::WantedEffects Applier::wanted_effects() const { return announcer_.wanted(leads || has_watched_events()); }
+
 void Applier::announce(kv::Effects& effects, std::optional<size_t> position) {
   for (const uint64_t key_hash : effects.changed_keys) keys_->changed(key_hash);
   if (effects.has_changed_all) keys_->changed_all();
+  EntryWatcher* const watcher = announcer_.entry_watcher;
+  if (effects.events.size() > 0 && watcher != nullptr && watcher->takes_events(watched_entry()))
+    watcher->add_events(watched_entry(), effects.events);
+  if (!effects.messages.empty() && watcher != nullptr && watched_entry().is_numbered) {
+    const auto last_command = static_cast<uint32_t>(position.value_or(0));
+    watcher->add_debt(watched_entry(), last_command);
+    if (replying_) receipt_ = {group_, {entry_.index, last_command}};
+  }
   for (kv::Publication& publication : effects.messages) keep_message(publication);
   announcer_.announce(effects, leads, replying_ && position ? replying_->requests[*position]->connection : 0);
 }
 
 void Applier::keep_message(kv::Publication& publication) {
-  if (!replying_ || published_bytes_ > env_.tuning.published_bytes) return;
+  if (!replying_) return;
+  const bool had_room = published_bytes_ <= env_.tuning.published_bytes;
   published_bytes_ += sizeof(kv::Publication) + publication.channel.size() + publication.message.size();
-  if (published_bytes_ > env_.tuning.published_bytes)
-    return env::log(env_.trace, env::Level::kWarn, "replica",
-                    "dropped messages: the scripts of one batch published more than {} bytes",
-                    env_.tuning.published_bytes);
-  published_.push_back(std::move(publication));
+  if (published_bytes_ <= env_.tuning.published_bytes) return published_.push_back(std::move(publication));
+  receipt_.is_lost = true;
+  if (had_room)
+    env::log(env_.trace, env::Level::kWarn, "replica",
+             "dropped messages: the scripts of one batch published more than {} bytes", env_.tuning.published_bytes);
 }
 
 void Applier::reply(size_t position, kv::Execution /*outcome*/, std::string_view reply) {
@@ -155,7 +196,7 @@ void Applier::reply(size_t position, kv::Execution /*outcome*/, std::string_view
     request.held = memory.hold(reply.size());
   }
   reply_bytes_ += request.text.size();
-  if (!published_.empty()) attach_messages(request);
+  if (!published_.empty() || receipt_) attach_messages(request);
 }
 
 void Applier::refused(size_t position, kv::Execution /*outcome*/, const kv::Refusal& refusal) {
@@ -164,7 +205,7 @@ void Applier::refused(size_t position, kv::Execution /*outcome*/, const kv::Refu
   request.held = {};
   request.refuse(refusal);
   reply_bytes_ += request.text.size();
-  if (!published_.empty()) attach_messages(request);
+  if (!published_.empty() || receipt_) attach_messages(request);
 }
 
 void Applier::attach_messages(Request& request) {
@@ -172,9 +213,12 @@ void Applier::attach_messages(Request& request) {
   std::vector<kv::Publication> messages = std::exchange(published_, {});
   size_t bytes = 0;
   for (const kv::Publication& one : messages) bytes += sizeof one + one.channel.size() + one.message.size();
-  if (!memory.has_room_for_messages(bytes, published_bytes_ - bytes))
+  request.receipt = std::exchange(receipt_, {});
+  if (!memory.has_room_for_messages(bytes, published_bytes_ - bytes)) {
+    request.receipt.is_lost = true;
     return env::log(env_.trace, env::Level::kWarn, "replica", "dropped messages: replies take {} bytes on this node",
                     memory.bytes());
+  }
   request.published = std::move(messages);
   request.held.add(memory.hold(bytes));
 }

@@ -65,7 +65,8 @@ class Applier final : private kv::ReplySink {
   kv::StateMachine& machine() const { return *machine_; }
   const std::shared_ptr<kv::StateMachine>& shared_machine() const { return machine_; }  // replace() changes it
   Term term() const { return term_; }                                                   // of the last applied entry
-  void start_at(Term term) { term_ = term; }
+  // `recovered`: the last entry that an earlier process has stored.
+  void start_at(Term term, raft::LogPosition recovered);
   uint64_t entries() const { return entries_; }  // applied since the process started
 
  private:
@@ -73,14 +74,14 @@ class Applier final : private kv::ReplySink {
   bool listens() const override { return replying_ != nullptr; }
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
   void refused(size_t position, kv::Execution outcome, const kv::Refusal& refusal) override;
-  kv::WantedEffects wanted_effects() const override { return announcer_.wanted(leads); }
+  kv::WantedEffects wanted_effects() const override;
   bool wants_changed_keys() const override { return keys_ != nullptr && keys_->has_waiters(); }
   void announce(kv::Effects& effects, std::optional<size_t> position) override;
   void stale(const kv::BatchHeader& header, size_t commands) override;
-  void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) override {
-    on_split_(request, std::move(child));
-  }
+  void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) override;
 
+  EntryWatcher::Entry watched_entry() const;
+  bool has_watched_events() const;
   void keep_message(kv::Publication& publication);
   void attach_messages(Request& request);
 
@@ -94,7 +95,9 @@ class Applier final : private kv::ReplySink {
   OnSplit on_split_;
   kv::Prefetcher prefetcher_;
   Term term_;
-  Term committed_term_;  // the latest that review_forwards() has seen
+  raft::LogPosition recovered_;
+  EntryWatcher::Entry entry_;  // that is being applied; watched_entry() completes it
+  Term committed_term_;        // the latest that review_forwards() has seen
   Instant settle_forwards_at_ = kNever;
   uint64_t entries_ = 0;
   uint64_t work_before_entry_ = 0;          // of the table
@@ -102,6 +105,7 @@ class Applier final : private kv::ReplySink {
   std::optional<kv::Origin> interrupted_;   // of the forwarded call that was replying_ when the entry began to wait
   size_t reply_bytes_ = 0;                  // of these replies so far
   std::vector<kv::Publication> published_;  // by the unit whose replies come next
+  Receipt receipt_;                         // of that unit
   size_t published_bytes_ = 0;              // by the entry so far
 };
 

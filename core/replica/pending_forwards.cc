@@ -29,6 +29,7 @@ bool PendingForwards::answered(uint64_t request, Outcome outcome, std::span<Repl
       call.requests[i]->refusal.reason = kv::Refusal::kNone;
       if (replies[i].refusal) call.requests[i]->refuse(replies[i].refusal);
       call.requests[i]->published = std::move(replies[i].published);
+      call.requests[i]->receipt = replies[i].receipt;
       call.requests[i]->held = std::move(replies[i].held);
     }
   }

@@ -24,6 +24,7 @@ class PendingForwards final : private Call::Register {
     std::vector<kv::Publication> published;
     ReplyMemory::Share held;
     kv::Refusal refusal;  // takes the place of `text`
+    Receipt receipt;
   };
 
   ReplyMemory reply_memory;  // of the node; both sources of an outcome put their replies there

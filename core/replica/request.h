@@ -18,6 +18,7 @@
 #include "core/kv/command.h"
 #include "core/kv/effects.h"
 #include "core/kv/refusal.h"
+#include "core/replica/receipt.h"
 #include "core/replica/reply_memory.h"
 
 namespace mneme::replica {
@@ -70,6 +71,7 @@ struct Request {
   kv::Refusal refusal;  // kDone: the shard has answered with this instead of a reply; `text` has its error
   // kDone: the messages that the client's node must send. The first request of a transaction has all of them.
   std::vector<kv::Publication> published;
+  Receipt receipt;          // for `published`; none if no log has the unit
   ReplyMemory::Share held;  // for `text` and `published`
 
   // For Config::observer: the connection, and the number of the command on it, from 1. 0: not a client's command.

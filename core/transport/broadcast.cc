@@ -35,7 +35,7 @@ Broadcast::Broadcast(Env& env, const Config& config, const Identity& identity, c
       liveness_(liveness),
       last_number_(env.random.draw(Site::kRequestNumbers, identity.node.value, 2) / 2) {}
 
-std::vector<std::string> Broadcast::ask(std::string_view question, const std::set<NodeId>* only) {
+std::vector<std::string> Broadcast::ask(std::string_view question, const std::set<NodeId>* only, size_t enough) {
   Round round{*this, fiber::Condition(env_.scheduler)};
   for (const auto& [id, node] : map_.map().nodes())
     if (id != identity_.node && node.state != shard::NodeState::kRemoved && (!only || only->contains(id)))
@@ -44,7 +44,8 @@ std::vector<std::string> Broadcast::ask(std::string_view question, const std::se
   for (;;) {
     size_t expected = round.answers.size();
     for (Recipient& recipient : round.recipients) expected += advance(round, recipient, question) ? 1 : 0;
-    if (expected == round.answers.size() || env_.clock.now() >= deadline) return std::move(round.answers);
+    expected = std::min(expected, enough);
+    if (expected <= round.answers.size() || env_.clock.now() >= deadline) return std::move(round.answers);
     round.answered.wait_until(env_.clock.timers(), env_.clock.now() + kRecipientCheck,
                               [&] { return round.answers.size() >= expected; });
   }

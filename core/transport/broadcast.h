@@ -25,8 +25,9 @@ class Broadcast {
 
   // Suspends until each node has answered, has lost its connection or is silent; at most for two election timeouts.
   // Needs cluster version 2. Questions and answers have at most limits::kMaxEntryBytes.
-  // `only`: if not null, no other nodes are asked.
-  std::vector<std::string> ask(std::string_view question, const std::set<NodeId>* only = nullptr);
+  // `only`: if not null, no other nodes are asked. `enough`: with so many answers, it waits for no others.
+  std::vector<std::string> ask(std::string_view question, const std::set<NodeId>* only = nullptr,
+                               size_t enough = SIZE_MAX);
 
   // Computes the answer to a question, without suspending.
   using Respond = std::function<Result<std::string>(std::string_view question)>;

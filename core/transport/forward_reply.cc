@@ -41,6 +41,8 @@ Result<kv::Refusal> decode_refusal(std::string_view bytes) {
   return refusal;
 }
 
+constexpr uint8_t kReceiptKind = 2;  // where a message says whether it is sharded
+
 // Calls put(bytes) for the parts of the content, in order.
 template <class Put>
 void for_each_content_part(const replica::Call& call, Put put) {
@@ -61,6 +63,14 @@ void for_each_content_part(const replica::Call& call, Put put) {
       put_blob(request->text);
   }
   for (uint32_t position = 0; position < call.requests.size(); ++position) {
+    if (const replica::Receipt& receipt = call.requests[position]->receipt) {
+      std::string encoded;
+      receipt.encode(encoded);
+      put_number(position);
+      put_number(kReceiptKind);
+      put_blob(encoded);
+      put_blob({});
+    }
     for (const kv::Publication& message : call.requests[position]->published) {
       put_number(position);
       put_number(static_cast<uint8_t>(message.is_sharded));
@@ -181,15 +191,25 @@ Result<void> ForwardReplyReader::read_messages(std::string_view& rest) {
   replica::ReplyMemory& memory = forwards_.reply_memory;
   for (Reader reader(rest); !reader.at_end(); rest = rest.substr(rest.size() - reader.remaining())) {
     const uint32_t position = reader.u32();
-    const bool is_sharded = reader.u8() != 0;
+    const uint8_t kind = reader.u8();
     const std::string_view channel = reader.blob();
     const std::string_view message = reader.blob();
     if (!reader.ok()) break;  // the next frame has the rest
     const size_t bytes = channel.size() + message.size();
     if (position >= content_.replies.size() || bytes > limits::kMaxCommandBytes) return malformed_reply();
+    replica::Receipt& receipt = content_.replies[position].receipt;
+    if (kind == kReceiptKind) {
+      Reader encoded(channel);
+      receipt = replica::Receipt::decode(encoded);
+      if (!encoded.ok()) return malformed_reply();
+      continue;
+    }
     const size_t earlier = std::exchange(content_.message_bytes, content_.message_bytes + bytes);
-    if (!memory.has_room_for_messages(bytes, earlier)) continue;
-    content_.replies[position].published.push_back({std::string(channel), std::string(message), is_sharded});
+    if (!memory.has_room_for_messages(bytes, earlier)) {
+      receipt.is_lost = true;
+      continue;
+    }
+    content_.replies[position].published.push_back({std::string(channel), std::string(message), kind != 0});
     content_.replies[position].held.add(memory.hold(bytes));
   }
   return {};

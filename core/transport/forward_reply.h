@@ -5,7 +5,8 @@
 //   flags          1 the next frame continues this reply
 //                  2 Call::was_costly; only for batches from cluster version 4 on
 //   content        of kDone: number of replies u32, a blob for each reply; then for each published message
-//                  the position of its request u32, and the message (kv::Publication)
+//                  the position of its request u32, and the message (kv::Publication). A replica::Receipt precedes the
+//                  messages of its request, in the form of a message: 2 u8, the receipt as a blob, an empty blob
 //                  otherwise: node id of the leader u64 (0: unknown), the reason as a blob
 //   reply          canonical; or, with Rules::typed_refusals, a kv::Refusal: 0 u8, reason u8, its two numbers u64
 //

@@ -1,6 +1,8 @@
 // Fuzz target for the frames of blocking commands and channels: any body is refused, or is read as it was written.
 #include "core/kv/audience.h"
 #include "core/service/notify/blocking/messages.h"
+#include "core/service/notify/pubsub/inbox.h"
+#include "core/service/notify/pubsub/message_log.h"
 #include "core/service/notify/pubsub/pubsub.h"
 #include "core/service/notify/pubsub/survey.h"
 #include "tests/fuzz/target.h"
@@ -31,6 +33,39 @@ void read_back(std::string_view body) {
   require(again.size() == body.size() && encoded(Message::decode(again).value()) == again, "a message is read back");
 }
 
+// The body as a piece, as its content, as marks, and as the streams of another node.
+void read_numbered(std::string_view body, Subscriptions& subscriptions) {
+  PendingEvents events(1s, 1000);
+  MessageDebts debts(1s, 10s, 10);
+  Inbox inbox(subscriptions, events, debts);
+  size_t deliveries = 0;
+  MessageLog log(1, {.bytes = 1000, .kept = 1s, .recalled = 1s}, [&](std::string_view content, bool /*is_new*/) {
+    ++deliveries;
+    inbox.deliver(content);
+  });
+  for (int repeat = 0; repeat < 2; ++repeat) log.add(body, {});
+  require(deliveries <= 1, "a piece is delivered at most once");
+  require(inbox.count(body).size() <= body.size(), "each message has its own bytes");
+  inbox.deliver(body);
+  inbox.take_marks(body);
+  Reader in(body);
+  MessageLog::Numbers heard;
+  log.take_heard(in, {}, heard);
+  log.skip_to(log.heard(), {});
+  require(!log.is_behind(), "a log that has skipped lacks nothing");
+}
+
+std::string piece_of_all_items() {
+  const std::string event = encoded(PlacedEvent{{LogIndex(3), 1}, {.name = "set", .key = "k", .by_key = true}});
+  std::string content = encoded(kv::Publication{"news", "text"});
+  Inbox::put(replica::Receipt{GroupId(2), {LogIndex(3), 0}}, content);
+  Inbox::put(EventRun{.group = GroupId(2), .through = {LogIndex(3), 1}, .events = event}, content);
+  Inbox::put(Settlement{GroupId(2), {LogIndex(3), 0}}, content);
+  std::string piece;
+  MessageLog(2, {}, [](std::string_view /*content*/, bool /*is_new*/) {}).append(content, {}, piece);
+  return piece;
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -44,6 +79,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (const auto answer = answer_pubsub(subscriptions, body))
     require(answer->size() <= 2 * size && is_zero(as_bytes(*answer)), "a node without subscribers counts none");
   if (size > 0) (void)Survey::answer(subscriptions, body);
+  read_numbered(body, subscriptions);
   kv::Audience audience;
   uint64_t work = 0;
   kv::receivers_in(body, "news", false, work);
@@ -55,5 +91,8 @@ std::vector<std::string> fuzz::corpus() {
   using namespace std::string_literals;
   return {encoded(WaitRequest{.waiter = 1, .count = 1, .keys = {{"a", ""}, {"s", "1-0"}}}),
           encoded(WaitNotice{.waiter = 1, .kind = WaitNotice::Kind::kTurn, .turn = 2}),
-          "\0"s + encoded(kv::Publication{"news", "text"}), "\1\0\4\0\0\0news"s, "\2\1n*"s};
+          "\0"s + encoded(kv::Publication{"news", "text"}),
+          "\1\0\4\0\0\0news"s,
+          "\2\1n*"s,
+          piece_of_all_items()};
 }

@@ -12,6 +12,7 @@ mneme_real_test(differential_version_3 differential.py --version-3 --only stream
 mneme_real_test(transcripts transcripts.py)
 mneme_real_test(scripts scripts.py)
 mneme_real_test(events events.py)
+mneme_real_test(messages messages.py)
 mneme_real_test(units units.py)
 mneme_real_test(cluster cluster.py)
 mneme_real_test(init init.py)

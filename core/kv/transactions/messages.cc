@@ -93,6 +93,8 @@ std::string encode_word(const Message& message) {
   std::string bytes;
   Writer out(bytes);
   put_member(message, out);
+  if constexpr (std::is_same_v<Message, Commit>)
+    if (message.publishes) out.u8(1);
   return bytes;
 }
 
@@ -100,7 +102,12 @@ template <class Message>
 std::optional<Message> decode_word(std::string_view bytes) {
   Reader in(bytes);
   Message message;
-  if (!take_member(message, in) || !in.at_end()) return std::nullopt;
+  if (!take_member(message, in)) return std::nullopt;
+  if constexpr (std::is_same_v<Message, Commit>) {
+    message.publishes = !in.at_end();
+    if (message.publishes && in.u8() != 1) return std::nullopt;
+  }
+  if (!in.at_end()) return std::nullopt;
   return message;
 }
 

@@ -137,6 +137,8 @@ struct Commit {
   std::vector<TransactionId> finished;  // as in FORGET
   std::vector<ScriptEntry> scripts;     // that the primary should know from now on, as after EVAL
   std::string_view replies;             // for the session, as KeptReplies has them
+  // The coordinator has messages to send, and needs a replica::Receipt. Encoded as a last byte 1, or not at all.
+  bool publishes = false;
 };
 
 struct CommitReply {

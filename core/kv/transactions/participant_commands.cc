@@ -124,6 +124,8 @@ void commit_transaction(Args args, RunningUnit& unit, std::string& out) {
     for (const auto& [sha, source] : commit->scripts)
       if (ScriptTable::is_script(sha)) unit.remember_script(sha, source);
     unit.committed_replies = commit->replies;
+    if (commit->publishes)
+      unit.effects.messages.emplace_back();  // stands for the coordinator's, so replicas note a debt
   } else {
     table.cache()->reached(Probe::loan_of_old_round);
   }

@@ -14,12 +14,11 @@ namespace {
 // Two copies of the name, and three nodes of trees.
 size_t bytes_of_subscription(std::string_view name) { return 2 * name.size() + 256; }
 
-size_t push_to_all(const std::map<uint64_t, Subscriber*>& subscribers, std::initializer_list<std::string_view> words) {
+void push_to_all(const std::map<uint64_t, Subscriber*>& subscribers, std::initializer_list<std::string_view> words) {
   std::string message;
   protocol::put_push(message, words.size());
   for (const std::string_view word : words) protocol::put_bulk(message, word);
   for (const auto& [id, subscriber] : subscribers) subscriber->push(message);
-  return subscribers.size();
 }
 
 // A pattern that backtracks would stall the node at every message, so its subscribers are disconnected.
@@ -38,18 +37,38 @@ bool pattern_matches(std::string_view pattern, std::string_view channel,
 
 }  // namespace
 
-uint64_t Subscriptions::deliver(const kv::Publication& published) {
-  const std::string_view channel = published.channel;
+uint64_t Subscriptions::match(const Message& message, bool delivers) {
+  const auto [channel, text, is_sharded] = message;
   uint64_t receivers = 0;
-  const ByName& channels = of(published.is_sharded ? Topic::kShardChannel : Topic::kChannel);
-  if (const auto found = channels.find(channel); found != channels.end())
-    receivers +=
-        push_to_all(found->second, {published.is_sharded ? "smessage" : "message", channel, published.message});
-  if (published.is_sharded || channel.size() > limits::kMaxKeyBytes) return receivers;
-  for (const auto& [pattern, subscribers] : of(Topic::kPattern))
-    if (pattern_matches(pattern, channel, subscribers))
-      receivers += push_to_all(subscribers, {"pmessage", pattern, channel, published.message});
+  const ByName& channels = of(is_sharded ? Topic::kShardChannel : Topic::kChannel);
+  if (const auto found = channels.find(channel); found != channels.end()) {
+    receivers += found->second.size();
+    if (delivers) push_to_all(found->second, {is_sharded ? "smessage" : "message", channel, text});
+  }
+  if (is_sharded || channel.size() > limits::kMaxKeyBytes) return receivers;
+  for (const auto& [pattern, subscribers] : of(Topic::kPattern)) {
+    if (!pattern_matches(pattern, channel, subscribers)) continue;
+    receivers += subscribers.size();
+    if (delivers) push_to_all(subscribers, {"pmessage", pattern, channel, text});
+  }
   return receivers;
+}
+
+bool Subscriptions::has_listeners() const {
+  if (!of(Topic::kPattern).empty() || !of(Topic::kShardChannel).empty()) return true;
+  return std::ranges::any_of(of(Topic::kChannel),
+                             [](const auto& one) { return !is_local(Topic::kChannel, one.first); });
+}
+
+void Subscriptions::cut_off_listeners(std::string_view why, std::string_view prefix) {
+  for (const Topic topic : kTopics) {
+    for (const auto& [name, subscribers] : of(topic)) {
+      // From its first special character on, a pattern may match anything.
+      const size_t special = topic == Topic::kPattern ? name.find_first_of("*?[\\") : std::string::npos;
+      if (is_local(topic, name) || !name.starts_with(prefix.substr(0, special))) continue;
+      for (const auto& [id, subscriber] : subscribers) subscriber->cut_off(why);
+    }
+  }
 }
 
 bool Subscriptions::has_room_for(kv::Args names) const {

@@ -2,7 +2,7 @@
 //
 //   Subscriber subscriber(subscriptions, stream, ...);   // one for each connection
 //   subscriber.add(Topic::kChannel, "news");
-//   subscriptions.deliver({"news", "text"});             // pubsub.h calls this for the messages of all nodes
+//   subscriptions.deliver({"news", "text"});             // for the messages of all nodes
 //   subscriber.take_messages();                          // the connection sends them between two replies
 //
 // A publisher never waits for a subscriber. A subscriber with more than Tuning::subscriber_bytes of unsent messages
@@ -37,8 +37,23 @@ class Subscriptions {
                 const replica::ReplyMemory& replies)
       : scheduler_(scheduler), trace_(trace), tuning_(tuning), replies_(replies) {}
 
-  // Returns the number of subscriptions that match. Does not suspend.
-  uint64_t deliver(const kv::Publication& published);
+  struct Message {
+    std::string_view channel;
+    std::string_view text;
+    bool is_sharded = false;
+  };
+  // Both return the number of subscriptions that match. They do not suspend.
+  uint64_t deliver(const Message& message) { return match(message, /*delivers=*/true); }
+  uint64_t count(const Message& message) { return match(message, /*delivers=*/false); }
+
+  // A *listener* is a subscriber that depends on other nodes. These two channels have only messages of its own node.
+  static bool is_local(Topic topic, std::string_view name) {
+    return topic == Topic::kChannel && (name == kLocalChannels[0] || name == kLocalChannels[1]);
+  }
+  bool has_listeners() const;
+  // Disconnects the listeners that may have missed messages on channels that begin with `prefix`.
+  void cut_off_listeners(std::string_view why, std::string_view prefix = {});
+
   const ByName& of(Topic topic) const { return by_topic_[static_cast<size_t>(topic)]; }
   bool has_room_for(kv::Args names) const;  // within Tuning::subscription_bytes
   const Tuning& tuning() const { return tuning_; }
@@ -47,6 +62,10 @@ class Subscriptions {
  private:
   friend Recount;
   friend class Subscriber;
+
+  static constexpr std::array<std::string_view, 2> kLocalChannels{"__redis__:invalidate", "+switch-master"};
+
+  uint64_t match(const Message& message, bool delivers);
 
   fiber::Scheduler& scheduler_;
   env::Trace& trace_;

@@ -49,12 +49,22 @@ std::string_view reply_to(ClientRequest& request, Stats& stats) {
 
 // Sends the messages of the executed batch, in the order of their commands, and completes the replies of PUBLISH.
 void publish_batch(std::span<ClientRequest> requests, PubSub& pubsub) {
-  std::vector<const kv::Publication*> messages;
-  for (const ClientRequest& request : requests)
-    for (const kv::Publication& message : request.published)
-      if (request.outcome == replica::Outcome::kDone) messages.push_back(&message);
-  if (messages.empty()) return;
-  const std::vector<uint64_t> counts = pubsub.publish(messages);
+  PubSub::Outgoing outgoing;
+  const auto needs_safety = [](const ClientRequest& request) {
+    return request.outcome == Outcome::kDone && !request.published.empty() && !request.receipt;
+  };
+  for (const ClientRequest& request : requests) {
+    if (request.outcome != Outcome::kDone) continue;
+    for (const kv::Publication& message : request.published) outgoing.messages.push_back(&message);
+    if (request.receipt) outgoing.receipts.push_back(request.receipt);
+    outgoing.must_be_safe |= needs_safety(request);
+  }
+  const auto& messages = outgoing.messages;
+  if (messages.empty() && outgoing.receipts.empty()) return;
+  const auto [counts, is_safe] = pubsub.publish(outgoing);
+  if (!is_safe)
+    for (ClientRequest& request : requests)
+      if (needs_safety(request)) request.settle(Outcome::kUnknown, "fewer than half of the nodes have the message");
   // By channel, because a transaction's messages do not say which of its commands has published them.
   std::map<std::pair<std::string_view, bool>, uint64_t> receivers;
   for (size_t i = 0; i < messages.size(); ++i) receivers[{messages[i]->channel, messages[i]->is_sharded}] = counts[i];

@@ -12,10 +12,9 @@ namespace mneme::node {
 struct Notifications {
   Notifications(const LocalNode& local, Router& router, const ClientTable& clients)
       : waiters(local.env, local.config, local.identity, local.replicas, local.peers),
-        channels(local.env, local.config, local.map, local.replicas, local.storage.announcer.events,
-                 local.peers.broadcast),
+        channels(local),
         tracker(local.env, local.config, local.identity, local.map, local.replicas, local.storage, router, clients) {
-    local.storage.account.watch(replica::Consumer::kSubscriptions, [this] { return channels.subscriptions.bytes(); });
+    local.storage.account.watch(replica::Consumer::kSubscriptions, [this] { return channels.bytes(); });
   }
 
   Waiters waiters;

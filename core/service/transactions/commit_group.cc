@@ -104,6 +104,7 @@ CommitGroup::~CommitGroup() {
       original.was_coordinated = true;
       original.refusal = copy.refusal;
       original.published = std::move(copy.published);
+      original.receipt = copy.receipt;
       original.held = std::move(copy.held);
     }
     place->alight(is_served);
@@ -165,6 +166,13 @@ void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> r
     memory.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
   }
   give_messages(member, requests);
+}
+
+void share_receipt(replica::Receipt receipt, std::span<Request* const> requests) {
+  const auto has_messages = [](const Request* request) { return !request->published.empty(); };
+  receipt.parts = static_cast<uint32_t>(std::ranges::count_if(requests, has_messages));
+  receipt.is_lost = false;  // the messages have never left this node
+  for (Request* request : requests) request->receipt = has_messages(request) ? receipt : replica::Receipt();
 }
 
 }  // namespace mneme::node

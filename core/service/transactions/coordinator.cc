@@ -441,9 +441,14 @@ Coordinator::Ending Coordinator::commit(Try& one, kv::PrivateResult result, std:
     return refuse(one, {kv::Refusal::kOverCommitRecord, limits::kMaxLargeCommandBytes});
   std::vector<kv::TransactionId> finished;
   if (auto some = finished_.extract(id.primary)) finished = std::move(some.mapped());
-  Request run = one.attempt.commit(std::move(result.changes),
-                                   {.finished = std::move(finished), .scripts = std::move(scripts), .replies = kept},
-                                   one.primary_key, meta);
+  // Without changes nothing takes effect, and the unit may be repeated after a COMMIT without an answer.
+  const bool publishes =
+      map_.map().rules().numbered_messages && !result.changes.empty() &&
+      std::ranges::any_of(result.members, [](const auto& member) { return !member.effects.messages.empty(); });
+  Request run = one.attempt.commit(
+      std::move(result.changes),
+      {.finished = std::move(finished), .scripts = std::move(scripts), .replies = kept, .publishes = publishes},
+      one.primary_key, meta);
   one.group.settle(Outcome::kUnknown, "its commit was interrupted");  // if this fiber is cancelled
   if (result.work > env_.tuning.turn_work) env_.scheduler.yield();
   rarely_dawdle(env_, config_.election_timeout / 2, 2 * id.number);
@@ -458,7 +463,10 @@ Coordinator::Ending Coordinator::commit(Try& one, kv::PrivateResult result, std:
   unlock(one.open, state == CommitAttempt::State::kOldRound ? unit.age : 0);
   one.group.settle(Outcome::kNotDone, "the primary has not admitted the command");
   switch (state) {
-    case CommitAttempt::State::kCommitted: deliver(one, result); break;
+    case CommitAttempt::State::kCommitted:
+      deliver(one, result);
+      share_receipt(run.receipt, one.group.requests());
+      break;
     case CommitAttempt::State::kInDoubt: one.group.settle(Outcome::kUnknown, run.text); break;
     case CommitAttempt::State::kOldRound: return Ending::kRestart;
     case CommitAttempt::State::kOpen:

@@ -44,7 +44,38 @@ TEST_CASE("transactions and scripts publish once, in the publisher's order, and 
       crash_node(cluster, node);
       cluster.in_world([&] { cluster.boot(node); });
     }
-    CHECK(subscriber.read() == "silent");
+    CHECK(subscriber.read() == "closed");  // only the restarted nodes could have told what it has missed
+    Talker later(cluster, 4);
+    CHECK(later.ask("SUBSCRIBE c") == "[subscribe c 1]");
+    CHECK(later.read() == "silent");
+  });
+}
+
+TEST_CASE("messages and events pass a cut link through other nodes", "[node][pubsub]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    const uint64_t leader = leader_of_data(cluster);
+    Talker subscriber(cluster, 4), publisher(cluster, leader);
+    CHECK(publisher.ask("CONFIG SET notify-keyspace-events E$") == "OK");
+    subscriber.ask("SUBSCRIBE c; SUBSCRIBE __keyevent@0__:set");
+    cluster.in_world([&] { cluster.world().network().block(static_cast<uint32_t>(leader), 4, INT64_MAX / 2); });
+    CHECK(publisher.ask("PUBLISH c 1; PUBLISH c 2") == "0; 0");
+    CHECK(publisher.ask("SET k v") == "OK");
+    CHECK(subscriber.read(4) == "[message c 1]; [message c 2]; [message __keyevent@0__:set k]; silent");
+  });
+}
+
+TEST_CASE("subscribers are disconnected if a script commits and its node dies with the message", "[node][pubsub]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    const uint64_t leader = leader_of_data(cluster);
+    Talker subscriber(cluster, leader), reader(cluster, leader), publisher(cluster, 4);
+    CHECK(subscriber.ask("SUBSCRIBE c") == "[subscribe c 1]");
+    CHECK(publisher.ask("MULTI; INCR n; PUBLISH c 1; EXEC") == "OK; QUEUED; QUEUED; [1 1]");
+    CHECK(subscriber.read(2) == "[message c 1]; silent");
+    cluster.in_world([&] { cluster.world().network().block(static_cast<uint32_t>(leader), 4, INT64_MAX / 2); });
+    publisher.send("MULTI; INCR n; PUBLISH c 2; EXEC");
+    while (reader.ask("GET n") != "2") continue;
+    crash_node(cluster, 4, sim::CrashKind::kPowerLoss);
+    CHECK(subscriber.read() == "closed");
   });
 }
 

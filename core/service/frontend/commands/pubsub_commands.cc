@@ -36,6 +36,8 @@ template <Topic topic>
 void subscribe(Server& server, Client& client, kv::Args args, std::string& out) {
   const kv::Args names = args.subspan(1);
   if (!are_short(topic, names, out)) return;
+  if (!std::ranges::all_of(names, [](std::string_view name) { return Subscriptions::is_local(topic, name); }))
+    server.notify.channels.prepare_subscription();
   if (!server.notify.channels.subscriptions.has_room_for(names))
     return protocol::put_error(out, fmt::format("OOM the subscriptions of this node would exceed {} bytes",
                                                 std::min<size_t>(server.local.env.tuning.subscription_bytes,

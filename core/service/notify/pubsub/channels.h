@@ -1,29 +1,36 @@
-// Publish and subscribe on one node: its subscriptions, and the three parts that talk to other nodes about them.
+// Publish and subscribe on one node: its subscriptions, and the parts that talk to other nodes about them.
 #pragma once
 
+#include <memory>
+
+#include "core/service/local_node.h"
 #include "core/service/notify/pubsub/notifier.h"
 #include "core/service/notify/pubsub/pubsub.h"
 #include "core/service/notify/pubsub/survey.h"
 
 namespace mneme::node {
 
-struct Channels {
-  // All references outlive this object.
-  Channels(Env& env, const Config& config, MapCache& map, replica::ReplicaTable& replicas, kv::EventQueue& events,
-           Broadcast& broadcast)
-      : subscriptions(env.scheduler, env.trace, env.tuning, replicas.forwards().reply_memory),
-        pubsub(subscriptions, broadcast),
-        survey(subscriptions, broadcast, map, replicas),
-        notifier(env, config, map, events, pubsub, broadcast) {}
+class Channels {
+ public:
+  explicit Channels(const LocalNode& local);  // `local` outlives this object
+  ~Channels();
 
+  void run();  // until it is cancelled
   // Answers the Channels of another node. kCorrupt: the question is malformed or of another kind. Does not suspend.
-  Result<std::string> answer(std::string_view question) {
-    if (question.starts_with(Notifier::kFilterQuestion)) return notifier.answer(question);
-    if (question.starts_with(Survey::kQuestion)) return Survey::answer(subscriptions, question);
-    return answer_pubsub(subscriptions, question);
-  }
+  Result<std::string> answer(std::string_view question);
+  // Call right before adding subscriptions. Suspends; see Relay::prepare_subscription().
+  void prepare_subscription();
+  size_t bytes() const;
 
   Subscriptions subscriptions;
+
+ private:
+  struct Numbered;  // the parts for Rules::numbered_messages
+
+  fiber::Scheduler& scheduler_;
+  const std::unique_ptr<Numbered> numbered_;
+
+ public:
   PubSub pubsub;
   Survey survey;
   Notifier notifier;

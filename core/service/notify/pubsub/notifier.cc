@@ -1,10 +1,8 @@
 #include "core/service/notify/pubsub/notifier.h"
 
-#include <fmt/format.h>
-
 #include <tuple>
 
-#include "core/base/limits.h"
+#include "core/service/notify/pubsub/relay.h"
 
 namespace mneme::node {
 
@@ -14,49 +12,149 @@ constexpr Duration kFilterPeriod = 500ms;
 
 }  // namespace
 
-Notifier::Notifier(Env& env, const Config& config, MapCache& map, kv::EventQueue& events, PubSub& pubsub,
-                   Broadcast& broadcast)
-    : env_(env), map_(map), events_(events), pubsub_(pubsub), broadcast_(broadcast), has_work_(env.scheduler) {
-  events_.filter = kv::EventFilter::parse(config.notify_keyspace_events).value_or(kv::EventFilter());
+Notifier::Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, PendingEvents& pending, MessageDebts& debts)
+    : local_(local),
+      events_(local.storage.announcer.events),
+      pubsub_(pubsub),
+      relay_(relay),
+      pending_(pending),
+      debts_(debts),
+      taken_(SIZE_MAX, taken_bytes_),
+      has_work_(local.env.scheduler) {
+  events_.filter = kv::EventFilter::parse(local.config.notify_keyspace_events).value_or(kv::EventFilter());
   events_.on_commit = [this] { has_work_.notify_one(); };
+  local.storage.announcer.entry_watcher = this;
 }
+
+Notifier::~Notifier() {
+  events_.on_commit = nullptr;
+  local_.storage.announcer.entry_watcher = nullptr;
+}
+
+// --- What replicas apply
+
+// An entry that only advances log time names no cluster version, but expires keys.
+bool Notifier::takes_events(const Entry& entry) {
+  return entry.is_numbered || (entry.is_empty && local_.map.map().rules().numbered_messages);
+}
+
+// The events of a replayed entry have been sent, or else the next run of this replica shows the gap.
+void Notifier::add_events(const Entry& entry, kv::UnitEvents& events) {
+  if (entry.is_replayed) return events.undo(0);
+  taken_.commit_from(events);
+  while (taken_.can_take()) pending_.add(entry.group, entry.index, taken_.take());
+  if (taken_.take_dropped() > 0) pending_.add_dropped(entry.group, entry.index);
+}
+
+void Notifier::add_debt(const Entry& entry, uint32_t position) {
+  debts_.add(entry, position, local_.env.clock.now());
+  if (next_step_ == kNever) has_work_.notify_one();
+}
+
+void Notifier::splits(const Entry& entry) { pending_.hurry(entry.group); }
+
+void Notifier::applied(const Entry& entry) {
+  const bool is_numbered = entry.is_numbered || local_.map.map().rules().numbered_messages;
+  if (filter().is_on() && is_numbered && !entry.is_replayed && entry.group != shard::kMetaGroup)
+    pending_.applied(entry.group, entry.index, entry.leads);
+  if (pending_.is_urgent() || (next_step_ == kNever && !pending_.is_idle())) has_work_.notify_one();
+}
+
+// --- Sending
+
+bool Notifier::is_idle() const { return pending_.is_idle() && debts_.is_idle(); }
 
 void Notifier::run() {
-  for (Instant next_period = env_.clock.now();;) {
-    has_work_.wait_until([&] { return events_.can_take() || repeats_filter(); });
-    while (!map_.map().rules().broadcasts) map_.wait_for_change(map_.version(), env_.clock.now() + kFilterPeriod);
-    if (has_work_.wait_until(env_.clock.timers(), next_period, [&] { return events_.can_take(); })) publish_some();
-    if (env_.clock.now() < next_period) continue;
-    if (repeats_filter()) exchange_filters();
-    next_period = env_.clock.now() + kFilterPeriod;
+  env::Clock& clock = local_.env.clock;
+  for (Instant next_exchange = clock.now();;) {
+    wait_for_work(next_exchange);
+    while (!local_.map.map().rules().broadcasts)
+      local_.map.wait_for_change(local_.map.version(), clock.now() + kFilterPeriod);
+    if (events_.can_take()) publish_queued();
+    if (pending_.is_urgent() || clock.now() >= next_step_) send_due();
+    if (!repeats_filter() || clock.now() < next_exchange) continue;
+    // Waiting for a node that has just fallen silent would hold up the events.
+    for (const std::string& theirs : local_.peers.broadcast.ask(encoded_filter(), nullptr, /*enough=*/1))
+      (void)answer(theirs);
+    next_exchange = clock.now() + kFilterPeriod;
   }
 }
 
-void Notifier::publish_some() {
-  if (const uint64_t dropped = events_.take_dropped())
-    env::log(env_.trace, env::Level::kWarn, "node", "dropped {} keyspace events: {} bytes of them were waiting",
-             dropped, env_.tuning.event_bytes);
-  std::deque<kv::Publication> messages;
-  std::vector<const kv::Publication*> batch;
-  const auto add = [&](std::string channel, std::string_view message) {
-    batch.push_back(&messages.emplace_back(kv::Publication{std::move(channel), std::string(message)}));
+void Notifier::wait_for_work(Instant next_exchange) {
+  if (is_idle())
+    next_step_ = kNever;
+  else if (next_step_ == kNever)
+    next_step_ = local_.env.clock.now() + step(local_.config);
+  const bool repeats = repeats_filter();
+  const Instant until = std::min(next_step_, repeats ? next_exchange : kNever);
+  const auto has_news = [&] {
+    return events_.can_take() || pending_.is_urgent() || repeats_filter() != repeats ||
+           (next_step_ == kNever && !is_idle());
   };
-  for (size_t bytes = 0; events_.can_take() && bytes < env_.tuning.batch_bytes;) {
+  if (until == kNever)
+    has_work_.wait_until(has_news);
+  else
+    has_work_.wait_until(local_.env.clock.timers(), until, has_news);
+}
+
+void Notifier::publish_queued() {
+  if (const uint64_t dropped = events_.take_dropped())
+    env::log(local_.env.trace, env::Level::kWarn, "node", "dropped {} keyspace events: {} bytes of them were waiting",
+             dropped, local_.env.tuning.event_bytes);
+  std::vector<kv::Publication> messages;
+  for (size_t bytes = 0; events_.can_take() && bytes < local_.env.tuning.batch_bytes;) {
     const kv::Event event = events_.take();
     bytes += event.bytes();
-    if (event.by_key) add(fmt::format("__keyspace@{}__:{}", event.database, event.key), event.name);
-    if (event.by_event) add(fmt::format("__keyevent@{}__:{}", event.database, event.name), event.key);
+    add_messages_of(event, messages);
   }
-  pubsub_.publish(batch);
+  PubSub::Outgoing outgoing;
+  for (const kv::Publication& message : messages) outgoing.messages.push_back(&message);
+  pubsub_.publish(outgoing);
 }
+
+void Notifier::send_due() {
+  const Instant now = local_.env.clock.now();
+  if (now >= next_step_) next_step_ = kNever;  // wait_for_work() sets the next one
+  if (pending_.needs_news(now) || debts_.needs_news(now)) {
+    exchange_filters();
+    relay_.hold_round();
+    // A split child may send before the map has it, but its number is higher than any there.
+    const shard::Map& map = local_.map.map();
+    GroupId highest;
+    for (const auto& [group, shard] : map.shards()) highest = std::max(highest, group);
+    const auto exists = [&](GroupId group) { return group > highest || map.live_or_staged(group) != nullptr; };
+    pending_.forget_unless(exists);
+    debts_.forget_unless(exists);
+  }
+  // All pieces get their numbers before the first suspension, so the events of a split child follow its parent's.
+  std::vector<std::string> questions;
+  std::string content;
+  const auto end_piece = [&] { questions.push_back(relay_.append(std::exchange(content, {}))); };
+  const auto put = [&](const auto& item) {
+    Inbox::put(item, content);
+    if (content.size() >= local_.env.tuning.batch_bytes) end_piece();
+  };
+  pending_.take_due(now, local_.env.tuning.batch_bytes, put);
+  debts_.take_due(now, put);
+  if (!content.empty()) end_piece();
+  for (const std::string& question : questions) relay_.push_quickly(question);
+}
+
+// --- The filter
 
 void Notifier::set_filter(const kv::EventFilter& filter) {
   exchange_filters();
   // The wall clock orders this filter after those of nodes that did not answer.
-  stamp_ = std::max(stamp_ + 1, static_cast<uint64_t>(std::max<int64_t>(env_.clock.wall().ms, 0)));
-  events_.filter = filter;
-  has_work_.notify_one();
+  const auto wall_ms = static_cast<uint64_t>(std::max<int64_t>(local_.env.clock.wall().ms, 0));
+  adopt_filter(std::max(stamp_ + 1, wall_ms), filter);
   exchange_filters();
+}
+
+void Notifier::adopt_filter(uint64_t stamp, const kv::EventFilter& filter) {
+  stamp_ = stamp;
+  events_.filter = filter;
+  pending_.set_filter(stamp);
+  has_work_.notify_one();
 }
 
 std::string Notifier::encoded_filter() const {
@@ -66,7 +164,7 @@ std::string Notifier::encoded_filter() const {
 }
 
 void Notifier::exchange_filters() {
-  for (const std::string& theirs : broadcast_.ask(encoded_filter())) (void)answer(theirs);
+  for (const std::string& theirs : local_.peers.broadcast.ask(encoded_filter())) (void)answer(theirs);
 }
 
 Result<std::string> Notifier::answer(std::string_view question) {
@@ -76,11 +174,7 @@ Result<std::string> Notifier::answer(std::string_view question) {
   const auto theirs = kv::EventFilter::parse(as_text(reader.raw(reader.remaining())));
   if (!reader.ok() || kind != kFilterQuestion || !theirs)
     return fail(ErrorCode::kCorrupt, "a filter of keyspace events is malformed");
-  if (stamp != 0 && std::tie(stamp, theirs->text()) > std::tie(stamp_, filter().text())) {
-    stamp_ = stamp;
-    events_.filter = *theirs;
-    has_work_.notify_one();
-  }
+  if (stamp != 0 && std::tie(stamp, theirs->text()) > std::tie(stamp_, filter().text())) adopt_filter(stamp, *theirs);
   return encoded_filter();
 }
 

@@ -1,4 +1,6 @@
-// Publishes the keyspace events of the shards that this node leads (core/kv/events.h), and spreads their filter.
+// Sends what this node's replicas owe to subscribers: keyspace events (pending_events.h) and settlements of messages
+// (message_debts.h). Before cluster version 6 it only publishes the events of the shards that this node leads
+// (kv::EventQueue). Also spreads the filter of the events.
 //
 // The filter of the node's flag has stamp 0. CONFIG SET gives its filter a higher stamp than any that the reachable
 // nodes have, and the highest stamp wins. While such a filter is on, each node repeats it to the others, so a node that
@@ -9,15 +11,22 @@
 #pragma once
 
 #include "core/kv/events.h"
+#include "core/replica/entry_watcher.h"
 #include "core/service/notify/pubsub/pubsub.h"
 
 namespace mneme::node {
 
-class Notifier {
+class MessageDebts;
+class PendingEvents;
+
+class Notifier final : private replica::EntryWatcher {
  public:
+  // The unit of the delays after which a replica sends what is not urgent.
+  static Duration step(const Config& config) { return config.election_timeout / 4; }
+
   // All references outlive the Notifier.
-  Notifier(Env& env, const Config& config, MapCache& map, kv::EventQueue& events, PubSub& pubsub, Broadcast& broadcast);
-  ~Notifier() { events_.on_commit = nullptr; }
+  Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, PendingEvents& pending, MessageDebts& debts);
+  ~Notifier();
   Notifier(const Notifier&) = delete;
   Notifier& operator=(const Notifier&) = delete;
 
@@ -31,17 +40,31 @@ class Notifier {
   Result<std::string> answer(std::string_view question);
 
  private:
+  bool takes_events(const Entry& entry) override;  // replica::EntryWatcher
+  void add_events(const Entry& entry, kv::UnitEvents& events) override;
+  void add_debt(const Entry& entry, uint32_t position) override;
+  void splits(const Entry& entry) override;
+  void applied(const Entry& entry) override;
+
   bool repeats_filter() const { return stamp_ != 0 && filter().is_on(); }
   std::string encoded_filter() const;
+  void adopt_filter(uint64_t stamp, const kv::EventFilter& filter);
   void exchange_filters();
-  void publish_some();
+  bool is_idle() const;
+  void wait_for_work(Instant next_exchange);
+  void publish_queued();
+  void send_due();
 
-  Env& env_;
-  MapCache& map_;
+  const LocalNode& local_;
   kv::EventQueue& events_;
   PubSub& pubsub_;
-  Broadcast& broadcast_;
+  Relay& relay_;
+  PendingEvents& pending_;
+  MessageDebts& debts_;
+  size_t taken_bytes_ = 0;
+  kv::EventQueue taken_;  // empty between two calls of add_events()
   uint64_t stamp_ = 0;
+  Instant next_step_ = kNever;  // kNever: nothing is owed
   fiber::Condition has_work_;
 };
 

@@ -4,6 +4,7 @@
 
 #include "core/base/limits.h"
 #include "core/kv/errors.h"
+#include "core/service/notify/pubsub/relay.h"
 #include "core/service/pattern_budget.h"
 
 namespace mneme::node {
@@ -17,7 +18,7 @@ std::string question_about(Question kind, Topic topic) { return {static_cast<cha
 void answer_publish(Subscriptions& subscriptions, Reader& question, Writer<std::string>& answer) {
   while (!question.at_end())
     if (const auto published = kv::Publication::decode(question); question.ok())
-      answer.u64(subscriptions.deliver(published));
+      answer.u64(subscriptions.deliver({published.channel, published.message, published.is_sharded}));
 }
 
 void answer_count(const Subscriptions::ByName& subscribers, Reader& question, Writer<std::string>& answer) {
@@ -69,7 +70,7 @@ Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view
 std::vector<std::string> PubSub::ask_all(std::string_view question) {
   Result<std::string> own = answer_pubsub(subscriptions_, question);
   CHECK(own.has_value());
-  std::vector<std::string> answers = broadcast_.ask(question);
+  std::vector<std::string> answers = local_.peers.broadcast.ask(question);
   answers.push_back(std::move(*own));
   return answers;
 }
@@ -81,15 +82,28 @@ void PubSub::add_up(std::string_view question, std::span<uint64_t> sums) {
   }
 }
 
-std::vector<uint64_t> PubSub::publish(std::span<const kv::Publication* const> messages) {
-  std::vector<uint64_t> receivers(messages.size());
-  for (size_t begin = 0, end = 0; begin < messages.size(); begin = end) {
-    std::string question(1, static_cast<char>(Question::kPublish));
-    while (end < messages.size() && question.size() <= subscriptions_.tuning().batch_bytes)
-      messages[end++]->encode(question);
-    add_up(question, std::span(receivers).subspan(begin, end - begin));
+PubSub::Published PubSub::publish(const Outgoing& outgoing) {
+  const auto& [messages, receipts, must_be_safe] = outgoing;
+  const Instant deadline = local_.env.clock.now() + (must_be_safe ? local_.config.request_timeout : Duration());
+  Published published{std::vector<uint64_t>(messages.size())};
+  std::string content;
+  // Subscribers must be disconnected before they get a message that follows a dropped one.
+  for (const replica::Receipt& receipt : receipts)
+    if (receipt.is_lost) Inbox::put(receipt, content);
+  for (size_t begin = 0, end = 0; begin < messages.size() || !content.empty(); begin = end, content.clear()) {
+    while (end < messages.size() && (end == begin || content.size() < local_.env.tuning.batch_bytes))
+      messages[end++]->encode(content);
+    const std::span receivers = std::span(published.receivers).subspan(begin, end - begin);
+    if (!local_.map.map().rules().numbered_messages) {
+      add_up(static_cast<char>(Question::kPublish) + content, receivers);
+      continue;
+    }
+    if (end == messages.size())
+      for (const replica::Receipt& receipt : receipts)
+        if (!receipt.is_lost) Inbox::put(receipt, content);
+    published.is_safe &= relay_.push(relay_.append(content, receivers), receivers, deadline);
   }
-  return receivers;
+  return published;
 }
 
 std::vector<uint64_t> PubSub::count_subscribers(Topic topic, kv::Args names) {

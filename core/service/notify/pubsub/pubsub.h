@@ -1,20 +1,20 @@
 // Publishes messages to the subscribers of all nodes, and counts these subscribers.
 //
-// A subscription is known only on its client's node. The publisher's node sends each message to all nodes
-// (core/transport/broadcast.h), and replies when they have queued it for their subscribers. So SUBSCRIBE takes effect
-// at once, and no state must be repaired after a failure. Messages of transactions and scripts take the same way, once
-// the publisher's node knows of their commit (replica::Request::published). Replicas that apply or replay the entry
-// send nothing.
+// A subscription is known only on its client's node. The publisher's node sends each message to all nodes (relay.h),
+// and replies when those that answer have it. So no subscriptions must be repaired after a failure. Messages of
+// transactions and scripts take the same way, once the publisher's node knows of their commit
+// (replica::Request::published). Replicas that apply or replay the entry only check that (message_debts.h).
 //
 // A question begins with its kind, a u8. Integers are little-endian; a blob is a u32 length and the bytes.
 //
 //   kind       rest of the question                          answer
-//   0 publish  messages, as kv::Publication encodes them  receivers u64, for each message
+//   0 publish  messages, as kv::Publication encodes them     receivers u64, for each message; before cluster version 6
 //   1 count    topic u8, a blob for each name                subscribers u64, for each name
 //   2 list     topic u8, a pattern                           a blob for each matching name that has subscribers
 //   3 filter   see notifier.h
 //   5 list     as 2, from cluster version 4 on               a blob with an error (empty: none), then as for 2
 //   6 survey   see survey.h
+//   7 to 9     see relay.h
 #pragma once
 
 #include <span>
@@ -22,17 +22,29 @@
 #include <vector>
 
 #include "core/service/clients/subscriptions.h"
-#include "core/transport/broadcast.h"
+#include "core/service/local_node.h"
 
 namespace mneme::node {
 
-// These suspend. Nodes that do not answer are left out.
+class Relay;
+
+// These suspend. Nodes that do not answer are left out of counts and lists.
 class PubSub {
  public:
-  PubSub(Subscriptions& subscriptions, Broadcast& broadcast) : subscriptions_(subscriptions), broadcast_(broadcast) {}
+  PubSub(const LocalNode& local, Subscriptions& subscriptions, Relay& relay)
+      : local_(local), subscriptions_(subscriptions), relay_(relay) {}
 
-  // Sends the messages in order, and returns the number of receivers of each.
-  std::vector<uint64_t> publish(std::span<const kv::Publication* const> messages);
+  struct Outgoing {
+    std::vector<const kv::Publication*> messages;
+    std::vector<replica::Receipt> receipts;  // of their units
+    bool must_be_safe = false;               // no replica would notice the loss of some message
+  };
+  struct Published {
+    std::vector<uint64_t> receivers;  // of each message
+    bool is_safe = true;              // false: too few nodes have answered, so the messages may vanish with this node
+  };
+  // Sends the messages in order. If they must be safe, waits for that up to the timeout of a request.
+  Published publish(const Outgoing& outgoing);
   std::vector<uint64_t> count_subscribers(Topic topic, kv::Args names);
   // kTooLarge, with an error for the client: a node has more than limits::kMaxCommandBytes of such names, or the
   // pattern is too slow. Before cluster version 4 the list is incomplete then.
@@ -42,8 +54,9 @@ class PubSub {
   std::vector<std::string> ask_all(std::string_view question);
   void add_up(std::string_view question, std::span<uint64_t> sums);
 
+  const LocalNode& local_;
   Subscriptions& subscriptions_;
-  Broadcast& broadcast_;
+  Relay& relay_;
 };
 
 // This node's answer to a question. kCorrupt: the question is malformed. Does not suspend.

@@ -1,0 +1,55 @@
+// Takes the content of each piece that the MessageLog delivers: gives messages and keyspace events to this node's
+// subscribers, and receipts to MessageDebts.
+//
+// The content is a sequence of items. Each begins with its kind, a u8:
+//
+//   0, 1  a message, as kv::Publication encodes it
+//   2     a replica::Receipt
+//   3     an EventRun (pending_events.h)
+//   4     a Settlement (message_debts.h)
+//
+// *Marks* say up to where the events and messages of each shard have been sent. A node that skips pieces takes the
+// marks of another node instead. No function suspends.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/service/clients/subscriptions.h"
+#include "core/service/notify/pubsub/message_debts.h"
+#include "core/service/notify/pubsub/pending_events.h"
+
+namespace mneme::node {
+
+class Inbox {
+ public:
+  // All references outlive the Inbox.
+  Inbox(Subscriptions& subscriptions, PendingEvents& events, MessageDebts& debts)
+      : subscriptions_(subscriptions), events_(events), debts_(debts) {}
+
+  // These append an item.
+  static void put(const replica::Receipt& receipt, std::string& content);
+  static void put(const EventRun& run, std::string& content);
+  static void put(const Settlement& settlement, std::string& content);
+
+  // Both return the receivers of each message, which are valid until the next call.
+  const std::vector<uint64_t>& deliver(std::string_view content) { return read(content, /*delivers=*/true); }
+  const std::vector<uint64_t>& count(std::string_view content) { return read(content, /*delivers=*/false); }
+
+  void put_marks(std::string& out) const;
+  void take_marks(std::string_view marks);  // may be empty
+
+ private:
+  const std::vector<uint64_t>& read(std::string_view content, bool delivers);
+  void deliver_events(const EventRun& run);
+
+  Subscriptions& subscriptions_;
+  PendingEvents& events_;
+  MessageDebts& debts_;
+  std::vector<uint64_t> receivers_;
+};
+
+// Appends the messages of an event: on the channel of its key, of its name, or on both.
+void add_messages_of(const kv::Event& event, std::vector<kv::Publication>& messages);
+
+}  // namespace mneme::node

@@ -1,0 +1,96 @@
+// Finds committed transactions and scripts whose messages were never sent (core/replica/receipt.h).
+//
+// Each replica notes a *debt* for a unit that has published. The receipt of the client's node pays it, and may come
+// before the replica has applied the unit. A debt that stays unpaid for the patience is *lost*: a replica says so in a
+// Settlement, and all nodes disconnect their subscribers. Sending the messages that late would put them out of order.
+//
+// The leader also sends a Settlement for paid debts. So nodes drop the receipts that they have no use for, and a
+// replica that applies old entries after a restart does not wait for theirs.
+//
+// No function suspends or does I/O.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "core/base/time.h"
+#include "core/replica/entry_watcher.h"
+#include "core/replica/receipt.h"
+
+namespace mneme::node {
+
+using replica::LogPlace;
+
+// No debt of the shard up to this place is open. Encoded: group u64, place, is_loss u8.
+struct Settlement {
+  GroupId group;
+  LogPlace through;
+  bool is_loss = false;  // not all were paid
+
+  void encode(std::string& out) const;
+  static Settlement decode(Reader& in);  // check Reader::ok() afterwards
+};
+
+class MessageDebts {
+ public:
+  // `step`: the leader settles after this time, and followers after twice that. `max_debts`: with early receipts.
+  MessageDebts(Duration step, Duration patience, size_t max_debts)
+      : step_(step), patience_(patience), max_debts_(max_debts) {}
+
+  void add(const replica::EntryWatcher::Entry& entry, uint32_t position, Instant now);
+  void take(const replica::Receipt& receipt);
+  // True: it reports a loss that this node has not heard of.
+  bool take(const Settlement& settlement);
+
+  bool is_idle() const { return active_.empty(); }
+  // True if a loss is due. Receipts that other nodes have may still prevent it.
+  bool needs_news(Instant now) const;
+  // Calls `send` for all settlements that are due. `send` may call take().
+  void take_due(Instant now, const std::function<void(const Settlement&)>& send);
+
+  void put_marks(std::string& out) const;
+  void take_marks(Reader& in);
+  void forget_unless(const std::function<bool(GroupId)>& exists);  // keeps shards with open debts
+
+  size_t bytes() const { return kDebtBytes * debts_; }
+
+ private:
+  static constexpr size_t kDebtBytes = 96;
+
+  struct Debt {
+    LogPlace begin;  // its place, or that of the first debt for which it stands
+    Instant since;   // when it was applied
+    uint32_t receipts = 0;
+    bool is_replayed = false;
+  };
+  struct Early {
+    uint32_t receipts = 0;
+    uint32_t parts = 0;
+  };
+  struct Shard {
+    std::optional<LogPlace> settled;
+    std::map<LogPlace, Debt> unpaid;  // that this node's replica has applied
+    std::map<LogPlace, Early> early;  // receipts of units that it has not
+    LogPlace last;                    // the latest debt that it has applied
+    LogIndex unbroken_after;          // see EntryWatcher::Entry
+    std::optional<Instant> unsettled_since;
+    bool leads = false;
+  };
+
+  Duration delay(const Shard& shard) const { return shard.leads ? step_ : 2 * step_; }
+  bool is_overdue(const Shard& shard, const Debt& debt, Instant now) const;
+  std::optional<Settlement> settlement_of(GroupId group, Shard& shard, Instant now) const;
+  void settle(GroupId group, Shard& shard, LogPlace through);
+
+  const Duration step_;
+  const Duration patience_;
+  const size_t max_debts_;
+  size_t debts_ = 0;  // in `unpaid` and `early` of all shards
+  std::map<GroupId, Shard> shards_;
+  std::set<GroupId> active_;  // whose replica has applied a debt that is not settled
+};
+
+}  // namespace mneme::node

@@ -1,0 +1,110 @@
+// Brings the pieces of the MessageLog to all nodes, so that a subscriber either gets every message or is disconnected.
+//
+// The sender pushes a piece to all nodes, and does not wait for those that are silent or unreachable. Such a node
+// fetches the piece later, from any node that has it. It notices what it lacks in two ways: a later piece must wait,
+// or another node mentions the piece in a *round*, which a node with subscribers holds twice per election timeout.
+//
+// A piece is *safe* once half of the nodes know it. A round is *confirmed* if more than half have answered, not
+// counting those that have restarted since the last confirmed round, and this node has then delivered all that they
+// mention. The two sets overlap, so a confirmed round has found every piece that was safe when the round began. The
+// node disconnects its subscribers if no round is confirmed for patience(), or two rounds in which all nodes answer.
+//
+// The questions of core/transport/broadcast.h. Each answer begins with the id u64 of its node:
+//
+//   question                                      rest of the answer
+//   kPush, a piece                                the receivers u64 of each message in it
+//   kRound, RoundFlags u8                         process u64, MessageLog::put_heard(), the marks (Inbox) if wanted
+//   kFetch, for each stream: id u64, number u64   a blob for each later piece, up to about Tuning::batch_bytes
+#pragma once
+
+#include <set>
+
+#include "core/service/local_node.h"
+#include "core/service/notify/pubsub/inbox.h"
+#include "core/service/notify/pubsub/message_log.h"
+
+namespace mneme::node {
+
+// For so long subscribers wait for what is missing.
+inline Duration patience(const Config& config) { return 10 * config.election_timeout; }
+
+class Relay {
+ public:
+  // All references outlive the Relay.
+  Relay(const LocalNode& local, Subscriptions& subscriptions, Inbox& inbox);
+
+  void run();  // holds the rounds, until it is cancelled
+
+  // Delivers the content on this node as its next piece, and returns the question for push() or push_quickly(). Adds
+  // the receivers of its messages to `receivers`. Does not suspend.
+  std::string append(std::string_view content, std::span<uint64_t> receivers = {});
+  // Suspends until all nodes have answered or are silent, and then while the piece is not safe, but not beyond
+  // `deadline`. Returns whether it is safe.
+  bool push(std::string_view question, std::span<uint64_t> receivers, Instant deadline);
+  void push_quickly(std::string_view question);  // waits only until the piece is safe, or the other nodes are silent
+
+  // Suspends until a round that begins now has ended.
+  void hold_round();
+  // Before a subscription. Suspends until this node has caught up, so that the subscriber is not disconnected for older
+  // messages; at most for two election timeouts.
+  void prepare_subscription();
+
+  static bool answers(std::string_view question) {
+    return question.starts_with(kPush) || question.starts_with(kRound) || question.starts_with(kFetch);
+  }
+  // kCorrupt: the question is malformed. Does not suspend.
+  Result<std::string> answer(std::string_view question);
+
+  size_t bytes() const { return log_.bytes(); }
+
+ private:
+  static constexpr char kPush = 7;  // these follow the kinds of pubsub.h
+  static constexpr char kRound = 8;
+  static constexpr char kFetch = 9;
+
+  enum RoundFlags : uint8_t { kWantsMarks = 1, kHasStarted = 2 };
+
+  // What a round has learnt.
+  struct Findings {
+    MessageLog::Numbers heard;
+    std::map<NodeId, uint64_t> processes;  // of the nodes that have answered
+    std::vector<std::string> marks;
+    bool have_all_answered = false;
+  };
+
+  Instant now() const { return local_.env.clock.now(); }
+  Duration round_interval() const { return local_.config.election_timeout / 2; }
+  size_t members() const;
+  bool is_member(NodeId node) const;
+  size_t safe_nodes() const { return (members() + 1) / 2; }
+  bool wants_rounds() const;
+  uint64_t want_round();
+  void note_change();
+  void wait_for_reason();
+  void round();
+  Findings ask_all(bool wants_marks);
+  bool fetch(NodeId node, const MessageLog::Numbers& wanted);
+  bool has_enough_witnesses(const Findings& findings) const;
+  void give_up(const Findings& findings, std::string_view why);
+
+  const LocalNode& local_;
+  Subscriptions& subscriptions_;
+  Inbox& inbox_;
+  const uint64_t process_;  // random
+  MessageLog log_;
+  std::span<uint64_t> receivers_;  // of the piece that is being appended
+  std::string* answer_ = nullptr;  // gets the receivers of the piece that is being pushed; null once it has them
+
+  fiber::Condition woken_;  // run()
+  fiber::Condition round_ended_;
+  uint64_t begun_rounds_ = 0;
+  uint64_t ended_rounds_ = 0;
+  uint64_t wanted_rounds_ = 0;
+  Instant next_round_;
+  Instant next_trim_ = kNever;
+  std::optional<Instant> confirmed_at_;    // the begin of the last round that was confirmed or has given up
+  std::optional<Instant> in_doubt_since_;  // the end of the first round after that one
+  std::map<NodeId, uint64_t> processes_;   // as of confirmed_at_
+};
+
+}  // namespace mneme::node
