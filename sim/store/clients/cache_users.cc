@@ -152,7 +152,6 @@ class CacheUsers final : public RunPart {
     TRY(reader.call({"READONLY"}));
     sleep_for(turn.env, duration_of(KvOption::election_timeout));
 
-    const uint64_t earlier_elections = world_.trace().times_reached(Probe::election_won);
     const auto key = [&](uint64_t nth) { return fmt::format("{}-{}", turn.name(), nth); };
     std::set<std::string> announced;
     const auto listen = [&]() -> Result<void> {
@@ -184,8 +183,7 @@ class CacheUsers final : public RunPart {
       return not_yet("under {}, {} reads miss keys that are read all the time", policy_, late_misses);
     TRY(listen());
     for (const std::string& name : announced) gone.erase(name);
-    const bool had_election = world_.trace().times_reached(Probe::election_won) != earlier_elections;
-    if (gone.size() <= (had_election ? kKeys / 10 : 0)) return {};
+    if (gone.empty()) return {};
     return not_yet("no subscriber hears that {} is evicted", *gone.begin());
   }
 

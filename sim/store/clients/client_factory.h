@@ -52,7 +52,7 @@ class KvClientFactory {
       case ClientStyle::kWorkQueue: return make_work_queue(may_borrow);
       case ClientStyle::kBank: return make_bank(may_borrow);
       case ClientStyle::kConsumerGroup: return make_consumer_group();
-      case ClientStyle::kSubscribers: return make_subscribers();
+      case ClientStyle::kSubscribers: return make_subscribers(run_options, may_borrow);
       case ClientStyle::kConnections: return make_connections();
       case ClientStyle::kListAppend: return make_list_append();
       case ClientStyle::kRivals: return make_rivals(run_options, may_borrow);

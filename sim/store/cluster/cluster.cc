@@ -81,6 +81,7 @@ void KvCluster::make_config(uint32_t n) {
   config.replication_factor = static_cast<uint32_t>(options_[KvOption::copies]);
   if (options_[KvOption::together] != 0 && options_[KvOption::previous_release] == 0)
     config.together = shard::SlotRules::parse(kPlacementRules).value();
+  if (options_[KvOption::events] != 0 && options_[KvOption::applications] != 0) config.notify_keyspace_events = "$E";
   config.balance = options_[KvOption::balance] != 0;
   config.split_bytes = static_cast<uint64_t>(options_[KvOption::split_above]) * limits::kKiB;
   config.split_writes_per_second = static_cast<uint64_t>(options_[KvOption::split_writes]);

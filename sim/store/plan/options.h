@@ -39,6 +39,7 @@ namespace mneme::sim {
   X(cluster, scale, "", 1, 256, 1, 1, "divides the limits of a command, transaction or script, and of replies")        \
   X(cluster, workers, "", 0, 1, 0, 1, "1: flushes and merges are jobs on other cores, as with --threads 2")            \
   X(cluster, together, "", 0, 1, 1, 1, "1: placement rules cover some keys, as with --together", kSeldom, 0)           \
+  X(cluster, events, "", 0, 1, 0, 1, "1: with applications, nodes publish the keyspace events of strings")             \
   X(limits, uncommitted, "bytes", 1, 67108864, 256, 65536, "proposals that are not committed", kSeldom, 67108864)      \
   X(limits, snapshot_chunk, "bytes", 64, 262144, 512, 262144, "part of a snapshot in one frame", kMagnitudes, 4096)    \
   X(limits, split_writes, "", 1, 20000, 10, 100, "writes per second above which a shard is split", kSeldom, 20000)     \

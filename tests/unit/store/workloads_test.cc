@@ -75,6 +75,19 @@ TEST_CASE("a message that arrives twice, or after a later one of its publisher, 
   CHECK(violation(ledger.received(7, "a")).contains("a after b"));
 }
 
+TEST_CASE("a message that a subscriber misses is found", "[workloads]") {
+  MessageLedger ledger;
+  ledger.publishing("before", 1, false, "news");
+  ledger.subscribed(7, "news");
+  for (const char* message : {"a", "b"}) ledger.publishing(message, 1, false, "news");
+  ledger.publishing("unit", 2, true, "news");
+  for (const char* message : {"before", "a", "b"}) ledger.acknowledged(message);
+  CHECK(ledger.in_doubt(7) == std::vector<std::string>{"unit"});
+  ledger.committed("unit");
+  CHECK(ledger.owed(7) == std::vector<std::string>{"a", "b", "unit"});
+  CHECK(violation(ledger.received(7, "b")).contains("b without a"));
+}
+
 TEST_CASE("a message whose publication was not executed is found", "[workloads]") {
   MessageLedger ledger = three_messages();
   CHECK_FALSE(ledger.received(7, "never published").has_value());

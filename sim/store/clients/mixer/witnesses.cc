@@ -190,12 +190,6 @@ class EventSubscriber final : public Witness {
   }
 
   Result<void> check(const types::Effects& effects) override {
-    Result<void> verdict = compare(effects);
-    return is_corrupt(verdict) && !scene_.is_undisturbed() ? Result<void>() : verdict;
-  }
-
- private:
-  Result<void> compare(const types::Effects& effects) {
     EventLedger ledger(effects);
     for (Duration pause = 10ms;; pause *= 2) {
       for (const protocol::Reply& message : TRY(take_messages(listener_))) {
@@ -214,6 +208,7 @@ class EventSubscriber final : public Witness {
     }
   }
 
+ private:
   const Scene& scene_;
   Caller listener_;
 };

@@ -25,7 +25,7 @@ struct Scene {
   const OpenCaller& connect;  // always to the same node
   types::Generator& generator;
   ReplyJudge& judge;
-  // True if the turn has had no fault and no change of a leader, so no message or event may be lost.
+  // True if the turn has had no fault and no change of a leader, so nothing may be late.
   std::function<bool()> is_undisturbed;
 };
 
@@ -42,9 +42,10 @@ Result<WitnessPtr> watch_key(const Scene& scene);
 // Each cached key that changes must be invalidated within a second, and no key that the client has not asked for. The
 // client must hear of its own write together with the reply.
 Result<WitnessPtr> cache_keys(const Scene& scene);
-// If the turn is undisturbed, each key must get exactly the model's events, in order.
+// Each key must get exactly the model's events, in order, also if leaders change.
 Result<WitnessPtr> subscribe_to_events(const Scene& scene);
-// Only the messages of executed commands may arrive, once and in order. If the turn is undisturbed, all must.
+// Only the messages of executed commands may arrive, once and in order. If the turn is undisturbed, all must;
+// under faults, subscribers.cc judges that.
 Result<WitnessPtr> subscribe_to_messages(const Scene& scene);
 
 // A user loses all rights while its connection is subscribed, blocked, in a transaction or idle. The connection must

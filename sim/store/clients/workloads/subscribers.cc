@@ -1,8 +1,10 @@
 // Clients publish to a channel and subscribe to it, by name, by pattern and as a shard channel (property
 // "subscribers").
 //
-// Messages come from plain commands, transactions and scripts, also from such as must fail. A MessageLedger judges what
-// arrives. Faults may lose any message, so only the audit demands delivery: from each node to each node.
+// Messages come from plain commands, transactions and scripts, also from such as must fail. If the nodes publish
+// keyspace events, those of SET count as messages, too. A MessageLedger judges what arrives. Under any faults, a
+// subscriber stays until it has all that it is owed, or its connection fails; release() reports one that still waits.
+// Without faults no subscriber may be disconnected. The audit demands delivery from each node to each node.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -22,22 +24,43 @@ constexpr const char* kPublishLua =
 
 class Subscribers final : public Workload {
  public:
+  Subscribers(const Options* options, bool may_borrow) : options_(options), may_borrow_(may_borrow) {}
+
   const char* property() const override { return "subscribers"; }
 
   Result<void> act(Turn& turn, Caller& caller) override {
     const Form& form = kForms[turn.draw(std::size(kForms))];
     if (turn.draw(8) == 0) return publish_in_vain(turn, caller, form);
-    for (uint64_t nth = 0, count = 1 + turn.draw(3); nth < count; ++nth)
-      TRY(publish(caller, form, kWays[turn.draw(std::size(kWays))], fmt::format("{}.{}", turn.name(), nth)));
+    const bool is_promised = TRY(has_promise(caller));
+    for (uint64_t nth = 0, count = 1 + turn.draw(3); nth < count; ++nth) {
+      const std::string message = fmt::format("{}.{}", turn.name(), nth);
+      const bool crosses = turn.draw(4) == 0 && may_borrow_ && is_promised;
+      if (has_events() && is_promised && turn.draw(3) == 0)
+        TRY(set_key(caller, turn.draw(kTags), message));
+      else
+        TRY(publish(caller, form, crosses ? Way::kAcrossShards : kWays[turn.draw(std::size(kWays))], message,
+                    is_promised));
+    }
     return {};
   }
 
   Result<void> attend(Turn& turn, Caller& caller) override {
-    constexpr Duration kLongestSilence = 10s;
-    const Form& form = kForms[turn.draw(std::size(kForms))];
+    if (is_releasing_) return {};
+    const Form& form = has_events() && turn.draw(3) == 0 ? kEvents : kForms[turn.draw(std::size(kForms))];
     TRY(caller.call({form.subscribe, form.target}));
-    for (uint64_t left = uint64_t{2} << turn.draw(7); left > 0; --left) TRY(receive(caller, kLongestSilence));
-    return {};
+    ledger_.subscribed(caller.id(), form.publish);
+    const fiber::Finally leave(turn.env.scheduler, [&] { waiting_.erase(caller.id()); });
+    waiting_[caller.id()] = "has not finished";
+    Result<void> stayed = stay(turn, caller);
+    if (!stayed && stayed.error().message.contains("closed") && is_calm(turn))
+      return corrupt("a subscriber is disconnected in a run without faults: {}", stayed.error().message);
+    return stayed;
+  }
+
+  Result<void> release(Turn& /*turn*/, Machines /*machines*/) override {
+    is_releasing_ = true;
+    if (waiting_.empty()) return {};
+    return not_yet("subscriber #{} is still connected, and {}", waiting_.begin()->first, waiting_.begin()->second);
   }
 
   Result<void> audit(Turn& turn, Machines machines) override {
@@ -52,13 +75,16 @@ class Subscribers final : public Workload {
       Caller publisher = TRY(turn.connect(machine));
       for (const Way way : kWays) {
         const std::string message = fmt::format("{}.n{}.{}", turn.name(), machine, static_cast<int>(way));
-        TRY(publish(publisher, form, way, message));
+        TRY(publish(publisher, form, way, message, /*is_promised=*/false));
         for (size_t i = 0; i < machines.size(); ++i) TRY(await(subscribers[i], machines[i], message));
       }
     }
     turn.world.trace().note(Probe::subscribers_audited);
     Caller caller = TRY(turn.connect(machines.front()));
-    return ledger_.check_committed(texts_of(TRY(caller.call({"SMEMBERS", kSent}))));
+    std::vector<std::string> stored = texts_of(TRY(caller.call({"SMEMBERS", kSent})));
+    for (const std::string& key : set_keys_)
+      if (TRY(caller.call({"EXISTS", key})).integer == 1) stored.push_back(key);
+    return ledger_.check_committed(stored);
   }
 
  private:
@@ -71,17 +97,93 @@ class Subscribers final : public Workload {
   };
   static constexpr Form kForms[] = {
       {"SUBSCRIBE", kChannel, "PUBLISH"}, {"PSUBSCRIBE", "news{?}", "PUBLISH"}, {"SSUBSCRIBE", kChannel, "SPUBLISH"}};
-  enum class Way : uint8_t { kCommand, kTransaction, kScript };
+  static constexpr Form kEvents{"SUBSCRIBE", "__keyevent@0__:set", "SET"};
+  static constexpr std::string_view kKeyPrefix = "told{";  // of the keys whose events are judged
+  static constexpr uint64_t kTags = 4;                     // of those keys
+  enum class Way : uint8_t { kCommand, kTransaction, kScript, kAcrossShards };
   static constexpr Way kWays[] = {Way::kCommand, Way::kTransaction, Way::kScript};
 
-  Result<void> publish(Caller& caller, const Form& form, Way way, const std::string& message) {
-    ledger_.publishing(message, caller.id(), way != Way::kCommand);
-    Words command{form.publish, kChannel, message};
-    if (way == Way::kScript) command = {"EVAL", kPublishLua, "1", kChannel, form.publish, message};
-    const auto reply =
-        way == Way::kTransaction ? caller.transact({command, {"SADD", kSent, message}}) : caller.call(command);
+  bool has_events() const {
+    return options_ != nullptr && (*options_)[KvOption::events] != 0 && (*options_)[KvOption::applications] != 0;
+  }
+
+  // A node keeps as many bytes of messages as it queues for a peer, and seeds may make that less than one round trip.
+  bool is_calm(const Turn& turn) const {
+    return options_ != nullptr && turn.world.trace().struck().empty() &&
+           turn.env.tuning.peer_queue_bytes == kRealTuning.peer_queue_bytes;
+  }
+
+  // Whether the caller's node has the cluster version from which no message may vanish.
+  Result<bool> has_promise(Caller& caller) {
+    if (promised_.contains(caller.id())) return true;
+    constexpr std::string_view kField = "\ncluster_version:";
+    const std::string info = TRY(caller.call({"INFO", "consensus"})).text;
+    const size_t at = info.find(kField);
+    if (at == std::string::npos ||
+        !rules_of(static_cast<uint32_t>(std::stoul(info.substr(at + kField.size())))).numbered_messages)
+      return false;
+    return promised_.insert(caller.id()).second;
+  }
+
+  Result<void> note_outcome(const std::string& message, const Result<protocol::Reply>& reply) {
+    if (reply) ledger_.acknowledged(message);
     if (outcome_of(reply) == ClientOutcome::kFailed) TRY(ledger_.refused(message));
     return error_of(reply);
+  }
+
+  Result<void> publish(Caller& caller, const Form& form, Way way, const std::string& message, bool is_promised) {
+    ledger_.publishing(message, caller.id() * (kTags + 1), way != Way::kCommand, is_promised ? form.publish : "");
+    const Words command{form.publish, kChannel, message};
+    if (way == Way::kCommand) return note_outcome(message, caller.call(command));
+    if (way == Way::kScript)
+      return note_outcome(message, caller.call({"EVAL", kPublishLua, "1", kChannel, form.publish, message}));
+    std::vector<Words> commands{command, {"SADD", kSent, message}};
+    if (way == Way::kAcrossShards) commands.push_back({"INCR", "news{2}count"});
+    return note_outcome(message, caller.transact(commands));
+  }
+
+  // Events keep their order within a slot, so each tag of a connection counts as a publisher.
+  Result<void> set_key(Caller& caller, uint64_t tag, const std::string& name) {
+    const std::string key = fmt::format("{}{}}}{}", kKeyPrefix, tag, name);
+    ledger_.publishing(key, caller.id() * (kTags + 1) + 1 + tag, /*in_unit=*/true, kEvents.publish);
+    set_keys_.push_back(key);
+    return note_outcome(key, caller.call({"SET", key, "1"}));
+  }
+
+  // Listens for a drawn time, and then until the messages have come that were owed at its end.
+  Result<void> stay(Turn& turn, Caller& subscriber) {
+    constexpr Duration kPause = 200ms;
+    for (uint64_t left = uint64_t{1} << turn.draw(7); left > 0 && !is_releasing_; --left) {
+      sleep_for(turn.env, kPause);
+      TRY(take_all(subscriber));
+    }
+    if (Result<void> resolved = resolve_doubts(turn, subscriber); is_corrupt(resolved)) return resolved;
+    const std::vector<std::string> owed = ledger_.owed(subscriber.id());
+    for (;; sleep_for(turn.env, kPause)) {
+      TRY(take_all(subscriber));
+      const std::vector<std::string> still = ledger_.owed(subscriber.id());
+      const auto lacking = std::ranges::find_first_of(owed, still);
+      if (lacking == owed.end()) return {};
+      waiting_[subscriber.id()] = fmt::format("has missed {}", *lacking);
+    }
+  }
+
+  // Reads which units have committed although their publishers do not know it.
+  Result<void> resolve_doubts(Turn& turn, const Caller& subscriber) {
+    const std::vector<std::string> doubtful = ledger_.in_doubt(subscriber.id());
+    if (doubtful.empty()) return {};
+    Caller reader = TRY(turn.connect_anywhere());
+    for (const std::string& message : doubtful) {
+      const Words read =
+          message.starts_with(kKeyPrefix) ? Words{"EXISTS", message} : Words{"SISMEMBER", kSent, message};
+      if (TRY(reader.call(read)).integer == 1) ledger_.committed(message);
+    }
+    return {};
+  }
+
+  Result<void> take_all(Caller& subscriber) {
+    for (const protocol::Reply& message : TRY(take_messages(subscriber))) TRY(take(subscriber, message));
+    return {};
   }
 
   // Publishes in a unit that cannot commit. The ledger does not learn of the message, so nobody may receive it.
@@ -97,18 +199,21 @@ class Subscribers final : public Workload {
     return error_of(caller.call({choice == 1 ? "DISCARD" : "EXEC"}));
   }
 
-  Result<std::string> receive(Caller& subscriber, Duration wait) {
-    const std::vector<std::string> texts = texts_of(TRY(subscriber.listen(wait)));
-    if (texts.size() < 3 || !texts[0].ends_with("message") || texts[texts.size() - 2] != kChannel)
+  Result<std::string> take(const Caller& subscriber, const protocol::Reply& message) {
+    const std::vector<std::string> texts = texts_of(message);
+    const bool is_event = texts.size() == 3 && texts[1] == kEvents.target;
+    if (texts.size() < 3 || !texts[0].ends_with("message") || (texts[texts.size() - 2] != kChannel && !is_event))
       return corrupt("a subscriber got '{}', which is no message", fmt::join(texts, " "));
-    TRY(ledger_.received(subscriber.id(), texts.back()));
+    if (!is_event || texts.back().starts_with(kKeyPrefix)) TRY(ledger_.received(subscriber.id(), texts.back()));
     return texts.back();
   }
+
+  Result<std::string> receive(Caller& subscriber) { return take(subscriber, TRY(subscriber.listen({}))); }
 
   // Skips other messages, which an earlier attempt of the audit may have published.
   Result<void> await(Caller& subscriber, uint32_t machine, const std::string& message) {
     for (;;) {
-      const Result<std::string> got = receive(subscriber, {});
+      const Result<std::string> got = receive(subscriber);
       if (!got)
         return fail(got.error().code,
                     fmt::format("a subscriber at n{} waits for message {}: {}", machine, message, got.error().message));
@@ -116,11 +221,19 @@ class Subscribers final : public Workload {
     }
   }
 
+  const Options* options_;  // may be null
+  const bool may_borrow_;
   MessageLedger ledger_;
+  std::vector<std::string> set_keys_;
+  std::set<uint64_t> promised_;              // connections; see has_promise()
+  std::map<uint64_t, std::string> waiting_;  // the subscribers in stay(), and why they are there
+  bool is_releasing_ = false;
 };
 
 }  // namespace
 
-std::unique_ptr<Workload> make_subscribers() { return std::make_unique<Subscribers>(); }
+std::unique_ptr<Workload> make_subscribers(const Options* options, bool may_borrow) {
+  return std::make_unique<Subscribers>(options, may_borrow);
+}
 
 }  // namespace mneme::sim

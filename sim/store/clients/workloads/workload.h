@@ -74,7 +74,8 @@ std::unique_ptr<Workload> make_collections(ClientHistory& history);
 std::unique_ptr<Workload> make_work_queue(bool may_borrow);
 std::unique_ptr<Workload> make_bank(bool may_borrow);
 std::unique_ptr<Workload> make_consumer_group();
-std::unique_ptr<Workload> make_subscribers();
+std::unique_ptr<Workload> make_subscribers(const Options* options = nullptr,
+                                           bool may_borrow = false);  // null: real nodes
 std::unique_ptr<Workload> make_connections();
 std::unique_ptr<Workload> make_own_keys(ClientStyle style, const Options& options, bool may_borrow);
 std::unique_ptr<Workload> make_list_append();
