@@ -1,12 +1,12 @@
 // Tests the pure parts of numbered messages: the log of pieces, pending events, and the debts of scripts.
 #include "core/service/notify/pubsub/message_log.h"
 
-#include <catch2/catch_test_macros.hpp>
 #include <deque>
 
 #include "core/base/hash.h"
 #include "core/service/notify/pubsub/message_debts.h"
 #include "core/service/notify/pubsub/pending_events.h"
+#include "tests/test.h"
 
 using namespace mneme;
 using namespace mneme::node;
