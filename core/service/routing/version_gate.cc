@@ -69,6 +69,9 @@ std::optional<std::string> refusal_for_version(const LocalNode& local, const kv:
                                                uint8_t database, Instant deadline) {
   if (!spec.is(kv::kLocal) && !args.empty() && local.data_shards() > 1)
     if (auto refusal = await_rules_of_shards(local, spec, args, deadline)) return refusal;
+  // A cluster with placement rules is founded with the commands of a restore, but would serve clients beside them.
+  if (spec.is(kv::kAdmin) && spec.is(kv::kAllKeys))
+    if (auto refusal = await_rule(local, &Rules::restores_load, deadline)) return refusal;
   // Else a transaction would have no budget.
   if (spec.traits.transaction == kv::TransactionEffect::kExecutes) await_cross_shard(local, deadline);
   const uint32_t of_database = database != 0 && !spec.is(kv::kLocal) ? first_version_with(&Rules::databases) : 1;
