@@ -87,8 +87,8 @@ def sigterm_ends_process_1(site):
         address = f"{harness.LOOPBACK}:{silent.getsockname()[1]}"
         for words in (["backup", place, "--every", "1s"], ["restore", place], ["export", "/dev/null"],
                       ["import", f"redis://{address}"], ["cluster", "init"]):
-            parent = harness.start(["unshare", "--pid", "--fork", "--kill-child", site.binary, *words, "--node", address],
-                                   f"{harness.temporary_directory()}/log")
+            command = ["unshare", "--pid", "--fork", "--kill-child", site.binary, *words, "--node", address]
+            parent = harness.start(command, f"{harness.temporary_directory()}/log")
             with silent.accept()[0]:
                 os.kill(int(Path(f"/proc/{parent.pid}/task/{parent.pid}/children").read_text()), signal.SIGTERM)
                 wait_until(lambda: parent.poll() is not None, 60, f"{words[0]} ends")

@@ -36,6 +36,7 @@ class KvBackups final : public RunPart {
       if (counts && ++reports_ == fatal_report_)
         tool_.interrupt(static_cast<WorldTime>(draw(0, 100'000ULL << draw(0, 8))));
     };
+    most_keep_ = draw(0, 2) == 0 ? 0 : 3;
     // With clocks that are behind, keys with a short time to live arrive in time.
     const uint64_t behind_ms = draw(0, 120'000);
     for (uint64_t n = 1, count = draw(1, 4); n <= count; ++n) {
@@ -117,8 +118,9 @@ class KvBackups final : public RunPart {
     std::vector<env::Address> nodes;
     for (const auto& member : target_config_.cluster) nodes.push_back(member.address);
     Rival rival(saved, std::move(nodes), draw(0, UINT32_MAX));
-    bool has_connected = false;  // the restore, which is about to check that the cluster is empty
-    const auto head_start = static_cast<WorldTime>(draw(0, 1'000'000ULL << draw(0, 7)));
+    bool has_connected = false;                   // the restore, which is about to check that the cluster is empty
+    const bool waits_for_keys = draw(0, 1) == 0;  // the rival, so it cannot prevent the restore
+    const auto head_start = static_cast<WorldTime>(waits_for_keys ? 0 : draw(0, 1'000'000ULL << draw(0, 7)));
     const backup::SendOptions sending{.window_bytes = 1ULL << draw(8, 16)};
     auto program = [&, change = draw(0, 3), shards = fmt::to_string(draw(1, 4))](Env& env) -> Result<void> {
       if (change == 0) (void)ask_once(env, access.node, 1s, {"MNEME.SPLIT", "2"});
@@ -134,7 +136,7 @@ class KvBackups final : public RunPart {
     TRY(fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) {
       scope.spawn("disturb", [this] { disturb_targets(); });
       scope.spawn("rival", [&] {
-        while (!has_connected) world_.sleep_for(kMillisecond / 4);
+        while (tool_.running() && (waits_for_keys ? reports_ == 0 : !has_connected)) world_.sleep_for(kMillisecond / 4);
         world_.sleep_for(head_start);
         return checker_.run([&](Env& env) -> Result<void> {
           rival.write(env);
@@ -142,7 +144,6 @@ class KvBackups final : public RunPart {
         });
       });
       restored = run_tool(program, true);
-      has_connected = true;
       rival.stop();
     }));
     // A restore that does not call itself incomplete must leave no shard closed.
@@ -175,7 +176,7 @@ class KvBackups final : public RunPart {
                                 .retry = {.timeout = retry_timeout}};
     const backup::CopyOptions copying{.bytes_per_second = draw(0, 1) * limits::kMiB,
                                       .chunk_bytes = 512ULL << draw(0, 9),
-                                      .keep = keeps_one ? 1 : static_cast<uint32_t>(draw(0, 3))};
+                                      .keep = keeps_one ? 1 : static_cast<uint32_t>(draw(0, most_keep_))};
     auto program = [this, access, copying](Env& env) -> Result<void> {
       const LogEnds at_start = logs_ != nullptr ? logs_->ends() : LogEnds();
       const backup::Catalogue taken = TRY(backup::take(env, access, copying, progress_)).catalogue;
@@ -291,6 +292,7 @@ class KvBackups final : public RunPart {
   std::vector<Machine*> targets_;
   node::Config target_config_;
   Result<void> target_end_;    // an error: one of those nodes has ended by itself
+  uint64_t most_keep_ = 0;     // 0: no backup has --keep
   uint64_t reports_ = 0;       // of progress, by the running process
   uint64_t fatal_report_ = 0;  // that process crashes soon after this one; 0: none
   backup::Progress progress_;
