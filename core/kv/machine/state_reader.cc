@@ -26,11 +26,10 @@ class TrueTimeRead {
 
 }  // namespace
 
-// An internal read of keys, such as a participant's fetch, feeds a write, which must see the stored times. An internal
-// listing is a client's SCAN.
+// An internal read may feed a write, which must see the stored times: a participant's fetch does, and so does a page of
+// SCAN, by which the import finds the keys whose times it releases.
 bool StateReader::reads_true_times(const Command& command) const {
-  return table_.cache()->has_held_times && options_.shows_true_times &&
-         (!command.spec.is(kInternal) || command.spec.lists());
+  return table_.cache()->has_held_times && options_.shows_true_times && !command.spec.is(kInternal);
 }
 
 ReadResult StateReader::read(const Command& command, std::shared_ptr<Demand>& demand, std::string& out) {
