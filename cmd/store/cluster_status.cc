@@ -261,6 +261,7 @@ std::vector<std::string> troubles(const Survey& all) {
   for (const Json& node : all.map["nodes"]) add_node_troubles(all, node, out);
   for (const Sickness& sickness : sicknesses(all)) out.push_back(sickness.sentence);
   std::ranges::move(password_troubles(all), std::back_inserter(out));
+  std::ranges::move(set_aside_notes(all), std::back_inserter(out));
   add_recovery_trouble(all.map, out);
   add_restore_trouble(all, out);
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);

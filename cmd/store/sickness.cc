@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "cmd/common/common.h"
 #include "core/shard/types.h"
 
 namespace mneme::cmd {
@@ -60,9 +61,15 @@ std::string advice_on_mismatch(const Json& mismatch, uint64_t node) {
   if (!mismatch["has_majority"])
     return fact +
            " from another replica's, and no majority shows which is right; take a backup, and check the machines";
+  if (mismatch.value("may_repair", false))
+    return fact +
+           fmt::format(
+               " from that of the other replicas; n{0} stops that replica when a majority of the voters confirms "
+               "it, and they restore it; check the memory of n{0}",
+               node);
   return fact + fmt::format(
-                    " from that of the other replicas; stop n{0}, check its memory, and run `mneme cluster "
-                    "replace n{0}`",
+                    " from that of the other replicas, and is not repaired during an upgrade; finish the upgrade, or "
+                    "stop n{0}, check its memory, and run `mneme cluster replace n{0}`",
                     node);
 }
 
@@ -84,6 +91,18 @@ std::vector<Sickness> sicknesses(const Survey& all) {
   for (const auto& [id, own] : all.nodes) add_symptoms(id, own, out);
   add_broken_links(all, out);
   add_odd_replicas(all, out);
+  return out;
+}
+
+std::vector<std::string> set_aside_notes(const Survey& all) {
+  std::vector<std::string> out;
+  for (const auto& [id, own] : all.nodes)
+    for (const Json& folder : own.value("set_aside", Json::array()))
+      out.push_back(fmt::format(
+          "n{0} has stopped its replica of {1}, which differed from the majority; check the memory of n{0}, and then "
+          "remove {2} ({3} bytes) from its data directory",
+          id, shard::name_of_shard(GroupId(folder["group"].get<uint64_t>())), folder["path"].get<std::string>(),
+          grouped(folder["bytes"].get<uint64_t>())));
   return out;
 }
 

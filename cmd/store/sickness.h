@@ -19,6 +19,9 @@ struct Sickness {
 
 std::vector<Sickness> sicknesses(const Survey& all);
 
+// A sentence for each folder with the files of a replica that differed (core/replica/set_aside.h).
+std::vector<std::string> set_aside_notes(const Survey& all);
+
 // Has state and node, and peer and group unless they are 0.
 Json to_json(const Sickness& sickness);
 

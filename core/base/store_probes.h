@@ -107,6 +107,8 @@ namespace mneme {
   X(sorted_file_removed)             \
   X(damaged_file_found)              \
   X(damaged_replica_emptied)         \
+  X(differing_replica_emptied)       \
+  X(differing_files_kept)            \
   X(snapshot_resumed)                \
   X(snapshot_during_merge)           \
   X(disk_full_refused)               \

@@ -72,11 +72,13 @@ Result<void> MapCache::save() {
 Result<void> MapCache::run(NodeId node) {
   auto turn = static_cast<int64_t>(node.value % kFirstSaveTimes);
   for (;;) {
-    unsaved_.wait_until([this] { return saved_version_ != map_->version(); });
+    unsaved_.wait_until([this] { return saved_version_ != map_->version() || is_file_wrong_; });
     const Duration pause = 1s * (saved_bytes_ / kSavedBytesPerSecond);
     if (turn > 0) pause_saving(pause * std::exchange(turn, 0) / kFirstSaveTimes, saved_users_);
     const uint64_t users = map_->users().revision;
+    const bool was_file_wrong = std::exchange(is_file_wrong_, false);
     if (auto saved = save(); !saved) {
+      is_file_wrong_ |= was_file_wrong;
       if (saved.error().code != ErrorCode::kNoSpace) return saved;
       env_.trace.reached(Probe::disk_full_met);
     }
@@ -137,7 +139,16 @@ void MapCache::forget_old_maps() {
 }
 
 void MapCache::adopt_whole_if_newer(shard::Map map) {
-  if (!is_newer(map)) return;
+  if (is_newer(map)) adopt_whole(std::move(map));
+}
+
+void MapCache::correct(shard::Map map) {
+  CHECK(map.version() == map_->version());
+  is_file_wrong_ = true;
+  adopt_whole(std::move(map));
+}
+
+void MapCache::adopt_whole(shard::Map map) {
   earlier_.clear();
   received_.clear();
   received_bytes_ = 0;

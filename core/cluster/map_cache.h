@@ -59,6 +59,8 @@ class MapCache {
   // Like adopt_if_newer(), for a map that was decoded as a whole and so shares no memory with earlier ones. Forgets all
   // earlier maps and changes: to keep and compare two complete maps would cost too much memory and time.
   void adopt_whole_if_newer(shard::Map map);
+  // Replaces the map by one of the same version, because this node's copy has another content.
+  void correct(shard::Map map);
   // What to send to a node whose map has this version: the encoded changes (Map::encode_change_since()) that lead from
   // there to the current map, in the order in which apply_change() must get them. Empty: this node cannot tell what has
   // changed since `version`, so send the whole map.
@@ -105,6 +107,7 @@ class MapCache {
   };
   bool is_newer(const shard::Map& map) const;
   void adopt(std::shared_ptr<const shard::Map> map);
+  void adopt_whole(shard::Map map);
   void forget_old_maps();
   void pause_saving(Duration duration, uint64_t users_revision);
 
@@ -121,6 +124,7 @@ class MapCache {
   uint64_t recent_version_ = 0;
   Instant recent_since_;
   uint64_t saved_version_ = 0;  // the version in the file
+  bool is_file_wrong_ = false;  // correct() was called since the last save began
   size_t saved_bytes_ = 0;      // size of the file, as last read or written
   fiber::Condition changed_;    // wakes wait_for_change()
   fiber::Condition unsaved_;    // wakes run()

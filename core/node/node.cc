@@ -70,7 +70,7 @@ class Node {
                 .router = router_,
                 .reconciler = reconciler_},
         manager_(storage_.disk.env(), config, identity, map, replicas_, storage_, peers_.raft, peers_.liveness,
-                 server_.notify.waiters.queues()) {
+                 server_.notify.waiters.queues(), server_.monitoring.set_aside) {
     storage_.activity.syncs.on_sync = [this](Duration taken) { server_.monitoring.latency.note(kSyncEvent, taken); };
     if (config.usage) *config.usage = [this] { return usage(); };
     if (config.server) *config.server = &server_;
@@ -292,7 +292,10 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("password", [this] { seed_password(server_.clients, reconciler_); });
     scope.spawn("settings", [this] { settle_cluster_settings(server_); });
     if (config_.monitored) scope.spawn("health", [this] { server_.monitoring.health.run(); });
-    if (config_.monitored) scope.spawn("digests", [this] { server_.monitoring.digest_watch.run(); });
+    if (config_.monitored)
+      scope.spawn("digests", [this] {
+        server_.monitoring.digest_watch.run(std::bind_front(&ReplicaManager::set_aside, &manager_));
+      });
     scope.spawn("waiters", [this] { server_.notify.waiters.run(); });
     scope.spawn("events", [this] { server_.notify.channels.run(); });
     scope.spawn("sentinel", [this] { announce_masters(server_); });

@@ -17,6 +17,8 @@ namespace {
 
 // How often a split child without a leader starts an election.
 constexpr Duration kChildElectionPoll = 20ms;
+// How often to look whether a replica that was set aside is still in use.
+constexpr Duration kStoppedReplicaPoll = 10ms;
 // The position after which the log of every split child begins, the same on all nodes.
 constexpr raft::LogPosition kChildStart{LogIndex(1), Term(1)};
 constexpr Term kFirstChildTerm{1};
@@ -27,7 +29,8 @@ std::string directory_of(GroupId group) { return fmt::format("group-{}", group.v
 
 ReplicaManager::ReplicaManager(Env& env, const Config& config, const Identity& identity, MapCache& map,
                                replica::ReplicaTable& replicas, replica::Storage& storage,
-                               replica::Transport& transport, const Liveness& liveness, replica::KeyListener& keys)
+                               replica::Transport& transport, const Liveness& liveness, replica::KeyListener& keys,
+                               replica::SetAside& set_aside)
     : env_(env),
       config_(config),
       identity_(identity),
@@ -37,6 +40,7 @@ ReplicaManager::ReplicaManager(Env& env, const Config& config, const Identity& i
       transport_(transport),
       liveness_(liveness),
       keys_(keys),
+      set_aside_(set_aside),
       replica_scheduler_(env),
       replay_guard_(env, replicas, config.election_timeout),
       work_(env.scheduler) {}
@@ -164,6 +168,7 @@ void ReplicaManager::start(fiber::Scope& scope) {
   scope.spawn("compactions", [this] { return replica_scheduler_.run_compactions(); });
   scope.spawn("warming", [this] { replica_scheduler_.run_warming(); });
   scope.spawn("files", [this] { return storage_.files.run(); });
+  scope.spawn("set aside", [this] { return set_aside_.run(); });
   storage_.start_loading(scope);
   scope.spawn("replay", [this] { replay_guard_.run(); });
   scope.spawn("log truncator", [this] { return log_truncator_->run(); });
@@ -200,9 +205,13 @@ Result<void> ReplicaManager::keep_replicas() {
     if (!children_to_elect_.empty()) until = std::min(until, env_.clock.now() + kChildElectionPoll);
     const bool had_damage = has_damage_;  // of a replica whose log is pinned
     if (had_damage) until = std::min(until, env_.clock.now() + config_.heartbeat_interval);
+    const size_t differing = differing_.size();
+    if (differing > 0) until = std::min(until, env_.clock.now() + kStoppedReplicaPoll);
     (void)fiber::with_deadline(env_.scheduler, env_.clock.timers(), until, [&]() -> Result<void> {
-      work_.wait_until(
-          [&] { return !pending_children_.empty() || map_.version() != followed || has_damage_ != had_damage; });
+      work_.wait_until([&] {
+        return !pending_children_.empty() || map_.version() != followed || has_damage_ != had_damage ||
+               differing_.size() != differing;
+      });
       return {};
     });
     while (!pending_children_.empty()) {
@@ -213,6 +222,7 @@ Result<void> ReplicaManager::keep_replicas() {
     }
     elect_children();
     TRY(empty_damaged_replicas());
+    TRY(replace_differing_replicas());
     followed = map_.version();
     TRY(follow_map());
     TRY(remove_left_files());
@@ -269,7 +279,8 @@ Result<void> ReplicaManager::follow(GroupId group, const shard::Shard& shard) {
     }
   }
   const auto removed = log_->removed_generation(group);
-  if (!wanted.generation || replicas_.find(group) || (removed && *removed >= wanted.generation)) {
+  const bool has_replica = replicas_.find(group) != nullptr || differing_.contains(group);
+  if (!wanted.generation || has_replica || (removed && *removed >= wanted.generation)) {
     awaited_.erase(group);
     return {};
   }
@@ -352,6 +363,7 @@ void ReplicaManager::split(replica::Replica& parent, const raft::LogPosition& en
 // created because this node did not apply the split in time, for example after a restart. The split then fills it,
 // because possibly no other node can.
 bool ReplicaManager::has_existed(GroupId group) const {
+  if (differing_.contains(group)) return true;
   const replica::Replica* replica = replicas_.find(group);
   return replica && (replica->machine().applied() || replica->raft().log().last() || replica->receiving_snapshot);
 }

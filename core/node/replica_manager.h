@@ -15,6 +15,13 @@
 // and vote. It is suspect until a leader has restored it (core/raft/raft.h). The same happens to its split children
 // that have no checkpoint yet, because their state can only be recreated from its log. If no other node has a replica
 // of the group, the node ends.
+//
+// A replica whose state differs from that of the majority is emptied and restored in the same way:
+//
+//   1. set_aside() stops the replica, takes it out of the table, and records it as empty and suspect. Once that record
+//      is durable, no restart brings the state back.
+//   2. When no fiber uses the replica any more, and its split children have their checkpoints, its files go to
+//      replica::SetAside, and an empty replica is opened.
 #pragma once
 
 #include <deque>
@@ -45,7 +52,7 @@ class ReplicaManager final : private replica::Host {
   // All references outlive the ReplicaManager, whose destructor empties the table.
   ReplicaManager(Env& env, const Config& config, const Identity& identity, MapCache& map,
                  replica::ReplicaTable& replicas, replica::Storage& storage, replica::Transport& transport,
-                 const Liveness& liveness, replica::KeyListener& keys);
+                 const Liveness& liveness, replica::KeyListener& keys, replica::SetAside& set_aside);
   ~ReplicaManager();
 
   // Recovers the log and opens the replicas in it. Suspends.
@@ -54,6 +61,8 @@ class ReplicaManager final : private replica::Host {
   void start(fiber::Scope& scope);
   // A sorted file was found damaged. The replicas that use it will be restored.
   void note_damage();
+  // The group's replica here differs from the majority at `index`. Does not suspend.
+  void set_aside(GroupId group, LogIndex index);
   // After open().
   replica::LogWriter& log_writer() { return *log_writer_; }
   replica::ReplayGuard& replay_guard() { return replay_guard_; }
@@ -66,6 +75,13 @@ class ReplicaManager final : private replica::Host {
     GroupId group;
     uint32_t generation = 0;
     std::shared_ptr<kv::StateMachine> machine;  // the child's initial state
+  };
+  // A replica between the two steps that follow a difference.
+  struct Differing {
+    std::weak_ptr<replica::Replica> stopped;
+    LogIndex index;
+    replica::Remains remains;
+    wal::GroupState state;  // of the empty replica that follows
   };
   // The replica of a group that the map gives this node; generation 0: none.
   struct Wanted {
@@ -94,7 +110,9 @@ class ReplicaManager final : private replica::Host {
   Result<void> announce_restoring(GroupId group, const Error& damage, const std::vector<wal::GroupState>& states);
   Result<void> begin_empty(wal::GroupState& state);
   Result<void> empty_damaged_replicas();
+  wal::GroupState take_out(replica::Replica& replica);
   Result<void> empty_replica(GroupId group);
+  Result<void> replace_differing_replicas();
   Result<void> find_left_files();
   Result<void> remove_left_files();
   Result<void> keep_replicas();  // fiber: creates and removes replicas
@@ -121,6 +139,7 @@ class ReplicaManager final : private replica::Host {
   replica::Transport& transport_;
   const Liveness& liveness_;
   replica::KeyListener& keys_;
+  replica::SetAside& set_aside_;
   replica::ReplicaScheduler replica_scheduler_;  // outlives log_writer_, whose callbacks hold replicas
   replica::ReplayGuard replay_guard_;
   std::unique_ptr<wal::Log> log_;
@@ -134,9 +153,10 @@ class ReplicaManager final : private replica::Host {
   std::map<GroupId, Instant> children_to_elect_;  // split children that start elections here, and until when
   // Removed replicas whose files still exist. A pointer expires when no fiber uses the replica any more.
   std::map<GroupId, std::weak_ptr<replica::Replica>> leaving_;
-  uint64_t followed_ = 0;    // version of the map that work_ was last notified of
-  bool has_damage_ = false;  // a replica may use a damaged file
-  fiber::Condition work_;    // wakes keep_replicas()
+  std::map<GroupId, Differing> differing_;  // these groups are not in the table, and must get no other replica
+  uint64_t followed_ = 0;                   // version of the map that work_ was last notified of
+  bool has_damage_ = false;                 // a replica may use a damaged file
+  fiber::Condition work_;                   // wakes keep_replicas()
 };
 
 }  // namespace mneme::node

@@ -1,4 +1,5 @@
-// The files of replicas: damaged checkpoints and sorted files, and what removed replicas have left.
+// The files of replicas: damaged checkpoints and sorted files, states that differ from the majority's, and what removed
+// replicas have left.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -114,6 +115,7 @@ Result<void> ReplicaManager::empty_damaged_replicas() {
   for (const auto& [group, replica] : replicas_.all())
     if (replica->machine().table().files()->damage()) damaged.push_back(group);
   for (const GroupId group : damaged) {
+    if (differing_.contains(group)) continue;  // it was set aside meanwhile
     const replica::Replica& replica = *replicas_.find(group);
     const Error* damage = replica.machine().table().files()->damage();
     if (damage == nullptr) continue;  // a snapshot has come meanwhile
@@ -127,21 +129,68 @@ Result<void> ReplicaManager::empty_damaged_replicas() {
   return {};
 }
 
-// Replaces a running replica by an empty, suspect one with the same term and vote.
-Result<void> ReplicaManager::empty_replica(GroupId group) {
-  std::shared_ptr<replica::Replica> replica = replicas_.hold(group);
-  const raft::Status& status = replica->raft().status();
+// Takes a retired replica out of the table, and encodes the record of an empty, suspect one with the same term and
+// vote. Returns the state of that one. The caller holds the replica until the record is durable, so that its files
+// stay.
+wal::GroupState ReplicaManager::take_out(replica::Replica& replica) {
+  CHECK(replica.is_retired());
+  const GroupId group = replica.group();
+  const raft::Status& status = replica.raft().status();
   wal::GroupState state{.group = group, .generation = status.id.generation(), .hard_state = {status.term, status.vote}};
-  replica->retire();
   replicas_.remove(group);
   if (config_.observer) config_.observer->replica_removed(identity_.node, group);
   record_as_empty(state, log_writer_->batch_of_its_own());
+  return state;
+}
+
+// Replaces a running replica by an empty one.
+Result<void> ReplicaManager::empty_replica(GroupId group) {
+  std::shared_ptr<replica::Replica> replica = replicas_.hold(group);
+  replica->retire();
+  wal::GroupState state = take_out(*replica);
   log_writer_->wait_until_durable();
   env_.trace.reached(Probe::damaged_replica_emptied);
   // A fiber may still write into the directory of the old replica.
   for (const std::weak_ptr<replica::Replica> old = std::exchange(replica, nullptr); !old.expired();)
     env_.clock.sleep_for(env_.scheduler, kRetiredPoll);
   return open_replica(std::move(state));
+}
+
+void ReplicaManager::set_aside(GroupId group, LogIndex index) {
+  const std::shared_ptr<replica::Replica> replica = replicas_.hold(group);
+  if (config_.observer) config_.observer->setting_aside(identity_.node, group);
+  // These children would inherit the difference. Their groups get empty replicas here, as after a missed split.
+  std::erase_if(pending_children_, [&](const PendingChild& child) { return child.origin.parent == group; });
+  replica::Remains remains = replica->set_aside();
+  differing_[group] = {replica, index, std::move(remains), take_out(*replica)};
+  log_writer_->when_durable([this, replica, index] {
+    ++storage_.activity.replicas_set_aside;
+    env_.trace.reached(Probe::differing_replica_emptied);
+    env::log(env_.trace, env::Level::kError, "digest",
+             "the replica of {} on this node has stopped, because its data at log index {} is not that of the "
+             "majority; the other replicas will restore it",
+             shard::name_of_shard(replica->group()), index.value);
+  });
+  replicas_.notify_change();
+  work_.notify_all();
+}
+
+// A split child without a checkpoint holds its parent. So the parent stays suspect in the log until the child has one,
+// and a restart before that empties the child, too (recreate_child()).
+Result<void> ReplicaManager::replace_differing_replicas() {
+  for (auto next = differing_.begin(); next != differing_.end();) {
+    auto& [group, differing] = *next;
+    if (!differing.stopped.expired()) {
+      ++next;
+      continue;
+    }
+    set_aside_.add(group, differing.index, std::move(differing.remains));
+    TRY(open_replica(std::move(differing.state)));
+    announce_if_emptied(*replicas_.find(group));
+    unsettled_.insert(group);  // the map may have changed meanwhile
+    next = differing_.erase(next);
+  }
+  return {};
 }
 
 // Finds the directories of replicas that were removed before the node started.

@@ -20,6 +20,7 @@
 #include "core/node/verify_log.h"
 #include "core/replica/checkpoint_store.h"
 #include "core/replica/disk/disk_reserve.h"
+#include "core/replica/set_aside.h"
 #include "core/wal/anchor.h"
 #include "core/wal/segment_file.h"
 
@@ -47,7 +48,7 @@ bool is_written_by_node(std::string_view name) {
   if (name.ends_with(".tmp")) name.remove_suffix(4);
   return std::ranges::find(kSmallFiles, name) != kSmallFiles.end() || name == kLogDirectory ||
          name == replica::kReserveFile || name == replica::kReplayFile || name == storage::kSortedDirectory ||
-         group_of_directory(name);
+         name == replica::kSetAsideDirectory || group_of_directory(name);
 }
 
 class DirectoryVerifier {

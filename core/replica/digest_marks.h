@@ -23,10 +23,11 @@ class DigestMarks {
       marks_[i] = {machine.applied(), machine.digest()};
   }
 
-  // The marks and the current state. Leaves out index 0, where a replica that waits for its first snapshot is empty.
+  // The marks and the current state. Leaves out index 0, where a replica that waits for its first snapshot is empty,
+  // and the digest 0, which the meta group's machine gives in the middle of an entry.
   Digests with_current(const kv::StateMachine& machine) const {
     Digests all(marks_.begin(), marks_.end());
-    all[machine.applied()] = machine.applied_digest();
+    if (const uint64_t digest = machine.applied_digest(); digest != 0) all[machine.applied()] = digest;
     all.erase(LogIndex());
     return all;
   }

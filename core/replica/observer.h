@@ -51,6 +51,8 @@ class Observer {
   virtual void frame_refused(NodeId /*node*/, NodeId /*peer*/, const Error& /*why*/) {}
   // The node reports to its operators that the replicas of the group differ at `index`.
   virtual void digests_differ(NodeId /*node*/, GroupId /*group*/, LogIndex /*index*/) {}
+  // The node is about to stop its replica of the group, which differs from the majority, and to have it restored.
+  virtual void setting_aside(NodeId /*node*/, GroupId /*group*/) {}
   // The participant has told the transaction to wait, so the transaction keeps its locks meanwhile.
   virtual void transaction_waits(const kv::TransactionId& /*transaction*/, GroupId /*participant*/) {}
   // The feeds of CLIENT TRACKING have reported a change to the node's tracker. Null: any key may have changed.

@@ -53,6 +53,7 @@
 #include "core/replica/read_server.h"
 #include "core/replica/replay_guard.h"
 #include "core/replica/replica_scheduler.h"
+#include "core/replica/set_aside.h"
 #include "core/storage/file_writer.h"
 
 namespace mneme::replica {
@@ -135,6 +136,11 @@ class Replica final : public ReplicaOwner, public std::enable_shared_from_this<R
   // Stops the replica while the node goes on: settles all waiting calls and ignores later messages. Its files and its
   // records in the log stay.
   void retire();
+  // Retires a replica whose state differs from that of the majority. A leader first hands over to a follower that has
+  // its whole log, if there is one.
+  Remains set_aside();
+  // Becomes true at set_aside(), and outlives the replica. Code that sends the files of a checkpoint checks it.
+  std::shared_ptr<const bool> is_set_aside() const { return is_set_aside_; }
 
   // `time`: the sender's log time, which came with the message.
   void step(raft::Message message, LogTime time = {});
@@ -251,6 +257,7 @@ class Replica final : public ReplicaOwner, public std::enable_shared_from_this<R
   ReadServer reads_{part(), time_, calls_, backlog_, proposer_, observer_};
   Leadership leadership_{part()};
   DigestMarks digest_marks_;
+  const std::shared_ptr<bool> is_set_aside_ = std::make_shared<bool>(false);
   Epoch epoch_seen_;  // of the shard, and the version of the map, when host_ last heard of them
   uint64_t map_seen_ = 0;
   uint64_t seal_seen_ = 0;

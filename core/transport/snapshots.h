@@ -56,7 +56,8 @@ class Snapshots {
  private:
   friend Recount;
 
-  Result<void> transfer(GroupId group, const raft::Message& message, const kv::Checkpoint& checkpoint, bool& damaged);
+  Result<void> transfer(GroupId group, const raft::Message& message, const kv::Checkpoint& checkpoint,
+                        const bool& is_set_aside, bool& damaged);
   bool must_give_way(NodeId to) const;
   void limit_rate(size_t bytes);  // suspends
   void report_failure(GroupId group, ReplicaId to);

@@ -63,7 +63,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The data on n{{ $labels.peer }} differs from that of other replicas, or did within the last hour"
-          description: "`mneme cluster status` and the logs name the shard. Stop the node, and replace it."
+          description: "`mneme cluster status` and the logs name the shard, and say whether the others restore it."
+
+      - alert: MnemeReplicaSetAside
+        expr: mneme_set_aside_bytes > 0 or increase(mneme_replicas_set_aside_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has stopped a replica whose data differed from that of the majority"
+          description: "The others restore it. Check the machine's memory, then remove set-aside in the data directory."
 
       - alert: MnemeLinkBroken
         expr: mneme_sick{state="link_broken"} == 1

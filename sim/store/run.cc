@@ -111,6 +111,10 @@ class KvRun {
     oracle_.has_damaged_checkpoint = [this](NodeId id, GroupId group) {
       return nodes_.machine_of(id) != 0 && cluster_.damage().has_damaged_checkpoint(nodes_.machine_of(id), group);
     };
+    oracle_.after_difference_spread = [this](NodeId id, GroupId group) {
+      for (uint32_t n = 1; n <= nodes_.size(); ++n)
+        if (!id || nodes_.id(n) == id) cluster_.damage().damage_replica(n, group);
+    };
     oracle_.shape().after_step = [this](const shard::Shard& shard) { faults_.stepped(shard); };
     oracle_.max_sessions = cluster_.tuning().max_sessions;
     oracle_.world_time = [this] { return world_.now(); };

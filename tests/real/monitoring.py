@@ -137,10 +137,9 @@ def check_odd_replica(page, prometheus, writer, odd):
         make_odd(writer, odd)
     except PermissionError:
         return print("no odd replica: this machine does not let a process write to the memory of its child")
-    page.wait_for("#nodes", "data differs")
-    page.wait_for("#problems", f"on n{odd.id} differs from that of the other replicas")
+    page.wait_for("#problems", f"n{odd.id} has stopped its replica of shard")
     page.check("odd")
-    wait_until(lambda: "MnemeReplicasDiffer" in prometheus.firing(), 30, "the alert fires")
+    wait_until(lambda: "MnemeReplicaSetAside" in prometheus.firing(), 30, "the alert fires")
 
 
 def test(binary, arguments):

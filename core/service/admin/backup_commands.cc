@@ -22,12 +22,15 @@
 namespace mneme::node {
 
 struct BackupPin : fiber::Timer {
-  explicit BackupPin(const storage::Version& version)
-      : Timer([](Timer& timer) { static_cast<BackupPin&>(timer).files.clear(); }), files(version.files()) {}
+  BackupPin(const storage::Version& version, const replica::Replica& source)
+      : Timer([](Timer& timer) { static_cast<BackupPin&>(timer).files.clear(); }),
+        files(version.files()),
+        is_source_set_aside(source.is_set_aside()) {}
   // Without a timeout, a stopped tool would keep files that compaction has replaced for ever.
   void renew(const Env& env) { env.clock.timers().arm(*this, env.clock.now() + env.tuning.backup_pin); }
 
   std::vector<std::shared_ptr<storage::SortedFile>> files;
+  std::shared_ptr<const bool> is_source_set_aside;
 };
 
 namespace {
@@ -92,7 +95,7 @@ Result<void> pin_backup_checkpoint(Server& server, Client& client, kv::Args args
     protocol::put_null(out);
     return {};
   }
-  client.backup_pin = std::make_shared<BackupPin>(*checkpoint.files);
+  client.backup_pin = std::make_shared<BackupPin>(*checkpoint.files, *replica);
   client.backup_pin->renew(server.local.env);
   protocol::put_bulk(out, checkpoint.manifest());
   return {};
@@ -101,6 +104,7 @@ Result<void> pin_backup_checkpoint(Server& server, Client& client, kv::Args args
 Result<void> read_pinned_file(Server& server, Client& client, kv::Args args, std::string& out) {
   BackupPin* pin = client.backup_pin.get();
   if (pin == nullptr || pin->files.empty()) return fail(ErrorCode::kUnavailable, "this connection has pinned no files");
+  if (*pin->is_source_set_aside) return fail(ErrorCode::kUnavailable, "the replica here differs from the majority");
   // A copy, because the pin may end while the read suspends.
   const auto file = pin->files[TRY(backup_argument(args[2], pin->files.size() - 1))]->shared_from_this();
   // A read beyond the end would mark the file as damaged.

@@ -1,6 +1,7 @@
 // What a node keeps only for its operators.
 #pragma once
 
+#include "core/replica/set_aside.h"
 #include "core/service/admin/census.h"
 #include "core/service/admin/health.h"
 #include "core/service/admin/observe/digest_watch.h"
@@ -18,7 +19,8 @@ struct Monitoring {
         latency(local.env.clock),
         health(local.env, local.config, local.identity, local.map, local.replicas, local.peers.liveness),
         census(local.env.scheduler),
-        digest_watch(local.env, local.config, local.identity, local.map, local.replicas, local.peers.broadcast),
+        digest_watch(local),
+        set_aside(local.storage, local.config.election_timeout),
         saves(local.env, local.replicas),
         monitors(local.env, clients.table, local.storage.announcer, clients.stats, latency) {}
 
@@ -28,6 +30,7 @@ struct Monitoring {
   Health health;
   Census census;
   DigestWatch digest_watch;
+  replica::SetAside set_aside;
   Saves saves;
   Monitors monitors;
 };

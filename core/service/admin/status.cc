@@ -128,7 +128,18 @@ Json digest_mismatches(const Server& server) {
     list.push_back(json_object({{"group", group.value},
                                 {"index", mismatch.index.value},
                                 {"odd", node_list(mismatch.odd)},
-                                {"has_majority", mismatch.has_majority}}));
+                                {"has_majority", mismatch.has_majority},
+                                {"may_repair", server.monitoring.digest_watch.may_repair(group)}}));
+  return list;
+}
+
+Json set_aside_folders(const Server& server) {
+  Json list = Json::array();
+  for (const auto& [number, folder] : server.monitoring.set_aside.folders())
+    list.push_back(json_object({{"group", folder.group.value},
+                                {"index", folder.index.value},
+                                {"bytes", folder.bytes},
+                                {"path", folder.path}}));
   return list;
 }
 
@@ -225,6 +236,7 @@ Json own_status(const Server& server) {
   out["sick"] = sick_list(server);
   out["cut_off"] = node_list(server.local.peers.sickness.cut_off());
   out["digest_mismatches"] = digest_mismatches(server);
+  out["set_aside"] = set_aside_folders(server);
   out["map_version"] = server.local.map.version();
   out["full"] = (memory_flags(server.clients) & kMemoryFull) != 0;
   out["older_copy"] = server.local.peers.rollback_watch.rolled_back();

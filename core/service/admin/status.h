@@ -14,8 +14,10 @@
 //   disk_free_bytes        only when ready; null: unknown
 //   sick                   only when ready: the names of the sick_states() that hold (observe/readings.h)
 //   cut_off                only when ready: the nodes that others reach, and this one does not
-//   digest_mismatches      only when ready; of each: group, index, odd, has_majority (observe/digest_comparison.h)
-//   older_copy             only when ready: a peer has heard of more of this node's log than the process found at its
+//   digest_mismatches      only when ready; of each: group, index, odd, has_majority, may_repair
+//   (observe/digest_watch.h) set_aside              only when ready; of each folder: group, index, bytes, path
+//   (core/replica/set_aside.h) older_copy             only when ready: a peer has heard of more of this node's log than
+//   the process found at its
 //                          start (core/transport/rollback_watch.h)
 //   groups                 only when ready: the replicas on this node; of each:
 //     group, replica (core/raft/text.h), role, term, epoch, slots, bytes

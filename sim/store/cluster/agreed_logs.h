@@ -3,6 +3,7 @@
 // KvReplicas keeps this record during the run, and oracles/log_judge.h reads it afterwards.
 #pragma once
 
+#include <set>
 #include <unordered_map>
 
 #include "core/kv/batch.h"
@@ -55,6 +56,9 @@ struct AgreedLogs {
     bool has_locks = false;  // the shard, after the entry
     size_t deferred = 0;     // so many of its last units were beyond the entry's budget
   };
+
+  // By group, the nodes whose replica has ever had the difference that a fault makes (difference.h).
+  std::map<GroupId, std::set<NodeId>> differed;
 
   LogEnds ends() const {
     LogEnds ends;

@@ -73,7 +73,8 @@ void KvCluster::make_config(uint32_t n) {
     config.process_memory = [overhead](size_t data, size_t) { return data + data * overhead / 100; };
   }
   // Real nodes always judge their readiness. Its reads wake groups, which would hide a lost wake-up in all runs.
-  config.monitored = world_.fate().between(0, 1, Choice::kMachine, 0, 0, 7) == 1;
+  config.monitored = world_.fate().between(0, 1, Choice::kMachine, 0, 0, 7) == 1 ||
+                     options_["differing_replicas"] > 0;  // only monitored nodes compare their digests
   if (world_.fate().between(0, 1, Choice::kMachine, 0, 0, 91) == 1) config.appear = "cluster";
   config.observer = &replicas_;
   config.secrets = {"the secret of the cluster"};

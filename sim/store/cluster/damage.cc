@@ -91,6 +91,15 @@ void KvDamage::damage(uint32_t n, const std::string& path) {
     wipe(n);
 }
 
+void KvDamage::damage_replica(uint32_t n, GroupId group) {
+  if (!disks_[n - 1].damaged_checkpoints.contains(group)) damage(n, fmt::format("group-{}/", group));
+}
+
+void KvDamage::make_different(uint32_t n, GroupId group) {
+  damage_replica(n, group);
+  replicas_.made_different(nodes_.id(n), group);
+}
+
 bool KvDamage::has_damaged_checkpoint(uint32_t n, GroupId group) const {
   const GroupId last_founded(shard::kMetaGroup.value + static_cast<uint64_t>(options_[KvOption::shards]));
   const std::set<GroupId>& damaged = disks_[n - 1].damaged_checkpoints;

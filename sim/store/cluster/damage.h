@@ -36,6 +36,10 @@ class KvDamage {
   void damage(uint32_t machine);
   // The same for the file `path`. If it belongs to a checkpoint, only the replica of that group counts as damaged.
   void damage(uint32_t machine, const std::string& path);
+  // Notes that the machine's replica of the group may be emptied, as if its checkpoint were damaged.
+  void damage_replica(uint32_t machine, GroupId group);
+  // The same, because a fault has changed the state of that replica (difference.h).
+  void make_different(uint32_t machine, GroupId group);
   // Empties the disk of a machine that is down. The machine keeps its node's id.
   void wipe(uint32_t machine);
   // Gives a machine that is down an empty disk for a new node, so that nothing on it is damaged.

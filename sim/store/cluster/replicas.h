@@ -19,6 +19,8 @@ class KvReplicas : public replica::Observer {
   virtual void rolled_back(NodeId node) = 0;
   // The node's log is, or may be, damaged, so its replicas may be suspect from the next start on.
   virtual void damaged(NodeId node) = 0;
+  // A fault has changed the state of the node's replica (difference.h).
+  virtual void made_different(NodeId node, GroupId group) = 0;
 
   // The last view of the node's replica; null: the process has ended, or the replica has not started.
   virtual const raft::View* last_seen(NodeId node, GroupId group) const = 0;

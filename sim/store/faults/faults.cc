@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "core/base/text.h"
+#include "sim/store/cluster/difference.h"
 
 namespace mneme::sim {
 
@@ -38,6 +39,46 @@ class CheckpointRot final : public KvFault<> {
 
  private:
   bool unreadable_ = false;
+};
+
+// See cluster/difference.h. Entries overwrite the difference and restarts drop it, so the fault makes it again and
+// again while it lasts. The replica may be emptied, so it counts like one with a damaged checkpoint.
+class DifferingReplica final : public KvFault<> {
+ public:
+  static constexpr bool kDamagesDisk = true;
+  bool draw(const FaultDraws& d) override {
+    at /= 2;  // early, so that other faults meet the repair
+    duration = std::min(d.lasting(1000, 30'000), d.targets.until - at);
+    choice_ = d.between(0, 1000, 5);
+    return d.aim_at_damageable(*this);
+  }
+  void strike(KvFaults& run) const override { change_state(run, duration); }
+  std::string text() const override {
+    return fmt::format("change the state of a replica on n{} in memory, for {}", server, format_seconds(duration));
+  }
+  void parameters(FaultParameters& p) override {
+    Fault::parameters(p);
+    p.add("choice", FaultParameters::Type::kChoice, choice_);
+  }
+
+ private:
+  static constexpr WorldTime kPause = 100 * kMillisecond;
+
+  void change_state(KvFaults& run, WorldTime left) const {
+    if (left > kPause) run.later(kPause, [=, &run, self = *this] { self.change_state(run, left - kPause); });
+    const node::Server* node = run.machine(server).unwinding() ? nullptr : run.cluster().service(server);
+    if (node == nullptr || !node->local.config.monitored || !run.host().may_damage(server)) return;
+    const auto& replicas = node->local.replicas.all();
+    if (replicas.empty()) return;
+    const auto& [group, replica] = *std::next(replicas.begin(), static_cast<ptrdiff_t>(choice_ % replicas.size()));
+    auto& machine = const_cast<kv::StateMachine&>(replica->machine());
+    if (is_different(machine.scripts().last_time_us) || !can_make_different(machine)) return;
+    make_different(machine);
+    run.world().trace().record(server, "fault", fmt::format("the state of group {} differs", group), env::Level::kInfo);
+    run.damage().make_different(server, group);
+  }
+
+  uint64_t choice_ = 0;  // selects the replica
 };
 
 // Only a rolling restart, unless the run has the option `previous_release`.
@@ -78,6 +119,8 @@ std::span<const FaultKind> kv_fault_kinds() {
         fault_kind<CheckpointRot>(48, {"faults", "checkpoint_rots", "", 0, 1000, 0, 3,
                                        "power losses with damage to one of the machine's checkpoints"}),
         kv_intrusion_kind(),
+        fault_kind<DifferingReplica>(140, {"faults", "differing_replicas", "", 0, 1000, 0, 1,
+                                           "times that a replica's state changes in memory, which its digest shows"}),
         fault_kind<Upgrade>(65, {"faults", "upgrades", "", 0, 10, 0, 0,
                                  "orderly restarts of the founders, one by one, with this release"}),
     };

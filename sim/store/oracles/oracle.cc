@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/replica/replica.h"
+#include "sim/store/cluster/difference.h"
 #include "sim/world/memory_ledger.h"
 
 namespace mneme::sim {
@@ -33,7 +34,8 @@ void KvOracle::started(NodeId node, GroupId id, const raft::Raft& raft, LogIndex
   if (!violated_) return raft_changed(node, id, raft);
   if (auto wrong = group.cluster.restarted(raft)) return violate(id, "raft invariant", *wrong);
   if (auto wrong = check_suspect(node, id, raft.status())) return violate(id, "raft invariant", *wrong);
-  if (applied) compare_digest(node, id, applied, digest);
+  // After a fault's difference, opened() compares, because only that call shows the replica's state.
+  if (applied && logs_.differed.empty()) compare_digest(node, id, applied, digest);
   raft_changed(node, id, raft);
 }
 
@@ -58,16 +60,38 @@ void KvOracle::frame_refused(NodeId node, NodeId peer, const Error& why) {
   violate({}, "false alarm", fmt::format("n{} refuses an authentic frame of n{}: {}", node, peer, why.message));
 }
 
-// compare_digest() would have found a true difference earlier.
+// compare_digest() would have found any other difference earlier.
 void KvOracle::digests_differ(NodeId node, GroupId group, LogIndex index) {
+  if (logs_.differed.contains(group)) return;
   violate(group, "false alarm",
           fmt::format("n{} reports different digests of group {} at index {}", node, group, index));
+}
+
+// Two replicas with the difference may be a majority against one without it.
+void KvOracle::setting_aside(NodeId node, GroupId group) {
+  const auto differed = logs_.differed.find(group);
+  if (differed == logs_.differed.end() || (!differed->second.contains(node) && differed->second.size() < 2))
+    violate(group, "false alarm",
+            fmt::format("n{} sets its replica of group {} aside, although no majority differs from it", node, group));
+  if (!shape_.map().rules().digest_repair)
+    violate(group, "false alarm", fmt::format("n{} sets its replica of group {} aside during an upgrade", node, group));
+}
+
+bool KvOracle::note_difference(NodeId node, GroupId group) {
+  if (logs_.differed.empty()) return false;
+  const auto replica = replicas_[{node, group}].lock();
+  if (!replica || !is_different(replica->machine().scripts().last_time_us)) return false;
+  if (std::set<NodeId>& nodes = logs_.differed[group]; nodes.insert(node).second)
+    after_difference_spread(nodes.size() == 1 ? node : NodeId(), group);
+  return true;
 }
 
 void KvOracle::opened(const std::weak_ptr<const replica::Replica>& opened) {
   const auto replica = opened.lock();
   replicas_[{replica->id().node(), replica->group()}] = opened;
   if (before_comparing) before_comparing(*replica, " at its start");
+  if (const kv::StateMachine& machine = replica->machine(); machine.applied() && !logs_.differed.empty())
+    compare_digest(replica->id().node(), replica->group(), machine.applied(), machine.digest());
 }
 
 std::unique_ptr<replica::RaftObserver> KvOracle::observe_raft(const replica::Replica& replica,
@@ -171,7 +195,7 @@ const raft::View* KvOracle::last_seen(NodeId node, GroupId id) const {
 }
 
 void KvOracle::compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest, const char* event) {
-  if (!violated_) return;
+  if (note_difference(node, group) || !violated_) return;
   if (before_comparing)
     if (const auto replica = replicas_[{node, group}].lock()) before_comparing(*replica, event);
   AgreedLogs::Applied& entry = logs_.at(group, index);
@@ -196,10 +220,10 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
   if (after_apply) after_apply(group, entry);
   AgreedLogs::Applied& slot = logs_.at(group, entry.index);
   if (!slot.known) {
-    const uint64_t known = slot.digest;
+    const uint64_t known = slot.digest != 0 || note_difference(node, group) ? slot.digest : digest;
     // A copy, so that the node's memory is free when the node drops the entry.
     auto payload = entry.payload ? std::make_shared<const std::string>(*entry.payload) : nullptr;
-    slot = {true, entry.kind, std::move(payload), known == 0 ? digest : known, world_time(), node, entry.term};
+    slot = {true, entry.kind, std::move(payload), known, world_time(), node, entry.term};
     slot.deferred = deferred;
     if (const auto replica = replicas_[{node, group}].lock()) {
       const kv::Table& table = replica->machine().table();

@@ -6,6 +6,9 @@
 //   at each restart       a replica is suspect only after damage, and keeps its term and vote even then
 //   at each index         all replicas have the same digest, and follow the specification of two-phase commit
 //                         (commit_spec.h)
+//   after a difference    that a fault has made (cluster/difference.h), only the replicas that have it are not
+//   compared;
+//                         no other group raises an alarm, and no replica is set aside without a majority against it
 //   with leases           while a replica has a lease, no other one leads in a later term, and it knows that every
 //                         entry is committed that any replica has applied. So it knows every split, too, and no slot is
 //                         served under the leases of two groups
@@ -48,6 +51,7 @@ class KvOracle final : public KvReplicas {
   void shard_changed(NodeId node, GroupId group, LogIndex applied, const kv::ShardState& shard) override;
   void frame_refused(NodeId node, NodeId peer, const Error& why) override;
   void digests_differ(NodeId node, GroupId group, LogIndex index) override;
+  void setting_aside(NodeId node, GroupId group) override;
   void transaction_waits(const kv::TransactionId& loan, GroupId lender) override;
   void change_reported(NodeId node, const kv::ChangeList::Change* change) override;
   void read_served(NodeId node, GroupId group, const kv::Origin& origin, const Rules& rules, LogIndex applied,
@@ -82,6 +86,10 @@ class KvOracle final : public KvReplicas {
   void stopped(NodeId node) override;
   void rolled_back(NodeId node) override;
   void damaged(NodeId node) override { damaged_.insert(node.value); }
+  void made_different(NodeId node, GroupId group) override { logs_.differed[group].insert(node); }
+  // Called when a snapshot or split has passed a fault's difference on, for each replica that may be set aside then.
+  // Node 0: all replicas of the group.
+  std::function<void(NodeId, GroupId)> after_difference_spread = [](NodeId, GroupId) {};
   // Besides damaged(), the only reason for which a replica may be suspect.
   std::function<bool(NodeId, GroupId)> has_damaged_checkpoint = [](NodeId, GroupId) { return false; };
   // How often any node has found its log damaged so far.
@@ -116,6 +124,8 @@ class KvOracle final : public KvReplicas {
   Violation check_leases(GroupId id, const Group& group) const;
   // All replicas must have the same digest at an index.
   void compare_digest(NodeId node, GroupId group, LogIndex index, uint64_t digest, const char* event = "");
+  // True if the replica has the difference that a fault has made in this run.
+  bool note_difference(NodeId node, GroupId group);
   // Tells lifetimes_ whether a majority of the group's voters knows the group's time.
   void count_timed(GroupId group);
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/raft/quorum.h"
+
 namespace mneme::node {
 
 namespace {
@@ -33,7 +35,31 @@ DigestMismatch find_odd_replicas(const GroupDigests& replicas) {
   return best;
 }
 
+bool is_majority(const std::set<NodeId>& nodes, const std::vector<ReplicaId>& voters) {
+  const auto among = std::ranges::count_if(voters, [&](ReplicaId voter) { return nodes.contains(voter.node()); });
+  return static_cast<size_t>(among) >= raft::majority_of(voters.size());
+}
+
 }  // namespace
+
+std::optional<LogIndex> outvoted_at(NodeId node, const GroupDigests& replicas,
+                                    const raft::Configuration& configuration) {
+  const replica::Digests& own = replicas.at(node);
+  std::set<NodeId> agreeing;  // with `node`, at the indexes seen so far
+  for (auto mark = own.rbegin(); mark != own.rend(); ++mark) {
+    std::map<uint64_t, std::set<NodeId>> by_digest;
+    for (const auto& [other, digests] : replicas)
+      if (const auto found = digests.find(mark->first); found != digests.end()) by_digest[found->second].insert(other);
+    agreeing.merge(std::set(by_digest[mark->second]));
+    for (const auto& [digest, nodes] : by_digest) {
+      if (!is_majority(nodes, configuration.voters)) continue;
+      if (configuration.joint() && !is_majority(nodes, configuration.outgoing)) continue;
+      const bool agrees = std::ranges::any_of(nodes, [&](NodeId other) { return agreeing.contains(other); });
+      return agrees ? std::nullopt : std::optional(mark->first);
+    }
+  }
+  return std::nullopt;
+}
 
 DigestComparison compare_digests(const GroupDigests& replicas) {
   DigestComparison result;

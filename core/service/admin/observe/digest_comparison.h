@@ -2,6 +2,9 @@
 //
 // Replicas differ if two of them have different digests at the newest index of which both know a digest. Older indexes
 // do not count, because the difference may have been overwritten since.
+//
+// A mismatch is enough for an alert. Replacing a replica needs more: a majority of all voters, and not only of those
+// that have answered, must have one other digest at one index. That majority keeps the group available meanwhile.
 #pragma once
 
 #include <map>
@@ -10,6 +13,7 @@
 #include <vector>
 
 #include "core/base/ids.h"
+#include "core/raft/configuration.h"
 #include "core/replica/digest_marks.h"
 
 namespace mneme::node {
@@ -29,5 +33,11 @@ struct DigestComparison {
 using GroupDigests = std::map<NodeId, replica::Digests>;
 
 [[nodiscard]] DigestComparison compare_digests(const GroupDigests& replicas);
+
+// The newest index at which a majority of the voters agrees on another digest than the replica on `node`. A joint
+// configuration needs a majority of both halves. Nothing if there is no such index, or if the replica agrees with a
+// member of that majority at a newer one.
+[[nodiscard]] std::optional<LogIndex> outvoted_at(NodeId node, const GroupDigests& replicas,
+                                                  const raft::Configuration& configuration);
 
 }  // namespace mneme::node

@@ -1,24 +1,28 @@
 // Regularly compares the digests of this node's replicas with those of the other replicas of their groups.
 //
-// Replicas that have applied the same entries have the same digest, unless a bug or faulty hardware has changed one. A
-// mismatch is only reported: in the log, MNEME.STATUS and the metrics. It lasts until the odd replicas agree with the
-// others again, or have left the group. No Raft message is sent, so idle groups stay quiescent.
+// Replicas that have applied the same entries have the same digest, unless a bug or faulty hardware has changed one.
+// Each node reports a mismatch in its log, MNEME.STATUS and the metrics, until the odd replicas agree with the others
+// again, or have left the group. No Raft message is sent, so idle groups stay quiescent.
+//
+// A node whose own replica is outvoted (digest_comparison.h) has it set aside and restored, except during an upgrade,
+// when a difference may come from the releases. A node decides that only by its own comparison, because another node
+// may be the faulty one. Other nodes just prompt it to compare at once.
 //
 // The node asks the nodes with which it shares a group (core/transport/broadcast.h):
 //
 //   question   kQuestion u8, the asking node u64
 //   answer     the answering node u64; then for each mark (core/replica/digest_marks.h) of each replica whose group the
-//              asking node is in: group u64, index u64, digest u64
+//              asking node is in: group u64, index u64, digest u64. Suspect replicas are left out: they do not vote, so
+//              a majority with one of them would not keep the group available.
+//   prompt     kQuestion u8, and nothing else; only with Rules::digest_repair. Its answer is empty.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <string>
 
-#include "core/cluster/identity.h"
-#include "core/cluster/map_cache.h"
-#include "core/replica/replica_table.h"
 #include "core/service/admin/observe/digest_comparison.h"
-#include "core/transport/broadcast.h"
+#include "core/service/local_node.h"
 
 namespace mneme::node {
 
@@ -27,32 +31,39 @@ class DigestWatch {
   static constexpr char kQuestion = 'D';
   static constexpr int kIntervalTimeouts = 5;  // election timeouts between two rounds
 
-  // All references outlive the DigestWatch.
-  DigestWatch(Env& env, const Config& config, const Identity& identity, const MapCache& map,
-              const replica::ReplicaTable& replicas, Broadcast& broadcast)
-      : env_(env), config_(config), identity_(identity), map_(map), replicas_(replicas), broadcast_(broadcast) {}
+  // Stops this node's replica of the group, which is outvoted at the index. Does not suspend.
+  using SetAside = std::function<void(GroupId, LogIndex)>;
+
+  // `local` outlives the DigestWatch.
+  explicit DigestWatch(const LocalNode& local) : local_(local), prompted_(local.env.scheduler) {}
 
   // Runs until the fiber is cancelled.
-  void run();
-  std::string answer(std::string_view question) const;
+  void run(const SetAside& set_aside);
+  std::string answer(std::string_view question);
 
   const std::map<GroupId, DigestMismatch>& mismatches() const { return mismatches_; }
+  // False during an upgrade of the group's nodes.
+  bool may_repair(GroupId group) const;
   // How often a replica here was compared with at least one other.
   uint64_t comparisons() const { return comparisons_; }
 
  private:
-  void compare_all();
-  void note(GroupId group, DigestComparison comparison);
-  void report_mismatch(GroupId group, const DigestMismatch& mismatch);
+  struct Gathered {
+    std::weak_ptr<const replica::Replica> own;  // the replica whose digests are among these
+    GroupDigests digests;
+  };
 
-  Env& env_;
-  const Config& config_;
-  const Identity& identity_;
-  const MapCache& map_;
-  const replica::ReplicaTable& replicas_;
-  Broadcast& broadcast_;
+  std::map<GroupId, Gathered> gather_digests();
+  std::set<NodeId> compare_all(const SetAside& set_aside);
+  void note(GroupId group, const DigestComparison& comparison);
+  void report_mismatch(GroupId group, const DigestMismatch& mismatch);
+  void check_copy_of_map(const shard::Map& agreed);
+
+  const LocalNode& local_;
   std::map<GroupId, DigestMismatch> mismatches_;
   uint64_t comparisons_ = 0;
+  bool is_prompted_ = false;  // another node has found a replica here outvoted
+  fiber::Condition prompted_;
 };
 
 }  // namespace mneme::node

@@ -167,6 +167,10 @@ void expose_digests(const Server& server, Exposition& out) {
   out.gauge("mneme_digest_mismatches",
             "Shards of this node in which the peer's data differs from that of a majority of replicas.");
   for (const auto& [node, count] : odd_replicas) out.add(count, metric_label("peer", node.value));
+  out.counter("mneme_replicas_set_aside_total", "Replicas that this node has stopped because they differed.")
+      .add(server.local.storage.activity.replicas_set_aside);
+  out.gauge("mneme_set_aside_bytes", "Size of the files that this node keeps of replicas that differed.")
+      .add(server.monitoring.set_aside.bytes());
 }
 
 void expose_map(const Server& server, Exposition& out) {

@@ -8,6 +8,7 @@
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/pages/field.h"
 #include "core/kv/text.h"
+#include "sim/store/cluster/difference.h"
 #include "sim/store/model/words.h"
 
 namespace mneme::sim {
@@ -54,8 +55,9 @@ Result<void> judge_backup(const backup::Catalogue& catalogue, const AgreedLogs& 
     const kv::Summary& summary = saved.manifest.summary;
     const std::string what = fmt::format("the backup has shard {} at index {}", saved.group, summary.index);
     const auto log = logs.groups.find(saved.group);
+    const bool has_difference = logs.differed.contains(saved.group) && is_different(summary.script_time_us);
     if (log == logs.groups.end() || summary.index.value - 1 >= log->second.size() ||
-        log->second[summary.index.value - 1].digest != summary.digest)
+        (log->second[summary.index.value - 1].digest != summary.digest && !has_difference))
       return fail(ErrorCode::kCorrupt, what + ", but no replica had that state there");
     if (const auto end = at_start.find(saved.group); end != at_start.end() && summary.index < end->second)
       return corrupt("{}, but index {} was applied before the backup began", what, end->second);

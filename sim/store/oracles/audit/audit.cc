@@ -181,9 +181,12 @@ class KvAudit : public ClusterView {
     return false;
   }
 
-  // A cluster with too many damaged disks may stop making progress. The run ends then, without a violation.
+  // A cluster with too many damaged disks may stop making progress. The run ends then, without a violation. A
+  // difference that a snapshot has passed on is damage to a second replica, which the plan has not counted.
   bool excuses_standstill() {
-    if (progress_.must_progress() || !may_damage_any_disk(options_)) return false;
+    const bool has_spread =
+        std::ranges::any_of(replicas_.logs().differed, [](const auto& group) { return group.second.size() > 1; });
+    if (progress_.must_progress() || !(may_damage_any_disk(options_) || has_spread)) return false;
     world_.trace().note(Probe::excused_majority_damaged);
     world_.trace().record(0, "world", "no progress, which is allowed: too many disks are damaged");
     return true;

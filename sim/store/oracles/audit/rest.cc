@@ -6,7 +6,7 @@
 //                its peers need.
 //   convergence  At rest every replica on a running node has applied its leader's whole log, is not suspect, and has
 //                no checkpoint left to take. The oracle has compared their digests at that index. The shard map names
-//                the leader, and the group is quiescent if all its members run.
+//                the leader, and the group is quiescent if all its members run. No replica differs from a majority.
 //
 // Checks cause no events, so they do not change a run.
 
@@ -217,6 +217,26 @@ class KvRest : public ClusterView {
          {"fibers", world_.scheduler().fibers_of(n), own_fibers(cluster_.config(n)) + raising + peers + streams}});
   }
 
+  // A sentence if a replica has kept a difference from the majority (cluster/difference.h).
+  Violation outvoted_replica(GroupId group) const {
+    if (!replicas_.logs().differed.contains(group) || !map_.rules().is_newest()) return {};
+    std::map<NodeId, int64_t> times;  // the only part of the state that may differ
+    for (const ReplicaId member : shape_.configurations(group).front().members())
+      for (const auto& replica : replicas_.replicas_on(member.node()))
+        if (replica->group() == group && serves(member.node()))
+          times[member.node()] = replica->machine().scripts().last_time_us;
+    for (const auto& one : times) {
+      const auto agrees = [&](ReplicaId voter) {
+        return times.contains(voter.node()) && times.at(voter.node()) == one.second;
+      };
+      if (!shape_.has_majority(group, agrees)) continue;
+      for (const auto& [node, time] : times)
+        if (time != one.second)
+          return fmt::format("n{} keeps its replica of group {}, which differs from the majority", node, group);
+    }
+    return {};
+  }
+
   std::optional<Finding> lags(GroupId group) const {
     auto finding = [&](std::string summary) {
       return Finding{.property = "convergence", .summary = std::move(summary), .group = group};
@@ -239,6 +259,7 @@ class KvRest : public ClusterView {
         if (replica->group() == group && (replica->checkpointer().is_due() || replica->checkpointer().is_pinned()))
           return finding(fmt::format("n{} does not take the checkpoint of group {} that is due", n, group));
     }
+    if (Violation kept = outvoted_replica(group)) return finding(std::move(*kept));
     const shard::Shard* shard = map_.shard(group);
     if (!shard || shard->last_report.term != nodes_.last_seen(leader, group)->term)
       return finding(fmt::format("the shard map does not know that n{} leads group {}", leader, group));
