@@ -75,6 +75,7 @@ struct Rules {
   bool encrypted_frames = version >= 6;   // nodes refuse frames that are only authenticated
   bool numbered_messages = version >= 6;  // a subscriber's node notices a published message that is missing
   bool restores_load = version >= 6;      // a whole restore answers other clients with LOADING
+  bool reported_reads = version >= 6;     // a script lists the undeclared keys that it reads, for CLIENT TRACKING
   bool digest_repair = version >= 6;      // a replica that differs from the majority is replaced
   bool access_of_keys = version >= 6;     // CLIENT NO-TOUCH, OBJECT FREQ and OBJECT IDLETIME
 

@@ -60,7 +60,7 @@ bool may_follow(const CommandMeta* before, const CommandMeta& meta) {
   bool inside = before != nullptr && (before->flags & kInTransaction) && !(before->flags & kLastOfTransaction);
   bool in_transaction = (meta.flags & kInTransaction) != 0;
   bool first = (meta.flags & kFirstOfTransaction) != 0;
-  if (!in_transaction && (meta.flags & ~(kNextClient | kOnFullDisk | kAsRead)) != 0) return false;
+  if (!in_transaction && (meta.flags & ~(kNextClient | kOnFullDisk | kAsRead | kReportsReads)) != 0) return false;
   if (inside != (in_transaction && !first)) return false;
   return !inside || (meta.session == before->session && meta.sequence == before->sequence);
 }
@@ -187,7 +187,8 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
   std::string_view rest = reader.rest_;
   CommandMeta before;
   const int known_flags = kKnownFlags | (reader.header_.rules().scripts_on_full_disk ? kOnFullDisk : 0) |
-                          (reader.header_.rules().scripts_as_reads ? kAsRead : 0);
+                          (reader.header_.rules().scripts_as_reads ? kAsRead : 0) |
+                          (reader.header_.rules().reported_reads ? kReportsReads : 0);
   for (uint32_t i = 0; i < reader.commands_; ++i) {
     size_t size = command_size(rest);
     if (size == 0) return fail(ErrorCode::kCorrupt, fmt::format("log entry's command {} is damaged", i));

@@ -39,7 +39,8 @@
 //        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it, 8 has permissions;
 //                from cluster version 4 on: 16 the earlier commands are of other clients;
 //                from cluster version 5 on: 32 a script that runs on a full disk (script_host.h); 64 a script
-//                that is tried as a read (script_reader.h), which no entry has
+//                that is tried as a read (script_reader.h), which no entry has;
+//                from cluster version 6 on: 128 a script whose reply also lists what it has read (script_reads.h)
 //        1    1  database; other than 0 only from cluster version 2 on
 //        2    2  reserved, 0
 //        4    4  number of arguments, including the name; at least 1
@@ -112,7 +113,8 @@ enum BatchFlag : uint8_t {
   kLastOfTransaction = 4,
   kNextClient = 16,
   kOnFullDisk = 32,
-  kAsRead = 64
+  kAsRead = 64,
+  kReportsReads = 128
 };
 
 // The fields of a command beside its arguments, as in the format above.

@@ -320,6 +320,26 @@ def reading_multi_invalidates_nothing(store):
 
 
 @case
+def computed_keys_of_scripts_are_tracked(store):
+    other, script = store.client(1), "return {redis.call('GET', ARGV[1]), redis.call('STRLEN', ARGV[2])}"
+    other.call(*mset([A, B], 7))
+    for node in range(3):
+        client = tracking_client(store, node=node)
+        for name, is_queued in ("EVAL_RO", False), ("EVAL", False), ("EVAL", True):
+            take_invalidations(store, client)
+            command = [name, script, 0, A, B]
+            require_equal(client.multi([command])[0] if is_queued else client.call(*command), ["7", 1], name)
+            other.call(*mset([A, B], 7))
+            wait_for_invalidation(client, [A, B])
+    many = [f"{{many}}{number}" for number in range(3000)]  # more than a reply lists
+    take_invalidations(store, client)
+    require_equal(client.call("EVAL", "for _, key in ipairs(ARGV) do redis.call('GET', key) end return 1", 0, *many), 1,
+                  "EVAL")
+    other.call("SET", many[-1], 1)
+    wait_for_invalidation(client, many[-1:])
+
+
+@case
 def noloop(store):
     for mode in ([], ["BCAST"]):
         client = tracking_client(store, "NOLOOP", *mode)

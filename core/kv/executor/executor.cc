@@ -86,6 +86,7 @@ void Executor::Attempt::dispatch(Args args, const CommandMeta& meta, std::string
   unit_.begin_command(meta.database, terms_.position + replies_.size(), mix(terms_.seed + replies_.size()));
   unit_.permissions = meta.permissions;
   unit_.is_on_full_disk = (meta.flags & kOnFullDisk) != 0;
+  unit_.reports_reads = (meta.flags & kReportsReads) != 0;
   if (!spec->is(kRead))
     write(*spec, args, out);
   else if (terms_.is_heard && begin <= tuning.reply_bytes)

@@ -209,6 +209,7 @@ void ScriptHost::read_outside_log(const CommandSpec& spec, Args args, std::strin
 void ScriptHost::execute(Args args, std::string& reply) {
   const CommandSpec* spec = find(args, reply);
   if (spec == nullptr) return;
+  if (reads && !denial_of(*spec, args)) reads->note(*spec, args);
   if (unit_.reader != nullptr) return read_outside_log(*spec, args, reply);
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));

@@ -11,6 +11,7 @@
 
 #include "core/kv/acl/permissions.h"
 #include "core/kv/executor/running_unit.h"
+#include "core/kv/script_reads.h"
 #include "core/script/interpreter.h"
 
 namespace mneme::kv {
@@ -35,6 +36,7 @@ class ScriptHost final : public script::Host {
   std::string error_of_overrun() const;  // after the host has abandoned the script
 
   const script::RunLimits allowed;
+  std::optional<ScriptReads> reads;  // nothing: nobody wants to know
 
  private:
   uint64_t allowed_work() const;

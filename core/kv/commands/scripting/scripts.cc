@@ -139,11 +139,15 @@ void run_script(script::Invocation& invocation, script::Traits traits, bool read
   const RunningUnit::Savepoint savepoint = unit.savepoint();
   ScriptHost host(unit, !read_only && !traits.no_writes);
   invocation.limits = host.allowed;
+  if (unit.reports_reads) host.reads.emplace(invocation.keys);
   const size_t begin = out.size();
   const script::Ending ending = unit.lua.run(invocation, host, out);
   unit.lacks_writes = unit.must_wait();
   unit.table.refusal = {};  // one of its commands may have been refused, but the script has run
-  if (ending == script::Ending::kReturned) return;
+  if (ending == script::Ending::kReturned) {
+    if (host.reads) host.reads->wrap_reply(begin, out);
+    return;
+  }
   unit.undo_to(savepoint);
   if (host.lacks_room()) return unit.table.refuse({Refusal::kDiskFull}, out);
   ++unit.overruns;

@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "core/base/chance.h"
+#include "core/base/hash.h"
 #include "core/fiber/scope.h"
 #include "core/kv/executor/obstacle.h"
+#include "core/kv/script_reads.h"
 #include "core/protocol/reply.h"
 #include "core/replica/observer.h"
 #include "core/service/clients/client.h"
@@ -159,8 +161,9 @@ void Tracker::turn_off(Client& client) {
   key_bytes_ = 0;
 }
 
-// The keys are noted before the read, so no later write can be missed. The keys of a script count as read.
-void Tracker::before_request(Client& client, const replica::Request& request) {
+// The keys are noted before the read, so no later write can be missed. The declared keys of a script count as
+// read.
+void Tracker::before_request(Client& client, replica::Request& request) {
   Tracking& tracking = *client.tracking;
   const kv::CommandSpec& spec = *request.spec;
   if (!spec.is(kv::kRead) && !spec.is(kv::kScript)) return;
@@ -168,11 +171,28 @@ void Tracker::before_request(Client& client, const replica::Request& request) {
     catch_up();
     tell_clients();
   }
-  tracking.is_reading = true;
+  if (!std::exchange(tracking.is_reading, true)) tracking.changes_before_read = changes_;
   const bool is_exception = tracking.exception_since != 0;
   if (tracking.mode.broadcasts || (tracking.mode.opts_in ? !is_exception : is_exception)) return;
   tracking.may_have_keys = true;
   kv::for_each_key(spec, request.args(), [&](std::string_view key) { track(client.id, key); });
+  // A session keeps the reply, and may repeat it on a connection that does not track.
+  if (spec.is(kv::kScript) && !request.meta.session && map_.map().rules().reported_reads)
+    request.meta.flags |= kv::kReportsReads;
+}
+
+uint64_t& Tracker::last_change_of(std::string_view key) { return last_changes_[xxh3(key) % last_changes_.size()]; }
+
+void Tracker::track_reads_of(replica::Request& script, uint64_t client) {
+  const std::optional<std::vector<std::string>> keys = kv::take_script_reads(script.text);
+  Tracking& tracking = by_client_.at(client);
+  if (!keys || (!keys->empty() && last_drop_ > tracking.changes_before_read)) return drop_all_of(client);
+  for (const std::string& key : *keys) {
+    if (last_change_of(key) > tracking.changes_before_read)
+      note_key(client, key);
+    else
+      track(client, key);
+  }
 }
 
 // A broadcast cannot be sent ahead, because the feeds would repeat it. And the keys of a cross-shard transaction change
@@ -203,6 +223,8 @@ void Tracker::await_own_writes(const Client& client, std::span<replica::Request*
 // A client must not find its old value in its cache after its own write, so that does not wait for the next poll.
 void Tracker::after_requests(Client& client, std::span<replica::Request* const> requests) {
   Tracking& tracking = *client.tracking;
+  for (replica::Request* request : requests)
+    if ((request->meta.flags & kv::kReportsReads) != 0) track_reads_of(*request, client.id);
   await_own_writes(client, requests);
   has_news_ |= feeds_.has_no_lag();  // a replica that does not record its changes announces none
   catch_up();
@@ -271,6 +293,7 @@ void Tracker::invalidate(ClientsByText::iterator tracked, uint64_t writer) {
 void Tracker::note_change(const kv::ChangeList::Change& change) {
   if (!change.key) return drop_all(/*has_changed=*/true);
   const std::string_view key = *change.key;
+  last_change_of(key) = ++changes_;
   if (const auto tracked = keys_.find(key); tracked != keys_.end()) invalidate(tracked, change.writer);
   // Each step finds the next shorter prefix of the key, or else shortens the text that is searched.
   for (std::string_view text = key; !prefixes_.empty();) {
@@ -320,6 +343,7 @@ void Tracker::drop_all_of(uint64_t client) {
 // `has_changed`: a database was replaced, of which Redis tells even the clients without keys.
 void Tracker::drop_all(bool has_changed) {
   dropped_at_ = env_.clock.now();
+  last_drop_ = ++changes_;
   keys_.clear();
   key_bytes_ = 0;
   for (auto& [client, tracking] : by_client_) {

@@ -11,6 +11,7 @@
 // within kBound of this node's clock after its acknowledgement, or else right after the replies that it waits for.
 #pragma once
 
+#include <array>
 #include <map>
 #include <optional>
 #include <set>
@@ -45,8 +46,9 @@ struct Tracking {
   uint64_t writer = 0;           // for kv::CommandMeta, if it skips its own writes; unique in the cluster
   uint64_t exception_since = 0;  // the number of that CLIENT CACHING; 0: there is none
   bool has_lost_target = false;
-  bool may_have_keys = false;  // since it was last told to drop everything
-  bool is_reading = false;     // a message now could overtake the reply that it invalidates
+  bool may_have_keys = false;        // since it was last told to drop everything
+  bool is_reading = false;           // a message now could overtake the reply that it invalidates
+  uint64_t changes_before_read = 0;  // Tracker::changes_ when is_reading became true
   // What it has not been told yet.
   std::set<std::string, std::less<>> changed_keys;
   size_t changed_bytes = 0;
@@ -71,8 +73,9 @@ class Tracker {
   [[nodiscard]] bool turn_on(Client& client, TrackingMode mode);
   void turn_off(Client& client);  // also if it is not on
 
-  // Both only for a client that tracks. The second may suspend.
-  void before_request(Client& client, const replica::Request& request);
+  // Both only for a client that tracks. The second may suspend. The first may ask a script to report the keys that it
+  // reads (core/kv/script_reads.h), and the second then takes them out of its reply.
+  void before_request(Client& client, replica::Request& request);
   void after_requests(Client& client, std::span<replica::Request* const> requests);
 
   // A bound beside that on bytes; 0: none.
@@ -95,6 +98,8 @@ class Tracker {
   void await_own_writes(const Client& client, std::span<replica::Request* const> requests);
   Instant overdue_at() const;
   void track(uint64_t client, std::string_view key);
+  void track_reads_of(replica::Request& script, uint64_t client);
+  uint64_t& last_change_of(std::string_view key);
   void invalidate(ClientsByText::iterator tracked, uint64_t writer);
   void evict(std::string_view after);
   void note_change(const kv::ChangeList::Change& change);
@@ -117,13 +122,18 @@ class Tracker {
   uint64_t most_keys_ = 0;
   size_t key_bytes_ = 0;
   size_t prefix_bytes_ = 0;
-  std::set<uint64_t> untold_;          // the clients with news
-  Instant dropped_at_{INT64_MIN / 2};  // of the last drop_all()
-  size_t starting_ = 0;                // clients that wait in turn_on()
-  bool has_news_ = false;              // a replica of this node has changes
-  fiber::Condition woken_;             // run()
-  fiber::Condition wanted_;            // keep_polling()
-  fiber::Condition polled_;            // turn_on()
+  std::set<uint64_t> untold_;  // the clients with news
+  // Numbers the reported changes. A script's computed keys are known only after its reply, and may have changed by
+  // then.
+  uint64_t changes_ = 0;
+  uint64_t last_drop_ = 0;                     // the number of the last drop_all()
+  std::array<uint64_t, 1024> last_changes_{};  // the number of the last change, by the hash of its key
+  Instant dropped_at_{INT64_MIN / 2};          // of the last drop_all()
+  size_t starting_ = 0;                        // clients that wait in turn_on()
+  bool has_news_ = false;                      // a replica of this node has changes
+  fiber::Condition woken_;                     // run()
+  fiber::Condition wanted_;                    // keep_polling()
+  fiber::Condition polled_;                    // turn_on()
 };
 
 }  // namespace mneme::node
