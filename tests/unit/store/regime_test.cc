@@ -230,6 +230,7 @@ TEST_CASE("the auditor finds those who are up, however long the others keep it w
                                   {"missing_files", "0"},
                                   {"damaged_reads", "0"},
                                   {"cut_files", "0"},
+                                  {"differing_replicas", "0"},
                                   {"checkpoint_rots", "0"}},
                                  heard);
     INFO(result.property << ": " << result.summary << "\n" << result.details);

@@ -26,12 +26,12 @@ void DigestWatch::report_mismatch(GroupId group, const DigestMismatch& mismatch)
   if (local_.config.observer) local_.config.observer->digests_differ(local_.identity.node, group, mismatch.index);
 }
 
-void DigestWatch::run(const SetAside& set_aside) {
+void DigestWatch::run(const StopReplica& set_aside) {
   env::Clock& clock = local_.env.clock;
   // The node's copy of the shard map may come from a replica that differed, also in an earlier process.
   const replica::Replica* meta = local_.replicas.find(shard::kMetaGroup);
   bool doubts_copy_of_map = meta != nullptr && meta->raft().status().suspect;
-  const SetAside set_aside_and_doubt = [&](GroupId group, LogIndex index) {
+  const StopReplica set_aside_and_doubt = [&](GroupId group, LogIndex index) {
     doubts_copy_of_map |= group == shard::kMetaGroup;
     set_aside(group, index);
   };
@@ -111,7 +111,7 @@ std::map<GroupId, DigestWatch::Gathered> DigestWatch::gather_digests() {
 }
 
 // Returns the other nodes that should set a replica aside. Suspends.
-std::set<NodeId> DigestWatch::compare_all(const SetAside& set_aside) {
+std::set<NodeId> DigestWatch::compare_all(const StopReplica& set_aside) {
   std::set<NodeId> outvoted;
   for (const auto& [group, gathered] : gather_digests()) {
     const std::shared_ptr<const replica::Replica> own = gathered.own.lock();

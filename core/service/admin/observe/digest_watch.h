@@ -32,13 +32,13 @@ class DigestWatch {
   static constexpr int kIntervalTimeouts = 5;  // election timeouts between two rounds
 
   // Stops this node's replica of the group, which is outvoted at the index. Does not suspend.
-  using SetAside = std::function<void(GroupId, LogIndex)>;
+  using StopReplica = std::function<void(GroupId, LogIndex)>;
 
   // `local` outlives the DigestWatch.
   explicit DigestWatch(const LocalNode& local) : local_(local), prompted_(local.env.scheduler) {}
 
   // Runs until the fiber is cancelled.
-  void run(const SetAside& set_aside);
+  void run(const StopReplica& set_aside);
   std::string answer(std::string_view question);
 
   const std::map<GroupId, DigestMismatch>& mismatches() const { return mismatches_; }
@@ -54,7 +54,7 @@ class DigestWatch {
   };
 
   std::map<GroupId, Gathered> gather_digests();
-  std::set<NodeId> compare_all(const SetAside& set_aside);
+  std::set<NodeId> compare_all(const StopReplica& set_aside);
   void note(GroupId group, const DigestComparison& comparison);
   void report_mismatch(GroupId group, const DigestMismatch& mismatch);
   void check_copy_of_map(const shard::Map& agreed);
