@@ -151,6 +151,7 @@ struct Config {
   std::string max_data;  // a size; without a unit: MiB
 
   uint32_t cluster_version = kClusterVersion;  // tests set it to play another release
+  bool can_encrypt = true;                     // the same; the previous release sends readable frames
   size_t* connections = nullptr;               // if not null, the node keeps the number of its client connections here
   std::function<Usage()>* usage = nullptr;     // if not null, set while the node runs
   Server** server = nullptr;                   // the same; null before and after

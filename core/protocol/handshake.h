@@ -11,6 +11,9 @@
 // have sent so far. A proof is therefore invalid on another connection and in the other direction. The keys of the
 // frames are derived in the same way from the whole handshake.
 //
+// The two sides use the highest version that both greetings name. Version 6 encrypts the frames, and is otherwise equal
+// to version 5. The proofs cover the greetings, so a third party that lowers a version only makes the handshake fail.
+//
 // All integers are little-endian. Greeting, 64 bytes, the same layout in every version:
 //
 //   offset  size
@@ -71,12 +74,13 @@
 #include "core/base/bytes.h"
 #include "core/base/error.h"
 #include "core/base/ids.h"
-#include "core/protocol/frame_mac.h"
+#include "core/protocol/frame_cipher.h"
 
 namespace mneme::protocol {
 
 inline constexpr uint16_t kMinPeerVersion = 5;
-inline constexpr uint16_t kMaxPeerVersion = 5;
+inline constexpr uint16_t kEncryptingPeerVersion = 6;
+inline constexpr uint16_t kMaxPeerVersion = 6;
 inline constexpr size_t kGreetingBytes = 64;
 inline constexpr size_t kRefusalBytes = 56;  // without the sentence
 inline constexpr size_t kMaxRefusalBytes = 512;
@@ -128,7 +132,7 @@ std::string encode(const Greeting& greeting);
 // `bytes` has exactly kGreetingBytes. Errors: kInvalid: the other side is not a Mneme node; kCorrupt: wrong checksum.
 Result<Greeting> decode_greeting(std::string_view bytes);
 // The highest version that both sides speak; nullopt if there is none.
-[[nodiscard]] std::optional<uint16_t> common_version(const Greeting& other);
+[[nodiscard]] std::optional<uint16_t> common_version(const Greeting& other, uint16_t own_max = kMaxPeerVersion);
 
 std::string encode_refusal(std::string_view sentence);
 // True if `bytes` begin a refusal. A refusal may arrive instead of a greeting or an answer, so the connecting side
@@ -165,8 +169,8 @@ class Handshake {
     FrameKey connecting;  // for the frames that the connecting side sends
     FrameKey accepting;   // for the frames that the accepting side sends
   };
-  // Call after answer() or check_answer().
-  Keys keys() const;
+  // Call after answer() or check_answer(). `version`: the common one of the two greetings.
+  Keys keys(uint16_t version) const;
 
  private:
   std::array<uint8_t, kProofBytes> prove(const std::string& secret, std::string_view label,

@@ -10,21 +10,21 @@
 //        6     2  0, reserved
 //        8     8  message authentication code of bytes 0 to 7
 //       16    16  message authentication code of the body
-//       32     n  body
+//       32     n  body, encrypted from peer version 6 on
 //
 // Each direction of a connection numbers its frames 0, 1, 2... The number is not sent, but both codes cover it
-// (core/protocol/frame_mac.h), so the receiver detects a frame that was changed, repeated, dropped, reordered or copied
-// from another connection. The receiver then closes the connection, because it cannot trust any later byte.
+// (core/protocol/frame_cipher.h), so the receiver detects a frame that was changed, repeated, dropped, reordered or
+// copied from another connection. The receiver then closes the connection, because it cannot trust any later byte.
 #pragma once
 
-#include <array>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 
 #include "core/base/error.h"
 #include "core/base/limits.h"
-#include "core/protocol/frame_mac.h"
+#include "core/protocol/frame_cipher.h"
 #include "core/protocol/progress.h"
 
 namespace mneme::protocol {
@@ -61,32 +61,29 @@ enum class FrameType : uint8_t {
   kForwardAtOnce = 19,  // a kForward of the reads of several clients: core/service/routing/batcher.h
 };
 
-// Encodes and numbers the frames of one direction of one connection. Use one writer for the whole connection.
+// Encodes, numbers and encrypts the frames of one direction of one connection. Use one writer for the whole connection.
 class PeerFrameWriter {
  public:
-  explicit PeerFrameWriter(const FrameKey& key) : mac_(key) {}
+  explicit PeerFrameWriter(const FrameKey& key) : cipher_(key) {}
 
-  // Appends a whole frame. The caller must keep the body within limits::kMaxPeerFrameBytes (CHECK).
+  // Appends a frame that is ready to be sent. The caller must keep the body within limits::kMaxPeerFrameBytes (CHECK).
   void put(std::string& out, FrameType type, std::string_view body);
 
-  // Encode a body in place, without a copy:
+  // The same in steps, without a copy:
   //   size_t frame = PeerFrameWriter::begin(out);   // leaves room for the header
   //   ...                                           // append the body to `out`
-  //   writer.end(out, frame, type);                 // fills in the header
+  //   PeerFrameWriter::end(out, frame, type);       // fills in its length and type; more frames may follow
+  //   writer.seal(out);                             // once for each frame, in the order in which they are sent
   [[nodiscard]] static size_t begin(std::string& out);
-  void end(std::string& out, size_t frame, FrameType type);
-
-  // For a body that the caller sends from its own buffer: send the returned header first, then exactly `body`.
-  [[nodiscard]] std::array<uint8_t, kFrameHeaderBytes> encode_frame_header(FrameType type, std::string_view body);
+  static void end(std::string& out, size_t frame, FrameType type);
+  void seal(std::span<char> whole_frames);
 
  private:
-  void store_header(uint8_t* to, FrameType type, std::string_view body);
-
-  FrameMac mac_;
+  FrameCipher cipher_;
   uint64_t number_ = 0;  // of the next frame
 };
 
-// Decodes the frames of one direction of one connection, as views into the caller's read buffer.
+// Decodes the frames of one direction of one connection, and decrypts them in the caller's read buffer.
 //
 // Call next() with all received bytes that are not consumed yet. After kDone, drop `consumed` bytes from the buffer
 // once the body is no longer needed. The parser reads a body only when the whole frame has arrived, so the cost is
@@ -102,12 +99,12 @@ class PeerFrameParser {
     Error error = {};                   // kError: kTooLarge, kCorrupt or kUnsupported; close the connection
   };
 
-  explicit PeerFrameParser(const FrameKey& key) : mac_(key) {}
+  explicit PeerFrameParser(const FrameKey& key) : cipher_(key) {}
 
-  [[nodiscard]] Step next(std::string_view unconsumed);
+  [[nodiscard]] Step next(std::span<char> unconsumed);
 
  private:
-  FrameMac mac_;
+  FrameCipher cipher_;
   uint64_t number_ = 0;          // of the next frame
   bool header_checked_ = false;  // the header of the next frame has arrived and its code is correct
 };

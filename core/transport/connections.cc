@@ -217,11 +217,10 @@ Result<void> Connections::keep_connected(Link& link) {
       link.complaint.clear();
       env::log(env_.trace, env::Level::kInfo, "peers", "connected to n{}", link.node.value);
       link.connected = true;
-      link.version = made->version;
       ++link.made;
       link.came.notify_all();
       link.outbox.begin(made->keys.connecting);
-      const auto ended = write_outbox(link, *made->stream);
+      const auto ended = write_outbox(link, *made);
       link.connected = false;
       link.came.notify_all();
       link.outbox.end();
@@ -241,7 +240,8 @@ Result<void> Connections::keep_connected(Link& link) {
 }
 
 // Writes the frames in the outbox until the connection ends, or the node is no neighbour any more.
-Result<void> Connections::write_outbox(Link& link, env::Stream& stream) {
+Result<void> Connections::write_outbox(Link& link, const Handshakes::Connected& made) {
+  env::Stream& stream = *made.stream;
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) -> Result<void> {
     // The other side never sends on this connection, so a read returns only when the connection ends.
     scope.spawn_daemon("watch", [&]() -> Result<void> {
@@ -253,6 +253,7 @@ Result<void> Connections::write_outbox(Link& link, env::Stream& stream) {
     for (;;) {
       link.outbox.wait(env_.clock, [&] { return !link.kept; });
       if (!link.kept) return {};
+      TRY(handshakes_.check_encryption(made.keys));
       link.outbox.take(sending);
       link.came.notify_all();
       TRY(stream.write(as_bytes(sending)));
@@ -336,7 +337,7 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
   size_t used = 0;
   size_t last_read = 0;
   for (;;) {
-    auto step = parser.next(std::string_view(buffer).substr(used));
+    auto step = parser.next(std::span(buffer).subspan(used));
     if (step.progress == Progress::kError) {
       env_.trace.reached(Probe::changed_frame_refused);
       return std::unexpected(step.error);
@@ -345,6 +346,7 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
       // This node may have founded since judge() accepted the connection.
       if (identity_.founded() && peer.hello.cluster != identity_.cluster)
         return fail(ErrorCode::kRefused, "the node belongs to another cluster");
+      TRY(handshakes_.check_encryption(peer.keys));
       if (!is_newest()) env_.trace.reached(Probe::old_connection_bytes_late);
       TRY(receive(step.type, step.body));
       used += step.consumed;

@@ -55,7 +55,6 @@ class Connections {
     std::optional<env::Address> reported_address;  // reported by the node, if the map has another one
     std::optional<env::Address> reached_at;        // where the last connection went; tried first
     uint64_t failures = 0;                         // attempts to connect that have failed since then
-    uint16_t version = 0;                          // of the protocol on the connection
   };
 
   // All references outlive the Connections. Tells `replicas` what happens to other nodes.
@@ -119,7 +118,7 @@ class Connections {
   void update_links();
   Result<void> keep_links();
   Result<void> keep_connected(Link& link);
-  Result<void> write_outbox(Link& link, env::Stream& stream);
+  Result<void> write_outbox(Link& link, const Handshakes::Connected& made);
   void failed(Link& link, const Error& error);
   void note(Link& link, ClusterId cluster, Incarnation incarnation);
 

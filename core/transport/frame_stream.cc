@@ -10,7 +10,7 @@ Result<void> FrameStream::put(protocol::FrameType type, std::string_view body) {
 
 Result<std::pair<protocol::FrameType, std::string_view>> FrameStream::get() {
   for (;;) {
-    auto step = parser_.next(std::string_view(buffer_).substr(used_));
+    auto step = parser_.next(std::span(buffer_).subspan(used_));
     if (step.progress == protocol::Progress::kError) return std::unexpected(step.error);
     if (step.progress == protocol::Progress::kDone) {
       used_ += step.consumed;

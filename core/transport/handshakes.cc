@@ -16,6 +16,8 @@ namespace mneme::node {
 namespace {
 
 constexpr Duration kComplaintPause = 10s;  // between log lines about refused connections: there may be thousands
+constexpr std::string_view kUpgradeNeeded =
+    "this cluster encrypts all traffic between its nodes, and one of the two runs an older release; upgrade it";
 
 template <size_t kSize>
 std::string_view text_of(const std::array<uint8_t, kSize>& bytes) {
@@ -36,10 +38,15 @@ std::unexpected<Error> refused(env::Stream& stream, std::string_view head) {
 }  // namespace
 
 std::string Handshakes::greet() {
-  protocol::Greeting greeting;
+  protocol::Greeting greeting{.max_version = max_version_};
   const uint64_t nth = ++greetings_;
   for (size_t i = 0; i < greeting.nonce.size(); ++i) greeting.nonce[i] = env_.random.draw(Site::kPeerNonce, nth, i);
   return protocol::encode(greeting);
+}
+
+Result<void> Handshakes::check_encryption(const protocol::Handshake::Keys& keys) const {
+  if (keys.connecting.encrypts || !map_.map().rules().encrypted_frames) return {};
+  return fail(ErrorCode::kUnsupported, std::string(kUpgradeNeeded));
 }
 
 // --- Connecting
@@ -70,11 +77,11 @@ Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> str
     return fail(ErrorCode::kUnsupported, "the node there accepts only TLS; give this one --tls-cert, too");
   TRY(env::read_exactly(*stream, rest));
   const protocol::Greeting theirs = TRY(protocol::decode_greeting(text_of(greeting)));
-  const auto version = protocol::common_version(theirs);
+  const auto version = protocol::common_version(theirs, max_version_);
   if (!version)
     return fail(ErrorCode::kUnsupported,
                 fmt::format("the node there speaks peer versions {} to {}, this one {} to {}", theirs.min_version,
-                            theirs.max_version, protocol::kMinPeerVersion, protocol::kMaxPeerVersion));
+                            theirs.max_version, protocol::kMinPeerVersion, max_version_));
 
   protocol::Handshake handshake(secrets_, own, text_of(greeting));
   TRY(stream->write(as_bytes(handshake.hello(hello))));
@@ -87,7 +94,9 @@ Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> str
   answer.resize(TRY(protocol::Handshake::answer_size(answer)));
   TRY(env::read_exactly(*stream, unread(protocol::kAnswerHeadBytes)));
   protocol::Answer said = TRY(handshake.check_answer(answer));
-  return Connected{std::move(stream), std::move(said), handshake.keys(), *version};
+  const protocol::Handshake::Keys keys = handshake.keys(*version);
+  TRY(check_encryption(keys));
+  return Connected{std::move(stream), std::move(said), keys};
 }
 
 // --- Accepting
@@ -117,11 +126,11 @@ Result<Handshakes::Accepted> Handshakes::check(env::Stream& stream, std::string&
   std::string().swap(first);  // frees the larger buffer of the first read: a stranger may send nothing for seconds
   TRY(env::read_exactly(stream, std::span(greeting).subspan(read)));
   const protocol::Greeting theirs = TRY(protocol::decode_greeting(text_of(greeting)));
-  if (!protocol::common_version(theirs))
+  const auto version = protocol::common_version(theirs, max_version_);
+  if (!version)
     return refuse(stream, fmt::format("this node speaks peer versions {} to {}, you speak {} to {}; stop all nodes and "
                                       "start them with the same release",
-                                      protocol::kMinPeerVersion, protocol::kMaxPeerVersion, theirs.min_version,
-                                      theirs.max_version));
+                                      protocol::kMinPeerVersion, max_version_, theirs.min_version, theirs.max_version));
   if (secrets_.empty())
     return refuse(stream,
                   "this node was started without a cluster secret, so it takes no other nodes: start it with "
@@ -138,10 +147,15 @@ Result<Handshakes::Accepted> Handshakes::check(env::Stream& stream, std::string&
     return refuse(stream, "one of the two nodes has another cluster secret: give both the same --secret-file");
   }
   // From here on the other side is known to have the secret.
-  const protocol::Answer answer = judge(*hello);
+  protocol::Answer answer = judge(*hello);
+  if (answer.accepted && *version < protocol::kEncryptingPeerVersion && map_.map().rules().encrypted_frames) {
+    answer.accepted = false;
+    answer.refusal = kUpgradeNeeded;
+    complain(stream.peer(), answer.refusal);
+  }
   TRY(stream.write(as_bytes(handshake.answer(answer))));
   if (!answer.accepted) return fail(ErrorCode::kRefused, answer.refusal);
-  return Accepted{*hello, handshake.keys()};
+  return Accepted{*hello, handshake.keys(*version)};
 }
 
 std::unexpected<Error> Handshakes::refuse(env::Stream& stream, std::string why) {

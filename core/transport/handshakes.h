@@ -2,7 +2,10 @@
 //
 //   auto made = handshakes.connect(address, hello);        // made->said: accepted, or why not
 //   auto peer = handshakes.accept(stream, first, judge);   // on the other node
-//   ... made->keys and peer->keys authenticate the frames that follow (core/protocol/peer.h)
+//   ... made->keys and peer->keys protect the frames that follow (core/protocol/peer.h)
+//
+// Two nodes encrypt their frames whenever both can, at any cluster version. A node of the previous release cannot, and
+// is refused from Rules::encrypted_frames on.
 //
 // Unauthenticated connections get few resources: an accepting node reads one greeting and one hello of fixed size,
 // sends a nonce, and closes the connection after five seconds. At most limits::kMaxUnprovenPeers connections may lack a
@@ -20,6 +23,8 @@
 #include <string>
 #include <vector>
 
+#include "core/cluster/config.h"
+#include "core/cluster/map_cache.h"
 #include "core/env/env.h"
 #include "core/protocol/handshake.h"
 
@@ -27,16 +32,19 @@ namespace mneme::node {
 
 class Handshakes {
  public:
-  // `secrets` outlives this object. Empty: every connection is refused. Two: either is accepted (key rotation).
-  // `election_timeout` is far above a round trip, so the limits for silent machines follow from it.
-  Handshakes(Env& env, const std::vector<std::string>& secrets, Duration election_timeout = 1s)
-      : env_(env), secrets_(secrets), connect_timeout_(std::max<Duration>(election_timeout, 1s)) {}
+  // All references outlive this object. Without Config::secrets every connection is refused. The election timeout is
+  // far above a round trip, so the limits for silent machines follow from it.
+  Handshakes(Env& env, const Config& config, const MapCache& map)
+      : env_(env),
+        secrets_(config.secrets),
+        map_(map),
+        max_version_(config.can_encrypt ? protocol::kMaxPeerVersion : protocol::kMinPeerVersion),
+        connect_timeout_(std::max<Duration>(config.election_timeout, 1s)) {}
 
   struct Connected {
     std::unique_ptr<env::Stream> stream;
     protocol::Answer said;  // the proven answer: accepted, or why not
     protocol::Handshake::Keys keys;
-    uint16_t version = 0;  // of the protocol, the highest that both sides speak
   };
   // kUnsupported: the other side refused without a proof, or proved nothing. Anybody may have sent the message of that
   // error, so it is only for people to read. Other errors are those of the network. Suspends.
@@ -50,6 +58,9 @@ class Handshakes {
   using Judge = std::function<protocol::Answer(const protocol::Hello&)>;
   // `first`: the bytes already read from the connection. After any error the caller closes the connection. Suspends.
   Result<Accepted> accept(env::Stream& stream, std::string first, const Judge& judge);
+  // kUnsupported: the frames under these keys are readable, which the cluster version forbids. That version may rise
+  // while a connection is open.
+  Result<void> check_encryption(const protocol::Handshake::Keys& keys) const;
   size_t unproven() const { return unproven_.size(); }
 
  private:
@@ -62,6 +73,8 @@ class Handshakes {
 
   Env& env_;
   const std::vector<std::string>& secrets_;
+  const MapCache& map_;
+  const uint16_t max_version_;  // of the protocol
   const Duration connect_timeout_;
   uint64_t greetings_ = 0;              // sent by this process; numbers the nonces
   std::vector<env::Stream*> unproven_;  // connections without a proof, oldest first

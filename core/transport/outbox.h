@@ -28,7 +28,7 @@ class Outbox {
     std::string& bytes = open_chunk();
     const size_t frame = protocol::PeerFrameWriter::begin(bytes);
     put_body(bytes);
-    writer_->end(bytes, frame, type);
+    protocol::PeerFrameWriter::end(bytes, frame, type);
     if (bytes.size() >= chunk_bytes_) pause = {};
     if (!was_empty && pause >= pause_) return;
     pause_ = pause;
@@ -52,7 +52,7 @@ class Outbox {
     return bytes() <= max_bytes_ / (reply_bytes < chunk_bytes_ ? 1 : 2);
   }
   size_t bytes() const { return full_bytes_ + last_.bytes.size(); }
-  std::string frames() const {
+  std::string frames() const {  // not sealed yet
     std::string all;
     for (const Chunk& chunk : full_) all += chunk.bytes;
     return all + last_.bytes;
@@ -81,11 +81,12 @@ class Outbox {
     written_at_ = clock.now();
   }
   void wake() { filled_.notify_one(); }
-  // Swaps the oldest chunk with `bytes`, which must be empty.
+  // Swaps the oldest chunk with `bytes`, which must be empty, and seals its frames.
   void take(std::string& bytes) {
     reserved_ = 0;
     Chunk& oldest = full_.empty() ? last_ : full_.front();
     std::swap(bytes, oldest.bytes);
+    writer_->seal(bytes);
     held_by_writer_ = std::move(oldest.held);
     if (full_.empty()) return;
     full_bytes_ -= bytes.size();
@@ -109,7 +110,7 @@ class Outbox {
 
   const size_t max_bytes_;
   const size_t chunk_bytes_;                         // a chunk of this size takes no further frame
-  std::optional<protocol::PeerFrameWriter> writer_;  // numbers and authenticates the frames of one connection
+  std::optional<protocol::PeerFrameWriter> writer_;  // numbers and encrypts the frames of one connection
   std::list<Chunk> full_;
   size_t full_bytes_ = 0;
   Chunk last_;

@@ -86,6 +86,7 @@ class KvRun {
     add(make_holds(faults_));
     add(make_operator(faults_));
     add(make_attacker(faults_));
+    if (hooks_.white_box && !cluster_.external_node) add(make_wiretap(cluster_));
     add(make_idle_clients(cluster_));
     if (hooks_.white_box && options_[KvOption::previous_release] != 0) add(make_upgrade(cluster_));
     if (options_[KvOption::transcripts] > 0) add(make_script_player(cluster_));

@@ -34,23 +34,25 @@ void handshakes(std::string_view bytes) {
   require(!connecting.check_answer(bytes), "nor here");
 }
 
-void raw_frames(std::string_view bytes) {
+void raw_frames(std::vector<char> block) {
+  std::span<char> bytes(block);
   PeerFrameParser parser(kKey);
   while (true) {
     auto step = parser.next(bytes);
     if (step.progress != Progress::kDone) return;
     require(step.consumed <= bytes.size(), "no more is consumed than there is");
-    bytes.remove_prefix(step.consumed);
+    bytes = bytes.subspan(step.consumed);
   }
 }
 
 // The input describes frames to send: for each its type, its length and its body. The last 8 bytes select the
-// fragmentation of the stream and the bit that is flipped.
+// peer version, the fragmentation of the stream and the bit that is flipped.
 void scripted(std::string_view bytes) {
   if (bytes.size() < 8) return;
   uint64_t choice = load_le<uint64_t>(as_bytes(bytes).data() + bytes.size() - 8);
   bytes.remove_suffix(8);
-  PeerFrameWriter writer(kKey);
+  const FrameKey key{kKey.header, kKey.body, /*encrypts=*/choice >> 63 == 0};
+  PeerFrameWriter writer(key);
   std::string stream;
   std::vector<std::pair<FrameType, std::string_view>> sent;
   while (bytes.size() >= 2) {
@@ -60,13 +62,14 @@ void scripted(std::string_view bytes) {
     writer.put(stream, type, body);
     sent.emplace_back(type, body);
   }
-  PeerFrameParser parser(kKey);
+  PeerFrameParser parser(key);
+  std::string buffer = stream;
   size_t piece = 1 + choice % 100;
   size_t arrived = 0;
   size_t taken = 0;
   size_t received = 0;
   while (true) {
-    auto step = parser.next(std::string_view(stream).substr(taken, arrived - taken));
+    auto step = parser.next(std::span(buffer).subspan(taken, arrived - taken));
     require(step.progress != Progress::kError, "what was sent passes");
     if (step.progress == Progress::kDone) {
       require(received < sent.size(), "no frame is made up");
@@ -83,15 +86,15 @@ void scripted(std::string_view bytes) {
 
   size_t bit = (choice >> 8) % (stream.size() * 8);
   stream[bit / 8] = static_cast<char>(stream[bit / 8] ^ (1 << (bit % 8)));
-  PeerFrameParser wary(kKey);
-  std::string_view rest = stream;
+  PeerFrameParser wary(key);
+  std::span<char> rest = stream;
   for (size_t passed = 0;; ++passed) {
     auto step = wary.next(rest);
     if (step.progress != Progress::kDone) break;
     size_t begin = stream.size() - rest.size();
     require(bit / 8 < begin || bit / 8 >= begin + step.consumed, "a changed frame does not pass");
     require(sent[passed] == std::pair(step.type, step.body), "frames before it do");
-    rest.remove_prefix(step.consumed);
+    rest = rest.subspan(step.consumed);
   }
 }
 
@@ -102,7 +105,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   std::vector<char> block(data, data + size);
   std::string_view bytes(block.data(), block.size());
   handshakes(bytes);
-  raw_frames(bytes);
+  raw_frames(block);
   scripted(bytes);
   return 0;
 }

@@ -164,6 +164,7 @@ void KvCluster::boot(uint32_t n) {
   if (damage_.is_wiped(n) && !nodes_.is_replaced(n) && !server.config.founders.empty())
     name_founders(server.config, nodes_, n);
   server.config.cluster_version = server.installed_version;
+  server.config.can_encrypt = rules_of(server.installed_version).encrypted_frames;
   server.asked = false;
   server.disk_errors = machine.disk().errors();
   machine.boot(

@@ -23,6 +23,7 @@ PartPtr make_neighbours(KvCluster& cluster, std::function<bool()> has_trouble);
 PartPtr make_reshard_spec(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_targets(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_upgrade(KvCluster& cluster);
+PartPtr make_wiretap(KvCluster& cluster);
 
 // See claims/recount.cc. `items`: how many it has looked at.
 struct Recounted {

@@ -63,13 +63,38 @@ TEST_CASE("two nodes with the same secret learn each other's identity and derive
     const std::string bytes = pair.back.answer(answer);
     CHECK(Handshake::answer_size(bytes.substr(0, kAnswerHeadBytes)).value() == bytes.size());
     CHECK(pair.there.check_answer(bytes).value() == answer);
-    const auto there = pair.there.keys();
-    const auto back = pair.back.keys();
+    const auto there = pair.there.keys(kMaxPeerVersion);
+    const auto back = pair.back.keys(kMaxPeerVersion);
     CHECK(there.connecting == back.connecting);
     CHECK(there.accepting == back.accepting);
     CHECK_FALSE(there.connecting == there.accepting);
     CHECK_FALSE(there.connecting.header == there.connecting.body);
   }
+}
+
+TEST_CASE("frames are encrypted unless one side speaks only version 5", "[protocol]") {
+  const Greeting old{.max_version = 5};
+  CHECK(common_version(old) == 5);
+  CHECK(common_version(Greeting(), old.max_version) == 5);
+  CHECK(common_version(Greeting()) == 6);
+  Pair pair(kSecrets, kSecrets);
+  REQUIRE(pair.back.check_hello(pair.there.hello(some_hello())));
+  CHECK_FALSE(pair.back.keys(5).connecting.encrypts);
+  CHECK(pair.back.keys(6).connecting.encrypts);
+  CHECK(pair.back.keys(6).accepting.encrypts);
+}
+
+TEST_CASE("the handshake fails if a third party lowers the version in either greeting, or in both", "[protocol]") {
+  const std::string there = encode(Greeting{.nonce = {1}});
+  const std::string back = encode(Greeting{.nonce = {2}});
+  const std::string lowered_there = encode(Greeting{.max_version = 5, .nonce = {1}});
+  const std::string lowered_back = encode(Greeting{.max_version = 5, .nonce = {2}});
+  for (const std::string& got_there : {there, lowered_there})
+    for (const std::string& got_back : {back, lowered_back}) {
+      const std::string hello = Handshake(kSecrets, there, got_back).hello(some_hello());
+      const bool is_unchanged = got_there == there && got_back == back;
+      CHECK(Handshake(kSecrets, got_there, back).check_hello(hello).has_value() == is_unchanged);
+    }
 }
 
 TEST_CASE("a founder's settings reach the other side", "[protocol]") {
@@ -89,7 +114,7 @@ TEST_CASE("while a secret is replaced, nodes with any common secret accept each 
       CHECK(hello.has_value() == common);
       if (!hello) continue;
       CHECK(pair.there.check_answer(pair.back.answer(some_answer())).has_value());
-      CHECK(pair.there.keys().connecting == pair.back.keys().connecting);
+      CHECK(pair.there.keys(kMaxPeerVersion).connecting == pair.back.keys(kMaxPeerVersion).connecting);
     }
 }
 
@@ -185,5 +210,5 @@ TEST_CASE("the encoding of the handshake in version 3 does not change", "[protoc
   CHECK(hex(answer) ==
         "01000200000000000500000000000000030000000000000007000000000000006e6ff7338de33d12a11e9d593955fa23"
         "b6c7ff55094e9b626f027edee1f3470338e0");
-  CHECK(hex(as_text(pair.back.keys().connecting.body)) == "b2c0bd0e65b606db2900952732c18110");
+  CHECK(hex(as_text(pair.back.keys(kMaxPeerVersion).connecting.body)) == "b2c0bd0e65b606db2900952732c18110");
 }

@@ -14,6 +14,7 @@ using namespace std::string_literals;
 namespace {
 
 const FrameKey kKey{{1, 2, 3}, {4, 5, 6}};
+const FrameKey kReadableKey{kKey.header, kKey.body, /*encrypts=*/false};
 const FrameKey kOtherKey{{1, 2, 4}, {4, 5, 7}};
 
 std::string hex(std::string_view bytes) {
@@ -25,7 +26,7 @@ std::string hex(std::string_view bytes) {
   return out;
 }
 
-ErrorCode code_of(std::string_view bytes) {
+ErrorCode code_of(std::string bytes) {
   PeerFrameParser parser(kKey);
   auto step = parser.next(bytes);
   REQUIRE(step.progress == Progress::kError);
@@ -42,16 +43,13 @@ TEST_CASE("frames arrive in order, with every function that writes them and ever
   for (uint8_t type = 1; type <= 8; ++type) {
     sent.emplace_back(FrameType{type}, std::string(type == 8 ? 0 : 1u << (2 * type), static_cast<char>('a' + type)));
     const auto& body = sent.back().second;
-    if (type % 3 == 0) {
+    if (type % 2 == 0) {
       writer.put(stream, FrameType{type}, body);
-    } else if (type % 3 == 1) {
+    } else {
       size_t frame = PeerFrameWriter::begin(stream);
       stream += body;
-      writer.end(stream, frame, FrameType{type});
-    } else {
-      auto header = writer.encode_frame_header(FrameType{type}, body);
-      stream += as_text(header);
-      stream += body;
+      PeerFrameWriter::end(stream, frame, FrameType{type});
+      writer.seal(std::span(stream).subspan(frame));
     }
   }
   for (size_t piece : {size_t{1}, size_t{7}, size_t{1000}, stream.size()}) {
@@ -90,8 +88,9 @@ TEST_CASE("a frame that was changed, repeated or reordered, or that follows a mi
   }
   CHECK(code_of(second) == ErrorCode::kCorrupt);
   PeerFrameParser parser(kKey);
+  std::string repeated = first;
   CHECK(parser.next(first).progress == Progress::kDone);
-  auto again = parser.next(first);
+  auto again = parser.next(repeated);
   CHECK(again.error.code == ErrorCode::kCorrupt);
   CHECK(again.error.message ==
         "peer connection, frame 1: wrong authentication code: the frame was changed, repeated or omitted on its way");
@@ -115,7 +114,7 @@ TEST_CASE("a changed length is detected before the body arrives, and the largest
   std::string stream;
   writer.put(stream, FrameType::kSnapshotChunk, std::string(limits::kMaxPeerFrameBytes, 'x'));
   PeerFrameParser parser(kKey);
-  CHECK(parser.next(std::string_view(stream).substr(0, stream.size() - 1)).need == 1);
+  CHECK(parser.next(std::span(stream).first(stream.size() - 1)).need == 1);
   auto step = parser.next(stream);
   REQUIRE(step.progress == Progress::kDone);
   CHECK(step.body.size() == limits::kMaxPeerFrameBytes);
@@ -127,7 +126,7 @@ TEST_CASE("a changed length is detected before the body arrives, and the largest
   std::string header;
   Writer(header).u32(static_cast<uint32_t>(limits::kMaxPeerFrameBytes + 1));
   header.resize(kFrameHeaderBytes);
-  const auto code = FrameMac(kKey).of_header(0, as_bytes(header).data());
+  const auto code = FrameCipher(kKey).of_header(0, as_bytes(header).data());
   std::copy(code.begin(), code.end(), header.begin() + 8);
   CHECK(code_of(header) == ErrorCode::kTooLarge);
 }
@@ -141,8 +140,43 @@ TEST_CASE("an authentic frame of an unknown type is kUnsupported", "[protocol]")
   }
 }
 
-TEST_CASE("the encoding of frames in version 3 does not change", "[protocol]") {
+TEST_CASE("equal bodies look different, and frames that are sealed together equal those sealed singly", "[protocol]") {
+  const std::string body(64, 'v');
   PeerFrameWriter writer(kKey);
+  std::string singly, together;
+  for (int nth = 0; nth < 2; ++nth) {
+    writer.put(singly, FrameType::kRaft, body);
+    const size_t frame = PeerFrameWriter::begin(together);
+    together += body;
+    PeerFrameWriter::end(together, frame, FrameType::kRaft);
+  }
+  PeerFrameWriter(kKey).seal(together);
+  CHECK(together == singly);
+  CHECK_FALSE(singly.contains("vvvv"));
+  CHECK_FALSE(singly.ends_with(singly.substr(kFrameHeaderBytes, body.size())));
+}
+
+TEST_CASE("a readable frame is refused where an encrypted one is due, and the reverse", "[protocol]") {
+  std::string readable, encrypted;
+  PeerFrameWriter(kReadableKey).put(readable, FrameType::kRaft, "raft");
+  PeerFrameWriter(kKey).put(encrypted, FrameType::kRaft, "raft");
+  CHECK(code_of(readable) == ErrorCode::kCorrupt);
+  CHECK(PeerFrameParser(kReadableKey).next(encrypted).progress == Progress::kError);
+  CHECK(PeerFrameParser(kReadableKey).next(readable).body == "raft");
+}
+
+TEST_CASE("the encoding of frames in version 6 does not change", "[protocol]") {
+  PeerFrameWriter writer(kKey);
+  std::string frames;
+  writer.put(frames, FrameType::kPing, "");
+  writer.put(frames, FrameType::kRaft, "raft");
+  CHECK(hex(frames) ==
+        "00000000080000002408298e9eb8b8703e770191f881603642246eee8f5a8b0e0400000001000000c16e63b04dc3b962"
+        "745539b7e96773775005a99bed0651c176d81964");
+}
+
+TEST_CASE("the encoding of frames in versions 3 to 5 does not change", "[protocol]") {
+  PeerFrameWriter writer(kReadableKey);
   std::string frames;
   writer.put(frames, FrameType::kPing, "");
   writer.put(frames, FrameType::kRaft, "raft");

@@ -203,7 +203,7 @@ TEST_CASE("one append or entry beyond a bound is found", "[claims]") {
 TEST_CASE("a queue to a peer may exceed its bound by one message, and by pings", "[claims]") {
   using enum protocol::FrameType;
   constexpr size_t kBound = 100;
-  protocol::PeerFrameWriter writer(protocol::FrameKey{});
+  protocol::PeerFrameWriter writer(protocol::FrameKey{.encrypts = false});  // as readable as a queue
   std::string frames;
   writer.put(frames, kRaft, std::string(kBound - protocol::kFrameHeaderBytes, '\0'));
   writer.put(frames, kForwardReply, std::string(500, '\1'));  // the next frame continues it

@@ -199,7 +199,7 @@ TEST_CASE("core and sim use no system clock, random device, thread or environmen
 TEST_CASE("passwords and authentication codes are compared in constant time", "[tidy]") {
   const fs::path core = fs::path(MNEME_SOURCE_DIR) / "core";
   CHECK(text_of(core / "service/clients/user.cc").find("CRYPTO_memcmp(own.data(), hash.data()") != std::string::npos);
-  CHECK(text_of(core / "protocol/frame_mac.cc").find("CRYPTO_memcmp(a, b, size)") != std::string::npos);
+  CHECK(text_of(core / "protocol/frame_cipher.cc").find("CRYPTO_memcmp(a, b, size)") != std::string::npos);
   CHECK(text_of(core / "protocol/handshake.cc").find("equal_codes(") != std::string::npos);
 }
 
