@@ -11,6 +11,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/common/help.h"
 #include "cmd/common/process.h"
+#include "cmd/input/argument_secrets.h"
 #include "cmd/input/redis_url.h"
 
 namespace mneme::cmd {
@@ -126,13 +127,15 @@ int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
   const std::string_view first = argc > 1 ? argv[1] : "";
   if (first == "sim" || first == "shrink") restart_with_allocator_settings(kAllocatorOfSimulations, argv);
   if (first == "node") restart_with_allocator_settings(kAllocatorOfNodes, argv);
+  std::vector<std::string> arguments = reversed_arguments(argc, argv);
+  hide_passwords({argv, static_cast<size_t>(argc)});
   try {
     app.name(program);
     format_help(app);
     defer_variables(app);
     read_numbers_as_decimal(app);
     remove_end_marks(app);
-    app.parse(reversed_arguments(argc, argv));
+    app.parse(std::move(arguments));
     refuse_wrong_variables(selected(app));
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return finish_output(app.exit(error));

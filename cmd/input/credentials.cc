@@ -21,13 +21,17 @@ std::string_view without_last_blanks(std::string_view line) {
   return line.substr(0, line.find_last_not_of(" \t\r") + 1);
 }
 
-// True for a line without blanks that is binary, or changes between digits, small and capital letters more often than
-// words and dates do.
+bool is_binary(std::string_view line) {
+  const auto is_control = [](char c) { return static_cast<uint8_t>(c) < 0x20 && c != '\t' && c != '\r' && c != 0; };
+  return utf8_prefix_bytes(line) < line.size() && std::ranges::any_of(line, is_control);
+}
+
+// True for a line that is binary, or has no blanks and changes between digits, small and capital letters more often
+// than words and dates do.
 bool looks_generated(std::string_view line) {
   constexpr size_t kLeastChanges = 8;
   if (line.size() < limits::kMinSecretBytes) return false;
-  const auto is_control = [](char c) { return static_cast<uint8_t>(c) < 0x20 && c != '\t' && c != '\r' && c != 0; };
-  if (utf8_prefix_bytes(line) < line.size() && std::ranges::any_of(line, is_control)) return true;
+  if (is_binary(line)) return true;
   if (std::ranges::any_of(line, is_blank)) return false;
   const auto class_of = [](char c) { return is_digit(c) ? 1 : c >= 'a' && c <= 'z' ? 2 : to_lower(c) != c ? 3 : 0; };
   size_t changes = 0;
@@ -62,17 +66,30 @@ struct SecretLine {
   std::string_view secret;
 };
 
+// Some scripts have no blanks, and word processors write other spaces, so all text beyond ASCII counts.
+bool may_be_title(std::string_view secret) {
+  const bool is_ascii = std::ranges::all_of(secret, [](char c) { return static_cast<uint8_t>(c) < 0x80; });
+  return (std::ranges::any_of(secret, is_blank) && !is_binary(secret)) || (!is_ascii && is_plain_text(secret));
+}
+
 Result<void> check_secret(const SecretLine& line) {
   const size_t size = line.secret.size();
   if (size < limits::kMinSecretBytes || size > limits::kMaxSecretBytes)
-    return fail(ErrorCode::kInvalid,
-                fmt::format("has a secret of {} characters instead of {} to {} in line {}; {}", size,
-                            limits::kMinSecretBytes, limits::kMaxSecretBytes, line.number,
-                            line.secret.contains('\0') ? "the line has zero bytes, so save the whole file as UTF-8"
-                                                       : "make one with `mneme cluster secret`"));
+    return fail(
+        ErrorCode::kInvalid,
+        fmt::format("has a secret of {} characters instead of {} to {} in line {}; {}", size, limits::kMinSecretBytes,
+                    limits::kMaxSecretBytes, line.number,
+                    line.secret.contains('\0') ? "the line has zero bytes, so save the whole file as UTF-8"
+                                               : "begin a title with #, or make a secret with `mneme cluster secret`"));
   // HMAC pads its key with zero bytes, so all secrets of only such bytes are equal. A crash can leave such a file.
   if (size - static_cast<size_t>(std::ranges::count(line.secret, '\0')) < limits::kMinSecretBytes / 2)
     return fail(ErrorCode::kInvalid, fmt::format("has zero bytes instead of a secret in line {}", line.number));
+  // Two files with the same title would have a secret in common.
+  if (may_be_title(line.secret))
+    return fail(ErrorCode::kInvalid,
+                fmt::format("has text in line {}, but a secret has no blanks and only ASCII; begin a title with #, "
+                            "and make a secret with `mneme cluster secret`",
+                            line.number));
   return {};
 }
 
@@ -94,6 +111,13 @@ bool is_comment_among_passwords(std::string_view line) {
   line = without_blanks(line);
   const size_t hashes = std::min(line.find_first_not_of('#'), line.size());
   return hashes == line.size() || (hashes > 0 && is_blank(line[hashes]));
+}
+
+// Such as "#write it here" or "; empty". Release bb8e799 takes such a line for the password, so it is not skipped.
+bool may_be_comment(std::string_view line) {
+  line = without_blanks(line);
+  return (line.starts_with('#') || line.starts_with(';') || line.starts_with("//")) &&
+         std::ranges::any_of(line, is_blank);
 }
 
 }  // namespace
@@ -142,16 +166,20 @@ Result<FoundPassword> find_password(std::string_view bytes) {
   const std::string text = decode_text(std::string(bytes));
   std::vector<std::string_view> lines = lines_of(text);
   std::erase(lines, std::string_view());
-  if (lines.empty()) return fail(ErrorCode::kInvalid, "has no password; write it in the first line");
-  const auto chosen = std::ranges::find_if_not(lines, is_comment_among_passwords);
-  FoundPassword found{std::string(chosen == lines.end() ? lines.front() : *chosen), ""};
-  if (chosen == lines.end())
-    found.warning = "has only comments and blanks, so its first line is the password";
-  else if (found.password.starts_with('#') && !std::all_of(chosen + 1, lines.end(), is_comment_among_passwords))
-    found.warning = "has the password in its line that begins with #; a comment needs a blank behind the #";
-  else if (found.password.starts_with("-----BEGIN "))
-    found.warning = "is a certificate or key, so anyone can guess the password, which is its first line";
-  else if (const std::string_view invisible = invisible_part_of(found.password); !invisible.empty())
+  const bool has_lines = !lines.empty();
+  std::erase_if(lines, is_comment_among_passwords);
+  if (lines.empty())
+    return fail(ErrorCode::kInvalid, has_lines ? "has no password, only comments and blanks; add a line with one"
+                                               : "has no password; write it in the first line");
+  if (lines.size() > 1)
+    return fail(ErrorCode::kInvalid,
+                "has several lines that could be the password; begin the others with # and a blank");
+  if (may_be_comment(lines.front()))
+    return fail(ErrorCode::kInvalid,
+                "has only a line that looks like a comment; add the password in a line of its own, "
+                "and begin the comment with # and a blank");
+  FoundPassword found{std::string(lines.front()), ""};
+  if (const std::string_view invisible = invisible_part_of(found.password); !invisible.empty())
     found.warning = fmt::format("has a password that {}; clients must send exactly these bytes", invisible);
   return found;
 }

@@ -4,9 +4,10 @@
 //   - blank lines, and blanks around a secret;
 //   - lines that begin with '#', "; " or "// ", rulers such as "-----", and " # ..." behind a secret of one word.
 // A secret that begins with '#' is written \#... Without the backslash it counts only if the file has no other secret
-// and the line looks generated, because release 764077c accepts such a file.
+// and the line looks generated, because release 764077c accepts such a file. Any other text with blanks or beyond ASCII
+// may be a title, and is an error.
 //
-// A password file has the password in its first line that is neither blank nor a comment. Passwords may begin with '#'
+// A password file has the password in its only line that is neither blank nor a comment. Passwords may begin with '#'
 // and may have blanks at their ends, so only '#' with a blank behind it begins a comment.
 #pragma once
 
@@ -26,16 +27,16 @@ struct FoundSecrets {
   std::vector<std::string> secrets;
   std::vector<std::string> warnings;
 };
-// kInvalid: no secret, more than two, or one that is too short or too long.
+// kInvalid: no secret, more than two, or one that is too short, too long or may be a title.
 Result<FoundSecrets> find_secrets(std::string_view bytes);
 
 struct FoundPassword {
   std::string password;
   std::string warning;  // empty: none
 };
-// kInvalid: the file has no password.
+// kInvalid: the file has no password, or several lines that could be one.
 Result<FoundPassword> find_password(std::string_view bytes);
-// True if more bytes cannot change the password, so a pipe or terminal need not be read to its end.
+// True if a whole line with a password has arrived, so a pipe or terminal need not be read to its end.
 bool has_whole_password(std::string_view bytes);
 
 // Says why people cannot type this password as they see it: "ends with a line break". Empty: they can.

@@ -31,7 +31,7 @@ AccessFlags& access_flags() {
 void add_password(CLI::App& app) {
   app.add_option("-a,--password", given(),
                  "password of the nodes; MNEME_PASSWORD is safer, because other users\n"
-                 "can see the command line")
+                 "can see the command line while the program starts")
       ->envname("MNEME_PASSWORD");
   AccessFlags& flags = access_flags();
   app.add_option("--user", flags.user, "user whose password that is")->envname("MNEME_USER");

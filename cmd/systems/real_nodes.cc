@@ -71,7 +71,7 @@ guest::Command command_of(const node::Config& config, std::string_view io) {
   // `mneme node` refuses a lease that ends before the next heartbeat.
   if (config.lease / 1ms * (1'000'000 - config.drift_ppm) / 1000 > config.heartbeat_interval / 1us)
     line += fmt::format(" --lease {} --max-drift {}", config.lease / 1ms, config.drift_ppm);
-  guest::Command command{.line = line, .environment = {"MNEME_SECRET=a secret that only simulated nodes use"}};
+  guest::Command command{.line = line, .environment = {"MNEME_SECRET=a-secret-that-only-simulated-nodes-use"}};
   if (config.max_descriptors != 0) command.descriptors = config.max_descriptors;
   return command;
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include "cmd/input/argument_secrets.h"
 #include "cmd/input/credentials.h"
 #include "cmd/input/moment.h"
 #include "cmd/input/redis_conf.h"
@@ -48,6 +49,9 @@ void check_credentials(std::string_view bytes) {
   if (const auto found = find_password(bytes))
     require(!found->password.empty() && !found->password.contains('\n'), "a password is one line that is not empty");
   (void)has_whole_password(bytes);
+  std::string words[] = {"mneme", "import", std::string(bytes), "-a", std::string(bytes)};
+  hide_passwords(std::array{words[0].data(), words[1].data(), words[2].data(), words[3].data(), words[4].data()});
+  require(words[4].find_first_not_of('*') == words[4].find('\0'), "a password is hidden whatever precedes it");
 }
 
 void check_values(const std::string& text) {

@@ -30,7 +30,7 @@ FIRST_SHARD = 2  # group 1 holds the shard map
 CLUSTER_VERSION = 6  # kClusterVersion of core/base/rules.h
 
 # The cluster secret of all nodes that a test starts without --secret-file.
-os.environ["MNEME_SECRET"] = "what the nodes of these tests know"
+os.environ["MNEME_SECRET"] = "what-the-nodes-of-these-tests-know"
 
 _processes = []
 _directories = []

@@ -25,7 +25,7 @@ SET = next(one for one in MANIFEST if one["kind"] == "StatefulSet")
 CONTAINER = SET["spec"]["template"]["spec"]["containers"][0]
 PORTS = {port["name"]: port["containerPort"] for port in CONTAINER["ports"]}
 NAMESPACE = "shop"
-SECRET = {"secret": "what only the pods of this test know", "password": "sesame"}
+SECRET = {"secret": "what-only-the-pods-of-this-test-know", "password": "sesame"}
 FASTER = {"MNEME_ELECTION_TIMEOUT": "400", "MNEME_HEARTBEAT": "80"}
 KEYS = [f"key{i}" for i in range(100)]
 SECONDS = 60  # of each wait

@@ -58,6 +58,9 @@ def password_files(binary):
         node = listening(binary, "--password-file", pipe)
     require(accepts(node, "pw"), "a pipe need not end after the password")
     node.kill()
+    for content, sentence in ((COMMENT, "only comments"), ("#write it here\n", "looks like a comment"),
+                              ("Password of the shop\npw\n", "several lines")):
+        refused(binary, ["--password-file", saved(content)], 2, sentence)
     for flag, code in (("--password-file", 2), ("--secret-file", 78)):
         refused(binary, [flag, harness.temporary_directory()], code, "it is a directory")
         refused(binary, [flag, "/dev/zero"], code, "larger than 1 MiB")
@@ -80,6 +83,9 @@ def passwords_of_tools(binary):
 
 
 def different_secrets(binary):
+    title = "Secret of the Mneme cluster in production\n"
+    for content, line in (title + SECRETS[0], 1), (f"{SECRETS[0]}\n\n{title}", 3), (title, 1):
+        refused(binary, ["--secret-file", saved(content)], 78, f"has text in line {line}, but a secret has no blanks")
     directory = harness.temporary_directory()
     ports = harness.free_ports(2)
     members = f"1=127.0.0.1:{ports[0]},2=127.0.0.1:{ports[1]}"

@@ -3,6 +3,7 @@
 
 #include <ctime>
 
+#include "cmd/input/argument_secrets.h"
 #include "cmd/input/credentials.h"
 #include "cmd/input/moment.h"
 #include "cmd/input/text_file.h"
@@ -97,8 +98,7 @@ TEST_CASE("zero bytes are no secret", "[input]") {
 TEST_CASE("a secret of release 764077c stays a secret", "[input]") {
   const std::string hex = repeated("0a1b2c3d", 8);
   for (const std::string& line : {"\xef\xbb\xbf" + hex, "  " + hex, hex + " # old", "#" + hex, "\\#" + hex,
-                                  std::string("#q7W!e9R%t2Y&u4I*o6P(a8S)d1F-g3H"), repeated("a", 32),
-                                  std::string("a sentence of several words is a secret")}) {
+                                  std::string("#q7W!e9R%t2Y&u4I*o6P(a8S)d1F-g3H"), repeated("a", 32)}) {
     INFO(line);
     CHECK(std::ranges::count(secrets_of(line + "\r\n"), line) == 1);
   }
@@ -114,8 +114,23 @@ TEST_CASE("a secret of release 764077c stays a secret", "[input]") {
   }
 }
 
+TEST_CASE("a title is never a secret, wherever it stands and however its file is saved", "[input]") {
+  const Texts titles{"The secret of the cluster in production", "Geheimnis für den Cluster in der Produktion",
+                     "The\u00a0secret\u00a0of\u00a0the\u00a0cluster\u00a0in\u00a0production",
+                     "本番環境のクラスターの共有シークレット", "cluster\tproduction\tsecret\t2026-01-01"};
+  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
+    Dice dice(seed);
+    const std::string title = titles[dice.below(titles.size())] + "\n";
+    const std::string secret = dice.below(4) == 0 ? "" : dice.word(64, kHex) + "\n";
+    const std::string text = decoration(dice) + (dice.below(2) == 0 ? title + secret : secret + title);
+    INFO("seed " << seed);
+    CHECK(error_of(find_secrets(saved_somehow(text, dice))).contains("a secret has no blanks"));
+  }
+  CHECK(error_of(find_secrets("Geheimnis f\xfcr den Cluster in der Produktion\n")).starts_with("has text in line 1"));
+}
+
 TEST_CASE("two secrets cause a warning that names their lines", "[input]") {
-  const auto found = find_secrets("The secret of the cluster in production\n\n" + repeated("0a", 32));
+  const auto found = find_secrets(repeated("1b", 32) + "\n\n" + repeated("0a", 32));
   REQUIRE(found);
   CHECK(found->warnings.at(0).contains("lines 1 and 3"));
 }
@@ -123,7 +138,8 @@ TEST_CASE("two secrets cause a warning that names their lines", "[input]") {
 TEST_CASE("a password is the same however its file is saved", "[input]") {
   for (uint64_t seed = 0; seed < kSeeds; ++seed) {
     Dice dice(seed);
-    const std::string password = dice.word(1, "#a") + "b" + dice.word(dice.below(20), "ab #\"'") + "c";
+    const std::string password = dice.below(2) == 0 ? "#b" + dice.word(dice.below(20), "ab#\"'")
+                                                    : "a" + dice.word(dice.below(20), "ab #\"'") + "c";
     const std::string text = repeated("\n", dice.below(2)) + repeated("# of clients\n", dice.below(2)) + password +
                              repeated("\n", dice.below(3));
     const auto found = find_password(saved_somehow(text, dice));
@@ -135,15 +151,40 @@ TEST_CASE("a password is the same however its file is saved", "[input]") {
 }
 
 TEST_CASE("a password of release 764077c stays, with a warning if it may be a mistake", "[input]") {
-  for (const std::string line : {"pw ", " pw", "# pw", "gr\xfcn", " ", "a\x01z"}) {
+  for (const std::string line : {"pw ", " pw", "gr\xfcn", "a\x01z"}) {
     CHECK(password_of(line + "\n") == line);
     CHECK(!find_password(line + "\n")->warning.empty());
   }
-  CHECK(password_of("pw\nnotes\n") == "pw");
-  CHECK(password_of("#pw\nnotes\n") == "#pw");
-  CHECK(!find_password("#pw\nnotes\n")->warning.empty());
-  CHECK(error_of(find_password("\r\n\n")).starts_with("has no password"));
-  CHECK(find_password("-----BEGIN CERTIFICATE-----\nMIIB\n")->warning.contains("anyone can guess"));
+}
+
+TEST_CASE("a comment or a title is never the password", "[input]") {
+  for (const char* text : {"\r\n\n", " \n", "# pw\n", "#\n\n## of clients\n"})
+    CHECK(error_of(find_password(text)).starts_with("has no password"));
+  for (const char* text : {"#write it here\n", "; not set yet", "// to do\n"})
+    CHECK(error_of(find_password(text)).contains("looks like a comment"));
+  for (const char* text :
+       {"Password of clients\npw\n", "password\npw", "#old\npw\n", "-----BEGIN CERTIFICATE-----\nMIIB\n"})
+    CHECK(error_of(find_password(text)).starts_with("has several lines"));
+  CHECK(password_of("pw\n# of clients\n\n") == "pw");
+}
+
+TEST_CASE("passwords are hidden on a command line, and all else stays", "[input]") {
+  const auto shown = [](Texts words) {
+    std::vector<char*> arguments;
+    for (std::string& word : words) arguments.push_back(word.data());
+    hide_passwords(arguments);
+    return fmt::to_string(fmt::join(words, " "));
+  };
+  CHECK(shown({"m", "node", "--requirepass", "pw", "--password-file", "f"}) ==
+        "m node --requirepass ** --password-file f");
+  CHECK(shown({"m", "node", "--requirepass=a=b", "--data", "a@b"}) == "m node --requirepass=*** --data a@b");
+  CHECK(shown({"m", "bench", "-a", "-a", "-apw", "-p", "1"}) == "m bench -a ** **** -p 1");
+  CHECK(shown({"m", "bench", "-apw", "--password=pw"}) == "m bench -a** --password=**");
+  CHECK(shown({"m", "import", "redis://u:p@w@h:1/2", ":pw@h", "--source-password", "pw", "redis://h"}) ==
+        "m import redis://*****@h:1/2 ***@h --source-password ** redis://h");
+  CHECK(shown({"m", "client", "acl", "SetUser", "u", ">pw"}) == "m client acl SetUser * ***");
+  CHECK(shown({"m", "client", "((Auth pw))"}) == "m client (**********");
+  CHECK(shown({"m", "client", "GET", "key"}) == "m client GET key");
 }
 
 TEST_CASE("TOML at the limit of nesting is read, and one level more is refused", "[input]") {
