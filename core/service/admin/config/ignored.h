@@ -1,5 +1,5 @@
 // Parameters that tune parts of Valkey which Mneme does not have, such as its encodings. Set-up scripts and test suites
-// change them, so CONFIG SET accepts any short value and CONFIG GET shows it, but nothing else depends on them.
+// change them, so CONFIG SET accepts each valid value and CONFIG GET shows it, but nothing else depends on them.
 #pragma once
 
 #include <vector>
