@@ -21,6 +21,9 @@ namespace mneme::disk {
 namespace {
 
 constexpr const char* kLockName = "LOCK";
+constexpr mode_t kFileMode = 0600;
+constexpr mode_t kDirectoryMode = 0700;
+constexpr mode_t kParentMode = 0755;  // other programs may get directories beside the root
 
 // Owns a file descriptor and closes it when destroyed.
 class Descriptor {
@@ -59,7 +62,8 @@ class RealDisk final : public env::Disk {
     int flags = O_CLOEXEC | O_NONBLOCK;  // if the path is a pipe, open() must not block
     flags |= mode == env::OpenMode::kRead ? O_RDONLY : O_RDWR;
     if (mode == env::OpenMode::kCreate) flags |= O_CREAT | O_EXCL;
-    int descriptor = TRY(call("open", path, [&] { return ::openat(descriptor_.get(), path.c_str(), flags, 0644); }));
+    int descriptor =
+        TRY(call("open", path, [&] { return ::openat(descriptor_.get(), path.c_str(), flags, kFileMode); }));
     auto file = std::make_unique<RealFile>(*engine_, descriptor, name(path), mode != env::OpenMode::kRead,
                                            mode == env::OpenMode::kCreate);
     struct stat status;
@@ -88,7 +92,8 @@ class RealDisk final : public env::Disk {
 
   Result<void> make_dir(const std::string& path) override {
     TRY(env::check_path(path, false));
-    auto made = call("make directory", path, [&] { return ::mkdirat(descriptor_.get(), path.c_str(), 0755); });
+    auto made =
+        call("make directory", path, [&] { return ::mkdirat(descriptor_.get(), path.c_str(), kDirectoryMode); });
     if (made) return {};
     struct stat status;
     if (made.error().code == ErrorCode::kExists && ::fstatat(descriptor_.get(), path.c_str(), &status, 0) == 0 &&
@@ -135,8 +140,9 @@ class RealDisk final : public env::Disk {
   Result<std::unique_ptr<env::DirectoryLock>> lock(const std::string& directory) override {
     TRY(env::check_path(directory, true));
     Descriptor parent(TRY(open_directory(directory)));
-    Descriptor file(TRY(call("open lock of", directory,
-                             [&] { return ::openat(parent.get(), kLockName, O_RDWR | O_CREAT | O_CLOEXEC, 0644); })));
+    Descriptor file(TRY(call("open lock of", directory, [&] {
+      return ::openat(parent.get(), kLockName, O_RDWR | O_CREAT | O_CLOEXEC, kFileMode);
+    })));
     int busy = 0;
     TRY(call("lock", directory, [&] {
       int result = ::flock(file.get(), LOCK_EX | LOCK_NB);
@@ -243,7 +249,8 @@ Result<void> make_directories(const std::string& path) {
   for (size_t end = 0; end != std::string::npos;) {
     end = path.find('/', end + 1);
     const std::string directory = path.substr(0, end);
-    if (::mkdir(directory.c_str(), 0755) == 0) {
+    const bool is_last = path.find_first_not_of('/', end) == std::string::npos;
+    if (::mkdir(directory.c_str(), is_last ? kDirectoryMode : kParentMode) == 0) {
       TRY(sync_directory_at(parent));
     } else if (errno == ENOTDIR) {
       return fail(ErrorCode::kInvalid, fmt::format("{} is not a directory", parent));

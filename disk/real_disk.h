@@ -1,5 +1,7 @@
 // Implements env::Disk with real files below a root directory. An Engine (disk/engine.h) executes the operations.
 //
+// Only their owner has access to the files and directories that it creates.
+//
 // Do not open a file twice for writing: write_and_sync() makes only the writes through its own File object durable.
 #pragma once
 

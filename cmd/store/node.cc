@@ -21,6 +21,7 @@
 #include "cmd/store/deploy/systemd.h"
 #include "cmd/store/node_flags.h"
 #include "cmd/store/observe/process_usage.h"
+#include "cmd/store/private_directory.h"
 #include "cmd/store/secret.h"
 #include "cmd/store/tls/node_tls.h"
 #include "core/base/hash.h"
@@ -409,6 +410,7 @@ int run_node(NodeFlags flags, bool listen_given) {
       exit = complain(exit_for(disk.error()), disk.error().message);
       return;
     }
+    make_data_private(flags.data);
     config.connections = &connections;
     node::Server* server = nullptr;
     config.server = &server;
@@ -419,7 +421,7 @@ int run_node(NodeFlags flags, bool listen_given) {
       exit = complain(kUsage, completed.error().message);
       return;
     }
-    AdminPort admin(env);
+    AdminPort admin(env, split_list(flags.admin_names));
     const auto opened =
         flags.admin.empty() ? Result<void>() : admin.open(network, *parse_address_of("--admin", flags.admin), config);
     exit = opened ? run_until_signal(env, loop, trace, config, flags, tls, admin)

@@ -261,6 +261,10 @@ Result<VerifiedCounts> DirectoryVerifier::run() {
 
 }  // namespace
 
+bool is_name_in_data_directory(std::string_view name) {
+  return is_written_by_node(name) || name == "recovery" || name == "recovery.tmp";
+}
+
 Result<VerifiedCounts> verify_directory(Env& env, const VerifyListener& listener) {
   return DirectoryVerifier(env, listener).run();
 }

@@ -36,4 +36,7 @@ struct VerifiedCounts {
 // errors: it cannot be listed. Suspends.
 Result<VerifiedCounts> verify_directory(Env& env, const VerifyListener& listener);
 
+// True if a node or a recovery writes a file or directory of this name directly into the data directory.
+bool is_name_in_data_directory(std::string_view name);
+
 }  // namespace mneme::node

@@ -1,4 +1,7 @@
 // Fuzzes the parser of the admin port's requests.
+#include <array>
+
+#include "cmd/store/admin/http/hosts.h"
 #include "cmd/store/admin/http/message.h"
 #include "core/base/bytes.h"
 #include "tests/fuzz/target.h"
@@ -15,6 +18,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
             "a refusal is one line");
   } else if (const auto* request = std::get_if<Request>(&parsed)) {
     require(bytes.starts_with((request->wants_body ? "GET " : "HEAD ") + request->path), "a request is what was sent");
+    require(!may_be_foreign(request->host, std::array{request->host}), "an own name is never foreign");
     require(!std::holds_alternative<Response>(parse_request(bytes.substr(0, size / 2))),
             "a request may arrive in parts");
   } else {

@@ -4,16 +4,17 @@ import http.client
 import json
 import os
 import re
+import socket
 
 import harness
 from harness import Cluster, Connection, Node, require, wait_until
 
 
-def get(port, path, host="127.0.0.1"):
+def get(port, path, host="127.0.0.1", headers={}):
     """Returns the status and body; status 0 if nothing answers."""
     connection = http.client.HTTPConnection(host, port, timeout=20)
     try:
-        connection.request("GET", path)
+        connection.request("GET", path, headers=headers)
         response = connection.getresponse()
         return response.status, response.read().decode()
     except OSError:
@@ -92,7 +93,33 @@ def check_prefixes_are_hidden(binary):
     node.kill()
 
 
+def check_host_names(binary):
+    """A foreign page whose name resolves to the node gets nothing; probes and scrapers may use any name."""
+    node = Node(binary, harness.temporary_directory(), flags=["--admin-names", "status.example.org"])
+    add_admin_ports([node])
+    node.start()
+    wait_for_readiness(node, "ready")
+    for_people, for_programs = ("/", "/status.json"), ("/metrics", "/livez", "/readyz")
+    browsers = ({"User-Agent": "Mozilla/5.0 (X11; Linux x86_64)"}, {"User-Agent": "changed", "Accept-Language": ""})
+
+    def answers(paths, host, headers):
+        return {get(node.admin, path, headers={"Host": host, **headers})[0] for path in paths}
+
+    for host in ("127.0.0.1", "10.0.1.1:9399", "[::1]:9399", "localhost:8080", "mneme:9399", socket.gethostname(),
+                 "mneme-0.mneme-pods.shop.svc:9399", "mneme.shop.svc.cluster.local.", "Status.Example.org:443"):
+        require(answers(for_people + for_programs, host, browsers[0]) == {200}, f"a browser may use {host}")
+    for host in "page.example:9399", "127.0.0.1.page.example", "localhost.page.example", "status.example.org.example":
+        for browser in browsers:
+            require(answers(for_people + for_programs, host, browser) == {403}, f"a browser may not use {host}")
+        require(answers(for_people, host, {}) == {403}, f"nobody gets the status as {host}")
+        for agent in "Prometheus/2.53.0", "kube-probe/1.31":
+            require(answers(for_programs, host, {"User-Agent": agent}) == {200}, f"{agent} may use {host}")
+    require("--admin-names" in get(node.admin, "/", headers={"Host": "page.example"})[1], "the refusal names the flag")
+    node.kill()
+
+
 def test(binary, _):
+    check_host_names(binary)
     check_prefixes_are_hidden(binary)
     cluster = Cluster(binary, shards=4)
     first, second, third = cluster.nodes

@@ -3,10 +3,13 @@
 #include <fmt/format.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>
+#include <unistd.h>
 
 #include <array>
+#include <climits>
 #include <future>
 
+#include "cmd/store/admin/http/hosts.h"
 #include "cmd/store/admin/http/server.h"
 #include "cmd/store/admin/overview.h"
 #include "core/service/admin/observe/metrics.h"
@@ -39,6 +42,10 @@ Result<void> AdminPort::open(env::Network& network, const env::Address& address,
   listener_ = TRY(network.listen(address));
   config.reserved_descriptors += http::kMaxDescriptors;
   server_ = config.server;
+  std::array<char, HOST_NAME_MAX + 1> machine{};
+  (void)::gethostname(machine.data(), HOST_NAME_MAX);
+  own_names_.insert(own_names_.end(), {machine.data(), address.host, config.listen.host, config.advertise.host});
+  for (const node::Member& member : config.cluster) own_names_.push_back(member.address.host);
   // With trusted types and no policy for them, the browser refuses to turn any string into markup.
   page_policy_ = fmt::format(
       "script-src {}; style-src {}; connect-src 'self'; img-src data:; require-trusted-types-for 'script'; "
@@ -58,6 +65,11 @@ Result<void> AdminPort::run() {
 }
 
 http::Response AdminPort::respond(const http::Request& request) {
+  const bool is_for_programs = request.path == "/livez" || request.path == "/readyz" || request.path == "/metrics";
+  if ((request.is_of_browser || !is_for_programs) && http::may_be_foreign(request.host, own_names_))
+    return {http::Status::kForbidden,
+            "the node does not know this host name, so a foreign web page may be asking; use the node's address, or "
+            "start it with --admin-names NAME\n"};
   if (request.path == "/livez") return {.body = "alive\n"};
   if (request.path == "/readyz") return readiness();
   if (request.path == "/metrics") return metrics();

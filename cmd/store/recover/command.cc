@@ -9,6 +9,7 @@
 
 #include "cmd/common/flags.h"
 #include "cmd/store/directory_tools.h"
+#include "cmd/store/private_directory.h"
 #include "core/base/printable.h"
 #include "core/kv/text.h"
 #include "core/node/recover/recover.h"
@@ -164,6 +165,7 @@ Result<recover::Report> recover_directories(const RecoverFlags& flags, fiber::Sc
     TRY(check_recovery_directory(path, !flags.dry_run));
     if (flags.dry_run && locks.emplace_back(path).is_refused())
       return fail(ErrorCode::kBusy, fmt::format("the directory {} is in use", path));
+    if (!flags.dry_run) make_data_private(path);
     disks.push_back(TRY(disk::open_disk(scheduler, loop, {.root = path, .way = disk::Way::kBlocking})));
     directories.push_back({path, {scheduler, loop, network, *disks.back(), random, trace}});
   }

@@ -24,6 +24,12 @@ std::string path_of(std::string_view target) {
   return path == target.npos ? "/" : std::string(target.substr(path));
 }
 
+// A script in a page can replace User-Agent and the value of Accept-Language, but cannot remove that header.
+bool is_of_browser(const beast::fields& header) {
+  return header.count(beast::field::accept_language) > 0 || header.count(beast::field::origin) > 0 ||
+         header.count(beast::field::referer) > 0 || header[beast::field::user_agent].starts_with("Mozilla/");
+}
+
 }  // namespace
 
 std::variant<Incomplete, Request, Response> parse_request(std::string_view bytes) {
@@ -46,7 +52,8 @@ std::variant<Incomplete, Request, Response> parse_request(std::string_view bytes
     return Response{Status::kMethodNotAllowed, "this port is read-only; use GET or HEAD\n"};
   if (!parser.is_done()) return Response{Status::kContentTooLarge, "a request must not have a body\n"};
   const auto target = parser.get().target();
-  return Request{path_of({target.data(), target.size()}), method == beast::verb::get};
+  return Request{path_of({target.data(), target.size()}), method == beast::verb::get,
+                 std::string(parser.get()[beast::field::host]), is_of_browser(parser.get())};
 }
 
 std::string head_of(const Response& response) {

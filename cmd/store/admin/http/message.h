@@ -15,6 +15,7 @@ inline constexpr size_t kMaxRequestBytes = 16 * limits::kKiB;  // browsers send 
 enum class Status : uint16_t {
   kOk = 200,
   kBadRequest = 400,
+  kForbidden = 403,
   kNotFound = 404,
   kMethodNotAllowed = 405,
   kRequestTimeout = 408,
@@ -26,6 +27,8 @@ enum class Status : uint16_t {
 struct Request {
   std::string path;        // without the query
   bool wants_body = true;  // GET; false: HEAD
+  std::string host;        // the header; empty: none
+  bool is_of_browser = false;
 };
 
 struct Response {

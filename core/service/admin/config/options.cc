@@ -231,6 +231,10 @@ std::span<const Row> rows() {
        .value = Text{&NodeFlags::admin},
        .help = "HOST:PORT for HTTP: a status page, /metrics, /livez and /readyz. It is\n"
                "read-only and shows no keys, but has neither a password nor TLS"},
+      {.flag = "--admin-names",
+       .value = List{&NodeFlags::admin_names},
+       .help = "NAME,...: further host names under which browsers may open that port,\n"
+               "such as that of a proxy; addresses and the node's own names always work"},
       {.flag = "--io",
        .value = Choice{&NodeFlags::io, {"adaptive", "blocking", "thread", "uring"}},
        .help = "how to wait for the disk: on the main thread (blocking), on a helper\n"

@@ -53,6 +53,7 @@ struct NodeFlags {
   // Of the process around the node.
   std::string data = "./mneme-data";
   std::string admin;  // empty: no HTTP port
+  std::vector<std::string> admin_names;
   std::string io = "adaptive";
   uint32_t threads = 0;
   std::string log = "info";
