@@ -26,6 +26,7 @@ CommandMeta load_meta(const char* from) {
   auto* at = reinterpret_cast<const uint8_t*>(from);
   CommandMeta meta;
   meta.flags = at[0] & ~kHasPermissions;
+  meta.is_untouching = at[2] != 0;
   meta.database = at[1];
   meta.session = SessionId(load_le<uint64_t>(at + 8));
   meta.sequence = load_le<uint64_t>(at + 16);
@@ -40,7 +41,8 @@ uint32_t load_u32(std::string_view from, size_t at) {
 // The size of the encoded command at the beginning of `rest`; 0 if it is incomplete or invalid.
 size_t command_size(std::string_view rest) {
   if (rest.size() < kBatchCommandBytes) return 0;
-  if ((load_u32(rest, 0) >> 8) >= limits::kDatabases) return 0;
+  if (static_cast<uint8_t>(rest[1]) >= limits::kDatabases || static_cast<uint8_t>(rest[2]) > 1 || rest[3] != 0)
+    return 0;
   uint32_t count = load_u32(rest, 4);
   if (count == 0 || count > limits::kMaxLargeCommandArgs) return 0;
   if ((rest[0] & kHasPermissions) != 0) ++count;
@@ -107,6 +109,7 @@ void BatchBuilder::add(const CommandMeta& meta, Args args) {
   uint8_t head[kBatchCommandBytes] = {};
   head[0] = meta.flags | (meta.permissions.empty() ? 0 : kHasPermissions);
   head[1] = meta.database;
+  head[2] = meta.is_untouching ? 1 : 0;
   store_le(head + 4, static_cast<uint32_t>(args.size()));
   store_le(head + 8, meta.session.value);
   store_le(head + 16, meta.sequence);
@@ -193,6 +196,8 @@ Result<BatchReader> BatchReader::open(std::string_view payload) {
     size_t size = command_size(rest);
     if (size == 0) return fail(ErrorCode::kCorrupt, fmt::format("log entry's command {} is damaged", i));
     CommandMeta meta = load_meta(rest.data());
+    if (meta.is_untouching && !reader.header_.rules().access_of_keys)
+      return fail(ErrorCode::kCorrupt, fmt::format("log entry's command {} is damaged", i));
     if ((meta.flags & ~known_flags) != 0) {
       return fail(ErrorCode::kUnsupported, fmt::format("log entry's command {} has unknown flags {}", i, meta.flags));
     }

@@ -42,7 +42,8 @@
 //                that is tried as a read (script_reader.h), which no entry has;
 //                from cluster version 6 on: 128 a script whose reply also lists what it has read (script_reads.h)
 //        1    1  database; other than 0 only from cluster version 2 on
-//        2    2  reserved, 0
+//        2    1  from cluster version 6 on: 1 if the client has sent CLIENT NO-TOUCH ON; otherwise 0
+//        3    1  reserved, 0
 //        4    4  number of arguments, including the name; at least 1
 //        8    8  session; 0: none
 //       16    8  sequence number within the session; without one, a number that names the writer, or 0
@@ -124,10 +125,13 @@ struct CommandMeta {
   uint64_t sequence = 0;
   uint64_t ack = 0;
   uint8_t database = 0;
+  bool is_untouching = false;  // only with Rules::access_of_keys; see table/use_recorder.h
   // Of the user who runs a script (acl/permissions.h); empty: everything is allowed. A view, like the arguments.
   std::string_view permissions;
 
   uint64_t writer() const { return session ? 0 : sequence; }  // see recent_changes.h
+  // Without its session and its transaction.
+  CommandMeta for_read() const { return {.database = database, .is_untouching = is_untouching}; }
   bool operator==(const CommandMeta&) const = default;
 };
 

@@ -9,6 +9,7 @@
 #include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/kv/refusal_sentences.h"
+#include "core/kv/table/table.h"
 #include "core/replica/unit_budget.h"
 
 namespace mneme::replica {
@@ -74,6 +75,7 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
             .leads = leads,
             .is_replayed = entry.index <= recovered_.index && entry.term <= recovered_.term,
             .is_empty = entry.kind != raft::EntryKind::kData || entry.payload_bytes() <= kv::kBatchHeaderBytes};
+  machine_->table().cache()->access_times.set_time(env_.clock.now());
   TRY(apply_entry(*machine_, entry, *this, lane));
   if (machine_->waiting()) {
     leave_call();

@@ -20,7 +20,8 @@ bool continues_transaction(const Request& request) {
 Read read_one(kv::StateReader& reader, Request& request, size_t position, uint64_t seed,
               std::shared_ptr<kv::Demand>& demand) {
   request.text.clear();
-  const Read read = reader.read({*request.spec, request.args(), request.meta.database, position, mix(seed + position)},
+  const Read read = reader.read({*request.spec, request.args(), request.meta.database, position, mix(seed + position),
+                                 request.meta.is_untouching},
                                 demand, request.text);
   request.refusal = reader.refusal();
   return read;
@@ -31,6 +32,7 @@ Read read_one(kv::StateReader& reader, Request& request, size_t position, uint64
 // Answers as many requests as it can, or in a lane those of one unit, and returns why it has stopped.
 Read ReadServer::answer_reads(Call& call, kv::Lane* lane) {
   Call::Reads& reads = call.reads;
+  storage_.cache->access_times.set_time(env_.clock.now());
   kv::Meter& meter = applier_.machine().table().meter;
   const kv::Meter::Terms terms{storage_.read_budget, env_.tuning.slow_work, lane, env_.tuning.turn_work};
   std::optional<kv::Meter::Attempt> unit;
@@ -80,7 +82,7 @@ bool ReadServer::read_by_script(Request& script, int64_t now_ms, size_t reply_by
   const uint64_t work_before = reader.work();
   const uint64_t pick = fold(static_cast<uint64_t>(env_.clock.now().ns), work_before);
   uint64_t read_work = 0;
-  kv::InstantReader keys(state, now_ms, pick, read_work);
+  kv::InstantReader keys(state, now_ms, pick, read_work, script.meta.is_untouching);
   std::optional<kv::Effects> effects =
       reader.run({*script.spec, script.args(), script.meta, pick, storage_.announcer.wanted(/*is_responsible=*/true)},
                  state.scripts(), keys, script.text);
@@ -98,6 +100,7 @@ void ReadServer::answer_at_once(Call& call) {
   ReplyMemory& memory = applier_.reply_memory();
   const kv::Meter::Terms terms{storage_.read_budget, std::min(env_.tuning.turn_work, env_.tuning.slow_work)};
   const uint64_t last_work = meter.total() + env_.tuning.turn_work;
+  storage_.cache->access_times.set_time(env_.clock.now());
   size_t reply_bytes = 0;
   for (size_t position = 0, prefetched = 0; position < call.requests.size(); ++position) {
     Request& request = *call.requests[position];
@@ -133,7 +136,9 @@ std::optional<std::string> ReadServer::peek(kv::Args args, uint8_t database) {
   std::string reply;
   kv::StateReader reader(applier_.machine(), {.now_ms = time_.now(), .heeds_locks = false});
   const kv::Meter::Attempt attempt(applier_.machine().table().meter, {.slow_work = env_.tuning.slow_work});
-  const Read read = reader.read({*kv::store_commands().find(args[0]), args, database}, demand, reply);
+  const Read read = reader.read(
+      {.spec = *kv::store_commands().find(args[0]), .args = args, .database = database, .is_untouching = true}, demand,
+      reply);
   return read == Read::kDone ? std::optional(std::move(reply)) : std::nullopt;
 }
 

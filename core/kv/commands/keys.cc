@@ -20,11 +20,6 @@ void count_existing(Args args, Reading& reading, std::string& out) {
   put_integer(out, count);
 }
 
-void touch_keys(Args args, Reading& reading, std::string& out) {
-  for (std::string_view key : args.subspan(1)) reading.store.touch(key);
-  count_existing(args, reading, out);
-}
-
 void type_of_key(Args args, Reading& reading, std::string& out) {
   auto head = reading.head(args[1]);
   put_simple(out, head ? type_name(head->kind) : "none");
@@ -147,21 +142,21 @@ std::span<const CommandSpec> key_commands() {
   static constexpr CommandSpec kRows[] = {
     {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy, {.needs = acl::kCopiesToSecondKey, .find_databases = databases_of_copy, .find_version = version_of_copy}},
     {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, {.gather = Gather::kSum, .needs = acl::kOnlyWrites, .is_cheap = true}},
-    {"exists", -2, kReadFast, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
+    {"exists", -2, kReadFast | kInspects, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
     {"expire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.0.0", "Sets a time to live in seconds", expire<Unit::kSeconds, false>, {.needs = acl::kOnlyWrites}},
     {"expireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.2.0", "Sets the expiry to a Unix time in seconds", expire<Unit::kSeconds, true>, {.needs = acl::kOnlyWrites}},
-    {"expiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in seconds", time_to_live<TimeForm::kAtSeconds>},
-    {"memory|usage", -3, kRead, 2, 2, 1, "server", "4.0.0", "Returns the bytes a key takes", memory_usage, {.needs = acl::kShowsNoValue}},
+    {"expiretime", 2, kReadFast | kInspects, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in seconds", time_to_live<TimeForm::kAtSeconds>},
+    {"memory|usage", -3, kRead | kInspects, 2, 2, 1, "server", "4.0.0", "Returns the bytes a key takes", memory_usage, {.needs = acl::kShowsNoValue}},
     {"persist", 2, kWriteFast, 1, 1, 1, "generic", "2.2.0", "Removes a time to live", persist, {.needs = acl::kOnlyWrites}},
     {"pexpire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets a time to live in milliseconds", expire<Unit::kMs, false>, {.needs = acl::kOnlyWrites}},
     {"pexpireat", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "2.6.0", "Sets the expiry to a Unix time in milliseconds", expire<Unit::kMs, true>, {.needs = acl::kOnlyWrites}},
-    {"pexpiretime", 2, kReadFast, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in milliseconds", time_to_live<TimeForm::kAtMs>},
-    {"pttl", 2, kReadFast, 1, 1, 1, "generic", "2.6.0", "Returns the time to live in milliseconds", time_to_live<TimeForm::kLeftMs>},
+    {"pexpiretime", 2, kReadFast | kInspects, 1, 1, 1, "generic", "7.0.0", "Returns the expiry as a Unix time in milliseconds", time_to_live<TimeForm::kAtMs>},
+    {"pttl", 2, kReadFast | kInspects, 1, 1, 1, "generic", "2.6.0", "Returns the time to live in milliseconds", time_to_live<TimeForm::kLeftMs>},
     {"rename", 3, kWrite, 1, 2, 1, "generic", "1.0.0", "Renames a key, replacing the target", rename<false>, {.needs = acl::kMovesToSecondKey}},
     {"renamenx", 3, kWriteFast, 1, 2, 1, "generic", "1.0.0", "Renames a key if the target does not exist", rename<true>, {.needs = acl::kMovesToSecondKey}},
-    {"touch", -2, kReadFast, 1, -1, 1, "generic", "3.2.1", "Marks keys as used, and counts those that exist", touch_keys, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
-    {"ttl", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the time to live in seconds", time_to_live<TimeForm::kLeftSeconds>},
-    {"type", 2, kReadFast, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of_key, {.needs = acl::kShowsNoValue}},
+    {"touch", -2, kReadFast | kTouches, 1, -1, 1, "generic", "3.2.1", "Marks keys as used, and counts those that exist", count_existing, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
+    {"ttl", 2, kReadFast | kInspects, 1, 1, 1, "generic", "1.0.0", "Returns the time to live in seconds", time_to_live<TimeForm::kLeftSeconds>},
+    {"type", 2, kReadFast | kInspects, 1, 1, 1, "generic", "1.0.0", "Returns the type of a value", type_of_key, {.needs = acl::kShowsNoValue}},
     {"unlink", -2, kWriteFast, 1, -1, 1, "generic", "4.0.0", "Deletes keys", erase_many, {.gather = Gather::kSum, .needs = acl::kOnlyWrites}},
   };
   // clang-format on

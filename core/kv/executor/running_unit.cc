@@ -24,6 +24,7 @@ void RunningUnit::execute(const CommandSpec& spec, Args args, std::string& out) 
 }
 
 void RunningUnit::run(const CommandSpec& spec, Args args, std::string& out) {
+  const UseRecorder::Command using_keys(table.uses, spec, key_user);
   if (const auto* write = std::get_if<WriteFunction>(&spec.execute)) return (*write)(args, table, out);
   if (const auto* function = std::get_if<UnitFunction>(&spec.execute)) return (*function)(args, *this, out);
   if (spec.lists()) return list(spec, args, out);

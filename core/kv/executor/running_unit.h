@@ -63,6 +63,7 @@ class RunningUnit {
   std::string_view permissions;     // of the current command; see CommandMeta
   bool is_on_full_disk = false;     // the current command has the flag kOnFullDisk
   bool reports_reads = false;       // the current command has the flag kReportsReads
+  KeyUser key_user;                 // of the current command
   bool is_aborted = false;          // a watched key has changed, so no more commands of the transaction are executed
   bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
   size_t overruns = 0;              // scripts of the entry that have exceeded their budget

@@ -12,7 +12,7 @@ bool InstantReader::read(const CommandSpec& spec, Args args, uint8_t database, s
   const uint64_t before = meter.total();
   const size_t begin = out.size();
   std::shared_ptr<Demand> demand;
-  const ReadResult result = reader_.read({spec, args, database, 0, mix(++pick_)}, demand, out);
+  const ReadResult result = reader_.read({spec, args, database, 0, mix(++pick_), is_untouching_}, demand, out);
   work_ += meter.total() - before;
   return result == ReadResult::kDone && out[begin] != '-';
 }

@@ -9,8 +9,12 @@ namespace mneme::kv {
 class InstantReader final : public KeyReader {
  public:
   // `now_ms`: see StateReader. `work`: gets that of each read; from Tuning::turn_work on, the reader declines.
-  InstantReader(GroupState& state, int64_t now_ms, uint64_t pick, uint64_t& work)
-      : state_(state), reader_(state, {.now_ms = now_ms, .shows_true_times = false}), pick_(pick), work_(work) {}
+  InstantReader(GroupState& state, int64_t now_ms, uint64_t pick, uint64_t& work, bool is_untouching)
+      : state_(state),
+        reader_(state, {.now_ms = now_ms, .shows_true_times = false}),
+        pick_(pick),
+        work_(work),
+        is_untouching_(is_untouching) {}
 
   bool read(const CommandSpec& spec, Args args, uint8_t database, std::string& out) override;
   Lookups take_lookups() { return reader_.take_lookups(); }
@@ -20,6 +24,7 @@ class InstantReader final : public KeyReader {
   StateReader reader_;
   uint64_t pick_;
   uint64_t& work_;
+  bool is_untouching_;  // see CommandMeta
 };
 
 }  // namespace mneme::kv

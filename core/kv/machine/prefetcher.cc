@@ -25,6 +25,8 @@ void Prefetcher::add_key(const Table& table, const HashedKey& key) {
   if (slot == nullptr) return;
   prefetch_line(slot);
   prefetch_line(&slot->totals.expiry_sum);
+  table.cache()->access_times.prefetch(
+      AccessTimes::hash_of(key.hash, table.contents.keys.spaces.database_of(key.space)));
   keys_.push_back({slot, key.hash});
 }
 

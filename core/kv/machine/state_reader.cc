@@ -62,6 +62,7 @@ ReadResult StateReader::read_keys(const Command& command, std::shared_ptr<Demand
   table_.lookups = lookups_;
   bool was_stopped = false;
   try {
+    const UseRecorder::Command using_keys(table_.uses, command.spec, {.is_untouching = command.is_untouching});
     std::get<ReadFunction>(command.spec.execute)(command.args, reading, out);
     // Each turn repeats the reads that wait for a lock. If they used up its work, the replica would never rest.
     if (!reading.is_locked)

@@ -39,8 +39,9 @@ class StateReader {
     const CommandSpec& spec;  // has the flag kRead
     Args args;
     uint8_t database = 0;
-    size_t position = 0;  // among the commands that share a Demand
-    uint64_t pick = 0;    // random number for RANDOMKEY and HRANDFIELD
+    size_t position = 0;         // among the commands that share a Demand
+    uint64_t pick = 0;           // random number for RANDOMKEY and HRANDFIELD
+    bool is_untouching = false;  // see CommandMeta
   };
 
   StateReader(GroupState& state, const Options& options) : state_(state), table_(state.table()), options_(options) {}

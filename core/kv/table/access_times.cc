@@ -5,41 +5,126 @@
 
 namespace mneme::kv {
 
-void AccessTimes::reserve(size_t keys, size_t most_bytes) {
-  constexpr size_t kLeastBuckets = 64;
-  const size_t allowed = std::bit_floor(std::max(most_bytes / sizeof(Bucket), kLeastBuckets));
-  const size_t wanted = std::min(std::bit_ceil(std::max(2 * keys / Bucket().size(), kLeastBuckets)), allowed);
-  if (buckets_.size() > allowed) turn_off();
-  if (wanted <= buckets_.size()) return;
-  // A cell does not tell which of the new buckets its key has, so each gets a copy.
-  std::vector<Bucket> larger(wanted);
-  for (size_t place = 0; place < wanted && !buckets_.empty(); ++place)
-    larger[place] = buckets_[place % buckets_.size()];
-  buckets_ = std::move(larger);
+namespace {
+
+constexpr uint32_t kFirstFrequency = 5;
+constexpr uint32_t kLogFactor = 10;
+
+// Valkey raises a counter of 5 + n with the probability 1 / (10 n + 1), which takes 10 n + 1 uses on average.
+uint32_t uses_until(uint32_t frequency) {
+  const uint32_t steps = frequency - std::min(frequency, kFirstFrequency);
+  return steps + kLogFactor * steps * (steps - 1) / 2;
 }
 
-KeyUse AccessTimes::use_of(const Cell& cell) const {
-  if (cell.count == 0) return {};
-  const uint32_t halvings = std::min(tick_ / kHalfLifeTicks - cell.tick / kHalfLifeTicks, 16U);
-  return {tick_ - cell.tick, static_cast<uint16_t>(cell.count >> halvings)};
+}  // namespace
+
+uint8_t frequency_after(uint16_t count) {
+  uint32_t frequency = kFirstFrequency;
+  while (uses_until(frequency + 1) <= count) ++frequency;
+  return static_cast<uint8_t>(frequency);
 }
 
-void AccessTimes::note_in_bucket(uint64_t key_hash) {
-  const auto tag = static_cast<uint16_t>(key_hash);
-  Bucket& bucket = buckets_[place_of(key_hash)];
-  const auto own = std::ranges::find(bucket, tag, &Cell::tag);
-  if (own != bucket.end()) {
-    *own = {tick_, tag, static_cast<uint16_t>(std::min(use_of(*own).count + 1, int{UINT16_MAX}))};
-    return;
+uint16_t count_for_frequency(uint8_t frequency) {
+  return static_cast<uint16_t>(std::min<uint32_t>(uses_until(frequency), UINT16_MAX));
+}
+
+void AccessTimes::set_bound(size_t keys, size_t most_bytes) {
+  // Keys that go without a deletion, as by FLUSHALL, leave their cells behind. So the number of keys bounds the table,
+  // too, with room for those that come before the next call.
+  constexpr size_t kSpareKeys = 256 * 1024;
+  if (most_buckets_ == 0) complete_since_ = tick_;
+  const size_t wanted = std::bit_ceil((keys + kSpareKeys) / kParts / (kCells / 2));
+  most_buckets_ = std::min(wanted, std::bit_floor(std::max<size_t>(most_bytes / sizeof(Bucket) / kParts, 1)));
+  // The number of keys may swing around a power of two. Shrinking visits each cell, so a large table takes several
+  // calls.
+  constexpr size_t kMostVisitedBuckets = 64 * 1024;
+  const size_t tolerated = most_buckets_ == wanted ? 2 * wanted : most_buckets_;
+  size_t visited = 0;
+  for (Part& part : parts_) {
+    if (part.buckets.size() <= tolerated || visited >= kMostVisitedBuckets) continue;
+    visited += part.buckets.size();
+    resize(part, most_buckets_);
   }
-  *std::ranges::max_element(bucket, {}, [this](const Cell& cell) { return use_of(cell).idle_ticks; }) = {tick_, tag, 1};
 }
 
-KeyUse AccessTimes::find(uint64_t key_hash) const {
-  if (buckets_.empty()) return {};
-  const Bucket& bucket = buckets_[place_of(key_hash)];
-  const auto own = std::ranges::find(bucket, static_cast<uint16_t>(key_hash), &Cell::tag);
-  return own != bucket.end() ? use_of(*own) : KeyUse();
+size_t AccessTimes::Bucket::cell_of(uint32_t tag) const {
+  return static_cast<size_t>(std::ranges::find(tags, tag) - tags.begin());
+}
+
+KeyUse AccessTimes::use_of(const Bucket& bucket, size_t cell) const {
+  const uint32_t halvings = std::min(tick_ / kHalfLifeTicks - bucket.ticks[cell] / kHalfLifeTicks, 16U);
+  return {tick_ - bucket.ticks[cell], static_cast<uint16_t>(bucket.counts[cell] >> halvings)};
+}
+
+void AccessTimes::note(uint64_t hash, bool counts) {
+  Bucket* const bucket = bucket_of(hash);
+  const size_t cell = bucket != nullptr ? bucket->cell_of(tag_of(hash)) : kCells;
+  const uint16_t more = counts ? 1 : 0;
+  if (cell == kCells) return add(hash, {0, more});
+  bucket->counts[cell] = static_cast<uint16_t>(std::min(use_of(*bucket, cell).count + more, int{UINT16_MAX}));
+  bucket->ticks[cell] = tick_;
+}
+
+void AccessTimes::set(uint64_t hash, KeyUse use) {
+  forget(hash);
+  add(hash, use);
+}
+
+void AccessTimes::forget(uint64_t hash) {
+  Bucket* const bucket = bucket_of(hash);
+  const size_t cell = bucket != nullptr ? bucket->cell_of(tag_of(hash)) : kCells;
+  if (cell == kCells) return;
+  bucket->tags[cell] = 0;
+  --parts_[part_of(hash)].used_cells;
+}
+
+void AccessTimes::add(uint64_t hash, KeyUse use) {
+  if (most_buckets_ == 0) return;
+  Part& part = parts_[part_of(hash)];
+  const size_t size = part.buckets.size();
+  if (size < most_buckets_ && part.used_cells >= size * kCells * 2 / 3) resize(part, std::max<size_t>(2 * size, 1));
+  insert(part, tag_of(hash), tick_ - use.idle_ticks, use.count);
+}
+
+void AccessTimes::insert(Part& part, uint32_t tag, uint32_t tick, uint16_t count) {
+  Bucket& bucket = part.buckets[tag & (part.buckets.size() - 1)];
+  size_t cell = bucket.cell_of(0);
+  if (cell != kCells) {
+    ++part.used_cells;
+  } else {
+    const auto oldest = std::ranges::max_element(bucket.ticks, {}, [this](uint32_t used) { return tick_ - used; });
+    const bool is_oldest_itself = tick_ - tick > tick_ - *oldest;
+    bucket.displaced_tick = later_of(bucket.displaced_tick, is_oldest_itself ? tick : *oldest);
+    if (is_oldest_itself) return;
+    cell = static_cast<size_t>(oldest - bucket.ticks.begin());
+  }
+  bucket.tags[cell] = tag;
+  bucket.ticks[cell] = tick;
+  bucket.counts[cell] = count;
+}
+
+void AccessTimes::resize(Part& part, size_t buckets) {
+  const Part old = std::exchange(part, {std::vector(buckets, Bucket{.displaced_tick = complete_since_})});
+  buckets_ = buckets_ + buckets - old.buckets.size();
+  if (old.buckets.empty()) return;
+  for (size_t place = 0; place < std::max(buckets, old.buckets.size()); ++place) {
+    uint32_t& displaced = part.buckets[place & (buckets - 1)].displaced_tick;
+    displaced = later_of(displaced, old.buckets[place & (old.buckets.size() - 1)].displaced_tick);
+  }
+  for (const Bucket& bucket : old.buckets)
+    for (size_t cell = 0; cell < kCells; ++cell)
+      if (bucket.tags[cell] != 0) insert(part, bucket.tags[cell], bucket.ticks[cell], bucket.counts[cell]);
+}
+
+KeyUse AccessTimes::find(uint64_t hash) const {
+  const Bucket* const bucket = bucket_of(hash);
+  const size_t cell = bucket != nullptr ? bucket->cell_of(tag_of(hash)) : kCells;
+  return cell != kCells ? use_of(*bucket, cell) : KeyUse();
+}
+
+uint32_t AccessTimes::least_idle_ticks(uint64_t hash) const {
+  const Bucket* const bucket = bucket_of(hash);
+  return tick_ - (bucket != nullptr ? later_of(bucket->displaced_tick, complete_since_) : complete_since_);
 }
 
 }  // namespace mneme::kv

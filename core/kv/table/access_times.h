@@ -1,12 +1,15 @@
-// When this node has last used each key, and how often, for the policies of eviction (core/shard/eviction.h).
+// When this node has last used each key, and how often: for the policies of eviction (core/shard/eviction.h), and for
+// OBJECT IDLETIME and OBJECT FREQ.
 //
-// The table knows keys only by their hashes, so it also covers keys that are not in memory. A key has one of eight
-// cells in its bucket, and displaces the one that was used least recently. So a key without a cell is older than its
-// neighbours. No replicated state: each node notes the writes that it applies and the reads that it serves.
+// The table knows keys only by their hashes, so it also covers keys that are not in memory. A key has one of six cells
+// in its bucket, and displaces the one that was used least recently. So a key without a cell is older than its
+// neighbours. No replicated state: each node notes the writes that it applies and the reads that it serves
+// (use_recorder.h), and no result of apply may depend on it.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "core/base/time.h"
@@ -15,42 +18,78 @@ namespace mneme::kv {
 
 struct KeyUse {
   uint32_t idle_ticks = UINT32_MAX;  // since the last use; UINT32_MAX: none is known
-  uint16_t count = 0;                // of uses; halves every kHalfLifeTicks
+  uint16_t count = 0;                // of uses after the key's creation; halves every kHalfLifeTicks
 
+  bool is_known() const { return idle_ticks != UINT32_MAX; }
   bool operator==(const KeyUse&) const = default;
 };
+
+// Valkey's logarithmic counter, from 5 for a new key, as it is expected after so many uses; and the reverse.
+uint8_t frequency_after(uint16_t count);
+uint16_t count_for_frequency(uint8_t frequency);
 
 class AccessTimes {
  public:
   static constexpr Duration kTick = 10ms;
   static constexpr uint32_t kHalfLifeTicks = 5min / kTick;
 
-  // Makes room for twice so many keys, within `most_bytes`. Keeps what it knows, unless it must shrink.
-  void reserve(size_t keys, size_t most_bytes);
-  void turn_off() { buckets_ = std::vector<Bucket>(); }
+  // The hash by which the table knows a key.
+  static uint64_t hash_of(uint64_t key_hash, uint8_t database) { return key_hash + database * 0x9e3779b97f4a7c15; }
+
+  // The table grows with the keys that it notes, within `most_bytes`. `keys`: how many the node has. Keeps what it
+  // knows, unless it must shrink. Nothing is noted before the first call.
+  void set_bound(size_t keys, size_t most_bytes);
   // Time stands still between two calls.
   void set_time(Instant now) { tick_ = static_cast<uint32_t>(Duration(now.ns) / kTick); }
 
-  void note(uint64_t key_hash) {
-    if (!buckets_.empty()) note_in_bucket(key_hash);
-  }
-  KeyUse find(uint64_t key_hash) const;
-  size_t bytes() const { return buckets_.size() * sizeof(Bucket); }
+  void note(uint64_t hash, bool counts);
+  void set(uint64_t hash, KeyUse use);
+  void forget(uint64_t hash);
+  // Keys have changed their hashes, so one without a cell may just have been used.
+  void note_renumbering() { complete_since_ = tick_; }
+
+  KeyUse find(uint64_t hash) const;
+  // For a key that find() does not know: this node has not used it for at least so long.
+  uint32_t least_idle_ticks(uint64_t hash) const;
+  size_t bytes() const { return buckets_ * sizeof(Bucket); }
+  void prefetch(uint64_t hash) const { __builtin_prefetch(bucket_of(hash)); }
 
  private:
-  struct Cell {
-    uint32_t tick = 0;
-    uint16_t tag = 0;
-    uint16_t count = 0;  // 0: the cell is free
+  static constexpr size_t kCells = 6;
+  static constexpr size_t kParts = 64;
+
+  struct alignas(64) Bucket {
+    std::array<uint32_t, kCells> tags{};  // 0: the cell is free
+    std::array<uint32_t, kCells> ticks{};
+    std::array<uint16_t, kCells> counts{};
+    uint32_t displaced_tick = 0;  // no key without a cell has been used later
+
+    size_t cell_of(uint32_t tag) const;  // kCells: none
   };
-  using Bucket = std::array<Cell, 8>;
+  // Each part doubles by itself, so no step copies much.
+  struct Part {
+    std::vector<Bucket> buckets;  // none, or a power of two; the low bits of a tag select one
+    size_t used_cells = 0;
+  };
 
-  void note_in_bucket(uint64_t key_hash);
-  size_t place_of(uint64_t key_hash) const { return (key_hash >> 16) & (buckets_.size() - 1); }
-  KeyUse use_of(const Cell& cell) const;
+  static size_t part_of(uint64_t hash) { return (hash >> 16) % kParts; }
+  static uint32_t tag_of(uint64_t hash) { return static_cast<uint32_t>(hash >> 22) | 1U << 31; }
+  const Bucket* bucket_of(uint64_t hash) const {  // null: its part is empty
+    const std::vector<Bucket>& buckets = parts_[part_of(hash)].buckets;
+    return buckets.empty() ? nullptr : &buckets[tag_of(hash) & (buckets.size() - 1)];
+  }
+  Bucket* bucket_of(uint64_t hash) { return const_cast<Bucket*>(std::as_const(*this).bucket_of(hash)); }
+  KeyUse use_of(const Bucket& bucket, size_t cell) const;
+  void add(uint64_t hash, KeyUse use);
+  void resize(Part& part, size_t buckets);
+  void insert(Part& part, uint32_t tag, uint32_t tick, uint16_t count);
+  uint32_t later_of(uint32_t a, uint32_t b) const { return tick_ - a < tick_ - b ? a : b; }  // ticks wrap around
 
-  std::vector<Bucket> buckets_;  // none, or a power of two
+  std::array<Part, kParts> parts_;
+  size_t buckets_ = 0;       // of all parts
+  size_t most_buckets_ = 0;  // of one part; 0: set_bound() has not been called
   uint32_t tick_ = 0;
+  uint32_t complete_since_ = 0;  // the tick from which on each use is in a cell or in a displaced_tick
 };
 
 }  // namespace mneme::kv

@@ -17,6 +17,7 @@
 #include "core/kv/table/contents.h"
 #include "core/kv/table/database_journal.h"
 #include "core/kv/table/unit_context.h"
+#include "core/kv/table/use_recorder.h"
 
 namespace mneme::kv {
 
@@ -32,8 +33,13 @@ class Journal {
  public:
   // All arguments outlive this object.
   Journal(Cache& cache, UnitContext& context, TableContents& contents, DatabaseJournal& databases,
-          WatchHistory& watch_history)
-      : cache_(cache), context_(context), contents_(contents), databases_(databases), watch_history_(watch_history) {}
+          WatchHistory& watch_history, UseRecorder& uses)
+      : cache_(cache),
+        context_(context),
+        contents_(contents),
+        databases_(databases),
+        watch_history_(watch_history),
+        uses_(uses) {}
   ~Journal() { undo(); }
   Journal(const Journal&) = delete;
   Journal& operator=(const Journal&) = delete;
@@ -116,12 +122,14 @@ class Journal {
   void undo_in_fields(const Step& step);
   void note_change(const Step& step);
   void notify_replacement(const HashedKey& key, const Record* old, const Record* record);
+  void note_use(const HashedKey& key, const Record* old, const Record* record);
 
   Cache& cache_;
   UnitContext& context_;
   TableContents& contents_;
   DatabaseJournal& databases_;  // has one change for each kDatabases
   WatchHistory& watch_history_;
+  UseRecorder& uses_;
   std::deque<Step> steps_;
   std::list<Cut> cuts_;         // one for each kCut
   size_t lightened_steps_ = 0;  // that end_command() has seen

@@ -43,7 +43,6 @@ void Residency::note_miss(const HashedKey& key, const Record* record, Need need)
 
 void Residency::use(const HashedKey& key, const Record* record, Need need) {
   if (need == Need::kHead || record == nullptr) return;
-  if (!record->is_absent()) cache_->access_times.note(key.hash);
   if (!is_live(record, context_.clock) || (is_large(record->kind()) && need != Need::kElements))
     return context_.meter.pin(key.hash);
   if (generation_of(record).is_paged())  // the Pager counts the rest
@@ -55,6 +54,8 @@ void Residency::use(const HashedKey& key, const Record* record, Need need) {
 
 Record* Residency::look_up(const HashedKey& key, Need need) {
   context_.meter.check();
+  const uint64_t use_hash = AccessTimes::hash_of(key.hash, contents_.keys.spaces.database_of(key.space));
+  cache_->access_times.prefetch(use_hash);
   const Slot* slot = contents_.keys.find_slot(key.space, key.slot);
   Record* record = slot != nullptr ? slot->records.find(key.hash, key.key) : nullptr;
   if (!suffices(key, slot, record, need)) {
@@ -67,6 +68,7 @@ Record* Residency::look_up(const HashedKey& key, Need need) {
   use(key, record, need);
   ++cache_->counts.lookups;  // a lookup that has missed counts when it is repeated
   if (record == nullptr) return nullptr;
+  if (!record->is_absent()) uses_.note_use(use_hash);
   if (!record->used) record->used = true;  // a store would make the CPU write the cache line back
   if (context_.clock.in_entry() && record->version() <= checkpoint_version_ &&
       std::exchange(last_cold_hash_, key.hash) != key.hash)

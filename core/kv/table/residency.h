@@ -49,8 +49,9 @@ struct Miss {
 class Residency {
  public:
   // All references outlive this object.
-  Residency(std::shared_ptr<Cache> cache, UnitContext& context, TableContents& contents, const Journal& journal)
-      : cache_(std::move(cache)), context_(context), contents_(contents), journal_(journal) {}
+  Residency(std::shared_ptr<Cache> cache, UnitContext& context, TableContents& contents, const Journal& journal,
+            UseRecorder& uses)
+      : cache_(std::move(cache)), context_(context), contents_(contents), journal_(journal), uses_(uses) {}
 
   // --- For the running unit
 
@@ -105,6 +106,7 @@ class Residency {
   UnitContext& context_;
   TableContents& contents_;
   const Journal& journal_;
+  UseRecorder& uses_;
   std::vector<Miss> misses_;
   // For cold_keys().
   uint64_t checkpoint_version_ = 0;

@@ -38,6 +38,7 @@
 #include "core/kv/locks/commit_state.h"
 #include "core/kv/meter.h"
 #include "core/kv/shard_state.h"
+#include "core/kv/table/access_times.h"
 #include "core/kv/table/collection_view.h"
 #include "core/kv/table/string_value.h"
 #include "core/kv/table/unit_context.h"
@@ -71,8 +72,8 @@ class Store : public UnitContext {
   // A hint that the command will find() the keys name(0) to name(count - 1). A unit in a lane then loads them together.
   virtual void expect(size_t count, const std::function<std::string_view(size_t)>& name) = 0;
 
-  // Counts as a use of the key for eviction, which head() does not.
-  virtual void touch(std::string_view key) = 0;
+  // Replaces what this node has noted of the key's uses. Changes no replicated state.
+  virtual void restore_use(std::string_view key, KeyUse use) = 0;
 
   // Sets a string and its expiry, whatever the key held before.
   virtual void put(std::string_view key, const Value& value) = 0;

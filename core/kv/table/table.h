@@ -54,6 +54,7 @@ class Table final : public Store {
 
   RestoreMark restore_mark;  // part of digest(); an undo does not change it, the commit of a clear() does
   TableContents contents;    // with the writes of the running unit; see committed()
+  UseRecorder uses;
   Evictor evictor;
   DatabaseJournal database_journal;
   Journal journal;
@@ -69,7 +70,9 @@ class Table final : public Store {
   std::optional<Value> find(std::string_view key) override;
   std::optional<StringValue> string(std::string_view key) override;
   void expect(size_t count, const std::function<std::string_view(size_t)>& name) override;
-  void touch(std::string_view key) override { cache_->access_times.note(hash_of_key(key)); }
+  void restore_use(std::string_view key, KeyUse use) override {
+    uses.note_restored(AccessTimes::hash_of(hash_of_key(key), database), use);
+  }
   void put(std::string_view key, const Value& value) override;
   void patch(std::string_view key, std::span<const StringPatch> patches) override;
   void set_expiry(std::string_view key, int64_t expire_at_ms) override;

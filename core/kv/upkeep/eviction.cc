@@ -103,6 +103,7 @@ void evict_keys(Args args, RunningUnit& unit, std::string& out) {
     if (!head || (needs_expiry && head->expire_at_ms == 0)) continue;
     if (table.has_changed(key, sampled, /*existed=*/true)) continue;
     evicted = {evicted.keys + 1, evicted.bytes + bytes_of(key.size(), head->size)};
+    table.uses.note_eviction(AccessTimes::hash_of(hash_of_key(key), table.database));
     table.erase(key);
     table.notify(EventClass::kEvicted, "evicted", key);
   }

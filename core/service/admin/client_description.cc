@@ -9,10 +9,10 @@ namespace mneme::node {
 std::string flags_of_client(const Client& client) {
   const Tracking* tracking = client.tracking;
   const std::string flags =
-      fmt::format("{}{}{}{}{}{}{}{}", client.is_monitor ? "O" : "", client.is_subscribed() ? "P" : "",
+      fmt::format("{}{}{}{}{}{}{}{}{}{}", client.is_monitor ? "O" : "", client.is_subscribed() ? "P" : "",
                   client.queued >= 0 ? "x" : "", client.waiter ? "b" : "", tracking ? "t" : "",
                   tracking && tracking->has_lost_target ? "R" : "", tracking && tracking->mode.broadcasts ? "B" : "",
-                  client.readonly ? "r" : "");
+                  client.readonly ? "r" : "", client.is_evicted_last ? "e" : "", client.is_untouching ? "T" : "");
   return flags.empty() ? "N" : flags;
 }
 

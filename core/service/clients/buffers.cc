@@ -1,5 +1,7 @@
 #include "core/service/clients/buffers.h"
 
+#include <algorithm>
+
 #include "core/base/bytes.h"
 #include "core/base/limits.h"
 
@@ -19,7 +21,8 @@ void Buffers::change(Share& share, size_t bytes) {
   share.bytes_ = bytes;
   bytes_ += bytes;
   while (bytes_ > most_) {
-    Share& idle = *by_progress_.front();
+    const auto unprotected = std::ranges::find(by_progress_, false, &Share::is_evicted_last_);
+    Share& idle = unprotected != by_progress_.end() ? **unprotected : *by_progress_.front();
     idle.leave();
     idle.closed_ = true;
     ++closed_;

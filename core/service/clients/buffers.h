@@ -1,7 +1,8 @@
 // Bounds the memory that all connections together use for requests that are incomplete or not executed yet.
 //
 // If the sum exceeds the bound, Buffers closes the connection that has gone longest without progress. So a client that
-// announces a large value and does not send it loses its connection, and clients that send are served.
+// announces a large value and does not send it loses its connection, and clients that send are served. A
+// connection with CLIENT NO-EVICT ON is closed only if no other one holds memory.
 //
 //   Buffers::Share share(buffers, stream);
 //   share.hold(bytes);   // before a buffer grows, and after it has shrunk
@@ -32,7 +33,8 @@ class Buffers {
 
     // Sets the bytes that this connection holds, which counts as progress. May close this stream or others. Does not
     // suspend.
-    void hold(size_t bytes) {
+    void hold(size_t bytes, bool is_evicted_last = false) {
+      is_evicted_last_ = is_evicted_last;
       if (bytes != 0 || bytes_ != 0) all_.change(*this, bytes);
     }
 
@@ -44,6 +46,7 @@ class Buffers {
     Buffers& all_;
     env::Stream& stream_;
     size_t bytes_ = 0;
+    bool is_evicted_last_ = false;
     bool closed_ = false;                // by Buffers; its bytes no longer count
     std::list<Share*>::iterator place_;  // in by_progress_, if bytes_ is not 0
   };

@@ -36,8 +36,10 @@ struct Client {
   uint64_t sent_bytes = 0;
   size_t input_bytes = 0;  // memory of its unfinished and queued commands
   size_t watched_keys = 0;
-  bool can_redirect = false;  // by CLIENT CAPA
-  int64_t queued = -1;        // commands of its open transaction; -1: there is none
+  bool can_redirect = false;     // by CLIENT CAPA
+  bool is_untouching = false;    // by CLIENT NO-TOUCH
+  bool is_evicted_last = false;  // by CLIENT NO-EVICT; see buffers.h
+  int64_t queued = -1;           // commands of its open transaction; -1: there is none
   uint8_t database = 0;
   uint64_t pattern_steps = 0;        // of its current batch (pattern_budget.h)
   Waiter* waiter = nullptr;          // during a blocking command

@@ -205,6 +205,14 @@ void MemoryBudget::bound_requests() {
   buffers.set_bound(std::min(config_.max_buffered_bytes, std::max(of_unit / 2, kLeastBufferedBytes)));
 }
 
+void MemoryBudget::bound_access_times() {
+  constexpr size_t kShareOfBudget = 32;
+  size_t keys = 0;
+  for (const auto& [group, replica] : replicas_.all()) keys += replica->machine().table().totals().keys;
+  storage_.cache->access_times.set_time(env_.clock.now());
+  storage_.cache->access_times.set_bound(keys, limit_ != 0 ? limit_ / kShareOfBudget : SIZE_MAX);
+}
+
 size_t MemoryBudget::bytes() const {
   const size_t data = storage_.cache->bytes();
   if (!config_.process_memory) return data;
@@ -249,6 +257,7 @@ size_t MemoryBudget::least_cache_limit() {
 }
 
 void MemoryBudget::set_cache_limit() {
+  bound_access_times();
   flagged_at_ = Instant{INT64_MIN};
   storage_.review_step = most_unsaved_bytes() / 16;
   const size_t budget = limit_;

@@ -83,6 +83,7 @@ class MemoryBudget {
   size_t script_bytes() const;
   size_t most_unsaved_bytes() const;
   size_t least_cache_limit();
+  void bound_access_times();
   void bound_requests();
   void flush_early(bool makes_room);
   void trim_logs();

@@ -12,6 +12,7 @@
 #include "core/service/admin/observe/batch_meter.h"
 #include "core/service/admin/observe/flush_log.h"
 #include "core/service/frontend/commands/replica_count.h"
+#include "core/service/frontend/key_uses.h"
 #include "core/service/frontend/reply_size.h"
 
 namespace mneme::node {
@@ -131,6 +132,7 @@ ClientRequest& ClientBatch::enlist(ClientRequest& request) {
 ClientRequest& ClientBatch::add_command(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {
   bytes_ += kv::BatchBuilder::encoded_size(args);
   ClientRequest& request = requests_.emplace_back(client_, spec, args, meta);
+  request.meta.is_untouching = is_untouching();
   if (!input_.holds(args)) request.keep_args();
   return enlist(request);
 }
@@ -161,6 +163,7 @@ void ClientBatch::add_transaction(std::span<ClientRequest> requests, size_t byte
   add(std::move(exec));
   if (requests.size() > 2 * requests_.capacity()) requests_.reserve(requests_.size() + requests.size() + kKeptRequests);
   meta.flags = kv::kInTransaction | kv::kFirstOfTransaction;
+  meta.is_untouching = is_untouching();
   std::optional<size_t> last;
   for (ClientRequest& queued : requests) {
     ClientRequest& request = requests_.emplace_back(std::move(queued));
@@ -195,8 +198,12 @@ void ClientBatch::execute() {
     if (request->spec->is(kv::kScript)) request->audience = audience;
   server_.notify.waiters.let_turns_finish(pending);
   if (replica::writes(pending)) server_.local.peers.liveness.loads.note_write(client_.redirected);
+  server_.local.storage.cache->access_times.set_time(
+      server_.local.env.clock.now());  // this node may coordinate a transaction
+  const KeyUses uses(server_, pending);
   if (!pending.empty())
     server_.router.execute(pending, client_.readonly ? Router::Reads::kHere : Router::Reads::kJoined);
+  uses.complete_replies();
   if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());
   for (const replica::Request* request : pending) {
     if (!request->meta.permissions.empty()) note_script_reply(server_.clients, client_, *request);

@@ -8,7 +8,7 @@ namespace mneme::node {
 bool ClientInput::read(size_t queued_bytes) {
   drop_consumed(buffer_, std::exchange(consumed_, 0));
   const size_t held = buffer_.size() + queued_bytes;
-  memory_share_.hold(held);
+  memory_share_.hold(held, client_.is_evicted_last);
   ticket_.wait_for_room(held + need_);
   report_memory(queued_bytes);
   const size_t wanted = clients_.local.env.random.rarely(Site::kTinyRead, client_.commands) ? 1 : 16 * limits::kKiB;
@@ -45,7 +45,7 @@ void ClientInput::report_memory(size_t queued_bytes) {
   const size_t unfinished =
       buffer_.empty() ? 0 : buffer_.size() + std::min(need_, limits::kReadChunkBytes) + parser_.kept_bytes();
   client_.input_bytes = unfinished + queued_bytes;
-  memory_share_.hold(client_.input_bytes);
+  memory_share_.hold(client_.input_bytes, client_.is_evicted_last);
 }
 
 }  // namespace mneme::node

@@ -230,6 +230,7 @@ void RespSession::block(const kv::CommandSpec& spec, Args args) {
   const Instant begun = server_.local.env.clock.now();
   ClientRequest request(client_, spec, args);
   request.keep_args();  // reading invalidates `args`
+  request.meta.is_untouching = batch_.is_untouching();
   if (client_.tracking != nullptr) request.meta.sequence = client_.tracking->writer;
   const auto refusal = [&] {
     if (auto denied = refusal_for_user(server_.clients, client_, spec, request.args())) return denied;
@@ -310,7 +311,7 @@ void RespSession::reset(Args /*args*/) {
   client_.name.clear();
   batch_.answer([](std::string& out) { protocol::put_simple(out, "RESET"); });
   client_.protocol = 2;
-  client_.redirected = client_.readonly = false;
+  client_.redirected = client_.readonly = client_.is_untouching = client_.is_evicted_last = false;
   reset_login(server_.clients, client_);
   output_.turn_replies_on();
 }

@@ -18,6 +18,8 @@ LocalSnapshot::Shard* LocalSnapshot::shard_of(GroupId group) {
 
 bool LocalSnapshot::execute(replica::Request& request) {
   request.text.clear();
+  node_.storage.cache->access_times.set_time(node_.env.clock.now());
+  is_untouching_ = request.meta.is_untouching;
   is_in_script_ = request.spec->is(kv::kScript);
   return is_in_script_ ? run_script(request) : read(*request.spec, request.args(), request.meta.database, request.text);
 }
@@ -75,7 +77,8 @@ bool LocalSnapshot::read_in_one_shard(const kv::CommandSpec& spec, kv::Args args
     has_keys = has_keys && shard != nullptr && shard->keys.add(*shard->state, key, database);
   });
   if (shard == nullptr || !has_keys) return false;
-  kv::InstantReader reader(*shard->state, shard->now_ms, static_cast<uint64_t>(begun_.ns) + work_, work_);
+  kv::InstantReader reader(*shard->state, shard->now_ms, static_cast<uint64_t>(begun_.ns) + work_, work_,
+                           is_untouching_);
   const bool is_done = reader.read(spec, args, database, out);
   lookups_ += reader.take_lookups();
   return is_done;

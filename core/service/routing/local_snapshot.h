@@ -54,6 +54,7 @@ class LocalSnapshot final : private kv::KeyReader {
   std::vector<kv::Effects> effects_;
   std::forward_list<std::string> keys_of_scripts_;
   bool is_in_script_ = false;
+  bool is_untouching_ = false;  // of the current request
   kv::Lookups lookups_;
   uint64_t work_ = 0;
 };

@@ -131,7 +131,7 @@ Router::Work Router::route(std::span<Request* const> requests, bool divides) con
     const bool is_read = request.spec->is(kv::kRead);
     if (route.spread == Spread::kSlots && has_two_phase_commit() && (is_read || is_standalone)) {
       route.spread = Spread::kAtomicOverSlots;
-      if (is_read && request.meta.session) request.meta = {.database = request.meta.database};  // a retry reads again
+      if (is_read && request.meta.session) request.meta = request.meta.for_read();  // a retry reads again
     }
     const bool stays_whole =
         route.spread == Spread::kSlots && (one_data_shard || (!divides && is_atomic_write(request)));

@@ -149,7 +149,7 @@ Scatter::Scatter(Request& whole, const shard::Map& map, const ShardFilter& cover
     part.slots = shard.slots;
     // A read over all shards does not use the session. Otherwise both halves of a split shard would repeat its old
     // reply, and DBSIZE would count keys twice. A retry reads again.
-    if (whole.spec->is(kv::kRead)) part.meta = {.database = whole.meta.database};
+    if (whole.spec->is(kv::kRead)) part.meta = whole.meta.for_read();
   }
 }
 

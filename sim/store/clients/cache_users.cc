@@ -5,7 +5,8 @@
 // then demands that
 //   - no write is refused, and the keys that remain fit the bound;
 //   - a subscriber hears of each key that is gone, unless an election loses its event, and WATCH notices it;
-//   - under LRU and LFU, keys stay that are read often, also if only through followers.
+//   - under LRU and LFU, keys stay that are read often, also if only through followers;
+//   - OBJECT shows a read through any node as a use of the key, unless its client has sent CLIENT NO-TOUCH ON.
 // Finally the policy is switched off, because the audit expects its keys to stay.
 #include "core/base/store_probes.h"
 #include "sim/store/clients/parts.h"
@@ -38,6 +39,7 @@ class CacheUsers final : public RunPart {
       TRY(write_until(env, world_.now() + 3000 * kMillisecond));  // heavy faults leave few writes
       KvPlayer player(env, cluster_);
       TRY(player.repeat([&] { return fill(turn_of(env, 110)); }));
+      TRY(player.repeat([&] { return compare_uses(turn_of(env, 110)); }));
       return player.repeat([&] { return switch_off(turn_of(env, 110)); });
     };
     machine.boot(cluster_.scope(), examine, [&](Result<void> end) { result = std::move(end); });
@@ -185,6 +187,31 @@ class CacheUsers final : public RunPart {
     for (const std::string& name : announced) gone.erase(name);
     if (gone.empty()) return {};
     return not_yet("no subscriber hears that {} is evicted", *gone.begin());
+  }
+
+  // The key belongs to an import, so no policy evicts it.
+  Result<void> compare_uses(Turn turn) const {
+    const std::vector<uint32_t> serving = cluster_.serving();
+    if (!map_.rules().access_of_keys) return {};
+    if (serving.empty()) return not_yet("the cluster is not at rest");
+    Caller reader = TRY(turn.connect_to_one_of(serving));
+    Caller asker = TRY(turn.connect_to_one_of(serving));
+    reader.may_lack_memory = true;
+    const std::string key = "mneme:import:" + turn.name();
+    const bool counts = policy_.ends_with("lfu");
+    const auto seems_used = [&]() -> Result<bool> {
+      const int64_t figure = TRY(insist(asker, {"OBJECT", counts ? "FREQ" : "IDLETIME", key})).integer;
+      return counts ? figure > 5 : figure < 2;
+    };
+    TRY(reader.call({"CLIENT", "NO-TOUCH", "ON"}));
+    TRY(insist(reader, {"SET", key, "v"}));
+    sleep_for(turn.env, counts ? 0s : 3s);
+    TRY(insist(reader, {"GET", key}));
+    if (TRY(seems_used())) return not_yet("a read after CLIENT NO-TOUCH ON counts as a use of {}", key);
+    TRY(reader.call({"CLIENT", "NO-TOUCH", "OFF"}));
+    TRY(insist(reader, {"GET", key}));
+    if (!TRY(seems_used())) return not_yet("OBJECT does not show a read of {}", key);
+    return error_of(insist(reader, {"DEL", key}));
   }
 
   Result<void> switch_off(const Turn& turn) const {

@@ -38,14 +38,67 @@ TEST_CASE("crowded disks cause eviction only if a majority has them", "[eviction
 TEST_CASE("a node remembers recent uses among many older ones, within its memory", "[eviction]") {
   constexpr uint64_t kKeys = 100'000;
   kv::AccessTimes times;
-  times.reserve(kKeys, 64 * limits::kKiB);
-  CHECK(times.bytes() <= 64 * limits::kKiB);
+  times.set_bound(kKeys, 64 * limits::kKiB);
   for (uint64_t key = 0; key < kKeys; ++key) {
     times.set_time(Instant{} + 1ms * key);
-    times.note(mix(key));
+    times.note(mix(key), /*counts=*/true);
   }
-  times.note(mix(kKeys - 1));
+  CHECK(times.bytes() == 64 * limits::kKiB);
+  times.note(mix(kKeys - 1), /*counts=*/true);
+  times.note(mix(kKeys - 1), /*counts=*/false);
   CHECK(times.find(mix(kKeys - 1)) == kv::KeyUse{0, 2});
   CHECK(times.find(mix(kKeys - 101)) == kv::KeyUse{10, 1});
   CHECK(times.find(mix(1)) == kv::KeyUse());
+  CHECK(times.least_idle_ticks(mix(1)) > 100);
+  times.set_bound(kKeys, 8 * limits::kKiB);
+  CHECK(times.bytes() == 8 * limits::kKiB);
+  CHECK(times.find(mix(kKeys - 1)) == kv::KeyUse{0, 2});
+}
+
+TEST_CASE("no idle time is longer than the true one, however the table grows and shrinks", "[eviction]") {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    kv::AccessTimes times;
+    std::map<uint64_t, uint32_t> used_at;
+    uint32_t tick = UINT32_MAX - 5000;  // wraps around
+    for (uint64_t step = 0; step < 20'000; ++step) {
+      const uint64_t bits = mix(seed << 32 | step);
+      tick += bits % 2;
+      times.set_time(Instant{} + kv::AccessTimes::kTick * tick);
+      if (step % 2000 == 0) times.set_bound(used_at.size(), (4 * limits::kKiB) << (bits >> 8) % 6);
+      const uint64_t hash = mix(1 + (bits >> 16) % 5000);
+      if ((bits >> 48) % 8 == 0) {
+        times.forget(hash);
+        used_at.erase(hash);
+      } else {
+        times.note(hash, /*counts=*/true);
+        used_at[hash] = tick;
+      }
+    }
+    for (const auto& [hash, at] : used_at) {
+      const kv::KeyUse use = times.find(hash);
+      REQUIRE((use.is_known() ? use.idle_ticks == tick - at : times.least_idle_ticks(hash) <= tick - at));
+    }
+  }
+}
+
+TEST_CASE("keys that come and go take no room from those that stay", "[eviction]") {
+  kv::AccessTimes times;
+  times.set_bound(0, SIZE_MAX);
+  times.note(mix(1), /*counts=*/true);
+  times.set_time(Instant{} + 1s);
+  for (uint64_t key = 2; key < 100'000; ++key) {
+    times.note(mix(key), /*counts=*/true);
+    times.forget(mix(key));
+  }
+  CHECK(times.find(mix(1)) == kv::KeyUse{100, 1});
+  CHECK(times.bytes() == 4 * limits::kKiB);
+}
+
+TEST_CASE("the frequency rises as Valkey's counter does on average", "[eviction]") {
+  CHECK(kv::frequency_after(0) == 5);
+  CHECK(kv::frequency_after(1) == 6);
+  CHECK(kv::frequency_after(105) == 10);
+  CHECK(kv::frequency_after(1000) == 19);
+  for (uint8_t frequency = 5; frequency < 120; ++frequency)
+    CHECK(kv::frequency_after(kv::count_for_frequency(frequency)) == frequency);
 }

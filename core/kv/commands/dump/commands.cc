@@ -34,9 +34,9 @@ Result<void> dump_key(Args args, Reading& reading, std::string& out) {
 struct RestoreOptions {
   bool replaces = false;
   bool is_absolute = false;
+  std::optional<KeyUse> use;  // of IDLETIME or FREQ
 };
 
-// IDLETIME and FREQ guide Redis's eviction of keys, so here they are only checked.
 Result<RestoreOptions> parse_restore_options(Args words) {
   RestoreOptions options;
   std::optional<int64_t> idle_seconds;
@@ -49,9 +49,13 @@ Result<RestoreOptions> parse_restore_options(Args words) {
     } else if (has_option(words, at, "idletime", 1) && !frequency) {
       idle_seconds = TRY(checked_integer(words[++at]));
       if (*idle_seconds < 0) return rejected("ERR Invalid IDLETIME value, must be >= 0");
+      constexpr int64_t kTicksPerSecond = 1s / AccessTimes::kTick;
+      const int64_t seconds = std::min(*idle_seconds, INT32_MAX / kTicksPerSecond);
+      options.use = {.idle_ticks = static_cast<uint32_t>(seconds * kTicksPerSecond)};
     } else if (has_option(words, at, "freq", 1) && !idle_seconds) {
       frequency = TRY(checked_integer(words[++at]));
       if (*frequency < 0 || *frequency > UINT8_MAX) return rejected("ERR Invalid FREQ value, must be >= 0 and <= 255");
+      options.use = {.idle_ticks = 0, .count = count_for_frequency(static_cast<uint8_t>(*frequency))};
     } else {
       return rejected(kSyntaxError);
     }
@@ -95,6 +99,7 @@ Result<void> restore_key(Args args, Store& store, std::string& out) {
     store.erase_and_notify(key);
   } else {
     TRY(store_contents(store, key, *contents, expire_at_ms.value_or(0)));
+    if (options.use) store.restore_use(key, *options.use);
     store.notify(EventClass::kGeneric, "restore", key);
   }
   protocol::put_ok(out);

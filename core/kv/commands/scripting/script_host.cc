@@ -3,6 +3,7 @@
 #include "core/base/text.h"
 #include "core/kv/audience.h"
 #include "core/kv/commands/databases.h"
+#include "core/kv/commands/object.h"
 #include "core/kv/commands/scripting/old_script_errors.h"
 #include "core/kv/commands/streams/read_arguments.h"
 #include "core/kv/scan_options.h"
@@ -198,7 +199,7 @@ bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
 // Without a reply the script is abandoned, which pcall cannot catch.
 void ScriptHost::read_outside_log(const CommandSpec& spec, Args args, std::string& reply) {
   const size_t begin = reply.size();
-  if (reads_named_keys(spec) && !spec.is(kNoScript) && !denial_of(spec, args) &&
+  if (reads_named_keys(spec) && !spec.is(kNoScript) && !shows_use(spec) && !denial_of(spec, args) &&
       unit_.reader->read(spec, args, unit_.table.database, reply))
     return unit_.effects.script_calls.add(spec, args, unit_.table.database, unit_.shows_script_calls);
   reply.resize(begin);
@@ -291,6 +292,9 @@ ScriptHost::Permission ScriptHost::check(Args args) {
 std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) const {
   const bool makes_one_attempt = spec.is(kBlocking) && unit_.rules().valkey_scripts;
   if ((spec.is(kNoScript) && !makes_one_attempt) || spec.is(kMeta) || spec.is(kLocal)) return kNotFromScript;
+  if (shows_use(spec) && unit_.rules().access_of_keys)
+    return "ERR This command is not allowed from script, because replicas differ in what they know of a key's uses; "
+           "send it from the client";
   if (!may_write_ && spec.is(kWrite)) return "ERR Write commands are not allowed from read-only scripts.";
   if (unit_.table.shard->slots.size() == kSlots) return {};
   bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;

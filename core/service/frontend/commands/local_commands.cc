@@ -163,8 +163,12 @@ void client_setinfo(Server& /*server*/, Client& client, Args args, std::string& 
 // For commands that clients send out of habit and that have no effect here.
 void accept(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) { put_ok(out); }
 
-void accept_switch(Server& /*server*/, Client& /*client*/, Args args, std::string& out) {
-  kv::has_option(args, 2, "on") || kv::has_option(args, 2, "off") ? put_ok(out) : put_error(out, kv::kSyntaxError);
+template <bool Client::*kField>
+void set_switch(Server& /*server*/, Client& client, Args args, std::string& out) {
+  const bool is_on = kv::has_option(args, 2, "on");
+  if (!is_on && !kv::has_option(args, 2, "off")) return put_error(out, kv::kSyntaxError);
+  client.*kField = is_on;
+  put_ok(out);
 }
 
 void client_capa(Server& /*server*/, Client& client, Args args, std::string& out) {
@@ -279,8 +283,8 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"client|capa", -3, kAnywhere | kNoScript, 0, 0, 0, "connection", "8.0.0", "Accepted; every node serves, so none redirects", client_capa},
     {"client|getname", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "2.6.9", "Returns the connection's name", client_getname},
     {"client|id", 2, kAnywhere | kNoScript, 0, 0, 0, "connection", "5.0.0", "Returns the connection's number", client_id},
-    {"client|no-evict", 3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "7.0.0", "Accepted; connections are not evicted", accept_switch},
-    {"client|no-touch", 3, kAnywhere | kNoScript, 0, 0, 0, "connection", "7.2.0", "Accepted; reads never touch", accept_switch},
+    {"client|no-evict", 3, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "connection", "7.0.0", "Closes other connections first when requests take too much memory", set_switch<&Client::is_evicted_last>},
+    {"client|no-touch", 3, kAnywhere | kNoScript, 0, 0, 0, "connection", "7.2.0", "Keeps later commands from counting as uses of their keys", set_switch<&Client::is_untouching>},
     {"client|setinfo", 4, kAnywhere | kNoScript, 0, 0, 0, "connection", "7.2.0", "Notes the client library's name or version", client_setinfo},
     {"client|setname", 3, kAnywhere | kNoScript, 0, 0, 0, "connection", "2.6.9", "Names the connection", client_setname},
     {"cluster|info", 2, kLocal | kStale, 0, 0, 0, "cluster", "3.0.0", "Describes the cluster's state", cluster_info},

@@ -10,6 +10,16 @@ namespace {
 
 constexpr char kAboutSizes = 's';
 constexpr char kAboutUses = 'u';
+constexpr char kAboutIdleTimes = 'i';
+
+kv::KeyUse combined(kv::KeyUse a, kv::KeyUse b) {
+  return {std::min(a.idle_ticks, b.idle_ticks), static_cast<uint16_t>(std::min(a.count + b.count, int{UINT16_MAX}))};
+}
+
+bool has_replica(const shard::Shard* shard, NodeId node) {
+  const auto is_there = [node](const shard::Member& member) { return member.replica.node == node; };
+  return shard != nullptr && std::ranges::any_of(shard->configuration(), is_there);
+}
 
 }  // namespace
 
@@ -57,8 +67,28 @@ std::vector<kv::KeyUse> DataCensus::ask_for_uses(std::span<const uint64_t> key_h
     for (kv::KeyUse& use : uses) {
       const kv::KeyUse told{in.u32(), in.u16()};
       if (!in.ok()) break;
-      use = {std::min(use.idle_ticks, told.idle_ticks),
-             static_cast<uint16_t>(std::min(use.count + told.count, int{UINT16_MAX}))};
+      use = combined(use, told);
+    }
+  }
+  return uses;
+}
+
+std::vector<kv::KeyUse> DataCensus::ask_for_idle_times(std::span<const Key> keys) {
+  std::string question{kQuestion, kAboutIdleTimes};
+  for (const Key& key : keys) Writer(question).u64(key.hash);
+  std::vector<std::string> answers = local_.peers.broadcast.ask(question);
+  answers.push_back(answer(question));
+  std::vector<kv::KeyUse> uses(keys.size());
+  for (const std::string& answer : answers) {
+    Reader in(answer);
+    const auto node = in.id<NodeId>();
+    for (size_t nth = 0; nth < keys.size(); ++nth) {
+      kv::KeyUse told{in.u32(), in.u16()};
+      const uint32_t least_idle_ticks = in.u32();
+      if (!in.ok()) break;
+      if (!told.is_known() && has_replica(local_.map.map().shard(keys[nth].shard), node))
+        told.idle_ticks = least_idle_ticks;
+      uses[nth] = combined(uses[nth], told);
     }
   }
   return uses;
@@ -66,15 +96,23 @@ std::vector<kv::KeyUse> DataCensus::ask_for_uses(std::span<const uint64_t> key_h
 
 std::string DataCensus::answer(std::string_view question) {
   if (!local_.ready) return {};
-  review_access_times();
   Reader in(question.substr(1));
-  if (in.u8() == kAboutSizes) return answer_about_sizes(in);
+  const uint8_t subject = in.u8();
+  return subject == kAboutSizes ? answer_about_sizes(in) : answer_about_uses(in, subject == kAboutIdleTimes);
+}
+
+std::string DataCensus::answer_about_uses(Reader& in, bool with_bounds) const {
+  kv::AccessTimes& times = local_.storage.cache->access_times;
+  times.set_time(local_.env.clock.now());
   std::string bytes;
   Writer out(bytes);
+  if (with_bounds) out.id(local_.identity.node);
   while (in.ok() && !in.at_end()) {
-    const kv::KeyUse use = local_.storage.cache->access_times.find(in.u64());
+    const uint64_t hash = in.u64();
+    const kv::KeyUse use = times.find(hash);
     out.u32(use.idle_ticks);
     out.u16(use.count);
+    if (with_bounds) out.u32(times.least_idle_ticks(hash));
   }
   return bytes;
 }
@@ -114,17 +152,6 @@ DiskUse DataCensus::disk_use() const {
       std::min<uint64_t>(local_.env.disk.free_bytes(), INT64_MAX) + local_.storage.files.counts().bytes;
   return {.live = static_cast<uint64_t>(static_cast<unsigned __int128>(live) * std::min(stored, unpacked) / unpacked),
           .room = all - std::min(all, clients_.memory.disk.needed_bytes())};
-}
-
-void DataCensus::review_access_times() {
-  constexpr size_t kShareOfBudget = 32;
-  kv::AccessTimes& times = local_.storage.cache->access_times;
-  if (!local_.map.map().eviction().needs_uses()) return times.turn_off();
-  size_t keys = 0;
-  for (const auto& [group, replica] : local_.replicas.all()) keys += replica->machine().table().totals().keys;
-  const size_t budget = clients_.memory.limit();
-  times.reserve(keys, budget != 0 ? budget / kShareOfBudget : SIZE_MAX);
-  times.set_time(local_.env.clock.now());
 }
 
 }  // namespace mneme::node

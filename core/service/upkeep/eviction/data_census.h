@@ -1,9 +1,12 @@
-// What the leader of the shard map asks all nodes for eviction, and their answers. Numbers are little-endian.
+// What nodes ask each other for eviction and for OBJECT, and their answers. Numbers are little-endian, and key hashes
+// are those of kv::AccessTimes.
 //
 //   question                      answer
 //   'E' 's' DataVerdict           node u64, crowding u32; for each shard that it leads: group, term, bytes, keys and
 //                                 expiring keys, u64 each
 //   'E' 'u' key hashes, u64 each  for each key: idle ticks u32, count u16
+//   'E' 'i' key hashes, u64 each  node u64; for each key: the same, and the least idle ticks u32 if it has no note.
+//                                 Only with Rules::access_of_keys
 //
 // Followers serve reads, so only all nodes together know when a key was last used.
 #pragma once
@@ -27,15 +30,20 @@ class DataCensus {
   // Both suspend. measure() also gives each node the verdict.
   DataSizes measure(const DataVerdict& verdict);
   std::vector<kv::KeyUse> ask_for_uses(std::span<const uint64_t> key_hashes);
+  struct Key {
+    uint64_t hash;
+    GroupId shard;
+  };
+  // As ask_for_uses(), but no idle time is longer than the true one because a replica has forgotten a use. Suspends.
+  std::vector<kv::KeyUse> ask_for_idle_times(std::span<const Key> keys);
 
   std::string answer(std::string_view question);
-  // Fits this node's access times to the policy, the keys and the clock.
-  void review_access_times();
   DiskUse disk_use() const;  // of this node
 
  private:
   std::vector<std::string> ask_all(const std::string& question);
   std::string answer_about_sizes(Reader& in);
+  std::string answer_about_uses(Reader& in, bool with_bounds) const;
 
   Clients& clients_;
   const LocalNode& local_;

@@ -24,12 +24,10 @@ uint64_t wanted_bytes(const Excess& excess, const DataSizes& sizes) {
 
 void KeyEviction::run() {
   while (local_.map.map().eviction().is_on()) {
-    census.review_access_times();
     const bool leads = local_.replicas.has_leader_of(shard::kMetaGroup);
     if (!leads) verdict_ = {};
     local_.env.clock.sleep_for(local_.env.scheduler, leads ? run_round() : local_.config.heartbeat_interval);
   }
-  census.review_access_times();
 }
 
 Duration KeyEviction::run_round() {
@@ -110,7 +108,8 @@ void KeyEviction::rank(Round& round) {
   const size_t count = round.candidates.size();
   std::vector<uint64_t> hashes;
   hashes.reserve(count);
-  for (const Candidate& candidate : round.candidates) hashes.push_back(kv::hash_of_key(candidate.key.name));
+  for (const Candidate& candidate : round.candidates)
+    hashes.push_back(kv::AccessTimes::hash_of(kv::hash_of_key(candidate.key.name), candidate.key.database));
   const std::vector<kv::KeyUse> uses =
       round.settings.needs_uses() ? census.ask_for_uses(hashes) : std::vector<kv::KeyUse>(count);
   const bool is_by_ttl = round.settings.policy == shard::EvictionPolicy::kVolatileTtl;
