@@ -69,7 +69,8 @@ def idle_times(cluster):
         looks += [["UNWATCH"], ["OBJECT", "ENCODING", "key"], ["MEMORY", "USAGE", "key"], ["SCAN", 0, "TYPE", "string"],
                   ["SELECT", 1], ["SET", "key", "another"], ["SELECT", 0]]
         require(not is_used_by(client, looks), "a look at a key is no use of it")
-        before, _, after = client.call_all([["OBJECT", "IDLETIME", "key"], ["GET", "key"], ["OBJECT", "IDLETIME", "key"]])
+        asking = ["OBJECT", "IDLETIME", "key"]
+        before, _, after = client.call_all([asking, ["GET", "key"], asking])
         require(before >= HOUR > after, f"a pipeline sees its own uses in order: {before}, {after}")
         require(is_used_by(quiet, [["TOUCH", "key"]]), "TOUCH counts also with NO-TOUCH")
         require(is_used_by(quiet, [["DEL", "key"], ["SET", "key", "new"]]), "so does a creation")
