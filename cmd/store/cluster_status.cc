@@ -264,6 +264,7 @@ std::vector<std::string> troubles(const Survey& all) {
   std::ranges::move(set_aside_notes(all), std::back_inserter(out));
   add_recovery_trouble(all.map, out);
   add_restore_trouble(all, out);
+  add_import_trouble(all, out);
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);
   std::ranges::move(stuck_locks(all), std::back_inserter(out));
   if (std::string refusals = repeated_refusals(all); !refusals.empty()) out.push_back(std::move(refusals));

@@ -19,4 +19,11 @@ void add_restore_trouble(const Survey& all, std::vector<std::string>& out) {
                   is_loading ? "clients get LOADING, " : "", is_loading ? "repeat it, or " : ""));
 }
 
+void add_import_trouble(const Survey& all, std::vector<std::string>& out) {
+  if (!all.map.value("import_is_open", false)) return;
+  out.emplace_back(
+      "an import is open, so clients cannot write and no key is evicted; if `mneme import` is not running, repeat it, "
+      "or end it with `mneme import --finish`");
+}
+
 }  // namespace mneme::cmd

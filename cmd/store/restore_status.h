@@ -1,4 +1,4 @@
-// What `mneme cluster status` says about a restore that has not ended.
+// What `mneme cluster status` says about a restore or an import that has not ended.
 #pragma once
 
 #include <string>
@@ -10,5 +10,6 @@ namespace mneme::cmd {
 
 // Adds one sentence for all shards, with the ways out.
 void add_restore_trouble(const Survey& all, std::vector<std::string>& out);
+void add_import_trouble(const Survey& all, std::vector<std::string>& out);
 
 }  // namespace mneme::cmd

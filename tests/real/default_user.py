@@ -92,6 +92,8 @@ def finish_misses_restrictions(binary):
 
     wait_until(has_marked, 60, "the import has noted that the source has a password")
     tool.kill()
+    status = harness.run([binary, "cluster", "status", "--node", node.address]).stdout
+    require("mneme import --finish" in " ".join(status.split()), f"status names the way out: {status}")
     done = harness.run([binary, "import", "--finish", "--node", node.address])
     require(done.returncode == 1 and "'default' lacks restrictions" in done.stderr, f"--finish says so: {done}")
 

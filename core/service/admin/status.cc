@@ -11,6 +11,7 @@
 #include "core/raft/text.h"
 #include "core/service/admin/commands.h"
 #include "core/service/admin/observe/readings.h"
+#include "core/service/clients/open_import.h"
 
 namespace mneme::node {
 
@@ -304,6 +305,7 @@ std::string map_json(const Server& server) {
                                 {"copies", map->replication_factor()},
                                 {"wanted_copies", map->wanted_replicas()},
                                 {"eventual_copies", map->eventual_replicas()},
+                                {"import_is_open", open_import(*map) != 0},
                                 {"balance", server.local.config.balance},
                                 {"last_backup_ms", map->last_backup_ms()},
                                 {"together", json_bytes(map->slot_rules().text())},

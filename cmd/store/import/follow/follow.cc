@@ -1,6 +1,7 @@
 #include "cmd/store/import/follow/follow.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <list>
@@ -21,11 +22,18 @@ constexpr Duration kWaitAfterSignal = 3s;
 
 volatile std::sig_atomic_t has_signal = 0;
 
-// A second signal ends the process.
+// A second signal ends the process. That needs a handler, too, because process 1 ignores signals without one.
 void catch_first_signal() {
   struct sigaction action = {};
-  action.sa_handler = [](int) { has_signal = 1; };
-  action.sa_flags = static_cast<int>(SA_RESETHAND | SA_RESTART);
+  action.sa_handler = [](int number) {
+    if (has_signal != 0) {
+      (void)std::signal(number, SIG_DFL);
+      (void)std::raise(number);
+      ::_exit(128 + number);
+    }
+    has_signal = 1;
+  };
+  action.sa_flags = SA_NODEFER | SA_RESTART;
   for (const int number : {SIGINT, SIGTERM}) ::sigaction(number, &action, nullptr);
 }
 
