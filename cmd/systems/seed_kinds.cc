@@ -19,7 +19,8 @@ struct SeedKind {
 // docs/internals/DETECTION.md lists these shares.
 constexpr SeedKind kSeedKinds[] = {
     {"cluster", 5},
-    {"applications", 7, true},
+    {"applications", 6, true},
+    {"subscribers", 1, true},
     {"loans", 2, true},
     {"sessions", 1, true},
     {"small_memory", 1, true},
