@@ -1,8 +1,8 @@
 // Keyspace notifications: which events are wanted, and those that wait to be published.
 //
-// Commands add to the UnitEvents of their unit with Store::notify(). After its commit these move into the node's
-// EventQueue, which core/service/notify/pubsub/notifier.h empties. Events are no replicated state: only a leader
-// collects them, so nothing here may influence a reply, the work of a script or a digest.
+// Commands add to the UnitEvents of their unit with Store::notify(). After its commit these move through an EventQueue
+// to core/service/notify/pubsub/notifier.h. Events are no replicated state: each node collects them by its own filter,
+// so nothing here may influence a reply, the work of a script or a digest.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,7 @@
 #include "core/service/notify/pubsub/message_log.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/check.h"
 #include "core/base/hash.h"

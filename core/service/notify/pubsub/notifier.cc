@@ -1,6 +1,7 @@
 #include "core/service/notify/pubsub/notifier.h"
 
 #include <tuple>
+#include <utility>
 
 #include "core/service/notify/pubsub/relay.h"
 

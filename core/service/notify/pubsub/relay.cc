@@ -1,6 +1,7 @@
 #include "core/service/notify/pubsub/relay.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/store_sites.h"
 
