@@ -31,13 +31,14 @@ Result<void> begin_import(Server& server, Client& /*client*/, kv::Args args, std
   const uint64_t replaced = TRY(import_number(args[2]));
   const acl::User mark{.name = std::string(kImportUser)};
   uint64_t number = 0;
-  TRY(change_users(server.clients, server.reconciler, [&](const shard::Users& users) -> Result<UserEdits> {
+  const auto edit = [&](const shard::Users& users) -> Result<UserEdits> {
     const shard::StoredUser* open = users.find(kImportUser);
     if ((open != nullptr ? open->created : 0) != replaced)
       return fail(ErrorCode::kInvalid, "another import has begun or ended meanwhile");
     number = users.revision + 1;
     return UserEdits{removal_of_import_mark(), {mark.name, mark.text()}};
-  }));
+  };
+  TRY(change_users(server.clients, server.reconciler, edit, Passwords::kKept));
   env::log(server.local.env.trace, env::Level::kNotice, "client",
            "an import has begun; until it is finished, other clients can only read, and no key is evicted");
   protocol::put_integer(out, static_cast<int64_t>(number));
@@ -55,11 +56,12 @@ Result<void> join_import(Server& server, Client& client, kv::Args args, std::str
 
 Result<void> end_import(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
   const uint64_t number = TRY(import_number(args[2]));
-  TRY(change_users(server.clients, server.reconciler, [&](const shard::Users& users) -> Result<UserEdits> {
+  const auto edit = [&](const shard::Users& users) -> Result<UserEdits> {
     if (const shard::StoredUser* mark = users.find(kImportUser); mark != nullptr && mark->created != number)
       return fail(ErrorCode::kInvalid, "another import has taken over");
     return UserEdits{removal_of_import_mark()};
-  }));
+  };
+  TRY(change_users(server.clients, server.reconciler, edit, Passwords::kKept));
   env::log(server.local.env.trace, env::Level::kNotice, "client", "the import is finished");
   protocol::put_ok(out);
   return {};
