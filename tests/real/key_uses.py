@@ -51,7 +51,7 @@ def idle_times(cluster):
 
     def is_used_by(client, pipeline):
         first.call("RESTORE", "key", 0, payload, "REPLACE", "IDLETIME", HOUR)
-        wait_until(lambda: first.call("OBJECT", "IDLETIME", "key") >= HOUR, 30, "all replicas have applied RESTORE")
+        wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have applied RESTORE")
         client.call_all(pipeline)
         wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have applied the pipeline")
         answers = {asked.call("OBJECT", "IDLETIME", "key") < HOUR for asked in clients}
