@@ -1,7 +1,10 @@
 // Tests of how much a cluster must evict, and of the times of use by which it chooses.
 #include "core/service/upkeep/eviction/excess.h"
 
+#include <map>
+
 #include "core/base/hash.h"
+#include "core/base/limits.h"
 #include "core/kv/table/access_times.h"
 #include "tests/unit/shard/support.h"
 
