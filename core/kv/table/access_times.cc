@@ -31,13 +31,13 @@ uint16_t count_for_frequency(uint8_t frequency) {
 void AccessTimes::set_bound(size_t keys, size_t most_bytes) {
   // Keys that go without a deletion, as by FLUSHALL, leave their cells behind. So the number of keys bounds the table,
   // too, with room for those that come before the next call.
-  constexpr size_t kSpareKeys = 256 * 1024;
+  constexpr size_t kSpareKeys = 262'144;
   if (most_buckets_ == 0) complete_since_ = tick_;
   const size_t wanted = std::bit_ceil((keys + kSpareKeys) / kParts / (kCells / 2));
   most_buckets_ = std::min(wanted, std::bit_floor(std::max<size_t>(most_bytes / sizeof(Bucket) / kParts, 1)));
   // The number of keys may swing around a power of two. Shrinking visits each cell, so a large table takes several
   // calls.
-  constexpr size_t kMostVisitedBuckets = 64 * 1024;
+  constexpr size_t kMostVisitedBuckets = 65'536;
   const size_t tolerated = most_buckets_ == wanted ? 2 * wanted : most_buckets_;
   size_t visited = 0;
   for (Part& part : parts_) {
