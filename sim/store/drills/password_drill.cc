@@ -85,14 +85,18 @@ class PasswordDrill {
 
   // After a start, a flag needs a moment to reach the other node.
   Result<void> await_agreement(Env& env) {
-    const bool has_flag = !configs_[0].password.empty() || !configs_[1].password.empty();
+    // An interrupted change takes effect when the shard map has a leader again, so it may follow the flags.
+    const bool was_in_doubt = std::exchange(is_in_doubt_, false);
+    if (was_in_doubt) sleep_for(env, kPatience);
+    const bool has_flag = !was_in_doubt && (!configs_[0].password.empty() || !configs_[1].password.empty());
     for (const Instant end = env.clock.now() + kPatience; env.clock.now() < end; sleep_for(env, 100ms)) {
       std::set<Candidates> answers;
       for (const node::Config& node : configs_) {
         const Result<Candidates> accepted = accepted_by(env, node);
         if (is_corrupt(accepted)) return error_of(accepted);
         const Candidates& answer = *answers.insert(accepted.value_or(Candidates())).first;
-        TRY(demand(node.password.empty() || !answer.contains(""), "n{} is open despite its flag", node.id.value));
+        TRY(demand(!has_flag || node.password.empty() || !answer.contains(""), "n{} is open despite its flag",
+                   node.id.value));
       }
       const Candidates& first = *answers.begin();
       if (answers.size() != 1 || first.size() != 1 || (has_flag && first.contains(""))) continue;
@@ -110,7 +114,9 @@ class PasswordDrill {
                                                    : Words{"ACL", "SETUSER", "default", "resetpass", ">" + password};
     if (machine_.draw(0, 3) == 0) machine_.interrupt(static_cast<WorldTime>(machine_.draw(1, 10 * kMillisecond)));
     possible_.insert(password);
+    is_in_doubt_ = true;
     TRY(caller.call(command));
+    is_in_doubt_ = false;
     possible_ = {password};
     for (const node::Config& node : configs_)
       TRY(demand(TRY(accepted_by(env, node)) == possible_, "n{} refuses the new password", node.id.value));
@@ -119,7 +125,8 @@ class PasswordDrill {
 
   ToolMachine& machine_;
   std::array<node::Config, 2> configs_;
-  Candidates possible_{""};  // the cluster's password is one of these
+  Candidates possible_{""};   // the cluster's password is one of these
+  bool is_in_doubt_ = false;  // the last change has got no reply
 };
 
 }  // namespace
