@@ -315,12 +315,13 @@ std::span<const Row> rows() {
                    set_count<&LiveSettings::idle_timeout_s>}},
       {.flag = "--requirepass",
        .value = Text{&Config::password},
-       .help = "password for clients, which the whole cluster gets unless it has one",
+       .help = "password for clients, which the whole cluster gets unless it has one;\n"
+               "--password-file is safer, because shells keep their command lines",
        .setting = {"requirepass", [](const Server& server) { return server.clients.access.users.shown_password(); },
                    set_password}},
       {.flag = "--password-file",
        .value = Text{&NodeFlags::password_file},
-       .help = "file with that password in its first line"},
+       .help = "file with that password as its only line"},
       {.flag = "--unlock-default",
        .value = Switch{&Config::unlock_default},
        .help = "if you are locked out: give the user 'default' all permissions on\n"
