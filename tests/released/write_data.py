@@ -183,6 +183,7 @@ def write(binary: str, arguments: list[str]) -> None:
     writer.run(["CONFIG", "SET", "maxmemory-policy", "volatile-lru", "max-data", "1gb"])
     writer.reads += [["CONFIG", "GET", "maxmemory-policy"], ["CONFIG", "GET", "max-data"]]
     nodes.cluster("reshard", "--shards", "2", "--together", RULE + "*:", "--together", "other:")
+    writer.sessions.clear()  # a reshard ends them
     if count > 1:
         nodes.cluster("split", str(json.loads(nodes.cluster("status", "--json"))["shards"][1]["group"]))
     writer.write_all_kinds(b"second")
