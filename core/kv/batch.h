@@ -125,7 +125,7 @@ struct CommandMeta {
   uint64_t sequence = 0;
   uint64_t ack = 0;
   uint8_t database = 0;
-  bool is_untouching = false;  // only with Rules::access_of_keys; see table/use_recorder.h
+  bool is_untouching = false;  // only with Rules::access_of_keys; see table/uses/use_recorder.h
   // Of the user who runs a script (acl/permissions.h); empty: everything is allowed. A view, like the arguments.
   std::string_view permissions;
 

@@ -91,7 +91,7 @@ enum CommandFlag : uint64_t {
   kPassesSeal = uint64_t{1} << 54,     // with kInternal: a sealed shard executes it (upkeep/reshard.h)
   kDuringRestore = uint64_t{1} << 60,  // uses keys, but a shard that is loading a backup executes it
 
-  // For eviction and OBJECT, other commands of clients use their keys (table/use_recorder.h).
+  // For eviction and OBJECT, other commands of clients use their keys (table/uses/use_recorder.h).
   kInspects = uint64_t{1} << 58,        // does not use its keys
   kTouches = uint64_t{1} << 59,         // uses them even after CLIENT NO-TOUCH ON
   kShowsIdleTime = uint64_t{1} << 62,   // the client's node completes the reply (commands/object.h)

@@ -72,6 +72,7 @@ class Applier final : private kv::ReplySink {
  private:
   void begin(const kv::BatchHeader& header, size_t commands) override;  // kv::ReplySink
   bool listens() const override { return replying_ != nullptr; }
+  bool counts_uses() const override { return leads; }
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
   void refused(size_t position, kv::Execution outcome, const kv::Refusal& refusal) override;
   kv::WantedEffects wanted_effects() const override;

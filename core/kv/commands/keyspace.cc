@@ -284,7 +284,7 @@ std::span<const CommandSpec> keyspace_commands() {
     {"flushall", -1, kWrite | kDangerous | kAllKeys | kOrdered | kDuringRestore, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, {.gather = Gather::kAllOk, .find_databases = acl::all_databases}},
     {"flushdb", -1, kWrite | kDangerous | kAllKeys | kOrdered, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<&Store::clear_database>, {.gather = Gather::kAllOk}},
     {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, {.gather = Gather::kConcatenated}},
-    {"mneme.databases", 1, kRead | kInternal | kNoMulti | kAllKeys | kPerMaster, 0, 0, 0, "mneme", "0.3.0", "Counts the keys of each database", count_databases, {.gather = Gather::kConcatenated}},
+    {"mneme.databases", 1, kRead | kInternal | kNoMulti | kAllKeys | kPerMaster | kVersion4, 0, 0, 0, "mneme", "0.3.0", "Counts the keys of each database", count_databases, {.gather = Gather::kConcatenated, .find_version = [](Args) { return first_version_with(&Rules::database_counts); }}},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},
     {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots in byte order", page_by_key},
     {"randomkey", 1, kRead | kAllKeys, 0, 0, 0, "generic", "1.0.0", "Returns some key", random_key, {.gather = Gather::kAny}},

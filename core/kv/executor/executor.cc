@@ -87,7 +87,7 @@ void Executor::Attempt::dispatch(Args args, const CommandMeta& meta, std::string
   unit_.permissions = meta.permissions;
   unit_.is_on_full_disk = (meta.flags & kOnFullDisk) != 0;
   unit_.reports_reads = (meta.flags & kReportsReads) != 0;
-  unit_.key_user = {.is_untouching = meta.is_untouching, .counts = terms_.is_heard};
+  unit_.key_user = {.is_untouching = meta.is_untouching, .counts = terms_.counts_uses};
   if (!spec->is(kRead))
     write(*spec, args, out);
   else if (terms_.is_heard && begin <= tuning.reply_bytes)

@@ -43,6 +43,7 @@ class Executor {
     size_t position = 0;                 // of the unit's first command in its batch
     uint64_t seed = 0;                   // of its random numbers; the same in each attempt and on all replicas
     bool is_heard = true;                // false: nobody gets the replies, so reads are skipped
+    bool counts_uses = true;             // see KeyUser::counts
     uint64_t read_work = 0;              // that earlier reads have taken of the budget that all reads share
     const MachineCall* group = nullptr;  // needed by a MachineFunction
   };

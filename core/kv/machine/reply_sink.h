@@ -27,6 +27,8 @@ class ReplySink {
   virtual void begin(const BatchHeader& /*header*/, size_t /*commands*/) {}
   // False if nobody waits for the replies. Reads are then not executed, unless a session keeps their replies.
   virtual bool listens() const { return true; }
+  // True on only one replica, so that the uses of a key on all nodes add up. Several may listen.
+  virtual bool counts_uses() const { return true; }
   // `position`: number of the command in the batch, from 0. `reply` is canonical and valid during the call.
   virtual void reply(size_t position, Execution outcome, std::string_view reply) = 0;
   // Takes the place of reply(). `outcome` is kExecuted if the unit was begun, and a session keeps the refusal.

@@ -106,6 +106,7 @@ UnitApplier::Step UnitApplier::execute(BatchReader& reader, ReplySink& sink, Lan
       {.position = call.position,
        .seed = call.own_id().value,
        .is_heard = kept != nullptr || sink.listens(),
+       .counts_uses = sink.counts_uses(),
        .read_work = kept != nullptr ? 0 : entry_->budget.read_work(),
        .group = &call});
   table_.recent_changes.writer = meta_.writer();

@@ -22,7 +22,7 @@
 #include "core/kv/shared_sources.h"
 #include "core/kv/spaces.h"
 #include "core/kv/stored/totals.h"
-#include "core/kv/table/access_times.h"
+#include "core/kv/table/uses/access_times.h"
 #include "core/storage/file_store.h"
 #include "core/storage/memory_run.h"
 

@@ -17,7 +17,7 @@
 #include "core/kv/table/contents.h"
 #include "core/kv/table/database_journal.h"
 #include "core/kv/table/unit_context.h"
-#include "core/kv/table/use_recorder.h"
+#include "core/kv/table/uses/use_recorder.h"
 
 namespace mneme::kv {
 

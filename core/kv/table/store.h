@@ -38,10 +38,10 @@
 #include "core/kv/locks/commit_state.h"
 #include "core/kv/meter.h"
 #include "core/kv/shard_state.h"
-#include "core/kv/table/access_times.h"
 #include "core/kv/table/collection_view.h"
 #include "core/kv/table/string_value.h"
 #include "core/kv/table/unit_context.h"
+#include "core/kv/table/uses/access_times.h"
 #include "core/kv/value.h"
 
 namespace mneme::kv {

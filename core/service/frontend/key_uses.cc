@@ -5,7 +5,7 @@
 
 #include "core/kv/commands/object.h"
 #include "core/kv/stored/layout.h"
-#include "core/kv/table/use_recorder.h"
+#include "core/kv/table/uses/use_recorder.h"
 #include "core/protocol/reply.h"
 
 namespace mneme::node {

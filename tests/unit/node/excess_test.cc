@@ -5,7 +5,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/limits.h"
-#include "core/kv/table/access_times.h"
+#include "core/kv/table/uses/access_times.h"
 #include "tests/unit/shard/support.h"
 
 using namespace mneme;

@@ -9,7 +9,7 @@ struct Channels::Numbered {
 
   Numbered(const LocalNode& local, Subscriptions& subscriptions)
       : events(Notifier::step(local.config), local.env.tuning.event_bytes),
-        debts(Notifier::step(local.config), patience(local.config), kMaxDebts),
+        debts(Notifier::step(local.config), catch_up_timeout(local.config), kMaxDebts),
         inbox(subscriptions, events, debts),
         relay(local, subscriptions, inbox) {}
 

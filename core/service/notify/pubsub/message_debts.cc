@@ -89,7 +89,7 @@ void MessageDebts::settle(GroupId group, Shard& shard, LogPlace through) {
 }
 
 bool MessageDebts::is_overdue(const Shard& shard, const Debt& debt, Instant now) const {
-  return now - debt.since >= patience_ + delay(shard);
+  return now - debt.since >= timeout_ + delay(shard);
 }
 
 bool MessageDebts::needs_news(Instant now) const {
@@ -105,7 +105,7 @@ std::optional<Settlement> MessageDebts::settlement_of(GroupId group, Shard& shar
     // One disconnection covers the debts of the same moments, which have probably failed for the same reason.
     Settlement settlement{group};
     for (const auto& [place, debt] : shard.unpaid) {
-      if (now - debt.since < patience_ / 2 && !(debt.is_replayed && !shard.settled)) break;
+      if (now - debt.since < timeout_ / 2 && !(debt.is_replayed && !shard.settled)) break;
       settlement.through = place;
       // If no node knows a settlement, all have restarted, and their subscribers are newer than the replayed entries.
       settlement.is_loss |= shard.settled.has_value() || !debt.is_replayed;
@@ -116,7 +116,7 @@ std::optional<Settlement> MessageDebts::settlement_of(GroupId group, Shard& shar
   constexpr LogIndex kBeginOfSplitChild(1);
   const bool has_seen_all =
       shard.unbroken_after <= std::max(shard.settled.value_or(LogPlace()).index, kBeginOfSplitChild);
-  if (now - *shard.unsettled_since < (has_seen_all ? delay(shard) : 2 * patience_)) return std::nullopt;
+  if (now - *shard.unsettled_since < (has_seen_all ? delay(shard) : 2 * timeout_)) return std::nullopt;
   const LogPlace through = shard.unpaid.empty() ? shard.last : place_before(shard.unpaid.begin()->second.begin);
   // A first settlement below replayed debts would make those look lost.
   const bool hides_replay = !shard.settled && !shard.unpaid.empty() && shard.unpaid.begin()->second.is_replayed;

@@ -1,7 +1,7 @@
 // Finds committed transactions and scripts whose messages were never sent (core/replica/receipt.h).
 //
 // Each replica notes a *debt* for a unit that has published. The receipt of the client's node pays it, and may come
-// before the replica has applied the unit. A debt that stays unpaid for the patience is *lost*: a replica says so in a
+// before the replica has applied the unit. A debt that stays unpaid for the timeout is *lost*: a replica says so in a
 // Settlement, and all nodes disconnect their subscribers. Sending the messages that late would put them out of order.
 //
 // The leader also sends a Settlement for paid debts. So nodes drop the receipts that they have no use for, and a
@@ -37,8 +37,8 @@ struct Settlement {
 class MessageDebts {
  public:
   // `step`: the leader settles after this time, and followers after twice that. `max_debts`: with early receipts.
-  MessageDebts(Duration step, Duration patience, size_t max_debts)
-      : step_(step), patience_(patience), max_debts_(max_debts) {}
+  MessageDebts(Duration step, Duration timeout, size_t max_debts)
+      : step_(step), timeout_(timeout), max_debts_(max_debts) {}
 
   void add(const replica::EntryWatcher::Entry& entry, uint32_t position, Instant now);
   void take(const replica::Receipt& receipt);
@@ -86,7 +86,7 @@ class MessageDebts {
   void settle(GroupId group, Shard& shard, LogPlace through);
 
   const Duration step_;
-  const Duration patience_;
+  const Duration timeout_;
   const size_t max_debts_;
   size_t debts_ = 0;  // in `unpaid` and `early` of all shards
   std::map<GroupId, Shard> shards_;

@@ -19,7 +19,9 @@ size_t bytes_to_keep(const LocalNode& local) {
 }
 
 MessageLog::Bounds bounds_of(const LocalNode& local) {
-  return {.bytes = bytes_to_keep(local), .kept = 6 * patience(local.config), .recalled = 60 * patience(local.config)};
+  return {.bytes = bytes_to_keep(local),
+          .kept = 6 * catch_up_timeout(local.config),
+          .recalled = 60 * catch_up_timeout(local.config)};
 }
 
 bool is_member(const shard::Node& node) {
@@ -208,7 +210,7 @@ void Relay::round() {
     for (const std::string& marks : findings.marks) inbox_.take_marks(marks);
   } else {
     if (!was_in_doubt) in_doubt_since_ = now();
-    const bool is_hopeless = findings.have_all_answered || now() - *in_doubt_since_ >= patience(local_.config);
+    const bool is_hopeless = findings.have_all_answered || now() - *in_doubt_since_ >= catch_up_timeout(local_.config);
     if (!may_skip || (subscriptions_.has_listeners() && !is_hopeless)) return;
     give_up(findings, is_lacking ? "no node has the published messages that this node has missed"
                                  : "half of the nodes have restarted or do not answer, so messages may be missing");

@@ -7,7 +7,8 @@
 // A piece is *safe* once half of the nodes know it. A round is *confirmed* if more than half have answered, not
 // counting those that have restarted since the last confirmed round, and this node has then delivered all that they
 // mention. The two sets overlap, so a confirmed round has found every piece that was safe when the round began. The
-// node disconnects its subscribers if no round is confirmed for patience(), or two rounds in which all nodes answer.
+// node disconnects its subscribers if no round is confirmed for catch_up_timeout(), or two rounds in which all nodes
+// answer.
 //
 // The questions of core/transport/broadcast.h. Each answer begins with the id u64 of its node:
 //
@@ -26,7 +27,7 @@
 namespace mneme::node {
 
 // For so long subscribers wait for what is missing.
-inline Duration patience(const Config& config) { return 10 * config.election_timeout; }
+inline Duration catch_up_timeout(const Config& config) { return 10 * config.election_timeout; }
 
 class Relay {
  public:

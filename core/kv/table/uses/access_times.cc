@@ -1,4 +1,4 @@
-#include "core/kv/table/access_times.h"
+#include "core/kv/table/uses/access_times.h"
 
 #include <algorithm>
 #include <bit>

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "core/kv/command.h"
-#include "core/kv/table/access_times.h"
+#include "core/kv/table/uses/access_times.h"
 
 namespace mneme::kv {
 

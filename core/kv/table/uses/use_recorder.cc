@@ -1,4 +1,4 @@
-#include "core/kv/table/use_recorder.h"
+#include "core/kv/table/uses/use_recorder.h"
 
 namespace mneme::kv {
 
