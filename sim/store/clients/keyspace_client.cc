@@ -2,9 +2,9 @@
 // replies itself (property "keyspace").
 //
 // The client has keys of its own. It creates each key once, three at a time with MSET, and deletes some with DEL. So it
-// knows which keys exist, except for those whose write had an unknown outcome. MGET, EXISTS, RANGE, KEYS, SCAN and
-// DBSIZE must agree with that, also while shards split and move. These keys are never written again, so a loss is not
-// hidden by the next write. The operations are not in the run's ClientHistory.
+// knows which keys exist, except for those whose write had an unknown outcome. MGET, EXISTS, RANGE, KEYS, SCAN,
+// DBSIZE and INFO keyspace must agree with that, also while shards split and move. These keys are never written again,
+// so a loss is not hidden by the next write. The operations are not in the run's ClientHistory.
 //
 // The client scans as applications do: it keeps the cursor in a double, as node-redis does, and sends the calls of
 // every other scan to the nodes in turn, as a pool or a load balancer does.
@@ -13,7 +13,9 @@
 #include <algorithm>
 #include <charconv>
 #include <ranges>
+#include <utility>
 
+#include "core/base/rules.h"
 #include "sim/store/clients/call_log.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/clients/resp_connection.h"
@@ -39,7 +41,7 @@ class KeyspaceClient final : public KvClientProcess {
         switch (op.nth % 6) {
           case 0: return get(client);
           case 1: return count(client, false);
-          case 2: return count(client, true);
+          case 2: return op.nth % 12 == 2 ? count(client, true) : count_by_info(env);
           case 3: return list(client, false);
           case 4: return list(client, true);
           default: return scan(env, client, op.nth % 12 == 5);
@@ -126,6 +128,18 @@ class KeyspaceClient final : public KvClientProcess {
       wrong(command[0], fmt::format("is {}, but {} of them exist and {} more may", reply->integer, sure, unsure));
   }
 
+  // Dump tools scan only the databases that INFO lists. Before cluster version 6, a node counts its own replicas.
+  void count_by_info(Env& env) {
+    constexpr std::string_view kField = "db0:keys=";
+    const auto reply = ask_next_node(env, {"INFO", "consensus", "keyspace"});
+    if (!succeeded("keyspace", error_of(reply))) return;
+    if (!reply->text.contains(fmt::format("\ncluster_version:{}\r", kClusterVersion))) return;
+    const size_t at = reply->text.find(kField);
+    const uint64_t counted = at == std::string::npos ? 0 : leading_number(reply->text.substr(at + kField.size()));
+    if (const auto sure = std::ranges::count(keys_ | std::views::values, Exists::kYes); std::cmp_less(counted, sure))
+      wrong("INFO", fmt::format("counts {} keys, but {} of them exist", counted, sure));
+  }
+
   void list(client::Client& client, bool with_values) {
     const Words command = with_values ? Words{"RANGE", prefix_, prefix_, "PREFIX"} : Words{"KEYS", prefix_ + "*"};
     const auto reply = ask(client, command);
@@ -146,7 +160,7 @@ class KeyspaceClient final : public KvClientProcess {
     log_.returns(command[0], reply);
     if (!reply.starts_with('-')) return protocol::parse_reply(reply);
     return fail(is_temporary_error(reply) ? ErrorCode::kUnavailable : ErrorCode::kCorrupt,
-                "SCAN gets " + shown_reply(reply));
+                command[0] + " gets " + shown_reply(reply));
   }
 
   // `in_turn`: COUNT is a fraction of all keys, so a scan that starts again on each node does not end. If a call fails,

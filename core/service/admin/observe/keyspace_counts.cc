@@ -7,8 +7,9 @@ namespace mneme::node {
 
 Result<KeyspaceCounts> read_keyspace_counts(Server& server, Duration timeout) {
   if (!server.local.ready) return fail(ErrorCode::kUnavailable, "the node is starting");
-  // Nodes of the last release do not know the command.
-  if (!server.local.map.map().rules().database_counts) return local_keyspace_counts(server);
+  // Nodes of the last release do not know the command. A cluster with settings has none, even in its first moments.
+  const shard::Map& map = server.local.map.map();
+  if (!map.rules().database_counts && map.settings().revision == 0) return local_keyspace_counts(server);
   replica::Request request({"mneme.databases"});
   server.router.read_until(request, server.local.env.clock.now() + timeout);
   if (!request.succeeded()) return fail(ErrorCode::kUnavailable, "not all shards can count their keys now");
