@@ -17,7 +17,7 @@ Result<void> Discovery::enter() {
     if (entered) break;
     if (entered.error().code == ErrorCode::kRefused) return entered;
     if (std::exchange(complaint, entered.error().message) != entered.error().message)
-      env::log(env_.trace, env::Level::kNotice, "node", "waiting for {}", complaint);
+      env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kNotice, "node", "waiting for {}", complaint);
   }
   env::log(env_.trace, env::Level::kNotice, "node", "{} cluster {:016x} as node {}",
            identity_.members.empty() ? "joined" : "founded", identity_.cluster.value, identity_.node.value);

@@ -51,7 +51,7 @@ def one_survivor_of_three(binary):
     preview = json.loads(recover(binary, survivor.data, "--dry-run", "--json"))
     require([shard["state"] for shard in preview["shards"]] == ["may_lack_writes"] * 2, "writes may be missing")
     require(sum(shard["keys"] for shard in preview["shards"]) == len(KEYS), "the dry run counts all keys")
-    require("cluster copies 3" in recover(binary, survivor.data), "the report says how to go on")
+    require("add 2 empty nodes" in recover(binary, survivor.data), "the report says how to go on")
     harness.require_intact(binary, survivor.data)
 
     require(has_all_keys(survivor.started()), "the survivor has all keys")
@@ -60,7 +60,6 @@ def one_survivor_of_three(binary):
     second.start()
     require(second.process.wait(30) == CONFIGURATION and "was removed" in second.output(), second.output())
     new = [empty_node(binary, directory, old.id + 2, old.port, survivor) for old in (second, third)]
-    wait_until(lambda: operator.run("copies", "3").returncode == 0, 60, "the cluster has three copies")
     wait_until(lambda: serves_with(operator, [1, 4, 5]) and not has_learners(operator), 60, "each node has every shard")
     require("since the recovery" not in str(operator.status()["wrong"]), "three replicas are no problem")
     survivor.kill()

@@ -85,7 +85,7 @@ def only_one_node_is_reachable(binary, version):
 
 def a_grown_node_still_has_one_replica(binary):
     directory = harness.temporary_directory()
-    first = Node(binary, directory)
+    first = Node(binary, directory, flags=["--copies", "1"])
     address = f"127.0.0.1:{first.port}"
     add_admin_ports([first])
     nodes = [first.started()]

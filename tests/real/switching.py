@@ -260,7 +260,7 @@ def a_source_that_renames(binary):
         require(report["snapshot"] and numbers == list(range(keys)), f"each key has one name: {len(numbers)}")
         run_import(node, redis.url, "--replace", "--scan", code=1, says="stop the writers")
         redis.call("ACL", "SETUSER", "default", "-psync", "-replconf")
-        run_import(node, redis.url, "--replace", code=1, says="NOPERM")
+        run_import(node, redis.url, "--replace", "--no-users", code=1, says="NOPERM")
     mneme.call("FLUSHALL")
     require(not run_import(node, redis.url, "--json")["snapshot"], "a quiet source needs no snapshot")
     require_contents(mneme, contents(redis))
@@ -274,7 +274,7 @@ def a_source_that_saves(binary):
     for write, code, says in ((["GET", "k"], 0, "had no writes"), (["INCR", "k"], 1, "may have had writes")):
         mneme.call("CLIENT", "PAUSE", 1000 * PATIENCE, "WRITE")
         redis.call("CONFIG", "RESETSTAT")
-        process = harness.adopt(subprocess.Popen(import_command(node, redis.url, "--replace"), text=True,
+        process = harness.adopt(subprocess.Popen(import_command(node, redis.url, "--replace", "--no-users"), text=True,
                                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
         wait_until(lambda: "cmdstat_dump" in info(redis, "commandstats"), PATIENCE, "the import has read the key")
         redis.call_all([write, ["SAVE"]])

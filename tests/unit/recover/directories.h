@@ -88,6 +88,7 @@ class LostCluster : public Cluster {
   explicit LostCluster(uint32_t shards, replica::Observer* observer = nullptr)
       : Cluster([=](Config& config) {
           config.shards = shards;
+          config.appear = "cluster";
           config.election_timeout = config.request_timeout = 300ms;
           config.heartbeat_interval = 60ms;
           config.segment_bytes = kTestSegmentBytes;

@@ -54,8 +54,6 @@ Command random_command(Random& random) {
         founder.client_address = random.text(limits::kMaxAddressBytes);
         founder.rack = random.text(limits::kMaxRackBytes);
       }
-      if (random.one_in(2)) found.rules = SlotRules::parse("a*:").value();
-      if (random.one_in(2)) found.settings = {1, Appearance::kStandalone, 3, true};
       return found;
     }
     case 1: {
@@ -244,7 +242,7 @@ TEST_CASE("unknown versions, kinds and values are refused with the right error c
   bytes[0] = 2;
   CHECK(decode_command(bytes).error().code == ErrorCode::kUnsupported);
   bytes[0] = 1;
-  for (char kind : {'\0', '\x13', '\xff'}) {
+  for (char kind : {'\0', '\x15', '\xff'}) {
     bytes[1] = kind;
     CHECK(decode_command(bytes).error().code == ErrorCode::kUnsupported);
   }

@@ -25,6 +25,16 @@ uint32_t factor_after_join(Map& map) {
   return map.replication_factor();
 }
 
+TEST_CASE("a founding keeps its rules and its settings, with either or both missing", "[shard]") {
+  FoundCluster command = founding({});
+  if (GENERATE(false, true)) command.rules = SlotRules::parse("a*:").value();
+  if (GENERATE(false, true)) command.settings = {1, Appearance::kStandalone, 3, true};
+  std::string bytes;
+  encode(command, bytes);
+  CHECK(decode_command(bytes).value() == Command(command));
+  CHECK_FALSE(decode_command(bytes + '\0'));
+}
+
 TEST_CASE("the replication factor grows with the nodes, and skips even numbers on the way", "[shard]") {
   Map map = growing_to(4);
   for (const uint32_t expected : {1, 3, 4, 4}) CHECK(factor_after_join(map) == expected);
