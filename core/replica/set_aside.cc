@@ -96,10 +96,11 @@ Result<kv::Checkpoint> SetAside::newest_checkpoint(GroupId group, Remains remain
 }
 
 Result<void> SetAside::take_file(std::shared_ptr<storage::SortedFile> file, const std::string& folder) {
-  const std::string from = file->info().path();
+  const std::shared_ptr<storage::SortedFile> taken = std::move(file);  // is closed at the end of this call
+  const std::string from = taken->info().path();
   const std::string to = folder + from.substr(from.find('/'));
   // Each durable manifest of a replica holds the files that it names.
-  return file.use_count() == 1 ? env_.disk.rename(from, to) : copy(*file, to);
+  return taken.use_count() == 1 ? env_.disk.rename(from, to) : copy(*taken, to);
 }
 
 Result<void> SetAside::copy(storage::SortedFile& file, const std::string& path) {

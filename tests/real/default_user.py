@@ -73,7 +73,8 @@ def carries_restrictions(binary, source, users, own_rules, code, expected):
     set_users(node.connect(20), [f"default {own_rules}"])
     done = harness.run([binary, *arguments, "--node", node.address, *(["--password", "new"] * (">new" in own_rules))])
     found = abilities(node)
-    require((done.returncode, found) == (code, expected), f"{arguments[0]} of {users} into '{own_rules}' gives {found}: {done}")
+    require((done.returncode, found) == (code, expected),
+            f"{arguments[0]} of {users} into '{own_rules}' gives {found}: {done}")
     require(code == 0 or "ACL SETUSER" in done.stderr, f"the tool says what to do: {done.stderr}")
 
 

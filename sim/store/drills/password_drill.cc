@@ -19,7 +19,7 @@ namespace {
 class PasswordDrill {
  public:
   explicit PasswordDrill(ToolMachine& machine) : machine_(machine) {
-    for (uint16_t id = 1; id <= configs_.size(); ++id) {
+    for (size_t id = 1; id <= configs_.size(); ++id) {
       node::Config& config = configs_[id - 1];
       config = {.id = NodeId(id), .listen = {machine.name(), static_cast<uint16_t>(7100 + id)}, .secrets = {"drill"}};
       config.request_timeout = config.client_silence = kPatience;

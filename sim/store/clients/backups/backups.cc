@@ -116,6 +116,7 @@ class KvBackups final : public RunPart {
 
   Result<void> race_restore(const backup::Access& access, const BackupContents& saved) {
     std::vector<env::Address> nodes;
+    nodes.reserve(target_config_.cluster.size());
     for (const auto& member : target_config_.cluster) nodes.push_back(member.address);
     Rival rival(saved, std::move(nodes), draw(0, UINT32_MAX));
     bool has_connected = false;                   // the restore, which is about to check that the cluster is empty
