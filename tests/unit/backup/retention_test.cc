@@ -36,6 +36,7 @@ TEST_CASE("frequent backups are thinned to minutes, hours and days") {
   for (int64_t now = 0; now < 40 * kDayMs; now += kMinuteMs - 500 + static_cast<int64_t>(random.below(1000)))
     add_and_thin(place, {now, 1});
   std::vector<int64_t> times;
+  times.reserve(place.size());
   for (const backup::GenerationFacts& one : place) times.push_back(one.began_ms);
   CHECK(times.size() <= 61 + 24 + 30);
   CHECK((times.front() - times.back()) / kDayMs == 29);

@@ -191,9 +191,13 @@ class KvRest : public ClusterView {
     if (!usage) return {};
     const size_t streams = world_.network().open_streams(n);
     const size_t peers = map_.nodes().size() - 1;
-    // One fiber waits for the cluster version to rise, which a node that was lost before its upgrade prevents. Others
-    // wait for that to tell the map the node's settings and its rack.
-    const size_t raising = map_.cluster_version() >= kClusterVersion ? 0 : cluster_.config(n).rack.empty() ? 2 : 3;
+    // One fiber waits for the cluster version to rise, which a node that was lost before its upgrade prevents. A second
+    // one waits for that to tell the map the node's rack.
+    const size_t raising = map_.cluster_version() >= kClusterVersion ? 0 : cluster_.config(n).rack.empty() ? 1 : 2;
+    // An upgraded cluster gets its settings only when all its nodes have answered, and one fiber waits for that.
+    const bool is_settled = map_.rules().cluster_settings && map_.settings().has_passwords &&
+                            map_.settings().appearance != shard::Appearance::kUndecided;
+    const size_t waiting = raising + (is_settled ? 0 : 1);
     return first_beyond(
         n, " at rest",
         {{"clients", usage->clients},
@@ -214,7 +218,7 @@ class KvRest : public ClusterView {
          {"pinned keys", usage->pinned_keys},
          {"sorted files that no replica uses", unused_files(n)},
          {"connections", streams, 2 * peers},
-         {"fibers", world_.scheduler().fibers_of(n), own_fibers(cluster_.config(n)) + raising + peers + streams}});
+         {"fibers", world_.scheduler().fibers_of(n), own_fibers(cluster_.config(n)) + waiting + peers + streams}});
   }
 
   // A sentence if a replica has kept a difference from the majority (cluster/difference.h).
