@@ -1,6 +1,7 @@
 // Checks what the nodes of a cluster at rest say about it: to clients (CLUSTER SLOTS, MOVED and the like) and to
 // operators (MNEME.MAP, MNEME.STATUS, INFO). The truth is the shard map as the meta group's log gives it.
 
+#include "sim/store/model/words.h"
 #include "sim/store/oracles/audit/audit.h"
 
 namespace mneme::sim {
@@ -109,7 +110,25 @@ until SENTINEL CKQUORUM mymaster -> +OK ...
 struct ViewAudit : ClusterView {
   Result<void> run(KvPlayer& player) const {
     for (const uint32_t n : cluster_.serving()) TRY(player.repeat([&] { return ask(player, n, nodes_.id(n)); }));
+    for (const uint32_t n : cluster_.serving()) TRY(compare_key_counts(player.env(), n));
     return {};
+  }
+
+  // Tools scan only the databases that INFO lists. INFO may still count keys that have expired, so it has no upper
+  // bound. Whether the node answers at all is judged elsewhere.
+  Result<void> compare_key_counts(Env& env, uint32_t n) const {
+    constexpr std::string_view kField = "db0:keys=";
+    if (!map_.rules().database_counts) return {};
+    const auto ask_node = [&](const Words& command) {
+      return ask_once(env, nodes_.address(n), duration_of(KvOption::request_timeout), command).value_or("");
+    };
+    const std::string before = ask_node({"DBSIZE"});
+    const std::string info = ask_node({"INFO", "keyspace"});
+    if (!before.starts_with(':') || !info.starts_with('$') || ask_node({"DBSIZE"}) != before) return {};
+    const size_t at = info.find(kField);
+    const uint64_t counted = at == std::string::npos ? 0 : leading_number(info.substr(at + kField.size()));
+    const uint64_t keys = leading_number(before.substr(1));
+    return demand(counted >= keys, "INFO keyspace of n{} counts {} keys, but DBSIZE {}", n, counted, keys);
   }
 
   // Only a change of the cluster during the questions excuses a wrong answer.
