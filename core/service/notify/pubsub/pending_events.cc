@@ -192,7 +192,7 @@ void PendingEvents::take_marks(Reader& in) {
     const LogPlace through = LogPlace::decode(in);
     if (!in.ok()) return;
     Shard& shard = shards_[group];
-    if (!shard.mark) shard.mark.emplace();
+    if (!shard.mark) shard.mark = Mark();
     shard.mark->filter = std::max(shard.mark->filter, filter);
     shard.mark->through = std::max(shard.mark->through, through);
     drop_sent(group, shard);
