@@ -113,7 +113,8 @@ Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUs
     }
     clients.access.updated.wait_until(clients.local.env.clock.timers(), deadline,
                                       [&] { return clients.access.users.revision() > revision; });
-    if (clients.local.env.clock.now() >= deadline) return std::unexpected(answer.error());
+    // This node has not heard of the other change in time. That passes, so the error is one that clients retry.
+    if (clients.local.env.clock.now() >= deadline) return fail(ErrorCode::kUnavailable, answer.error().message);
   }
 }
 
