@@ -54,7 +54,7 @@ std::string encode(const Greeting& greeting) {
   w.u16(greeting.min_version);
   w.u16(greeting.max_version);
   w.u8(1);
-  w.u8(0);
+  w.u8(static_cast<uint8_t>(greeting.processor));
   w.u32(0);
   for (uint64_t word : greeting.nonce) w.u64(word);
   w.u64(0);
@@ -71,7 +71,9 @@ Result<Greeting> decode_greeting(std::string_view bytes) {
   Greeting greeting;
   greeting.min_version = r.u16();
   greeting.max_version = r.u16();
-  r.raw(6);
+  r.raw(1);
+  greeting.processor = static_cast<Processor>(r.u8());
+  r.raw(4);
   for (uint64_t& word : greeting.nonce) word = r.u64();
   return greeting;
 }

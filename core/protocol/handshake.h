@@ -22,7 +22,8 @@
 //        6     2  lowest version that the sender speaks
 //        8     2  highest version
 //       10     1  1 (versions 1 and 2 have the purpose here)
-//       11     5  0, reserved
+//       11     1  the sender's Processor; 0 before version 6
+//       12     4  0, reserved
 //       16    32  nonce, drawn for this connection
 //       48     8  0, reserved
 //       56     8  XXH3 of bytes 0 to 55
@@ -96,12 +97,24 @@ enum class Purpose : uint8_t {
   kJoin = 3,     // the request of a node without an id to join the cluster
 };
 
+// Lua leaves some arithmetic to the processor, such as string.format('%d', 1e30). Replicas on different architectures
+// would get different results, so their nodes refuse each other. Values are part of the wire format.
+enum class Processor : uint8_t { kUnknown, kX86, kArm, kOther };
+#if defined(__x86_64__)
+inline constexpr Processor kOwnProcessor = Processor::kX86;
+#elif defined(__aarch64__)
+inline constexpr Processor kOwnProcessor = Processor::kArm;
+#else
+inline constexpr Processor kOwnProcessor = Processor::kOther;
+#endif
+
 using Nonce = std::array<uint64_t, 4>;
 
 // The fields of these messages are explained in the tables above.
 struct Greeting {
   uint16_t min_version = kMinPeerVersion;
   uint16_t max_version = kMaxPeerVersion;
+  Processor processor = Processor::kUnknown;
   Nonce nonce{};
 
   bool operator==(const Greeting&) const = default;

@@ -38,7 +38,7 @@ std::unexpected<Error> refused(env::Stream& stream, std::string_view head) {
 }  // namespace
 
 std::string Handshakes::greet() {
-  protocol::Greeting greeting{.max_version = max_version_};
+  protocol::Greeting greeting{.max_version = max_version_, .processor = protocol::kOwnProcessor};
   const uint64_t nth = ++greetings_;
   for (size_t i = 0; i < greeting.nonce.size(); ++i) greeting.nonce[i] = env_.random.draw(Site::kPeerNonce, nth, i);
   return protocol::encode(greeting);
@@ -131,6 +131,10 @@ Result<Handshakes::Accepted> Handshakes::check(env::Stream& stream, std::string&
     return refuse(stream, fmt::format("this node speaks peer versions {} to {}, you speak {} to {}; stop all nodes and "
                                       "start them with the same release",
                                       protocol::kMinPeerVersion, max_version_, theirs.min_version, theirs.max_version));
+  if (theirs.processor != protocol::Processor::kUnknown && theirs.processor != protocol::kOwnProcessor)
+    return refuse(stream,
+                  "the two nodes have different processor architectures, on which scripts can give different results: "
+                  "run all nodes on one, and move to another with a backup");
   if (secrets_.empty())
     return refuse(stream,
                   "this node was started without a cluster secret, so it takes no other nodes: start it with "

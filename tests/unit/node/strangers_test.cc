@@ -55,7 +55,7 @@ TEST_CASE("a node sends an unauthenticated connection a nonce, and closes it whe
   cluster.run([&] {
     REQUIRE(cluster.serves());
     cluster.on_client([&](Env& env) {
-      const std::string greeting = encode(protocol::Greeting{.nonce = {1}});
+      const std::string greeting = encode(protocol::Greeting{.processor = protocol::kOwnProcessor, .nonce = {1}});
       const Instant begun = env.clock.now();
       const std::string answer = answer_to(env, 1, greeting);
       REQUIRE(answer.size() == protocol::kGreetingBytes);
@@ -65,6 +65,20 @@ TEST_CASE("a node sends an unauthenticated connection a nonce, and closes it whe
       CHECK(answer_to(env, 1, greeting + "x") == "");
       const std::string refusal = answer_to(env, 1, encode(protocol::Greeting{.min_version = 1, .max_version = 2}));
       CHECK(protocol::decode_refusal(refusal).value().find("you speak 1 to 2") != std::string::npos);
+    });
+  });
+}
+
+TEST_CASE("a node refuses a peer with another processor architecture", "[node]") {
+  using enum protocol::Processor;
+  Cluster cluster;
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    cluster.on_client([&](Env& env) {
+      const protocol::Greeting other{.processor = protocol::kOwnProcessor == kArm ? kX86 : kArm};
+      CHECK(protocol::decode_refusal(answer_to(env, 1, encode(other))).value().contains("processor architectures"));
+      const protocol::Greeting released{.max_version = 5, .processor = kUnknown};
+      CHECK(protocol::decode_greeting(answer_to(env, 1, encode(released))).has_value());
     });
   });
 }
