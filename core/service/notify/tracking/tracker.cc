@@ -176,9 +176,9 @@ void Tracker::before_request(Client& client, replica::Request& request) {
   if (tracking.mode.broadcasts || (tracking.mode.opts_in ? !is_exception : is_exception)) return;
   tracking.may_have_keys = true;
   kv::for_each_key(spec, request.args(), [&](std::string_view key) { track(client.id, key); });
-  // A session keeps the reply, and may repeat it on a connection that does not track.
-  if (spec.is(kv::kScript) && !request.meta.session && map_.map().rules().reported_reads)
-    request.meta.flags |= kv::kReportsReads;
+  // A session may repeat an old reply, which also cannot list a script's undeclared keys. So it must not be cached.
+  if (request.meta.session) return drop_all_of(client.id);
+  if (spec.is(kv::kScript) && map_.map().rules().reported_reads) request.meta.flags |= kv::kReportsReads;
 }
 
 uint64_t& Tracker::last_change_of(std::string_view key) { return last_changes_[xxh3(key) % last_changes_.size()]; }
