@@ -83,7 +83,9 @@ def three_founders(binary):
         node.process.send_signal(signal.SIGSTOP)
     connection = asked.connect(PATIENCE)
     require(connection.ask("INFO", "keyspace").startswith(b"-CLUSTERDOWN"), "without a quorum, no counts are made up")
-    require(b"redis_version" in connection.ask("INFO"), "but health checks get their answer")
+    info = connection.ask("INFO")
+    require(b"redis_version" in info, "but health checks get their answer")
+    require(info.count(b":keys=") == 16, "which calls no database empty")
 
 
 def five_founders(binary):
