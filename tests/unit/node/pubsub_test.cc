@@ -64,6 +64,73 @@ TEST_CASE("messages and events pass a cut link through other nodes", "[node][pub
   });
 }
 
+TEST_CASE("CONFIG SET does not confirm a filter of events that a shard has not heard of", "[node][pubsub]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker subscriber(cluster, 4);
+    crash_node(cluster, 1);
+    CHECK(subscriber.ask("CONFIG SET notify-keyspace-events E$") == "OK");
+    crash_node(cluster, 2);
+    CHECK(subscriber.ask("CONFIG SET notify-keyspace-events EA").starts_with("UNCERTAIN most replicas of shard 2"));
+  });
+}
+
+TEST_CASE("a channel that is revoked while SUBSCRIBE waits is refused", "[node][pubsub]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker admin(cluster, 1), subscriber(cluster, 1);
+    CHECK(admin.ask("ACL SETUSER u on >p &c +@all") == "OK");
+    CHECK(subscriber.ask("AUTH u p") == "OK");
+    cluster.env().clock.sleep_for(cluster.env().scheduler, 2s);
+    crash_node(cluster, 4, sim::CrashKind::kPowerLoss);  // so the round before the first subscription takes long
+    subscriber.send("SUBSCRIBE c");
+    admin.send("ACL SETUSER u resetchannels");
+    CHECK(subscriber.read().starts_with("NOPERM"));
+  });
+}
+
+TEST_CASE("CONFIG SET keeps what another client has set while it waited", "[node]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    Talker slow(cluster, 1), quick(cluster, 1);
+    crash_node(cluster, 4, sim::CrashKind::kPowerLoss);
+    slow.send("CONFIG SET notify-keyspace-events E$");
+    cluster.env().clock.sleep_for(cluster.env().scheduler, 20ms);
+    CHECK(quick.ask("CONFIG SET timeout 500") == "OK");
+    CHECK(slow.read() == "OK");
+    CHECK(quick.ask("CONFIG GET timeout") == "[timeout 500]");
+  });
+}
+
+TEST_CASE("subscribers are disconnected if the only replica restarts with the first messages or events of its shard",
+          "[node][pubsub]") {
+  const auto one_replica = [](Config& config) { config.shards = config.replication_factor = 1; };
+  const std::pair<const char*, const char*> cases[] = {{"SUBSCRIBE c", "MULTI; INCR n; PUBLISH c 1; EXEC"},
+                                                       {"SUBSCRIBE __keyevent@0__:incrby", "INCR n"}};
+  for (const auto& [subscribe, write] : cases) {
+    with_cluster(one_replica, [&](Cluster& cluster) {
+      const uint64_t leader = leader_of_data(cluster);
+      Talker subscriber(cluster, 4), writer(cluster, leader);
+      CHECK(writer.ask("OBJECT IDLETIME n") == "nil");  // waits for the cluster version
+      cluster.env().clock.sleep_for(cluster.env().scheduler, 2s);
+      CHECK(subscriber.ask("CONFIG SET notify-keyspace-events E$") == "OK");
+      subscriber.ask(subscribe);
+      cluster.in_world([&] {
+        for (uint32_t node = 1; node <= Cluster::kNodes; ++node)
+          if (node != leader) cluster.world().network().block(static_cast<uint32_t>(leader), node, INT64_MAX / 2);
+      });
+      writer.send(write);
+      cluster.env().clock.sleep_for(cluster.env().scheduler, 100ms);
+      crash_node(cluster, leader, sim::CrashKind::kPowerLoss);
+      cluster.in_world([&] {
+        for (uint32_t node = 1; node <= Cluster::kNodes; ++node)
+          if (node != leader) cluster.world().network().reset(static_cast<uint32_t>(leader), node);
+        cluster.world().network().heal();
+        cluster.boot(leader);
+      });
+      CHECK(subscriber.read() == "closed");
+      CHECK(Talker(cluster, 4).ask("GET n") == "1");
+    });
+  }
+}
+
 TEST_CASE("subscribers are disconnected if a script commits and its node dies with the message", "[node][pubsub]") {
   with_cluster(one_data_shard, [](Cluster& cluster) {
     const uint64_t leader = leader_of_data(cluster);

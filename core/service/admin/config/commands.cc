@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 
 #include "core/base/text.h"
 #include "core/kv/errors.h"
@@ -61,7 +62,22 @@ void apply_settings(Server& server, LiveSettings next) {
   server.notify.tracker.set_most_keys(next.tracked_keys);
   server.zone = std::move(next.zone);
   server.ignored_settings = std::move(next.ignored);
-  if (next.filter) server.notify.channels.notifier.set_filter(*next.filter);  // last, because it suspends
+}
+
+// Each of these is a change of its own. After the first one, an error must not say that nothing was done. Suspends.
+Result<void> change_cluster(Server& server, Client& client, const LiveSettings& next) {
+  std::vector<std::function<Result<void>()>> changes;
+  if (next.eviction) changes.emplace_back([&] { return change_eviction(server, next.eviction); });
+  if (next.password)
+    changes.emplace_back([&] { return replace_password(server.clients, server.reconciler, client, *next.password); });
+  if (next.filter) changes.emplace_back([&] { return server.notify.channels.notifier.set_filter(*next.filter); });
+  for (size_t done = 0; done < changes.size(); ++done) {
+    Result<void> changed = changes[done]();
+    if (!changed && done == 0) return changed;
+    if (!changed)
+      return fail(ErrorCode::kTimeout, "only some of the settings have changed: " + changed.error().message);
+  }
+  return {};
 }
 
 }  // namespace
@@ -99,13 +115,11 @@ void config_set(Server& server, Client& client, kv::Args args, std::string& out)
             out,
             fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - duplicate parameter", args[i]));
   }
-  if (next.eviction)
-    if (const Result<void> changed = change_eviction(server, next.eviction); !changed)
-      return put_operator_error(out, changed.error());
-  if (next.password)
-    if (const Result<void> changed = replace_password(server.clients, server.reconciler, client, *next.password);
-        !changed)
-      return put_operator_error(out, changed.error());
+  if (const Result<void> changed = change_cluster(server, client, next); !changed)
+    return put_operator_error(out, changed.error());
+  // Other clients may have changed the node's settings while this one was suspended.
+  next = current_settings(server);
+  for (size_t i = 2; i < args.size(); i += 2) (void)stage_setting(server, args[i], args[i + 1], next);
   apply_settings(server, std::move(next));
   protocol::put_ok(out);
 }

@@ -5,6 +5,7 @@
 
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
+#include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"
 
 namespace mneme::node {
@@ -38,6 +39,9 @@ void subscribe(Server& server, Client& client, kv::Args args, std::string& out) 
   if (!are_short(topic, names, out)) return;
   if (!std::ranges::all_of(names, [](std::string_view name) { return Subscriptions::is_local(topic, name); }))
     server.notify.channels.prepare_subscription();
+  // That may suspend, and a change of the users meanwhile has not seen this client as a subscriber.
+  if (const auto refusal = refusal_for_user(server.clients, client, *commands().find(args[0]), args))
+    return protocol::put_error(out, *refusal);
   if (!server.notify.channels.subscriptions.has_room_for(names))
     return protocol::put_error(out, fmt::format("OOM the subscriptions of this node would exceed {} bytes",
                                                 std::min<size_t>(server.local.env.tuning.subscription_bytes,

@@ -36,6 +36,9 @@ class Inbox {
   const std::vector<uint64_t>& deliver(std::string_view content) { return read(content, /*delivers=*/true); }
   const std::vector<uint64_t>& count(std::string_view content) { return read(content, /*delivers=*/false); }
 
+  // Whether another node has restarted since this one has had subscribers without a break.
+  void set_outlived_restart(bool has) { events_.has_outlived_restart = debts_.has_outlived_restart = has; }
+
   void put_marks(std::string& out) const;
   void take_marks(std::string_view marks);  // may be empty
 

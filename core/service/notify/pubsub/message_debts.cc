@@ -24,10 +24,15 @@ LogPlace place_before(LogPlace place) {
 void Settlement::encode(std::string& out) const {
   Writer(out).id(group);
   through.encode(out);
-  Writer(out).u8(is_loss ? 1 : 0);
+  Writer(out).u8((is_loss ? 1 : 0) | (is_replay ? 2 : 0));
 }
 
-Settlement Settlement::decode(Reader& in) { return {in.id<GroupId>(), LogPlace::decode(in), in.u8() != 0}; }
+Settlement Settlement::decode(Reader& in) {
+  const auto group = in.id<GroupId>();
+  const LogPlace through = LogPlace::decode(in);
+  const uint8_t flags = in.u8();
+  return {group, through, (flags & 1) != 0, (flags & 2) != 0};
+}
 
 void MessageDebts::add(const replica::EntryWatcher::Entry& entry, uint32_t position, Instant now) {
   Shard& shard = shards_[entry.group];
@@ -77,7 +82,8 @@ bool MessageDebts::take(const Settlement& settlement) {
   // Several replicas may report the same loss, or one that another replica knows as paid.
   const bool is_new = settlement.through > shard.settled;
   settle(settlement.group, shard, settlement.through);
-  return settlement.is_loss && is_new;
+  const bool is_loss = settlement.is_loss || (settlement.is_replay && has_outlived_restart);
+  return is_loss && is_new;
 }
 
 void MessageDebts::settle(GroupId group, Shard& shard, LogPlace through) {
@@ -107,8 +113,10 @@ std::optional<Settlement> MessageDebts::settlement_of(GroupId group, Shard& shar
     for (const auto& [place, debt] : shard.unpaid) {
       if (now - debt.since < timeout_ / 2 && !(debt.is_replayed && !shard.settled)) break;
       settlement.through = place;
-      // If no node knows a settlement, all have restarted, and their subscribers are newer than the replayed entries.
-      settlement.is_loss |= shard.settled.has_value() || !debt.is_replayed;
+      if (debt.is_replayed && !shard.settled)
+        settlement.is_replay = true;
+      else
+        settlement.is_loss = true;
     }
     return settlement;
   }

@@ -24,11 +24,14 @@ namespace mneme::node {
 
 using replica::LogPlace;
 
-// No debt of the shard up to this place is open. Encoded: group u64, place, is_loss u8.
+// No debt of the shard up to this place is open. Encoded: group u64, place, u8: 1 if is_loss, plus 2 if is_replay.
 struct Settlement {
   GroupId group;
   LogPlace through;
   bool is_loss = false;  // not all were paid
+  // Debts from before the sender's restart were not paid since, and no node knows an earlier settlement. Either all
+  // nodes have restarted, or these were the shard's first debts, and are lost for subscribers from before the restart.
+  bool is_replay = false;
 
   void encode(std::string& out) const;
   static Settlement decode(Reader& in);  // check Reader::ok() afterwards
@@ -44,6 +47,7 @@ class MessageDebts {
   void take(const replica::Receipt& receipt);
   // True: it reports a loss that this node has not heard of.
   bool take(const Settlement& settlement);
+  bool has_outlived_restart = false;  // this node's subscribers, of another node
 
   bool is_idle() const { return active_.empty(); }
   // True if a loss is due. Receipts that other nodes have may still prevent it.

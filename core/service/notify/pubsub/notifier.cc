@@ -1,5 +1,8 @@
 #include "core/service/notify/pubsub/notifier.h"
 
+#include <fmt/format.h>
+
+#include <set>
 #include <tuple>
 #include <utility>
 
@@ -143,18 +146,44 @@ void Notifier::send_due() {
 
 // --- The filter
 
-void Notifier::set_filter(const kv::EventFilter& filter) {
+Result<void> Notifier::set_filter(const kv::EventFilter& filter) {
+  env::Clock& clock = local_.env.clock;
+  const Instant deadline = clock.now() + local_.config.request_timeout;
   exchange_filters();
   // The wall clock orders this filter after those of nodes that did not answer.
-  const auto wall_ms = static_cast<uint64_t>(std::max<int64_t>(local_.env.clock.wall().ms, 0));
+  const auto wall_ms = static_cast<uint64_t>(std::max<int64_t>(clock.wall().ms, 0));
   adopt_filter(std::max(stamp_ + 1, wall_ms), filter);
   exchange_filters();
+  const auto map = local_.map.shared();
+  for (const auto& [group, shard] : map->shards()) {
+    while (!shard.slots.empty() && !tell_majority(shard)) {
+      if (clock.now() >= deadline)
+        return fail(ErrorCode::kTimeout, fmt::format("most replicas of {} do not answer, so they may lack the new "
+                                                     "notify-keyspace-events; repeat the command",
+                                                     shard::name_of_shard(group)));
+      clock.sleep_for(local_.env.scheduler, local_.config.heartbeat_interval);
+    }
+  }
+  return {};
+}
+
+bool Notifier::tell_majority(const shard::Shard& shard) {
+  std::set<NodeId> others;
+  for (const shard::Member& member : shard.configuration())
+    if (member.role != shard::Role::kLearner) others.insert(member.replica.node);
+  const size_t majority = others.size() / 2 + 1;
+  const size_t needed = majority - others.erase(local_.identity.node);
+  return needed == 0 || local_.peers.broadcast.ask(encoded_filter(), &others, needed).size() >= needed;
 }
 
 void Notifier::adopt_filter(uint64_t stamp, const kv::EventFilter& filter) {
   stamp_ = stamp;
   events_.filter = filter;
   pending_.set_filter(stamp);
+  if (filter.is_on() && local_.map.map().rules().numbered_messages)
+    for (const auto& [group, replica] : local_.replicas.all())
+      if (group != shard::kMetaGroup)
+        pending_.report(group, replica->machine().applied(), local_.replicas.has_leader_of(group));
   has_work_.notify_one();
 }
 

@@ -33,7 +33,9 @@ class Notifier final : private replica::EntryWatcher {
   void run();  // until it is cancelled
 
   const kv::EventFilter& filter() const { return events_.filter; }
-  void set_filter(const kv::EventFilter& filter);  // suspends; needs cluster version 2
+  // Suspends until a majority of each shard's replicas has the filter, so each write then meets one that gathers its
+  // events. kTimeout: not within the timeout of a request. Needs cluster version 2.
+  Result<void> set_filter(const kv::EventFilter& filter);
 
   static constexpr char kFilterQuestion = 3;  // follows the kinds of pubsub.h
   // kCorrupt: the question is malformed. Does not suspend.
@@ -50,6 +52,7 @@ class Notifier final : private replica::EntryWatcher {
   std::string encoded_filter() const;
   void adopt_filter(uint64_t stamp, const kv::EventFilter& filter);
   void exchange_filters();
+  bool tell_majority(const shard::Shard& shard);
   bool is_idle() const;
   void wait_for_work(Instant next_exchange);
   void publish_queued();

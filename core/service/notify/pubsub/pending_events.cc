@@ -88,7 +88,15 @@ void PendingEvents::hurry(GroupId group) {
 
 void PendingEvents::set_filter(uint64_t stamp) {
   filter_ = stamp;
+  has_outlived_restart = false;
   for (auto& [group, shard] : shards_) shard.complete_after = std::max(shard.complete_after, shard.reached);
+}
+
+void PendingEvents::report(GroupId group, LogIndex applied, bool leads) {
+  Shard& shard = shards_[group];
+  shard.complete_after = shard.reached = std::max(shard.reached, LogPlace::end_of(applied));
+  shard.leads = leads;
+  if (shard.reached > shard.sent() || !shard.mark || shard.mark->filter < filter_) active_.insert(group);
 }
 
 // --- Sending
@@ -151,7 +159,10 @@ PendingEvents::Verdict PendingEvents::take(const EventRun& run) {
   Shard& shard = shards_[run.group];
   Verdict verdict{.new_after = shard.sent(), .has_gap = run.follows_drop && run.after > shard.sent()};
   if (!shard.mark || run.filter > shard.mark->filter) {
-    shard.mark = {run.filter, shard.sent()};  // nothing is owed for the time before the filter
+    // Nothing is owed for the time before the filter. But a restart may have taken the first events with it.
+    const LogPlace begin_of_split_child = LogPlace::end_of(LogIndex(1));
+    verdict.has_gap |= has_outlived_restart && run.after > std::max(shard.sent(), begin_of_split_child);
+    shard.mark = {run.filter, shard.sent()};
   } else if (run.through > shard.sent()) {
     // A sender with an older filter has not gathered all events.
     verdict.has_gap |= run.after > shard.sent() || run.filter < shard.mark->filter;

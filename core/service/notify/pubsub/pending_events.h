@@ -62,6 +62,8 @@ class PendingEvents {
   void applied(GroupId group, LogIndex index, bool leads);
   void hurry(GroupId group);  // its present events are due at once, because those of a split child may follow
   void set_filter(uint64_t stamp);
+  // After set_filter(), for each replica: its next run tells from where the shard has events, even if it stays idle.
+  void report(GroupId group, LogIndex applied, bool leads);
 
   bool is_idle() const { return active_.empty(); }
   bool is_urgent() const { return is_urgent_; }  // take_due() has a run, whatever the time
@@ -76,6 +78,7 @@ class PendingEvents {
     bool has_gap = false;
   };
   Verdict take(const EventRun& run);
+  bool has_outlived_restart = false;  // this node's subscribers, of another node, and since set_filter()
 
   void put_marks(std::string& out) const;
   void take_marks(Reader& in);

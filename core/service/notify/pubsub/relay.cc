@@ -9,6 +9,7 @@ namespace mneme::node {
 
 namespace {
 
+constexpr uint64_t kUnknownProcess = 0;  // of a node that has answered no confirmed round
 constexpr size_t kFetchPasses = 2;
 constexpr size_t kShareOfMemory = 16;  // the pieces take at most this fraction of the node's budget
 
@@ -191,8 +192,13 @@ void Relay::round() {
   const bool was_in_doubt = in_doubt_since_.has_value();
   // Marks stand for skipped pieces, so only a round that may skip needs them.
   const bool may_skip = was_in_doubt || !subscriptions_.has_listeners();
-  if (!subscriptions_.has_listeners()) processes_.clear();  // nobody depends on what earlier processes knew
+  if (!subscriptions_.has_listeners()) {  // nobody depends on what earlier processes knew
+    processes_.clear();
+    inbox_.set_outlived_restart(false);
+  }
   Findings findings = ask_all(/*wants_marks=*/may_skip || !confirmed_at_);
+  for (const auto& [node, process] : findings.processes)
+    if (may_have_restarted(node, process)) inbox_.set_outlived_restart(true);
   // What was sent before this process began concerns nobody here.
   const bool fetches = confirmed_at_ || subscriptions_.has_listeners();
   // The pieces of one node may wait for those of the next.
@@ -219,6 +225,13 @@ void Relay::round() {
   confirmed_at_ = begun;
   in_doubt_since_.reset();
   for (const auto& [node, process] : findings.processes) processes_[node] = process;
+  for (const auto& [id, node] : local_.map.map().nodes()) processes_.try_emplace(id, kUnknownProcess);
+}
+
+// A node that has joined since the last confirmed round has had nothing to forget.
+bool Relay::may_have_restarted(NodeId node, uint64_t process) const {
+  const auto earlier = processes_.find(node);
+  return earlier != processes_.end() && earlier->second != process;
 }
 
 Relay::Findings Relay::ask_all(bool wants_marks) {
@@ -265,15 +278,14 @@ bool Relay::fetch(NodeId node, const MessageLog::Numbers& wanted) {
 
 bool Relay::has_enough_witnesses(const Findings& findings) const {
   size_t witnesses = is_member(local_.identity.node) ? 1 : 0;
-  for (const auto& [node, process] : findings.processes) {
-    const auto earlier = processes_.find(node);
-    witnesses += is_member(node) && (earlier == processes_.end() || earlier->second == process) ? 1 : 0;
-  }
+  for (const auto& [node, process] : findings.processes)
+    witnesses += is_member(node) && !may_have_restarted(node, process) ? 1 : 0;
   return witnesses + safe_nodes() > members();
 }
 
 void Relay::give_up(const Findings& findings, std::string_view why) {
   subscriptions_.cut_off_listeners(why);
+  inbox_.set_outlived_restart(false);
   for (const std::string& marks : findings.marks) inbox_.take_marks(marks);
   log_.skip_to(findings.heard, now());
 }

@@ -85,6 +85,7 @@ class Relay {
   void round();
   Findings ask_all(bool wants_marks);
   bool fetch(NodeId node, const MessageLog::Numbers& wanted);
+  bool may_have_restarted(NodeId node, uint64_t process) const;
   bool has_enough_witnesses(const Findings& findings) const;
   void give_up(const Findings& findings, std::string_view why);
 
