@@ -144,8 +144,9 @@ void MapCache::adopt_whole_if_newer(shard::Map map) {
 
 void MapCache::correct(shard::Map map) {
   CHECK(map.version() == map_->version());
-  is_file_wrong_ = true;
+  is_file_wrong_ = is_corrected_ = true;
   adopt_whole(std::move(map));
+  users_changed_.notify_all();
 }
 
 void MapCache::adopt_whole(shard::Map map) {

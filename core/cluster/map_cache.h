@@ -89,8 +89,9 @@ class MapCache {
   uint64_t newest_users_revision() const { return newest_users_; }  // of any map or ping since the start
   bool has_heard_of_users() const { return has_heard_of_users_; }
   void note_users_of_peer(uint64_t revision);
-  void wait_for_other_users(uint64_t revision) {
-    users_changed_.wait_until([&] { return map_->users().revision != revision; });
+  void wait_for_other_users(uint64_t revision) {  // also ends after correct()
+    users_changed_.wait_until(
+        [&] { return std::exchange(is_corrected_, false) || map_->users().revision != revision; });
   }
 
  private:
@@ -124,6 +125,7 @@ class MapCache {
   uint64_t recent_version_ = 0;
   Instant recent_since_;
   uint64_t saved_version_ = 0;  // the version in the file
+  bool is_corrected_ = false;   // since wait_for_other_users() has last returned
   bool is_file_wrong_ = false;  // correct() was called since the last save began
   size_t saved_bytes_ = 0;      // size of the file, as last read or written
   fiber::Condition changed_;    // wakes wait_for_change()
