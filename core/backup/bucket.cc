@@ -40,6 +40,12 @@ std::string bare_tag(std::string_view tag) {
   return bare;
 }
 
+bool has_hash_of(const storage::FileInfo& file, std::string_view bytes) {
+  storage::FileHash hash;
+  hash.add(bytes);
+  return hash.value() == file.hash;
+}
+
 // The listing of some servers lags behind their writes, so a file that it lacks is fetched.
 Result<bool> is_in_bucket(Bucket& bucket, const Bucket::Sizes& listed, const storage::FileInfo& file) {
   if (const auto found = listed.find(name_in_folder(file)); found != listed.end()) return found->second == file.bytes;
@@ -87,35 +93,61 @@ Result<void> fetch_files(Bucket& bucket, const Catalogue& catalogue, const Progr
 Result<BucketWriter> BucketWriter::open(Bucket& bucket, uint64_t nonce, const Progress& progress, Writers writers) {
   BucketWriter writer(bucket, nonce, progress, writers);
   if (writers == Writers::kAny) TRY(check_conditions(bucket));
-  Result<Bucket::Object> stored = bucket.get(kCatalogueFile);
-  if (!stored && stored.error().code == ErrorCode::kNotFound) return writer;
-  const auto [bytes, tag] = TRY(std::move(stored));
-  writer.earlier_ = TRY(Catalogue::decode(bytes));
-  writer.earlier_hash_ = xxh3(bytes);
-  writer.earlier_tag_ = tag;
-  const auto kept = TRY(writer.earlier_->kept_files());
-  for (const auto& [name, size] : TRY(list_sorted_files(bucket)))
-    if (const auto file = kept.find(storage::parse_file_name(name).number);
-        file != kept.end() && file->second.bytes == size)
-      writer.numbers_[content_number(file->second)] = file->first;
+  if (Result<void> read = writer.read_earlier(); !read && read.error().code != ErrorCode::kNotFound)
+    return std::unexpected(std::move(read).error());
   return writer;
 }
 
+Result<void> BucketWriter::read_earlier() {
+  const auto [bytes, tag] = TRY(bucket_.get(kCatalogueFile));
+  earlier_ = TRY(Catalogue::decode(bytes));
+  earlier_hash_ = xxh3(bytes);
+  earlier_tag_ = tag;
+  numbers_.clear();
+  // Newest first, because a later generation has a second copy of a file only if the first one was damaged.
+  return earlier_->visit_generations([this](const Catalogue& one) -> Result<void> {
+    for (const storage::FileInfo& file : one.files()) numbers_.try_emplace(content_number(file), file.number);
+    return {};
+  });
+}
+
+bool BucketWriter::is_intact(const storage::FileInfo& file) {
+  if (intact_.contains(file.number)) return true;
+  const Result<Bucket::Object> object = bucket_.get(file.path());
+  if (!object) return false;
+  if (has_hash_of(file, object->bytes)) return intact_.insert(file.number).second;
+  progress_.warn(fmt::format("{} is damaged, so the generations that have it cannot be restored", file.path()));
+  return false;
+}
+
 bool BucketWriter::has(storage::FileInfo& file) {
-  const auto known = numbers_.find(content_number(file));
-  file.number = known != numbers_.end() ? known->second : fold(content_number(file), nonce_) | 1;
-  return known != numbers_.end();
+  if (const auto known = numbers_.find(content_number(file)); known != numbers_.end()) {
+    file.number = known->second;
+    if (is_usable(file)) return true;
+  }
+  file.number = fold(content_number(file), nonce_) | 1;
+  return false;
 }
 
 Result<void> BucketWriter::add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) {
   std::string bytes;
   while (bytes.size() < file.bytes) bytes += TRY(next_piece());
-  storage::FileHash hash;
-  hash.add(bytes);
-  if (hash.value() != file.hash) return fail(ErrorCode::kCorrupt, "its bytes do not match their hash");
+  if (!has_hash_of(file, bytes)) return fail(ErrorCode::kCorrupt, "its bytes do not match their hash");
   TRY(bucket_.put(file.path(), bytes, std::nullopt));
   numbers_[content_number(file)] = file.number;
+  intact_.insert(file.number);
+  uploaded_.push_back(file.path());
   return {};
+}
+
+Result<void> BucketWriter::remove_unfinished() {
+  for (const std::string& path : std::exchange(uploaded_, {})) TRY(bucket_.remove(path));
+  return {};
+}
+
+Result<void> BucketWriter::shrink_to(const Catalogue& thinned) {
+  nonce_ = fold(nonce_, 1);  // a removal that arrives late must not take a new upload of the same file
+  return commit(thinned);
 }
 
 Result<bool> BucketWriter::has_catalogue(const std::string& bytes) {
@@ -165,6 +197,7 @@ Result<void> BucketWriter::commit(const Catalogue& catalogue) {
   const auto needed = TRY(catalogue.kept_files());
   const Bucket::Sizes listed = TRY(list_sorted_files(bucket_));
   TRY(check_files(catalogue, listed));
+  uploaded_.clear();
   TRY(replace_catalogue(catalogue.encode()));
   for (const auto& [name, size] : listed) {
     const storage::FileInfo file = storage::parse_file_name(name);

@@ -22,7 +22,7 @@ namespace mneme::backup {
 
 // The objects below one prefix. All functions may suspend. They retry by themselves, and then fail with kIo; a request
 // may have taken effect all the same. kClosed: the server rejects the credentials or lacks the bucket, so later
-// requests will fail, too.
+// requests will fail, too. kNoSpace: the server is full, or the bucket has reached its quota.
 class Bucket {
  public:
   virtual ~Bucket() = default;
@@ -51,15 +51,18 @@ class BucketWriter final : public Destination {
                                    Writers writers = Writers::kAny);
   const std::optional<Catalogue>& earlier() const override { return earlier_; }
 
-  // Compares only the size, because reading all files again would cost as much as a restore.
   bool has(storage::FileInfo& file) override;
   Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) override;
   // kBusy: another backup has ended first. kUnsupported: the server rejects a condition that holds.
   Result<void> commit(const Catalogue& catalogue) override;
+  Result<void> remove_unfinished() override;  // only its own
 
  private:
   BucketWriter(Bucket& bucket, uint64_t nonce, const Progress& progress, Writers writers)
       : bucket_(bucket), nonce_(nonce), progress_(progress), writers_(writers) {}
+  bool is_intact(const storage::FileInfo& file) override;
+  Result<void> read_earlier() override;
+  Result<void> shrink_to(const Catalogue& thinned) override;
   Result<void> check_files(const Catalogue& catalogue, const Bucket::Sizes& listed);
   // True: the stored catalogue has these bytes. False: it is still the earlier one. kBusy: neither.
   Result<bool> has_catalogue(const std::string& bytes);
@@ -67,13 +70,15 @@ class BucketWriter final : public Destination {
   Result<void> replace_catalogue(const std::string& bytes);
 
   Bucket& bucket_;
-  const uint64_t nonce_;
+  uint64_t nonce_;
   const Progress& progress_;
   const Writers writers_;
   std::optional<Catalogue> earlier_;
   std::optional<uint64_t> earlier_hash_;  // of its stored bytes
   std::string earlier_tag_;
   std::map<uint64_t, uint64_t> numbers_;  // of the usable files, by content_number()
+  std::set<uint64_t> intact_;             // numbers of files that this backup has read or written
+  std::vector<std::string> uploaded_;     // paths of its files that no catalogue can name
 };
 
 // Also kNotFound.

@@ -9,6 +9,7 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 
 #include "core/backup/catalogue.h"
 
@@ -19,14 +20,32 @@ class Destination {
   virtual ~Destination() = default;
   virtual const std::optional<Catalogue>& earlier() const = 0;
 
-  // Gives the file the number that it has or will have here. Returns whether it is here.
+  // For a caller that has checked the files of the last generation a short while ago.
+  void trust_last_generation();
+  // Gives the file the number that it has or will have here. Returns whether it is here. Reads the whole file unless it
+  // is trusted; otherwise damage would pass from backup to backup.
   virtual bool has(storage::FileInfo& file) = 0;
   // Calls `next_piece` until it has all bytes. kCorrupt: they do not match the file's hash.
   virtual Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) = 0;
   // Also removes the files that the catalogue does not name. kIo, and no change: a file of the new generation is gone.
   virtual Result<void> commit(const Catalogue& catalogue) = 0;
   // After kNoSpace: removes the files of backups that have not reached commit(), if that is safe.
-  virtual Result<void> remove_unfinished() { return {}; }
+  virtual Result<void> remove_unfinished() = 0;
+  // Makes room: removes the generations that are not among the encoded ones of `kept`, and returns their number. The
+  // newest one stays, and so does the newest good one, which has keys and undamaged files. Needs earlier().
+  Result<size_t> thin(const std::vector<std::string>& kept);
+
+ protected:
+  bool is_usable(const storage::FileInfo& file) { return trusted_.contains(file.number) || is_intact(file); }
+
+ private:
+  virtual bool is_intact(const storage::FileInfo& file) = 0;
+  virtual Result<void> read_earlier() = 0;
+  // Replaces the catalogue by one with fewer generations, and removes their files.
+  virtual Result<void> shrink_to(const Catalogue& thinned) = 0;
+  bool is_good(const Catalogue& generation);
+
+  std::set<uint64_t> trusted_;  // numbers of files
 };
 
 // The same for the same file in each backup. Never 0.

@@ -5,7 +5,6 @@
 
 #include <functional>
 #include <optional>
-#include <set>
 
 #include "core/backup/destination.h"
 #include "core/env/env.h"
@@ -20,21 +19,16 @@ class Folder final : public Destination {
   static Result<Folder> open(const Env& env);
   const std::optional<Catalogue>& earlier() const override { return earlier_; }
 
-  // For a caller that has checked its files a short while ago.
-  void trust_last_generation();
-  // Reads the whole file unless it is trusted; otherwise damage would pass from backup to backup.
   bool has(storage::FileInfo& file) override;
   Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) override;
   Result<void> commit(const Catalogue& catalogue) override;
   Result<void> remove_unfinished() override;
 
-  // Makes room on a full disk: removes the generations that are not among the encoded ones of `kept`, and returns their
-  // number. The newest one stays, and so does the newest good one, which has keys and undamaged files. Needs earlier().
-  Result<size_t> thin(const std::vector<std::string>& kept);
-
  private:
   explicit Folder(const Env& env) : disk_(env.disk), tuning_(env.tuning) {}
-  bool is_good(const Catalogue& generation);
+  bool is_intact(const storage::FileInfo& file) override;
+  Result<void> read_earlier() override;
+  Result<void> shrink_to(const Catalogue& thinned) override;
   Result<void> store(const Catalogue& catalogue);
   Result<void> keep_only(const Catalogue& catalogue);
 
@@ -42,7 +36,6 @@ class Folder final : public Destination {
   const Tuning& tuning_;
   std::unique_ptr<env::DirectoryLock> lock_;
   std::optional<Catalogue> earlier_;
-  std::set<uint64_t> trusted_;  // numbers of files
 };
 
 }  // namespace mneme::backup

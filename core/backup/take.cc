@@ -11,6 +11,7 @@
 #include "core/backup/folder.h"
 #include "core/backup/retention.h"
 #include "core/base/store_probes.h"
+#include "core/shard/import_user.h"
 
 namespace mneme::backup {
 
@@ -226,6 +227,10 @@ Result<void> Copier::add_source(uint16_t slot, NodeId node) {
   // This node has just reached a majority. Access::node may be cut off, and know only old users.
   if (taken_.catalogue.shards.empty() && sources_.empty())
     taken_.catalogue.users = texts_of(TRY(source.connection.call({"ACL", "LIST"})));
+  const std::string import_user = fmt::format("user {} ", shard::kImportUser);
+  if (std::ranges::any_of(taken_.catalogue.users, [&](const auto& line) { return line.starts_with(import_user); }))
+    return fail(ErrorCode::kBusy,
+                "an import is not finished; let `mneme import` end, or run `mneme import --finish` if it was killed");
   missing_ = std::move(still_missing);
   sources_.push_back(std::move(source));
   return {};
@@ -382,23 +387,23 @@ void Copier::limit_rate(uint64_t bytes) {
 
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress,
                    Destination& to) {
+  if (options.trusts_last_generation) to.trust_last_generation();
+  Result<Taken> taken = Copier(env, access, options, progress, to).run();
+  if (taken || taken.error().code != ErrorCode::kNoSpace || !to.earlier()) return taken;
+  // The generations that the new one would have left, if it had as many keys as the last.
+  Catalogue next = TRY(to.earlier()->only_generation(0));
+  next.began = {std::clamp<int64_t>(env.clock.wall().ms, 0, limits::kMaxTimeMs)};
+  next.keep = options.keep;
+  next.keep_for_ms = options.keep_for_ms;
+  TRY(next.follow(*to.earlier()));
+  const size_t removed = TRY(to.thin(next.earlier));
+  if (removed == 0) return taken;
+  progress.warn(fmt::format("the place is full, so the generations that are due were removed first: {}", removed));
   return Copier(env, access, options, progress, to).run();
 }
 
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress) {
   Folder folder = TRY(Folder::open(env));
-  if (options.trusts_last_generation) folder.trust_last_generation();
-  Result<Taken> taken = take(env, access, options, progress, folder);
-  if (taken || taken.error().code != ErrorCode::kNoSpace || !folder.earlier()) return taken;
-  // The generations that the new one would have left, if it had as many keys as the last.
-  Catalogue next = TRY(folder.earlier()->only_generation(0));
-  next.began = {std::clamp<int64_t>(env.clock.wall().ms, 0, limits::kMaxTimeMs)};
-  next.keep = options.keep;
-  next.keep_for_ms = options.keep_for_ms;
-  TRY(next.follow(*folder.earlier()));
-  const size_t removed = TRY(folder.thin(next.earlier));
-  if (removed == 0) return taken;
-  progress.warn(fmt::format("the disk is full, so the generations that are due were removed first: {}", removed));
   return take(env, access, options, progress, folder);
 }
 

@@ -17,13 +17,13 @@ namespace mneme::backup {
 struct CopyOptions {
   uint64_t bytes_per_second = 0;             // 0: no limit
   uint64_t chunk_bytes = 64 * limits::kKiB;  // a node reads so much from the page cache without another thread
-  uint32_t keep = 0;                         // generations; 0: as before, or by their age
+  uint32_t keep = 0;                         // generations; 0: the place's own rule, or by their age
   bool tells_cluster = true;                 // that it has a new backup
-  int64_t keep_for_ms = 0;                   // instead of `keep`; 0: as before
+  int64_t keep_for_ms = 0;                   // instead of `keep`; 0: the place's own rule
   // One of a series. A place that has neither `keep` nor `keep_for_ms` then stores kDefaultKeepForMs, so that
   // it refuses `keep`.
   bool is_frequent = false;
-  bool trusts_last_generation = false;  // see Folder
+  bool trusts_last_generation = false;  // see Destination
 };
 
 struct Taken {
@@ -35,10 +35,11 @@ struct Taken {
 };
 
 // Suspends. kInvalid: the folder has a backup of another cluster, or keeps its generations by another rule. kBusy: a
-// restore into the cluster has not ended. Also the errors of folder.h and remote.h.
+// restore or an import into the cluster has not ended. Also the errors of folder.h and remote.h. If the place is full,
+// first removes the generations that are due, and tries again.
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress,
                    Destination& to);
-// The same into the root of Env::disk. If that is full, first removes the generations that are due, and tries again.
+// The same into the root of Env::disk.
 Result<Taken> take(Env& env, const Access& access, const CopyOptions& options, const Progress& progress);
 
 }  // namespace mneme::backup

@@ -20,7 +20,7 @@ spec:
           containers:
             - name: backup
               image: registry.example/mneme:0.2.0
-              args: [backup, "s3://my-bucket/mneme", --keep=7]
+              args: [backup, "s3://my-bucket/mneme", --keep-for=7d]
               env:
                 - name: MNEME_NODE  # one pod, because the Service would send each connection to another
                   value: mneme-0.mneme-pods:6399

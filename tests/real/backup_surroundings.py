@@ -51,7 +51,7 @@ def a_full_disk_is_thinned_first(site, disk):
         site.run("backup", place, "--keep", 3)
     fill(disk / "other")  # not even a catalogue fits
     site.replace_data(MIB // 2)
-    site.run("backup", place, says="the disk is full")
+    site.run("backup", place, says="the place is full")
     require(site.generations(place) == [2, 3, 4], "only the generation that was due is gone")
     site.run("verify", place, says="is intact")
     site.replace_data(5 * MIB)

@@ -12,8 +12,8 @@ from migration import contents, require_contents, start_node
 
 
 class Tools:
-    def __init__(self, binary, variables):
-        node, self.client = start_node(binary, "--shards", "3")
+    def __init__(self, binary, variables, shards=3):
+        node, self.client = start_node(binary, "--shards", str(shards))
         wait_until(lambda: node.info().get("cluster_version") == str(harness.CLUSTER_VERSION), 30, "the version rises")
         self.binary, self.scratch = binary, harness.temporary_directory()
         self.variables = {**variables, "MNEME_NODE": f"127.0.0.1:{node.port}", "TMPDIR": self.scratch}
@@ -60,7 +60,9 @@ def failures_of_s3(tools, server, place):
     require(len(files) == taken["files"], "the files of dropped generations are removed")
     server.objects[files[0]] = server.objects[files[0]][::-1]
     tools.run("verify", place, code=74, says="is damaged")
-    del server.objects[files[0]]
+    tools.run("backup", place)
+    tools.run("verify", place, says="is intact")  # the damage does not pass to the next generation
+    del server.objects[next(key for key in server.objects if "/sorted/" in key)]
     tools.run("verify", place, code=74, says="is missing")
     tools.run("backup", place)
     tools.run("verify", place)
@@ -68,6 +70,22 @@ def failures_of_s3(tools, server, place):
     tools.run("backup", place, code=2, says="needs AWS_ACCESS_KEY_ID", AWS_ACCESS_KEY_ID=None)
     tools.run("backup", "s3://me:s3cret@bucket/x", code=2, says="s3://BUCKET/PREFIX")
     tools.run("backup", "s3://other/x", code=74, says="create the bucket")
+
+
+def a_full_bucket_is_thinned_first(tools, server):
+    place, size = "s3://bucket/full", 1 << 20
+    tools = Tools(tools.binary, server.variables, shards=1)  # so each generation has only its own value
+    for generation in range(1, 5):
+        if generation == 4:
+            server.quota = sum(map(len, server.objects.values())) + size // 8
+        tools.client.call_all([["FLUSHALL"], ["SET", "data", os.urandom(size // generation)]])
+        tools.run("backup", place, "--keep", 3, says="the place is full" if generation == 4 else "")
+    tools.client.call("SET", "more", os.urandom(4 * size))
+    tools.run("backup", place, code=74, says="make room")
+    server.quota = float("inf")
+    listed = tools.run("backup", place, "--list", "--json")["generations"]
+    require([one["generation"] for one in listed] == [3, 4], f"only those that were due are gone: {listed}")
+    tools.run("verify", place, says="is intact")
 
 
 def vanishing_files(tools, server):
@@ -157,6 +175,7 @@ def test(binary, arguments):
         survives_flushall(tools, each)
     tools.run("cluster", "status", says="last backup: 0 minutes ago")
     failures_of_s3(tools, server, place)
+    a_full_bucket_is_thinned_first(tools, server)
     vanishing_files(tools, server)
     conditions_of_other_servers(tools, server, place)
     server.obeys_conditions, server.refusal, server.matches, server.on_put = True, None, str.__eq__, lambda key: None

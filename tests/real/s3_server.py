@@ -81,6 +81,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if key in objects and self.server.obeys_conditions:
             if is_new or tag and not self.server.matches(tag, tag_of(objects[key])):
                 return error(412, "PreconditionFailed")
+        if body and len(body) + sum(map(len, objects.values())) > self.server.quota:
+            return error(403, "QuotaExceeded")
         objects[key] = body
         self.server.on_put(key)
         return 200, b""
@@ -104,6 +106,7 @@ class S3Server(http.server.HTTPServer):
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Handler)
         self.objects, self.numbers, self.obeys_conditions = {}, itertools.count(1), True
+        self.quota = float("inf")  # bytes of all objects
         self.refusal = None  # the status for each request with a condition
         self.matches = str.__eq__  # given If-Match and the object's tag
         self.on_put, self.unlisted = lambda key: None, set()

@@ -113,7 +113,8 @@ bool may_pass(const Error& error) {
 
 // Ends at an error that will not pass, or if the first backup fails, which is likely a mistake in the flags.
 Result<std::string> take_series(BackupFlags flags, const BackupTool& tool) {
-  constexpr Duration kTrustedFor = 1h;  // reading all files of a folder each minute would keep its disk busy
+  // Reading all files each minute would keep a disk busy. Downloads from a bucket may cost money.
+  const Duration trusted_for = tool.bucket != nullptr ? 24h : 1h;
   Env& env = tool.env;
   std::vector<env::Address> nodes{tool.access.node};
   Instant trusted_until = env.clock.now();
@@ -125,7 +126,7 @@ Result<std::string> take_series(BackupFlags flags, const BackupTool& tool) {
     const Duration took = env.clock.now() - began;
     if (taken) {
       has_begun = true;
-      if (began >= trusted_until) trusted_until = began + kTrustedFor;
+      if (began >= trusted_until) trusted_until = began + trusted_for;
       nodes.resize(1);
       if (nodes.front() != tool.access.node) nodes.push_back(tool.access.node);
       for (const env::Address& node : taken->nodes)
@@ -173,6 +174,7 @@ int verify_backup(const std::string& place) {
 void add_backup_and_restore(CLI::App& app, Run& run) {
   auto flags = std::make_shared<BackupFlags>();
   CLI::App* take = app.add_subcommand("backup", "Copy the data of a running cluster into a folder, or to S3");
+  flags->writes_place = true;
   take->add_option("DIR", flags->place, kPlaceHelp)->required()->check(backup_place());
   take->add_option("--keep", flags->copying.keep,
                    "keep so many generations from now on, instead of thinning them by age")
@@ -192,7 +194,7 @@ void add_backup_and_restore(CLI::App& app, Run& run) {
       "AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.\n"
       "Exit codes: 0 done, 2 the folder has something else, 69 the cluster is unavailable or refuses,\n"
       "74 the folder or bucket cannot be written or is damaged, 78 the server needs --single-writer.\n\n"
-      "Examples:\n  mneme backup nightly\n  mneme backup nightly --node 127.0.0.1:6399 --keep 7 --rate 50mb");
+      "Examples:\n  mneme backup nightly\n  mneme backup nightly --node 127.0.0.1:6399 --keep-for 7d --rate 50mb");
   add_config(*take, "MNEME_BACKUP_", Configurable::kFlagsOnly);
   take->callback([flags, &run] {
     run = [flags] {

@@ -39,17 +39,20 @@ Result<uint64_t> generation_for_time(const std::string& text, const backup::Cata
   return generation;
 }
 
-// Returns why the user `default` lacks a restriction that it has in the backup; empty: it lacks none.
-Result<std::string> restrict_default_user(const backup::Catalogue& catalogue, const BackupTool& tool) {
+Result<DefaultUserPlan> plan_default_user_of(const backup::Catalogue& catalogue, backup::RemoteCluster& cluster) {
   constexpr std::string_view kHead = "user default ";
   const auto line = std::ranges::find_if(catalogue.users, [&](const auto& one) { return one.starts_with(kHead); });
-  if (line == catalogue.users.end()) return std::string();
-  backup::RemoteCluster cluster(tool.env, tool.access);
+  if (line == catalogue.users.end()) return DefaultUserPlan();
   TRY(cluster.open());
-  const DefaultUserPlan plan =
-      TRY(plan_default_user(acl::split_rules(std::string_view(*line).substr(kHead.size())), [&] {
-        return cluster.call({"ACL", "LIST"});
-      }));
+  return plan_default_user(acl::split_rules(std::string_view(*line).substr(kHead.size())), [&] {
+    return cluster.call({"ACL", "LIST"});
+  });
+}
+
+// Returns why the user `default` lacks a restriction that it has in the backup; empty: it lacks none.
+Result<std::string> restrict_default_user(const backup::Catalogue& catalogue, const BackupTool& tool) {
+  backup::RemoteCluster cluster(tool.env, tool.access);
+  const DefaultUserPlan plan = TRY(plan_default_user_of(catalogue, cluster));
   if (plan.command.empty()) return plan.refusal;
   TRY(cluster.execute(client::Commands().add(std::vector<std::string_view>(plan.command.begin(), plan.command.end()))));
   show_progress("");
@@ -60,9 +63,17 @@ Result<std::string> restrict_default_user(const backup::Catalogue& catalogue, co
 // `shortfall`: see restrict_default_user().
 Result<std::string> restore_everything(const RestoreFlags& flags, const BackupTool& tool, Instant began,
                                        std::string& shortfall) {
-  const auto [catalogue, expired, scripts, users] =
-      TRY(backup::restore(tool.env, tool.access, flags.sending, tool.progress));
-  shortfall = TRY(restrict_default_user(catalogue, tool));
+  constexpr std::string_view kLacksRules =
+      "the user 'default' lacks restrictions that it has in the backup; give it those with ACL SETUSER";
+  auto restored = backup::restore(tool.env, tool.access, flags.sending, tool.progress);
+  if (!restored && restored.error().code == ErrorCode::kExists) {  // an earlier run may have died in its last step
+    backup::RemoteCluster cluster(tool.env, tool.access);
+    const backup::Catalogue saved = TRY(TRY(tool.catalogue()).only_generation(flags.sending.generation));
+    if (TRY(plan_default_user_of(saved, cluster)).is_needed()) tool.progress.warn(std::string(kLacksRules));
+  }
+  const auto [catalogue, expired, scripts, users] = TRY(std::move(restored));
+  const Result<std::string> refusal = restrict_default_user(catalogue, tool);
+  shortfall = refusal ? *refusal : fmt::format("{} ({})", kLacksRules, refusal.error().message);
   const Duration took = tool.env.clock.now() - began;
   if (flags.json)
     return backup_json(
@@ -110,6 +121,7 @@ Result<std::string> restore_backup(RestoreFlags flags, const BackupTool& tool, s
 
 Result<std::string> abort_open_restore(const RestoreFlags& flags, const BackupTool& tool) {
   const auto [was_open, keys] = TRY(backup::abort_restore(tool.env, tool.access));
+  if (was_open) tool.progress.warn("the cluster may lack the backup's users and password; check ACL LIST");
   if (flags.json) return nlohmann::ordered_json{{"aborted", was_open}, {"keys", keys}}.dump();
   if (!was_open) return "no restore is under way";
   return fmt::format("the restore is aborted; the cluster serves the {} that it has", number_of(keys, "key"));
@@ -167,7 +179,7 @@ void add_restore(CLI::App& app, Run& run) {
       ->excludes("--at", "--generation", "--match", "--db", "--missing", "--replace", "--prefix", "--dry-run");
   restore->footer(
       "The cluster may have any number of nodes and shards. Repeat the command after an interruption.\n"
-      "Without --missing or --replace, the cluster must be empty, and clients get LOADING until the end.\n"
+      "Without --missing or --replace, the cluster must be empty. Clients get LOADING during a whole restore.\n"
       "Exit codes: 0 done, 1 done, but the user 'default' lacks restrictions of the backup, 2 the folder\n"
       "has no backup, 69 the cluster is unavailable, not empty or too small, 74 the backup is damaged,\n"
       "78 a newer release has written it.\n\n"

@@ -32,6 +32,7 @@ XmlTree parsed_xml(const std::string& text) {
 
 std::string advice_for(const HttpClient::Reply& reply, std::string_view code, const S3Place& place) {
   if (!reply.region.empty() && reply.region != place.region) return "; set AWS_REGION=" + printable(reply.region, 64);
+  if (code.contains("Quota")) return "";
   if (code == "NoSuchBucket") return "; create the bucket first";
   if (code == "RequestTimeTooSkewed") return "; correct the clock of this machine";
   if (code == "AccessDenied") return "; a backup needs s3:ListBucket, GetObject, PutObject and DeleteObject";
@@ -101,7 +102,9 @@ class S3Bucket final : public backup::Bucket {
         (request.headers.contains("if-match") || request.headers.contains("if-none-match")) &&
         (status == 501 || status == 400);
     const bool is_denied = status == 401 || status == 403 || code.contains("Token") || code == "NoSuchBucket";
-    return fail(is_passing            ? ErrorCode::kUnavailable
+    const bool is_full = status == 507 || code.contains("Quota");
+    return fail(is_full               ? ErrorCode::kNoSpace
+                : is_passing          ? ErrorCode::kUnavailable
                 : is_denied           ? ErrorCode::kClosed
                 : refuses_condition   ? ErrorCode::kUnsupported
                 : status == 412       ? ErrorCode::kBusy

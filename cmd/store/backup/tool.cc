@@ -148,7 +148,7 @@ int run_backup_tool(const BackupToolFlags& flags, const BackupWork& work) {
     Env env{scheduler, loop, network, **disk, random, trace};
     const Result<std::string> text = work({env, access, bucket->get(), backup_progress()});
     show_progress("");
-    if (!text && is_temporary && text.error().code == ErrorCode::kNoSpace)
+    if (!text && is_temporary && !flags.writes_place && text.error().code == ErrorCode::kNoSpace)
       exit = complain(kIo, text.error().message + "; set TMPDIR to a folder with room for the data");
     else if (!text && flags.place.empty() && text.error().code == ErrorCode::kInvalid)
       exit = complain(kUsage, text.error().message);

@@ -15,6 +15,7 @@ struct BackupToolFlags {
   std::string node = "127.0.0.1:6399";
   int64_t timeout_ms = client::RetryPolicy().timeout / 1ms;
   bool json = false;
+  bool writes_place = false;  // false: the tool reads the place, and downloads it first if it is a bucket
 };
 void add_backup_flags(CLI::App& command, BackupToolFlags& flags);  // all but the place
 void add_generation(CLI::App& command, uint64_t& generation);

@@ -1,14 +1,15 @@
-// Makes the cluster a read-only replica for its clients while `mneme import` replays the writes of a source.
+// Makes the cluster a read-only replica for its clients while `mneme import` fills it.
 //
-// The keys then have held times (core/kv/held_time.h), and each write of the source must find the value that it found
-// there. So from MNEME.IMPORT BEGIN to END (core/service/admin/import_commands.cc), also if the tool dies:
+// A copy would overwrite what clients write. If the import replays writes, the keys also have held times
+// (core/kv/held_time.h), and each write of the source must find the value that it found there.
+// So from MNEME.IMPORT BEGIN to END (core/service/admin/import_commands.cc), also if the tool dies:
 //   - only connections that have joined the import write;
 //   - other clients get LOADING for all that could show a held time, which leaves the plain reads of one shard;
 //   - no key is evicted, or a later HINCRBY would make a fragment of it.
 //
 // The mark of an open import is a user of the cluster that cannot log in. Like a revoked permission, the mark must hold
 // on all nodes before the tool goes on, and after a restart before the node serves. Users have these guarantees
-// (core/service/admin/access/replication.h), and they stay with the data in a backup and in a recovery.
+// (core/service/admin/access/replication.h), and they stay with the data in a recovery.
 #pragma once
 
 #include <optional>
@@ -16,13 +17,14 @@
 #include <string_view>
 
 #include "core/kv/command.h"
+#include "core/shard/import_user.h"
 #include "core/shard/map.h"
 
 namespace mneme::node {
 
 struct Client;
 
-inline constexpr std::string_view kImportUser = "mneme:import";
+using shard::kImportUser;
 
 // The number of the open import, which is higher for each BEGIN; 0: none is open.
 [[nodiscard]] uint64_t open_import(const shard::Map& map);

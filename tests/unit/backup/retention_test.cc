@@ -30,6 +30,14 @@ TEST_CASE("backups after a FLUSHALL do not thin out the last one before it") {
   }
 }
 
+TEST_CASE("the last backup before a FLUSHALL stays although an earlier one was fuller, and the keys come back") {
+  constexpr int64_t kFlushedMs = 2 * kDayMs + 890 * kMinuteMs;
+  std::vector<backup::GenerationFacts> place{{0, 5000}};
+  for (int64_t now = kMinuteMs; now < 6 * kDayMs; now += kMinuteMs)
+    add_and_thin(place, {now, now <= kFlushedMs ? 1000 : static_cast<uint64_t>((now - kFlushedMs) / kMinuteMs)});
+  CHECK(std::ranges::count(place, kFlushedMs, &backup::GenerationFacts::began_ms) == 1);
+}
+
 TEST_CASE("frequent backups are thinned to minutes, hours and days") {
   storage::testing::SplitMix random(1);
   std::vector<backup::GenerationFacts> place;
