@@ -99,6 +99,17 @@ def finish_misses_restrictions(binary):
     require(done.returncode == 1 and "'default' lacks restrictions" in done.stderr, f"--finish says so: {done}")
 
 
+def source_without_a_list_of_users(binary):
+    arguments = served_by_redis(binary, ["default >old -acl"])
+    node = Node(binary, harness.temporary_directory()).started()
+    done = harness.run([binary, *arguments, "--node", node.address])
+    require(done.returncode == 1 and "--no-users" in done.stderr, f"the import does not know the users: {done}")
+    flags = "--rename-command", "ACL", "", "--requirepass", "old"  # as Redis 5
+    url = f"redis://:old@127.0.0.1:{harness.start_redis(harness.temporary_directory(), flags=flags)[1]}"
+    done = harness.run([binary, "import", url, "--scan", "--replace", "--node", node.address])
+    require((done.returncode, abilities(node)) == (0, {"old": "read write flush"}), f"the password comes along: {done}")
+
+
 def test(binary, arguments):
     if not shutil.which("redis-server"):
         return "redis-server not found"
@@ -108,6 +119,7 @@ def test(binary, arguments):
             carries_restrictions(binary, source, *case)
             harness.clean_up(since)
     finish_misses_restrictions(binary)
+    source_without_a_list_of_users(binary)
 
 
 harness.main(test, 120)

@@ -241,11 +241,11 @@ class Connection:
             return bytes(self.buffer[self.at :])
 
 
-def start_redis(directory, program="redis-server"):
+def start_redis(directory, program="redis-server", flags=()):
     """Starts a redis-server with Mneme's limit on values. Returns its process and port."""
     port = free_ports(1)[0]
     redis = start([program, "--port", str(port), "--bind", "127.0.0.1", "--dir", directory, "--save", "",
-                   "--appendonly", "no", "--hz", "100"],
+                   "--appendonly", "no", "--hz", "100", *flags],
                   directory + "/redis.log")
     wait_until(lambda: listens(port), 10, "redis-server listens")
     return redis, port

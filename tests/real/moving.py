@@ -132,6 +132,30 @@ def rdb_files(binary):
     require_equal(exported(node), redis)
 
 
+def comparison_of_times_and_functions(binary):
+    redis = Redis("--repl-diskless-sync-delay", 0)
+    redis.call_all([["XADD", "jobs", "1-0", "f", "v"], ["XGROUP", "CREATE", "jobs", "g", 0],
+                    ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "jobs", ">"], ["FUNCTION", "LOAD", LIBRARY], ["SAVE"]])
+    node, mneme = start_node(binary)
+    run_import(node, redis.url)
+    mneme.call("FUNCTION", "LOAD", "REPLACE", LIBRARY.replace("7", "6"))
+    for source in redis.url, folder_of(redis) / "dump.rdb":
+        run_import(node, source, "--verify", code=1, says="other code")
+    mneme.call("FUNCTION", "LOAD", "REPLACE", LIBRARY)
+
+    mneme.call("HSETEX", "h", "PX", YEAR_MS, "FIELDS", 2, "f", "v", "g", "w")
+    file = Path(harness.temporary_directory(), "dump.rdb")
+    harness.run([binary, "export", file, "--for", "valkey-9.1", "--node", f"127.0.0.1:{node.port}"])
+    for rule in "-dump", "+dump":  # compared in parts, and whole
+        mneme.call("ACL", "SETUSER", "default", rule)
+        run_import(node, file, "--verify", says="different: 0")
+    mneme.call_all([["HPEXPIRE", "h", YEAR_MS - 60_000, "FIELDS", 1, "g"],
+                    ["XCLAIM", "jobs", "g", "c", 0, "1-0", "IDLE", 600_000, "JUSTID"]])
+    for rule in "-dump", "+dump":
+        mneme.call("ACL", "SETUSER", "default", rule)
+        run_import(node, file, "--verify", code=1, says="different: 2")
+
+
 def values_beyond_a_reply(binary):
     """The cluster refuses DUMP of these, so --verify compares them in parts. A user without DUMP forces the same."""
     redis = filled_redis()
@@ -409,9 +433,9 @@ def run_tests(tests, binary, arguments):
             harness.clean_up()
 
 
-TESTS = (rdb_files, values_beyond_a_reply, fields_that_expire, bad_files, append_only_files, users_and_commands,
-         job_queue, drawn_commands, expiry_during_a_comparison, lost_backlog, refused_writes, following_a_cluster,
-         failover_of_the_source)
+TESTS = (rdb_files, comparison_of_times_and_functions, values_beyond_a_reply, fields_that_expire, bad_files,
+         append_only_files, users_and_commands, job_queue, drawn_commands, expiry_during_a_comparison, lost_backlog,
+         refused_writes, following_a_cluster, failover_of_the_source)
 
 if __name__ == "__main__":
     harness.main(lambda binary, arguments: run_tests(TESTS, binary, arguments), 230)

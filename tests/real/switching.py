@@ -184,16 +184,30 @@ def a_killed_import(binary):
         require(is_loading(mneme.ask("SUNION", *range(30))), "a read of several shards is refused")
     run_import(node, redis.url, "--replace", code=69, says="an earlier import is not finished")
 
-    folder = harness.temporary_directory()
-    other, restored = start_node(binary)
-    for command, place in (("backup", node), ("restore", other)):
-        done = harness.run([binary, command, folder, "--node", place.address], PATIENCE)
-        require(done.returncode == 0, str(done))
-    for place, client in ((node, mneme), (other, restored)):
-        require(is_loading(client.ask("INCR", "session")), "the import is unfinished, also in a backup")
-        run_import(place, "--finish", says="the import is finished")
-        require(client.call("SET", "lock", "new", "NX") == b"+OK\r\n", "the lock is free")
-        require_contents(client, {b"lock": (b"new", 0), b"session": (b"1", 365)})
+    done = harness.run([binary, "backup", harness.temporary_directory(), "--node", node.address], PATIENCE)
+    require(done.returncode == 69 and "--finish" in done.stderr, f"no backup has held times: {done}")
+    run_import(node, "--finish", says="the import is finished")
+    require(mneme.call("SET", "lock", "new", "NX") == b"+OK\r\n", "the lock is free")
+    require_contents(mneme, {b"lock": (b"new", 0), b"session": (b"1", 365)})
+
+
+def writers_beside_a_copy(binary):
+    redis = Redis("--repl-diskless-sync-delay", 2)
+    redis.call("SET", "k", "old")
+    node, mneme = start_node(binary)
+
+    def waiting_import():
+        process = harness.start(import_command(node, redis.url), f"{harness.temporary_directory()}/log")
+        wait_until(lambda: b"db15" in mneme.call("INFO", "keyspace"), PATIENCE, "the import has set its marker")
+        require(is_loading(mneme.ask("SET", "k", "new")), "no write is acknowledged, and then overwritten")
+        return process
+
+    require(waiting_import().wait(PATIENCE) == 0, "the import succeeds")
+    require(mneme.call("GETDEL", "k") == b"old" and b"db15" not in mneme.call("INFO", "keyspace"), "it leaves no trace")
+    waiting_import().kill()
+    run_import(node, redis.url, code=69, says="give --replace")
+    run_import(node, redis.url, "--replace")
+    require(mneme.call("GETDEL", "k") == b"old", "the repeated import ends the first one")
 
 
 def nothing_to_finish(binary):
@@ -296,7 +310,7 @@ def masters_have_no_common_moment(binary):
 
 TESTS = (a_cluster_that_evicts, eviction_that_is_turned_on, large_values_and_eviction, times_while_following,
          a_killed_import, nothing_to_finish, an_import_of_an_older_release, a_source_that_renames, a_source_that_saves,
-         masters_have_no_common_moment)
+         masters_have_no_common_moment, writers_beside_a_copy)
 
 if __name__ == "__main__":
     harness.main(lambda binary, arguments: run_tests(TESTS, binary, arguments), 600)

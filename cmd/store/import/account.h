@@ -37,6 +37,7 @@ struct Account {
   uint64_t bytes = 0;         // of names and payloads
   uint64_t writes = 0;        // commands that were replayed
   uint64_t refetched_keys = 0;
+  bool excludes_writers = false;  // between Job::prepare_copy() and end_copy()
   bool has_held_fields = false;
   bool source_evicts = false;
   std::set<std::string> users;  // that this run or those which it continues have created
@@ -52,6 +53,7 @@ struct Account {
   // Of a comparison:
   uint64_t equal_keys = 0;
   uint64_t extra_keys = 0;  // that only the cluster has
+  uint64_t differing_libraries = 0;
   Flaws differing{"differs"};
   Flaws uncompared{"is not compared"};
 

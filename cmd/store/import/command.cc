@@ -99,12 +99,17 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
                         : "point the clients at the cluster now");
     if (flags.verify) state = TRY(survey_source(source));
   } else if (!flags.verify) {
-    report.exactness = TRY(import_keys(job, source, state));
+    const Result<Exactness> copied = import_keys(job, source, state);
+    TRY(job.end_copy(copied ? Result<void>() : std::unexpected(copied.error())));
+    report.exactness = *copied;
     std::vector<env::Address> masters;
     std::ranges::transform(state.masters, std::back_inserter(masters), &Master::address);
     if (!flags.dry_run) TRY(users.copy(job.target, source, masters));
   }
   if (!flags.verify) return {};
+  for (const Master& master : state.masters)
+    if (master.function_libraries > 0)
+      TRY(compare_libraries(job, TRY(libraries_in(TRY(source.dump_libraries(master.address))))));
   return compare_keys(
       job, [&](const TakePage& take) { return read_all_pages(source, state, take); }, url.database);
 }

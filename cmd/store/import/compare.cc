@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <bit>
 
 #include "cmd/common/common.h"
@@ -9,6 +10,9 @@
 #include "cmd/store/import/compare_parts.h"
 #include "cmd/store/import/held_times.h"
 #include "cmd/store/import/replayer.h"
+#include "core/backup/rdb/format.h"
+#include "core/base/printable.h"
+#include "core/kv/commands/dump/primitives.h"
 #include "core/storage/format.h"
 
 namespace mneme::cmd::importing {
@@ -17,17 +21,33 @@ using protocol::Reply;
 
 namespace {
 
-constexpr int64_t kToleratedMs = 2000;
+// What is compared of a value.
+struct Fingerprint {
+  uint64_t digest = 0;
+  std::vector<std::pair<uint64_t, int64_t>> times;  // Unix times, by a hash of their field or pending entry; sorted
+
+  bool matches(const Fingerprint& other) const {
+    return digest == other.digest && std::ranges::equal(times, other.times, [](const auto& a, const auto& b) {
+             return a.first == b.first && std::abs(a.second - b.second) <= kToleratedMs;
+           });
+  }
+  void add_time(uint64_t owner, int64_t ms) {
+    times.emplace_back(owner, std::clamp<int64_t>(ms, 0, limits::kMaxTimeMs));
+  }
+};
 
 uint64_t fold_id(uint64_t digest, kv::streams::EntryId id) { return fold(fold(digest, id.ms), id.sequence); }
 
-uint64_t digest_of_groups(const kv::dump::StreamContents& stream) {
+uint64_t digest_of_groups(const kv::dump::StreamContents& stream, Fingerprint& with_times) {
   uint64_t sum = fold_id(0, stream.extent.last_id);
   for (const auto& group : stream.groups) {
     const uint64_t seed = fold_id(xxh3(group.name), group.last_delivered);
     sum += seed;
-    for (const auto& pending : group.pending)
-      sum += fold(fold_id(xxh3(group.consumers[pending.consumer].name, seed), pending.id), pending.deliveries);
+    for (const auto& pending : group.pending) {
+      const uint64_t entry = fold_id(xxh3(group.consumers[pending.consumer].name, seed), pending.id);
+      sum += fold(entry, pending.deliveries);
+      with_times.add_time(entry, pending.delivered_ms);
+    }
   }
   return sum;
 }
@@ -38,8 +58,9 @@ std::string_view without_cache(std::string_view string) {
   return string.starts_with("HYLL") && string.size() > kHeadBytes ? string.substr(kHeadBytes) : string;
 }
 
-Result<uint64_t> digest_of_value(const DumpedKey& key) {
+Result<Fingerprint> fingerprint_of(const DumpedKey& key) {
   using enum kv::Type;
+  Fingerprint result;
   storage::FileHash of_string;
   bool is_first = true;
   uint64_t of_order = 0;
@@ -51,14 +72,19 @@ Result<uint64_t> digest_of_value(const DumpedKey& key) {
       if (part.type == kList || part.type == kStream) of_order = xxh3(word, of_order);
       if (part.type == kSet) sum += xxh3(word);
       if (part.type == kSortedSet) sum += xxh3(word, std::bit_cast<uint64_t>(part.scores[at] + 0.0));  // -0 is 0
-      if (part.type == kHash && at % 2 == 1)
-        sum += xxh3(word, xxh3(part.words[at - 1], part.deadlines.empty() || part.deadlines[at / 2] == 0 ? 0 : 1));
+      if (part.type != kHash || at % 2 == 0) continue;
+      const uint64_t field = xxh3(part.words[at - 1]);
+      sum += xxh3(word, field);
+      if (!part.deadlines.empty() && part.deadlines[at / 2] != 0)
+        result.add_time(field, released_time(part.deadlines[at / 2]));
     }
     for (const auto& entry : part.stream.entries) sum += fold_id(entry.words, entry.id);
     return {};
   }));
-  return fold(fold(fold(of_string.value(), of_order), sum + digest_of_groups(outline.stream)),
-              std::to_underlying(outline.type));
+  sum += digest_of_groups(outline.stream, result);
+  result.digest = fold(fold(fold(of_string.value(), of_order), sum), std::to_underlying(outline.type));
+  std::ranges::sort(result.times);
+  return result;
 }
 
 class Comparer {
@@ -82,7 +108,7 @@ class Comparer {
         const int64_t theirs_ms = end_of(read_ms, keys[at].ttl_ms.value_or(-1));
         const int64_t ours_ms = released_time(end_of(now_ms, replies[at].integer));
         const bool is_missing = dump.kind == Reply::Kind::kNull || is_error(replies[at]);
-        found_ += is_missing ? 0 : 1;
+        if (!is_missing) found_.push_back(xxh3(keys[at].name, page.database));
         Account::Flaw flaw{page.database, keys[at].name};
         if (is_missing && theirs_ms <= job_.clock.wall().ms + kToleratedMs) continue;
         if (is_missing && job_.skips_unknown_types && keys[at].has_unknown_type()) continue;
@@ -104,6 +130,7 @@ class Comparer {
     const auto is_alive = [this](const Reply& time) {
       return is_error(time) || time.integer == -1 || released_time(time.integer) > job_.clock.wall().ms;
     };
+    std::ranges::sort(found_);
     uint64_t all = 0;
     uint64_t markers = 0;
     for (uint32_t database = 0; database < limits::kDatabases; ++database) {
@@ -113,10 +140,12 @@ class Comparer {
         for (const Reply& name : names) {
           if (is_marker(database, name.text))
             ++markers;
-          else
+          else if (!std::ranges::binary_search(found_, xxh3(name.text, database)))
             times.add({"PEXPIRETIME", name.text});
         }
-        if (times.count > 0) all += std::ranges::count_if(TRY(job_.target.exchange(database, times)), is_alive);
+        if (times.count > 0)
+          job_.account.extra_keys += std::ranges::count_if(TRY(job_.target.exchange(database, times)), is_alive);
+        all += names.size();
         log_progress("counted " + number_of(all, "key"));
         return {};
       }));
@@ -125,7 +154,6 @@ class Comparer {
       warn(
           "an import is not finished. That is normal while its --follow runs; if that was "
           "interrupted, run `mneme import --finish`");
-    job_.account.extra_keys = all - std::min(all, found_);
     return {};
   }
 
@@ -136,12 +164,13 @@ class Comparer {
                       : std::min(from_ms + std::min(ttl_ms, limits::kMaxTimeMs), limits::kMaxTimeMs);
   }
   static bool has_value(const DumpedKey& theirs, const DumpedKey& ours) {
-    const Result<uint64_t> digest = digest_of_value(theirs);
-    return digest && digest_of_value(ours) == *digest;
+    const Result<Fingerprint> expected = fingerprint_of(theirs);
+    const Result<Fingerprint> found = fingerprint_of(ours);
+    return expected && found && found->matches(*expected);
   }
 
   Result<void> compare_value(uint32_t database, const DumpedKey& theirs, Reply dump, std::unique_ptr<Spool> spool) {
-    const Result<bool> is_equal = is_error(dump) ? has_value_in_parts(job_.target, database, theirs)
+    const Result<bool> is_equal = is_error(dump) ? has_value_in_parts(job_.target, job_.clock, database, theirs)
                                                  : has_value(theirs, {{}, std::move(dump.text), std::move(spool)});
     if (!is_equal && is_equal.error().code != ErrorCode::kRefused) return std::unexpected(is_equal.error());
     if (!is_equal)
@@ -154,7 +183,7 @@ class Comparer {
   }
 
   const Job& job_;
-  uint64_t found_ = 0;  // keys of the source that the target has
+  std::vector<uint64_t> found_;  // a hash for each key of the source that the target has
 };
 
 }  // namespace
@@ -165,6 +194,32 @@ Result<void> compare_keys(const Job& job, const Job::ReadPages& read, std::optio
   Comparer comparer(job);
   TRY(job.pass_pages(read, [&](const Page& page) { return comparer.compare(page); }));
   return comparer.count_extra_keys(only_database);
+}
+
+Result<void> compare_libraries(const Job& job, const std::vector<std::string>& libraries) {
+  constexpr size_t kShownBytes = 80;
+  if (libraries.empty()) return {};
+  const std::vector<std::string> ours = TRY(libraries_in(TRY(job.target.call(0, {"FUNCTION", "DUMP"})).text));
+  for (const std::string& code : std::set(libraries.begin(), libraries.end())) {
+    if (std::ranges::find(ours, code) != ours.end()) continue;
+    ++job.account.differing_libraries;
+    warn(fmt::format("the cluster lacks the library '{}', or has other code for it",
+                     printable(code.substr(0, code.find('\n')), kShownBytes)));
+  }
+  return {};
+}
+
+Result<std::vector<std::string>> libraries_in(std::string_view payload) {
+  TRY(kv::dump::check_checksum(payload));
+  kv::dump::Budget budget{.limit = limits::kMaxStringBytes};
+  kv::dump::Input in(payload.substr(0, payload.size() - kv::dump::kFooterBytes), budget);
+  std::vector<std::string> libraries;
+  while (!in.rest().empty()) {
+    if (in.byte() != std::to_underlying(backup::rdb::Opcode::kLibrary))
+      return fail(ErrorCode::kCorrupt, "the reply to FUNCTION DUMP is malformed");
+    libraries.emplace_back(TRY(in.string()));
+  }
+  return libraries;
 }
 
 }  // namespace mneme::cmd::importing

@@ -8,6 +8,8 @@
 #include "core/base/printable.h"
 #include "core/base/text.h"
 #include "core/kv/commands/score.h"
+#include "core/kv/held_time.h"
+#include "core/kv/text.h"
 
 namespace mneme::cmd::importing {
 
@@ -15,8 +17,8 @@ namespace {
 
 class PartComparer {
  public:
-  PartComparer(Target& target, uint32_t database, std::string_view key)
-      : target_(target), database_(database), key_(key) {}
+  PartComparer(Target& target, env::Clock& clock, uint32_t database, std::string_view key)
+      : target_(target), clock_(clock), database_(database), key_(key) {}
 
   // These fail with kDifferent at the first difference.
   static constexpr ErrorCode kDifferent = ErrorCode::kCorrupt;
@@ -43,6 +45,7 @@ class PartComparer {
   Result<void> compare_pending(const Group& group);
 
   Target& target_;
+  env::Clock& clock_;
   uint32_t database_;
   std::string_view key_;
   size_t seen_ = 0;  // bytes of a string, or elements
@@ -118,9 +121,12 @@ Result<void> PartComparer::compare_fields(const kv::dump::Contents& part) {
   seen_ += names.size();
   TRY(expect(TRY(ask("HMGET", names)) == values));
   names.insert(names.begin(), {"FIELDS", std::to_string(values.size())});
-  const Texts times = TRY(ask("HPTTL", names));
-  for (size_t at = 0; at < times.size(); ++at)
-    TRY(expect((times[at] == "-1") == (at >= part.deadlines.size() || part.deadlines[at] == 0)));
+  const protocol::Reply times = TRY(call({"HPEXPIRETIME"}, names));
+  for (size_t at = 0; at < times.elements.size(); ++at) {
+    const int64_t ours_ms = kv::released_time(std::max<int64_t>(times.elements[at].integer, 0));  // 0: never
+    const int64_t theirs_ms = at < part.deadlines.size() ? std::min(part.deadlines[at], limits::kMaxTimeMs) : 0;
+    TRY(expect(std::abs(ours_ms - theirs_ms) <= kToleratedMs));
+  }
   return {};
 }
 
@@ -142,11 +148,14 @@ Result<void> PartComparer::compare_pending(const Group& group) {
   for (std::span rest(group.pending);;) {
     const std::span some = rest.first(std::min(rest.size(), kPendingAtOnce));
     rest = rest.subspan(some.size());
+    const int64_t asked_ms = clock_.wall().ms;
     const Texts ours = TRY(ask("XPENDING", {std::string(group.name), from, "+", std::to_string(kPendingAtOnce)}));
     TRY(expect(ours.size() == kTextsOfPending * some.size()));
     for (size_t at = 0; const auto& pending : some) {
       TRY(expect(ours[at] == id_text(pending.id) && ours[at + 1] == group.consumers[pending.consumer].name &&
                  ours[at + 3] == std::to_string(pending.deliveries)));
+      const int64_t replied_ms = pending.delivered_ms + kv::parse_integer(ours[at + 2]).value_or(0);
+      TRY(expect(replied_ms >= asked_ms - kToleratedMs && replied_ms <= clock_.wall().ms + kToleratedMs));
       at += kTextsOfPending;
     }
     if (some.size() < kPendingAtOnce) return {};
@@ -174,8 +183,8 @@ Result<void> PartComparer::compare_rest(const kv::dump::Contents& outline) {
 
 }  // namespace
 
-Result<bool> has_value_in_parts(Target& target, uint32_t database, const DumpedKey& key) {
-  PartComparer comparer(target, database, key.name);
+Result<bool> has_value_in_parts(Target& target, env::Clock& clock, uint32_t database, const DumpedKey& key) {
+  PartComparer comparer(target, clock, database, key.name);
   const Result<kv::dump::Contents> outline =
       key.decode_in_parts([&](const kv::dump::Contents& part) { return comparer.compare_part(part); });
   const Result<void> compared = outline ? comparer.compare_rest(*outline) : std::unexpected(outline.error());

@@ -6,7 +6,10 @@
 
 namespace mneme::cmd::importing {
 
+// Two servers convert times by their own clocks, and are read one after the other.
+inline constexpr int64_t kToleratedMs = 2000;
+
 // True: the cluster has the value of `key`. Suspends. kRefused: the cluster refuses a read, so nothing is known.
-Result<bool> has_value_in_parts(Target& target, uint32_t database, const DumpedKey& key);
+Result<bool> has_value_in_parts(Target& target, env::Clock& clock, uint32_t database, const DumpedKey& key);
 
 }  // namespace mneme::cmd::importing

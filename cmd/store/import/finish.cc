@@ -9,7 +9,7 @@ namespace {
 
 using MarkerNames = std::vector<std::string>;
 
-constexpr std::string_view kFinishing = "finishing";  // in place of a marker
+constexpr std::string_view kFinishing = "finishing";  // before a marker without a position
 
 Result<MarkerNames> find_markers(Target& target) {
   MarkerNames markers;
@@ -28,7 +28,8 @@ Result<void> overwrite_markers(Target& target, const MarkerNames& markers, std::
 
 // The markers lose their positions before any time is released, because writes cannot be replayed on keys that expire.
 Result<void> begin_finishing(const Job& job, const MarkerNames& markers) {
-  return overwrite_markers(job.target, markers, job.account.gaps() == 0 ? std::string(kFinishing) : Marker().encode());
+  const std::string marker = Marker{.lacks_default_rules = job.account.lacks_default_rules}.encode();
+  return overwrite_markers(job.target, markers, std::string(job.account.gaps() == 0 ? kFinishing : "") + marker);
 }
 
 // The markers go last, so that --finish still knows after an interruption whether the copy is complete.
@@ -42,7 +43,8 @@ Result<void> note_missing_data(const Job& job, const MarkerNames& markers) {
   for (const std::string& name : markers) {
     const std::string value = TRY(job.target.call(kMarkerDatabase, {"GET", name})).text;
     const Marker marker = Marker::decode(value);
-    job.account.earlier_gaps += marker.gaps + (marker.position.history.empty() && value != kFinishing ? 1 : 0);
+    job.account.earlier_gaps +=
+        marker.gaps + (marker.position.history.empty() && !value.starts_with(kFinishing) ? 1 : 0);
     job.account.lacks_default_rules |= marker.lacks_default_rules;
     for (const auto& [database, key] : marker.stale)
       job.account.refused_writes.add({database, key, "the import had yet to fetch it from the source"});

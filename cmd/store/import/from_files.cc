@@ -154,7 +154,7 @@ Result<void> import_files(const Job& job, const std::vector<std::string>& paths)
     return files.finish();
   }();
   if (!done && done.error().code != ErrorCode::kExists) done.error().message += "; " + files.outcome();
-  return done;
+  return job.end_copy(done);
 }
 
 Result<void> compare_file(const Job& job, const std::vector<std::string>& paths) {
@@ -172,7 +172,9 @@ Result<void> compare_file(const Job& job, const std::vector<std::string>& paths)
                            [&] { is_log = true; });
                      },
                      {}));
-    return is_log ? refusal : check_end_of_keys(in);
+    if (is_log) return refusal;
+    TRY(check_end_of_keys(in));
+    return compare_libraries(job, libraries);
   });
 }
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "cmd/store/import/replica/marker.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
 
@@ -17,14 +18,33 @@ Result<void> Job::require_empty(std::optional<uint32_t> only_database, std::stri
 }
 
 Result<void> Job::prepare_copy(std::optional<uint32_t> only_database) const {
+  constexpr std::string_view kCopying = "copying";  // in place of a position; no key has a held time
+  constexpr std::string_view kAdvice =
+      "give --replace to overwrite the keys that the source has too, for example after an interrupted import";
   if (TRY(target.join_open_import())) {
-    TRY(require_empty({}, "an earlier import is not finished, so run `mneme import --finish`, or send FLUSHALL"));
-    return target.end_import();
+    if (TRY(target.call(kMarkerDatabase, {"GET", kMarkerPrefix})).text != kCopying)
+      TRY(require_empty({}, "an earlier import is not finished, so run `mneme import --finish`, or send FLUSHALL"));
+    else if (!replaces)
+      return fail(ErrorCode::kExists, fmt::format("an earlier import is not finished; {}", kAdvice));
+    TRY(target.begin_import());  // its process may still run
+  } else {
+    if (replaces) return {};
+    TRY(require_empty(only_database, kAdvice));
+    // The clients of other databases go on working.
+    const bool is_in_use = only_database && !require_empty({}, kAdvice);
+    if (is_in_use || !target.require(&Rules::imports_exclude_writers)) return {};
+    TRY(take_empty_cluster(kAdvice));
   }
-  if (replaces) return {};
-  return require_empty(
-      only_database,
-      "give --replace to overwrite the keys that the source has too, for example after an interrupted import");
+  account.excludes_writers = true;
+  TRY(target.call(kMarkerDatabase, {"SET", kMarkerPrefix, kCopying}));
+  return {};
+}
+
+Result<void> Job::end_copy(Result<void> copied) const {
+  if (!std::exchange(account.excludes_writers, false)) return copied;
+  const Result<protocol::Reply> unmarked = target.call(kMarkerDatabase, {"DEL", kMarkerPrefix});
+  const Result<void> ended = unmarked ? target.end_import() : std::unexpected(unmarked.error());
+  return copied ? with_advice(ended, "all keys are copied, so run `mneme import --finish`") : copied;
 }
 
 // The first check spares a cluster that is in use; the second finds a write that has come in between.

@@ -21,8 +21,10 @@ struct Job {
   Result<void> open_target() const;
   // kExists, with `advice`.
   Result<void> require_empty(std::optional<uint32_t> only_database, std::string_view advice) const;
-  // For an import that only writes whole keys. It cannot work beside an unfinished one that replays writes.
+  // For an import that only writes whole keys. It cannot work beside an unfinished one that replays writes. An empty
+  // cluster takes no other writes until end_copy(), which is due after a failure, too.
   Result<void> prepare_copy(std::optional<uint32_t> only_database) const;
+  Result<void> end_copy(Result<void> copied) const;
   // For an import that replays writes: keeps other writers out of the empty cluster until Target::end_import().
   Result<void> take_empty_cluster(std::string_view advice) const;
   // Reads the next page while `take` waits for the cluster.

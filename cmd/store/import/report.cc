@@ -47,6 +47,7 @@ void print_as_json(const Report& report) {
   if (report.has_compared) {
     json["equal_keys"] = account.equal_keys;
     json["extra_keys"] = account.extra_keys;
+    json["differing_libraries"] = account.differing_libraries;
     add("differing_keys", "differing", account.differing);
     add("uncompared_keys", "uncompared", account.uncompared);
   }
@@ -122,7 +123,7 @@ int print_report(const Report& report, bool as_json) {
         kViolated,
         fmt::format("the source had {} after the switch, which the cluster lacks; a client still writes there",
                     number_of(account.late_changes, "change")));
-  if (account.differing.count + account.extra_keys > 0)
+  if (account.differing.count + account.extra_keys + account.differing_libraries > 0)
     return complain(kViolated,
                     report.has_followed
                         ? "the two sides differ; see the warnings before you switch"

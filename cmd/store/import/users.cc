@@ -11,7 +11,8 @@
 #include "core/base/text.h"
 #include "core/kv/acl/selector.h"
 #include "core/service/admin/commands.h"
-#include "core/service/clients/open_import.h"
+#include "core/service/clients/user.h"
+#include "core/shard/import_user.h"
 
 namespace mneme::cmd::importing {
 
@@ -116,9 +117,14 @@ Result<void> UserCopier::copy(Target& target, const Source& source, const std::v
     const Result<protocol::Reply> listed = TRY(source.log_in(master)).call({"ACL", "LIST"});
     if (!listed && listed.error().code != ErrorCode::kRefused) return std::unexpected(listed.error());
     if (!listed) {
-      if (!listed.error().message.contains("unknown command"))  // Redis 5 has no users
-        warn(fmt::format("users are not copied: {}; give --acl-file, or --no-users", listed.error().message));
       given_.emplace();
+      const RedisUrl& url = source.url();
+      if (listed.error().message.contains("unknown command") && url.user.empty()) {  // Redis 5 has only a password
+        if (url.password.empty()) return {};
+        return copy_lines(target, {fmt::format("user default on #{} ~* &* +@all", acl::hash_password(url.password))});
+      }
+      warn(fmt::format("users are not copied: {}; give --acl-file, or --no-users", listed.error().message));
+      account_.lacks_default_rules = true;
       return {};
     }
     for (const protocol::Reply& line : listed->elements) lines.push_back(line.text);
@@ -144,7 +150,7 @@ Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
   if (!std::exchange(has_listed_others_, true)) {
     const protocol::Reply all = TRY(target.call(0, {"ACL", "USERS"}));
     for (const protocol::Reply& name : all.elements)
-      if (!present.contains(name.text) && !account_.users.contains(name.text) && name.text != node::kImportUser)
+      if (!present.contains(name.text) && !account_.users.contains(name.text) && name.text != shard::kImportUser)
         warn_of_user(name.text, "exists only in the cluster, and stays");
   }
   std::erase_if(handled_, [&](const auto& one) { return !present.contains(one.first); });
