@@ -4,8 +4,10 @@
 #include <csignal>
 
 #include "cmd/common/flags.h"
+#include "cmd/common/help.h"
 #include "cmd/common/program_build.h"
 #include "cmd/sim/harness.h"
+#include "cmd/store/advice.h"
 #include "cmd/systems/guest_scenario.h"
 #include "cmd/systems/kv_system.h"
 #include "cmd/systems/real_nodes.h"
@@ -47,6 +49,7 @@ int main(int argc, char** argv) {
   set_up(app);
   Run run;
   add_harness_commands(app, run, harness);
+  group_commands(app, "Commands of the simulator");
   add_node(app, run);
   add_client(app, run);
   add_cluster(app, run);
@@ -56,6 +59,7 @@ int main(int argc, char** argv) {
   add_import(app, run);
   add_export(app, run);
   add_bench(app, run);
-  app.footer("Examples:\n  mneme sim\n  mneme node");
-  return parse_and_run(app, run, argc, argv);
+  group_commands(app, "Commands of the store");
+  app.footer("Each command has its own --help.\n\nExamples:\n  mneme sim\n  mneme node");
+  return parse_and_run(app, run, argc, argv, advice_for_redis_users);
 }

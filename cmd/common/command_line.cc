@@ -38,40 +38,78 @@ CLI::App& selected(CLI::App& app) {
   return *command;
 }
 
-// Says in a sentence what is wrong with the command line. If an argument is unknown, names the nearest that is known.
-std::string mistake(CLI::App& app, const CLI::ParseError& error) {
+std::vector<const CLI::App*> visible_commands(const CLI::App& command) {
+  return command.get_subcommands([](const CLI::App* one) { return !one->get_group().empty(); });
+}
+
+// The long options of the command and its parents, with their dashes.
+std::vector<std::string> long_options(const CLI::App& command) {
+  std::vector<std::string> options;
+  for (const CLI::App* at = &command; at; at = at->get_parent())
+    for (const CLI::Option* option : at->get_options())
+      for (const std::string& name : option->get_lnames()) options.push_back("--" + name);
+  return options;
+}
+
+// Advice for a word that is right in another form: "help" for --help, or "init" for `cluster init`. Empty: none.
+std::string other_form(const CLI::App& command, const std::string& word) {
+  if (std::ranges::count(long_options(command), "--" + word) > 0) return "write --" + word;
+  std::vector<std::string> paths;
+  for (const CLI::App* child : visible_commands(command))
+    for (const CLI::App* grandchild : visible_commands(*child))
+      if (grandchild->get_name() == word) paths.push_back(fmt::format("'{} {}'", child->get_name(), word));
+  return paths.empty() ? "" : fmt::format("write {}", fmt::join(paths, " or "));
+}
+
+// Rewrites the sentences of CLI11 that people do not understand.
+std::string plain_sentence(std::string sentence) {
+  constexpr std::string_view kNotConverted = "Could not convert: ";
+  if (sentence.starts_with(kNotConverted)) return sentence.substr(kNotConverted.size()) + " is not a valid value";
+  if (const size_t at = sentence.find(": At Most 1 required"); at != std::string::npos)
+    return sentence.substr(0, at) + " can be given only once";
+  return sentence;
+}
+
+// Says in a sentence what is wrong with the command line. For an unknown argument, it ends with advice, or else with
+// the nearest word that is known.
+std::string mistake(CLI::App& app, const CLI::ParseError& error, Advisor advisor) {
   const CLI::App& command = selected(app);
+  const auto advice_on = [&](std::string_view word) { return advisor ? advisor(command, word) : ""; };
   std::vector<std::string> commands;
-  for (const CLI::App* one : command.get_subcommands([](const CLI::App* c) { return !c->get_group().empty(); }))
-    commands.push_back(one->get_name());
+  for (const CLI::App* one : visible_commands(command)) commands.push_back(one->get_name());
   const std::vector<std::string> unknown = app.remaining(true);
   if (unknown.empty()) {
-    if (!commands.empty() && error.get_name() == "RequiredError")
-      return fmt::format("a command is missing: {}", fmt::join(commands, ", "));
-    constexpr std::string_view kNotConverted = "Could not convert: ";
-    std::string sentence = error.what();
-    if (sentence.starts_with(kNotConverted)) sentence = sentence.substr(kNotConverted.size()) + " is not a valid value";
-    if (const size_t at = sentence.find(": At Most 1 required"); at != std::string::npos)
-      sentence = sentence.substr(0, at) + " can be given only once";
-    return sentence;
+    if (error.get_name() != "RequiredError") return plain_sentence(error.what());
+    if (!commands.empty()) return fmt::format("a command is missing: {}", fmt::join(commands, ", "));
+    const std::string advice = advice_on("");
+    return advice.empty() ? error.what() : fmt::format("{}; {}", error.what(), advice);
   }
-  std::vector<std::string> words;
   const bool is_option = unknown.front().starts_with("-");
-  if (is_option)
-    for (const CLI::App* at = &command; at; at = at->get_parent())
-      for (const CLI::Option* option : at->get_options())
-        for (const std::string& name : option->get_lnames()) words.push_back("--" + name);
-  else
-    words = commands;
+  const std::vector<std::string> words = is_option ? long_options(command) : commands;
   const std::string word = unknown.front().substr(0, unknown.front().find(is_option ? '=' : kEndMark));
   if (is_option && std::ranges::count(words, word) > 0 && std::ranges::count(command.remaining(), unknown.front()) == 0)
     return fmt::format("{} is an option of '{}'; put it after the command", word, command.get_name());
+  std::string advice = advice_on(word);
+  if (advice.empty()) advice = other_form(command, word);
   const std::vector<std::string_view> known(words.begin(), words.end());
   return fmt::format("unknown {} '{}'{}",
                      is_option       ? "option"
                      : words.empty() ? "argument"
                                      : "command",
-                     word, nearest_of(word, known));
+                     word, advice.empty() ? nearest_of(word, known) : "; " + advice);
+}
+
+// Users of redis-cli write "-h HOST". If that printed the help and exited with 0, a script would take it for success.
+// Returns the mistake; empty: the user wants the help.
+std::string help_with_value(CLI::App& app, std::span<char* const> arguments, Advisor advisor) {
+  const CLI::App& command = selected(app);
+  if (!advisor || std::ranges::count(command.get_help_ptr()->get_snames(), "h") == 0) return "";
+  const auto flag = std::ranges::find(arguments, std::string_view("-h"));
+  if (arguments.end() - flag < 2 || flag[1][0] == '-') return "";
+  for (const CLI::App* at = &command; at; at = at->get_parent())
+    if (at->get_name() == flag[1]) return "";
+  const std::string advice = advisor(command, "-h");
+  return advice.empty() ? "" : "-h prints the help, and takes no value; " + advice;
 }
 
 // Returns the arguments, the last one first. Makes "--set a=1 --set b=2" of "--set a=1 b=2", because for CLI11 the last
@@ -122,7 +160,7 @@ void set_up(CLI::App& app) {
   app.fallthrough();
 }
 
-int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
+int parse_and_run(CLI::App& app, Run& run, int argc, char** argv, Advisor advisor) {
   // The restart comes before parsing, because a file of options may be a pipe, which can be read only once.
   const std::string_view first = argc > 1 ? argv[1] : "";
   if (first == "sim" || first == "shrink") restart_with_allocator_settings(kAllocatorOfSimulations, argv);
@@ -138,13 +176,16 @@ int parse_and_run(CLI::App& app, Run& run, int argc, char** argv) {
     app.parse(std::move(arguments));
     refuse_wrong_variables(selected(app));
   } catch (const CLI::ParseError& error) {
-    if (error.get_exit_code() == 0) return finish_output(app.exit(error));
+    const bool wants_help = error.get_exit_code() == 0;
+    const std::string sentence =
+        wants_help ? help_with_value(app, {argv, static_cast<size_t>(argc)}, advisor) : mistake(app, error, advisor);
+    if (wants_help && sentence.empty()) return finish_output(app.exit(error));
     std::string command = program;
     for (const CLI::App* at = &app; at != &selected(app);) {
       at = at->get_subcommands().front();
       command += " " + at->get_name();
     }
-    return complain(kUsage, fmt::format("{}; see '{} --help'", without_url_logins(mistake(app, error)), command));
+    return complain(kUsage, fmt::format("{}; see '{} --help'", without_url_logins(sentence), command));
   }
   try {
     return finish_output(run());

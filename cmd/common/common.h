@@ -51,8 +51,11 @@ void add_bench(CLI::App& app, Run& run);
 // Adds the options that all sub-commands have. To be called before any sub-command is added, because a sub-command
 // inherits from `app` that options of its parents may stand after its name.
 void set_up(CLI::App& app);
+// Says what to do instead if `command` does not know `word`, such as "--port". An empty word: a required argument is
+// missing. Returns the end of a sentence, or nothing.
+using Advisor = std::string (*)(const CLI::App& command, std::string_view word);
 // Parses the command line and runs the sub-command that it names. Returns the exit code.
-int parse_and_run(CLI::App& app, Run& run, int argc, char** argv);
+int parse_and_run(CLI::App& app, Run& run, int argc, char** argv, Advisor advisor = nullptr);
 
 // Lets a TOML file (--config) and environment variables set each option that `app` has so far. The key is the option's
 // name, and the variable is the name behind `prefix`: with the prefix "MNEME_", --max-clients can also be set by

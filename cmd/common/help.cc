@@ -91,6 +91,9 @@ std::string sorted_names(const std::set<CLI::Option*>& options) {
 
 bool is_repeatable(const CLI::Option& option) { return option.get_type_size() != 0 && option.get_expected_max() > 1; }
 
+// CLI11's own title differs between its versions.
+bool has_title(const CLI::App& command) { return command.get_group().starts_with("Commands"); }
+
 // The help of one command.
 class HelpPage {
  public:
@@ -119,12 +122,17 @@ class HelpPage {
     std::string arguments;
     for (const CLI::Option* argument : arguments_) arguments += entry(*argument);
     std::string subcommands;
-    for (const CLI::App* one : command_.get_subcommands([](const CLI::App* c) { return !c->get_group().empty(); }))
+    std::string group;
+    for (const CLI::App* one : command_.get_subcommands([](const CLI::App* c) { return !c->get_group().empty(); })) {
+      if (one->get_group() != group)
+        subcommands += fmt::format("\n{}:\n", has_title(*one) ? one->get_group() : "Subcommands");
+      group = one->get_group();
       subcommands += help_entry(one->get_display_name(true), one->get_description());
+    }
 
     std::string page = fmt::format("{}\nUsage: {}\n", command_.get_description(), usage(name, !subcommands.empty()));
     if (!arguments.empty()) page += "\nArguments:\n" + arguments;
-    if (!subcommands.empty()) page += "\nSubcommands:\n" + subcommands;
+    page += subcommands;
     for (const auto& [title, options] : lists_) {
       if (!options.empty()) page += fmt::format("\n{}:\n", title);
       for (const CLI::Option* option : options) page += entry(*option);
@@ -202,6 +210,11 @@ class HelpFormatter : public CLI::FormatterBase {
 
 void divide_help(CLI::App& command, std::vector<HelpSection> sections) {
   command.formatter(std::make_shared<HelpFormatter>(std::move(sections)));
+}
+
+void group_commands(CLI::App& app, const std::string& title) {
+  for (CLI::App* command : app.get_subcommands({}))
+    if (!command->get_group().empty() && !has_title(*command)) command->group(title);
 }
 
 void format_help(CLI::App& app) {

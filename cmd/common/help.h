@@ -1,4 +1,4 @@
-// Writes the text of --help, alike with every version of CLI11. script/docs.py parses it.
+// Writes the text of --help, alike with every version of CLI11. script/helps.py parses it.
 //
 //   Options:
 //     --max-clients N             limit of client connections [1 to 1000000; default: 10000]
@@ -11,6 +11,7 @@
 #pragma once
 
 #include <CLI/CLI.hpp>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -24,6 +25,10 @@ struct HelpSection {
 
 // Lists the options of `command` in these sections, and the rest under "Other options". The texts must be literals.
 void divide_help(CLI::App& command, std::vector<HelpSection> sections);
+
+// Lists under `title` the sub-commands that `app` has so far, unless they have a title already or are hidden. A title
+// begins with "Commands".
+void group_commands(CLI::App& app, const std::string& title);
 
 // Gives `app` and its sub-commands this form of help. To be called after all sub-commands are added.
 void format_help(CLI::App& app);

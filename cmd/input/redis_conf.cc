@@ -207,4 +207,10 @@ std::optional<std::string> explain_redis_conf(std::string_view text) {
   return std::move(translation).sentence();
 }
 
+std::string advice_on_directive(std::string_view name) {
+  const auto* found = std::ranges::find(kDirectives, name, &Directive::name);
+  if (found == std::end(kDirectives)) return "";
+  return found->option.empty() ? std::string(found->remark) : fmt::format("write --{}", found->option);
+}
+
 }  // namespace mneme::cmd

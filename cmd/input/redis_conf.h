@@ -11,4 +11,7 @@ namespace mneme::cmd {
 // shows no password. Nothing: `text` is no such file.
 std::optional<std::string> explain_redis_conf(std::string_view text);
 
+// What to do in place of a directive, such as "write --max-memory" for "maxmemory". Empty: there is no simple advice.
+std::string advice_on_directive(std::string_view name);
+
 }  // namespace mneme::cmd

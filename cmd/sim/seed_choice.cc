@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "cmd/common/child_program.h"
+#include "cmd/common/common.h"
 #include "cmd/common/plain_text.h"
 #include "core/base/hash.h"
 
@@ -40,6 +41,8 @@ Result<Wanted> choose_seeds(const SimFlags& flags) {
     seeds = {start, start + 199};
   } else if (!text.empty()) {
     seeds = TRY(parse_seeds(text));
+    if (flags.seed.empty() && !text.contains("..") && seeds.first > 1)
+      warn(fmt::format("--seeds {0} runs only the seed {0}; for {0} seeds, write --seeds 1..{0}", seeds.first));
   }
   if (!flags.for_time.empty()) {
     wanted.limit_ns = TRY(parse_duration(flags.for_time));

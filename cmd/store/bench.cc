@@ -12,6 +12,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/load.h"
+#include "cmd/store/tool_flags.h"
 #include "core/protocol/request.h"
 
 namespace mneme::cmd {
@@ -28,8 +29,7 @@ constexpr std::pair<std::string_view, uint64_t> kQuantiles[] = {
 
 // The command line. check_flags() parses `nodes`, `time` and `mix` and puts the results into `plan`.
 struct BenchFlags {
-  std::string host = "127.0.0.1";
-  uint16_t port = 6399;
+  std::function<Result<env::Address>()> address;  // of the only node, if `nodes` is empty
   std::vector<std::string> nodes;
   std::string time = "10s";
   std::string mix = "set";
@@ -63,7 +63,7 @@ Result<void> check_flags(BenchFlags& flags, bool requests_given) {
     if (!time) return fail(ErrorCode::kInvalid, "--for: " + time.error().message);
     plan.time = Duration(*time);
   }
-  if (flags.nodes.empty()) plan.nodes.push_back({flags.host, flags.port});
+  if (flags.nodes.empty()) plan.nodes.push_back(TRY(flags.address()));
   for (const std::string& node : split_list(flags.nodes)) plan.nodes.push_back(TRY(parse_address_of("--nodes", node)));
   if (plan.nodes.empty()) return fail(ErrorCode::kInvalid, "--nodes names no node; write HOST:PORT");
   if (plan.pipeline * plan.value_bytes > limits::kMaxCommandBytes * 4)
@@ -234,15 +234,9 @@ int run_bench(const BenchFlags& flags) {
 void add_bench(CLI::App& app, Run& run) {
   auto flags = std::make_shared<BenchFlags>();
   CLI::App* bench = app.add_subcommand("bench", "Measure throughput and latency of a node, a cluster or Redis");
-  bench->set_help_flag("--help", "print this help");
-  auto* host =
-      bench->add_option("-h,--host", flags->host, "host of the node")->transform(as_host())->capture_default_str();
-  auto* port = bench->add_option("-p,--port", flags->port, "port of the node")
-                   ->check(CLI::Range(1, 65535))
-                   ->capture_default_str();
+  flags->address = add_node_address(*bench);
   bench->add_option("--nodes", flags->nodes, "HOST:PORT,...: several nodes, to which connections are made in turn")
-      ->excludes(host)
-      ->excludes(port);
+      ->excludes("--host", "--port", "--node");
   bench->add_flag("--cluster", flags->plan.cluster, "send each key to the node that CLUSTER SLOTS names as its owner");
   bench->add_option("--clients", flags->plan.connections, "number of connections")
       ->check(CLI::Range(size_t{1}, limits::kMaxClients))

@@ -11,6 +11,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/input/values.h"
 #include "cmd/store/connect.h"
+#include "cmd/store/tool_flags.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/first_byte.h"
 #include "core/protocol/sexp.h"
@@ -23,9 +24,8 @@ namespace mneme::cmd {
 namespace {
 
 struct ClientFlags {
-  std::string host = "127.0.0.1";
-  uint16_t port = 6399;
-  std::string node;                // replaces both
+  std::string host;
+  uint16_t port = 0;
   std::vector<std::string> words;  // a list of S-expressions in one word, or one Redis command
   bool session = false;
   bool raw = false;
@@ -156,7 +156,10 @@ int show(const client::Answer& answer, bool raw) {
   }
   auto reply = answer.reply();
   if (!reply) return complain(kUnavailable, reply.error().message);
-  if (answer.is_error()) return complain(kViolated, reply->text);
+  if (answer.is_error()) {
+    const bool needs_password = reply->text.starts_with("NOAUTH ");
+    return complain(kViolated, reply->text + (needs_password ? " Give --password-file, or set MNEME_PASSWORD." : ""));
+  }
   print(*reply, raw);
   return kOk;
 }
@@ -198,13 +201,10 @@ int run_command(const ClientFlags& flags) {
   return exit;
 }
 
-int run_client(ClientFlags flags) {
-  if (!flags.node.empty()) {
-    const auto address = parse_address_of("--node", flags.node);
-    if (!address) return complain(kUsage, address.error().message);
-    flags.host = address->host;
-    flags.port = address->port;
-  }
+int run_client(ClientFlags flags, const Result<env::Address>& address) {
+  if (!address) return complain(kUsage, address.error().message);
+  flags.host = address->host;
+  flags.port = address->port;
   const std::string& first = flags.words[0];
   const size_t begin = first.find_first_not_of(" \t\r\n");
   const bool list = flags.words.size() == 1 && begin != std::string::npos && first[begin] == '(';
@@ -216,11 +216,7 @@ int run_client(ClientFlags flags) {
 void add_client(CLI::App& app, Run& run) {
   auto flags = std::make_shared<ClientFlags>();
   CLI::App* client = app.add_subcommand("client", "Send commands to a node or cluster, and print the replies");
-  client->set_help_flag("--help", "print this help");
-  client->add_option("-h,--host", flags->host, "host of the node")->transform(as_host())->capture_default_str();
-  client->add_option("-p,--port", flags->port, "port of the node")->capture_default_str();
-  client->add_option("--node", flags->node, "HOST:PORT in place of -h and -p; MNEME_NODE does not set it")
-      ->excludes("--host", "--port");
+  const auto address = add_node_address(*client);
   client->add_option("--timeout", flags->timeout_ms, "time limit in milliseconds")
       ->transform(as_milliseconds())
       ->check(CLI::Range(1, 3'600'000))
@@ -234,7 +230,7 @@ void add_client(CLI::App& app, Run& run) {
   client->footer(
       "Examples:\n  mneme client '((Set (String city) (String Oslo)) (Get (String city)))'\n"
       "  mneme client -p 7001 SET city Oslo");
-  client->callback([flags, &run] { run = [flags] { return run_client(*flags); }; });
+  client->callback([flags, address, &run] { run = [flags, address] { return run_client(*flags, address()); }; });
 }
 
 }  // namespace mneme::cmd

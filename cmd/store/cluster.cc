@@ -15,6 +15,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/store/advice.h"
 #include "cmd/store/cluster_asker.h"
 #include "cmd/store/cluster_init.h"
 #include "cmd/store/connect.h"
@@ -188,11 +189,6 @@ int transfer(Context& context) {
   const std::string shard = number_in(context.flags.shard), to = number_in(context.flags.to);
   return operate(context, {"MNEME.TRANSFER", shard, to},
                  fmt::format("transfer the leadership of {} to n{}", shard_named(shard), to));
-}
-
-int add(Context& context) {
-  const std::string shard = number_in(context.flags.shard), to = number_in(context.flags.to);
-  return operate(context, {"MNEME.ADD", shard, to}, fmt::format("add a replica of {} on n{}", shard_named(shard), to));
 }
 
 // --- The whole cluster or a whole node
@@ -393,6 +389,16 @@ Result<Json> map_with(Context& context, const std::string& id) {
                                                    id));
 }
 
+// Adds a replica. People who want to add a node try this command first.
+int add(Context& context) {
+  const std::string shard = number_in(context.flags.shard), to = number_in(context.flags.to);
+  if (shard.contains(':') || to.contains(':'))
+    return complain(kUsage, fmt::format("this command takes the numbers of a shard and of a node; {}", kHowToJoin));
+  if (const auto map = map_with(context, to); !map && map.error().code == ErrorCode::kInvalid)
+    return complain(kUsage, fmt::format("{}; {}", map.error().message, kHowToJoin));
+  return operate(context, {"MNEME.ADD", shard, to}, fmt::format("add a replica of {} on n{}", shard_named(shard), to));
+}
+
 // Removes a node or, with --shard, only its replica of that shard.
 int remove(Context& context) {
   const std::string id = number_in(context.flags.to);
@@ -551,6 +557,9 @@ int set_replication_factor(Context& context) {
 int run_with(const ClusterFlags& flags, int (*what)(Context&)) {
   const auto address = parse_address_of("--node", flags.node);
   if (!address) return complain(kUsage, address.error().message);
+  for (const std::string& node : {flags.from, flags.to})
+    if (node.contains(':') && what != add)
+      return complain(kUsage, "name a node by its number, such as n2; `mneme status` lists them with their addresses");
   const auto timeout = parse_duration(flags.wait);
   if (!timeout) return complain(kUsage, fmt::format("--wait: {}", timeout.error().message));
   int exit = kOk;
@@ -601,8 +610,11 @@ struct Command {
 
 // In the order in which --help lists them.
 constexpr Command kCommands[] = {
-    {"init", "Wait until all nodes run and all shards have their replicas",
-     "To found a cluster, start its nodes with the same --cluster list. This command only waits for them.\n"
+    {"init", "Wait until a cluster is ready; `mneme node --cluster` founds one",
+     "This command starts nothing. It waits until all nodes run and all shards have their replicas.\n"
+     "To found a cluster, run `mneme cluster secret > secret`, and start each node with its own --id:\n"
+     "  mneme node --id 1 --data n1 --secret-file secret \\\n"
+     "    --cluster 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003\n"
      "After --wait it names what is missing, and exits with 69.\n\n"
      "Examples:\n  mneme cluster init --node 127.0.0.1:7001\n  mneme cluster init --wait 30s --json",
      wait_for_founding,
@@ -613,7 +625,7 @@ constexpr Command kCommands[] = {
     {"status", "Show nodes, shards, leaders, lag, pending operations and problems",
      "Exit codes: 0 all shards have a leader, 1 the same, but a node that runs is sick or its data differs,\n"
      "69 the node is not ready or a shard has no leader.\n\n"
-     "Examples:\n  mneme cluster status\n  mneme cluster status --node 127.0.0.1:7001 --json",
+     "Examples:\n  mneme status\n  mneme cluster status --node 127.0.0.1:7001 --json",
      show_status,
      [](CLI::App& app, ClusterFlags& flags) {
        add_common(app, flags);
@@ -642,8 +654,10 @@ constexpr Command kCommands[] = {
        add_shard(app, flags);
        app.add_option("TO", flags.to, "node that becomes the leader; it must have a replica")->required();
      }},
-    {"add", "Add a replica of a shard, on a node that has none",
-     "To add a node to the cluster, start it with `mneme node --join HOST:PORT`.\n\n"
+    {"add", "Add a replica of a shard; `mneme node --join` adds a node",
+     "NODE must be in the cluster already. A new node joins at its start, and gets replicas by itself:\n"
+     "  mneme node --listen 127.0.0.1:7004 --data n4 --secret-file secret --join 127.0.0.1:7001\n"
+     "For more replicas of every shard, use `mneme cluster copies`.\n\n"
      "Examples:\n  mneme cluster add 3 n4\n  mneme cluster add 3 4 --dry-run",
      add,
      [](CLI::App& app, ClusterFlags& flags) {
@@ -689,22 +703,36 @@ constexpr Command kCommands[] = {
      }},
 };
 
+void add_options_of(const Command& command, CLI::App& app, Run& run) {
+  const auto flags = std::make_shared<ClusterFlags>();
+  app.callback([flags, what = command.run, &run] { run = [flags, what] { return run_with(*flags, what); }; });
+  command.add_options(app, *flags);
+  add_config(app, "MNEME_CLUSTER_", Configurable::kFlagsOnly);
+}
+
+// `mneme status` is `mneme cluster status`.
+void add_status(CLI::App& app, Run& run) {
+  const Command& command = *std::ranges::find(kCommands, &show_status, &Command::run);
+  CLI::App* status = app.add_subcommand(command.name, command.description);
+  status->footer(fmt::format("The same as `mneme cluster status`.\n\n{}", command.footer));
+  add_options_of(command, *status, run);
+  add_password(*status);
+}
+
 }  // namespace
 
 void add_cluster(CLI::App& app, Run& run) {
+  add_status(app, run);
   CLI::App* cluster = app.add_subcommand("cluster", "Show or change a running cluster, or recover a lost one");
   cluster->require_subcommand(1);
   cluster->footer("Examples:\n  mneme cluster status --node 127.0.0.1:7001\n  mneme cluster rebalance --dry-run");
   add_password(*cluster);
   add_secret(*cluster, run);
-  const auto flags = std::make_shared<ClusterFlags>();
   for (const Command& command : kCommands) {
     CLI::App* one = cluster->add_subcommand(command.name, command.description);
     one->footer(fmt::format("Also takes the options for login and TLS that `mneme cluster --help` lists.\n\n{}",
                             command.footer));
-    one->callback([flags, what = command.run, &run] { run = [flags, what] { return run_with(*flags, what); }; });
-    command.add_options(*one, *flags);
-    add_config(*one, "MNEME_CLUSTER_", Configurable::kFlagsOnly);
+    add_options_of(command, *one, run);
   }
   add_reshard(*cluster, run);
   add_recover(*cluster, run);

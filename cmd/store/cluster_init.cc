@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "cmd/common/common.h"
+#include "cmd/store/advice.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/progress_line.h"
 #include "core/shard/types.h"
@@ -16,6 +17,7 @@ namespace {
 
 constexpr Duration kSurveyPause = 100ms;
 constexpr Duration kDeniedForGood = 3s;  // a node that starts may not know the user yet
+constexpr Duration kExplainAfter = 3s;   // if no node has answered by then, the user may have started none
 constexpr size_t kNamedGaps = 8;
 
 void add_gaps_of_node(const Survey& all, const Json& node, std::vector<std::string>& gaps) {
@@ -80,6 +82,7 @@ void describe_cluster(const Survey& all, Duration waited, bool as_json) {
   else
     fmt::print("cluster {} is ready: {}, {}, {} of each\n", all.map["cluster"].get<std::string>(),
                number_of(all.nodes.size(), "node"), number_of(shards, "shard"), number_of(copies, "replica"));
+  if (!as_json && all.nodes.size() == 1) warn(fmt::format("this node is a cluster by itself; {}", kHowToJoin));
 }
 
 }  // namespace
@@ -87,14 +90,23 @@ void describe_cluster(const Survey& all, Duration waited, bool as_json) {
 int wait_until_complete(Asker& asker, Duration timeout, std::string_view timeout_text, bool as_json) {
   const Instant begun = asker.now();
   Instant last_hope = begun;
+  bool needs_explanation = true;
   ProgressLine progress;
   for (;; asker.sleep(kSurveyPause)) {
     const Result<Survey> all = survey(asker);
     const std::vector<std::string> gaps =
         all ? gaps_of(*all) : std::vector{fmt::format("{}: {}", asker.node(), all.error().message)};
     if (gaps.empty()) {
+      progress.clear();
       describe_cluster(*all, asker.now() - begun, as_json);
       return kOk;
+    }
+    if (all || denies_access(all.error())) needs_explanation = false;
+    if (needs_explanation && asker.now() - begun > std::min(kExplainAfter, timeout)) {
+      needs_explanation = false;
+      progress.clear();
+      warn(fmt::format("no node answers at {}, and this command only waits; name a running node with --node, or, {}",
+                       asker.node(), kHowToFound));
     }
     progress.show(gaps.front());
     if (all || !denies_access(all.error())) last_hope = asker.now();

@@ -4,6 +4,7 @@
 
 #include "cmd/input/credentials.h"
 #include "cmd/store/tls/files.h"
+#include "cmd/store/tool_flags.h"
 #include "core/client/connection.h"
 
 namespace mneme::cmd {
@@ -33,6 +34,7 @@ void add_password(CLI::App& app) {
                  "password of the nodes; MNEME_PASSWORD is safer, because other users\n"
                  "can see the command line while the program starts")
       ->envname("MNEME_PASSWORD");
+  add_password_file(app);
   AccessFlags& flags = access_flags();
   app.add_option("--user", flags.user, "user whose password that is")->envname("MNEME_USER");
   app.add_flag("--tls", flags.tls, "connect with TLS; each of the next options implies it")->envname("MNEME_TLS");

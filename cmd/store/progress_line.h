@@ -15,9 +15,12 @@ class ProgressLine {
     shown_ = line;
     fmt::print(stderr, "\r\033[K{}", line.substr(0, 99));
   }
-  ~ProgressLine() {
+  // Removes the line, so that other output begins at the margin.
+  void clear() {
     if (!shown_.empty()) fmt::print(stderr, "\r\033[K");
+    shown_.clear();
   }
+  ~ProgressLine() { clear(); }
 
  private:
   std::string shown_;
