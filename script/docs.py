@@ -1,12 +1,11 @@
-"""Implements script/docs: writes the reference of commands and of flags from what the binary reports.
+"""Implements script/docs: writes the reference of commands from what the binary reports.
 
-COMMANDS.md gets the replies of a real node to COMMAND and COMMAND DOCS, CLI.md the output of every --help.
+COMMANDS.md gets the replies of a real node to COMMAND and COMMAND DOCS.
 Only the text between the two markers of a page is replaced. Exit code 1: --check found a page that is out of date;
 2: the binary or a page could not be read.
 """
 import argparse
 import difflib
-import itertools
 import os
 import re
 import socket
@@ -14,9 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
@@ -134,170 +131,7 @@ def commands_part(binary: Path) -> str:
                       table(("command", "arguments", "what it does", "notes"), own)])
 
 
-# --- docs/reference/CLI.md
-
-# An entry of --help, with its lines joined by two blanks. cmd/common/help.h describes the form.
-#
-#   -j, --jobs N  number of processes [1 to 9; default: 2; needs --seeds]
-NOTE = r"(?:-?\d+ to \d+|at least \d+|required|repeatable|no variable|(?:default:|variable:|needs|excludes) [^;]+)"
-ENTRY = re.compile(rf"(?P<names>[\w-]+(?:, [\w-]+)*)(?: (?P<value>\S+))?"
-                   rf"(?P<meaning>  .*?)??(?: +\[(?P<notes>{NOTE}(?:; {NOTE})*)\])?")
-VARIABLES = re.compile(r"Each option is also a variable, such as (\w+) for (--[\w-]+)\.")
-DESCRIPTION_COLUMN = 20  # a line that is indented further continues the entry above
-
-
-def variable_ending(names: str) -> str:
-    return names.split()[-1].lstrip("-").replace("-", "_").upper()
-
-
-@dataclass(frozen=True)
-class Option:
-    names: str
-    value: str
-    default: str
-    variable: str
-    meaning: str
-    section: str = "Options"  # its heading in --help
-
-    def prefix(self) -> str:
-        """Returns the variable without the option's name: MNEME_SIM_ for --keep-going of `mneme sim`."""
-        return self.variable.removesuffix(variable_ending(self.names))
-
-    def cells(self, prefix: str) -> list[str]:
-        """Names the variable only if it does not follow from `prefix`."""
-        notes = [self.meaning]
-        if self.default:
-            notes.append(f"default: `{self.default}`")
-        if self.prefix() != prefix:
-            notes.append(f"variable: `{self.variable}`" if self.variable else "no variable")
-        return [f"`{self.names}`", self.value, "; ".join(notes)]
-
-
-@dataclass
-class Help:
-    name: str  # such as "mneme cluster split"
-    usage: str
-    summary: str
-    options: list[Option]  # with the positional arguments first
-    subcommands: list["Help"]
-    footer: str  # notes and examples
-
-
-def entries(lines: str) -> list[str]:
-    """Returns the entries of a list of --help, each as one line."""
-    found: list[str] = []
-    for line in lines.splitlines():
-        if line[:DESCRIPTION_COLUMN].strip():
-            found.append(line.strip())
-        else:
-            found[-1] += "  " + line.strip()
-    return found
-
-
-def parse_option(entry: str, section: str, prefix: str, usage: str) -> Option:
-    """`prefix` is that of the variables which the help does not name; empty: it names all."""
-    match = ENTRY.fullmatch(entry)
-    if not match:
-        raise Problem(f"cannot parse this entry of --help: {entry}")
-    names, is_flag = match["names"], entry.startswith("-")
-    word = match["value"] or ("" if is_flag else "TEXT")
-    value = ", ".join(f"`{choice}`" for choice in word.split("|")) if "|" in word else word.lower()
-    value = "number" if word == "N" else value
-    meaning, default = " ".join((match["meaning"] or "").split()), ""
-    variable = prefix + variable_ending(names) if prefix and is_flag else ""
-    is_repeatable = not is_flag and f"{names}..." in usage
-    for note in match["notes"].split("; ") if match["notes"] else []:
-        if note.startswith("default: "):
-            default = note.removeprefix("default: ")
-        elif note.startswith(("variable: ", "no variable")):
-            variable = note.partition(": ")[2]
-        elif note == "repeatable":
-            is_repeatable = True
-        elif note[-1].isdigit():
-            value = note
-        else:
-            meaning += "; " + note.replace(", ", " and ")
-    return Option(names, value + ", repeatable" * is_repeatable, default, variable, meaning, section)
-
-
-def read_help(binary: Path, words: list[str]) -> Help:
-    """Returns the help of a command and of its sub-commands. words[0] is the name under which the binary is called."""
-    done = subprocess.run([*words, "--help"], executable=binary, env=environment(), capture_output=True, text=True,
-                          timeout=SECONDS)
-    name = " ".join(words)
-    head, *paragraphs = done.stdout.split("\n\n")
-    summary, _, usage = head.partition("\nUsage: ")
-    if done.returncode != 0 or not usage.startswith(name):
-        raise Problem(f"{name} --help printed no usage: {done.stderr}")
-    example = VARIABLES.search(done.stdout)
-    prefix = example[1].removesuffix(variable_ending(example[2])) if example else ""
-    command = Help(name, usage, " ".join(summary.split()), [], [], "")
-    for paragraph in paragraphs:
-        heading, _, lines = paragraph.partition(":\n")
-        if heading == "Subcommands":  # aliases follow a comma
-            command.subcommands = [read_help(binary, [*words, one.split()[0].rstrip(",")]) for one in entries(lines)]
-        elif heading == "Arguments" or lines.startswith("  -"):
-            section = "Options" if heading == "Arguments" else heading
-            options = (parse_option(entry, section, prefix, usage) for entry in entries(lines))
-            command.options += [one for one in options if not one.names.endswith("--help")]
-        elif not VARIABLES.match(paragraph):
-            command.footer += paragraph + "\n\n"
-    return command
-
-
-def options_table(options: Sequence[Option], prefix: str) -> str:
-    return table(("option", "value", "meaning"), (one.cells(prefix) for one in options))
-
-
-def usual_prefix(options: Iterable[Option]) -> str:
-    """Returns the prefix that most variables of these options have, or "" if they have no variables."""
-    prefixes = Counter(one.prefix() for one in options if one.variable)
-    return prefixes.most_common(1)[0][0] if prefixes else ""
-
-
-def help_blocks(command: Help, access: Sequence[Option], listed_above: Sequence[Option], prefix: str) -> Iterator[str]:
-    """Yields the paragraphs about a command and its sub-commands. Flags that most of these share are listed once."""
-    is_top = command.name.count(" ") == 1
-    has_access = all(one in command.options for one in access)
-    options = [one for one in command.options if not (has_access and one in access)]
-    inner = [one for sub in command.subcommands for one in sub.options]
-    prefix = usual_prefix([*options, *inner]) if is_top else prefix
-    others = [one for one in options if one in listed_above or one.names == "--config"]
-    also = [f"`{one.names}`" for one in others] + ["the [access flags](#access-flags)"] * has_access
-    sentences = [f"{escaped(command.summary)}."]
-    if also:
-        sentences.append(f"Takes {', '.join(also)}.")
-    if is_top and prefix:
-        sentences.append(f"Variables: `{prefix}*`.")
-    yield f"{'###' if is_top else '####'} {command.name}\n"
-    if not command.usage.endswith("[OPTIONS]"):
-        yield f"    {command.usage}\n"
-    yield " ".join(sentences) + "\n"
-    for section, own in itertools.groupby((one for one in options if one not in others), lambda one: one.section):
-        if section != "Options":
-            yield f"**{section}**\n"
-        yield options_table(list(own), prefix)
-    uses = Counter(one for one in inner if one.names.startswith("-") and one.names != "--config")
-    shared = [one for one, count in uses.items() if count > max(1, len(command.subcommands) // 2)]
-    if shared:
-        yield "Flags that several sub-commands share:\n"
-        yield options_table(shared, prefix)
-    for sub in command.subcommands:
-        yield from help_blocks(sub, access, shared, prefix)
-
-
-def cli_part(binary: Path) -> str:
-    root = read_help(binary, ["mneme"])
-    access = next(sub.options for sub in root.subcommands if sub.name == "mneme cluster")  # it has no other flags
-    index = ", ".join(f"[{sub.name.split()[-1]}](#{sub.name.replace(' ', '-')})" for sub in root.subcommands)
-    blocks = [f"    {root.usage}\n", f"Sub-commands: {index}. Variables: `MNEME_*`.\n",
-              options_table(root.options, "MNEME_"),
-              "### Access flags\n", "For the commands that connect to a cluster. Variables: `MNEME_*`.\n",
-              options_table(access, "MNEME_")]
-    return "\n".join([*blocks, *(block for sub in root.subcommands for block in help_blocks(sub, access, [], ""))])
-
-
-# --- The pages
+# --- The page
 
 
 def renew(page: str, part: str, check: bool) -> bool:
@@ -320,19 +154,18 @@ def renew(page: str, part: str, check: bool) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="script/docs", description="Writes the reference of commands and flags.")
+    parser = argparse.ArgumentParser(prog="script/docs", description="Writes the reference of commands.")
     parser.add_argument("binary", nargs="?", type=Path, default=ROOT / "build/release/mneme", metavar="MNEME",
                         help="the binary (default: build/release/mneme)")
     parser.add_argument("--check", action="store_true", help="write nothing; exit code 1 if a page is out of date")
     arguments = parser.parse_args()
     binary = arguments.binary.resolve()
     try:
-        current = [renew("docs/reference/COMMANDS.md", commands_part(binary), arguments.check),
-                   renew("docs/reference/CLI.md", cli_part(binary), arguments.check)]
+        is_current = renew("docs/reference/COMMANDS.md", commands_part(binary), arguments.check)
     except (Problem, OSError, subprocess.TimeoutExpired) as problem:
         print(f"script/docs: {problem}", file=sys.stderr)
         return 2
-    return 1 if arguments.check and not all(current) else 0
+    return 1 if arguments.check and not is_current else 0
 
 
 if __name__ == "__main__":

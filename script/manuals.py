@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from shlex import quote
 
-from docs import Help, Option, read_help
+from helps import Help, Option, read_help
 
 
 def all_commands(command: Help) -> Iterator[Help]:
@@ -72,9 +72,11 @@ def man_page(command: Help, version: str) -> Iterator[str]:
     yield f'.TH {page_of(command.name).upper()} 1 {date} "Mneme {version}"\n.nh\n.ad l'
     yield f".SH NAME\n{page_of(command.name)} \\- {roff(command.summary)}"
     yield f".SH SYNOPSIS\n{roff(command.usage)}"
-    if command.subcommands:
-        yield ".SH COMMANDS"
+    group = ""
     for sub in command.subcommands:
+        if sub.group != group:
+            group = sub.group
+            yield ".SH COMMANDS" if group == "Subcommands" else f".SH {group.upper()}"
         yield f".TP\n.BR {roff(page_of(sub.name))} (1)\n{roff(sub.summary)}"
     section = "Options"
     if command.options:

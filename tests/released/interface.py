@@ -25,7 +25,7 @@ from nodes import PORT, Connection, Nodes, harness, host_of, reserve_addresses
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.parents[1] / "script"))
 
-import docs  # noqa: E402
+import helps  # noqa: E402
 
 MNEME = os.path.abspath(sys.argv[1])
 # The cluster cannot recover in time, so this seed fails in every build.
@@ -48,7 +48,7 @@ def takes_key(command: list[str], key: str) -> bool:
     return "config.toml" in error and f"unknown key '{key}'" not in error
 
 
-def commands(page: docs.Help) -> Iterator[str]:
+def commands(page: helps.Help) -> Iterator[str]:
     """Yields the lines for a command and its sub-commands, from --help."""
     command = page.name.split()[1:]
     name = " ".join(command) or "mneme"
@@ -165,7 +165,7 @@ def headers(source: pathlib.Path) -> Iterator[str]:
 
 
 def all_but_options(source: pathlib.Path) -> set[str]:
-    page = docs.read_help(pathlib.Path(MNEME), ["mneme"])
+    page = helps.read_help(pathlib.Path(MNEME), ["mneme"])
     return {*commands(page), *scenarios(), *json_of_simulator(), *json_of_nodes(), *headers(source)}
 
 
