@@ -49,7 +49,8 @@ def main():
     parser.add_argument("--scale", type=float, help="factor for the data and the length of turns (default: 1)")
     parser.add_argument("--only", default="", help="of loads: only figures with this name part")
     parser.add_argument("--json", action="store_true", help="print only one JSON object, at the end")
-    parser.add_argument("--write", action="store_true", help="renew FIGURES.md, BENCHMARKS.md and the plots")
+    parser.add_argument("--write", action="store_true", help="renew figures.json, BENCHMARKS.md and the plots")
+    parser.add_argument("--show", action="store_true", help="measure nothing; print the methods and the saved rows")
     parser.add_argument("--against", metavar="COMMIT", help="instead of parts: CPU time and memory beside that commit")
     flags = parser.parse_args()
     if flags.against and (flags.parts or flags.write):
@@ -63,6 +64,10 @@ def main():
     if unknown:
         parser.error(f"unknown part '{unknown[0]}'; the parts are: {', '.join(PARTS)}")
     try:
+        if flags.show:
+            sections = publish.read()
+            print("\n".join(tables.report(sections, part) for part in flags.parts or PARTS), end="")
+            return 0
         commit = commit_to_write(flags) if flags.write else ""
     except (Problem, OSError) as problem:
         parser.error(str(problem))

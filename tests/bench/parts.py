@@ -1,7 +1,7 @@
-"""Lists the parts of script/bench, in the order in which they run and stand in FIGURES.md.
+"""Lists the parts of script/bench, in the order in which they run and stand in figures.json.
 
-A part is a module with a function measure(report, flags). The module's docstring is the part's method, in Markdown:
-what a row measures, and with which set-up. It is copied into FIGURES.md, so it states no result.
+A part is a module with a function measure(report, flags). The module's docstring is the part's method: what a row
+measures, and with which set-up. script/bench --show prints it above the rows, so it states no result.
 """
 from types import ModuleType
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""Chooses the rows of FIGURES.md that each plot of BENCHMARKS.md shows. draw.py draws them."""
+"""Chooses the rows of figures.json that each plot of BENCHMARKS.md shows. draw.py draws them."""
 import hashlib
 import json
 import re

@@ -1,7 +1,7 @@
-"""Writes FIGURES.md, BENCHMARKS.md and the plots in docs/reference, all from the same rows.
+"""Writes figures.json, BENCHMARKS.md and the plots in docs/reference, all from the same rows.
 
-script/bench --write calls renew() after each part. After a change of a part's method, of benchmarks.md.in or of a plot,
-this writes the files again from the rows that they have, and measures nothing:
+script/bench --write calls renew() after each part. After a change of benchmarks.md.in or of a plot, this writes the
+files again from the rows that they have, and measures nothing:
 
     python3 tests/bench/publish.py
 """
@@ -20,7 +20,7 @@ PYTHON = "/usr/bin/python3"  # Debian's, which sees Debian's matplotlib
 
 
 def read() -> dict[str, tables.Section]:
-    return tables.parse((FOLDER / "FIGURES.md").read_text())
+    return tables.from_json((FOLDER / "figures.json").read_text())
 
 
 def draw(chosen: dict[str, plots.Plot]) -> None:
@@ -35,7 +35,7 @@ def draw(chosen: dict[str, plots.Plot]) -> None:
 def renew(measured: tables.Sections) -> None:
     """Replaces the rows of these parts, and keeps the others. The rows are saved first, because they took longest."""
     sections = {**read(), **measured}
-    (FOLDER / "FIGURES.md").write_text(tables.page(sections))
+    (FOLDER / "figures.json").write_text(tables.to_json(sections))
     (FOLDER / "BENCHMARKS.md").write_text(summary.page(sections))
     draw(plots.plots(sections))
 

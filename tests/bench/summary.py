@@ -1,4 +1,4 @@
-"""Makes BENCHMARKS.md from benchmarks.md.in and the rows of FIGURES.md, so that no figure in it is typed.
+"""Makes BENCHMARKS.md from benchmarks.md.in and the rows of figures.json, so that no figure in it is typed.
 
     {{three; GET of .*, 1 shard; x Valkey}}    becomes a text such as    0.62 to 0.72
 

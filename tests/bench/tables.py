@@ -1,8 +1,9 @@
-"""Writes and reads FIGURES.md, which is the only store of measured rows.
+"""Writes and reads docs/reference/figures.json, which is the only store of measured rows.
 
-A Section is the result of one part. page() makes the whole file from the sections and the methods of their parts, and
-parse() gets the sections back, so a renewal of some parts keeps the rows and the commits of the others.
+The file has a Section for each part, and a line for each row, so that a diff shows the figures that have changed. Cells
+are texts, rounded as they are shown.
 """
+import json
 import os
 import re
 import subprocess
@@ -16,18 +17,7 @@ from parts import PARTS
 # Prefixes of their names.
 SHOWN_DETAILS = ("interval", "longest", "ours", "theirs", "peak MiB", "MiB/s", "seeds", "without /livez",
                  "busiest", "its ", "one node")
-NOT_CODE = (":!*.md", ":!*.md.in", ":!docs/*.svg")
-MISSING = "Not measured: "
-ORIGIN = re.compile(r" at commit (\w+), on (.+)\.$", re.MULTILINE)
-HEAD = """# Figures
-
-These are all rows that `script/bench` measures. [BENCHMARKS](BENCHMARKS.md) sums them up, and has the
-[method](BENCHMARKS.md#how-the-figures-are-measured) that all parts share. `script/bench --write` generates this file;
-the text of each part is the docstring of its module in `tests/bench`.
-
-*Ours* is Mneme, and *theirs* is what the result compares it with. Unless a part says otherwise, values have 100 bytes.
-The number after a command is that of the connections. A row with an *interval* compares CPU times in many short turns;
-when the turns are drawn again, 95 % of the ratios lie in the interval."""
+NOT_CODE = (":!*.md", ":!*.md.in", ":!docs/*.svg", ":!docs/reference/figures.json")
 
 Row = dict[str, str]  # the cells by the names of their columns; the first two are "figure" and "result"
 
@@ -67,7 +57,7 @@ def processors() -> str:
 def shown(value: object) -> str:
     if isinstance(value, int):
         return f"{value:,}"
-    return number(value) if isinstance(value, float) else str(value).replace("|", "\\|")
+    return number(value) if isinstance(value, float) else str(value)
 
 
 def section(commit: str, turns: int, figures: Sequence[Figure], skipped: Sequence[str]) -> Section:
@@ -94,39 +84,38 @@ def select(rows: Sequence[Row], names: str, quantity: str) -> list[tuple[str, fl
 
 
 def table(rows: Sequence[Row]) -> str:
-    head, *body = (f"| {' | '.join(cells)} |" for cells in [rows[0].keys(), *(row.values() for row in rows)])
-    return "\n".join([head, "|---|" + "---:|" * (len(rows[0]) - 1), *body])
+    """Returns the rows with a heading, in aligned columns."""
+    lines = [list(rows[0]), *(list(row.values()) for row in rows)]
+    first, *others = (max(map(len, column)) for column in zip(*lines))
+    return "\n".join("  ".join([name.ljust(first), *map(str.rjust, cells, others)]).rstrip() for name, *cells in lines)
 
 
-def page(sections: Sections) -> str:
-    """Returns the text of FIGURES.md. If all parts have the same commit and machine, only its head names them."""
-    origins = {name: f" at commit {one.commit}, on {one.machine}" for name, one in sections.items()}
-    blocks = [HEAD]
-    if len(distinct := set(origins.values())) == 1:
-        blocks.append(f"All parts were measured{distinct.pop()}.")
-        origins = dict.fromkeys(origins, "")
-    for name, part in PARTS.items():
-        blocks += [f"## {part.title}: `{name}`", str(part.module.__doc__).strip()]
-        if one := sections.get(name):
-            blocks.append(f"Measured with `--turns {one.turns}`{origins[name]}.")
-            blocks += [table(one.rows)] if one.rows else []
-            blocks += [MISSING + why for why in one.missing]
+def report(sections: Sections, name: str) -> str:
+    """Returns the method and the rows of a part, for people."""
+    blocks = [f"{name}: {PARTS[name].title}", str(PARTS[name].module.__doc__).strip()]
+    if one := sections.get(name):
+        blocks.append(f"Measured with --turns {one.turns} at commit {one.commit}, on {one.machine}.")
+        blocks += [table(one.rows)] if one.rows else []
+        blocks += [f"Not measured: {why}" for why in one.missing]
     return "\n\n".join(blocks) + "\n"
 
 
-def parse(text: str) -> dict[str, Section]:
-    """The inverse of page(). Leaves out parts that no longer exist. Raises Problem for a section that is damaged."""
-    head, *pieces = re.split(r"^## .*`(\w+)`$", text, flags=re.MULTILINE)
-    sections = {}
-    for name, body in zip(pieces[::2], pieces[1::2]):
-        _, _, result = body.partition("\nMeasured with `--turns ")
-        lines = result.split("\n")
-        cells = [line[2:-2].split(" | ") for line in lines if line.startswith("| ")]
-        if name not in PARTS or not result:
-            continue
-        turns, origin = re.match(r"\d+", lines[0]), ORIGIN.search(lines[0]) or ORIGIN.search(head)
-        if not turns or not origin or len(set(map(len, cells))) > 1:
-            raise Problem(f"the part {name} of FIGURES.md is damaged; restore the file with git")
-        sections[name] = Section(origin[1], origin[2], int(turns[0]), [dict(zip(cells[0], row)) for row in cells[1:]],
-                                 [line.removeprefix(MISSING) for line in lines if line.startswith(MISSING)])
+def to_json(sections: Sections) -> str:
+    def part(name: str, one: Section) -> str:
+        head = json.dumps({"commit": one.commit, "machine": one.machine, "turns": one.turns, "missing": one.missing})
+        rows = ",".join(f"\n  {json.dumps(row)}" for row in one.rows)
+        return f'"{name}": {head.removesuffix("}")}, "rows": [{rows}\n]}}'
+
+    return "{\n" + ",\n".join(part(name, sections[name]) for name in PARTS if name in sections) + "\n}\n"
+
+
+def from_json(text: str) -> dict[str, Section]:
+    """The inverse of to_json(). Leaves out parts that do not exist. Raises Problem if the text is damaged."""
+    try:
+        sections = {name: Section(**one) for name, one in json.loads(text).items() if name in PARTS}
+        for name, one in sections.items():
+            if any(list(row) != list(one.rows[0]) or list(row)[:2] != ["figure", "result"] for row in one.rows):
+                raise ValueError(f"the rows of {name} have wrong columns")
+    except (ValueError, TypeError, AttributeError) as error:
+        raise Problem(f"figures.json is damaged ({error}); restore the file with git") from None
     return sections

@@ -5,6 +5,7 @@ Needs no build, and measures nothing. Without matplotlib, it skips only the test
 import argparse
 import contextlib
 import io
+import json
 import os
 import re
 import shutil
@@ -32,7 +33,7 @@ def measure(report: Report, _: argparse.Namespace) -> None:
 def copy_pages(test: unittest.TestCase) -> Path:
     """Lets publish.py work on a copy until the test ends."""
     folder = Path(test.enterContext(tempfile.TemporaryDirectory()))
-    shutil.copy(publish.FOLDER / "FIGURES.md", folder)
+    shutil.copy(publish.FOLDER / "figures.json", folder)
     test.enterContext(mock.patch.object(publish, "FOLDER", folder))
     return folder
 
@@ -40,7 +41,7 @@ def copy_pages(test: unittest.TestCase) -> Path:
 class Write(unittest.TestCase):
     def setUp(self) -> None:
         self.folder = copy_pages(self)
-        self.page = self.folder / "FIGURES.md"
+        self.page = self.folder / "figures.json"
         self.old = publish.read()
         self.measure = mock.Mock(side_effect=measure)
         self.commit = self.enterContext(mock.patch.object(tables, "measured_commit", return_value="abc1234"))
@@ -55,12 +56,21 @@ class Write(unittest.TestCase):
         with mock.patch("sys.argv", ["bench", "--write", *words]):
             return main.main()
 
-    def test_a_whole_run_replaces_every_row_and_names_its_commit_once(self) -> None:
+    def test_a_whole_run_replaces_every_row(self) -> None:
         self.assertEqual(self.bench(), 0)
-        new = self.page.read_text()
-        self.assertEqual(re.findall(r"commit (\w{7}),", new), ["abc1234"])
-        rows = ["| figure | result | ours/s |", "|---|---:|---:|", "| a\\|b | 1.50 x peer | 3,000 |"]
-        self.assertEqual(re.findall(r"^\|.*", new, re.MULTILINE), rows * len(main.PARTS))
+        part = {"commit": "abc1234", "machine": tables.processors(), "turns": 5, "missing": [],
+                "rows": [{"figure": "a|b", "result": "1.50 x peer", "ours/s": "3,000"}]}
+        self.assertEqual(json.loads(self.page.read_text()), dict.fromkeys(main.PARTS, part))
+
+    def test_show_prints_the_method_and_the_saved_rows_and_measures_nothing(self) -> None:
+        self.bench("scale")
+        self.measure.reset_mock()
+        with mock.patch("sys.argv", ["bench", "--show", "scale"]), contextlib.redirect_stdout(io.StringIO()) as out:
+            self.assertEqual(main.main(), 0)
+        self.assertIn(str(scale.__doc__).strip(), out.getvalue())
+        self.assertIn("at commit abc1234", out.getvalue())
+        self.assertIn("figure       result  ours/s\na|b     1.50 x peer   3,000\n", out.getvalue())
+        self.measure.assert_not_called()
 
     def test_no_figure_outlives_its_row_in_the_summary_or_the_plots(self) -> None:
         self.bench()
@@ -90,8 +100,10 @@ class Write(unittest.TestCase):
             self.assertRaises(SystemExit, self.bench, *words)
         with mock.patch.object(publish, "draw", side_effect=Problem("no matplotlib")):
             self.assertRaises(SystemExit, self.bench)
-        self.page.write_text(self.page.read_text().replace("| figure | result |", "| figure |"))
-        self.assertRaises(SystemExit, self.bench)
+        whole = self.page.read_text()
+        for damaged in (whole.replace('"result"', '"r"', 1), whole.replace('"commit"', '"c"', 1), whole[:-9], "[]"):
+            self.page.write_text(damaged)
+            self.assertRaises(SystemExit, self.bench)
         self.measure.assert_not_called()
 
     def test_writes_nothing_if_the_commit_changes_meanwhile(self) -> None:
@@ -103,7 +115,7 @@ class Write(unittest.TestCase):
 class Pages(unittest.TestCase):
     def test_pages_and_plots_are_those_of_the_rows(self) -> None:
         sections = publish.read()
-        self.assertEqual((publish.FOLDER / "FIGURES.md").read_text(), tables.page(sections), STALE)
+        self.assertEqual((publish.FOLDER / "figures.json").read_text(), tables.to_json(sections), STALE)
         self.assertEqual((publish.FOLDER / "BENCHMARKS.md").read_text(), summary.page(sections), STALE)
         for name, plot in plots.plots(sections).items():
             self.assertTrue(plots.digest(plot) in (publish.FOLDER / name).read_text(), f"{name}: {STALE}")
@@ -166,7 +178,7 @@ class Commits(unittest.TestCase):
     def test_pages_and_plots_are_no_change_of_the_code_even_when_committed(self) -> None:
         before = tables.measured_commit(self.folder)
         self.assertRegex(before, "^[0-9a-f]{7}$")
-        for name in ("docs/reference/FIGURES.md", "docs/reference/nodes.svg", "tests/bench/benchmarks.md.in"):
+        for name in ("docs/reference/figures.json", "docs/reference/nodes.svg", "tests/bench/benchmarks.md.in"):
             self.write(name)
         self.assertEqual(tables.measured_commit(self.folder), before)
         self.git("commit", "-qm", "pages", "--no-gpg-sign")
@@ -178,7 +190,7 @@ class Rows(unittest.TestCase):
         phases = [{"name": name, "virtual_s": 10, "cpu_s": 2} for name in ("start", "idle", "grow", "lose")]
         result = {"converged": True, "wrong": 0, "phases": phases, "cpu_s": 8, "cpu_ms_per_operation": 1, "peak_mib": 7}
         rows = tables.section("abc1234", 1, [scale.figure_of("big", result)], []).rows
-        self.assertIn("| big | 8 CPU s | 10 | 10 | 10 | 5.00 | 1 | 7 |", tables.table(rows))
+        self.assertEqual([list(row.values()) for row in rows], [["big", "8 CPU s", "10", "10", "10", "5.00", "1", "7"]])
 
 
 if __name__ == "__main__":
