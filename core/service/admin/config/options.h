@@ -6,7 +6,7 @@
 //    .setting = {"maxclients", get, set}},
 //
 // cmd/store/node_flags.cc makes the flag of it, and with the flag the key max-clients of a configuration file, the
-// variable MNEME_MAX_CLIENTS and the entry of --help, from which script/docs writes the reference. commands.cc makes
+// variable MNEME_MAX_CLIENTS and the entry of --help, from which the man pages are made. commands.cc makes
 // the parameter of CONFIG. The default is the initial value of the field.
 #pragma once
 
