@@ -197,9 +197,6 @@ Result<void> check_access(const NodeFlags& flags, const node::Config& config, co
 Result<shard::SlotRules> placement_rules(const NodeFlags& flags) {
   auto rules = shard::SlotRules::parse(fmt::to_string(fmt::join(split_list(flags.together), ",")));
   if (!rules) return impossible(fmt::format("--together: {}", rules.error().message));
-  if (!rules->empty() && !rules_of(flags.config.cluster_version).placement_rules)
-    return impossible(fmt::format("--together needs cluster version {}; leave out --cluster-version",
-                                  first_version_with(&Rules::placement_rules)));
   return rules;
 }
 

@@ -64,8 +64,6 @@ Result<void> ShardReader::verify_form(const SavedKey& key) {
     return damaged(fmt::format("a value of the type {} is malformed", kv::type_name(kind)));
   };
   if (kv::is_whole_string(kind)) return expect(kv::is_well_formed(kind, key.value.bytes));
-  if (kv::is_large(kind))
-    largest_collection_ = std::max(largest_collection_, kv::CollectionHead::decode(key.value.bytes).sums.bytes);
   return visit_fields(key, [&](kv::FieldView field) { return expect(kv::is_well_formed(kind, field)); });
 }
 
@@ -83,22 +81,20 @@ Result<void> ShardReader::verify(const Progress& progress) {
   });
 }
 
-Result<uint64_t> verify_generation(env::Disk& disk, fiber::Scheduler& scheduler, const Catalogue& generation,
-                                   const Progress& progress) {
-  uint64_t largest_collection = 0;
+Result<void> verify_generation(env::Disk& disk, fiber::Scheduler& scheduler, const Catalogue& generation,
+                               const Progress& progress) {
   for (const SavedShard& saved : generation.shards) {
     ShardReader reader(disk, scheduler, saved);
     TRY(reader.open());
     TRY(reader.verify(progress));
-    largest_collection = std::max(largest_collection, reader.largest_collection());
   }
-  return largest_collection;
+  return {};
 }
 
 Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress) {
   Catalogue catalogue = TRY(Catalogue::read(disk));
   TRY(catalogue.visit_generations([&](const Catalogue& one) -> Result<void> {
-    const Result<uint64_t> verified = verify_generation(disk, scheduler, one, progress);
+    const Result<void> verified = verify_generation(disk, scheduler, one, progress);
     if (verified) return {};
     const std::string place = catalogue.earlier.empty() ? "" : fmt::format("generation {}: ", one.generation);
     return fail(verified.error().code, place + verified.error().message);

@@ -36,7 +36,6 @@ class ShardReader {
   Result<void> visit_keys(const std::function<Result<void>(const SavedKey&)>& visitor);
   Result<void> visit_fields(const SavedKey& collection, const std::function<Result<void>(kv::FieldView)>& visitor);
   const kv::ScriptTable::Scripts& scripts() const { return scripts_; }
-  uint64_t largest_collection() const { return largest_collection_; }  // in bytes, after verify()
 
  private:
   std::unexpected<Error> damaged(std::string_view what) const;
@@ -46,12 +45,11 @@ class ShardReader {
   storage::FileStore files_;
   storage::Layers layers_;
   kv::ScriptTable::Scripts scripts_;
-  uint64_t largest_collection_ = 0;
 };
 
-// Verifies all shards of one generation. Returns the bytes of its largest collection.
-Result<uint64_t> verify_generation(env::Disk& disk, fiber::Scheduler& scheduler, const Catalogue& generation,
-                                   const Progress& progress);
+// Verifies all shards of one generation.
+Result<void> verify_generation(env::Disk& disk, fiber::Scheduler& scheduler, const Catalogue& generation,
+                               const Progress& progress);
 // Verifies all generations. Also the errors of Catalogue::read().
 Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress);
 

@@ -149,7 +149,7 @@ Result<TargetState> open_target(RemoteCluster& cluster) {
 Result<Restored> restore(Env& env, const Access& access, const SendOptions& options, const Progress& progress) {
   Restored restored{TRY(TRY(Catalogue::read(env.disk)).only_generation(options.generation))};
   const uint64_t backup = restored.catalogue.id();
-  const uint64_t largest_collection = TRY(verify_generation(env.disk, env.scheduler, restored.catalogue, progress));
+  TRY(verify_generation(env.disk, env.scheduler, restored.catalogue, progress));
   if (!options.accepts_partial) TRY(restored.catalogue.check_complete());
   RemoteCluster cluster(env, access);
   const TargetState target = TRY(open_target(cluster));
@@ -161,7 +161,6 @@ Result<Restored> restore(Env& env, const Access& access, const SendOptions& opti
       return incomplete(ended.error());
     return restored;
   }
-  TRY(check_memory(cluster, env.tuning, largest_collection));
   TRY(check_max_data(env, cluster, restored.catalogue, [](const SavedKey&) { return true; }));
   // These two fail before any change if the user lacks a permission.
   const std::vector<std::string> users = texts_of(TRY(cluster.call({"ACL", "LIST"})));

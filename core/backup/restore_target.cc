@@ -64,20 +64,6 @@ Result<void> check_target(const TargetState& target, uint64_t backup, bool refus
           reason));
 }
 
-Result<void> check_memory(RemoteCluster& cluster, const Tuning& tuning, uint64_t largest_collection) {
-  const uint64_t least = tuning.least_collection_bytes;
-  if (largest_collection <= least) return {};
-  // Only flat collections must fit into the memory.
-  const std::string info = TRY(cluster.call({"INFO", "consensus"})).text;
-  if (!info.contains("\ncluster_version:3\r")) return {};
-  const uint64_t budget = TRY(size_setting(cluster, "maxmemory"));
-  if (budget == 0 || largest_collection < kv::kRestoredExcess * std::max(budget / 4, least)) return {};
-  const uint64_t mib = largest_collection / limits::kMiB + 1;
-  return fail(
-      ErrorCode::kRefused,
-      fmt::format("the backup has a collection of {} MiB; give the nodes --max-memory {}MiB or more", mib, 4 * mib));
-}
-
 Result<void> check_max_data(Env& env, RemoteCluster& cluster, const Catalogue& generation,
                             const std::function<bool(const SavedKey&)>& is_chosen) {
   const uint64_t max_data = TRY(size_setting(cluster, "max-data"));

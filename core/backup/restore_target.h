@@ -22,9 +22,6 @@ Result<TargetState> ask_state(RemoteCluster& cluster);
 // a complete one of this backup. `refuses_clients`: the cluster has Rules::restores_load.
 Result<void> check_target(const TargetState& target, uint64_t backup, bool refuses_clients);
 
-// kRefused: the nodes lack the memory for a collection of so many bytes.
-Result<void> check_memory(RemoteCluster& cluster, const Tuning& tuning, uint64_t largest_collection);
-
 // kRefused: the chosen keys of the backup on Env::disk that have not expired exceed the cluster's max-data.
 Result<void> check_max_data(Env& env, RemoteCluster& cluster, const Catalogue& generation,
                             const std::function<bool(const SavedKey&)>& is_chosen);

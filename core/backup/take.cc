@@ -73,7 +73,6 @@ class Copier {
   std::deque<Source> sources_;                      // that are not copied yet
   std::vector<NodeId> failed_;                      // the nodes of all failed attempts; the latest is the last
   std::set<std::pair<uint16_t, NodeId>> unusable_;  // for a slot: they refuse, or their copy is damaged
-  bool has_seen_loans_ = false;                     // a checkpoint of a cluster version that has them
   Duration pause_ = kFirstPause;
   Instant pins_kept_at_;
   Instant paid_until_;  // when the bytes so far are due at the rate
@@ -138,7 +137,6 @@ Result<void> Copier::commit(Catalogue& catalogue) {
 
 // The backup is complete anyway, so a failure is only a warning.
 void Copier::tell_cluster(Instant begun) {
-  if (!has_seen_loans_ && !cluster_.map().rules().backup_times) return;
   if (const auto told = cluster_.call({"MNEME.BACKUP", "DONE", fmt::to_string((env_.clock.now() - begun) / 1ms)});
       !told)
     progress_.warn("the backup is complete, but the cluster does not know that: " + told.error().message);
@@ -176,14 +174,7 @@ Result<void> Copier::blame(uint16_t slot, NodeId node, Result<void> result) {
   return fail(ErrorCode::kUnavailable, sentence + "; see `mneme cluster status`");
 }
 
-// Copies all shards, or in a cluster that cannot pause the next one.
 Result<void> Copier::advance() {
-  const bool can_pause = has_seen_loans_ || cluster_.map().rules().cross_shard_transactions;
-  if (can_pause && !taken_.catalogue.shards.empty()) {  // the cluster was upgraded meanwhile
-    taken_.catalogue.shards.clear();
-    missing_ = shard::SlotSet::all();
-  }
-  const shard::SlotSet missing_before = can_pause ? shard::SlotSet::all() : missing_;
   do {
     const uint16_t slot = missing_.nth(0);
     const NodeId node = choose_source(slot);
@@ -191,16 +182,10 @@ Result<void> Copier::advance() {
       return fail(ErrorCode::kRefused,
                   fmt::format("no replica of shard {} can be copied", shard_of(slot).group().value));
     TRY(blame(slot, node, add_source(slot, node)));
-  } while (can_pause && !missing_.empty());
-  if (!can_pause && sources_.back().manifest.summary.has_pages) {  // the map is older than the checkpoint
-    has_seen_loans_ = true;
-    missing_ = missing_before;
-    sources_.clear();
-    return {};
-  }
+  } while (!missing_.empty());
   Result<void> copied = sources_.size() > 1 ? pin_together() : Result<void>();
   if (copied) copied = copy_sources();
-  if (!copied) missing_ = missing_before;
+  if (!copied) missing_ = shard::SlotSet::all();
   sources_.clear();
   return copied;
 }

@@ -4,8 +4,6 @@
 // checkpoint itself says which slots it covers, so shards may split and move meanwhile. With several shards, the
 // cluster then pauses its writes while each replica makes another checkpoint, which has little left to write. So all
 // shards are saved at one moment, with every write that was acknowledged before the backup began.
-//
-// A cluster before version 4 cannot pause, and has no transactions over shards. Each shard is copied at once there.
 #pragma once
 
 #include "core/backup/destination.h"

@@ -2,11 +2,13 @@
 // number; tests/unit/tidy checks that.
 //
 //   if (store.rules->paged_values) ...    // in apply: by the entry's version, so an old log replays as it ran
-//   if (map.rules().shared_batches) ...   // elsewhere: by the version in the node's shard map
+//   if (map.rules().digest_repair) ...    // elsewhere: by the version in the node's shard map
 //
 // The leader of the meta group raises the map's version when all nodes support a higher one, so a cluster is upgraded
 // node by node. Whatever changes a result of apply, a file that peers exchange or a message needs a field here. A new
 // command or option only names its version in its row (core/kv/command.h).
+//
+// A field that apply reads stays for ever. Any other is deleted when kLeastPeerClusterVersion reaches its version.
 #pragma once
 
 #include <algorithm>
@@ -16,21 +18,20 @@
 namespace mneme {
 
 inline constexpr uint32_t kClusterVersion = 6;  // the highest that this release supports
+// That of the last release. Nodes talk to no older ones, and serve only once their shard map has this version.
+inline constexpr uint32_t kLeastPeerClusterVersion = 5;
 
 struct Rules {
   uint32_t version = 0;
 
-  bool databases = version >= 2;         // others than 0
-  bool forwards_in_term = version >= 2;  // a forwarded write names its term, so a failover leaves no doubt
-  bool broadcasts = version >= 2;        // core/transport/broadcast.h
+  bool databases = version >= 2;  // others than 0
 
   bool users = version >= 3;
-  bool census = version >= 3;  // nodes ask each other for their status
 
   // Version 4: the results of apply.
   bool unit_budgets = version >= 4;  // batches of format 3, and the prices and bounds of core/kv/meter.h
   bool paged_values = version >= 4;  // otherwise a large collection is flat, and must fit into the memory
-  bool long_values = version >= 4;   // the present limits of strings, members and requests
+  bool long_values = version >= 4;   // the present limits of strings and members
   bool staged_batches = version >= 4;
   bool cross_shard_transactions = version >= 4;
   bool valkey_replies = version >= 4;  // otherwise those of Redis 7.0
@@ -39,36 +40,22 @@ struct Rules {
   bool distinct_script_times = version >= 4;
   bool scripts_count_receivers = version >= 4;    // in the reply of PUBLISH
   bool watch_sees_transient_keys = version >= 4;  // that one unit creates and deletes
-  bool scan_in_transactions = version >= 4;
   // Version 4: the shard map.
   bool placement_rules = version >= 4;
-  bool changeable_racks = version >= 4;
-  bool backup_times = version >= 4;
   bool wanted_replicas = version >= 4;
-  // Version 4: messages between nodes.
-  bool shared_batches = version >= 4;  // with the commands of several clients
-  bool symptoms_in_pings = version >= 4;
-  bool digest_comparison = version >= 4;
-  bool rescue_by_snapshot = version >= 4;  // of a replica that is halted before a fatal entry
-  bool bounded_channel_lists = version >= 4;
-  bool clients_of_all_nodes = version >= 4;  // for CLIENT LIST, KILL and PAUSE
 
   bool scripts_on_full_disk = version >= 5;
-  bool typed_refusals = version >= 5;           // between nodes and in sessions; see core/kv/refusal_sentences.h
+  bool typed_refusals = version >= 5;           // in sessions; see core/kv/refusal_sentences.h
   bool effects_at_participants = version >= 5;  // changes carry their events, writer and time (transactions/changes.h)
-  bool brief_fetches = version >= 5;            // a participant withholds long fields that nobody has asked for
-  bool atomic_multi_key_writes = version >= 5;  // MSET, DEL and UNLINK
   bool ordered_commands = version >= 5;         // those for all shards (core/kv/locks/command_order.h)
-  bool databases_in_changes = version >= 5;     // for CLIENT TRACKING
   bool scripts_use_unit_budget = version >= 5;  // instead of fixed caps (scripting/script_host.h)
   bool shared_units = version >= 5;             // transactions and scripts of several clients in one entry
   bool scripts_as_reads = version >= 5;         // outside the log (core/kv/machine/script_reader.h)
-  bool loads_in_pings = version >= 5;           // core/transport/client_loads.h
   bool info_in_scripts = version >= 5;
-  bool sentinel_ports = version >= 5;  // nodes tell each other theirs
-  bool eviction = version >= 5;        // core/shard/eviction.h
-  bool resharding = version >= 5;      // core/shard/layout.h
+  bool eviction = version >= 5;    // core/shard/eviction.h
+  bool resharding = version >= 5;  // core/shard/layout.h
 
+  bool founded_at_own_version = version >= 6;  // the first shard map has the version of its founders
   bool cluster_settings = version >= 6;   // in the shard map: what the cluster calls itself, and the wanted replicas
   bool cluster_password = version >= 6;   // the stored user `default` has it, instead of each node
   bool database_counts = version >= 6;    // for INFO keyspace, from the leaders of all shards

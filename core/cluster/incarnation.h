@@ -5,7 +5,7 @@
 //        39..0   random
 //
 // Older releases refuse that directory, so its node supports at least this version. The shard map has all incarnations,
-// so a new cluster reaches its version even if a founder is lost before its first ping.
+// so they decide the version at which a cluster is founded.
 //
 // Releases of version 1 drew all 64 bits. One of 2^24 such incarnations seems to have a given version, so a node's ping
 // takes precedence.

@@ -73,7 +73,7 @@ Result<void> Reconciler::keep_planning() {
   }
 }
 
-// Clients of a new cluster wait for its version (routing/version_gate.h), so this does not wait for the next plan.
+// Clients may wait for the version (routing/version_gate.h), so this does not wait for the next plan.
 void Reconciler::keep_raising_version() {
   while (map_.map().cluster_version() < config_.cluster_version) {
     const uint64_t version = map_.version();

@@ -81,12 +81,12 @@ enum CommandFlag : uint64_t {
   kPops = uint64_t{1} << 38,             // removes the elements that it returns
   kReturnsAnyValue = uint64_t{1} << 39,  // returns values of keys that it does not name, so it needs all keys
 
-  kLongArgument = uint64_t{1} << 45,        // an argument may be as long as a string, although it is of another group
-  kVersion4 = uint64_t{1} << 46,            // see kVersion2
-  kNoOpBeforeVersion4 = uint64_t{1} << 47,  // with kVersion4: is answered with OK until then
-  kCallsFunction = uint64_t{1} << 50,       // with kNamesScript: its second word is the name of a function
-  kCommitStep = uint64_t{1} << 49,          // no lock stops it; mainly those of transactions/messages.h
-  kDrains = uint64_t{1} << 51,              // with kDenyOom: adds little, and workers need it on a full disk
+  kLongArgument = uint64_t{1} << 45,  // an argument may be as long as a string, although it is of another group
+  kVersion4 = uint64_t{1} << 46,      // see kVersion2
+  kVersion6 = uint64_t{1} << 47,
+  kCallsFunction = uint64_t{1} << 50,  // with kNamesScript: its second word is the name of a function
+  kCommitStep = uint64_t{1} << 49,     // no lock stops it; mainly those of transactions/messages.h
+  kDrains = uint64_t{1} << 51,         // with kDenyOom: adds little, and workers need it on a full disk
   kOrdered = uint64_t{1} << 53,        // with kAllKeys: all shards execute such commands in one order (command_order.h)
   kPassesSeal = uint64_t{1} << 54,     // with kInternal: a sealed shard executes it (upkeep/reshard.h)
   kDuringRestore = uint64_t{1} << 60,  // uses keys, but a shard that is loading a backup executes it
@@ -266,7 +266,7 @@ uint32_t version_4_if(Args args) {
 [[nodiscard]] uint32_t needed_version(const CommandSpec& spec, Args args);
 // The same without regard to its options.
 [[nodiscard]] inline uint32_t version_of_command(const CommandSpec& spec) {
-  return spec.is(kVersion4) ? 4 : spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
+  return spec.is(kVersion6) ? 6 : spec.is(kVersion4) ? 4 : spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
 }
 
 // True if the reply has no stored values, so the size of the command bounds it.

@@ -43,10 +43,8 @@ Refusal refusal_in_reply(std::string_view reply) {
   return {sentence == kOfLongFetch ? Refusal::kOverMemory : Refusal::kNone};
 }
 
-void mark_script_error(std::string& reply, const Rules& rules) {
-  if (!reply.starts_with('-')) return;
-  const bool misleads_peers = !rules.typed_refusals && (reply.starts_with("-ERR session ") || refusal_in_reply(reply));
-  if (misleads_peers || makes_clients_retry(reply)) reply.insert(1, "ERR script: ");
+void mark_script_error(std::string& reply) {
+  if (reply.starts_with('-') && makes_clients_retry(reply)) reply.insert(1, "ERR script: ");
 }
 
 std::string encode_for_session(const UnitReplies& replies, const Rules& rules, size_t most_bytes) {

@@ -1,5 +1,5 @@
-// The adapter for all who know a refusal (refusal.h) only by its sentence: clients, peers without
-// Rules::typed_refusals, and the replies that sessions keep. No other code of a node looks for a refusal in a text.
+// For those who know a refusal (refusal.h) only by its sentence: clients, and the replies that sessions keep. No other
+// code of a node looks for a refusal in a text.
 #pragma once
 
 #include <string>
@@ -11,15 +11,12 @@
 
 namespace mneme::kv {
 
-// The reason with which a leader answers a forwarded batch that has a command of a later release.
-inline constexpr std::string_view kUnknownToLeader = "this node does not know one of the commands";
-
-// For the reply of an older peer. Only a whole sentence counts.
+// Only a whole sentence counts.
 [[nodiscard]] Refusal refusal_in_reply(std::string_view reply);
 
 // For the reply of a script that was executed. Inserts "ERR script: " before an error that would make a client repeat
-// the script's writes (docs/reference/LIMITS.md), or that an older peer would take for a refusal.
-void mark_script_error(std::string& reply, const Rules& rules);
+// the script's writes (docs/reference/LIMITS.md).
+void mark_script_error(std::string& reply);
 
 // The bytes of KeptReplies (session.h): each reply with a 4-byte length in front. If scripts have returned the very
 // sentences of refusals, an empty reply follows. Empty: the replies exceed `most_bytes`.

@@ -17,7 +17,15 @@ namespace mneme::node {
 
 namespace {
 
-constexpr uint32_t kFoundingVersion = 1;  // the same in all releases, so that all founders make the same map
+// All founders must make the same map, also years later if they have lost it. So its version depends only on their
+// incarnations. Releases up to bb8e799 have founded with the lowest version that has the needed features.
+uint32_t founding_version(const Config& config, const Identity& identity) {
+  uint32_t least = kClusterVersion;
+  for (const auto& [node, incarnation] : identity.members)
+    least = std::min(least, version_of(incarnation, kClusterVersion));
+  if (rules_of(least).founded_at_own_version) return least;
+  return config.together.empty() ? 1 : first_version_with(&Rules::placement_rules);
+}
 
 Result<void> check_identity(const Config& config, const Identity& identity) {
   if (config.id && identity.node && identity.node != config.id)
@@ -100,11 +108,10 @@ Result<void> check_cluster_version(const Config& config, const shard::Map& map) 
 }
 
 shard::FoundCluster founding_command(const Config& config, const Identity& identity) {
-  shard::FoundCluster command{
-      .cluster = identity.cluster,
-      .cluster_version = config.together.empty() ? kFoundingVersion : first_version_with(&Rules::placement_rules),
-      .shards = config.shards,
-      .rules = config.together};
+  shard::FoundCluster command{.cluster = identity.cluster,
+                              .cluster_version = founding_version(config, identity),
+                              .shards = config.shards,
+                              .rules = config.together};
   for (auto& [node, incarnation] : identity.members) {
     std::string address = configured_address(config, node);
     for (const Member& member : config.cluster)
@@ -113,11 +120,8 @@ shard::FoundCluster founding_command(const Config& config, const Identity& ident
     command.nodes.push_back({node, incarnation, address, address, {}});
   }
   command.replication_factor = std::min(config.replication_factor, static_cast<uint32_t>(command.nodes.size()));
-  const auto knows_settings = [](const shard::Founder& founder) {
-    return rules_of(version_of(founder.incarnation, kClusterVersion)).cluster_settings;
-  };
-  // All founders make the same map, so the settings depend only on what the cluster id covers.
-  if (std::ranges::all_of(command.nodes, knows_settings))
+  // The settings depend only on what the cluster id covers.
+  if (rules_of(command.cluster_version).cluster_settings)
     command.settings = {.revision = 1,
                         .appearance = config.shards == 1 ? shard::Appearance::kStandalone : shard::Appearance::kCluster,
                         .replicas = config.replication_factor,

@@ -8,8 +8,7 @@
 //      of format 2 at its first start, and then writes the new format into the identity.
 //   4  release 0bb4e8c: a checkpoint is a manifest, and the keys are in the files under `sorted`. A node converts each
 //      checkpoint when it first loads it (core/replica/checkpoint_store.h).
-//   5  the files may have pages (core/kv/stored/page_format.h). Nothing is converted at the start, and a directory of
-//      format 4 gets this number only when its node starts with cluster version 4; until then 0bb4e8c can open it.
+//   5  the files may have pages (core/kv/stored/page_format.h). Nothing is converted at the start.
 //
 // The file `identity` names the format. In format 1, and in format 2 as 3ccb7c5 wrote it, that field is 0.
 //

@@ -189,7 +189,7 @@ void Membership::tell_rack() {
     const auto map = map_.shared();
     const shard::Node* own = map->node(identity_.node);
     if (own && (own->rack == config_.rack || own->state == shard::NodeState::kRemoved)) return;
-    if (!own || !map->rules().changeable_racks) {
+    if (!own) {
       map_.wait_for_change(map->version());
       continue;
     }

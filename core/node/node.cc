@@ -12,6 +12,7 @@
 #include "core/node/data_format.h"
 #include "core/node/discovery.h"
 #include "core/node/membership.h"
+#include "core/node/old_shard_map.h"
 #include "core/node/replica_manager.h"
 #include "core/node/rescue.h"
 #include "core/protocol/first_byte.h"
@@ -90,6 +91,7 @@ class Node {
   void hand_over();
   void note_ends();
   Result<void> end_after_removal();
+  Result<void> serve_after_raise();
   Usage usage();
 
   Env& env_;
@@ -241,6 +243,12 @@ Result<void> Node::end_after_removal() {
   return removed;
 }
 
+Result<void> Node::serve_after_raise() {
+  TRY(raise_old_map(server_.local, reconciler_));
+  server_.local.ready = true;
+  return {};
+}
+
 Result<void> Node::run(const Listening& listening, Ending* ending) {
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) -> Result<void> {
     if (ending)
@@ -271,15 +279,15 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     TRY(check_cluster_version(config_, map_.map()));
     warn_of_late_options(env_, config_, map_.map());
     server_.clients.memory.set_cache_limit();
+    TRY(listen_for_old_peers(server_.local));
     TRY(manager_.open(is_new));
-    const bool may_have_pages = identity_.data_format == kDataFormat || map_.map().rules().paged_values;
-    const uint32_t format = may_have_pages ? kDataFormat : kFirstFormatWithManifests;
-    if (std::exchange(identity_.data_format, format) != format) TRY(save_identity(env_.disk, identity_));
+    if (std::exchange(identity_.data_format, kDataFormat) != kDataFormat) TRY(save_identity(env_.disk, identity_));
     peers_.rollback_watch.open([&log = manager_.log_writer().log()] {
       return LogEnd{log.segments().back().number, log.durable_sequence()};
     });
     peers_.open();
-    server_.local.ready = true;
+    server_.local.ready = !is_old(map_.map());
+    if (!server_.local.ready) scope.spawn("old map", [this] { return serve_after_raise(); });
     manager_.start(scope);
     router_.start(scope);
     server_.local.storage.account.watch(replica::Consumer::kPeers,

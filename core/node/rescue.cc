@@ -13,7 +13,6 @@ void rescue_halted_replicas(const LocalNode& local) {
       question.id(replica->halt()->index);
     }
     if (questions.empty()) return;
-    if (!local.map.map().rules().rescue_by_snapshot) continue;
     for (const std::string& question : questions) local.peers.broadcast.ask(question);
   }
 }

@@ -3,7 +3,7 @@
 // Raft sends none, because the replica has the entry in its log. So its node asks all nodes. If the group's leader has
 // applied the entry, it takes a checkpoint, and sends that when it is asked the next time.
 //
-//   question   kRescueQuestion, group u64, the halted replica's id u64, the entry's index u64; from cluster version 4
+//   question   kRescueQuestion, group u64, the halted replica's id u64, the entry's index u64
 //   on answer     empty
 #pragma once
 

@@ -194,7 +194,7 @@ void Applier::reply(size_t position, kv::Execution /*outcome*/, std::string_view
     memory.refuse(*request.spec, request.text);
   } else {
     request.text += reply;
-    if (request.spec->is(kv::kScript)) kv::mark_script_error(request.text, replying_->rules());
+    if (request.spec->is(kv::kScript)) kv::mark_script_error(request.text);
     request.held = memory.hold(reply.size());
   }
   reply_bytes_ += request.text.size();

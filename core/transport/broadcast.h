@@ -24,7 +24,7 @@ class Broadcast {
             const Liveness& liveness);
 
   // Suspends until each node has answered, has lost its connection or is silent; at most for two election timeouts.
-  // Needs cluster version 2. Questions and answers have at most limits::kMaxEntryBytes.
+  // Questions and answers have at most limits::kMaxEntryBytes.
   // `only`: if not null, no other nodes are asked. `enough`: with so many answers, it waits for no others.
   std::vector<std::string> ask(std::string_view question, const std::set<NodeId>* only = nullptr,
                                size_t enough = SIZE_MAX);

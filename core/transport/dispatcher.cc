@@ -96,6 +96,10 @@ void Dispatcher::announce(const replica::Call& call) const {
 
 NodeId Dispatcher::send(replica::Call& call, Place place, Instant deadline) {
   call.cluster_version = map_.map().cluster_version();
+  if (config_.entry_version != 0 && call.group != shard::kMetaGroup) {
+    call.cluster_version = config_.entry_version;
+    for (replica::Request* request : call.requests) request->meta.flags &= ~kv::kOnFullDisk;
+  }
   replica::Replica* here = replicas_.find(call.group);
   const NodeId leader = leader_of(call.group);
   if (!leader) {

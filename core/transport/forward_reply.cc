@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "core/kv/errors.h"
-#include "core/kv/refusal_sentences.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
 
@@ -57,7 +56,7 @@ void for_each_content_part(const replica::Call& call, Put put) {
   }
   put_number(static_cast<uint32_t>(call.requests.size()));
   for (const Request* request : call.requests) {
-    if (request->refusal && call.rules().typed_refusals)
+    if (request->refusal)
       put_blob(encode_refusal(request->refusal));
     else
       put_blob(request->text);
@@ -93,7 +92,7 @@ void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& ca
   size_t left = 0;
   for_each_content_part(call, [&](std::string_view part) { left += part.size(); });
   outbox.reserve(left + (left / piece_bytes + 1) * kBytesAroundPiece);
-  const uint8_t flags = call.was_costly && call.rules().unit_budgets ? kWasCostly : 0;
+  const uint8_t flags = call.was_costly ? kWasCostly : 0;
   std::string piece;
   piece.reserve(std::min(left, piece_bytes));
   for_each_content_part(call, [&](std::string_view part) {
@@ -153,19 +152,17 @@ Result<void> ForwardReplyReader::read_replies(std::string_view& rest, const repl
     content_.missing -= part.size();
     if (!content_.is_kept) continue;
     content_.replies.back().text += part;
-    if (content_.missing == 0) TRY(end_reply(call));
+    if (content_.missing == 0) TRY(end_reply());
   }
   return {};
 }
 
-Result<void> ForwardReplyReader::end_reply(const replica::Call* call) {
+Result<void> ForwardReplyReader::end_reply() {
   replica::PendingForwards::Reply& reply = content_.replies.back();
   if (reply.text.starts_with(kRefusalMark))
     reply.refusal = TRY(decode_refusal(reply.text));
   else if (protocol::reply_length(reply.text).value_or(SIZE_MAX) != reply.text.size())
     return malformed_reply();
-  else if (call != nullptr && !call->rules().typed_refusals)
-    reply.refusal = kv::refusal_in_reply(reply.text);
   return {};
 }
 

@@ -3,12 +3,12 @@
 //   kForwardReply  request number u64, outcome u8, flags u8, content
 //
 //   flags          1 the next frame continues this reply
-//                  2 Call::was_costly; only for batches from cluster version 4 on
+//                  2 Call::was_costly
 //   content        of kDone: number of replies u32, a blob for each reply; then for each published message
 //                  the position of its request u32, and the message (kv::Publication). A replica::Receipt precedes the
 //                  messages of its request, in the form of a message: 2 u8, the receipt as a blob, an empty blob
 //                  otherwise: node id of the leader u64 (0: unknown), the reason as a blob
-//   reply          canonical; or, with Rules::typed_refusals, a kv::Refusal: 0 u8, reason u8, its two numbers u64
+//   reply          canonical; or a kv::Refusal: 0 u8, reason u8, its two numbers u64
 //
 // Long content goes into several kForwardReply frames in a row, because a frame has a bound. Neither side gathers the
 // content in one string: each reply is copied once, and counts in replica::ReplyMemory. No function suspends.
@@ -49,7 +49,7 @@ class ForwardReplyReader {
   // These remove from `rest` what they have read. `call`: null if it is settled already.
   Result<void> read_replies(std::string_view& rest, const replica::Call* call);
   void begin_reply(size_t bytes, const replica::Call* call);
-  Result<void> end_reply(const replica::Call* call);
+  Result<void> end_reply();
   Result<void> read_messages(std::string_view& rest);
   bool has_all_replies() const { return content_.count == content_.replies.size() && content_.missing == 0; }
   Result<void> finish(uint64_t request, replica::Outcome outcome, std::string_view rest);

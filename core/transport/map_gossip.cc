@@ -80,9 +80,8 @@ void MapGossip::review_loads() {
   for (const auto& link : connections_.links())
     if (!link->kept || !liveness_.is_heard(link->node)) liveness_.loads.note_silence(link->node);
   liveness_.loads.review(identity_.node, env_.clock.now(), [this] {
-    return map_.map().rules().loads_in_pings && std::ranges::all_of(replicas_.all(), [](const auto& one) {
-             return one.second->machine().table().contents.keys.is_resident();
-           });
+    return std::ranges::all_of(
+        replicas_.all(), [](const auto& one) { return one.second->machine().table().contents.keys.is_resident(); });
   });
 }
 
@@ -94,10 +93,16 @@ void MapGossip::ping(Connections::Link& link) {
     writer.u8(memory_flags_());
     writer.u32(config_.cluster_version);
     rollback_watch_.put(link.node, writer);
-    const bool reports = map_.map().rules().symptoms_in_pings;
-    if (const uint64_t users = map_.map().users().revision; users != 0 || reports) writer.u64(users);
-    if (reports) sickness_.put_report(link.node, writer);
+    writer.u64(map_.map().users().revision);
+    sickness_.put_report(link.node, writer);
   });
+}
+
+void MapGossip::take_version(NodeId from, std::string_view ping) {
+  constexpr size_t kOffsetOfVersion = 17;  // in all releases
+  Reader reader(ping);
+  reader.raw(kOffsetOfVersion);
+  if (const uint32_t version = reader.u32(); reader.ok()) liveness_.note_cluster_version(from, version);
 }
 
 Result<void> MapGossip::take_ping(NodeId from, std::string_view body) {

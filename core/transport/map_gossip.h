@@ -31,6 +31,7 @@ class MapGossip {
   Result<void> run();
 
   // Each takes the body of a frame from another node. kCorrupt, kUnsupported, kTooLarge: it is malformed.
+  void take_version(NodeId from, std::string_view ping);  // instead of take_ping(), while the node starts
   Result<void> take_ping(NodeId from, std::string_view body);
   Result<void> take_map(std::string_view body);
   Result<void> take_change(std::string_view body);

@@ -42,6 +42,7 @@ Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepte
   kv::StagedBatch staged;
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
     auto take = [&](FrameType type, std::string_view body) -> Result<void> {
+      if (!open_ && type == FrameType::kPing) map_gossip.take_version(from, body);
       if (!open_ && type != FrameType::kQuestion) return {};
       if (type != FrameType::kPing) (void)connections.use(from);
       switch (type) {

@@ -104,7 +104,7 @@ void Sickness::put_report(NodeId to, Writer<std::string>& writer) const {
   const auto asked = reports_.find(to);
   const bool has_questions = asked != reports_.end() && !asked->second.unreachable.empty();
   const ClientLoads::Rates rates = liveness_.loads.own();
-  uint8_t flags = rates.all > 0 && map_.map().rules().loads_in_pings ? kHasRates : 0;
+  uint8_t flags = rates.all > 0 ? kHasRates : 0;
   if (flags == 0 && own_ == Symptoms() && unreachable_.empty() && !has_questions) return;
   for (size_t bit = 0; bit < std::size(kFlags); ++bit) flags |= own_.*kFlags[bit] ? 1U << bit : 0U;
   writer.u8(flags);

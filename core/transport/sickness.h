@@ -9,11 +9,11 @@
 //
 //   n1 to n3: "I do not hear n2"       n3 to n1: "I reach n2"       so the link between n1 and n2 is cut
 //
-// From cluster version 4 on, a ping ends with this report. An idle, healthy node sends only the first line.
+// A ping ends with this report. An idle, healthy node sends only the first line.
 //
 //   memory budget in KiB u32 (replica::Budgets)
 //   flags u8 (kFlags in sickness.cc), cut links u8
-//   with flag 128, from cluster version 5 on: both ClientLoads::Rates, u32
+//   with flag 128: both ClientLoads::Rates, u32
 //   to the end, for each peer: node id u64, Reach u8
 #pragma once
 
@@ -48,7 +48,7 @@ class Sickness {
   // Call once in each heartbeat interval. `late`: by how much the timer for this call was late. False: it was so late
   // that the process may have been paused, so silence and pending calls prove nothing now.
   bool review(Duration late);
-  // Appends the end of a ping to the node. Only with Rules::symptoms_in_pings.
+  // Appends the end of a ping to the node.
   void put_report(NodeId to, Writer<std::string>& writer) const;
   // Reads the rest of a ping, which may be empty.
   void take_report(NodeId from, Reader& ping);

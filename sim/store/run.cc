@@ -29,8 +29,7 @@ class KvRun {
   KvRun(const Recipe& recipe, const Options& options, Plan plan, const RunHooks& hooks, const ExternalNode& node)
       : recipe_(recipe), options_(options), hooks_(hooks), plan_(std::move(plan)) {
     factory_.run_options = &options;
-    factory_.may_borrow =
-        options[KvOption::previous_release] < kReleasesBeforeBudgets && cluster_.tuning().loan_keys > 1;
+    factory_.may_borrow = options[KvOption::old_entries] == 0 && cluster_.tuning().loan_keys > 1;
     cluster_.found = found_;
     cluster_.white_box = hooks.white_box;
     cluster_.external_node = node;
@@ -98,8 +97,7 @@ class KvRun {
     const auto must_succeed = [this] { return progress_.must_progress(); };
     const bool reshards = options_["reshards"] > 0 && !cluster_.external_node;
     if (reshards && hooks_.white_box) add(make_reshard_spec(cluster_, oracle_));
-    if (reshards && options_[KvOption::max_data] == 0 && options_[KvOption::previous_release] == 0)
-      add(make_reshard_users(faults_, must_succeed));
+    if (reshards && options_[KvOption::max_data] == 0) add(make_reshard_users(faults_, must_succeed));
     if (options_[KvOption::max_data] > 0) add(make_cache_users(cluster_, must_succeed));
     if (options_[KvOption::max_data] > 0 && hooks_.white_box) add(make_eviction_spec(cluster_, oracle_));
     if (options_[KvOption::backups] > 0) add(make_backups(cluster_, must_succeed));

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
-"""Upgrades a cluster of cluster version 4 with 16 shards and reshards it to one shard, while BullMQ works and a node is
+"""Upgrades a cluster of cluster version 5 with 16 shards and reshards it to one shard, while BullMQ works and a node is
 killed. Every job must be done.
 
 usage: resharded_queue.py MNEME [--old BINARY]
 
-BINARY is a release of cluster version 4. Without it, `mneme node --cluster-version` plays that release.
+BINARY is a release of cluster version 5. Without it, `mneme node --cluster-version` plays that release.
 """
 import pathlib
 import sys
@@ -19,8 +19,8 @@ JOBS = 40_000
 
 
 def test(binary, arguments):
-    old, hold = (arguments[1], []) if arguments else (binary, ["--cluster-version", "4"])
-    cluster = harness.Cluster(old, shards=16, flags=hold, balance=True).start(4)
+    old, hold = (arguments[1], []) if arguments else (binary, ["--cluster-version", "5"])
+    cluster = harness.Cluster(old, shards=16, flags=hold, balance=True).start(5)
     first, second, _ = cluster.nodes
     with Deployment() as deployment:
         backlog = Backlog(Case("bullmq", jobs=JOBS, kill=True), cluster, deployment)

@@ -8,7 +8,6 @@ endfunction()
 
 mneme_real_test(differential differential.py)
 mneme_real_test(differential_follower differential.py --follower --seed 2 --commands 3000)
-mneme_real_test(differential_version_3 differential.py --version-3 --only streams sorted_sets --commands 6000)
 mneme_real_test(transcripts transcripts.py)
 mneme_real_test(scripts scripts.py)
 mneme_real_test(events events.py)
@@ -81,7 +80,6 @@ mneme_real_test(sick_states sick_states.py)
 mneme_real_test(damaged_files damaged_files.py)
 mneme_real_test(backup backup.py)
 mneme_real_test(upgrade upgrade.py)
-mneme_real_test(upgrade_from_3 upgrade.py --from-3)
 mneme_real_test(torture torture.py minute)
 mneme_real_test(torture_itself torture.py planted interrupted)
 mneme_real_test(package package.py)
@@ -112,7 +110,7 @@ set_tests_properties(real_packet_loss PROPERTIES COST 50)
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory exhaustion expiry full_disk hostile keyspace mishaps outside packet_loss replace
          sick_node sick_states strangers syncs typed_input)
-list(APPEND slow torture torture_itself costly_inputs costly_rows large_values memory_account upgrade_from_3)
+list(APPEND slow torture torture_itself costly_inputs costly_rows large_values memory_account)
 list(TRANSFORM slow PREPEND real_)
 mneme_nightly(nodes ${slow})
 mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring real_package real_sentinel_clients
@@ -120,8 +118,10 @@ mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring re
 mneme_nightly(peers real_restless)
 
 # The same tests with newer servers. They are skipped until .ci/nightly has installed these.
+set(peers ${CMAKE_SOURCE_DIR}/build/peers)
+mneme_real_test(differential_streams differential.py --server ${peers}/valkey-server/bin/valkey-server --only streams)
+mneme_nightly(peers real_differential_streams)
 foreach(test following migration moving restless switching)
-  set(peers ${CMAKE_SOURCE_DIR}/build/peers)
   mneme_real_test(${test}_valkey ${test}.py --server ${peers}/valkey-server/bin/valkey-server)
   mneme_real_test(${test}_redis_8 ${test}.py --server ${peers}/redis-server/bin/redis-server)
   mneme_nightly(peers real_${test}_valkey real_${test}_redis_8)

@@ -124,7 +124,6 @@ def test(binary, _):
     cluster = Cluster(binary, shards=4)
     first, second, third = cluster.nodes
     add_admin_ports(cluster.nodes)
-    third.command += ["--cluster-version", "2"]
     first.start()
     wait_for_readiness(first, "starting: the node is waiting")
     require(get(first.admin, "/livez") == (200, "alive\n"), "a node that waits for others is alive")
@@ -136,10 +135,8 @@ def test(binary, _):
     third.start()
     for node in cluster.nodes:
         wait_for_readiness(node, "ready")
-    wait_until(lambda: not overview(first)["wrong"], 30, "peers that cannot be asked are no problem")
-    require(overview(first)["estimated"], "peers are not asked before cluster version 3")
+    wait_until(lambda: not overview(first)["wrong"], 30, "the cluster has no problem")
     require(third.terminate() == 0, "a node with an admin port ends in order")
-    del third.command[-2:]
     third.start()
     wait_for_readiness(third, "ready")
     wait_until(lambda: all("vitals" in node for node in overview(first)["nodes"]), 30, "all nodes report")

@@ -194,20 +194,13 @@ def check_partial_backup(tool, node):
     require(tool.succeeds("restore", folder, node, "--accept-partial")["keys"] == 1, "its key is restored on request")
 
 
-def check_full_collection(tool, folder, current):
-    """The last push takes the list beyond a quarter of the memory, the limit before cluster version 4."""
-    node = Node(tool.binary, harness.temporary_directory(), flags=["--cluster-version", "3"]).started()
-    ask_all(node, [("FLUSHALL",), ("CONFIG", "SET", "maxmemory", "16mb")])
-    ask_all(node, [("RPUSH", "full", *["x" * 10000] * 300)] * 2)
+def check_full_collection(tool, folder, node):
+    """The list is larger than the cache of the node that gets it."""
+    ask_all(node, [("FLUSHALL",), *[("RPUSH", "full", *["x" * 10000] * 300)] * 2])
     tool.succeeds("backup", folder, node)
     ask_all(node, [("FLUSHALL",), ("CONFIG", "SET", "maxmemory", "8mb")])
-    tool.fails("restore", folder, node, 69, "--max-memory 24MiB")
-    require(ask_all(node, [("DBSIZE",), ("CONFIG", "SET", "maxmemory", "16mb")])[0] == b":0\r\n", "keys were written")
     tool.succeeds("restore", folder, node)
-    require(ask_all(node, [("LLEN", "full")]) == [b":600\r\n"], "the list is not whole")
-    ask_all(current, [("FLUSHALL",), ("CONFIG", "SET", "maxmemory", "8mb")])
-    tool.succeeds("restore", folder, current)
-    require(ask_all(current, [("LLEN", "full")]) == [b":600\r\n"], "the list is not whole in pages")
+    require(ask_all(node, [("LLEN", "full")]) == [b":600\r\n"], "the list is not whole in pages")
 
 
 def check_passwords(tool, folder, target):

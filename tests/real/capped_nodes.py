@@ -91,9 +91,9 @@ class Prober(threading.Thread):
 class CappedNodes(Cluster):
     """`share`: as in costly_commands.build(). `stall_limit`: as in Prober."""
 
-    def __init__(self, binary, count=1, share=1.0, stall_limit=10, version=CLUSTER_VERSION, shards=1, flags=()):
-        self.share, self.stall_limit, self.version = share, stall_limit, version
-        flags = [*FLAGS, "--cluster-version", str(version), *flags]
+    def __init__(self, binary, count=1, share=1.0, stall_limit=10, shards=1, flags=()):
+        self.share, self.stall_limit = share, stall_limit
+        flags = [*FLAGS, *flags]
         super().__init__(binary, count=count, shards=shards, flags=flags,
                          wrapper=lambda _: ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"])
         add_admin_ports(self.nodes)
@@ -103,7 +103,7 @@ class CappedNodes(Cluster):
         self.present = None  # the fingerprint after the last request
 
     def start(self):
-        return super().start(self.version, PATIENCE)
+        return super().start(CLUSTER_VERSION, PATIENCE)
 
     def kill(self):
         self.is_unchanged = False

@@ -144,20 +144,6 @@ def wedged_directory_opens(binary):
     nodes.kill()
 
 
-def old_pipeline_is_merged(binary):
-    """Before cluster version 4 a pipeline is one entry, which spills a run after every few copies of the value."""
-    nodes = CappedNodes(binary, version=3)
-    nodes.load([])
-    require(not nodes.measure(setbits(500)).answer.errors, "all SETBIT succeed")
-
-    def is_merged():
-        nodes.require_alive()
-        return len(os.listdir(os.path.join(nodes.nodes[0].data, "sorted"))) < 10
-
-    harness.wait_until(is_merged, PATIENCE, "the spilled runs are merged")
-    nodes.kill()
-
-
 def crowd_is_served(binary):
     """48 clients write long values at once, through three nodes and into 16 shards."""
     # On a busy machine, leaders would give way because they seem starved, and some outcomes could be unknown.
@@ -189,8 +175,7 @@ def signal_is_handled(binary):
     nodes.kill()
 
 
-OTHERS = {"wedged": wedged_directory_opens, "crowd": crowd_is_served, "signal": signal_is_handled,
-          "old-pipeline": old_pipeline_is_merged}
+OTHERS = {"wedged": wedged_directory_opens, "crowd": crowd_is_served, "signal": signal_is_handled}
 
 
 def test(binary, names):

@@ -2,12 +2,11 @@
 """Sends the same commands to a node and to Debian's redis-server, and compares the replies byte by byte.
 
     tests/real/differential.py build/release/mneme [--seed N] [--commands N] [--follower] [--only MODULE...]
-                               [--version-3]
+                               [--server PROGRAM]
 
 The fixed dialogues of dialogues.py come first. Then commands are drawn from the seed: every command of the store, with
 valid and invalid arguments, one by one, pipelined and in transactions, in RESP2 and RESP3. ALLOWED lists every allowed
 difference with its reason; any other one fails the test. With --follower the node is a follower in a cluster of three.
-With --version-3 it stays at that cluster version, where scores and streams must be exactly those of Redis 7.0.
 Commands on strings and keys are drawn here, all others by the modules of generators/, or --only by some of them.
 """
 
@@ -110,7 +109,7 @@ ALLOWED_IF_NEWER = [
     ("modules", "Redis 8 has a built-in module", named(b"hello"),
      lambda words, ours, theirs: hello_fields(words, ours, without_modules(theirs))),
 ]
-# From cluster version 4 on, Mneme answers here as Valkey does.
+# Mneme answers here as Valkey does.
 ALLOWED_IF_CURRENT = [
     ("time of GETEX", "Redis 7.0 checks the time only if the key is a string", named(b"getex"),
      lambda words, ours, theirs: ours[:4] == b"-ERR" and theirs.startswith((b"-WRONGTYPE", b"$-1\r", b"_\r"))),
@@ -496,26 +495,22 @@ def test(binary, arguments):
     parser.add_argument("--commands", type=int, default=10000)
     parser.add_argument("--follower", action="store_true")
     parser.add_argument("--only", nargs="+")
-    parser.add_argument("--version-3", action="store_true")
+    parser.add_argument("--server", default="redis-server")
     options = parser.parse_args(arguments)
-    if not shutil.which("redis-server"):
-        return "redis-server not found (apt install redis-server)"
+    if not shutil.which(options.server):
+        return f"{options.server} is not installed"
 
     directory = harness.temporary_directory()
-    redis, port = harness.start_redis(directory)
-    is_newer = " v=7.0." not in harness.run(["redis-server", "--version"]).stdout
-    version = 3 if options.version_3 else harness.CLUSTER_VERSION
-    generator = Generator(options.seed, list(generators.load(options.only, is_newer, version)), is_newer)
+    redis, port = harness.start_redis(directory, options.server)
+    is_newer = " v=7.0." not in harness.run([options.server, "--version"]).stdout
+    generator = Generator(options.seed, list(generators.load(options.only, is_newer)), is_newer)
     ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
     if is_newer:
         ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_NEWER"), ALLOWED_IF_NEWER))
-    if version > 3:
-        ALLOWED.extend(ALLOWED_IF_CURRENT)
-    if is_newer or version > 3:
-        ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_EITHER_IS_NEWER"), []))
-    flags = ["--max-memory", "0", "--cluster-version", str(version)]
+    ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_EITHER_IS_NEWER"), ALLOWED_IF_CURRENT))
+    flags = ["--max-memory", "0"]
     if options.follower:
-        cluster = harness.Cluster(binary, directory, flags=flags).start(version)
+        cluster = harness.Cluster(binary, directory, flags=flags).start()
         leader = cluster.leader()
         nodes = cluster.nodes
         node = next(n for n in nodes if n is not leader)

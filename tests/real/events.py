@@ -43,12 +43,12 @@ def sets_expired_key(words):
         a.lower() in (b"exat", b"pxat") and b.isdigit() and int(b) <= 10**9 for a, b in zip(words, words[1:]))
 
 
-def compare_with_redis(binary, options, version):
+def compare_with_redis(binary, options):
     directory = harness.temporary_directory()
-    node = harness.Node(binary, directory, flags=[f"--{SETTING}", "AEn", "--cluster-version", str(version)]).started()
+    node = harness.Node(binary, directory, flags=[f"--{SETTING}", "AEn"]).started()
     _, port = harness.start_redis(directory)
     Connection(port).ask("CONFIG", "SET", SETTING, "AEn")
-    g = Generator(options.seed, list(generators.load(None, redis_is_newer=False, version=version)))
+    g = Generator(options.seed, list(generators.load(None, redis_is_newer=False)))
     drawn = (g.command(may_spoil=False) for _ in range(options.commands))
     commands = [words for words in drawn if g.is_comparable(words) and not sets_expired_key(words)]
 
@@ -62,13 +62,12 @@ def compare_with_redis(binary, options, version):
     names, differences = set(), []
     for words, ours, theirs in zip(commands, events_of(node.port), events_of(port)):
         names.update(event.split()[0].split(b":")[1] for event in ours)
-        if version > 3 and words[0].upper() in SETS_EXPIRY:
+        if words[0].upper() in SETS_EXPIRY:
             theirs = [event.replace(b":del ", b":expired ", 1) for event in theirs]
         if ours != theirs:
             differences.append(f"{shown(words[:12])}\n  ours   {shown(ours)}\n  theirs {shown(theirs)}")
     require(not differences, f"seed {options.seed}: other events than Redis's\n" + "\n".join(differences[:12]))
-    require({b"set", b"hset", b"lpush", b"sadd", b"zadd"} <= names and (version > 3 or b"xadd" in names),
-            "all data types are compared")
+    require({b"set", b"hset", b"lpush", b"sadd", b"zadd"} <= names, "all data types are compared")
     print(f"{len(commands)} commands, {len(names)} kinds of events; seed {options.seed}")
 
 
@@ -105,8 +104,7 @@ def test(binary, arguments):
     in_cluster(binary)
     if not shutil.which("redis-server") or " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
         return "the cluster has passed; the comparison needs redis-server 7.0"
-    for version in 3, harness.CLUSTER_VERSION:
-        compare_with_redis(binary, options, version)
+    compare_with_redis(binary, options)
 
 
 if __name__ == "__main__":

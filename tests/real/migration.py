@@ -228,10 +228,9 @@ def all_databases_and_large_keys(binary):
 
 def refusals(binary):
     redis = Redis("--databases", 17)
-    node, mneme = start_node(binary, "--max-memory", "64mb", "--cluster-version", "3")
+    node, mneme = start_node(binary, "--max-memory", "64mb")
     redis.call_all([["SELECT", 16], ["SET", "k", "v"], ["SELECT", 0], ["SET", "k", "new"], ["SET", "k" * 65536, "v"],
-                    ["HSET", "hash\n", "f", bytes(9 << 20)], ["SADD", "set", "m" * 65536],
-                    ["RPUSH", "list", *["x" * (1 << 20)] * 18]])
+                    ["HSET", "hash\n", "f", bytes(9 << 20)], ["RPUSH", "list", "short", bytes(9 << 20)]])
     mneme.call("MSET", "k", "old", "other", "stays")
     run_import(node, redis.url, code=2, says="no database 16")
     run_import(node, f"127.0.0.1:{node.port}", code=2, says="mneme backup")
@@ -239,7 +238,7 @@ def refusals(binary):
     run_import(node, redis.url, code=69, says="give --replace")
     require(mneme.call("GET", "k") == b"old", "a refused import has written")
     report = run_import(node, redis.url + "/0", "--replace", "--json", code=1, says="leaves out 1 key")
-    require(sorted(each["key"][:8] for each in report["refused"]) == ["hash\\n", "k" * 8, "list", "set"], str(report))
+    require(sorted(each["key"][:8] for each in report["refused"]) == ["hash\\n", "k" * 8, "list"], str(report))
     require_contents(mneme, {b"k": (b"new", 0), b"other": (b"stays", 0)})
 
 

@@ -309,7 +309,7 @@ def drawn_commands(binary):
     redis = Redis("--repl-diskless-sync-delay", 0)
     node, _ = start_node(binary, "--shards", "3")
     following = Following(node, redis.url)
-    generator = Generator(1, list(generators.load(None, False, version=3)), False)
+    generator = Generator(1, list(generators.load(None, None)), False)
     writes = set(redis.call("ACL", "CAT", "write")) - set(redis.call("ACL", "CAT", "blocking"))
     for _ in range(10):
         drawn = (generator.command(may_spoil=False) for _ in range(400))

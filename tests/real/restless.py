@@ -69,7 +69,7 @@ def data_of(client, databases, is_followed=False):
 class Migration:
     def __init__(self, binary, seed):
         self.r = random.Random(seed)
-        self.generator = Generator(seed, list(generators.load(None, False, version=3)), False)
+        self.generator = Generator(seed, list(generators.load(None, None)), False)
         self.is_cluster = seed % 2 == 0
         if self.is_cluster:  # the tag {t} is in the upper half
             self.steady = [Member([], slots=(0, 8191))]

@@ -1,5 +1,5 @@
 """Runs the scripts of scripts.txt, and seeded random input for the libraries' parsers, on a node and on
-redis-server 7.0. The replies must be the same bytes; from cluster version 4 on, except for the errors of CHANGED.
+redis-server 7.0. The replies must be the same bytes, except for the errors of CHANGED.
 
 usage: scripts.py MNEME [--seed N] [--inputs N]
 """
@@ -86,14 +86,12 @@ def test(binary, arguments):
     if not shutil.which("redis-server") or " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
         return "redis-server 7.0 not found; other versions have other error texts"
     os.environ["LC_ALL"] = "C"  # Redis compares Lua's strings by its locale
-    compare_with_redis(binary, options, 3, ())
-    compare_with_redis(binary, options, harness.CLUSTER_VERSION, CHANGED)
+    compare_with_redis(binary, options, CHANGED)
 
 
-def compare_with_redis(binary, options, cluster_version, changed):
+def compare_with_redis(binary, options, changed):
     redis = harness.Connection(harness.start_redis(harness.temporary_directory())[1])
-    flags = ["--shards", "1", "--cluster-version", str(cluster_version)]
-    node = harness.Connection(harness.Node(binary, harness.temporary_directory(), flags=flags).started().port)
+    node = harness.Connection(harness.Node(binary, harness.temporary_directory()).started().port)
     differences = []
 
     def compare(scripts):

@@ -52,10 +52,9 @@ def status_with_hidden_leaders(binary, node, times):
     return status_through(binary, Proxy)
 
 
-def only_one_node_is_reachable(binary, version):
+def only_one_node_is_reachable(binary):
     """The tool's copy of the shard map has a closed port for each node, as if it ran behind a port-forward."""
-    flags = ["--cluster-version", str(version)]
-    cluster = harness.Cluster(binary, shards=3, flags=flags).start(version)
+    cluster = harness.Cluster(binary, shards=3).start()
     first, _, third = cluster.nodes
 
     class Forward(socketserver.StreamRequestHandler):
@@ -107,8 +106,7 @@ def a_grown_node_still_has_one_replica(binary):
 
 def test(binary, arguments):
     a_grown_node_still_has_one_replica(binary)
-    for version in 2, harness.CLUSTER_VERSION:  # nodes ask each other for their status from version 3 on
-        only_one_node_is_reachable(binary, version)
+    only_one_node_is_reachable(binary)
     node = Node(binary, harness.temporary_directory()).started()
     require(harness.run([binary, "cluster", "init", "--node", f"127.0.0.1:{node.port}"]).returncode == 0, "it serves")
     done = status_with_hidden_leaders(binary, node, 1)

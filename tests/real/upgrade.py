@@ -1,13 +1,11 @@
 """Upgrades a cluster node by node while the simulator's clients work, takes the upgrade back, and then completes it.
 
-usage: upgrade.py MNEME [--old BINARY] [--from-3]
+usage: upgrade.py MNEME [--old BINARY]
 
 BINARY is a release of the previous cluster version. Without it, `mneme node --cluster-version` plays that release.
-With --from-3, the old release has cluster version 3.
 """
 
 import collections
-import sys
 from pathlib import Path
 
 import harness
@@ -16,7 +14,7 @@ from workloads import PATIENCE, Clients, program_beside
 
 CONFIGURATION = 78
 SECONDS = 230
-OLD_VERSION = 3 if "--from-3" in sys.argv else CLUSTER_VERSION - 1
+OLD_VERSION = CLUSTER_VERSION - 1
 HOLD = ["--cluster-version", str(OLD_VERSION)]
 # Stores what scripts can see of the release, so the replicas' digests differ unless all releases show the same.
 INQUISITIVE_SCRIPT = """
@@ -132,8 +130,7 @@ class Upgrade:
 
 
 def test(binary, arguments):
-    arguments = [word for word in arguments if word != "--from-3"]
-    require(arguments[:-1] == ["--old"] or not arguments, "usage: upgrade.py MNEME [--old BINARY] [--from-3]")
+    require(arguments[:-1] == ["--old"] or not arguments, "usage: upgrade.py MNEME [--old BINARY]")
     new, held = Release(binary, []), Release(binary, HOLD)
     old = Release(arguments[1], []) if arguments else held
     upgrade = Upgrade(binary, old)

@@ -189,7 +189,6 @@ class Comparer {
 }  // namespace
 
 Result<void> compare_keys(const Job& job, const Job::ReadPages& read, std::optional<uint32_t> only_database) {
-  TRY(job.target.require(&Rules::cross_shard_transactions));
   TRY(job.target.join_open_import());  // for the scripts that list the keys
   Comparer comparer(job);
   TRY(job.pass_pages(read, [&](const Page& page) { return comparer.compare(page); }));

@@ -65,8 +65,7 @@ Result<void> Copier::copy(const Page& page) {
         key.name.size() + std::max<uint64_t>({key.payload().size(), budget.decompressed, budget.unpacked});
     unit.bytes += bytes;
     all_bytes += bytes;
-    if (!target_->has_loans() || unit.keys.size() == kKeysOfUnit || unit.bytes >= kFullPieceBytes)
-      open_units.erase(place);
+    if (unit.keys.size() == kKeysOfUnit || unit.bytes >= kFullPieceBytes) open_units.erase(place);
     if (units.size() == Target::kMaxUnits || all_bytes >= kBytesUnderWay) {
       TRY(write_units(page, std::exchange(units, {})));
       open_units.clear();

@@ -20,7 +20,7 @@ class Copier {
   Result<void> copy(const Page& page);
 
  private:
-  // Keys of one shard, for one transaction. Before cluster version 4, a single key.
+  // Keys of one shard, for one transaction.
   struct Unit {
     std::vector<const DumpedKey*> keys;
     std::vector<const DumpedKey*> restored;  // those that are not in the MSET

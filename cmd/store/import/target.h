@@ -28,8 +28,7 @@ class Target {
   // Another Target for the same nodes, which is not open yet. Each serves one fiber.
   Target sibling() const;
   const shard::Map& map() const { return map_; }  // as of open()
-  bool has_loans() const { return map_.rules().cross_shard_transactions; }
-  Result<void> require(bool Rules::*rule);  // waits briefly, because a new cluster begins with a lower version
+  Result<void> require(bool Rules::*rule);        // waits briefly, because the version may be about to rise
 
   // An open import keeps other writers out of the cluster (core/service/clients/open_import.h). Siblings share theirs.
   Result<bool> join_open_import();  // false: none is open
@@ -43,7 +42,7 @@ class Target {
     return retry(lanes_[0], database, step);
   }
   Result<bool> has_keys(uint32_t database);
-  // Gives the names of all keys to `take`, some thousands at a time. Needs loans.
+  // Gives the names of all keys to `take`, some thousands at a time.
   Result<void> scan(uint32_t database, const std::function<Result<void>(std::span<const protocol::Reply>)>& take);
 
   // Appends a unit. Called again for each attempt, so a time to live can be up to date.

@@ -25,7 +25,7 @@ Census::Findings Census::take(Server& server) {
   if (server.local.ready) {
     findings.map = map_json(server);
     findings.obstacles = server.reconciler.plan().obstacles;
-    findings.asked_peers = server.local.map.map().rules().census;
+    findings.asked_peers = true;
   }
   if (findings.asked_peers)
     for (std::string& answer : server.local.peers.broadcast.ask({&kQuestion, 1}))

@@ -32,7 +32,7 @@ class Census {
   struct Findings {
     std::string status;                  // this node's MNEME.STATUS
     std::string map;                     // its MNEME.MAP; empty while it starts
-    bool asked_peers = false;            // false: the node starts, or the cluster version is too low
+    bool asked_peers = false;            // false: the node starts
     std::vector<std::string> reports;    // of this node, and then of the peers that have answered
     std::vector<std::string> obstacles;  // the planner's (core/shard/planner.h)
   };

@@ -62,13 +62,10 @@ Affected apply_here(Server& server, ClientAction action, const ClientFilter& fil
 // `words`: the filters. Suspends. Nodes that do not answer are left out.
 Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAction action, Args words) {
   const ClientFilter filter = TRY(ClientFilter::parse(server.clients, words));
-  const bool can_ask = server.local.map.map().rules().clients_of_all_nodes;
-  if (filter.covers_all_nodes == true && !can_ask && server.local.map.map().nodes().size() > 1)
-    return kv::rejected("ERR the clients of other nodes need cluster version 4; upgrade all nodes");
   const size_t most_bytes = server.local.env.tuning.reply_bytes;
   Affected all = apply_here(server, action, filter, caller.id, most_bytes);
   if (all.count == Affected::kTooLong) return kv::rejected(kv::kReplyTooLong);
-  if (!can_ask || !filter.covers_all_nodes.value_or(server.local.appears_standalone())) return all;
+  if (!filter.covers_all_nodes.value_or(server.local.appears_standalone())) return all;
 
   std::string question{kClientsQuestion, static_cast<char>(action)};
   Writer(question).u64(caller.id);
@@ -141,7 +138,7 @@ void client_pause(Server& server, Client& /*client*/, Args args, std::string& ou
                               : holds_writes   ? ClientAction::kPauseWrites
                                                : ClientAction::kPause;
   pause_here(server, action, static_cast<uint64_t>(*ms));
-  if (server.local.appears_standalone() && server.local.map.map().rules().clients_of_all_nodes) {
+  if (server.local.appears_standalone()) {
     std::string question{kClientsQuestion, static_cast<char>(action)};
     Writer(question).i64(*ms);
     server.local.peers.broadcast.ask(question);

@@ -26,8 +26,6 @@ namespace mneme::node {
 [[nodiscard]] std::span<const kv::CommandSpec> tracking_commands();    // frontend/commands/tracking_commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> waiting_commands();     // frontend/commands/replica_count.cc
 [[nodiscard]] std::span<const kv::CommandSpec> saving_commands();      // observe/saves.cc
-// Takes the place of a row with kv::kNoOpBeforeVersion4.
-[[nodiscard]] const kv::CommandSpec& no_op_for(const kv::CommandSpec& spec);
 
 // Appends the reply for a change of the cluster that has failed. operator.cc explains the prefixes.
 void put_operator_error(std::string& out, const Error& error);

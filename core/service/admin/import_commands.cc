@@ -87,7 +87,7 @@ uint32_t version_of_imports(kv::Args /*args*/) { return first_version_with(&Rule
 
 std::span<const kv::CommandSpec> import_commands() {
   using namespace kv;  // the flags
-  constexpr uint64_t kImporting = kLocal | kAdmin | kNoScript | kNoMulti | kAfterEarlier;
+  constexpr uint64_t kImporting = kLocal | kVersion6 | kAdmin | kNoScript | kNoMulti | kAfterEarlier;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.import", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.3.0", "Commands that `mneme import` sends"},

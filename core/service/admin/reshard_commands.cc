@@ -65,17 +65,16 @@ Result<void> show_reshard(Server& server, kv::Args /*args*/, std::string& out) {
     json["pause_ms"] = layout.last_end.pause_ms;
   }
   json["nodes"] = nlohmann::ordered_json::array();
-  if (server.local.map.map().rules().resharding)
-    for (const auto& [node, status] : server.upkeep.resharding.ask(layout.attempts, /*starts=*/false, nullptr)) {
-      nlohmann::ordered_json& one = json["nodes"].emplace_back();
-      one["node"] = node.value;
-      one["step"] = kSteps[static_cast<size_t>(status.step)];
-      one["copied_keys"] = status.copied_keys;
-      one["keys"] = status.all_keys;
-      one["last_pass_ms"] = status.last_pass_ms;
-      one["data_bytes"] = status.live_bytes;
-      one["free_bytes"] = status.free_bytes;
-    }
+  for (const auto& [node, status] : server.upkeep.resharding.ask(layout.attempts, /*starts=*/false, nullptr)) {
+    nlohmann::ordered_json& one = json["nodes"].emplace_back();
+    one["node"] = node.value;
+    one["step"] = kSteps[static_cast<size_t>(status.step)];
+    one["copied_keys"] = status.copied_keys;
+    one["keys"] = status.all_keys;
+    one["last_pass_ms"] = status.last_pass_ms;
+    one["data_bytes"] = status.live_bytes;
+    one["free_bytes"] = status.free_bytes;
+  }
   protocol::put_bulk(out, json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
   return {};
 }

@@ -356,8 +356,7 @@ std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandS
     env.clock.sleep_for(env.scheduler, kRoomPoll);
   }
   if (flags == 0 || (flags == kDiskFull && spec.is(kv::kDrains))) return std::nullopt;
-  if (flags == kDiskFull && spec.is(kv::kScript) && batch_flags != nullptr &&
-      clients.local.map.map().rules().scripts_on_full_disk) {
+  if (flags == kDiskFull && spec.is(kv::kScript) && batch_flags != nullptr) {
     *batch_flags |= kv::kOnFullDisk;
     return std::nullopt;
   }

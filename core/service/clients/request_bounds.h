@@ -1,6 +1,6 @@
 // How large a command or transaction may be now.
 //
-// Before cluster version 4 it must fit into one log entry. Later it may be staged (core/kv/staging.h). Every node on
+// A long one is staged (core/kv/staging.h). Every node on
 // its way holds several copies of it, so the bounds shrink with the smallest memory budget that this node has heard of.
 #pragma once
 
@@ -20,7 +20,7 @@ inline RequestBounds request_bounds(const LocalNode& local) {
   constexpr size_t kSmallBudget = 128 * limits::kMiB;
   const Tuning& tuning = local.env.tuning;
   const size_t budget = std::clamp(local.storage.budgets.smallest(), kSmallBudget, kAmpleBudget);
-  const size_t spare = local.map.map().rules().long_values ? budget - kSmallBudget : 0;
+  const size_t spare = budget - kSmallBudget;
   const auto between = [spare](size_t least, size_t most) {
     return least + (most - least) * spare / (kAmpleBudget - kSmallBudget);
   };

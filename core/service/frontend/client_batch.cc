@@ -313,9 +313,7 @@ void explain_cross_slot(Clients& clients, const Client& client) {
   if (clients.cross_slot_logged_at && now < *clients.cross_slot_logged_at + kInterval) return;
   clients.cross_slot_logged_at = now;
   env::log(clients.local.env.trace, env::Level::kWarn, "client",
-           "answered CROSSSLOT to {}: keys of several slots can be used together only when all nodes are upgraded, and "
-           "never beside a command about a whole slot; until then give them one hash tag, as in {{jobs}}:waiting and "
-           "{{jobs}}:active",
+           "answered CROSSSLOT to {}: a command about a whole slot cannot be used together with keys of other slots",
            env::to_string(client.stream->peer()));
 }
 

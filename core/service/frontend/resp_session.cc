@@ -127,9 +127,6 @@ void RespSession::dispatch(Args args) {
   std::string error;
   const kv::CommandSpec* spec = node::commands().check(args, error, kv::Sender::kClient, input_.bounds());
   if (!spec) return transaction_.answer_malformed(args[0], error);
-  if (spec->is(kv::kNoOpBeforeVersion4) &&
-      !server_.local.map.map().rules().has_commands_of(kv::version_of_command(*spec)))
-    spec = &no_op_for(*spec);
   server_.clients.pause.is_on() && is_paused(*spec, args) ? dispatch_after_pause(*spec, args)
                                                           : dispatch_checked(*spec, args);
 }
@@ -190,9 +187,7 @@ std::optional<std::string> RespSession::refuse_command(const kv::CommandSpec& sp
   if (auto refusal = refusal_for_import(server_.local.map.map(), client_, spec, args, numbering_.has_number()))
     return refusal;
   if (server_.local.map.map().rules().is_newest()) return std::nullopt;
-  const uint8_t database = transaction_.database();
-  return refusal_for_version(server_.local, spec, args, database,
-                             client_.last_active + server_.local.config.request_timeout);
+  return refusal_for_version(server_.local, spec, args, client_.last_active + server_.local.config.request_timeout);
 }
 
 void RespSession::add_data_command(const kv::CommandSpec& spec, Args args) {

@@ -9,7 +9,6 @@
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"
 #include "core/service/elements.h"
-#include "core/service/routing/version_gate.h"
 
 namespace mneme::node {
 
@@ -57,16 +56,12 @@ void Transaction::clear() {
   watched_.clear();
   lacks_guard_ = false;
   for_all_shards_.reset();
-  slot_ = kv::kNoSlot;
 }
 
-// For a command that no transaction may have. `old_error`: Redis 7.0 answers that, and the transaction goes on.
-void Transaction::refuse_inside(std::string_view name, std::string_view old_error) {
-  const bool is_old = !clients_.local.map.map().rules().valkey_replies;
-  if (is_old && !old_error.empty()) return batch_.answer_error(old_error);
+// For a command that no transaction may have.
+void Transaction::refuse_inside(std::string_view name) {
   abort();
-  batch_.answer_error(is_old ? std::string(kv::kNotInTransaction)
-                             : fmt::format("ERR Command '{}' not allowed inside a transaction", name));
+  batch_.answer_error(fmt::format("ERR Command '{}' not allowed inside a transaction", name));
 }
 
 bool Transaction::is_held_by(const ClientPause& pause) const {
@@ -75,7 +70,7 @@ bool Transaction::is_held_by(const ClientPause& pause) const {
 }
 
 void Transaction::watch(Args args) {
-  if (is_open()) return refuse_inside("watch", "ERR WATCH inside MULTI is not allowed");
+  if (is_open()) return refuse_inside("watch");
   batch_.execute();  // the connection's earlier writes are no changes
   const std::optional<std::string> error = add_guards(args.subspan(1));
   if (!error) return batch_.answer(put_ok);
@@ -111,7 +106,7 @@ void Transaction::unwatch(Args /*args*/) {
 }
 
 void Transaction::multi(Args /*args*/) {
-  if (is_open()) return refuse_inside("multi", "ERR MULTI calls can not be nested");
+  if (is_open()) return refuse_inside("multi");
   state_ = State::kQueueing;
   database_ = client_.database;
   batch_.answer(put_ok);
@@ -123,19 +118,13 @@ void Transaction::discard(Args /*args*/) {
   batch_.answer(put_ok);
 }
 
-// Checks a command of a transaction that the state machine executes. `slot`: see refuse_in_transaction().
-//
-// Without two-phase commit, a transaction on several data shards must have its keys in one slot. If it has a sequence
-// number, that is not checked here, but by the shard that has its first slot: only that shard knows whether an earlier
-// attempt was executed before a split.
-std::optional<std::string_view> Transaction::refuse_queued(const kv::CommandSpec& spec, Args args,
-                                                           uint16_t& slot) const {
-  const bool has_two_phase_commit = clients_.local.map.map().rules().cross_shard_transactions;
+// Checks a command of a transaction that the state machine executes.
+std::optional<std::string_view> Transaction::refuse_queued(const kv::CommandSpec& spec, Args args) const {
   const size_t data_shards = numbering_.has_number() ? 1 : clients_.local.data_shards();
   // The first command for a shard decides whether all concern all shards, or none does.
   if (data_shards > 1 && for_all_shards_.value_or(is_for_all_shards(spec)))
     return is_for_all_shards(spec) ? std::nullopt : std::optional(kMixedWithAllShards);
-  if (auto why = refuse_in_transaction(spec, args, data_shards, has_two_phase_commit, slot)) return why;
+  if (auto why = refuse_in_transaction(spec, args, data_shards)) return why;
   // The only data shard executes the transaction, and would count keys that another node answers for.
   const ShardFilter covers = router_.shards_covered_by(spec);
   const shard::Shard* shard = covers ? clients_.local.map.map().shard(clients_.local.map.map().owner_of(0)) : nullptr;
@@ -150,22 +139,11 @@ void Transaction::queue(const kv::CommandSpec& spec, Args args) {
   };
   if (std::holds_alternative<kv::SessionFunction>(spec.execute)) {
     if (spec.publishes()) return queue(*kv::store_commands().find(spec.name), args);
-    if (spec.traits.transaction != kv::TransactionEffect::kDropsGuards) return refuse_inside(spec.name, {});
+    if (spec.traits.transaction != kv::TransactionEffect::kDropsGuards) return refuse_inside(spec.name);
   }
-  const bool is_early_scan =
-      spec.traits.gather == kv::Gather::kCursor && !clients_.local.map.map().rules().scan_in_transactions;
-  if (spec.is(kv::kNoMulti) || is_early_scan) return refuse_inside(spec.name, {});
+  if (spec.is(kv::kNoMulti)) return refuse_inside(spec.name);
   if (const auto refusal = refusal_for_room(clients_, spec, args)) return refuse(*refusal);
-  if (!spec.is(kv::kLocal)) {
-    std::optional<std::string_view> why = refuse_queued(spec, args, slot_);
-    if (why == kv::kCrossSlot) {
-      if (const auto late =
-              await_cross_shard(clients_.local, client_.last_active + clients_.local.config.request_timeout))
-        return refuse(*late);
-      why = refuse_queued(spec, args, slot_);
-    }
-    if (why) return refuse(*why);
-  }
+  if (const auto why = spec.is(kv::kLocal) ? std::nullopt : refuse_queued(spec, args)) return refuse(*why);
   if (state_ == State::kQueueing) {
     ClientRequest* request = add(spec, args);
     if (request == nullptr) return refuse(transaction_too_large(clients_));
@@ -183,7 +161,6 @@ std::optional<std::string> Transaction::refuse_exec() {
   if (state_ == State::kAborted) return "EXECABORT Transaction discarded because of previous errors.";
   if (!clients_.local.ready) return std::string(kStarting);
   if (const auto refusal = numbering_.refusal()) return std::string(*refusal);
-  uint16_t slot = kv::kNoSlot;
   for (ClientRequest& request : requests_) {
     if (!is_guard(request))
       if (const auto refusal =
@@ -193,8 +170,7 @@ std::optional<std::string> Transaction::refuse_exec() {
     if (bytes_ > request_bounds(clients_.local).transaction_bytes) return because_of(transaction_too_large(clients_));
     if (!is_for_shard(request)) continue;
     if (const auto refusal = refusal_for_room(clients_, *request.spec, request.args())) return because_of(*refusal);
-    const auto why = refuse_queued(*request.spec, request.args(), slot);
-    if (why == kv::kCrossSlot) explain_cross_slot(clients_, client_);
+    const auto why = refuse_queued(*request.spec, request.args());
     if (why) return because_of(why->substr(why->find(' ') + 1));
   }
   return std::nullopt;

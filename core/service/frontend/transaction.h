@@ -52,10 +52,10 @@ class Transaction {
   ClientRequest* add(const kv::CommandSpec& spec, kv::Args args);
   // These return the error if the command must be refused.
   std::optional<std::string> add_guards(kv::Args keys);
-  std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args, uint16_t& slot) const;
+  std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec, kv::Args args) const;
   std::optional<std::string> refuse_exec();
 
-  void refuse_inside(std::string_view name, std::string_view old_error);
+  void refuse_inside(std::string_view name);
   void submit();
 
   Clients& clients_;
@@ -70,7 +70,6 @@ class Transaction {
   std::set<std::pair<uint8_t, std::string>> watched_;  // the database and key of each guard
   bool lacks_guard_ = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
   std::optional<bool> for_all_shards_;                 // of the first request that is not local
-  uint16_t slot_ = kv::kNoSlot;                        // hash slot of the commands' keys
   uint8_t database_ = 0;                               // set by MULTI; a queued SELECT changes it
 };
 

@@ -132,8 +132,7 @@ bool Batcher::tries_as_reads(std::span<Request* const> requests) {
   const auto may_read = [](const Request* one) {
     return (one->spec->is(kv::kScript) || one->spec->is(kv::kRead)) && may_share_read(one) && !one->meta.session;
   };
-  return std::ranges::all_of(requests, may_read) && map_.map().rules().scripts_as_reads &&
-         std::ranges::all_of(requests, [this](const Request* one) {
+  return std::ranges::all_of(requests, may_read) && std::ranges::all_of(requests, [this](const Request* one) {
            return !one->spec->is(kv::kScript) || script_hints_.is_worth_trying(*one);
          });
 }
@@ -167,10 +166,6 @@ void Batcher::settled(Batch& batch) {
 Batcher::Member::Member(Batcher& batcher, std::span<Request* const> requests, bool joins_reads)
     : batcher_(batcher), settled_(batcher.env_.scheduler) {
   const shard::Map& map = batcher.map_.map();
-  if (!map.rules().shared_batches) {
-    rest_.assign(requests.begin(), requests.end());
-    return;
-  }
   parts_.reserve(std::min({requests.size(), map.shards().size() - 1, kUsualShards}));
   for (Request* request : requests) {
     const GroupId group = request->group ? request->group : map.owner_of(request->slot);
@@ -204,7 +199,7 @@ void Batcher::Member::join(Part& part, bool joins_reads) {
   } else if (batcher_.tries_as_reads(requests)) {
     part.has_read_scripts = true;
     for (Request* request : requests) request->meta.flags |= request->spec->is(kv::kScript) ? kv::kAsRead : 0;
-  } else if (batcher_.map_.map().rules().shared_units && std::ranges::all_of(requests, may_share_as_unit)) {
+  } else if (std::ranges::all_of(requests, may_share_as_unit)) {
     kind = kUnits;
   } else {
     return;

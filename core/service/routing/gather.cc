@@ -39,7 +39,7 @@ Result<void> gather_oks(Replies replies, std::string& out) {
   return {};
 }
 
-Result<void> gather_all_have(Replies replies, std::string& out, bool any_suffices) {
+Result<void> gather_all_have(Replies replies, std::string& out) {
   std::vector<std::string_view> rests(replies.begin(), replies.end());
   int64_t size = 0;
   for (std::string_view& rest : rests) size = std::max(size, TRY(take_number(rest, '*')));
@@ -47,7 +47,7 @@ Result<void> gather_all_have(Replies replies, std::string& out, bool any_suffice
   for (int64_t i = 0; i < size; ++i) {
     size_t having = 0;
     for (std::string_view& rest : rests) having += TRY(take_number(rest, ':')) == 1 ? 1 : 0;
-    protocol::put_integer(out, having >= (any_suffices ? 1 : rests.size()) ? 1 : 0);
+    protocol::put_integer(out, having > 0 ? 1 : 0);
   }
   for (const std::string_view rest : rests) TRY(nothing_left(rest));
   return {};

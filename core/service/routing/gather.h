@@ -20,8 +20,8 @@ using Replies = std::span<const std::string_view>;
 Result<void> gather_sum(Replies replies, std::string& out);
 // Replies: +OK. Result: +OK.
 Result<void> gather_oks(Replies replies, std::string& out);
-// Replies: arrays of 0 and 1, of one length. Result: such an array, with 1 where all, or any, of them have it.
-Result<void> gather_all_have(Replies replies, std::string& out, bool any_suffices = false);
+// Replies: arrays of 0 and 1, of one length. Result: such an array, with 1 where any of them has it.
+Result<void> gather_all_have(Replies replies, std::string& out);
 // Replies: bulk strings and nulls. Result: one of the strings, chosen by `pick`; null if there is none.
 Result<void> gather_pick(Replies replies, uint64_t pick, std::string& out);
 // Replies: arrays of bulk strings and nulls. Result: one array of all elements.

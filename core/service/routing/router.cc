@@ -60,7 +60,7 @@ bool is_finished(const Request* request) {
 // True if a command for all shards was refused by the only shard, which has split. Sent to the two halves without a
 // number, it could reach only one of them for good.
 bool needs_number_now(auto& scatters, const shard::Map& map) {
-  if (map.shards().size() <= 2 || !map.rules().ordered_commands) return false;
+  if (map.shards().size() <= 2) return false;
   return std::ranges::any_of(scatters, [](Scatter& scatter) {
     const Scatter::Part& part = scatter.parts().front();
     return scatter.parts().size() == 1 && part.spec->is(kv::kOrdered) && !part.meta.session &&
@@ -84,8 +84,6 @@ Router::Router(Env& env, const Config& config, const Identity& identity, replica
       coordinator_(env, config, identity, map, calls_, storage, replicas.forwards().reply_memory,
                    [this](Request& listing) { execute(std::array{&listing}, Reads::kLeader); }) {}
 
-bool Router::has_two_phase_commit() const { return map_.map().rules().cross_shard_transactions; }
-
 // Goes by the shard map and not by the roles of the replicas here. The map names one master for each shard also during
 // an election, so the sum over all nodes lacks no shard.
 ShardFilter Router::shards_covered_by(const kv::CommandSpec& spec) const {
@@ -103,7 +101,7 @@ ShardFilter Router::shards_covered_by(const Request& request) const {
 // For MSET, DEL and UNLINK on several shards.
 bool Router::is_atomic_write(const Request& request) const {
   const size_t keys = (request.words.size() - 1) / static_cast<size_t>(request.spec->key_step);
-  return map_.map().rules().atomic_multi_key_writes && !request.meta.session && keys <= limits::kMaxCommandArgs;
+  return !request.meta.session && keys <= limits::kMaxCommandArgs;
 }
 
 Router::Work Router::route(std::span<Request* const> requests, bool divides) const {
@@ -129,7 +127,7 @@ Router::Work Router::route(std::span<Request* const> requests, bool divides) con
     }
     Route route = route_of(*request.spec, request.args(), map_.map().slot_rules());
     const bool is_read = request.spec->is(kv::kRead);
-    if (route.spread == Spread::kSlots && has_two_phase_commit() && (is_read || is_standalone)) {
+    if (route.spread == Spread::kSlots && (is_read || is_standalone)) {
       route.spread = Spread::kAtomicOverSlots;
       if (is_read && request.meta.session) request.meta = request.meta.for_read();  // a retry reads again
     }
@@ -161,19 +159,6 @@ Router::Work Router::route(std::span<Request* const> requests, bool divides) con
   return work;
 }
 
-// With several data shards and no two-phase commit, settles the requests that must be atomic over several slots with an
-// error. Called before each attempt, because a cluster's only data shard may have been split since the last one. A
-// request with a session is sent all the same, to the shard that has its first slot: if it was executed before the
-// split, the session there still has its reply.
-void Router::refuse_crossing(const std::vector<Request*>& requests) const {
-  if (map_.map().shards().size() <= 2 || has_two_phase_commit()) return;
-  for (Request* request : requests) {
-    if (!request->atomic_over_slots || request->meta.session) continue;
-    request->settle(Outcome::kDone, {});
-    request->refuse({kv::Refusal::kCrossSlot});
-  }
-}
-
 std::list<replica::Call> Router::calls_for(const std::vector<Request*>& requests) {
   std::vector<std::pair<GroupId, std::vector<Request*>>> batches;
   for (Request* request : requests) {
@@ -194,7 +179,6 @@ void Router::run(Work& work, Instant& deadline) {
   uint64_t version = map_.version();
   std::vector<Request*> unfinished = work.sent;
   for (bool is_first = true;;) {
-    refuse_crossing(unfinished);
     std::erase_if(unfinished, is_finished);
     if (unfinished.empty()) return;
     const Request* const oldest = unfinished.front();
@@ -221,8 +205,7 @@ Router::Next Router::attempt_wave(Work& work, const std::vector<Request*>& unfin
                                   Instant& deadline) {
   if (coordinator_.has_hints())
     if (const std::optional<Next> next = follow_hints(unfinished, deadline)) return *next;
-  if (!work.has_waves || !has_two_phase_commit() || map_.map().shards().size() <= 2)
-    return attempt_batches(work, unfinished, is_first, deadline);
+  if (!work.has_waves || map_.map().shards().size() <= 2) return attempt_batches(work, unfinished, is_first, deadline);
   const auto [way, size] =
       next_wave(unfinished, map_.map(), appears_standalone(config_, map_.map()), env_.tuning.loan_units);
   const Requests wave = Requests(unfinished).first(size);
@@ -282,7 +265,7 @@ Router::Next Router::overcome(Work& work, Requests unit, kv::Refusal obstacle, I
   }
   if (obstacle.number != 0 && std::exchange(work.last_lock_id, obstacle.number) != obstacle.number) ++work.conflicts;
   const bool is_of_client = !unit.back()->spec->is(kv::kInternal);
-  if (work.conflicts > kConflictsBeforeLocking && has_two_phase_commit() && is_of_client && can_cross_shards(unit)) {
+  if (work.conflicts > kConflictsBeforeLocking && is_of_client && can_cross_shards(unit)) {
     if (coordinator_.execute(unit, deadline)) return after_coordinator(unit);
     for (Request* request : unit)
       request->settle(Outcome::kNotDone, kLockedKeys);  // too large; it needs no coordinator
@@ -360,7 +343,7 @@ ClusterBarrier Router::make_barrier(Duration duration, bool stops_writes) {
 
 // Each shard decides by itself whether a command of a session is a retry, so such a command gets no number.
 void Router::change_all_shards(Request& request, Instant deadline) {
-  if (map_.map().rules().ordered_commands && !request.meta.session) return ordered_.execute(request, deadline);
+  if (!request.meta.session) return ordered_.execute(request, deadline);
   const auto scatter = [&] { execute_together(std::array{&request}, Reads::kLeader, deadline); };
   if (!ordered_.with_all_shards(*request.spec, deadline, scatter))
     request.settle(Outcome::kNotDone, "not all shards have answered");
@@ -392,7 +375,7 @@ bool Router::goes_alone(Requests unit) const {
   if (first.meta.flags & kv::kInTransaction)
     return is_sharded && !first.meta.session &&
            std::ranges::all_of(unit, [](const Request* one) { return is_for_all_shards(*one->spec); });
-  return spec.traits.gather == kv::Gather::kCursor || (spec.is(kv::kOrdered) && is_sharded && has_two_phase_commit());
+  return spec.traits.gather == kv::Gather::kCursor || (spec.is(kv::kOrdered) && is_sharded);
 }
 
 // The pause begins when the leader has caught up, because the replica here may be faster.

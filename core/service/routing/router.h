@@ -102,14 +102,12 @@ class Router {
   // What an attempt calls for.
   enum class Next : uint8_t { kPause, kRetry, kNewTimeout };
 
-  bool has_two_phase_commit() const;
   bool has_new_layout(const Work& work) const { return work.layout != map_.map().layout().number; }
   bool goes_alone(Requests unit) const;
   ShardFilter shards_covered_by(const replica::Request& request) const;
   bool is_atomic_write(const replica::Request& request) const;
   // `divides`: an MSET, DEL or UNLINK has been too large for one commit.
   Work route(std::span<replica::Request* const> requests, bool divides = false) const;
-  void refuse_crossing(const std::vector<replica::Request*>& requests) const;
   // One call per group, in the order in which the groups first occur.
   std::list<replica::Call> calls_for(const std::vector<replica::Request*>& requests);
   void follow_splits(Work& work, std::vector<replica::Request*>& unfinished);

@@ -1,6 +1,5 @@
 #include "core/service/routing/scan_shards.h"
 
-#include "core/kv/refusal_sentences.h"
 #include "core/protocol/reply.h"
 #include "core/service/routing/scan.h"
 #include "core/transport/backoff.h"
@@ -10,8 +9,6 @@ namespace mneme::node {
 void scan_shards(Env& env, const MapCache& map, const ShardFilter& covers, replica::Request& request, Instant deadline,
                  const std::function<void(replica::Request&)>& attempt) {
   using replica::Outcome;
-  constexpr std::string_view kScanNeedsUpgrade =
-      "ERR SCAN needs a shard whose leader runs an earlier release; repeat the call when all nodes are upgraded";
   auto refuse = [&](std::string_view error) {
     request.settle(Outcome::kDone, {});
     protocol::put_error(request.text, error);
@@ -26,7 +23,6 @@ void scan_shards(Env& env, const MapCache& map, const ShardFilter& covers, repli
     part.slot = ask->slot;
     attempt(part);
     if (part.outcome != Outcome::kDone || part.refusal.is_obstacle()) {
-      if (part.text == kv::kUnknownToLeader) return refuse(kScanNeedsUpgrade);
       if (!backoff.sleep(env, deadline)) return request.settle(Outcome::kNotDone, part.text);
     } else if (part.refusal.is(kv::Refusal::kRestoring)) {
       return refuse(kv::sentence_of(part.refusal));

@@ -63,20 +63,11 @@ Route route_of(const CommandSpec& spec, Args args, const shard::SlotRules& rules
   return route;
 }
 
-std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, Args args, size_t shards,
-                                                      bool has_two_phase_commit, uint16_t& slot) {
-  const Route route = route_of(spec, args, {});  // slots matter only before placement rules exist
-  switch (route.spread) {
+std::optional<std::string_view> refuse_in_transaction(const CommandSpec& spec, Args args, size_t shards) {
+  switch (route_of(spec, args, {}).spread) {
     case Spread::kSlot:
-      if (route.slot == kv::kNoSlot) return {};
-      if (shards > 1 && !has_two_phase_commit && slot != kv::kNoSlot && slot != route.slot) return kv::kCrossSlot;
-      slot = route.slot;
-      return {};
     case Spread::kSlots:
-    case Spread::kAtomicOverSlots:
-      if (shards > 1 && !has_two_phase_commit) return kv::kCrossSlot;
-      slot = route.slot;
-      return {};
+    case Spread::kAtomicOverSlots: return {};
     case Spread::kScan:
     case Spread::kShards: return shards > 1 ? std::optional(kMixedWithAllShards) : std::nullopt;
     case Spread::kMeta: return kv::kNotInTransaction;
@@ -139,7 +130,6 @@ Scatter::Scatter(Request& whole, const shard::SlotRules& rules, const shard::Map
 
 Scatter::Scatter(Request& whole, const shard::Map& map, const ShardFilter& covers) : whole_(whole) {
   CHECK(map.cluster());
-  shards_share_scripts_ = map.rules().cross_shard_transactions;
   if (whole.spec->traits.gather == Gather::kByKey) limit_ = limit_of_range(whole.args());
   for (const auto& [group, shard] : map.shards()) {
     if (shard.slots.empty() || (covers && !covers(shard))) continue;
@@ -227,7 +217,7 @@ Result<void> Scatter::gather(std::span<const std::string_view> replies, uint64_t
     switch (whole_.spec->traits.gather) {
       case Gather::kSum: return gather_sum(replies, out);
       case Gather::kAllOk: return gather_oks(replies, out);
-      case Gather::kAllHave: return gather_all_have(replies, out, shards_share_scripts_);
+      case Gather::kAllHave: return gather_all_have(replies, out);
       case Gather::kInOrder: return gather_in_order(replies, part_of_key_, out);
       case Gather::kAny: return gather_pick(replies, pick, out);
       case Gather::kConcatenated: return gather_concatenated(replies, out);

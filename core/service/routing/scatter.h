@@ -67,13 +67,10 @@ inline constexpr std::string_view kMixedWithAllShards =
     "ERR Command not allowed inside a transaction: with several shards, a command about all keys cannot stand beside "
     "WATCH or commands on single keys";
 
-// Checks whether the command can be part of a transaction whose keys are in `slot` (kNoSlot: no key yet). Returns the
-// text of an error if not; otherwise updates `slot`. Not for commands with kNoMulti. With several data shards and
-// without two-phase commit, all its keys must be in one slot. A shard may be split while commands are queued, so EXEC
-// must check again.
+// The text of an error if the command cannot be part of a transaction. Not for commands with kNoMulti. A shard may be
+// split while commands are queued, so EXEC must check again.
 [[nodiscard]] std::optional<std::string_view> refuse_in_transaction(const kv::CommandSpec& spec, kv::Args args,
-                                                                    size_t shards, bool has_two_phase_commit,
-                                                                    uint16_t& slot);
+                                                                    size_t shards);
 
 // The outcome of the whole command. kDone: all parts are. kNotDone: no part of a write was executed, or some part of a
 // read was not. Otherwise kUnknown. No part may be kPending.
@@ -114,7 +111,6 @@ class Scatter {
   replica::Request& whole_;
   std::deque<Part> parts_;
   std::vector<uint32_t> part_of_key_;  // MGET: for each key, the index of its part
-  bool shards_share_scripts_ = false;  // SCRIPT EXISTS: EVALSHA finds the script of any shard
   uint64_t limit_ = UINT64_MAX;        // RANGE: maximum number of pairs
 };
 

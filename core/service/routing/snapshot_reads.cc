@@ -40,8 +40,8 @@ bool SnapshotReads::execute(Requests units) {
   const auto may_read = [](const Request* one) {
     return (one->spec->is(kv::kScript) || kv::reads_named_keys(*one->spec)) && !one->meta.session;
   };
-  if (!std::ranges::all_of(units, may_read) || !node_.map.map().rules().scripts_as_reads ||
-      node_.env.clock.now() < resumes_at_ || !hints_.is_worth_trying(*units.front()))
+  if (!std::ranges::all_of(units, may_read) || node_.env.clock.now() < resumes_at_ ||
+      !hints_.is_worth_trying(*units.front()))
     return false;
   LocalSnapshot snapshot(node_);
   const bool is_done = read(units, snapshot) && wait_for_read_indexes(snapshot) && snapshot.holds();

@@ -1,7 +1,4 @@
-// Keeps commands that nodes of an earlier release cannot execute out of a cluster that still has such nodes.
-//
-// Every cluster is founded with version 1, because its founders may run different releases. The version rises as soon
-// as the meta group's leader knows that all nodes support more. Commands wait for that, so a new cluster takes them.
+// Keeps the commands that nodes of the last release cannot execute out of a cluster that still has such nodes.
 #pragma once
 
 #include <optional>
@@ -11,11 +8,9 @@
 
 namespace mneme::node {
 
-// Returns the text of an error if the command must be refused. May suspend until `deadline`.
+// Returns the text of an error if the command must be refused. If no node is known to hold the cluster version back,
+// suspends until it has risen, or until `deadline`.
 std::optional<std::string> refusal_for_version(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args,
-                                               uint8_t database, Instant deadline);
-// For keys of several slots in a transaction. Waits while a new cluster is about to allow them, and returns the text of
-// an error if `deadline` passes.
-std::optional<std::string> await_cross_shard(const LocalNode& local, Instant deadline);
+                                               Instant deadline);
 
 }  // namespace mneme::node

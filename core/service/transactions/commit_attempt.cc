@@ -64,8 +64,7 @@ void CommitAttempt::add_requests(const Asking& asking, std::deque<Request>& requ
     words.insert(words.end(), asking.keys.begin(), asking.keys.end());
     requests.emplace_back(words);
   }
-  std::vector<std::string> fetch{"mneme.fetch", kv::encode_word(asking.fetch)};
-  if (context_.rules.brief_fetches) fetch.emplace_back("brief");
+  std::vector<std::string> fetch{"mneme.fetch", kv::encode_word(asking.fetch), "brief"};
   requests.emplace_back(fetch);
 }
 

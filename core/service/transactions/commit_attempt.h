@@ -42,7 +42,6 @@ class CommitAttempt {
     ParticipantNews& news;
     size_t most_bytes;  // that the transaction may fetch
     size_t most_keys = tuning.loan_keys;
-    const Rules& rules = kNewestRules;
   };
   CommitAttempt(const Context& context, const kv::TransactionId& id, kv::Age age)
       : context_(context), id_(id), age_(age) {}

@@ -148,8 +148,7 @@ void CommitGroup::dissolve() {
     if (KeyQueues::Place* place = queues_.find(follower.ticket)) place->shared_requests = {};
 }
 
-void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> requests, const Rules& rules,
-                  replica::ReplyMemory& memory) {
+void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> requests, replica::ReplyMemory& memory) {
   size_t reply_bytes = 0;
   for (size_t at = 0; Request * request : requests) {
     const std::string_view reply = member.replies.text(at);
@@ -162,7 +161,7 @@ void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> r
       request->text = std::move(member.replies.buffer());
     else
       request->text = reply;
-    if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text, rules);
+    if (request->spec->is(kv::kScript) && !request->refusal) kv::mark_script_error(request->text);
     memory.keep(*request, std::exchange(reply_bytes, reply_bytes + request->text.size()));
   }
   give_messages(member, requests);

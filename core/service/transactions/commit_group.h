@@ -71,7 +71,7 @@ class CommitGroup {
 };
 
 // Settles the requests of a member whose changes are committed.
-void give_replies(kv::PrivateResult::Member& member, std::span<replica::Request* const> requests, const Rules& rules,
+void give_replies(kv::PrivateResult::Member& member, std::span<replica::Request* const> requests,
                   replica::ReplyMemory& memory);
 // After give_replies() for all members: gives the receipt of their COMMIT to each unit that has published.
 void share_receipt(replica::Receipt receipt, std::span<replica::Request* const> requests);

@@ -211,8 +211,7 @@ Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<
   const GroupId primary = key ? map_.map().owner_of_key(*key) : map_.map().owner_of(0);
   const auto round = news_.rounds.find(primary);
   const kv::TransactionId id{primary, round != news_.rounds.end() ? round->second : 0, identity_.node, open->number};
-  const CommitAttempt::Context context{env_.tuning,           env_.trace,          news_,
-                                       memory_.small_bytes(), memory_.most_keys(), map_.map().rules()};
+  const CommitAttempt::Context context{env_.tuning, env_.trace, news_, memory_.small_bytes(), memory_.most_keys()};
   open->attempt = std::make_unique<CommitAttempt>(context, id, unit.age);
   Try one{unit, group, open, *open->attempt, key};
   if (unit.is_large) give_room(one);
@@ -489,7 +488,7 @@ void Coordinator::deliver(Try& one, kv::PrivateResult& result) {
   one.unit.place.pass_time();
   for (size_t at = 0; kv::PrivateResult::Member & member : result.members) {
     const std::span<Request* const> requests = one.group.requests_of(at++);
-    give_replies(member, requests, map_.map().rules(), reply_memory_);
+    give_replies(member, requests, reply_memory_);
     storage_.announcer.announce(member.effects, /*is_responsible=*/true, requests.back()->connection);
   }
 }

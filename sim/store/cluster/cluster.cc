@@ -42,6 +42,10 @@ void KvCluster::make_config(uint32_t n) {
   node::Config& config = servers_[n - 1].config;
   config.listen = nodes_.address(n);
   if (n <= founders) servers_[n - 1].installed_version -= static_cast<uint32_t>(options_[KvOption::previous_release]);
+  if (options_[KvOption::old_entries] != 0) {
+    servers_[n - 1].installed_version = kLeastPeerClusterVersion;
+    config.entry_version = kVersionOfFlatValues;
+  }
   config.id = NodeId();
   if (n <= founders && options_[KvOption::discovery] != 0 && founders > 1 && !external_node) {
     config.advertise = config.listen;
@@ -81,8 +85,7 @@ void KvCluster::make_config(uint32_t n) {
   config.secrets = {"the secret of the cluster"};
   config.shards = static_cast<uint32_t>(options_[KvOption::shards]);
   config.replication_factor = static_cast<uint32_t>(options_[KvOption::copies]);
-  if (options_[KvOption::together] != 0 && options_[KvOption::previous_release] == 0)
-    config.together = shard::SlotRules::parse(kPlacementRules).value();
+  if (options_[KvOption::together] != 0) config.together = shard::SlotRules::parse(kPlacementRules).value();
   if (options_[KvOption::events] != 0 && options_[KvOption::applications] != 0) config.notify_keyspace_events = "$E";
   config.balance = options_[KvOption::balance] != 0;
   config.split_bytes = static_cast<uint64_t>(options_[KvOption::split_above]) * limits::kKiB;

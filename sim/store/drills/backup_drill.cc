@@ -70,10 +70,11 @@ class BackupDrill {
       TRY(node_.take_turns(client_, is_large ? 0 : draw(0, 3)));
       TRY(run_with_failures(Tool::kBackup));
     }
-    if (!node_.has_previous_version() && draw(0, 2) == 0) return undo_mistakes();
+    if (node_.has_previous_version()) return {};  // a later round restores its flat collections
+    if (draw(0, 2) == 0) return undo_mistakes();
     TRY(connection_.call({"FLUSHALL"}));
     TRY(connection_.call({"SCRIPT", "FLUSH"}));
-    if (!node_.has_previous_version()) TRY(connection_.call({"FUNCTION", "FLUSH"}));
+    TRY(connection_.call({"FUNCTION", "FLUSH"}));
     TRY(make_mistake(nth));
     // A node refuses all writes while its sessions take half of its budget.
     const std::string info = TRY(connection_.call({"INFO", "memory"})).text;
@@ -81,10 +82,6 @@ class BackupDrill {
     take_until(sessions, "mem_account_sessions:");
     const bool has_limit = is_large && leading_number(sessions) < kLargeFieldBytes;
     if (has_limit) TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(2 * kLargeFieldBytes)}));
-    if (has_limit && node_.has_previous_version()) {  // a flat collection may have half of the budget
-      TRY(refuses(Tool::kRestore, access_, "--max-memory"));
-      TRY(connection_.call({"CONFIG", "SET", "maxmemory", fmt::to_string(draw(0, 1) * 3 * kLargeFieldBytes)}));
-    }
     TRY(restore_with_users());
     if (has_limit) TRY(connection_.call({"CONFIG", "SET", "maxmemory", "0"}));
     return node_.mixer().audit(client_);
@@ -102,9 +99,7 @@ class BackupDrill {
     GuardedDisk folder(env_, std::move(guard), kBackupDirectory);
     Env env = folder.env(env_.tuning);
     has_warned_ = false;
-    const backup::Progress progress{.warn = [this](std::string_view sentence) {
-      has_warned_ |= sentence != backup::kClientsAreNotRefused || !node_.has_previous_version();
-    }};
+    const backup::Progress progress{.warn = [this](std::string_view /*sentence*/) { has_warned_ = true; }};
     if (tool == Tool::kBackup)
       TRY(backup::take(env, access, {.keep = 1}, progress));  // so each backup removes files
     else if (tool == Tool::kRestore)

@@ -50,10 +50,12 @@ class LoneNode {
     config_.segment_bytes = 16 * limits::kKiB;
     config_.checkpoint_log_bytes = limits::kKiB << machine.draw(0, 2);
     // With the older version, the node's collections are flat until one of its next starts.
-    if (const uint64_t shape = machine.draw(0, 4); shape == 0)
-      config_.cluster_version = first_version_with(&Rules::paged_values) - 1;
-    else if (shape > 2)
+    if (const uint64_t shape = machine.draw(0, 4); shape == 0) {
+      config_.cluster_version = kLeastPeerClusterVersion;
+      config_.entry_version = first_version_with(&Rules::paged_values) - 1;
+    } else if (shape > 2) {
       config_.shards = static_cast<uint32_t>(machine.draw(2, 4));
+    }
     may_watch_flat_key_ = has_previous_version() && tuning_.packed_fields == 1;  // that hash has two fields
     mixer_ = new_mixer();
   }
@@ -63,7 +65,10 @@ class LoneNode {
   // Starts the node, compares its keys with the model, and runs the client. `kinds` and the result are those of
   // ToolMachine::run().
   Result<void> run(const Client& client, uint64_t kinds = 0) {
-    if (machine_.draw(0, 3) == 0) config_.cluster_version = kClusterVersion;
+    if (machine_.draw(0, 3) == 0) {
+      config_.cluster_version = kClusterVersion;
+      config_.entry_version = 0;
+    }
     auto program = [&](Env& own) {
       // Some kinds of read stall, so that clients and flushes overtake the fiber that makes them.
       auto stall = [&, choice = machine_.draw(0, UINT32_MAX), left = 16](const DiskCall& call) mutable {

@@ -31,7 +31,7 @@ class KvCosts final : public RunPart {
                ledger_->peak(n), budget_kib_, most_bytes);
       if (const int64_t ms = world_.machine(n).cpu().longest_work() / kMillisecond; most_ms != 0 && ms > most_ms)
         report("long turn", "n{} computed for {} ms without a heartbeat; the limit is {} ms", n, ms, most_ms);
-      if (options_[KvOption::previous_release] >= kReleasesBeforeBudgets) continue;
+      if (options_[KvOption::old_entries] != 0) continue;
       if (options_[KvOption::longest_wait] != 0) check_waits(n);
       if (options_[KvOption::costly] != 0) check_unflushed(n);
     }

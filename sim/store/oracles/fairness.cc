@@ -131,7 +131,7 @@ class Fairness final : public RunPart {
 
   void check_budget(const raft::Entry& entry) const {
     auto batch = kv::BatchReader::open(*entry.payload);
-    if (options_[KvOption::previous_release] >= kReleasesBeforeBudgets || batch->header().rules().unit_budgets) return;
+    if (options_[KvOption::old_entries] != 0 || batch->header().rules().unit_budgets) return;
     kv::CommandMeta meta;
     for (std::vector<std::string_view> args; batch->next(meta, args);)
       if ((meta.flags & kv::kInTransaction) != 0)

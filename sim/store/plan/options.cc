@@ -116,9 +116,10 @@ Result<void> fit_options(Options& drawn, const Options& asked) {
   }
   if (drawn[KvOption::costly] != 0 && (drawn[KvOption::memory] < 256 || drawn[KvOption::memory] > 32'768))
     return contradiction("costly needs memory from 256 KiB to 32 MiB");
+  if (drawn[KvOption::old_entries] != 0 && (drawn[KvOption::nodes] != 1 || drawn[KvOption::shards] != 1))
+    return contradiction("old_entries needs nodes = 1 and shards = 1");
   // The model of the data types judges less in these runs, so they get its clients only on request.
-  if ((drawn[KvOption::memory] != 0 || drawn[KvOption::previous_release] != 0) && !asked.asked(KvOption::data_types))
-    drawn.fix(KvOption::data_types, 0);
+  if (drawn[KvOption::memory] != 0 && !asked.asked(KvOption::data_types)) drawn.fix(KvOption::data_types, 0);
   const int64_t largest = drawn[KvOption::value_bytes] * (drawn[KvOption::large_values] > 0 ? 100 : 1);  // bytes
   // Each attempt to read a value that exceeds the cache seeks its hundred pages in all files. With few descriptors that
   // takes over a thousand opens, of a tenth of a sync each, and no attempt might end within the request timeout. So

@@ -35,7 +35,8 @@ namespace mneme::sim {
   X(cluster, split_above, "KiB", 16, 8388608, 8388608, 8388608, "size above which a shard is split automatically")     \
   X(cluster, discovery, "", 0, 1, 1, 1, "1: founders have no ids, and find each other as with --founders", kSeldom, 0) \
   X(cluster, racks, "", 0, 9, 1, 2, "racks over which the nodes are spread; 0: they have none", kEven, 0)              \
-  X(cluster, previous_release, "", 0, 4, 0, 0, "founders are so many cluster versions behind until an upgrade")        \
+  X(cluster, previous_release, "", 0, 1, 0, 0, "1: the founders play the last release until an upgrade")               \
+  X(cluster, old_entries, "", 0, 1, 0, 0, "1: the log has entries of cluster version 3, so collections are flat")      \
   X(cluster, scale, "", 1, 256, 1, 1, "divides the limits of a command, transaction or script, and of replies")        \
   X(cluster, workers, "", 0, 1, 0, 1, "1: flushes and merges are jobs on other cores, as with --threads 2")            \
   X(cluster, together, "", 0, 1, 1, 1, "1: placement rules cover some keys, as with --together", kSeldom, 0)           \
@@ -97,8 +98,7 @@ namespace mneme::sim {
   X(properties, heal, "all|quorum", 0, 1, 0, 1, "nodes that must recover first when faults end; then all")
 // clang-format on
 
-// From this value of `previous_release` on, the founders have neither budgets nor loans.
-inline constexpr int64_t kReleasesBeforeBudgets = 3;
+inline constexpr uint32_t kVersionOfFlatValues = first_version_with(&Rules::paged_values) - 1;
 
 enum class KvOption : uint8_t {
 #define X(section, name, ...) name,

@@ -54,6 +54,7 @@ constexpr ScriptFlag kScriptFlags[] = {
     script_flag<&node::Config::replication_factor>("--copies"),
     script_flag<&node::Config::max_descriptors>("--descriptors"),
     script_flag<&node::Config::notify_keyspace_events>("--events"),
+    script_flag<&node::Config::entry_version>("--entry-version"),
     script_flag<&node::Config::founders>("--founders"),
     script_flag<&node::Config::id>("--id"),
     script_flag<&node::Config::join>("--join"),

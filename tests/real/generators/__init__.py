@@ -4,9 +4,9 @@
     WEIGHT                      how often its commands are drawn; those on strings and keys have about 100 together
     ALLOWED                     differences that its replies may have, in the form of ALLOWED in differential.py
     ALLOWED_IF_NEWER            optional; further ones, if the installed Redis is newer than 7.0
-    ALLOWED_IF_EITHER_IS_NEWER  optional; further ones, in that case or from cluster version 4 on
+    ALLOWED_IF_EITHER_IS_NEWER  optional; further ones, because Mneme answers as a newer server does
     NEEDS_REDIS_7_0             optional; true if the commands leave a newer Redis in another state
-    NEEDS_VERSION_3             optional; the same for a newer cluster version
+    NEEDS_VALKEY                optional; true if they leave Redis 7.0 in another state
     command(g)                  draws the words of a command; g is the Generator of differential.py
     compare_contents(pair, g)   optional; called now and then, and at the end of each connection
     compare_fixed(pair)         optional; called once in RESP2 and once in RESP3
@@ -26,14 +26,14 @@ COUNTS = [b"0", b"1", b"3", b"-1", b"-5", b"200", b"-200", b"x", b"", b"92233720
 TIMEOUTS = [b"0.002"] * 12 + [b"2e-3", b"-1", b"x", b"", b"nan"]
 
 
-def load(names, redis_is_newer, version):
-    """Yields the modules with these names; without names, all."""
+def load(names, redis_is_newer):
+    """Yields the modules with these names; without names, all. `redis_is_newer` is None if no replies are compared."""
     for name in names or sorted(module.name for module in pkgutil.iter_modules(__path__)):
         module = importlib.import_module(f"{__name__}.{name}")
         if redis_is_newer and getattr(module, "NEEDS_REDIS_7_0", False):
             print(f"not compared, because the installed Redis is newer than 7.0: {name}")
-        elif version > 3 and getattr(module, "NEEDS_VERSION_3", False):
-            print(f"compared only with cluster version 3: {name}")
+        elif redis_is_newer is False and getattr(module, "NEEDS_VALKEY", False):
+            print(f"not compared, because the server is Redis 7.0: {name}")
         else:
             yield module
 

@@ -5,7 +5,7 @@ import re
 from generators import COUNTS, draw
 
 WEIGHT = 100
-NEEDS_REDIS_7_0 = NEEDS_VERSION_3 = True  # later versions create consumers earlier, and count read entries differently
+NEEDS_VALKEY = True  # Redis 7.0 creates consumers later, and counts read entries differently
 KEYS = [b"{t}x%d" % i for i in range(3)]
 HOUR = 3_600_000
 LARGEST = b"%d" % (2**64 - 1)

@@ -1,4 +1,4 @@
-// Tests the adapter between refusals and the sentences of older peers and sessions.
+// Tests how refusals are found in the sentences that sessions keep.
 #include "core/kv/refusal_sentences.h"
 #include "tests/test.h"
 #include "tests/unit/kv/host.h"
@@ -20,8 +20,7 @@ TEST_CASE("the sentences of released nodes give their refusals", "[kv]") {
   CHECK_FALSE(refusal_in_reply("+CLUSTERDOWN Hash slot not served\r\n"));
 }
 
-TEST_CASE("only a whole sentence is a refusal, and no script can send one to an older peer", "[kv]") {
-  const Rules& older = rules_of(first_version_with(&Rules::typed_refusals) - 1);
+TEST_CASE("only a whole sentence is a refusal", "[kv]") {
   for (uint64_t seed = 1; seed <= 2000; ++seed) {
     const auto reason = static_cast<Refusal::Reason>(1 + seed % Refusal::kLastReason);
     const std::string sentence = sentence_of({reason, mix(seed) >> seed % 64, seed});
@@ -30,9 +29,6 @@ TEST_CASE("only a whole sentence is a refusal, and no script can send one to an 
     std::string changed = sentence;
     changed.insert(mix(seed + 1) % (sentence.size() + 1), "x");
     REQUIRE_FALSE(refusal_in_reply(error(changed)));
-    std::string of_script = error(sentence);
-    mark_script_error(of_script, older);
-    REQUIRE_FALSE(refusal_in_reply(of_script));
   }
 }
 

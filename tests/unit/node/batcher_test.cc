@@ -39,13 +39,8 @@ TEST_CASE("cheap writes of several clients share an entry, and each client gets 
   });
 }
 
-TEST_CASE("other writes, transactions and scripts share entries from cluster version 5 on", "[node][joiner]") {
-  const bool shares = GENERATE(false, true);
-  const auto adjust = [&](Config& config) {
-    one_data_shard(config);
-    if (!shares) config.cluster_version = 4;
-  };
-  with_cluster(adjust, [&](Cluster& cluster) {
+TEST_CASE("other writes, transactions and scripts share entries", "[node][joiner]") {
+  with_cluster(one_data_shard, [&](Cluster& cluster) {
     std::vector<Talker> clients = clients_of_late_node(cluster, 4, 4);
     for (const std::string command : {"SET k v GET", "GETSET k v", "LPOP l", "SUNIONSTORE d s", "MULTI; INCR n; EXEC",
                                       "EVAL \"return redis.call('DEL', 'k')\" 1 k", "SET k v; GET k"}) {
@@ -55,7 +50,7 @@ TEST_CASE("other writes, transactions and scripts share entries from cluster ver
         for (Talker& client : clients) client.send(command);
         for (Talker& client : clients) CHECK(!client.read(std::ranges::count(command, ';') + 1).contains("ERR"));
       }
-      if (shares && !command.ends_with("GET k"))  // followers skip reads, so they cannot know that a reply is long
+      if (!command.ends_with("GET k"))  // followers skip reads, so they cannot know that a reply is long
         CHECK(log_end(cluster) - before < uint64_t{2} * kRounds);
       else
         CHECK(log_end(cluster) - before == clients.size() * kRounds);

@@ -157,7 +157,8 @@ TEST_CASE("if a key is not in memory, one attempt shows all its waiters that it 
   const auto without_cache = [](Config& config) {
     one_data_shard(config);
     config.max_memory_bytes = 1;
-    config.cluster_version = 3;  // later, the first attempt notes its consumer, and so leaves the stream in memory
+    config.cluster_version = kLeastPeerClusterVersion;
+    config.entry_version = 3;  // later, the first attempt notes its consumer, and so leaves the stream in memory
   };
   with_cluster(without_cache, [](Cluster& cluster) {
     Talker writer(cluster, 1);

@@ -52,50 +52,41 @@ TEST_CASE("the cluster version rises with the last upgraded node, and an older r
   });
 }
 
-TEST_CASE("commands of version 2 are refused until the last node is upgraded", "[node]") {
-  const auto with_old_node = [](Config& config) { config.cluster_version = config.id == NodeId(3) ? 1 : 2; };
-  with_cluster(with_old_node, [](Cluster& cluster) {
-    for (const char* commands : {"RPUSH q a", "BLPOP q 1", "WATCH k", "PUBLISH c m", "PUBSUB NUMPAT", "COPY k k DB 1",
-                                 "SELECT 1; GET k", "MULTI; SELECT 1; SET k v"})
-      CHECK(Talker(cluster, 1).ask(commands).ends_with("needs cluster version 2; upgrade node 3"));
-    CHECK(Talker(cluster, 1).ask("SET k v; COPY k {k}2 DB 0") == "OK; 1");
-    stop(cluster, 3);
-    cluster.config(3).cluster_version = 2;
-    cluster.in_world([&] { cluster.boot(3); });
-    CHECK(cluster.within(10, [&] { return Talker(cluster, 1).ask("RPUSH q a") == "1"; }));
-  });
-}
-
-TEST_CASE("the first command of a new cluster may be one of version 2", "[node]") {
-  Cluster cluster;
-  cluster.run([&] {
-    while (cluster.try_to_ask(1, {"PING"}).value_or(Reply()).text != "PONG") cluster.sleep(1ms);
-    REQUIRE(shows_version(cluster, 1, 1));
-    CHECK(Talker(cluster, 1).ask("RPUSH q a") == "1");
-  });
-}
-
-TEST_CASE("the first write over shards of a new cluster waits for the version that makes it atomic", "[node]") {
-  const char* const command = GENERATE("MSET a 1 b 2", "FLUSHALL");
-  Cluster cluster;
-  cluster.run([&] {
-    while (cluster.try_to_ask(1, {"PING"}).value_or(Reply()).text != "PONG") cluster.sleep(1ms);
-    REQUIRE(shows_version(cluster, 1, 1));
-    CHECK(Talker(cluster, 1).ask(command) == "OK");
-    CHECK(shows_version(cluster, 1, kClusterVersion));
-  });
-}
-
-TEST_CASE("a new cluster reaches its version although a founder is lost before that", "[node]") {
-  const uint32_t of_others = kClusterVersion + GENERATE(0U, 1U);
+TEST_CASE("a new cluster has the version of its founders from its first moment", "[node]") {
+  const uint32_t of_third = GENERATE(kLeastPeerClusterVersion, kClusterVersion);
   Cluster cluster([&](Config& config) {
-    if (config.id == NodeId(1) || config.id == NodeId(2)) config.cluster_version = of_others;
+    if (config.id == NodeId(3)) config.cluster_version = of_third;
   });
   cluster.run([&] {
     while (cluster.try_to_ask(1, {"PING"}).value_or(Reply()).text != "PONG") cluster.sleep(1ms);
-    REQUIRE(shows_version(cluster, 1, 1));
-    for (const uint64_t node : {3, 2, 1}) stop(cluster, node);  // so no node remembers a ping of node 3
-    for (const uint64_t node : {1, 2}) cluster.in_world([&] { cluster.boot(node); });
-    CHECK(cluster.within(20, [&] { return shows_version(cluster, 1, kClusterVersion); }));
+    CHECK(shows_version(cluster, 1, of_third));
+    CHECK(Talker(cluster, 1).ask("MSET a 1 b 2; RENAME a c") == "OK; OK");
+  });
+}
+
+TEST_CASE("a node ends if a peer agrees only to an older version than the last release's", "[node]") {
+  Cluster cluster([](Config& config) {
+    if (config.id == NodeId(3)) config.cluster_version = kLeastPeerClusterVersion - 1;
+  });
+  cluster.expects_errors = true;
+  cluster.run([&] {
+    const auto is_refusal = [](const std::string& error) {
+      return error.contains("node 3 agrees only to cluster version 4");
+    };
+    CHECK(cluster.within(30, [&] { return std::ranges::count_if(cluster.errors, is_refusal) >= 2; }));
+  });
+}
+
+TEST_CASE("a lost node does not keep an old shard map from being raised", "[node]") {
+  Cluster cluster([](Config& config) { config.cluster_version = kLeastPeerClusterVersion; });
+  cluster.run([&] {
+    while (!shows_version(cluster, 1, 1) || !shows_version(cluster, 2, 1)) cluster.sleep(100us);
+    for (const uint64_t node : {3, 2, 1}) stop(cluster, node);
+    cluster.in_world([&] { cluster.boot(1); });
+    cluster.sleep(10s);
+    CHECK(Talker(cluster, 1).ask("SET k v").starts_with("LOADING"));
+    cluster.in_world([&] { cluster.boot(2); });
+    CHECK(cluster.within(20, [&] { return Talker(cluster, 1).ask("SET k v") == "OK"; }));
+    CHECK(shows_version(cluster, 1, kLeastPeerClusterVersion));
   });
 }

@@ -90,7 +90,9 @@ TEST_CASE("the cache has room for the largest flat collection while it is in use
   constexpr size_t kBudget = 16 * limits::kMiB;
   Cluster cluster([](Config& config) {
     config.max_memory_bytes = kBudget;
-    config.cluster_version = 3;
+    config.shards = 1;
+    config.cluster_version = kLeastPeerClusterVersion;
+    config.entry_version = 3;
     config.process_memory = [](size_t, size_t) { return 2 * kBudget; };
   });
   cluster.run([&] {

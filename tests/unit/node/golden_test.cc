@@ -139,7 +139,6 @@ TEST_CASE("every format has a golden data directory", "[node][golden]") {
   if (std::getenv("MNEME_UPDATE_GOLDEN") && !fs::exists(golden_directory(kDataFormat))) {
     OneNode node({});
     REQUIRE(node.run([](Env& env) {
-                  env.clock.sleep_for(env.scheduler, 1s);  // for the cluster version
                   answer(env, {"EVAL", kMakeLargeValues, "1", "{large}"});
                   for (int i = 0; i < kKeys; ++i)
                     CHECK(answer(env, {"SET", fmt::format("k{}", i), fmt::format("value {}", i)}) == "OK");
@@ -167,7 +166,7 @@ TEST_CASE("a data directory of format 2 is opened with its data, with or without
     files["identity"] = as_text(encode(identity));
     OneNode node(files);
     CHECK(node.run(check_keys).has_value());
-    identity.data_format = kFirstFormatWithManifests;  // the cluster version rises only after the start
+    identity.data_format = kDataFormat;
     CHECK(node.files().at("identity") == as_text(encode(identity)));
     CHECK(OneNode(node.files()).run(check_keys).has_value());
   }

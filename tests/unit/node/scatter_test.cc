@@ -259,29 +259,17 @@ TEST_CASE("a part whose shard was split is followed by parts for all shards that
   CHECK(divided.gather({"+OK\r\n", "+OK\r\n", "+OK\r\n", "+OK\r\n"}) == "+OK\r\n");
 }
 
-TEST_CASE("with several shards and no loans, all keys of a transaction must be in one slot") {
-  uint16_t slot = kv::kNoSlot;  // of the transaction's keys so far
-  auto refuse = [&](const Words& words, size_t shards = 2, bool has_loans = false) {
+TEST_CASE("with several shards, a transaction takes any keys, but no command about all of them") {
+  auto refuse = [](const Words& words, size_t shards) {
     Command command(words);
-    return std::string(refuse_in_transaction(*command.spec, command.args, shards, has_loans, slot).value_or(""));
+    return std::string(refuse_in_transaction(*command.spec, command.args, shards).value_or(""));
   };
-  CHECK(refuse({"DBSIZE"}, 1).empty());
-  CHECK(slot == kv::kNoSlot);
   for (const Words& words : {Words{"MGET", "foo", "bar"}, Words{"RENAME", "bar", "foo"}, Words{"GET", "bar"}})
+    CHECK(refuse(words, 2).empty());
+  for (const Words& words : {Words{"KEYS", "*"}, Words{"FLUSHALL"}, Words{"RANGE", "a", "b"}}) {
     CHECK(refuse(words, 1).empty());
-  slot = kv::kNoSlot;
-  CHECK(refuse({"MGET", "foo", "bar"}) == kv::kCrossSlot);
-  CHECK(slot == kv::kNoSlot);
-  CHECK(refuse({"GET", "foo"}).empty());
-  CHECK(slot == kFooSlot);
-  CHECK(refuse({"DEL", "{foo}1", "foo"}).empty());
-  CHECK(refuse({"GET", "bar"}) == kv::kCrossSlot);
-  CHECK(refuse({"RENAME", "foo", "bar"}) == kv::kCrossSlot);
-  CHECK(slot == kFooSlot);
-  for (const Words& words : {Words{"KEYS", "*"}, Words{"FLUSHALL"}, Words{"RANGE", "a", "b"}})
-    for (const bool has_loans : {false, true})
-      CHECK(refuse(words, 2, has_loans).starts_with("ERR Command not allowed inside a transaction"));
-  for (const Words& words : {Words{"GET", "bar"}, Words{"RENAME", "foo", "bar"}}) CHECK(refuse(words, 2, true).empty());
+    CHECK(refuse(words, 2).starts_with("ERR Command not allowed inside a transaction"));
+  }
 }
 
 TEST_CASE("a combined reply above the size limit is refused, like that of a single shard") {

@@ -10,14 +10,7 @@ namespace {
 
 using Commands = std::vector<std::vector<std::string_view>>;
 
-constexpr std::string_view kAtomicOverSlots = "CROSSSLOT Keys in request don't hash to the same slot";
-
 void with_one_shard(Config& config) { config.shards = 1; }
-
-void with_one_shard_and_no_loans(Config& config) {
-  config.shards = 1;
-  config.cluster_version = 3;
-}
 
 // Returns a reply as text: "OK 2" for the replies of a transaction, a number, or an error.
 std::string text_of(const Reply& reply) {
@@ -45,40 +38,8 @@ void split(Cluster& cluster) {
   }));
 }
 
-TEST_CASE("without loans, a transaction over several slots is refused as a whole after a split", "[node]") {
-  Cluster cluster(with_one_shard_and_no_loans);
-  cluster.run([&] {
-    REQUIRE(cluster.serves());
-    ClientConnection client = cluster.connect(4);
-    CHECK(transact(client, {{"SET", "foo", "1"}, {"SET", "bar", "1"}, {"INCR", "foo"}, {"DBSIZE"}}) == "OK OK 2 2");
-    CHECK(transact(client, {{"GET", "foo"}, {"MGET", "foo", "bar"}, {"RENAME", "bar", "baz"}, {"RENAME", "baz", "bar"}})
-              .starts_with("2 "));
-    CHECK(transact(client, {{"GET", "foo"}, {"GET", "bar"}}) == "2 1");
-
-    // The commands are queued before the split, and EXEC follows after it.
-    ClientConnection late = cluster.connect(1);
-    ClientConnection reader = cluster.connect(2);
-    for (ClientConnection* one : {&late, &reader}) REQUIRE(one->ask({"MULTI"})->text == "OK");
-    for (std::string_view key : {"foo", "bar"}) {
-      CHECK(late.ask({"INCR", key})->text == "QUEUED");
-      CHECK(reader.ask({"GET", key})->text == "QUEUED");
-    }
-    split(cluster);
-    for (ClientConnection* one : {&late, &reader}) CHECK(one->ask({"EXEC"})->text.starts_with("EXECABORT "));
-    CHECK(cluster.ask(3, {"GET", "foo"}).text == "2");
-    CHECK(cluster.ask(3, {"GET", "bar"}).text == "1");
-
-    REQUIRE(client.ask({"MULTI"})->text == "OK");
-    CHECK(client.ask({"INCR", "foo"})->text == "QUEUED");
-    CHECK(client.ask({"INCR", "bar"})->text == kAtomicOverSlots);
-    CHECK(client.ask({"EXEC"})->text.starts_with("EXECABORT "));
-    CHECK(transact(client, {{"INCR", "foo"}, {"GET", "{foo}"}}) == "3 ");
-  });
-}
-
 TEST_CASE("a numbered transaction that was executed before a split gets the same reply after it", "[node]") {
-  const bool has_loans = GENERATE(false, true);
-  Cluster cluster(has_loans ? with_one_shard : with_one_shard_and_no_loans);
+  Cluster cluster(with_one_shard);
   cluster.run([&] {
     REQUIRE(cluster.serves());
     ClientConnection client = cluster.connect(1);
@@ -101,11 +62,11 @@ TEST_CASE("a numbered transaction that was executed before a split gets the same
       CHECK(numbered(node, "2", {{"RENAME", "foo", "qux"}}) == "OK");
       CHECK(numbered(node, "3", {{"SET", "foo", "5"}, {"FLUSHALL"}, {"SET", "bar", "7"}}) == "OK OK OK");
       // These were not executed before the split. A loan executes them once, through whichever node is first.
-      CHECK(numbered(node, "4", both) == (has_loans ? "1 8" : kAtomicOverSlots));
-      CHECK(numbered(node, "5", {{"RENAME", "bar", "foo"}}) == (has_loans ? "OK" : kAtomicOverSlots));
+      CHECK(numbered(node, "4", both) == "1 8");
+      CHECK(numbered(node, "5", {{"RENAME", "bar", "foo"}}) == "OK");
     }
     CHECK(cluster.ask(1, {"DBSIZE"}).integer == 1);
-    CHECK(cluster.ask(1, {"GET", has_loans ? "foo" : "bar"}).text == (has_loans ? "8" : "7"));
+    CHECK(cluster.ask(1, {"GET", "foo"}).text == "8");
   });
 }
 

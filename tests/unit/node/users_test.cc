@@ -248,16 +248,4 @@ TEST_CASE("a user cannot read the replies that another user's session keeps", "[
   });
 }
 
-TEST_CASE("below cluster version 3 there are no users, and scripts know no newer commands", "[users]") {
-  with_cluster([](Config& config) { config.cluster_version = config.id == NodeId(3) ? 2 : 3; },
-               [](Cluster& cluster) {
-                 Talker client(cluster, 1);
-                 CHECK(client.ask("ACL SETUSER ann").ends_with("needs cluster version 3; upgrade node 3"));
-                 CHECK(client.ask(R"x(EVAL "return redis.acl_check_cmd('nothing')" 0)x") == "1");
-                 for (const std::string_view name : {"acl", "dump", "mneme.restore"})
-                   CHECK(client.ask(fmt::format(R"x(EVAL "return redis.pcall('{}')" 0)x", name)) ==
-                         "ERR Unknown Redis command called from script");
-               });
-}
-
 }  // namespace

@@ -259,7 +259,7 @@ constexpr CommandSpec kFunctionRows[] = {
   {"function", -2, kLocal | kContainer | kVersion4, 0, 0, 0, "scripting", "7.0.0", "Commands about libraries of functions"},
   {"function|delete", 3, kChanges, 0, 0, 0, "scripting", "7.0.0", "Deletes a library", reply_of_unit<delete_library>, {.gather = Gather::kAllOk, .subject = kChanging}},
   {"function|dump", 2, kShows, 0, 0, 0, "scripting", "7.0.0", "Returns all libraries, for FUNCTION RESTORE", reply_of_unit<dump_libraries>},
-  {"function|flush", -2, kChanges | kNoOpBeforeVersion4, 0, 0, 0, "scripting", "7.0.0", "Deletes all libraries", reply_of_unit<flush_libraries>, {.gather = Gather::kAllOk, .subject = kChanging}},
+  {"function|flush", -2, kChanges, 0, 0, 0, "scripting", "7.0.0", "Deletes all libraries", reply_of_unit<flush_libraries>, {.gather = Gather::kAllOk, .subject = kChanging}},
   {"function|list", -2, kShows, 0, 0, 0, "scripting", "7.0.0", "Describes the libraries and their functions", reply_of_unit<list_libraries>},
   {"function|load", -3, kChanges | kDenyOom, 0, 0, 0, "scripting", "7.0.0", "Adds a library on all nodes", reply_of_unit<load_library>, {.gather = Gather::kAny, .subject = kChanging}},
   {"function|restore", -3, kChanges | kDenyOom, 0, 0, 0, "scripting", "7.0.0", "Adds the libraries of a FUNCTION DUMP", reply_of_unit<restore_libraries>, {.gather = Gather::kAllOk, .subject = kChanging}},

@@ -71,7 +71,7 @@ void seed_password(Clients& clients, Reconciler& reconciler) {
     clients.access.updated.wait_until([&] { return knows_users(clients); });
     const auto map = local.map.shared();
     if (!map->settings().has_passwords || stored_credentials(map->users()).needs_password) break;
-    if (map->rules().users) (void)change_users(clients, reconciler, edit, Passwords::kKept);
+    (void)change_users(clients, reconciler, edit, Passwords::kKept);
     local.map.wait_for_change(map->version(), local.env.clock.now() + local.config.heartbeat_interval);
   }
   table.end_seeding();

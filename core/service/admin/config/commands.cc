@@ -13,7 +13,6 @@
 #include "core/service/admin/config/ignored.h"
 #include "core/service/admin/config/options.h"
 #include "core/service/pattern_budget.h"
-#include "core/service/routing/version_gate.h"
 
 namespace mneme::node {
 
@@ -28,7 +27,7 @@ std::vector<options::Setting> listed_settings() {
   return all;
 }
 
-// Puts one value into `next`, or returns the text of an error reply. May suspend.
+// Puts one value into `next`, or returns the text of an error reply.
 std::optional<std::string> stage_setting(Server& server, std::string_view name, std::string_view value,
                                          LiveSettings& next) {
   const auto all = listed_settings();
@@ -41,9 +40,7 @@ std::optional<std::string> stage_setting(Server& server, std::string_view name, 
     mistake = "can't set immutable config";
   if (mistake)
     return fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", setting->name, *mistake);
-  if (setting->needs_command.empty()) return std::nullopt;
-  return refusal_for_version(server.local, *commands().find(setting->needs_command), {}, 0,
-                             server.local.env.clock.now() + 2 * server.local.config.election_timeout);
+  return std::nullopt;
 }
 
 LiveSettings current_settings(const Server& server) {

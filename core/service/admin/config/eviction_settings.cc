@@ -15,13 +15,6 @@ Result<void> change_eviction(Server& server, const EvictionChange& change) {
     return has_arrived();
   };
   if (!local.ready) return fail(ErrorCode::kUnavailable, "the node is starting");
-  // Releases without eviction accept the default.
-  const bool is_default = change.policy.value_or(shard::EvictionPolicy::kNone) == shard::EvictionPolicy::kNone &&
-                          change.max_data.value_or(0) == 0;
-  if (is_default && !local.map.map().rules().eviction) return {};
-  if (!await_map([&] { return local.map.map().rules().eviction; }))
-    return fail(ErrorCode::kRefused, fmt::format("eviction needs cluster version {}; upgrade all nodes",
-                                                 first_version_with(&Rules::eviction)));
   for (;;) {
     const shard::Eviction now = local.map.map().eviction();
     const shard::SetEviction command{now.revision, change.policy.value_or(now.policy),

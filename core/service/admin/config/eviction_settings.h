@@ -15,7 +15,7 @@ struct EvictionChange {
   explicit operator bool() const { return policy || max_data; }
 };
 
-// Both suspend. Errors: those of Reconciler::tell(), and kRefused before the cluster has the version.
+// Both suspend. Errors: those of Reconciler::tell().
 Result<void> change_eviction(Server& server, const EvictionChange& change);
 // Gives the cluster the settings of this node's flags, once, as soon as that is possible.
 void tell_eviction_flags(Server& server);

@@ -15,8 +15,7 @@ namespace mneme::node::options {
 
 namespace {
 
-constexpr uint64_t kMegabyte = 1'000'000;      // the least size of several options, so that they take both 1M and 1Mi
-constexpr uint32_t kOldestClusterVersion = 2;  // releases of version 1 cannot open a data directory of this one
+constexpr uint64_t kMegabyte = 1'000'000;  // the least size of several options, so that they take both 1M and 1Mi
 
 using Mistake = std::optional<std::string>;
 
@@ -177,7 +176,7 @@ std::span<const Row> rows() {
        .help = "file with the secret that all nodes of a cluster share, from\n"
                "`mneme cluster secret`; or set MNEME_SECRET to the text of the file"},
       {.flag = "--cluster-version",
-       .value = Number<uint32_t>{&Config::cluster_version, kOldestClusterVersion, kClusterVersion},
+       .value = Number<uint32_t>{&Config::cluster_version, kLeastPeerClusterVersion, kClusterVersion},
        .help = "highest cluster version that this node agrees to; with that of the\n"
                "previous release, an upgrade can still be taken back"},
 
@@ -352,8 +351,7 @@ std::span<const Row> rows() {
        .help = "keyspace events to publish, in Redis's letters, such as Ex",
        .check = check_events,
        .setting = {"notify-keyspace-events",
-                   [](const Server& server) { return server.notify.channels.notifier.filter().text(); }, set_events,
-                   "publish"}},
+                   [](const Server& server) { return server.notify.channels.notifier.filter().text(); }, set_events}},
       {.flag = "--keyspace",
        .value = Either{&Config::led_keyspace, "all", "led"},
        .help = "shards that DBSIZE, KEYS and SCAN cover: all, or those that this node\n"

@@ -140,7 +140,6 @@ struct Setting {
   std::string (*get)(const Server& server) = nullptr;
   // Puts the value into `next`, or returns why it is invalid. Null: CONFIG SET accepts only the current value.
   std::optional<std::string> (*set)(std::string_view value, LiveSettings& next) = nullptr;
-  std::string_view needs_command;  // CONFIG SET is refused while the cluster version lacks this command
 };
 
 struct Row {

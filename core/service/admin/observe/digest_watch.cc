@@ -39,7 +39,6 @@ void DigestWatch::run(const StopReplica& set_aside) {
     const Instant due = clock.now() + kIntervalTimeouts * local_.config.election_timeout;
     prompted_.wait_until(clock.timers(), due, [this] { return is_prompted_; });
     const bool was_prompted = std::exchange(is_prompted_, false);
-    if (!local_.map.map().rules().digest_comparison) continue;
     const std::set<NodeId> outvoted = compare_all(set_aside_and_doubt);
     meta = local_.replicas.find(shard::kMetaGroup);
     if (mismatches_.contains(shard::kMetaGroup)) {

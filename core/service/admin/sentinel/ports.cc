@@ -13,7 +13,6 @@ std::optional<std::string> refusal_on_sentinel_port(const kv::CommandSpec& spec)
 }
 
 void follow_sentinel_ports(Server& server) {
-  while (!server.local.map.map().rules().sentinel_ports) server.local.map.wait_for_change(server.local.map.version());
   for (;; server.local.env.clock.sleep_for(server.local.env.scheduler, server.local.env.tuning.member_pause)) {
     for (const std::string& answer : server.local.peers.broadcast.ask({&kSentinelPortQuestion, 1})) {
       Reader reader(answer);

@@ -161,7 +161,6 @@ void client_setinfo(Server& /*server*/, Client& client, Args args, std::string& 
 }
 
 // For commands that clients send out of habit and that have no effect here.
-void accept(Server& /*server*/, Client& /*client*/, Args /*args*/, std::string& out) { put_ok(out); }
 
 template <bool Client::*kField>
 void set_switch(Server& /*server*/, Client& client, Args args, std::string& out) {
@@ -330,27 +329,6 @@ const kv::CommandTable& commands() {
        sentinel_commands(),     tracking_commands(),     waiting_commands(),       saving_commands(),
        RespSession::commands(), import_commands()});
   return table;
-}
-
-const kv::CommandSpec& no_op_for(const kv::CommandSpec& spec) {
-  static const std::map<std::string_view, kv::CommandSpec> kNoOps = [] {
-    std::map<std::string_view, kv::CommandSpec> rows;
-    for (const kv::CommandSpec* row : commands().all())
-      if (row->is(kv::kNoOpBeforeVersion4))
-        rows[row->name] = {row->name,
-                           row->arity,
-                           kv::kLocal,
-                           0,
-                           0,
-                           0,
-                           row->group,
-                           row->since,
-                           row->summary,
-                           accept,
-                           {.subject = row->traits.subject}};
-    return rows;
-  }();
-  return kNoOps.at(spec.name);
 }
 
 void execute_local(Server& server, Client& client, const kv::CommandSpec& spec, Args args, std::string& out) {

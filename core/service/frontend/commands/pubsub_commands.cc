@@ -70,8 +70,7 @@ void list_channels(Server& server, Client& /*client*/, kv::Args args, std::strin
     return protocol::put_error(
         out, fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try PUBSUB HELP.", args[1]));
   if (!are_short(Topic::kPattern, args.subspan(2), out)) return;
-  const auto names =
-      server.notify.channels.pubsub.list(topic, args.size() == 3 ? args[2] : "*", server.local.map.map().rules());
+  const auto names = server.notify.channels.pubsub.list(topic, args.size() == 3 ? args[2] : "*");
   if (!names) return protocol::put_error(out, names.error().message);
   protocol::put_array(out, names->size());
   for (const std::string& name : *names) protocol::put_bulk(out, name);
@@ -89,7 +88,7 @@ void count_subscribers(Server& server, Client& /*client*/, kv::Args args, std::s
 }
 
 void count_patterns(Server& server, Client& /*client*/, kv::Args /*args*/, std::string& out) {
-  const auto names = server.notify.channels.pubsub.list(Topic::kPattern, "*", server.local.map.map().rules());
+  const auto names = server.notify.channels.pubsub.list(Topic::kPattern, "*");
   names ? protocol::put_integer(out, std::ssize(*names)) : protocol::put_error(out, names.error().message);
 }
 

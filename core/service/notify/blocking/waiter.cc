@@ -55,7 +55,7 @@ Waiter::~Waiter() {
 bool Waiter::run_at_once() {
   if (command_.reads_streams()) return false;
   if (prepare()) return true;
-  if (client_.killed || !local_.map.map().rules().cross_shard_transactions) return false;
+  if (client_.killed) return false;
   make_places();
   for (Place& place : places_) renew(place);
   if (!has_turn_) return false;
@@ -120,8 +120,6 @@ bool Waiter::resolve_last_ids() {
 bool Waiter::step() {
   if (unblocked_ == Unblock::kError) return finish_with_error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
   if (unblocked_ || client_.killed) return finish_with_null();
-  if (route_.spread != Spread::kSlot && local_.data_shards() > 1 && !local_.map.map().rules().cross_shard_transactions)
-    return finish_with_error(kv::kCrossSlot);
   if (has_turn_) return attempt();
   make_places();
   if (now() >= next_renewal()) {

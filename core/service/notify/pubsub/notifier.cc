@@ -72,8 +72,6 @@ void Notifier::run() {
   env::Clock& clock = local_.env.clock;
   for (Instant next_exchange = clock.now();;) {
     wait_for_work(next_exchange);
-    while (!local_.map.map().rules().broadcasts)
-      local_.map.wait_for_change(local_.map.version(), clock.now() + kFilterPeriod);
     if (events_.can_take()) publish_queued();
     if (pending_.is_urgent() || clock.now() >= next_step_) send_due();
     if (!repeats_filter() || clock.now() < next_exchange) continue;

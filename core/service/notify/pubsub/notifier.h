@@ -34,7 +34,7 @@ class Notifier final : private replica::EntryWatcher {
 
   const kv::EventFilter& filter() const { return events_.filter; }
   // Suspends until a majority of each shard's replicas has the filter, so each write then meets one that gathers its
-  // events. kTimeout: not within the timeout of a request. Needs cluster version 2.
+  // events. kTimeout: not within the timeout of a request.
   Result<void> set_filter(const kv::EventFilter& filter);
 
   static constexpr char kFilterQuestion = 3;  // follows the kinds of pubsub.h

@@ -11,7 +11,7 @@ namespace mneme::node {
 
 namespace {
 
-enum class Question : uint8_t { kPublish, kCount, kList, kCheckedList = 5 };
+enum class Question : uint8_t { kPublish, kCount, kList = 5 };
 
 std::string question_about(Question kind, Topic topic) { return {static_cast<char>(kind), static_cast<char>(topic)}; }
 
@@ -49,14 +49,13 @@ Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view
   Reader reader(question);
   const auto kind = static_cast<Question>(reader.u8());
   const auto topic = kind == Question::kPublish ? Topic::kChannel : static_cast<Topic>(reader.u8());
-  if ((kind > Question::kList && kind != Question::kCheckedList) || topic > Topic::kShardChannel) return malformed();
+  if ((kind > Question::kCount && kind != Question::kList) || topic > Topic::kShardChannel) return malformed();
   std::string answer;
   Writer writer(answer);
   switch (kind) {
     case Question::kPublish: answer_publish(subscriptions, reader, writer); break;
     case Question::kCount: answer_count(subscriptions.of(topic), reader, writer); break;
-    case Question::kList: answer_list(subscriptions, topic, reader, writer); break;
-    case Question::kCheckedList: {
+    case Question::kList: {
       std::string error;
       Writer(error).blob(answer_list(subscriptions, topic, reader, writer));
       answer.insert(0, error);
@@ -114,12 +113,11 @@ std::vector<uint64_t> PubSub::count_subscribers(Topic topic, kv::Args names) {
   return subscribers;
 }
 
-Result<Subscriber::Names> PubSub::list(Topic topic, std::string_view pattern, const Rules& rules) {
-  const Question kind = rules.bounded_channel_lists ? Question::kCheckedList : Question::kList;
+Result<Subscriber::Names> PubSub::list(Topic topic, std::string_view pattern) {
   Subscriber::Names names;
-  for (const std::string& answer : ask_all(question_about(kind, topic).append(pattern))) {
+  for (const std::string& answer : ask_all(question_about(Question::kList, topic).append(pattern))) {
     Reader reader(answer);
-    std::string error(kind == Question::kCheckedList ? reader.blob() : "");
+    std::string error(reader.blob());
     if (!error.empty()) return fail(ErrorCode::kTooLarge, std::move(error));
     while (!reader.at_end()) names.emplace(reader.blob());
   }

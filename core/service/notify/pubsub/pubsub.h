@@ -10,9 +10,8 @@
 //   kind       rest of the question                          answer
 //   0 publish  messages, as kv::Publication encodes them     receivers u64, for each message; before cluster version 6
 //   1 count    topic u8, a blob for each name                subscribers u64, for each name
-//   2 list     topic u8, a pattern                           a blob for each matching name that has subscribers
 //   3 filter   see notifier.h
-//   5 list     as 2, from cluster version 4 on               a blob with an error (empty: none), then as for 2
+//   5 list     topic u8, a pattern                           a blob with an error (empty: none), and one for each name
 //   6 survey   see survey.h
 //   7 to 9     see relay.h
 #pragma once
@@ -47,8 +46,8 @@ class PubSub {
   Published publish(const Outgoing& outgoing);
   std::vector<uint64_t> count_subscribers(Topic topic, kv::Args names);
   // kTooLarge, with an error for the client: a node has more than limits::kMaxCommandBytes of such names, or the
-  // pattern is too slow. Before cluster version 4 the list is incomplete then.
-  Result<Subscriber::Names> list(Topic topic, std::string_view pattern, const Rules& rules);
+  // pattern is too slow.
+  Result<Subscriber::Names> list(Topic topic, std::string_view pattern);
 
  private:
   std::vector<std::string> ask_all(std::string_view question);

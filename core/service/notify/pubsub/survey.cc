@@ -100,7 +100,6 @@ std::string Survey::ask(std::string_view question, size_t whole_bytes) {
 }
 
 std::string Survey::before(Requests requests) {
-  if (!map_.map().rules().scripts_count_receivers) return {};
   const size_t most_bytes = subscriptions_.tuning().audience_bytes;
   std::optional<size_t> whole_bytes;  // nothing: no script may publish
   std::set<std::string_view> channels;

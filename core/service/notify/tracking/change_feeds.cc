@@ -23,8 +23,7 @@ std::optional<kv::ChangeList> changes_in(const replica::Request& read) {
 
 replica::Request ChangeFeeds::read_for(const shard::Shard& shard, LogIndex after) const {
   std::vector<std::string> words{"mneme.changes", std::to_string(after.value),
-                                 std::to_string(shard.slots.ranges().front().begin)};
-  if (map_.map().rules().databases_in_changes) words.emplace_back("databases");
+                                 std::to_string(shard.slots.ranges().front().begin), "databases"};
   return replica::Request(words);
 }
 

@@ -7,7 +7,6 @@
 
 #include "core/base/store_probes.h"
 #include "sim/store/clients/transcript.h"
-#include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/model/generator.h"
 #include "sim/store/model/log_model.h"
@@ -30,7 +29,7 @@ class Collections final : public Workload {
     auto perform = [&](const Words& command) { return record(turn, caller, database, command); };
     const uint64_t choice = turn.draw(40);
     if (choice == 0 && database != 0) return flush(turn, caller);
-    if (choice >= 7 && &generator == &generators_.back() && TRY(has_version_4(caller)))
+    if (choice >= 7 && &generator == &generators_.back())
       for (uint64_t left = turn.draw(4); left > 0; --left) TRY(perform(generator.words_of(kFieldExpiries)));
     if (choice < 7)
       return perform(generator.words_of("DEL <key>|MOVE <key> (0|11)|MOVE <own key> (0|11)|RENAME <own key> <key>"));

@@ -29,7 +29,7 @@ class Costly final : public Workload {
   explicit Costly(const Options& options)
       : value_bytes_(longest_costly_value(options)),
         whole_bytes_(tuning_of(options).whole_string_bytes),
-        has_budgets_(options[KvOption::previous_release] < kReleasesBeforeBudgets),
+        has_budgets_(options[KvOption::old_entries] == 0),
         has_real_blocks_(std::cmp_equal(options["block_bytes"], kRealTuning.block_bytes)) {}
   const char* property() const override { return "costly"; }
   bool attends() const override { return false; }

@@ -12,7 +12,6 @@
 #include "core/base/store_probes.h"
 #include "core/kv/text.h"
 #include "sim/check/models/built_in.h"
-#include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/world/world.h"
 
@@ -74,7 +73,7 @@ class ListAppend final : public Workload {
     const uint64_t way = turn.draw(12);
     KeyAccesses accesses = draw_accesses(turn, way < 2 ? 1 : 2 + turn.draw(3));
     if (way < 2) return record(turn, accesses, [&] { return in_array(caller.call(accesses[0].command())); });
-    if (!TRY(can_cross_shards(turn, caller))) return {};
+    if (!(turn.env.tuning.loan_keys > 1)) return {};
     if (way < 5) return record(turn, accesses, [&] { return caller.transact(commands_of_accesses(accesses)); });
     if (way < 8) return record(turn, accesses, [&] { return evaluate(turn, caller, accesses); });
     if (way == 8) return record(turn, accesses, [&] { return transact_with_retries(turn, caller, accesses); });
@@ -118,11 +117,6 @@ class ListAppend final : public Workload {
       accesses.push_back({std::move(key), turn.draw(3) == 0 ? 0 : ++last_element_});
     }
     return accesses;
-  }
-
-  static Result<bool> can_cross_shards(const Turn& turn, Caller& caller) {
-    if (turn.env.tuning.loan_keys == 1) return false;
-    return has_version_4(caller);
   }
 
   static Result<protocol::Reply> in_array(Result<protocol::Reply> reply) {

@@ -16,10 +16,7 @@ namespace {
 class OwnKeys final : public Workload {
  public:
   OwnKeys(ClientStyle style, const Options& options, bool may_borrow)
-      : style_(style),
-        may_borrow_(may_borrow),
-        has_memory_limit_(options[KvOption::memory] != 0),
-        has_model_(options[KvOption::previous_release] < kReleasesBeforeBudgets) {}
+      : style_(style), may_borrow_(may_borrow), has_memory_limit_(options[KvOption::memory] != 0) {}
 
   const char* property() const override {
     return style_ == ClientStyle::kCaches ? "caches" : style_ == ClientStyle::kFunctions ? "functions" : "data types";
@@ -29,7 +26,6 @@ class OwnKeys final : public Workload {
   Result<void> act(Turn& turn, Caller& caller) override {
     Owner& owner = owners_.try_emplace(turn.client, turn).first->second;
     const Mixer::Client client = client_of(turn, caller, [&] { return turn.connect_anywhere(); });
-    if (!has_model_) return owner.library.use(caller);
     if (owner.mixer) TRY(owner.mixer->catch_up(client));
     if (!owner.mixer || owner.mixer->is_lost()) take_new_keys(turn, owner);
     return owner.mixer->turn(client, turn.bits);
@@ -37,9 +33,6 @@ class OwnKeys final : public Workload {
 
   Result<void> audit(Turn& turn, Machines machines) override {
     Caller caller = TRY(turn.connect_to_one_of(machines));
-    // A node that is lost before its upgrade holds the version back.
-    if (!has_model_ && !caller.call({"FUNCTION", "LIST"}) && caller.last_reply().contains("needs cluster version"))
-      return {};
     const uint32_t other = machines[turn.draw(machines.size())];
     Mixer::Client client = client_of(turn, caller, [&] { return turn.connect(other); });
     client.is_at_rest = true;
@@ -50,7 +43,7 @@ class OwnKeys final : public Workload {
       TRY(owner.mixer && !owner.mixer->is_lost() ? owner.mixer->audit(client) : owner.library.check(caller));
     }
     if (has_memory_limit_) return {};  // the nodes may refuse writes
-    if (has_model_ && !std::exchange(has_gone_on_, true)) TRY(go_on(turn, client));
+    if (!std::exchange(has_gone_on_, true)) TRY(go_on(turn, client));
     for (auto& [number, owner] : owners_) TRY(owner.library.check_dump(caller));
     // The same in each attempt; otherwise a mode that works would hide one that does not.
     const uint64_t mode = turn.world.fate().draw(Choice::kClient, turn.client, 31);
@@ -100,7 +93,6 @@ class OwnKeys final : public Workload {
   const ClientStyle style_;
   const bool may_borrow_;
   const bool has_memory_limit_;
-  const bool has_model_;
   bool has_gone_on_ = false;
   std::map<uint32_t, Owner> owners_;  // by client
 };

@@ -10,7 +10,6 @@
 // The audit adds what holds only without faults (same_results.h, tangle.h).
 #include <set>
 
-#include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/same_results.h"
 #include "sim/store/clients/workloads/shortcuts.h"
 #include "sim/store/clients/workloads/tangle.h"
@@ -68,7 +67,6 @@ class Rivals final : public Workload {
   Rivals(const Options* options, bool may_borrow)
       : options_(options),
         may_borrow_(may_borrow),
-        is_newest_(options != nullptr && (*options)[KvOption::previous_release] == 0),
         has_memory_limit_(options != nullptr && (*options)[KvOption::memory] != 0) {}
 
   const char* property() const override { return "rivals"; }
@@ -77,8 +75,8 @@ class Rivals final : public Workload {
   Result<void> act(Turn& turn, Caller& /*caller*/) override {
     const uint64_t choice = turn.draw(16);
     // A race is as much work as several other operations.
-    if (!may_borrow_ || choice >= (is_newest_ ? 12 : 8)) return {};
-    if (choice < 5 || !is_newest_) return race_for_hot_key(turn);
+    if (!may_borrow_ || choice >= (options_ != nullptr ? 12 : 8)) return {};
+    if (choice < 5 || options_ == nullptr) return race_for_hot_key(turn);
     Caller first = TRY(connect(turn));
     if (choice != 8) turn.draw(1);
     Caller second = TRY(connect(turn));
@@ -87,7 +85,7 @@ class Rivals final : public Workload {
   }
 
   Result<void> audit(Turn& turn, Machines machines) override {
-    if (!may_borrow_ || !is_newest_) return {};
+    if (!may_borrow_ || options_ == nullptr) return {};
     Caller caller = TRY(turn.connect_to_one_of(machines));
     for (const std::string& library : unconfirmed_libraries_)
       if (TRY(editions_of(caller, library)).size() > 1)
@@ -106,7 +104,6 @@ class Rivals final : public Workload {
   Result<Caller> connect(const Turn& turn) const {
     Caller caller = TRY(turn.connect_anywhere());
     caller.may_lack_memory = has_memory_limit_;
-    if (!TRY(has_version_4(caller))) return not_yet("the cluster has not raised its version");
     TRY(caller.call({"SELECT", kRivalsDatabase}));
     return caller;
   }
@@ -181,9 +178,8 @@ class Rivals final : public Workload {
     return editions;
   }
 
-  const Options* options_;  // not null if is_newest_
+  const Options* options_;  // null: the nodes are real
   const bool may_borrow_;
-  const bool is_newest_;  // the cluster's version, from the start
   const bool has_memory_limit_;
   bool has_compared_ = false;
   std::set<std::string> unconfirmed_libraries_;

@@ -1,7 +1,6 @@
 #include "sim/store/clients/workloads/same_results.h"
 
 #include "core/base/store_probes.h"
-#include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/shortcuts.h"
 
 namespace mneme::sim {
@@ -180,7 +179,6 @@ Result<void> race(Caller& first, const Words& of_first, Caller& second, const Wo
 Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const Tuning& of_nodes) {
   Caller first = TRY(turn.connect_to_one_of(machines));
   Caller second = TRY(turn.connect_to_one_of(machines));
-  if (!TRY(has_version_4(first)) || !TRY(has_version_4(second))) return {};
   for (Caller* caller : {&first, &second}) TRY(caller->call({"SELECT", kRivalsDatabase}));
   TRY(check_times(turn, first, second));
   TRY(check_shortcuts(turn, machines, first, second));
@@ -194,7 +192,6 @@ Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const 
 Result<void> demand_patience(Turn& turn, uint32_t machine, Duration request_timeout) {
   constexpr int64_t kMostClients = 32;
   Caller first = TRY(turn.connect(machine));
-  if (!TRY(has_version_4(first))) return {};
   TRY(queue_slow_unit(first));
   const auto begun = turn.env.clock.now();
   // On a slow disk, its rounds take longer than one timeout, and the node grants overtime.

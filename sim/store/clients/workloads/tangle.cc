@@ -1,7 +1,6 @@
 #include "sim/store/clients/workloads/tangle.h"
 
 #include "core/base/store_probes.h"
-#include "sim/store/clients/workloads/cluster_version.h"
 #include "sim/store/clients/workloads/same_results.h"
 #include "sim/store/plan/limits.h"
 
@@ -60,7 +59,6 @@ Result<void> demand_whole_groups(Turn& turn, Workload::Machines machines, const 
   callers.reserve(kClients);
   while (callers.size() < kClients) {
     Caller& caller = callers.emplace_back(TRY(turn.connect_to_one_of(machines)));
-    if (!TRY(has_version_4(caller))) return {};
     TRY(caller.call({"SELECT", kRivalsDatabase}));
     // On a slower cluster, no group would begin again in the watched time.
     if (callers.size() == 1 && TRY(time_of_commit(turn, caller)) > watched / 3) return {};

@@ -103,7 +103,6 @@ until SENTINEL REPLICAS mymaster -> [{2}]
 until SENTINEL CKQUORUM mymaster -> +OK ...
 )",
                                   master.host, master.port, replicas);
-  if (!map.rules().unit_budgets) return lines;
   return lines + fmt::format("until WAIT {0} 100 -> :{0}\n", first.configuration().size() - 1);
 }
 

@@ -241,8 +241,6 @@ class Recount {
     const kv::Fields* fields = record.fields();
     if (fields == nullptr) return;
     heap_bytes_ += kv::Fields::kBytes;
-    if (!rules_of(node_.local.config.cluster_version).paged_values)
-      bound("paged values, which its release cannot read", fields->generation.is_paged(), 0);
     for (const kv::FieldTree& tree : fields->trees()) {
       const bool has_deadlines = fields->type() == kv::Type::kHash && &tree != fields->trees().data();
       const kv::CollectionHead head = record.collection();
