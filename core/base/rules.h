@@ -38,7 +38,6 @@ struct Rules {
   bool valkey_options = version >= 4;  // such as SET IFEQ
   bool valkey_scripts = version >= 4;  // the Lua library, and which commands a script may call
   bool distinct_script_times = version >= 4;
-  bool scripts_count_receivers = version >= 4;    // in the reply of PUBLISH
   bool watch_sees_transient_keys = version >= 4;  // that one unit creates and deletes
   // Version 4: the shard map.
   bool placement_rules = version >= 4;
@@ -48,12 +47,11 @@ struct Rules {
   bool typed_refusals = version >= 5;           // in sessions; see core/kv/refusal_sentences.h
   bool effects_at_participants = version >= 5;  // changes carry their events, writer and time (transactions/changes.h)
   bool ordered_commands = version >= 5;         // those for all shards (core/kv/locks/command_order.h)
-  bool scripts_use_unit_budget = version >= 5;  // instead of fixed caps (scripting/script_host.h)
+  bool scripts_use_unit_budget = version >= 5;  // instead of fixed caps (core/kv/old/old_script_host.h)
   bool shared_units = version >= 5;             // transactions and scripts of several clients in one entry
   bool scripts_as_reads = version >= 5;         // outside the log (core/kv/machine/script_reader.h)
-  bool info_in_scripts = version >= 5;
-  bool eviction = version >= 5;    // core/shard/eviction.h
-  bool resharding = version >= 5;  // core/shard/layout.h
+  bool eviction = version >= 5;                 // core/shard/eviction.h
+  bool resharding = version >= 5;               // core/shard/layout.h
 
   bool founded_at_own_version = version >= 6;  // the first shard map has the version of its founders
   bool cluster_settings = version >= 6;   // in the shard map: what the cluster calls itself, and the wanted replicas

@@ -10,7 +10,7 @@
 #include "core/base/hash.h"
 #include "core/cluster/map_cache.h"
 #include "core/kv/machine/checkpoint.h"
-#include "core/kv/machine/old_checkpoint.h"
+#include "core/kv/old/old_checkpoint.h"
 #include "core/kv/stored/verify.h"
 #include "core/kv/table/table.h"
 #include "core/node/data_format.h"

@@ -1,7 +1,7 @@
-// Writes and converts checkpoints of version 4 (core/kv/machine/old_checkpoint.h), which core only reads.
+// Writes and converts checkpoints of version 4 (core/kv/old/old_checkpoint.h), which core only reads.
 #pragma once
 
-#include "core/kv/machine/old_checkpoint.h"
+#include "core/kv/old/old_checkpoint.h"
 #include "tests/unit/kv/support.h"
 
 namespace mneme::kv::testing {

@@ -35,7 +35,8 @@ std::string folder_of(const std::string& path) {
   return path.substr(0, std::min(path.rfind('/'), path.find('/', path.find('/') + 1)));
 }
 
-// `layers`: the sub-folders of `top`, the lowest first; "." stands for the files beside them.
+// `layers`: the sub-folders of `top`, the lowest first; "." stands for the files beside them. Any layer may
+// call into "old", which has what only old data needs.
 void check_layers(const std::string& top, const std::vector<std::string>& layers) {
   const auto layer_of = [&](const std::string& path) {
     return std::ranges::find(layers, path.contains('/') ? path.substr(0, path.find('/')) : ".");
@@ -48,7 +49,7 @@ void check_layers(const std::string& top, const std::vector<std::string>& layers
     const std::string text = text_of(path);
     for (std::sregex_iterator found(text.begin(), text.end(), include), end; found != end; ++found) {
       INFO(found->str());
-      CHECK(layer_of(found->str(1)) <= own);
+      CHECK((layer_of(found->str(1)) <= own || found->str(1).starts_with("old/")));
     }
   }
 }
@@ -138,7 +139,7 @@ TEST_CASE("a folder of sim/store includes only those before it", "[tidy]") {
 
 TEST_CASE("a folder of core/kv includes only those before it", "[tidy]") {
   check_layers("core/kv", {".", "acl", "locks", "stored", "pages", "table", "executor", "commands", "transactions",
-                           "upkeep", "machine"});
+                           "upkeep", "machine", "old"});
 }
 
 TEST_CASE("a folder of core/service includes only those before it", "[tidy]") {

@@ -4,8 +4,6 @@
 #include "core/kv/audience.h"
 #include "core/kv/commands/databases.h"
 #include "core/kv/commands/object.h"
-#include "core/kv/commands/scripting/old_script_errors.h"
-#include "core/kv/commands/streams/read_arguments.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/work.h"
 #include "core/shard/users.h"
@@ -18,12 +16,16 @@ namespace {
 
 // Commands of connections. Their replies would differ between replicas, or they have no meaning in a script.
 constexpr std::string_view kOfConnections[] = {
-    "auth",  "client",     "cluster",   "command",      "config",      "discard",      "exec", "function",
-    "hello", "info",       "multi",     "psubscribe",   "pubsub",      "punsubscribe", "quit", "reset",
-    "role",  "ssubscribe", "subscribe", "sunsubscribe", "unsubscribe", "unwatch",      "wait", "watch"};
-constexpr std::string_view kOfConnectionsWithUsers[] = {"acl", "latency", "slowlog"};
-constexpr std::string_view kOfConnectionsInValkey[] = {"bgrewriteaof", "bgsave", "commandlog", "lastsave",
-                                                       "monitor",      "save",   "sentinel",   "waitaof"};
+    "auth",     "client",     "cluster",  "command",    "config",     "discard",      "exec",
+    "function", "hello",      "info",     "multi",      "psubscribe", "pubsub",       "punsubscribe",
+    "quit",     "reset",      "role",     "ssubscribe", "subscribe",  "sunsubscribe", "unsubscribe",
+    "unwatch",  "wait",       "watch",    "acl",        "latency",    "slowlog",      "bgrewriteaof",
+    "bgsave",   "commandlog", "lastsave", "monitor",    "save",       "sentinel",     "waitaof"};
+constexpr std::string_view kAbsentCommands[] = {"module"};
+
+bool names_any(std::string_view word, std::span<const std::string_view> names) {
+  return std::ranges::any_of(names, [&](std::string_view name) { return equals_ignoring_case(word, name); });
+}
 
 void time_in_script(Args /*args*/, RunningUnit& unit, std::string& out) {
   const int64_t us = unit.script_time_us() + unit.table.wall_minus_log_ms() * 1000;
@@ -91,8 +93,8 @@ constexpr CommandSpec kAlsoInScripts[] = {
     {"time", 1, kFast, 0, 0, 0, "server", "", "", time_in_script},
     {"wait", 3, kVersion4, 0, 0, 0, "generic", "", "", wait_in_script},
     {"waitaof", 4, kVersion4, 0, 0, 0, "generic", "", "", wait_in_script},
+    {"info", -1, kDangerous, 0, 0, 0, "server", "", "", info_in_script},
 };
-constexpr CommandSpec kInfoInScripts{"info", -1, kDangerous, 0, 0, 0, "server", "", "", info_in_script};
 
 // On nodes without a budget, an endless script must still end before their memory does.
 uint64_t budget_of_script(const Meter& meter) {
@@ -100,23 +102,23 @@ uint64_t budget_of_script(const Meter& meter) {
   return meter.allowed().bytes != Meter::kNoLimit ? meter.allowed().bytes : kAssumedBytes;
 }
 
+}  // namespace
+
+const ScriptHost::Vocabulary ScriptHost::kNewestVocabulary{kAlsoInScripts, kOfConnections, kAbsentCommands};
+
 // A quarter of the unit's budget, because the reply of a command and the result lie beside the heap.
-script::RunLimits limits_in(const RunningUnit& unit) {
-  if (!unit.rules().scripts_use_unit_budget) return {};
+script::RunLimits ScriptHost::limits_in(const RunningUnit& unit) {
   const size_t share = std::min<size_t>(budget_of_script(unit.table.meter) / 4, unit.table.tuning->script_heap_bytes);
   const size_t heap = std::max(share, script::kHeapBytes);
   return {heap, std::min(heap / 2, limits::kMaxScriptReplyBytes), /*renews_work=*/true};
 }
 
-}  // namespace
-
-ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
-    : allowed(limits_in(unit)),
+ScriptHost::ScriptHost(RunningUnit& unit, bool may_write, script::RunLimits limits)
+    : allowed(limits),
       unit_(unit),
+      work_before_(unit.table.meter.work()),
       may_write_(may_write),
-      may_add_(!unit.is_on_full_disk),
-      priced_before_(unit.table.meter.priced()),
-      work_before_(unit.table.meter.work()) {
+      may_add_(!unit.is_on_full_disk) {
   unit.table.footprint = &footprint_;
   if (allowed.result_bytes > script::kMaxResultBytes) unit.table.script_reply_bytes = allowed.result_bytes;
   // There, each further attempt costs round trips.
@@ -125,18 +127,7 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write)
   if (!unit.permissions.empty()) permissions_ = acl::Permissions::parse(unit.permissions).value_or(acl::Permissions());
 }
 
-// Flat collections must all be in memory at once. They may take three quarters of it.
-bool ScriptHost::is_over_budget() const {
-  const Table& table = unit_.table;
-  if (unit_.rules().scripts_use_unit_budget) return has_run_too_long();
-  return table.meter.priced() - priced_before_ > table.tuning->script_command_work ||
-         (table.collection_limit != 0 && footprint_.bytes() > 3 * table.collection_limit) || has_run_too_long();
-}
-
-bool ScriptHost::has_run_too_long() const {
-  const Table& table = unit_.table;
-  return unit_.rules().unit_budgets && table.meter.work() - work_before_ > allowed_work();
-}
+bool ScriptHost::has_run_too_long() const { return unit_.table.meter.work() - work_before_ > allowed_work(); }
 
 // The unit's budget bounds a script with much data. This bound ends an endless loop sooner.
 uint64_t ScriptHost::allowed_work() const {
@@ -145,12 +136,10 @@ uint64_t ScriptHost::allowed_work() const {
   constexpr uint64_t kWorkForBudgetByte = 12;  // as in core/replica/unit_budget.h
   const uint64_t for_data =
       std::min(kWorkForByte * most_data_bytes_, kWorkForBudgetByte * budget_of_script(table.meter));
-  return table.tuning->script_total_work + (unit_.rules().scripts_use_unit_budget ? for_data : 0);
+  return table.tuning->script_total_work + for_data;
 }
 
 std::string ScriptHost::error_of_overrun() const {
-  if (!unit_.rules().scripts_use_unit_budget)
-    return "ERR script exceeded its budget: its commands read, write or list too much; it had no effect";
   if (listings_ > limits::kMaxScriptListings)
     return fmt::format(
         "ERR script exceeded its budget of {} commands about all keys, and had no effect; let the client "
@@ -215,22 +204,23 @@ void ScriptHost::execute(Args args, std::string& reply) {
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
   if (meets_obstacle(*spec, args)) return;
-  if (!unit_.rules().valkey_scripts && spec->is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
-    return put_error(reply, fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
   lacks_room_ = !may_add_ && spec->is(kDenyOom) && !spec->is(kDrains);
   if (lacks_room_) return;
   unit_.effects.script_calls.add(*spec, args, unit_.table.database, unit_.shows_script_calls);
-  if (unit_.copies != nullptr && lists_names(*spec)) {
-    if (++listings_ <= limits::kMaxScriptListings) unit_.copies->list_all_shards(*spec, args, reply);
+  run(*spec, args, reply);
+}
+
+void ScriptHost::run(const CommandSpec& spec, Args args, std::string& reply) {
+  if (unit_.copies != nullptr && lists_names(spec)) {
+    if (++listings_ <= limits::kMaxScriptListings) unit_.copies->list_all_shards(spec, args, reply);
     return;
   }
-  if (spec->traits.gather == Gather::kCursor) return scan(args, reply);
-  if (spec->lists()) return list(*spec, args, reply);
-  if (spec->publishes() && unit_.rules().scripts_count_receivers)
-    return publish_in_script(args, spec->publishes_sharded(), unit_, reply);
+  if (spec.traits.gather == Gather::kCursor) return scan(args, reply);
+  if (spec.lists()) return list(spec, args, reply);
+  if (spec.publishes()) return publish_in_script(args, spec.publishes_sharded(), unit_, reply);
   const size_t begin = reply.size();
-  unit_.execute(*spec, args, reply);
-  may_add_ = may_add_ || has_removed_data(*spec, std::string_view(reply).substr(begin));
+  unit_.execute(spec, args, reply);
+  may_add_ = may_add_ || has_removed_data(spec, std::string_view(reply).substr(begin));
 }
 
 const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
@@ -238,36 +228,21 @@ const CommandSpec* ScriptHost::find(Args args, std::string& error) const {
     put_error(error, text);
     return nullptr;
   };
-  const Rules& rules = unit_.rules();
-  if (!rules.valkey_scripts)
-    if (const std::string_view old = old_script_error(args, rules); !old.empty()) return refuse(old);
   std::string why;
-  const protocol::CommandBounds bounds = rules.long_values ? protocol::kLargestCommand : protocol::CommandBounds();
-  if (const CommandSpec* spec = store_commands().check(args, why, Sender::kClient, bounds)) return spec;
-  const CommandFlaw flaw = store_commands().flaw_of(args, bounds);
+  if (const CommandSpec* spec = store_commands().check(args, why, Sender::kClient, vocabulary_.bounds)) return spec;
+  const CommandFlaw flaw = store_commands().flaw_of(args, vocabulary_.bounds);
   bool has_wrong_arity = flaw == CommandFlaw::kWrongArity;
-  for (const CommandSpec& row : kAlsoInScripts) {
-    if (!equals_ignoring_case(args[0], row.name) || (row.is(kVersion4) && !rules.valkey_scripts)) continue;
-    if (row.arity == std::ssize(args)) return &row;
+  for (const CommandSpec& row : vocabulary_.own_rows) {
+    if (!equals_ignoring_case(args[0], row.name)) continue;
+    if (row.arity < 0 || row.arity == std::ssize(args)) return &row;
     has_wrong_arity = true;
   }
-  if (rules.info_in_scripts && equals_ignoring_case(args[0], kInfoInScripts.name)) return &kInfoInScripts;
-  if (is_of_connections(args[0]) || (rules.info_in_scripts && equals_ignoring_case(args[0], "module")))
+  if (names_any(args[0], vocabulary_.of_connections) || names_any(args[0], vocabulary_.absent))
     return refuse(kNotFromScript);
-  const bool is_old = !unit_.rules().valkey_scripts;
-  if (has_wrong_arity)
-    return refuse(is_old ? kWrongArityInScript : "ERR Wrong number of args calling command from script");
-  if (flaw == CommandFlaw::kUnknownName)
-    return refuse(is_old ? kUnknownInScript : "ERR Unknown command called from script");
+  if (has_wrong_arity) return refuse(vocabulary_.wrong_arity);
+  if (flaw == CommandFlaw::kUnknownName) return refuse(vocabulary_.unknown);
   error += why;
   return nullptr;
-}
-
-bool ScriptHost::is_of_connections(std::string_view name) const {
-  const auto is = [&](std::string_view known) { return equals_ignoring_case(name, known); };
-  return std::ranges::any_of(kOfConnections, is) ||
-         (unit_.rules().users && std::ranges::any_of(kOfConnectionsWithUsers, is)) ||
-         (unit_.rules().valkey_scripts && std::ranges::any_of(kOfConnectionsInValkey, is));
 }
 
 std::optional<acl::Denial> ScriptHost::denial_of(const CommandSpec& spec, Args args) {
@@ -279,35 +254,25 @@ std::optional<acl::Denial> ScriptHost::denial_of(const CommandSpec& spec, Args a
 }
 
 ScriptHost::Permission ScriptHost::check(Args args) {
-  if (!unit_.rules().users) return Permission::kGranted;
   std::string ignored;
   const CommandSpec* spec = find(args, ignored);
-  if (spec == nullptr && !is_of_connections(args[0])) return Permission::kInvalidCommand;
+  if (spec == nullptr && !names_any(args[0], vocabulary_.of_connections)) return Permission::kInvalidCommand;
   // A shard does not have the rows of connections, so it cannot tell which rules match them.
   const bool is_granted = spec != nullptr ? !denial_of(*spec, args) : !permissions_;
   if (is_over_budget()) return Permission::kAbandon;
   return is_granted ? Permission::kGranted : Permission::kDenied;
 }
 
-std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args args) const {
-  const bool makes_one_attempt = spec.is(kBlocking) && unit_.rules().valkey_scripts;
+std::string_view ScriptHost::refusal_of(const CommandSpec& spec, Args /*args*/) const {
+  const bool makes_one_attempt = spec.is(kBlocking);
   if ((spec.is(kNoScript) && !makes_one_attempt) || spec.is(kMeta) || spec.is(kLocal)) return kNotFromScript;
   if (shows_use(spec) && unit_.rules().access_of_keys)
     return "ERR This command is not allowed from script, because replicas differ in what they know of a key's uses; "
            "send it from the client";
   if (!may_write_ && spec.is(kWrite)) return "ERR Write commands are not allowed from read-only scripts.";
   if (unit_.table.shard->slots.size() == kSlots) return {};
-  bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;
-  if (unit_.rules().cross_shard_transactions)
-    return is_served || lists_names(spec)
-               ? ""
-               : "ERR Script attempted to access a non local key in a cluster node; of the commands about all "
-                 "keys, only KEYS and SCAN work without --shards 1";
-  for_each_key(spec, args, [&](std::string_view key) { is_served = is_served && unit_.table.serves(key); });
-  if (is_served) return {};
-  // Not CROSSSLOT, which would say that nothing was executed.
-  return "ERR Script attempted to access a non local key in a cluster node; use hash tags, or a cluster with --shards "
-         "1";
+  const bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;
+  return is_served || lists_names(spec) ? "" : kNotOnSeveralShards;
 }
 
 void ScriptHost::list(const CommandSpec& spec, Args args, std::string& reply) {

@@ -7,6 +7,8 @@
 //
 // On a full disk, a script may add data only after it has removed some, as a worker does that takes a job and notes it
 // as active. Otherwise the script is abandoned and undone.
+//
+// The virtual functions differ for the entries of old logs (core/kv/old/old_script_host.h).
 #pragma once
 
 #include "core/kv/acl/permissions.h"
@@ -16,9 +18,9 @@
 
 namespace mneme::kv {
 
-class ScriptHost final : public script::Host {
+class ScriptHost : public script::Host {
  public:
-  ScriptHost(RunningUnit& unit, bool may_write);
+  ScriptHost(RunningUnit& unit, bool may_write) : ScriptHost(unit, may_write, limits_in(unit)) {}
   ~ScriptHost() override {
     unit_.table.footprint = nullptr;
     unit_.table.script_reply_bytes = 0;
@@ -33,34 +35,54 @@ class ScriptHost final : public script::Host {
 
   bool lacks_room() const { return lacks_room_; }  // the script was abandoned for a full disk
 
-  std::string error_of_overrun() const;  // after the host has abandoned the script
+  virtual std::string error_of_overrun() const;  // after the host has abandoned the script
 
   const script::RunLimits allowed;
   std::optional<ScriptReads> reads;  // nothing: nobody wants to know
 
+ protected:
+  // What scripts may call beside the commands of the store, and how they learn of a wrong call.
+  struct Vocabulary {
+    std::span<const CommandSpec> own_rows;             // commands of connections that scripts have, too
+    std::span<const std::string_view> of_connections;  // the other ones, which are refused
+    std::span<const std::string_view> absent;          // commands that Mneme lacks, which are refused likewise
+    protocol::CommandBounds bounds = protocol::kLargestCommand;
+    std::string_view wrong_arity = "ERR Wrong number of args calling command from script";
+    std::string_view unknown = "ERR Unknown command called from script";
+  };
+  static constexpr std::string_view kNotOnSeveralShards =
+      "ERR Script attempted to access a non local key in a cluster node; of the commands about all keys, only KEYS "
+      "and SCAN work without --shards 1";
+  // Add to the lists only at their ends, because older versions have the beginnings.
+  static const Vocabulary kNewestVocabulary;
+
+  ScriptHost(RunningUnit& unit, bool may_write, script::RunLimits limits);
+  virtual bool is_over_budget() const { return has_run_too_long(); }
+  virtual bool has_run_too_long() const;
+  // Null, and an error reply: scripts have no such command.
+  virtual const CommandSpec* find(Args args, std::string& error) const;
+  virtual std::string_view refusal_of(const CommandSpec& spec, Args args) const;  // empty: none
+  virtual void run(const CommandSpec& spec, Args args, std::string& reply);       // after all checks
+
+  RunningUnit& unit_;
+  Vocabulary vocabulary_ = kNewestVocabulary;
+  const uint64_t work_before_;  // of the meter, when the script began
+  ValueSet footprint_;
+
  private:
+  static script::RunLimits limits_in(const RunningUnit& unit);
   uint64_t allowed_work() const;
-  bool is_over_budget() const;
-  bool has_run_too_long() const;
   bool meets_obstacle(const CommandSpec& spec, Args args);
   void read_outside_log(const CommandSpec& spec, Args args, std::string& reply);
   void execute(Args args, std::string& reply);
-  const CommandSpec* find(Args args,
-                          std::string& error) const;  // null, and an error reply: scripts have no such command
-  bool is_of_connections(std::string_view name) const;
   std::optional<acl::Denial> denial_of(const CommandSpec& spec, Args args);
-  std::string_view refusal_of(const CommandSpec& spec, Args args) const;  // empty: none
   void list(const CommandSpec& spec, Args args, std::string& reply);
   void scan(Args args, std::string& reply);
 
-  RunningUnit& unit_;
   bool may_write_;
   bool may_add_;
   bool lacks_room_ = false;
   std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
-  uint64_t priced_before_;                       // of the meter, when the script began
-  uint64_t work_before_;
-  ValueSet footprint_;
   size_t listings_ = 0;
   uint64_t most_data_bytes_ = 0;  // that the unit has written, or one command has returned
   size_t calls_after_miss_ = 16;  // that the script may still make

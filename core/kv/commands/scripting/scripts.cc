@@ -5,6 +5,7 @@
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/scripting/script_host.h"
 #include "core/kv/errors.h"
+#include "core/kv/old/old_script_host.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/work.h"
 #include "core/script/vm/costs.h"
@@ -137,7 +138,11 @@ void run_script(script::Invocation& invocation, script::Traits traits, bool read
   if (unit.overruns >= limits::kMaxScriptOverruns)
     return put_error(out, "ERR script not executed, because earlier scripts of the pipeline exceeded their budget");
   const RunningUnit::Savepoint savepoint = unit.savepoint();
-  ScriptHost host(unit, !read_only && !traits.no_writes);
+  const bool may_write = !read_only && !traits.no_writes;
+  std::optional<ScriptHost> newest;
+  std::optional<OldScriptHost> old;
+  ScriptHost& host =
+      OldScriptHost::is_needed(unit.rules()) ? old.emplace(unit, may_write) : newest.emplace(unit, may_write);
   invocation.limits = host.allowed;
   if (unit.reports_reads) host.reads.emplace(invocation.keys);
   const size_t begin = out.size();

@@ -1,4 +1,4 @@
-#include "core/kv/machine/old_checkpoint.h"
+#include "core/kv/old/old_checkpoint.h"
 
 #include <fmt/format.h>
 
