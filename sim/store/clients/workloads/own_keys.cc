@@ -25,7 +25,8 @@ class OwnKeys final : public Workload {
 
   Result<void> act(Turn& turn, Caller& caller) override {
     Owner& owner = owners_.try_emplace(turn.client, turn).first->second;
-    const Mixer::Client client = client_of(turn, caller, [&] { return turn.connect_anywhere(); });
+    const uint32_t machine = turn.any_machine();  // a cache redirects from one connection to another of the same node
+    const Mixer::Client client = client_of(turn, caller, [&] { return turn.connect(machine); });
     if (owner.mixer) TRY(owner.mixer->catch_up(client));
     if (!owner.mixer || owner.mixer->is_lost()) take_new_keys(turn, owner);
     return owner.mixer->turn(client, turn.bits);

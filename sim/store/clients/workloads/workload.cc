@@ -90,10 +90,10 @@ Result<Caller> Turn::connect(uint32_t machine) const {
   return Caller::open(env, world, nodes.address(machine), timeout);
 }
 
-Result<Caller> Turn::connect_anywhere() const {
+uint32_t Turn::any_machine() const {
   auto machine = static_cast<uint32_t>(1 + Fate::scale(world.choose(Choice::kClient, client, nth, bits), nodes.size()));
   while (nodes.is_off(machine)) --machine;
-  return connect(machine);
+  return machine;
 }
 
 size_t count_blocked(const Turn& turn, Workload::Machines machines, std::string_view name) {

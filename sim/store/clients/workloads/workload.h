@@ -37,7 +37,8 @@ struct Turn {
   Result<Caller> connect_to_one_of(std::span<const uint32_t> machines) {
     return connect(machines[draw(machines.size())]);
   }
-  Result<Caller> connect_anywhere() const;
+  uint32_t any_machine() const;  // may change when a node joins or leaves
+  Result<Caller> connect_anywhere() const { return connect(any_machine()); }
 
   Env& env;
   World& world;
