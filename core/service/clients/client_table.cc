@@ -11,7 +11,8 @@ namespace mneme::node {
 
 bool ClientTable::add(Client& client) {
   if (size() >= places()) return false;
-  client.id = (std::max<uint64_t>(identity_.node.value, 1) - 1) << kNumberBits | ++last_id_;
+  constexpr uint64_t kNodeWithoutId = 1 << 12;  // keeps the id exact in a double; a joining node must not take node 1's
+  client.id = ((identity_.node ? identity_.node.value : kNodeWithoutId) - 1) << kNumberBits | ++last_id_;
   by_id_[client.id] = &client;
   if (config_.connections) *config_.connections = size();
   return true;
