@@ -27,7 +27,8 @@ class KvUpgrade final : public RunPart {
     for (uint32_t n = 1; n <= nodes_.founders(); ++n)
       if (cluster_.config(n).cluster_version < version && cluster_.is_serving(n))
         report("upgrade", "the cluster version has risen while n{} runs the previous release", n);
-    if (version >= kClusterVersion || entry.kind != raft::EntryKind::kData) return;
+    // Up to its founding entry, the meta group has no version.
+    if (version == 0 || version >= kClusterVersion || entry.kind != raft::EntryKind::kData) return;
     if (auto batch = kv::BatchReader::open(*entry.payload);
         batch && batch->header().cluster_version > std::max(version, kv::kLeastVersionInBatch))
       report("upgrade", "entry {} of group {} has the new cluster version before that has risen", entry.index, group);

@@ -4,6 +4,7 @@
 
 #include <span>
 
+#include "core/base/rules.h"
 #include "sim/world/options.h"
 #include "sim/world/world_options.h"
 
