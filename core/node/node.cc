@@ -91,7 +91,8 @@ class Node {
   void hand_over();
   void note_ends();
   Result<void> end_after_removal();
-  Result<void> serve_after_raise();
+  void begin_serving(fiber::Scope& scope);
+  Result<void> raise_and_serve(fiber::Scope& scope);
   Usage usage();
 
   Env& env_;
@@ -243,9 +244,14 @@ Result<void> Node::end_after_removal() {
   return removed;
 }
 
-Result<void> Node::serve_after_raise() {
-  TRY(raise_old_map(server_.local, reconciler_));
+void Node::begin_serving(fiber::Scope& scope) {
   server_.local.ready = true;
+  if (config_.monitored) scope.spawn("health", [this] { server_.monitoring.health.run(); });
+}
+
+Result<void> Node::raise_and_serve(fiber::Scope& scope) {
+  TRY(raise_old_map(server_.local, reconciler_));
+  begin_serving(scope);
   return {};
 }
 
@@ -286,8 +292,10 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
       return LogEnd{log.segments().back().number, log.durable_sequence()};
     });
     peers_.open();
-    server_.local.ready = !is_old(map_.map());
-    if (!server_.local.ready) scope.spawn("old map", [this] { return serve_after_raise(); });
+    if (is_old(map_.map()))
+      scope.spawn("old map", [this, &scope] { return raise_and_serve(scope); });
+    else
+      begin_serving(scope);
     manager_.start(scope);
     router_.start(scope);
     server_.local.storage.account.watch(replica::Consumer::kPeers,
@@ -299,7 +307,6 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
     scope.spawn("users", [this] { follow_users(server_.clients); });
     scope.spawn("password", [this] { seed_password(server_.clients, reconciler_); });
     scope.spawn("settings", [this] { settle_cluster_settings(server_); });
-    if (config_.monitored) scope.spawn("health", [this] { server_.monitoring.health.run(); });
     if (config_.monitored)
       scope.spawn("digests", [this] {
         server_.monitoring.digest_watch.run(std::bind_front(&ReplicaManager::set_aside, &manager_));

@@ -64,6 +64,8 @@ bool Health::has_lost_leader(const Watch& watch) const {
 std::optional<std::string> Health::obstacle() const {
   if (stopping_) return "stopping: the node is handing over its shards, was removed, or has failed";
   if (!identity_.founded()) return "starting: the node is waiting for others, to found or join its cluster";
+  if (map_.map().cluster() && map_.map().cluster_version() < kLeastPeerClusterVersion)
+    return "starting: the node waits for a majority of the nodes, to raise the cluster version";
   if (!started_) return "starting: the node is opening its data";
   if (const shard::Node* own = map_.map().node(identity_.node); !own || own->state == shard::NodeState::kJoining)
     return "starting: the node is joining its cluster";
