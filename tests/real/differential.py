@@ -101,12 +101,12 @@ ALLOWED += dialogues.ALLOWED
 
 
 def without_modules(raw):
-    return raw[:raw.index(b"modules\r\n")] + b"modules\r\n*0\r\n"
+    return raw[:raw.index(b"modules\r\n")].replace(b"$6\r\nvalkey", b"$5\r\nredis") + b"modules\r\n*0\r\n"
 
 
 # Here Mneme answers as Redis 7.0 does. These differences are allowed only if the installed Redis is newer.
 ALLOWED_IF_NEWER = [
-    ("modules", "Redis 8 has a built-in module", named(b"hello"),
+    ("modules", "newer servers have a built-in module, and Valkey its own name", named(b"hello"),
      lambda words, ours, theirs: hello_fields(words, ours, without_modules(theirs))),
 ]
 # Mneme answers here as Valkey does.

@@ -13,17 +13,20 @@ ODD_IDS = [b"0", b"0-0", b"0-1", b"-", b"+", b"$", b">", b"", b"(", b"(-", b"(0-
            b"007-01", b"+3", b" 3", b"3 ", b"x", b"%d" % 2**64, b"5-" + LARGEST, b"(" + LARGEST + b"-" + LARGEST]
 IDLE_TIMES = [b"0", b"0", b"0", b"-1", b"%d" % (HOUR // 2), b"%d" % (HOUR * 3 // 2), b"9223372036854775807", b"x"]
 # A time in a reply has a name, or is followed by the number of deliveries.
-TIME = re.compile(rb"(?:(?<=idle\r\n:)|(?<=seen-time\r\n:))\d+|(?<=\n:)\d+(?=\r\n:)")
+TIME = re.compile(rb"(?:(?<=idle\r\n:)|(?<=inactive\r\n:)|(?<=-time\r\n:))\d+|(?<=\n:)\d+(?=\r\n:)")
+LAG = re.compile(rb"(?<=\nlag\r\n)[^\r]+")
 
 
 def same_but_for_times(words, ours, theirs):
+    lags = iter(LAG.findall(theirs))
+    ours = LAG.sub(lambda own: lag if (lag := next(lags, b"")) in (b"$-1", b"_") else own[0], ours)
     ours, theirs = (re.sub(rb"(radix-tree-\w+\r\n:)\d+", rb"\1", raw) for raw in (ours, theirs))
     times = zip(TIME.findall(ours), TIME.findall(theirs))
     return TIME.sub(b"", ours) == TIME.sub(b"", theirs) and all(abs(int(a) - int(b)) < HOUR // 20 for a, b in times)
 
 
 ALLOWED = [
-    ("stream details", "the two clocks are read at different moments, and Mneme has no radix tree",
+    ("stream details", "the clocks are read at different moments; Mneme has no radix tree, and knows some lags more",
      lambda words: words[0] in (b"xpending", b"xinfo"), same_but_for_times),
 ]
 
