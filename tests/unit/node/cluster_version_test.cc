@@ -80,7 +80,9 @@ TEST_CASE("a node ends if a peer agrees only to an older version than the last r
 TEST_CASE("a lost node does not keep an old shard map from being raised", "[node]") {
   Cluster cluster([](Config& config) { config.cluster_version = kLeastPeerClusterVersion; });
   cluster.run([&] {
-    while (!shows_version(cluster, 1, 1) || !shows_version(cluster, 2, 1)) cluster.sleep(100us);
+    while (!shows_version(cluster, 1, 1) || !shows_version(cluster, 2, 1)) cluster.sleep(1ms);
+    cluster.sleep(100ms);  // the nodes create their logs, but elect no leader yet
+    REQUIRE(shows_version(cluster, 1, 1));
     for (const uint64_t node : {3, 2, 1}) stop(cluster, node);
     cluster.in_world([&] { cluster.boot(1); });
     cluster.sleep(10s);
