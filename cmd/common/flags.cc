@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdlib>
 
 #include "cmd/common/common.h"
@@ -31,11 +30,11 @@ std::string make_decimal(std::string& text, bool is_unsigned) {
   if (digits.empty() || !is_digit(digits.front())) return "";
   if (is_unsigned && text.starts_with('-')) return fmt::format("{} is negative", text);
   const bool is_hexadecimal = digits.starts_with("0x") || digits.starts_with("0X");
-  uint64_t number = 0;
-  const char* end = digits.data() + digits.size();
-  const auto parsed = std::from_chars(digits.data() + (is_hexadecimal ? 2 : 0), end, number, is_hexadecimal ? 16 : 10);
-  if (parsed.ptr != end) return fmt::format("'{}' is not a whole number; write only digits", text);
-  if (parsed.ec != std::errc() || (!is_unsigned && number > INT64_MAX)) return fmt::format("{} is too large", text);
+  const std::string_view body = digits.substr(is_hexadecimal ? 2 : 0);
+  if (!std::ranges::all_of(body, [&](char c) { return is_hexadecimal ? hex_value(c) >= 0 : is_digit(c); }))
+    return fmt::format("'{}' is not a whole number; write only digits", text);
+  const auto number = whole_number<uint64_t>(body, is_hexadecimal ? 16 : 10);
+  if (!number || (!is_unsigned && *number > INT64_MAX)) return fmt::format("{} is too large", text);
   return "";
 }
 

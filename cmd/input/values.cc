@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 
 #include "core/base/limits.h"
@@ -15,18 +14,10 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr std::string_view kBlanks = " \t\r\n";
 constexpr std::string_view kDigits = "0123456789";
 
-std::optional<uint64_t> whole_number(std::string_view text, int base = 10) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, base);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 Result<uint64_t> parse_seed(std::string_view text, std::string_view advice) {
-  if (const auto seed = whole_number(without_blanks(text))) return *seed;
+  if (const auto seed = whole_number<uint64_t>(without_blanks(text))) return *seed;
   return fail(ErrorCode::kInvalid, fmt::format("'{}' is not a seed; write {} such as 1..200", text, advice));
 }
 
@@ -57,13 +48,13 @@ struct DurationPart {
 // Removes one number and its unit from the start of `text`.
 std::optional<DurationPart> take_duration_part(std::string_view& text) {
   constexpr size_t kMaxDecimals = 6;
-  const auto whole = whole_number(take_prefix(text, text.find_first_not_of(kDigits)));
+  const auto whole = whole_number<uint64_t>(take_prefix(text, text.find_first_not_of(kDigits)));
   std::string_view decimals = "0";
   if (text.starts_with('.')) {
     text.remove_prefix(1);
     decimals = take_prefix(text, text.find_first_not_of(kDigits));
   }
-  const auto fraction = whole_number(decimals);
+  const auto fraction = whole_number<uint64_t>(decimals);
   const auto unit = nanoseconds_of_unit(without_blanks(take_prefix(text, text.find_first_of(kDigits))));
   if (!whole || !fraction || decimals.size() > kMaxDecimals || !unit) return std::nullopt;
   __int128 part = static_cast<__int128>(*fraction) * *unit;
@@ -72,7 +63,7 @@ std::optional<DurationPart> take_duration_part(std::string_view& text) {
 }
 
 std::optional<uint64_t> hexadecimal_number(std::string_view text) {
-  return text.starts_with("0x") || text.starts_with("0X") ? whole_number(text.substr(2), 16) : std::nullopt;
+  return text.starts_with("0x") || text.starts_with("0X") ? whole_number<uint64_t>(text.substr(2), 16) : std::nullopt;
 }
 
 // Removes `open` and `close` if `text` has them at its ends.
@@ -81,11 +72,6 @@ std::string_view unwrapped(std::string_view text, char open, char close) {
 }
 
 }  // namespace
-
-std::string_view without_blanks(std::string_view text) {
-  take_prefix(text, text.find_first_not_of(kBlanks));
-  return text.substr(0, text.find_last_not_of(kBlanks) + 1);
-}
 
 std::string without_leading_zeros(std::string_view text) {
   text = without_blanks(text);
@@ -179,7 +165,7 @@ Result<std::string> parse_host(std::string_view text) {
   // inet_aton(3) reads 010 as 8. Up to 007 the octal and the decimal value are equal.
   for (std::string_view rest = host; !rest.empty(); take_prefix(rest, 1))
     if (const std::string_view part = take_prefix(rest, rest.find('.'));
-        part.starts_with('0') && whole_number(part) >= uint64_t{8})
+        part.starts_with('0') && whole_number<uint64_t>(part) >= uint64_t{8})
       return fail(
           ErrorCode::kInvalid,
           fmt::format("the system reads the {} in {} as an octal number; leave out the leading zeros", part, host));

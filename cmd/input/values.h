@@ -9,12 +9,11 @@
 #include <vector>
 
 #include "core/base/error.h"
+#include "core/base/text.h"
 #include "core/env/network.h"
 
 namespace mneme::cmd {
 
-// Removes spaces, tabs and line breaks from both ends.
-std::string_view without_blanks(std::string_view text);
 // Makes "300" of " 0300" and "-7" of "-07". Returns other text without blanks.
 std::string without_leading_zeros(std::string_view text);
 

@@ -9,7 +9,6 @@
 // value is printed as one line, a vector as one line per element, and void and message::Done not at all.
 #pragma once
 
-#include <charconv>
 #include <functional>
 #include <limits>
 #include <span>
@@ -17,6 +16,7 @@
 #include <tuple>
 #include <vector>
 
+#include "core/base/text.h"
 #include "core/env/env.h"
 #include "core/message/answer.h"
 #include "core/message/cluster.h"
@@ -58,10 +58,11 @@ struct Command {
   static Result<void> parse(std::span<const std::string> arguments, T& value, Others&... others) {
     const std::string& text = arguments.front();
     if constexpr (std::is_integral_v<T>) {
-      const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-      if (error != std::errc() || end != text.data() + text.size())
+      const std::optional<T> number = whole_number<T>(text);
+      if (!number)
         return fail(ErrorCode::kInvalid, fmt::format("'{}' is not a whole number from {} to {}", text,
                                                      std::numeric_limits<T>::min(), std::numeric_limits<T>::max()));
+      value = *number;
     } else {
       value = text;
     }

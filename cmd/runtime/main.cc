@@ -46,7 +46,7 @@ Result<void> claim_folder(env::Disk& disk, const std::string& folder, uint32_t i
   if (!read && read.error().code == ErrorCode::kNotFound)
     return env::replace_file(disk, "", disk::kServerIdName, as_bytes(fmt::format("{}\n", id)));
   const Bytes content = TRY(read);
-  const std::string_view owner = cmd::without_blanks(as_text(content));
+  const std::string_view owner = without_blanks(as_text(content));
   if (owner == std::to_string(id)) return disk.sync_dir("");
   return fail(ErrorCode::kInvalid,
               fmt::format("{}/{} says that the data is of server '{}', not {}; correct --id or --data", folder,

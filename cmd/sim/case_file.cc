@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <cerrno>
-#include <charconv>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -135,9 +134,9 @@ Result<void> read_key(std::string_view key, const toml::node& node, Case& c) {
     (key == "seed" ? c.recipe.seed : c.recipe.timing) = seed->first;
   } else if (key == "trace_hash") {
     auto text = node.value_exact<std::string>();
-    if (!text || text->size() != 16 ||
-        std::from_chars(text->data(), text->data() + 16, c.trace_hash, 16).ptr != text->data() + 16)
-      return wrong(node, "trace_hash must be 16 hex digits in quotes");
+    const auto hash = text && text->size() == 16 ? whole_number<uint64_t>(*text, 16) : std::nullopt;
+    if (!hash) return wrong(node, "trace_hash must be 16 hex digits in quotes");
+    c.trace_hash = *hash;
   } else if (key == "judge") {
     if (node.value_exact<std::string>() != "black box") return wrong(node, "judge must be \"black box\" or missing");
     c.black_box_only = true;

@@ -9,7 +9,6 @@
 
 #include <algorithm>
 #include <bit>
-#include <charconv>
 #include <cstdio>
 #include <cstring>
 #include <new>
@@ -49,23 +48,15 @@ bool read_line(std::string& line) {
   }
 }
 
-std::string_view trimmed(std::string_view text) {
-  const size_t begin = text.find_first_not_of(" \t\r");
-  return begin == text.npos ? "" : text.substr(begin, text.find_last_not_of(" \t\r") - begin + 1);
-}
-
 // Splits off the first word.
 std::pair<std::string_view, std::string_view> split_word(std::string_view text) {
   const size_t end = std::min(text.find(' '), text.size());
-  return {text.substr(0, end), trimmed(text.substr(end))};
+  return {text.substr(0, end), without_blanks(text.substr(end))};
 }
 
 // Parses a whole number greater than 0. "" is `missing`; 0: not a number.
 uint64_t parse_count(std::string_view text, uint64_t missing) {
-  if (text.empty()) return missing;
-  uint64_t count = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), count);
-  return error == std::errc() && end == text.data() + text.size() ? count : 0;
+  return text.empty() ? missing : whole_number<uint64_t>(text).value_or(0);
 }
 
 // Forks. The child is killed when this process dies. Returns 0 in the child.
@@ -315,7 +306,7 @@ void TimeTravel::obey_commands() {
       quit(kOk);
     }
     session_->crashes = 0;
-    const std::string_view given = trimmed(line);
+    const std::string_view given = without_blanks(line);
     if (!given.empty())
       *fmt::format_to_n(session_->last_command, sizeof session_->last_command - 1, "{}", given).out = 0;
     if (execute(session_->last_command)) return;

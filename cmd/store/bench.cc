@@ -44,8 +44,8 @@ Result<std::pair<uint32_t, uint32_t>> parse_mix(std::string_view text) {
   constexpr std::string_view kBoth = "set:get=";
   const size_t colon = text.rfind(':');
   if (text.starts_with(kBoth) && colon > kBoth.size()) {
-    auto sets = protocol::parse_integer(text.substr(kBoth.size(), colon - kBoth.size()));
-    auto gets = protocol::parse_integer(text.substr(colon + 1));
+    auto sets = parse_integer(text.substr(kBoth.size(), colon - kBoth.size()));
+    auto gets = parse_integer(text.substr(colon + 1));
     if (sets && gets && *sets >= 0 && *gets >= 0 && *sets <= 1000 && *gets <= 1000 && *sets + *gets > 0)
       return std::pair(static_cast<uint32_t>(*sets), static_cast<uint32_t>(*gets));
   }

@@ -55,7 +55,7 @@ bool ReplyCounter::end_line() {
     case ':': return true;
     case '$': {
       if (line_size_ == 0 || line_size_ > kMaxErrorWord) break;
-      auto size = protocol::parse_integer(std::string_view(line_, line_size_));
+      auto size = parse_integer(std::string_view(line_, line_size_));
       if (!size || *size < -1) break;
       if (*size == -1) return true;
       rest_ = static_cast<uint64_t>(*size) + 2;

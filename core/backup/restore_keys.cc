@@ -87,7 +87,7 @@ class KeySender {
 Result<void> KeySender::run(const Progress& progress) {
   const std::vector<std::string> time = texts_of(TRY(cluster_.call({"TIME"})));
   began_ = env_.clock.now();
-  began_ms_ = 1000 * std::clamp<int64_t>(kv::parse_integer(time.empty() ? "" : time.front()).value_or(0), 0,
+  began_ms_ = 1000 * std::clamp<int64_t>(parse_integer(time.empty() ? "" : time.front()).value_or(0), 0,
                                          limits::kMaxTimeMs / 1000);
   for (const SavedShard& saved : result_.catalogue.shards) {
     const kv::Summary& summary = saved.manifest.summary;

@@ -22,7 +22,7 @@ constexpr size_t kMaxBulkBytes = size_t{1} << 32;
 size_t announced_bulk_size(std::string_view bytes) {
   const size_t end = bytes.substr(0, kMaxBulkHeaderBytes).find("\r\n");
   if (!bytes.starts_with('$') || end == std::string_view::npos) return 0;
-  return std::max<int64_t>(protocol::parse_integer(bytes.substr(1, end - 1)).value_or(0), 0);
+  return std::max<int64_t>(parse_integer(bytes.substr(1, end - 1)).value_or(0), 0);
 }
 
 }  // namespace

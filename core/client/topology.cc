@@ -92,13 +92,13 @@ std::optional<Redirection> parse_redirection(std::string_view reply, const env::
   if (slot_at == std::string_view::npos) return std::nullopt;
   const size_t address_at = reply.find(' ', slot_at + 1);
   if (address_at == std::string_view::npos) return std::nullopt;
-  auto slot = protocol::parse_integer(reply.substr(slot_at + 1, address_at - slot_at - 1));
+  auto slot = parse_integer(reply.substr(slot_at + 1, address_at - slot_at - 1));
   std::string_view address = reply.substr(address_at + 1);
   const size_t colon = address.rfind(':');
   if (!slot || *slot < 0 || *slot >= kSlots || colon == std::string_view::npos) return std::nullopt;
   std::string_view host = address.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  auto number = protocol::parse_integer(address.substr(colon + 1));
+  auto number = parse_integer(address.substr(colon + 1));
   auto port = number ? port_of(*number) : std::nullopt;
   if (!port || (!host.empty() && !is_host(host))) return std::nullopt;
   return Redirection{static_cast<uint16_t>(*slot), {host.empty() ? asked.host : std::string(host), *port}};

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/limits.h"
+#include "core/base/text.h"
 
 namespace mneme::env {
 
@@ -22,10 +22,9 @@ Result<Address> parse_address(std::string_view text) {
   else if (host.find(':') != std::string_view::npos)
     return wrong("an IPv6 address needs brackets");
   if (host.empty()) return wrong("it has no host");
-  uint16_t number = 0;
-  auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), number);
-  if (error != std::errc() || end != port.data() + port.size()) return wrong("the port is not a number up to 65535");
-  return Address{std::string(host), number};
+  const auto number = whole_number<uint16_t>(port);
+  if (!number) return wrong("the port is not a number up to 65535");
+  return Address{std::string(host), *number};
 }
 
 std::string to_string(const Address& address) {

@@ -15,7 +15,7 @@ kv::Args needed_channels(const kv::CommandSpec& spec, kv::Args args) {
 }
 
 Databases named_database(std::string_view word) {
-  const auto number = static_cast<uint64_t>(kv::parse_integer(word).value_or(-1));
+  const auto number = static_cast<uint64_t>(parse_integer(word).value_or(-1));
   return number < limits::kDatabases ? Databases{1} << number : 0;
 }
 

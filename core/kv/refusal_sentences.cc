@@ -1,9 +1,9 @@
 #include "core/kv/refusal_sentences.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/bytes.h"
+#include "core/base/text.h"
 
 namespace mneme::kv {
 
@@ -16,9 +16,10 @@ bool take_sentence(std::string_view sentence, Refusal& refusal) {
     const size_t gap = pattern.find("{}");
     if (gap == std::string_view::npos) break;
     if (!sentence.starts_with(pattern.substr(0, gap))) return false;
-    const auto [end, error] = std::from_chars(sentence.data() + gap, sentence.data() + sentence.size(), *number);
-    if (error != std::errc()) return false;
-    sentence.remove_prefix(static_cast<size_t>(end - sentence.data()));
+    sentence.remove_prefix(gap);
+    const auto written = take_whole_number<uint64_t>(sentence);
+    if (!written) return false;
+    *number = *written;
     pattern.remove_prefix(gap + 2);
   }
   return sentence == pattern;

@@ -1,5 +1,6 @@
 #include "core/kv/scan_options.h"
 
+#include "core/base/text.h"
 #include "core/kv/errors.h"
 
 namespace mneme::kv {
@@ -9,10 +10,8 @@ std::optional<uint64_t> parse_cursor(std::string_view text) {
   if (text.empty()) return 0;
   const bool negative = text.starts_with('-');
   if (negative || text.starts_with('+')) text.remove_prefix(1);
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return negative ? -number : number;
+  const auto number = whole_number<uint64_t>(text);
+  return number && negative ? -*number : number;
 }
 
 std::optional<std::string_view> parse_scan_options(Args words, ScanOptions& options) {

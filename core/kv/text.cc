@@ -1,24 +1,12 @@
 #include "core/kv/text.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 namespace mneme::kv {
 
 bool has_word(Args words, std::string_view wanted) {
   return std::ranges::any_of(words, [&](std::string_view word) { return equals_ignoring_case(word, wanted); });
-}
-
-std::optional<int64_t> parse_integer(std::string_view text) {
-  if (text.empty() || text.size() > 20) return std::nullopt;
-  size_t first_digit = text[0] == '-' ? 1 : 0;
-  if (text.size() == first_digit) return std::nullopt;
-  if (text[first_digit] == '0' && text.size() > 1) return std::nullopt;
-  int64_t value = 0;
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
 }
 
 namespace {

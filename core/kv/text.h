@@ -1,4 +1,4 @@
-// Redis's rules for text in commands: argument lists, integers and glob patterns.
+// Redis's rules for text in commands: argument lists and glob patterns.
 #pragma once
 
 #include <cstdint>
@@ -16,10 +16,6 @@ using Args = std::span<const std::string_view>;
 
 // Whether one of the words, in any case, is `wanted`, which is in lower case.
 [[nodiscard]] bool has_word(Args words, std::string_view wanted);
-
-// Parses an integer as Redis's string2ll does: only the form in which the number would be printed is accepted, so no
-// plus sign, leading zero, space or "-0". INCR depends on this.
-[[nodiscard]] std::optional<int64_t> parse_integer(std::string_view text);
 
 // Bounds the steps with which one command matches any number of texts. Each text adds to the bound, so only a long
 // pattern that backtracks reaches it. From then on nothing matches.

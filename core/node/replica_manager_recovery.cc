@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/store_probes.h"
+#include "core/base/text.h"
 #include "core/kv/table/table.h"
 #include "core/node/replica_manager.h"
 
@@ -29,10 +29,7 @@ void record_as_empty(wal::GroupState& state, wal::Batch& batch) {
 // 0: the name is not that of a group's directory.
 GroupId group_of(std::string_view directory) {
   if (!directory.starts_with(kDirectory)) return {};
-  const std::string_view digits = directory.substr(kDirectory.size());
-  uint64_t id = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), id);
-  return error == std::errc() && end == digits.data() + digits.size() ? GroupId(id) : GroupId();
+  return GroupId(whole_number<uint64_t>(directory.substr(kDirectory.size())).value_or(0));
 }
 
 }  // namespace

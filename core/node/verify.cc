@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <set>
 
 #include "core/base/hash.h"
+#include "core/base/text.h"
 #include "core/cluster/map_cache.h"
 #include "core/kv/machine/checkpoint.h"
 #include "core/kv/old/old_checkpoint.h"
@@ -36,9 +36,7 @@ constexpr size_t kOldCheckpointChunkBytes = limits::kMiB;
 // The number in a name that consists of `prefix` and digits; 0: another name.
 uint64_t number_after(std::string_view prefix, std::string_view name, int base) {
   if (!name.starts_with(prefix)) return 0;
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(name.data() + prefix.size(), name.data() + name.size(), number, base);
-  return error == std::errc() && end == name.data() + name.size() ? number : 0;
+  return whole_number<uint64_t>(name.substr(prefix.size()), base).value_or(0);
 }
 
 GroupId group_of_directory(std::string_view name) { return GroupId(number_after("group-", name, 10)); }

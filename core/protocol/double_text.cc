@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <string_view>
 
+#include "core/base/text.h"
+
 namespace mneme::protocol {
 
 namespace {
@@ -44,8 +46,7 @@ size_t print_shortest(double number, DoubleBuffer& buffer) {
   char* const begin = scientific.data();
   char* const last = std::to_chars(begin, begin + scientific.size(), number, std::chars_format::scientific).ptr;
   char* const letter = std::find(begin, last, 'e');
-  int exponent = 0;
-  std::from_chars(letter + (letter[1] == '+' ? 2 : 1), last, exponent);
+  const int exponent = whole_number<int>({letter + (letter[1] == '+' ? 2 : 1), last}).value_or(0);
   return size_up_to(lay_out_digits({begin, std::remove(begin, letter, '.')}, exponent, out, end));
 }
 

@@ -52,20 +52,6 @@ bool is_space(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
 
 }  // namespace
 
-std::optional<int64_t> parse_integer(std::string_view text) {
-  bool negative = text.starts_with('-');
-  std::string_view digits = text.substr(negative ? 1 : 0);
-  if (text == "0") return 0;
-  if (digits.empty() || digits.size() > 19 || digits[0] < '1') return std::nullopt;
-  uint64_t magnitude = 0;  // cannot overflow: at most 19 digits
-  for (char c : digits) {
-    if (c < '0' || c > '9') return std::nullopt;
-    magnitude = magnitude * 10 + static_cast<uint64_t>(c - '0');
-  }
-  if (magnitude > uint64_t{INT64_MAX} + (negative ? 1 : 0)) return std::nullopt;
-  return static_cast<int64_t>(negative ? -magnitude : magnitude);
-}
-
 RequestParser::Line RequestParser::bad(std::string_view sentence) {
   error_ = sentence;
   return Line::kBad;

@@ -29,6 +29,7 @@
 #include <vector>
 
 #include "core/base/limits.h"
+#include "core/base/text.h"
 #include "core/protocol/progress.h"
 #include "core/protocol/size_errors.h"
 
@@ -37,10 +38,6 @@ namespace mneme::protocol {
 // A header that announces more than this is taken for garbage.
 inline constexpr int64_t kMaxSkippedArgs = int64_t{1} << 26;
 inline constexpr int64_t kMaxSkippedArgumentBytes = int64_t{1} << 30;
-
-// Parses a decimal integer as Redis does in commands and headers: an optional '-', no '+', no blanks, no leading zeros,
-// no "-0".
-[[nodiscard]] std::optional<int64_t> parse_integer(std::string_view text);
 
 // Decodes commands incrementally, as views into the read buffer of the connection.
 //

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/check.h"
+#include "core/base/text.h"
 #include "core/protocol/sexp_reader.h"
 
 namespace mneme::protocol {
@@ -85,11 +85,11 @@ class Parser {
     } else if (*type == "Num") {
       if (!atom("the number of a Num was expected")) return false;
       value.kind = SexpValue::Kind::kNum;
-      std::string_view digits = reader_.atom();
-      auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), value.num);
-      if (error != std::errc() || end != digits.data() + digits.size()) {
+      const auto number = whole_number<int32_t>(reader_.atom());
+      if (!number) {
         return expect(fmt::format("{} is not a Num, which is a whole number from -2147483648 to 2147483647", shown()));
       }
+      value.num = *number;
     } else {
       return expect(fmt::format("{} is not a type; use String or Num", shown()));
     }

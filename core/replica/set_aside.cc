@@ -2,10 +2,9 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
-
 #include "core/base/limits.h"
 #include "core/base/store_probes.h"
+#include "core/base/text.h"
 #include "core/storage/sorted_file.h"
 
 namespace mneme::replica {
@@ -21,9 +20,7 @@ std::string path_of_folder(uint64_t number, GroupId group, LogIndex index) {
 // Removes the first number from `text`, with all that precedes it. 0: there is none.
 uint64_t take_number(std::string_view& text) {
   text.remove_prefix(std::min(text.find_first_of("0123456789"), text.size()));
-  uint64_t number = 0;
-  text.remove_prefix(static_cast<size_t>(std::from_chars(text.begin(), text.end(), number).ptr - text.begin()));
-  return number;
+  return take_whole_number<uint64_t>(text).value_or(0);
 }
 
 }  // namespace

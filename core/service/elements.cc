@@ -23,7 +23,7 @@ Result<std::string_view> take_line(std::string_view& rest, char type) {
 
 Result<int64_t> take_number(std::string_view& rest, char type) {
   const std::string_view line = TRY(take_line(rest, type));
-  auto number = protocol::parse_integer(line);
+  auto number = parse_integer(line);
   if (!number) return fail(ErrorCode::kCorrupt, fmt::format("'{}' is followed by no number", type));
   return *number;
 }

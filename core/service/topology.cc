@@ -140,7 +140,7 @@ std::optional<Endpoint> endpoint_of(std::string_view address) {
   const size_t colon = address.rfind(':');
   if (colon == std::string_view::npos) return {};
   std::string_view host = address.substr(0, colon);
-  auto port = kv::parse_integer(address.substr(colon + 1));
+  auto port = parse_integer(address.substr(colon + 1));
   if (!port || *port < 1 || *port > UINT16_MAX) return {};
   if (host.size() > 2 && host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
   const bool usable = !host.empty() && std::all_of(host.begin(), host.end(), [](char c) {

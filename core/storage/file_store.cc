@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/store_probes.h"
+#include "core/base/text.h"
 #include "core/storage/sorted_file.h"
 
 namespace mneme::storage {
@@ -21,9 +21,9 @@ std::string FileInfo::path() const {
 FileInfo parse_file_name(std::string_view name) {
   if (!name.starts_with(kNamePrefix)) return {};
   FileInfo info;
-  const char* const end = name.data() + name.size();
-  const char* dash = std::from_chars(name.data() + kNamePrefix.size(), end, info.group.value).ptr;
-  if (dash != end) std::from_chars(dash + 1, end, info.number);
+  std::string_view rest = name.substr(kNamePrefix.size());
+  info.group = GroupId(take_whole_number<uint64_t>(rest).value_or(0));
+  if (!rest.empty()) info.number = whole_number<uint64_t>(rest.substr(1)).value_or(0);
   return info.path() == fmt::format("{}/{}", kSortedDirectory, name) ? info : FileInfo();
 }
 

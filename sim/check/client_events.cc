@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "core/base/text.h"
 #include "sim/check/file_text.h"
 
 namespace mneme::check {
@@ -13,10 +13,7 @@ namespace {
 template <class Number>
 std::optional<Number> number_of(const std::optional<EdnForm>& form) {
   if (!form) return std::nullopt;
-  const std::string_view text = form->type == EdnType::kString ? bare_name(*form) : form->text;
-  Number number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
+  return whole_number<Number>(form->type == EdnType::kString ? bare_name(*form) : form->text);
 }
 
 std::optional<EventType> event_type_of(std::string_view name) {

@@ -14,7 +14,7 @@ namespace {
 constexpr std::string_view kBetweenEntries = " ,\t\r\n\f\v";
 
 // Removes blanks, commas, and the comments of EDN, JavaScript and the shell from the start of `text`.
-std::string_view without_blanks(std::string_view text) {
+std::string_view without_separators(std::string_view text) {
   while (true) {
     text.remove_prefix(std::min(text.size(), text.find_first_not_of(kBetweenEntries)));
     if (begins_with_comment(text)) {
@@ -121,7 +121,7 @@ class EntryReader {
   // Skips to the next entry or bracket, and sets line_.
   Result<void> skip_to_entry() {
     while (true) {
-      reader_.skip(reader_.rest().size() - without_blanks(reader_.rest()).size());
+      reader_.skip(reader_.rest().size() - without_separators(reader_.rest()).size());
       line_ += static_cast<size_t>(
           std::ranges::count(uncounted_.substr(0, uncounted_.size() - reader_.rest().size()), '\n'));
       uncounted_ = reader_.rest();
@@ -182,10 +182,10 @@ bool begins_with_comment(std::string_view text) {
 }
 
 Syntax syntax_of(std::string_view text) {
-  text = without_blanks(text);
+  text = without_separators(text);
   const bool bracket = text.starts_with('[') || text.starts_with('(');
-  if (bracket) text = without_blanks(text.substr(1));
-  if (text.starts_with('{')) return without_blanks(text.substr(1)).starts_with('"') ? Syntax::kJson : Syntax::kEdn;
+  if (bracket) text = without_separators(text.substr(1));
+  if (text.starts_with('{')) return without_separators(text.substr(1)).starts_with('"') ? Syntax::kJson : Syntax::kEdn;
   // A log may begin with a bracket, too: "[2020-06-18 19:56:27] INFO".
   if (text.empty() || text.starts_with('#') || (bracket && std::string_view("[]()").contains(text.front()))) {
     return Syntax::kEdn;

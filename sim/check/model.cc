@@ -75,15 +75,6 @@ std::optional<int64_t> Values::integer(ValueId id) const {
 
 size_t Values::memory() const { return own_.memory() + sums_.size() * 32; }
 
-std::optional<int64_t> parse_integer(std::string_view text) {
-  int64_t number = 0;
-  if (text.empty() || text.size() > 20) return std::nullopt;
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  bool canonical = text == "0" || (text[0] != '0' && !text.starts_with("-0"));
-  return canonical ? std::optional(number) : std::nullopt;
-}
-
 namespace {
 
 // The known reply. Ignores the field `reply` of operations of unknown outcome.

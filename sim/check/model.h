@@ -9,6 +9,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "core/base/text.h"
 #include "sim/check/history.h"
 
 namespace mneme::check {
@@ -64,9 +65,6 @@ class Values {
   Interner own_;                                // computed values; their ids begin at base_.size()
   std::unordered_map<uint64_t, ValueId> sums_;  // results of concat(), by (head, tail)
 };
-
-// Parses a 64-bit integer in the only form that Redis accepts: no '+', no leading zeros, no spaces.
-std::optional<int64_t> parse_integer(std::string_view text);
 
 // Returns the state after the operation, or nothing if its reply is impossible in `state`. For an operation of unknown
 // outcome every reply is possible; the caller must consider that it may never happen.

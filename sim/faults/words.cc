@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 
 #include "core/base/text.h"
@@ -17,14 +16,6 @@ using Type = FaultParameter::Type;
 
 constexpr WorldTime kSecond = 1000 * kMillisecond;
 constexpr WorldTime kMaxTime = 1'000'000'000 * kSecond;
-
-template <class Number>
-std::optional<Number> number_from(std::string_view text) {
-  Number value = 0;
-  const char* end = text.data() + text.size();
-  if (std::from_chars(text.data(), end, value) != std::from_chars_result{end, std::errc()}) return {};
-  return value;
-}
 
 // "3.287s": as many decimals as are needed.
 std::string seconds_text(WorldTime ns) {
@@ -41,8 +32,8 @@ std::optional<WorldTime> seconds_from(std::string_view text) {
   std::string decimals(text.substr(std::min(point + 1, text.size())));
   if (decimals.size() > 9) return {};
   decimals.resize(9, '0');
-  const auto seconds = number_from<uint64_t>(text.substr(0, point));
-  const auto rest = number_from<uint32_t>(decimals);
+  const auto seconds = whole_number<uint64_t>(text.substr(0, point));
+  const auto rest = whole_number<uint32_t>(decimals);
   if (!seconds || !rest || *seconds >= static_cast<uint64_t>(kMaxTime / kSecond)) return {};
   return static_cast<WorldTime>(*seconds) * kSecond + *rest;
 }
@@ -88,7 +79,7 @@ std::optional<int64_t> value_from(std::string_view text, const FaultParameter& p
     case Type::kMachines: return machines_from(text, names, all);
     case Type::kFlag: return text == "yes" ? std::optional<int64_t>(1) : std::nullopt;
     case Type::kChoice: {
-      const auto choice = number_from<uint64_t>(text);
+      const auto choice = whole_number<uint64_t>(text);
       return choice ? std::optional(static_cast<int64_t>(*choice)) : std::nullopt;
     }
     case Type::kName: {
@@ -96,7 +87,7 @@ std::optional<int64_t> value_from(std::string_view text, const FaultParameter& p
       return name == parameter.names.end() ? std::nullopt : std::optional<int64_t>(name - parameter.names.begin());
     }
     case Type::kNumber: {
-      const auto number = number_from<int64_t>(text);
+      const auto number = whole_number<int64_t>(text);
       return number && *number >= parameter.lowest && *number <= parameter.highest ? number : std::nullopt;
     }
   }
@@ -148,7 +139,7 @@ Result<std::optional<Cue>> take_cue(PlanLine& line, const FaultTargets& targets)
 Result<int64_t> PlanLine::take(std::string_view name, int64_t missing, int64_t lowest, int64_t highest) {
   const auto value = values.find(name);
   if (value == values.end()) return missing;
-  const auto number = number_from<int64_t>(value->second);
+  const auto number = whole_number<int64_t>(value->second);
   if (!number || *number < lowest || *number > highest)
     return fail(ErrorCode::kInvalid,
                 fmt::format("{} must be a whole number from {} to {}, not '{}'", name, lowest, highest, value->second));

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "core/base/text.h"
@@ -36,10 +35,8 @@ Result<void> add_branch(Branches& branches, std::string_view text) {
     return word;
   };
   auto number_until = [&](char end) {
-    const std::string_view word = word_until(end);
-    uint64_t number = 0;
-    std::from_chars(word.data(), word.data() + word.size(), number);
-    return number;
+    std::string_view word = word_until(end);
+    return take_whole_number<uint64_t>(word).value_or(0);
   };
   Branch branch;
   branch.machine = branch_word(word_until(':'));
@@ -59,9 +56,9 @@ Result<void> add_branch(Branches& branches, std::string_view text) {
 
 Result<void> add_any_branch(Branches& branches, std::string_view text) {
   Branch branch;
-  const char* end = text.data() + text.size();
-  if (const char* dot = std::from_chars(text.data(), end, branch.event).ptr; dot != end)
-    std::from_chars(dot + 1, end, branch.nth);
+  std::string_view rest = text;
+  branch.event = take_whole_number<uint64_t>(rest).value_or(0);
+  if (!rest.empty()) branch.nth = whole_number<uint64_t>(rest.substr(1)).value_or(0);
   if (branch.event == 0 || branch.nth == 0 || to_text({branch}) != text) return add_branch(branches, text);
   if (!branches.empty() && branch.event <= branches.back().event)
     return fail(ErrorCode::kInvalid, fmt::format("branch {} is not later than {}", text, to_text({branches.back()})));

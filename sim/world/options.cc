@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
@@ -31,12 +30,6 @@ std::span<const Unit> units_like(std::string_view unit) {
   return {};
 }
 
-std::string_view trimmed(std::string_view text) {
-  while (!text.empty() && text.front() == ' ') text.remove_prefix(1);
-  while (!text.empty() && text.back() == ' ') text.remove_suffix(1);
-  return text;
-}
-
 // The nth of "a|b|c"; "" behind the last.
 std::string_view name_at(std::string_view names, int64_t nth) {
   for (; nth > 0; --nth) names.remove_prefix(std::min(names.find('|'), names.size() - 1) + 1);
@@ -44,7 +37,7 @@ std::string_view name_at(std::string_view names, int64_t nth) {
 }
 
 Result<int64_t> parse_value(const OptionSpec& spec, std::string_view written) {
-  const std::string_view text = trimmed(written);
+  const std::string_view text = without_blanks(written);
   auto wrong = [&] {
     return fail(ErrorCode::kInvalid,
                 fmt::format("{} = '{}' is not valid: write {}", spec.name, written, spec.allowed()));
@@ -61,10 +54,10 @@ Result<int64_t> parse_value(const OptionSpec& spec, std::string_view written) {
     if (point == 0 || point == digits.size() || digits.size() - point > kMostDecimals) return wrong();
     for (size_t i = point; i < digits.size(); ++i) divisor *= 10;
   }
-  int64_t number = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-  if (error != std::errc() || end != digits.data() + digits.size()) return wrong();
-  const std::string_view unit = trimmed(text.substr(length));
+  const auto parsed = whole_number<int64_t>(digits);
+  if (!parsed) return wrong();
+  const int64_t number = *parsed;
+  const std::string_view unit = without_blanks(text.substr(length));
   if (unit.empty() || unit == spec.unit) {
     if (number % divisor != 0) return wrong();
     return number / divisor;

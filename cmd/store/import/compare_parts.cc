@@ -154,7 +154,7 @@ Result<void> PartComparer::compare_pending(const Group& group) {
     for (size_t at = 0; const auto& pending : some) {
       TRY(expect(ours[at] == id_text(pending.id) && ours[at + 1] == group.consumers[pending.consumer].name &&
                  ours[at + 3] == std::to_string(pending.deliveries)));
-      const int64_t replied_ms = pending.delivered_ms + kv::parse_integer(ours[at + 2]).value_or(0);
+      const int64_t replied_ms = pending.delivered_ms + parse_integer(ours[at + 2]).value_or(0);
       TRY(expect(replied_ms >= asked_ms - kToleratedMs && replied_ms <= clock_.wall().ms + kToleratedMs));
       at += kTextsOfPending;
     }

@@ -53,7 +53,7 @@ Result<void> check_commands(ByteStream& in, Account* account) {
     is_in_transaction =
         is_in_transaction ? !equals_ignoring_case(words[0], "exec") : equals_ignoring_case(words[0], "multi");
     if (equals_ignoring_case(words[0], "select"))
-      database = TRY(checked_database(static_cast<uint64_t>(kv::parse_integer(words.back()).value_or(-1))));
+      database = TRY(checked_database(static_cast<uint64_t>(parse_integer(words.back()).value_or(-1))));
     if (account == nullptr || is_no_write(words[0])) continue;
     ++account->writes;
     if (kv::store_commands().find(words[0]) == nullptr && account->missing_commands.size() < Account::kMostListed)

@@ -104,7 +104,7 @@ Result<bool> Replayer::replay_batch(backup::rdb::ByteStream& in, const LiveSourc
     is_in_transaction =
         is_in_transaction ? !equals_ignoring_case(words[0], "exec") : equals_ignoring_case(words[0], "multi");
     if (equals_ignoring_case(words[0], "select"))
-      end.database = TRY(checked_database(static_cast<uint64_t>(kv::parse_integer(words.back()).value_or(-1))));
+      end.database = TRY(checked_database(static_cast<uint64_t>(parse_integer(words.back()).value_or(-1))));
     if (is_no_write(words[0])) continue;
     ++writes;
     is_of_client |= !is_one_of(words[0], {"del", "unlink", "hdel"});

@@ -15,7 +15,7 @@ struct SourceTime {
 
 // Redis 5 does not tell its time.
 Result<SourceTime> read_source_time(const Job& job, Connection& server) {
-  const std::optional<int64_t> unix_us = kv::parse_integer(TRY(info_of(server))["server_time_usec"]);
+  const std::optional<int64_t> unix_us = parse_integer(TRY(info_of(server))["server_time_usec"]);
   return SourceTime{job.clock.now(), unix_us.value_or(0) > 0 ? *unix_us / 1000 : job.clock.wall().ms};
 }
 

@@ -44,18 +44,18 @@ std::optional<int64_t> count_write_calls(Connection& server) {
 Master describe_master(Connection& server, const env::Address& address, InfoFields info) {
   Master master{.address = address,
                 .keys = {{0, 0}},
-                .changes = kv::parse_integer(info["rdb_changes_since_last_save"]),
+                .changes = parse_integer(info["rdb_changes_since_last_save"]),
                 .run_id = info["run_id"],
                 .write_calls = count_write_calls(server),
                 .last_reset = info["run_id"] + " " + info["rdb_last_save_time"] + " " + info["rdb_saves"],
-                .function_libraries = kv::parse_integer(info["number_of_libraries"]).value_or(0),
+                .function_libraries = parse_integer(info["number_of_libraries"]).value_or(0),
                 .is_stale_replica = info["master_link_status"] == "down"};
   if (info["maxmemory"] != "0" && info["maxmemory_policy"] != "noeviction")
     master.eviction_policy = info["maxmemory_policy"];
   for (const auto& [name, value] : info) {  // db3:keys=12,expires=0
     if (!name.starts_with("db") || !value.starts_with("keys=")) continue;
-    if (const std::optional<int64_t> database = kv::parse_integer(name.substr(2)))
-      master.keys[*database] = kv::parse_integer(value.substr(0, value.find(',')).substr(5)).value_or(0);
+    if (const std::optional<int64_t> database = parse_integer(name.substr(2)))
+      master.keys[*database] = parse_integer(value.substr(0, value.find(',')).substr(5)).value_or(0);
   }
   return master;
 }
@@ -69,7 +69,7 @@ Result<std::map<std::string, int64_t>> count_calls(Connection& server) {
     if (!field.starts_with(kPrefix)) continue;  // cmdstat_client|list:calls=2,usec=30
     const std::string name = field.substr(kPrefix.size());
     const std::string first = value.substr(0, value.find(','));
-    const int64_t count = kv::parse_integer(first.substr(first.find('=') + 1)).value_or(0);
+    const int64_t count = parse_integer(first.substr(first.find('=') + 1)).value_or(0);
     if (count > 0 && !is_administration(name)) calls[name] = count;
   }
   return calls;

@@ -145,8 +145,8 @@ Result<void> check_recovery_directory(const std::string& path, bool will_write) 
 
 Result<recover::EntryName> parse_entry_name(std::string_view text) {
   const size_t colon = text.find(':');
-  const auto group = kv::parse_integer(text.substr(0, colon));
-  const auto index = kv::parse_integer(colon == std::string_view::npos ? "" : text.substr(colon + 1));
+  const auto group = parse_integer(text.substr(0, colon));
+  const auto index = parse_integer(colon == std::string_view::npos ? "" : text.substr(colon + 1));
   if (group < 1 || index < 1)
     return fail(ErrorCode::kInvalid,
                 fmt::format("--skip needs GROUP:INDEX, such as 2:1045, not '{}'", safe_line(text)));

@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "cmd/common/child_program.h"
 #include "cmd/input/values.h"
@@ -129,10 +128,8 @@ class ComposeParser {
 
   Result<uint64_t> number(const Yaml* node, uint64_t missing, uint64_t highest) {
     if (!node) return missing;
-    const std::string text = TRY(reader_.text(*node));
-    uint64_t given = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), given);
-    if (error == std::errc() && *end == '\0' && given <= highest) return given;
+    const auto given = whole_number<uint64_t>(TRY(reader_.text(*node)));
+    if (given && *given <= highest) return *given;
     return reader_.wrong(*node, fmt::format("{} must be a whole number of up to {}", node->key, highest));
   }
 

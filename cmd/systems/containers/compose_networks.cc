@@ -4,9 +4,9 @@
 #include <arpa/inet.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "cmd/systems/containers/compose_reader.h"
+#include "core/base/text.h"
 
 namespace mneme::cmd {
 
@@ -19,8 +19,8 @@ std::optional<ip::Assigned> parse_subnet(const std::string& text) {
   constexpr uint8_t kUsualPrefix = 24, kLongestPrefix = 30;
   const size_t slash = text.find('/');
   std::array<uint8_t, 4> bytes{};
-  uint8_t prefix = kUsualPrefix;
-  if (slash != std::string::npos) std::from_chars(&text[slash + 1], &text[text.size()], prefix);
+  const uint8_t prefix =
+      slash == std::string::npos ? kUsualPrefix : whole_number<uint8_t>(text.substr(slash + 1)).value_or(UINT8_MAX);
   if (::inet_pton(AF_INET, text.substr(0, slash).c_str(), bytes.data()) != 1 || prefix > kLongestPrefix) return {};
   const ip::Address address = ip::Address::unpack(bytes);
   if (address.is_any() || address.is_loopback() || address.is_multicast()) return {};

@@ -2,22 +2,16 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <cstring>
 #include <ranges>
 
 #include "cmd/input/text_file.h"
 #include "cmd/systems/containers/layers.h"
+#include "core/base/text.h"
 
 namespace mneme::cmd {
 
 namespace {
-
-std::optional<uint32_t> id_from(std::string_view text) {
-  uint32_t id = 0;
-  const auto [end, error] = std::from_chars(text.begin(), text.end(), id);
-  return error == std::errc() && end == text.end() ? std::optional(id) : std::nullopt;
-}
 
 // The fields of the line in /etc/passwd or /etc/group that has this name or number; none: there is no such line.
 std::vector<std::string> account_in(const Image& image, const char* path, const std::string& name) {
@@ -42,11 +36,12 @@ Result<sim::guest::Container> container_of(const Image& image, const std::string
   const std::vector<std::string> account = account_in(image, "etc/passwd", name == "root" ? "0" : name);
   const std::vector<std::string> of_group =
       group.empty() ? std::vector<std::string>() : account_in(image, "etc/group", group);
-  const std::optional<uint32_t> user_id = name == "root" ? 0 : id_from(account.empty() ? name : account[2]);
-  const std::optional<uint32_t> group_id = id_from(!of_group.empty() ? of_group[2]
-                                                   : !group.empty()  ? group
-                                                   : account.empty() ? "0"
-                                                                     : account[3]);
+  const std::optional<uint32_t> user_id =
+      name == "root" ? 0 : whole_number<uint32_t>(account.empty() ? name : account[2]);
+  const std::optional<uint32_t> group_id = whole_number<uint32_t>(!of_group.empty() ? of_group[2]
+                                                                  : !group.empty()  ? group
+                                                                  : account.empty() ? "0"
+                                                                                    : account[3]);
   if (!user_id || !group_id) return fail(ErrorCode::kInvalid, fmt::format("the image has no user or group '{}'", both));
   for (const std::string& variable : image.environment)
     if (const size_t equals = variable.find('='); equals != std::string::npos)

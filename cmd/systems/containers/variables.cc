@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "cmd/input/values.h"
 #include "core/base/text.h"
@@ -95,9 +94,8 @@ std::string take_escape(std::string_view& text) {
   if (const size_t known = kLetters.find(letter); known != kLetters.npos) return {kMeanings[known]};
   if (letter == '$') return "$$";
   if (letter != '0') return {'\\', letter};
-  uint8_t code = 0;
-  if (text.size() < 3 || std::from_chars(text.begin(), text.begin() + 3, code, 8).ptr != text.begin() + 3 || code == 0)
-    return "\\";
+  const uint8_t code = text.size() < 3 ? 0 : whole_number<uint8_t>(text.substr(0, 3), 8).value_or(0);
+  if (code == 0) return "\\";
   text.remove_prefix(3);
   if (code < 0x80) return {static_cast<char>(code)};
   return {static_cast<char>(0xc0 | code >> 6), static_cast<char>(code & 0xbf)};  // UTF-8

@@ -186,18 +186,15 @@ std::string as_typed_text(const std::string& plain) {
   std::string digits = plain.substr(plain.starts_with('+') || plain.starts_with('-'));
   if (digits.empty() || digits.size() > kLongestNumber || !(is_digit(digits[0]) || digits[0] == '.')) return plain;
   std::erase(digits, '_');
-  const auto parses = [&](size_t begin, auto& number, auto form) {
-    const auto [end, error] = std::from_chars(digits.data() + begin, digits.data() + digits.size(), number, form);
-    return error == std::errc() && end == digits.data() + digits.size();
-  };
   const std::string sign = plain.starts_with('-') ? "-" : "";
   for (const auto& [prefix, base] :
        {std::pair<std::string_view, int>("0x", 16), {"0X", 16}, {"0o", 8}, {"0b", 2}, {"0", 8}, {"", 10}})
-    if (uint64_t whole = 0;
-        digits.starts_with(prefix) && (base != 10 || digits[0] != '0') && parses(prefix.size(), whole, base))
-      return whole == 0 ? "0" : sign + std::to_string(whole);
+    if (digits.starts_with(prefix) && (base != 10 || digits[0] != '0'))
+      if (const auto whole = whole_number<uint64_t>(digits.substr(prefix.size()), base))
+        return *whole == 0 ? "0" : sign + std::to_string(*whole);
   double number = 0;
-  if (!parses(0, number, std::chars_format::general)) return plain;
+  const char* end = digits.data() + digits.size();
+  if (std::from_chars(digits.data(), end, number) != std::from_chars_result{end, std::errc()}) return plain;
   const bool is_short = number == 0 || (number >= 1e-4 && number < 1e6);
   std::array<char, 32> text{};
   std::to_chars(text.begin(), text.end(), number, is_short ? std::chars_format::fixed : std::chars_format::scientific);

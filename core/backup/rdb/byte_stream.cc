@@ -53,7 +53,7 @@ Result<std::string_view> ByteStream::line() {
 
 Result<std::vector<std::string>> read_command(ByteStream& in) {
   const auto number_after = [](char mark, std::string_view line) -> Result<uint64_t> {
-    const int64_t number = line.starts_with(mark) ? protocol::parse_integer(line.substr(1)).value_or(-1) : -1;
+    const int64_t number = line.starts_with(mark) ? parse_integer(line.substr(1)).value_or(-1) : -1;
     if (number < 0) return fail(ErrorCode::kCorrupt, "a command is malformed");
     return number;
   };

@@ -2,12 +2,12 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <utility>
 
 #include "core/backup/rdb/format.h"
 #include "core/base/bytes.h"
 #include "core/base/printable.h"
+#include "core/base/text.h"
 #include "core/kv/commands/dump/checksum.h"
 #include "core/kv/commands/dump/primitives.h"
 
@@ -178,9 +178,9 @@ class FileReader {
   Result<void> read_header() {
     const std::string_view header = TRY(in_.take(9));
     const bool is_of_valkey = header.starts_with("VALKEY");
-    const char* end = std::to_address(header.end());
-    if (!begins_rdb_file(header) || std::from_chars(end - (is_of_valkey ? 3 : 4), end, version_).ptr != end)
-      return fail(ErrorCode::kCorrupt, "this is no RDB file");
+    const auto version = whole_number<uint16_t>(header.substr(is_of_valkey ? 6 : 5));
+    if (!begins_rdb_file(header) || !version) return fail(ErrorCode::kCorrupt, "this is no RDB file");
+    version_ = *version;
     if (is_of_valkey ? version_ == kv::dump::kFirstVersionOfValkey : version_ >= 1 && version_ <= kLastVersionOfRedis)
       return {};
     return fail(

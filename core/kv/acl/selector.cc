@@ -135,7 +135,7 @@ Result<void> Selector::set_databases(std::string_view list) {
   for (size_t begin = 0, end = 0; begin <= list.size(); begin = end + 1) {
     end = std::min(list.find(',', begin), list.size());
     const std::string_view number = list.substr(begin, end - begin);
-    if (kv::parse_integer(number).value_or(-1) < 0) return bad_rule(kRuleSyntaxError);
+    if (parse_integer(number).value_or(-1) < 0) return bad_rule(kRuleSyntaxError);
     allowed |= named_database(number);
   }
   databases_ = allowed;

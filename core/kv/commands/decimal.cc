@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
-
 #include "core/base/text.h"
 
 namespace mneme::kv {
@@ -36,11 +34,9 @@ std::optional<Decimal> parse_decimal(std::string_view text) {
   }
   if (any_digit && (text.starts_with('e') || text.starts_with('E'))) {
     text.remove_prefix(text.substr(1).starts_with('+') && !text.substr(2).starts_with('-') ? 2 : 1);
-    int32_t power = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), power);
-    if (error != std::errc()) return std::nullopt;
-    text.remove_prefix(static_cast<size_t>(end - text.data()));
-    exponent += power;
+    const auto power = take_whole_number<int32_t>(text);
+    if (!power) return std::nullopt;
+    exponent += *power;
   }
   if (!any_digit || !text.empty()) return std::nullopt;
 

@@ -45,8 +45,8 @@ struct ReplyToLua {
     charge(cost::kValue);
     const char type = rest[0];
     const std::string_view text = take(rest.find('\r')).substr(1);
-    int64_t number = 0;
-    std::from_chars(text.begin(), text.end(), number);
+    std::string_view digits = text;
+    const int64_t number = take_whole_number<int64_t>(digits).value_or(0);
     if (type == '_' || ((type == '$' || type == '*') && number < 0)) {
       return resp == Resp::k2 ? lua_pushboolean(lua, 0) : lua_pushnil(lua);
     }

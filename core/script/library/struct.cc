@@ -70,11 +70,9 @@ class StructFormat {
  private:
   size_t take_number(size_t otherwise) {
     if (rest_.empty() || !is_digit(rest_[0])) return otherwise;
-    int number = 0;
-    const auto [end, error] = std::from_chars(rest_.begin(), rest_.end(), number);
-    if (error != std::errc()) fail(lua_, "integral size overflow");
-    rest_ = {end, rest_.end()};
-    return static_cast<size_t>(number);
+    const auto number = take_whole_number<int>(rest_);
+    if (!number) fail(lua_, "integral size overflow");
+    return static_cast<size_t>(*number);
   }
 
   size_t take_integer_size() {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <bit>
-#include <charconv>
 #include <climits>
 #include <cmath>
 #include <cstring>
@@ -11,6 +10,7 @@
 #include <utility>
 
 #include "core/base/hash.h"
+#include "core/base/text.h"
 #include "core/script/vm/internals.h"
 #include "core/script/vm/rehash.h"
 #include "core/script/vm/sandbox.h"
@@ -204,9 +204,8 @@ void offer_collection(lua_State* lua) {
 int parse_number(const char* text, double* number) {
   const size_t size = std::strlen(text);
   charge(cost::kValue + cost::of_scanning(size));
-  int64_t integer = 0;
-  const auto [end, error] = std::from_chars(text, text + size, integer);
-  if (error != std::errc() || end != text + size || integer == 0) return luaO_str2d(text, number);  // "-0" has a sign
+  const int64_t integer = whole_number<int64_t>({text, size}).value_or(0);
+  if (integer == 0) return luaO_str2d(text, number);  // not an integer, or "-0", which has a sign
   *number = static_cast<double>(integer);
   return 1;
 }

@@ -36,7 +36,7 @@ struct BackupPin : fiber::Timer {
 namespace {
 
 Result<uint64_t> backup_argument(std::string_view text, uint64_t highest = INT64_MAX) {
-  const auto number = static_cast<uint64_t>(kv::parse_integer(text).value_or(-1));
+  const auto number = static_cast<uint64_t>(parse_integer(text).value_or(-1));
   if (number > highest) return fail(ErrorCode::kInvalid, "value is not an integer or out of range");
   return number;
 }

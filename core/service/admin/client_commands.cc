@@ -111,7 +111,7 @@ void client_unblock(Server& server, Client& client, Args args, std::string& out)
   const bool with_error = equals_ignoring_case(reason, "error");
   if (!with_error && !equals_ignoring_case(reason, "timeout"))
     return put_error(out, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-  const auto id = protocol::parse_integer(args[2]);
+  const auto id = parse_integer(args[2]);
   if (!id) return put_error(out, kv::kNotAnInteger);
   if (*id <= 0) return put_integer(out, 0);
   const std::array<std::string_view, 2> filter{"id", args[2]};
@@ -131,7 +131,7 @@ void client_pause(Server& server, Client& /*client*/, Args args, std::string& ou
   const bool holds_writes = kv::has_option(args, 3, "write");
   if (args.size() == 4 && !holds_writes && !kv::has_option(args, 3, "all"))
     return put_error(out, "ERR CLIENT PAUSE mode must be WRITE or ALL");
-  const std::optional<int64_t> ms = args.size() == 2 ? 0 : protocol::parse_integer(args[2]);
+  const std::optional<int64_t> ms = args.size() == 2 ? 0 : parse_integer(args[2]);
   if (!ms) return put_error(out, "ERR timeout is not an integer or out of range");
   if (*ms < 0) return put_error(out, "ERR timeout is negative");
   const ClientAction action = args.size() == 2 ? ClientAction::kUnpause

@@ -75,9 +75,9 @@ Result<bool> parse_either(std::string_view word, std::string_view if_true, std::
 }  // namespace
 
 Result<void> ClientFilter::parse_ids(const Clients& clients, kv::Args& words, bool is_negated) {
-  if (!kv::parse_integer(words[0])) return kv::rejected(kv::kSyntaxError);
-  for (; !words.empty() && kv::parse_integer(words[0]); words = words.subspan(1)) {
-    const int64_t id = kv::parse_integer(words[0]).value_or(0);
+  if (!parse_integer(words[0])) return kv::rejected(kv::kSyntaxError);
+  for (; !words.empty() && parse_integer(words[0]); words = words.subspan(1)) {
+    const int64_t id = parse_integer(words[0]).value_or(0);
     if (id <= 0) return kv::rejected("ERR client-id should be greater than 0");
     (is_negated ? other_ids_ : ids_).insert(static_cast<uint64_t>(id));
     if (!is_negated && !covers_all_nodes &&

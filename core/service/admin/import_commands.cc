@@ -19,7 +19,7 @@ namespace {
 using UserEdits = std::vector<shard::UserEdit>;
 
 Result<uint64_t> import_number(std::string_view text) {
-  const int64_t number = kv::parse_integer(text).value_or(-1);
+  const int64_t number = parse_integer(text).value_or(-1);
   if (number < 0) return fail(ErrorCode::kInvalid, "value is not an integer or out of range");
   return static_cast<uint64_t>(number);
 }

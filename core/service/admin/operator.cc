@@ -226,7 +226,7 @@ class Operator {
   const shard::Map& map() const { return server_.local.map.map(); }
 
   static Result<uint64_t> number(std::string_view text, std::string_view what) {
-    const auto parsed = protocol::parse_integer(text);
+    const auto parsed = parse_integer(text);
     if (!parsed || *parsed <= 0)
       return fail(ErrorCode::kInvalid,
                   fmt::format("{} must be a whole number from 1 on, not '{}'", what, text.substr(0, 40)));

@@ -22,7 +22,7 @@ namespace mneme::node {
 namespace {
 
 Result<uint64_t> reshard_argument(std::string_view text, std::string_view what, int64_t highest) {
-  const int64_t number = kv::parse_integer(text).value_or(0);
+  const int64_t number = parse_integer(text).value_or(0);
   if (number < 1 || number > highest)
     return fail(ErrorCode::kInvalid, fmt::format("{} must be from 1 to {}", what, highest));
   return static_cast<uint64_t>(number);

@@ -20,7 +20,7 @@ bool may_use_session(const Client& client, SessionId session) {
 
 void SessionNumbering::resume(Args args) {
   is_session_command_ = true;
-  auto number = protocol::parse_integer(args[2]);
+  auto number = parse_integer(args[2]);
   if (!number || *number <= 0) return batch_.answer_error(kv::kNotAnInteger);
   session_ = SessionId(static_cast<uint64_t>(*number));
   sequence_ = 0;
@@ -30,12 +30,12 @@ void SessionNumbering::resume(Args args) {
 
 void SessionNumbering::set_next(Args args) {
   is_session_command_ = true;
-  auto number = protocol::parse_integer(args[2]);
+  auto number = parse_integer(args[2]);
   if (!number || *number <= 0) return batch_.answer_error(kv::kNotAnInteger);
   if (!session_) return batch_.answer_error("ERR no session: use SESSION OPEN, then SESSION RESUME");
   uint64_t ack = ack_;
   if (args.size() == 5) {
-    auto acknowledged = protocol::parse_integer(args[4]);
+    auto acknowledged = parse_integer(args[4]);
     if (!equals_ignoring_case(args[3], "ack")) return batch_.answer_error(kv::kSyntaxError);
     if (!acknowledged || *acknowledged < 0) return batch_.answer_error(kv::kNotAnInteger);
     ack = static_cast<uint64_t>(*acknowledged);

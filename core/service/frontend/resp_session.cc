@@ -206,7 +206,7 @@ void RespSession::add_data_command(const kv::CommandSpec& spec, Args args) {
 
 void RespSession::open_or_close_session(const kv::CommandSpec& spec, Args args) {
   if (spec.is(kv::kNamesSession)) {
-    const auto number = protocol::parse_integer(args[2]);
+    const auto number = parse_integer(args[2]);
     if (number && !may_use_session(client_, SessionId(static_cast<uint64_t>(*number))))
       return batch_.answer_error(kForeignSession);
     return add_data_command(spec, args);

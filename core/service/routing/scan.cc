@@ -71,7 +71,7 @@ Result<void> Scan::take(std::string_view reply) {
       ++count_;
     }
     if (!next.text) return ScanCursor{.slot = asked_end_};
-    const auto position = kv::parse_integer(*next.text);
+    const auto position = parse_integer(*next.text);
     if (!position || *position <= cursor_.position || *position >= kv::kScanPositions)
       return fail(ErrorCode::kCorrupt, "it has no later position");
     return ScanCursor{.slot = cursor_.slot, .position = static_cast<uint32_t>(*position)};

@@ -40,7 +40,7 @@ uint64_t limit_of_range(Args args) {
   uint64_t limit = UINT64_MAX;
   for (size_t i = 3; i + 1 < args.size(); ++i) {
     if (!equals_ignoring_case(args[i], "limit")) continue;
-    auto number = kv::parse_integer(args[++i]);
+    auto number = parse_integer(args[++i]);
     if (number && *number >= 0) limit = static_cast<uint64_t>(*number);
   }
   return limit;

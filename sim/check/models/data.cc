@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/printable.h"
 #include "core/base/text.h"
@@ -123,9 +122,8 @@ Data Data::from_edn(const EdnForm& form) {
 }
 
 std::optional<int64_t> Data::number() const {
-  int64_t number = 0;
-  if (std::from_chars(json_.data(), json_.data() + json_.size(), number).ec != std::errc()) return std::nullopt;
-  return number;
+  std::string_view text = json_;
+  return take_whole_number<int64_t>(text);
 }
 
 std::string Data::text() const { return json_.starts_with('"') ? edn_string({EdnType::kString, json_}) : json_; }

@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 
 #include "core/base/check.h"
+#include "core/base/text.h"
 #include "sim/faults/words.h"
 
 namespace mneme::sim {
@@ -89,11 +89,9 @@ Result<void> PlannedWorkload::read_operation(std::string_view line) {
   const PlanLine head = TRY(parse_line(line.substr(0, words)));
   const std::string_view name = head.words[0];
   const size_t point = name.find('.');
-  const char* end = name.data() + name.size();
-  uint32_t nth = 0;
-  if (point == std::string_view::npos ||
-      std::from_chars(name.data() + point + 1, end, nth) != std::from_chars_result{end, std::errc()})
-    return fail(ErrorCode::kInvalid, fmt::format("'{}' is not a client and a number, such as c1.17", name));
+  const auto number = point == std::string_view::npos ? std::nullopt : whole_number<uint32_t>(name.substr(point + 1));
+  if (!number) return fail(ErrorCode::kInvalid, fmt::format("'{}' is not a client and a number, such as c1.17", name));
+  const uint32_t nth = *number;
   ClientPlan* client = TRY(client_named(name.substr(0, point)));
   Result<OperationText> text = workload_.read(line.substr(words));
   if (!text) return fail(ErrorCode::kInvalid, fmt::format("operation {}: {}", name, text.error().message));

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/base/text.h"
 
 namespace mneme::sim {
 
@@ -30,9 +31,10 @@ std::optional<std::string> unescaped_word(std::string_view word) {
   for (size_t at = 0; at < word.size(); ++at) {
     auto byte = static_cast<uint8_t>(word[at]);
     if (byte == '%') {
-      const char* digits = word.data() + at + 1;
+      const auto escaped = at + 2 < word.size() ? whole_number<uint8_t>(word.substr(at + 1, 2), 16) : std::nullopt;
+      if (!escaped) return {};
+      byte = *escaped;
       at += 2;
-      if (at >= word.size() || std::from_chars(digits, digits + 2, byte, 16).ptr != digits + 2) return {};
     }
     text += static_cast<char>(byte);
   }

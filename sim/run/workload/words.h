@@ -10,7 +10,6 @@
 // and two hex digits. An empty word is a single '%'.
 #pragma once
 
-#include <charconv>
 #include <concepts>
 #include <initializer_list>
 #include <limits>
@@ -21,6 +20,7 @@
 #include <vector>
 
 #include "core/base/error.h"
+#include "core/base/text.h"
 
 namespace mneme::sim {
 
@@ -40,8 +40,9 @@ class Words {
   void number(T& value) {
     std::string word = std::to_string(value);
     text(word);
-    const char* end = word.data() + word.size();
-    if (std::from_chars(word.data(), end, value) != std::from_chars_result{end, std::errc()})
+    if (const std::optional<T> read = whole_number<T>(word))
+      value = *read;
+    else
       refuse(word, "a whole number from " + std::to_string(std::numeric_limits<T>::min()) + " to " +
                        std::to_string(std::numeric_limits<T>::max()));
   }

@@ -4,8 +4,7 @@
 // same seed writes the same payload up to a chosen place, and the flaw there.
 #pragma once
 
-#include <charconv>
-
+#include "core/base/text.h"
 #include "sim/store/model/finding.h"
 
 namespace mneme::sim {
@@ -123,8 +122,7 @@ class PayloadParts {
   };
 
   static std::optional<PackedInteger> packed_integer(const std::string& word) {
-    int64_t number = 0;
-    std::from_chars(word.data(), word.data() + word.size(), number);
+    const int64_t number = parse_integer(word).value_or(0);
     if (std::to_string(number) != word) return {};
     const auto bits = static_cast<uint64_t>(number);
     return PackedInteger{bits, 1 + static_cast<size_t>(std::bit_width(number < 0 ? ~bits : bits))};

@@ -4,10 +4,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <string_view>
 #include <vector>
+
+#include "core/base/text.h"
 
 namespace mneme::sim {
 
@@ -31,9 +32,7 @@ inline std::vector<std::string_view> split_at(std::string_view text, std::string
 
 // 0: the text begins with no digit.
 inline uint64_t leading_number(std::string_view text, int base = 10) {
-  uint64_t number = 0;
-  std::from_chars(text.data(), text.data() + text.size(), number, base);
-  return number;
+  return take_whole_number<uint64_t>(text, base).value_or(0);
 }
 
 inline std::string abridged(std::string_view text, size_t most) {

@@ -1,7 +1,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/text.h"
 #include "sim/faults/words.h"
@@ -35,13 +34,10 @@ std::string command_text(const PlannedOp& op, uint32_t client) {
 
 // A number with letters in front of it, such as "k12".
 Result<uint32_t> number_after(std::string_view letters, std::string_view word, uint32_t highest) {
-  uint32_t number = 0;
-  const char* end = word.data() + word.size();
-  if (!word.starts_with(letters) ||
-      std::from_chars(word.data() + letters.size(), end, number) != std::from_chars_result{end, std::errc()} ||
-      number > highest)
+  const auto number = word.starts_with(letters) ? whole_number<uint32_t>(word.substr(letters.size())) : std::nullopt;
+  if (!number || *number > highest)
     return fail(ErrorCode::kInvalid, fmt::format("'{}' is not one of {}0 to {}{}", word, letters, letters, highest));
-  return number;
+  return *number;
 }
 
 Result<uint32_t> client_from(std::string_view word, uint32_t clients) {

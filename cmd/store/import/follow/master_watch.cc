@@ -18,7 +18,7 @@ Result<int64_t> setting_of(Connection& server, std::string_view name, int64_t us
   Commands command;
   command.add({"CONFIG", "GET", name});
   const protocol::Reply reply = TRY(server.exchange(command)).front();
-  return reply.elements.size() == 2 ? kv::parse_integer(reply.elements[1].text).value_or(usual) : usual;
+  return reply.elements.size() == 2 ? parse_integer(reply.elements[1].text).value_or(usual) : usual;
 }
 
 // A server without replicas refuses FAILOVER. With the import as its only one, it would pause its writers for ever.

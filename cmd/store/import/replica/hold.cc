@@ -14,7 +14,7 @@ namespace {
 // `word`: a time or a duration. `name`: of its command or option, which begins with P for milliseconds.
 void hold_word(std::string& word, std::string_view name) {
   const int64_t unit_ms = to_lower(name[0]) == 'p' ? 1 : 1000;
-  if (const auto number = kv::parse_integer(word); number && *number < kv::kLatestHeldMs / unit_ms)
+  if (const auto number = parse_integer(word); number && *number < kv::kLatestHeldMs / unit_ms)
     word = std::to_string(std::max<int64_t>(*number, 0) + kv::kHoldMs / unit_ms);
 }
 
@@ -58,7 +58,7 @@ bool hold_time(std::vector<std::string>& command) {
   if (is_one_of(name, {"getex"})) hold_options(command, 2);
   if (is_one_of(name, {"set"})) hold_options(command, 3);
   if (is_one_of(name, {"msetex"}))
-    hold_options(command, 2 + size_t{2} * static_cast<uint32_t>(kv::parse_integer(command[1]).value_or(0)));
+    hold_options(command, 2 + size_t{2} * static_cast<uint32_t>(parse_integer(command[1]).value_or(0)));
   return false;
 }
 

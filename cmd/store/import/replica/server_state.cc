@@ -18,7 +18,7 @@ InfoFields parse_pairs(const std::string& text) {
 }
 
 uint16_t port_or_zero(std::string_view text) {
-  const int64_t port = kv::parse_integer(text).value_or(0);
+  const int64_t port = parse_integer(text).value_or(0);
   return port > 0 && port <= UINT16_MAX ? port : 0;
 }
 
@@ -37,18 +37,18 @@ InfoFields parse_info(const std::string& text) {
 ServerState ServerState::parse(InfoFields info) {
   ServerState state{
       .history = info["master_replid"],
-      .offset = kv::parse_integer(info["master_repl_offset"]).value_or(INT64_MAX),
-      .changes = kv::parse_integer(info["rdb_changes_since_last_save"]).value_or(0),
+      .offset = parse_integer(info["master_repl_offset"]).value_or(INT64_MAX),
+      .changes = parse_integer(info["rdb_changes_since_last_save"]).value_or(0),
       .has_lost_master = info["master_link_status"] == "down",
       .is_failing_over = info.contains("master_failover_state") && info["master_failover_state"] != "no-failover",
       .is_shutting_down = info.contains("shutdown_in_milliseconds"),
       .needs_replicas = info.contains("min_slaves_good_slaves")};
   if (info["master_replid2"].find_first_not_of('0') != std::string::npos) state.former_history = info["master_replid2"];
-  if (const auto bytes = kv::parse_integer(info["total_net_repl_input_bytes"])) state.was_replica = *bytes > 0;
+  if (const auto bytes = parse_integer(info["total_net_repl_input_bytes"])) state.was_replica = *bytes > 0;
   if (info["role"] == "slave") state.master = env::Address{info["master_host"], port_or_zero(info["master_port"])};
   for (size_t number = 0; info.contains("slave" + std::to_string(number)); ++number) {
     InfoFields replica = parse_pairs(info["slave" + std::to_string(number)]);
-    const int64_t silent_s = replica["state"] == "online" ? kv::parse_integer(replica["lag"]).value_or(0) : INT64_MAX;
+    const int64_t silent_s = replica["state"] == "online" ? parse_integer(replica["lag"]).value_or(0) : INT64_MAX;
     if (const uint16_t port = port_or_zero(replica["port"]); port != 0)
       state.replicas.push_back({{replica["ip"], port}, silent_s});
   }
@@ -65,8 +65,8 @@ bool has_other_slots(const std::string& nodes, const std::vector<uint16_t>& slot
   auto expected = slots.begin();
   for (size_t at = kWordsBeforeSlots; at < words.size(); ++at) {
     const std::string_view range = words[at];
-    const auto first = kv::parse_integer(range.substr(0, range.find('-')));
-    const auto last = kv::parse_integer(range.substr(range.find('-') + 1));
+    const auto first = parse_integer(range.substr(0, range.find('-')));
+    const auto last = parse_integer(range.substr(range.find('-') + 1));
     if (!first || !last) return true;
     for (int64_t slot = *first; slot <= *last; ++slot, ++expected)
       if (expected == slots.end() || *expected != slot) return true;

@@ -14,8 +14,7 @@ bool StaleKeys::admit(const Write& write) {
     for (const KeyName& key : names()) {
       add(key);
       if (write.spec->name != "swapdb") continue;
-      for (const size_t at : {1, 2})
-        add({static_cast<uint32_t>(kv::parse_integer(write.words[at]).value_or(0)), key.name});
+      for (const size_t at : {1, 2}) add({static_cast<uint32_t>(parse_integer(write.words[at]).value_or(0)), key.name});
     }
     return true;
   }

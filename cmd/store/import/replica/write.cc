@@ -46,7 +46,7 @@ void translate_trim(Words& words) {
 void put_fields_last(Words& words, size_t words_of_field) {
   for (size_t at = 2; at + 1 < words.size(); ++at) {
     if (!is_one_of(words[at], {"fields"})) continue;
-    const auto fields = static_cast<uint32_t>(kv::parse_integer(words[at + 1]).value_or(0));
+    const auto fields = static_cast<uint32_t>(parse_integer(words[at + 1]).value_or(0));
     std::rotate(word_at(words, at), word_at(words, at + 2 + words_of_field * fields), words.end());
     return;
   }
@@ -74,10 +74,10 @@ std::string text_of_error(std::string_view reply) {
 // Of MOVE and COPY.
 std::optional<uint32_t> other_database(const Write& write) {
   std::optional<int64_t> number;
-  if (write.spec->name == "move") number = kv::parse_integer(write.words[2]);
+  if (write.spec->name == "move") number = parse_integer(write.words[2]);
   if (write.spec->name == "copy")
     for (size_t at = 3; at + 1 < write.words.size(); ++at)
-      if (is_one_of(write.words[at], {"db"})) number = kv::parse_integer(write.words[at + 1]);
+      if (is_one_of(write.words[at], {"db"})) number = parse_integer(write.words[at + 1]);
   return number.transform([](int64_t one) { return static_cast<uint32_t>(one); });
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/base/text.h"
 #include "core/kv/commands/replying.h"
 
 namespace mneme::kv::streams {
@@ -16,10 +17,8 @@ constexpr size_t kMaxIdBytes = 127;  // as in Redis
 Result<uint64_t> parse_part(std::string_view text) {
   text.remove_prefix(std::min(text.find_first_not_of(" \t\n\v\f\r"), text.size()));
   if (text.starts_with('+')) text.remove_prefix(1);
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return rejected(kInvalidId);
-  return number;
+  if (const auto number = whole_number<uint64_t>(text)) return *number;
+  return rejected(kInvalidId);
 }
 
 }  // namespace

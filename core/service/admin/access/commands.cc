@@ -137,7 +137,7 @@ void list_category(Server& /*server*/, Client& /*client*/, Args args, std::strin
 // ACL GENPASS [bits]
 void generate_password(Server& server, Client& client, Args args, std::string& out) {
   constexpr int64_t kMaxBits = 4096;
-  const std::optional<int64_t> bits = args.size() == 2 ? 256 : kv::parse_integer(args[2]);
+  const std::optional<int64_t> bits = args.size() == 2 ? 256 : parse_integer(args[2]);
   if (!bits) return put_error(out, kv::kNotAnInteger);
   if (*bits <= 0 || *bits > kMaxBits)
     return put_error(
@@ -199,7 +199,7 @@ void show_denials(Server& server, Client& /*client*/, Args args, std::string& ou
     log.clear();
     return put_ok(out);
   }
-  const std::optional<int64_t> wanted = args.size() == 2 ? 10 : kv::parse_integer(args[2]);
+  const std::optional<int64_t> wanted = args.size() == 2 ? 10 : parse_integer(args[2]);
   if (!wanted) return put_error(out, kv::kNotAnInteger);
   const auto count = static_cast<size_t>(std::clamp<int64_t>(*wanted, 0, std::ssize(log.entries())));
   put_array(out, count);

@@ -21,7 +21,7 @@ namespace {
 
 template <int64_t kLowest, int64_t kHighest>
 Result<std::string> integer_between(std::string_view value) {
-  const auto number = kv::parse_integer(value);
+  const auto number = parse_integer(value);
   if (!number) return fail(ErrorCode::kInvalid, "argument couldn't be parsed into an integer");
   if (*number < kLowest || *number > kHighest)
     return fail(ErrorCode::kInvalid, fmt::format("argument must be between {} and {} inclusive", kLowest, kHighest));
@@ -33,7 +33,7 @@ constexpr auto kSmallCount = integer_between<0, INT32_MAX>;
 Result<std::string> timer_rate(std::string_view value) {
   constexpr int64_t kMostPerSecond = 500;
   TRY(kSmallCount(value));
-  return std::to_string(std::clamp<int64_t>(kv::parse_integer(value).value_or(0), 1, kMostPerSecond));
+  return std::to_string(std::clamp<int64_t>(parse_integer(value).value_or(0), 1, kMostPerSecond));
 }
 
 Result<std::string> memory_value(std::string_view value) {
@@ -62,7 +62,7 @@ Result<std::string> save_points(std::string_view value) {
   size_t words = 0;
   for (const auto word : std::views::split(value, ' ')) {
     const int64_t lowest = words++ % 2 == 0 ? 1 : 0;
-    is_valid = is_valid && kv::parse_integer(std::string_view(word.begin(), word.end())).value_or(-1) >= lowest;
+    is_valid = is_valid && parse_integer(std::string_view(word.begin(), word.end())).value_or(-1) >= lowest;
   }
   if (!is_valid || words % 2 != 0) return fail(ErrorCode::kInvalid, "Invalid save parameters");
   return std::string(value);

@@ -99,7 +99,7 @@ Mistake set_password(std::string_view value, LiveSettings& next) {
 
 template <auto kField>
 Mistake set_count(std::string_view value, LiveSettings& next) {
-  const auto number = kv::parse_integer(value);
+  const auto number = parse_integer(value);
   if (!number) return "argument couldn't be parsed into an integer";
   if (*number < 0 || *number > INT32_MAX) return fmt::format("argument must be between 0 and {} inclusive", INT32_MAX);
   next.*kField = static_cast<uint32_t>(*number);
@@ -122,7 +122,7 @@ template <int64_t kLowest, int64_t LatencySettings::*kField>
 constexpr Setting integer_from(std::string_view name) {
   return {name, [](const Server& server) { return std::to_string(server.monitoring.latency.settings.*kField); },
           [](std::string_view value, LiveSettings& next) -> Mistake {
-            const auto number = kv::parse_integer(value);
+            const auto number = parse_integer(value);
             if (!number) return "argument couldn't be parsed into an integer";
             if (*number < kLowest)
               return fmt::format("argument must be between {} and {} inclusive", kLowest, INT64_MAX);

@@ -21,7 +21,7 @@ using protocol::put_map;
 namespace {
 
 void put_logged_commands(const CommandLog& log, std::string_view wanted_text, std::string& out) {
-  const auto wanted = kv::parse_integer(wanted_text);
+  const auto wanted = parse_integer(wanted_text);
   if (!wanted || *wanted < -1) return put_error(out, "ERR count should be greater than or equal to -1");
   const size_t count = std::min(log.entries.size(), static_cast<size_t>(*wanted));  // -1: all
   put_array(out, count);

@@ -43,7 +43,7 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
   int version = client.protocol;
   size_t at = 1;
   if (args.size() > 1) {
-    auto wanted = protocol::parse_integer(args[1]);
+    auto wanted = parse_integer(args[1]);
     if (!wanted) return put_error(out, "ERR Protocol version is not an integer or out of range");
     if (*wanted != 2 && *wanted != 3) return put_error(out, "NOPROTO unsupported protocol version");
     version = static_cast<int>(*wanted);

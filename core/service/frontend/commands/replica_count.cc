@@ -58,7 +58,7 @@ std::string question_about(Server& server, const std::vector<const shard::Shard*
   Writer out(question);
   for (size_t i = 0; i < shards.size(); ++i) {
     const std::string_view reply = reads[i].text;
-    const auto index = reads[i].succeeded() ? kv::parse_integer(reply.substr(1, reply.size() - 3)) : std::nullopt;
+    const auto index = reads[i].succeeded() ? parse_integer(reply.substr(1, reply.size() - 3)) : std::nullopt;
     if (!index) return {};
     out.id(shards[i]->group());
     out.u64(static_cast<uint64_t>(*index));

@@ -18,13 +18,13 @@ Duration wait_of(int64_t timeout_ms) {
 }
 
 uint32_t wanted_elements(std::string_view count) {
-  const int64_t number = kv::parse_integer(count).value_or(0);
+  const int64_t number = parse_integer(count).value_or(0);
   return number <= 0 || number > UINT32_MAX ? UINT32_MAX : static_cast<uint32_t>(number);
 }
 
 std::optional<BlockingCommand> parse_stream_read(const kv::CommandSpec& spec, kv::Args args) {
   const kv::StreamReadArguments parts = kv::locate_stream_read(args);
-  const int64_t timeout_ms = parts.timeout_at == 0 ? -1 : kv::parse_integer(args[parts.timeout_at]).value_or(-1);
+  const int64_t timeout_ms = parts.timeout_at == 0 ? -1 : parse_integer(args[parts.timeout_at]).value_or(-1);
   if (timeout_ms < 0) return std::nullopt;
   BlockingCommand command{WaitSource::kStream, parts.keys(args), parts.ids(args), {}, 0, wait_of(timeout_ms)};
   if (spec.is(kv::kRead)) return command;

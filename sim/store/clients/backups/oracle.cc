@@ -76,7 +76,7 @@ Result<BackupContents> read_contents(Env& env) {
     TRY(reader.visit_keys([&](const backup::SavedKey& key) -> Result<void> {
       ++visited;
       if (key.name.starts_with(kBankOverShards) && kv::is_whole_string(key.value.kind))
-        bank_total += kv::parse_integer(key.value.bytes).value_or(0);
+        bank_total += parse_integer(key.value.bytes).value_or(0);
       const int64_t expiry = key.value.expire_at_ms;
       if (expiry != 0 && expiry <= saved.manifest.summary.log_time_ms) return {};
       // A field with a deadline counts like a key of its own, which the hash tag keeps in its slot.

@@ -70,7 +70,7 @@ class Bank final : public Workload {
     const std::string to = transfer.bank + std::to_string(transfer.to);
     TRY(caller.call({"WATCH", from, to}));
     const protocol::Reply read = TRY(balances(caller, reading(transfer.bank)));
-    auto balance = [&](uint64_t account) { return kv::parse_integer(read.elements[account].text).value_or(0); };
+    auto balance = [&](uint64_t account) { return parse_integer(read.elements[account].text).value_or(0); };
     const int64_t sum = balance(transfer.from) + balance(transfer.to);
     const bool interferes = turn.draw(4) == 0;
     if (interferes) TRY(move_and_return(turn, {transfer.bank, transfer.from, third_account(transfer)}));

@@ -43,7 +43,7 @@ std::vector<int64_t> elements_in(const protocol::Reply& reply) {
   std::vector<int64_t> elements;
   for (const std::string& text : texts_of(reply))
     for (const std::string_view number : split_at(text, ","))
-      if (!number.empty()) elements.push_back(kv::parse_integer(number).value_or(-1));
+      if (!number.empty()) elements.push_back(parse_integer(number).value_or(-1));
   return elements;
 }
 

@@ -11,6 +11,7 @@
 // A conflict costs far more than a hold, so other fibers of the node join it, each at a random place, unless the
 // conflict needs them.
 
+#include "core/base/text.h"
 #include "sim/faults/waits.h"
 #include "sim/faults/words.h"
 #include "sim/store/faults/holds/conflicts.h"
@@ -46,10 +47,10 @@ bool is_selected(const Wait& wait, uint64_t choice, uint64_t places) {
 // 2 for "group-2/checkpoint-7" and "sorted/group-2-15"; 0: the file belongs to no group.
 GroupId group_in_path(std::string_view path) {
   constexpr std::string_view kBefore = "group-";
-  GroupId group;
-  if (const size_t at = path.find(kBefore); at != std::string_view::npos)
-    std::from_chars(path.data() + at + kBefore.size(), path.data() + path.size(), group.value);
-  return group;
+  const size_t at = path.find(kBefore);
+  if (at == std::string_view::npos) return {};
+  path.remove_prefix(at + kBefore.size());
+  return GroupId(take_whole_number<uint64_t>(path).value_or(0));
 }
 
 }  // namespace
