@@ -174,6 +174,8 @@ add_library(mneme_harness STATIC ${harness_sources})
 mneme_embed_page(mneme_harness cmd/explain/page explain cmd/explain/explain.h kPageTemplate)
 set_target_properties(mneme_harness PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 mneme_use_headers(mneme_harness)
+include(cmd/cmake/backtrace.cmake)
+mneme_use_backtrace(mneme_harness)
 # Has code that runs before main(), which only test programs are to link.
 set_property(SOURCE cmd/sim/test_case.cc PROPERTY SKIP_UNITY_BUILD_INCLUSION ON)
 # The commands wait for nodes or for seeds: compiling them with -O3 takes half as long again and gains nothing.

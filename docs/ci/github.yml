@@ -35,8 +35,8 @@ jobs:
     env:
       PART: ${{ matrix.part }}
     steps:
-      # Add the programs that your scenario runs. binutils names the functions in the report of a crash.
-      - run: apt-get update && apt-get install -y --no-install-recommends binutils ca-certificates git
+      # Add the programs that your scenario runs.
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v7
       - uses: actions/download-artifact@v8
         with: {name: mneme, path: /tmp}

@@ -7,8 +7,8 @@ stages: [corpus, simulate, join]
   variables:
     MNEME_SIM_SCENARIO: kv  # or your scenario file or Compose file
   before_script:
-    # Add the programs that your scenario runs. binutils names the functions in the report of a crash.
-    - apt-get update && apt-get install -y --no-install-recommends binutils ca-certificates curl
+    # Add the programs that your scenario runs.
+    - apt-get update && apt-get install -y --no-install-recommends ca-certificates curl
     - |
       case ${MNEME_ARCHIVE:?must be the URL or the path of the archive} in
         *://*) curl -fsSL -o /tmp/mneme.tar.gz "$MNEME_ARCHIVE" ;;

@@ -87,8 +87,8 @@ class Mistakes(unittest.TestCase):
     def test_an_exception_of_the_judge_is_a_crash(self):
         self.assertRegex(self.output(VIOLATED, replay("throwing_judge")), "outside all machines: .*no verdict.*judge")
 
-    def test_without_addr2line_the_stack_has_offsets(self):
-        self.assertRegex(self.output(VIOLATED, replay("aborts"), env={"PATH": "/nowhere"}), r"mistakes\+0x")
+    def test_the_stack_needs_no_other_program(self):
+        self.assert_tells(self.output(VIOLATED, replay("aborts"), env={"PATH": "/nowhere"}), "aborts")
 
     def test_the_limit_is_an_option(self):
         self.assertIn("raise --hang-after", self.output(VIOLATED, replay("computes_long")))

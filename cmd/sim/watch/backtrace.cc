@@ -1,45 +1,46 @@
 #include "cmd/sim/watch/backtrace.h"
 
+#include <backtrace.h>
 #include <dlfcn.h>
 #include <fmt/format.h>
 #include <link.h>
-#include <unistd.h>
 #include <unwind.h>
 
 #include <bit>
 #include <boost/core/demangle.hpp>
-#include <map>
 #include <span>
-#include <sstream>
-
-#include "cmd/common/child_program.h"
 
 namespace mneme::cmd {
 
 namespace {
 
-using FramesByAddress = std::map<uintptr_t, std::vector<StackFrame>>;
-
 std::string without_folders(const std::string& path) { return path.substr(path.rfind('/') + 1); }
 
-// Improves the frames at `addresses` by the symbols and debug information of this program, which is loaded at `base`.
-void ask_addr2line(const std::vector<uintptr_t>& addresses, uintptr_t base, FramesByAddress& frames) {
-  std::vector<std::string> command = {"addr2line", "-afiC", "-e", fmt::format("/proc/{}/exe", ::getpid())};
-  for (const uintptr_t address : addresses) command.push_back(fmt::format("{:#x}", address - base));
-  // The output has a line with each address, and then two lines for each function: its name, and FILE:LINE.
-  std::istringstream lines(output_of(command).value_or(""));
-  std::string function;
-  std::getline(lines, function);
-  for (const uintptr_t address : addresses) {
-    std::vector<StackFrame> named;
-    for (std::string place;
-         std::getline(lines, function) && !function.starts_with("0x") && std::getline(lines, place);) {
-      place = without_folders(place.substr(0, place.find(" (discriminator")));
-      const bool has_line = !place.ends_with(":?") && !place.ends_with(":0");
-      if (function != "??") named.push_back({function, has_line ? place : frames[address].front().place});
-    }
-    if (!named.empty()) frames[address] = std::move(named);
-  }
+std::string demangled(const char* name) { return name != nullptr ? boost::core::demangle(name) : ""; }
+
+// Returns the calls at an address of this program, the innermost first. `bare` says what is known without the program's
+// symbols and debug information.
+std::vector<StackFrame> frames_in_program(uintptr_t address, const StackFrame& bare) {
+  const auto ignore_error = [](void*, const char*, int) {};
+  static backtrace_state* const state = ::backtrace_create_state("/proc/self/exe", 0, ignore_error, nullptr);
+  if (state == nullptr) return {bare};
+  std::vector<StackFrame> frames;
+  const auto add_frame = [](void* into, uintptr_t, const char* file, int line, const char* function) {
+    const bool has_line = file != nullptr && line != 0;
+    static_cast<std::vector<StackFrame>*>(into)->push_back(
+        {demangled(function), has_line ? fmt::format("{}:{}", without_folders(file), line) : ""});
+    return 0;
+  };
+  ::backtrace_pcinfo(state, address, add_frame, ignore_error, &frames);
+  if (frames.empty()) frames.push_back(bare);
+  // With -g1, only the symbol has the whole name of a local function.
+  const auto take_symbol = [](void* name, uintptr_t, const char* symbol, uintptr_t, uintptr_t) {
+    if (symbol != nullptr) *static_cast<std::string*>(name) = demangled(symbol);
+  };
+  ::backtrace_syminfo(state, address, take_symbol, ignore_error, &frames.back().function);
+  for (StackFrame& frame : frames)
+    if (frame.place.empty()) frame.place = bare.place;
+  return frames;
 }
 
 }  // namespace
@@ -63,25 +64,18 @@ void Backtrace::record(const void* from) {
 }
 
 std::vector<StackFrame> frames_of(const Backtrace& backtrace) {
-  static FramesByAddress known;  // many seeds crash with the same stack
-  const std::span calls(backtrace.calls.data(), backtrace.count);
-  std::vector<uintptr_t> in_program;
-  uintptr_t base = 0;
-  for (const uintptr_t address : calls) {
+  std::vector<StackFrame> frames;
+  for (const uintptr_t address : std::span(backtrace.calls.data(), backtrace.count)) {
     Dl_info symbol{};
     void* found = nullptr;
-    if (known.contains(address) || !::dladdr1(std::bit_cast<void*>(address), &symbol, &found, RTLD_DL_LINKMAP))
-      continue;
+    if (!::dladdr1(std::bit_cast<void*>(address), &symbol, &found, RTLD_DL_LINKMAP)) continue;
     const auto& file = *static_cast<const link_map*>(found);
-    known[address] = {{symbol.dli_sname ? boost::core::demangle(symbol.dli_sname) : "",
-                       fmt::format("{}+{:#x}", without_folders(symbol.dli_fname), address - file.l_addr)}};
-    if (file.l_name[0] != '\0') continue;  // a shared library
-    in_program.push_back(address);
-    base = file.l_addr;
+    const StackFrame bare{demangled(symbol.dli_sname),
+                          fmt::format("{}+{:#x}", without_folders(symbol.dli_fname), address - file.l_addr)};
+    const bool is_shared_library = file.l_name[0] != '\0';
+    for (StackFrame& frame : is_shared_library ? std::vector{bare} : frames_in_program(address, bare))
+      frames.push_back(std::move(frame));
   }
-  if (!in_program.empty()) ask_addr2line(in_program, base, known);
-  std::vector<StackFrame> frames;
-  for (const uintptr_t address : calls) frames.insert(frames.end(), known[address].begin(), known[address].end());
   return frames;
 }
 

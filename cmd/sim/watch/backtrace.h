@@ -25,8 +25,7 @@ struct StackFrame {
   std::string place;     // "server.cc:42", or without debug information "libc.so.6+0x8aeec"
 };
 
-// Names the calls, also those that were inlined. Runs addr2line; without that program, only the functions that shared
-// libraries export get names.
+// Names the calls, also those that were inlined. In shared libraries, only exported functions get names.
 std::vector<StackFrame> frames_of(const Backtrace& backtrace);
 
 }  // namespace mneme::cmd
