@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "cmd/input/url.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -29,11 +30,8 @@ std::string_view password_within(std::string_view argument, bool may_lack_scheme
     return argument.substr(equals + 1);
   if (argument.starts_with("-a")) return argument.substr(2);
   if (const size_t login = argument.find("(Auth"); login != kNone) return argument.substr(login);
-  const size_t scheme_end = argument.find("://");
-  const size_t at = argument.rfind('@');
-  if (at == kNone) return {};
-  if (scheme_end < at) return argument.substr(scheme_end + 3, at - scheme_end - 3);
-  return may_lack_scheme ? argument.substr(0, at) : std::string_view();
+  const UrlParts url = split_url(argument);
+  return url.login && (url.scheme || may_lack_scheme) ? *url.login : std::string_view();
 }
 
 }  // namespace

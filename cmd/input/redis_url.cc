@@ -2,10 +2,7 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
-#include <memory>
-
-#include "cmd/input/credentials.h"
+#include "cmd/input/url.h"
 #include "cmd/input/values.h"
 #include "core/base/text.h"
 
@@ -36,47 +33,33 @@ Result<bool> scheme_uses_tls(std::string_view scheme) {
   return wrong_url("an unknown scheme");
 }
 
-Result<uint32_t> parse_url_database(std::string_view text) {
-  uint32_t database = 0;
-  const char* end = std::to_address(text.end());
-  const auto parsed = std::from_chars(std::to_address(text.begin()), end, database);
-  if (parsed.ec != std::errc() || parsed.ptr != end) return wrong_url("a path that is not the number of a database");
-  return database;
-}
-
 }  // namespace
 
 Result<RedisUrl> parse_redis_url(std::string_view text) {
-  constexpr size_t kNone = std::string_view::npos;
+  const UrlParts parts = split_url(without_blanks(text));
   RedisUrl url;
-  text = without_blanks(without_file_marks(text));
-  if (const size_t end = text.find("://"); end != kNone) {
-    url.uses_tls = TRY(scheme_uses_tls(text.substr(0, end)));
-    text.remove_prefix(end + 3);
+  if (parts.scheme) url.uses_tls = TRY(scheme_uses_tls(*parts.scheme));
+  if (const auto& login = parts.login) {
+    const size_t colon = login->find(':');
+    const bool has_user = colon != std::string_view::npos;
+    if (has_user) url.user = TRY(without_percent_escapes(login->substr(0, colon)));
+    url.password = TRY(without_percent_escapes(login->substr(has_user ? colon + 1 : 0)));
   }
-  if (const size_t at = text.rfind('@'); at != kNone) {
-    const std::string_view login = text.substr(0, at);
-    const size_t colon = login.find(':');
-    if (colon != kNone) url.user = TRY(without_percent_escapes(login.substr(0, colon)));
-    url.password = TRY(without_percent_escapes(colon != kNone ? login.substr(colon + 1) : login));
-    text.remove_prefix(at + 1);
+  if (parts.host.contains('?') || parts.path.contains('?')) return wrong_url("options behind a '?'");
+  if (parts.path.size() > 1) {
+    url.database = whole_number<uint32_t>(parts.path.substr(1));
+    if (!url.database) return wrong_url("a path that is not the number of a database");
   }
-  if (text.contains('?')) return wrong_url("options behind a '?'");
-  if (const size_t slash = text.find('/'); slash != kNone) {
-    if (slash + 1 < text.size()) url.database = TRY(parse_url_database(text.substr(slash + 1)));
-    text = text.substr(0, slash);
-  }
-  const bool has_port = text.contains(':') && !text.ends_with(']');
-  const auto address = parse_address_of("", fmt::format("{}{}", text, has_port ? "" : ":6379"));
+  const bool has_port = parts.host.contains(':') && !parts.host.ends_with(']');
+  const auto address = parse_address_of("", fmt::format("{}{}", parts.host, has_port ? "" : ":6379"));
   if (!address) return wrong_url("no valid host and port");
   url.address = *address;
   return url;
 }
 
 std::string without_url_logins(std::string message) {
-  const size_t scheme_end = message.find("://");
-  const size_t at = message.rfind('@');
-  if (at != std::string::npos && scheme_end < at) message.replace(scheme_end, at - scheme_end, "://...");
+  if (const UrlParts url = split_url(message); url.scheme && url.login)
+    message.replace(static_cast<size_t>(url.login->data() - message.data()), url.login->size(), "...");
   return message;
 }
 

@@ -1,6 +1,6 @@
 // Blocking HTTP requests through libcurl.
 //
-// The library is loaded on demand, because linking it would bring two dozen others into every node.
+// The library is loaded on demand, because linking it would bring two dozen others and 4 MB into every node.
 #pragma once
 
 #include <memory>

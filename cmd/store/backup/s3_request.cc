@@ -9,8 +9,10 @@
 
 #include <algorithm>
 
+#include "cmd/input/url.h"
 #include "core/base/bytes.h"
 #include "core/base/text.h"
+#include "net/utc_text.h"
 
 namespace mneme::cmd {
 
@@ -76,12 +78,12 @@ Result<void> choose_server(S3Place& place, const std::string& bucket, std::strin
     place.root.clear();
     return {};
   }
-  place.scheme = endpoint.starts_with("http://") ? "http://" : "https://";
-  if (!endpoint.starts_with(place.scheme) || endpoint.find_first_of("@?#") != std::string_view::npos)
+  const UrlParts url = split_url(endpoint);
+  if ((url.scheme != "http" && url.scheme != "https") || endpoint.find_first_of("@?#") != std::string_view::npos)
     return fail(ErrorCode::kInvalid, "AWS_ENDPOINT_URL must be https://HOST[:PORT], or the same with http://");
-  endpoint = without_last_slashes(endpoint.substr(place.scheme.size()));
-  place.host = endpoint.substr(0, endpoint.find('/'));
-  place.root.insert(0, endpoint.substr(place.host.size()));
+  place.scheme = url.scheme == "http" ? "http://" : "https://";
+  place.host = url.host;
+  place.root.insert(0, without_last_slashes(url.path));
   return {};
 }
 
@@ -134,9 +136,7 @@ std::string S3Request::url(const S3Place& place) const {
 }
 
 std::vector<std::string> S3Request::signed_headers(const S3Place& place, std::time_t now) const {
-  std::tm utc{};
-  char time[32] = "";
-  const std::string stamp(time, std::strftime(time, sizeof time, "%Y%m%dT%H%M%SZ", ::gmtime_r(&now, &utc)));
+  const std::string stamp = net::utc_text(1000 * now, "%Y%m%dT%H%M%SZ");
   const std::string body_hash = sha256_hex(body);
   std::map<std::string, std::string> all = headers;
   all.insert({{"host", place.host}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", stamp}});

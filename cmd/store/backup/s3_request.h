@@ -1,4 +1,7 @@
 // Finds the server of s3://BUCKET/PREFIX, and signs requests with AWS Signature Version 4. Pure.
+//
+// CURLOPT_AWS_SIGV4 cannot do this: libcurl 8.14.1 signs a query with %2B wrongly, as for a prefix or a continuation
+// token with a plus sign.
 #pragma once
 
 #include <ctime>

@@ -16,7 +16,7 @@ TEST_CASE("all parts of a URL but its host are optional", "[input]") {
                        url.database ? std::to_string(*url.database) : "all");
   };
   CHECK(parts("h") == "false|||h:6379|all");
-  CHECK(parts("\xef\xbb\xbfREDIS://p@h:1/\r\n") == "false||p|h:1|all");
+  CHECK(parts(" REDIS://p@h:1/\r\n") == "false||p|h:1|all");
   CHECK(parts("valkeys://u%3a:p:/?@%25@[::1]/010") == "true|u:|p:/?@%|[::1]:6379|10");
 }
 

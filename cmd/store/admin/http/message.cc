@@ -5,6 +5,7 @@
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/parser.hpp>
 
+#include "cmd/input/url.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd::http {
@@ -16,12 +17,11 @@ namespace {
 // Takes "/metrics?x" and also the absolute form "http://host:9399/metrics?x" (RFC 9112, 3.2.2).
 std::string path_of(std::string_view target) {
   target = target.substr(0, target.find('?'));
-  const size_t scheme_end = target.find("://");
-  const std::string_view scheme = target.substr(0, scheme_end);
-  if (scheme_end == target.npos || !(equals_ignoring_case(scheme, "http") || equals_ignoring_case(scheme, "https")))
+  const UrlParts url = split_url(target);
+  const std::string_view scheme = url.scheme.value_or("");
+  if (url.login || !(equals_ignoring_case(scheme, "http") || equals_ignoring_case(scheme, "https")))
     return std::string(target);
-  const size_t path = target.find('/', scheme_end + 3);
-  return path == target.npos ? "/" : std::string(target.substr(path));
+  return url.path.empty() ? "/" : std::string(url.path);
 }
 
 // A script in a page can replace User-Agent and the value of Accept-Language, but cannot remove that header.
