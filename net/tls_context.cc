@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/base/check.h"
+#include "net/utc_text.h"
 
 namespace mneme::net {
 
@@ -246,12 +247,6 @@ std::string take_tls_error() {
   return reason ? reason : "unknown error";
 }
 
-std::string format_date(int64_t seconds_since_1970) {
-  const std::time_t time = seconds_since_1970;
-  std::tm parts{};
-  ::gmtime_r(&time, &parts);
-  std::array<char, 32> text{};
-  return {text.data(), std::strftime(text.data(), text.size(), "%F %R UTC", &parts)};
-}
+std::string format_date(int64_t seconds_since_1970) { return utc_text(1000 * seconds_since_1970, "%F %R UTC"); }
 
 }  // namespace mneme::net

@@ -4,13 +4,13 @@
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <nlohmann/json.hpp>
 
 #include "core/base/printable.h"
+#include "net/utc_text.h"
 
 namespace mneme::net {
 
@@ -28,13 +28,8 @@ std::string_view name_of(env::Level level) {
   return "?";
 }
 
-std::string utc_text(WallTime time) {
-  const int64_t ms = ((time.ms % 1000) + 1000) % 1000;
-  const time_t seconds = (time.ms - ms) / 1000;
-  tm utc{};
-  ::gmtime_r(&seconds, &utc);
-  return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z", utc.tm_year + 1900, utc.tm_mon + 1, utc.tm_mday,
-                     utc.tm_hour, utc.tm_min, utc.tm_sec, ms);
+std::string time_stamp(WallTime time) {
+  return fmt::format("{}.{:03}Z", utc_text(time.ms, "%FT%T"), ((time.ms % 1000) + 1000) % 1000);
 }
 
 // Cuts printable text between two characters if its escaped form does not fit a line that has `used` other bytes.
@@ -56,14 +51,14 @@ env::Level level_named(std::string_view name) {
 
 std::string format_json_line(WallTime time, env::Level level, std::string_view area, std::string_view text) {
   constexpr size_t kEndBytes = 14;  // for the last character, the dots and the newline
-  nlohmann::ordered_json line{{"time", utc_text(time)}, {"level", name_of(level)}, {"area", area}, {"message", ""}};
+  nlohmann::ordered_json line{{"time", time_stamp(time)}, {"level", name_of(level)}, {"area", area}, {"message", ""}};
   const auto dump = [&] { return line.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace); };
   line["message"] = shortened_for_json(printable(text, kMostLineBytes), dump().size() + kEndBytes);
   return dump();
 }
 
 std::string format_line(WallTime time, env::Level level, std::string_view area, std::string_view text) {
-  std::string line = fmt::format("{} {:<6} {:<8} {}", utc_text(time), name_of(level), area, text);
+  std::string line = fmt::format("{} {:<6} {:<8} {}", time_stamp(time), name_of(level), area, text);
   for (char& c : line)
     if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) c = '?';
   return line;

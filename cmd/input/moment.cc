@@ -42,19 +42,17 @@ class MomentReader {
   explicit MomentReader(std::string text) : rest_(std::move(text)) {}
 
   std::optional<int64_t> read(std::time_t now) {
-    const bool is_yesterday = take("yesterday");
-    const bool has_day = is_yesterday || take("today");
     std::tm date{}, time{}, zone{};
-    const bool has_date = !has_day && take(date, {"%Y-%m-%d", "%Y/%m/%d", "%d %b %Y", "%b %d %Y", "%b %d, %Y"});
-    if (has_day || has_date) (void)(take("t") || take("at") || take(","));
-    const bool has_time = take(time, {"%I:%M:%S %p", "%I:%M %p", "%I %p", "%H:%M:%S", "%H:%M"});
+    const bool has_date = take(date, "%F");
+    if (has_date) (void)take("t");
+    const bool has_time = take(time, "%T") || take(time, "%R");
     const int64_t ms = has_time ? take_fraction() : 0;
     const bool is_utc = take("utc") || take("gmt") || take("z");
-    if (take(zone, {"%z"}) || is_utc) offset_ = zone.tm_gmtoff;
-    if (!without_blanks(rest_).empty() || !(has_day || has_date || has_time)) return std::nullopt;
+    if (take(zone, "%z") || is_utc) offset_ = zone.tm_gmtoff;
+    if (!without_blanks(rest_).empty() || !(has_date || has_time)) return std::nullopt;
     if (has_date && !exists(date)) return std::nullopt;
     if (!has_date) date = date_of(now);
-    if (is_yesterday || (!has_date && !has_day && seconds_of(date, time) > now)) --date.tm_mday;
+    if (!has_date && seconds_of(date, time) > now) --date.tm_mday;
     return 1000 * seconds_of(date, time) + ms;
   }
   bool is_local() const { return !offset_; }  // after read()
@@ -67,15 +65,13 @@ class MomentReader {
     return true;
   }
 
-  bool take(std::tm& into, std::initializer_list<const char*> formats) {
-    return std::ranges::any_of(formats, [&](const char* format) {
-      std::tm fields{};
-      const char* end = ::strptime(rest_.c_str(), format, &fields);
-      if (end == nullptr) return false;
-      into = fields;
-      rest_.erase(0, static_cast<size_t>(end - rest_.c_str()));
-      return true;
-    });
+  bool take(std::tm& into, const char* format) {
+    std::tm fields{};
+    const char* end = ::strptime(rest_.c_str(), format, &fields);
+    if (end == nullptr) return false;
+    into = fields;
+    rest_.erase(0, static_cast<size_t>(end - rest_.c_str()));
+    return true;
   }
 
   int64_t take_fraction() {

@@ -1,7 +1,7 @@
 // Parses a point in time as people type it, or copy it from a log:
 //
-//   14:05    2:05 pm    yesterday 14:05:30    2027-01-03 14:05    2027-01-03T13:05:30.250Z    3 Jan 2027 14:05 +01:00
-//   now      10m ago    2 hours ago           @1798981530
+//   14:05    14:05:30    2027-01-03 14:05 +01:00    2027-01-03T13:05:30.250Z
+//   now      10m ago     2 hours ago                @1798981530
 //
 // A time without a zone is local. A time without a date is the last such one, so 23:50 is yesterday's after midnight. A
 // date alone is its beginning.

@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <ctime>
 #include <string>
 
 #include "cmd/common/common.h"
+#include "net/utc_text.h"
 
 namespace mneme::cmd {
 
@@ -38,13 +38,6 @@ inline std::string number_of(uint64_t count, std::string_view noun) {
   return fmt::format("{} {}{}", grouped(count), noun, count == 1 ? "" : "s");
 }
 
-// Formats milliseconds since the Unix epoch as "2026-03-01 14:05:09 UTC".
-inline std::string utc_text(int64_t ms) {
-  const std::time_t seconds = ms / 1000;
-  std::tm utc{};
-  ::gmtime_r(&seconds, &utc);
-  char text[64] = "";
-  return {text, std::strftime(text, sizeof text, "%F %T UTC", &utc)};
-}
+using net::utc_text;
 
 }  // namespace mneme::cmd

@@ -232,7 +232,7 @@ TEST_CASE("a time means the same however it is written", "[input]") {
     std::tm fields{};
     const std::time_t in_india = seconds + 19'800;
     ::gmtime_r(&in_india, &fields);
-    for (const char* format : {"%FT%T+05:30", " %F %R +0530\r\n", "%e %b %Y, %l:%M %p UTC+05:30", "%T.000 +05:30"}) {
+    for (const char* format : {"%FT%T+05:30", " %F %R +0530\r\n", "%F %T UTC+05:30", "%T.000 +05:30"}) {
       char text[64] = "";
       REQUIRE(std::strftime(text, sizeof text, format, &fields) > 0);
       INFO(text);
@@ -240,9 +240,10 @@ TEST_CASE("a time means the same however it is written", "[input]") {
     }
     CHECK(parse_moment(fmt::format("@{}.25", seconds), now).value().ms == 1000 * seconds + 250);
     CHECK(parse_moment("1 hour 5m ago", now).value().ms == now.ms - 3'900'000);
-    CHECK(parse_moment("Yesterday at 0:00:00.5Z", now).value().ms == (now.ms / 86'400'000 - 1) * 86'400'000 + 500);
+    CHECK(parse_moment("0:00:00.5Z", now).value().ms == now.ms / 86'400'000 * 86'400'000 + 500);
   }
-  for (const char* text : {"", "5", "10m", "ago", "24:01", "2027-02-30", "01/02/2027", "03-01-27", "14:05 CET", "UTC"})
+  for (const char* text : {"", "5", "10m", "ago", "24:01", "2027-02-30", "01/02/2027", "03-01-27", "14:05 CET", "UTC",
+                           "2:05 pm", "yesterday 14:05"})
     CHECK(!parse_moment(text, {1'800'000'000'000}));
 }
 
