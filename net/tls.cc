@@ -75,6 +75,7 @@ class TlsStream final : public env::Stream {
     begin(SSL_VERIFY_PEER);
     if (expect_host(SSL_get0_param(ssl_.get()), host)) SSL_set_tlsext_host_name(ssl_.get(), host.c_str());
     SSL_set_connect_state(ssl_.get());
+    is_waiting_for_server_ = true;
     return shake_hands();
   }
   bool was_rejected() const { return !failure_.empty(); }  // otherwise a failed greet() has lost its connection
@@ -184,6 +185,7 @@ class TlsStream final : public env::Stream {
       size_t got = 0;
       if (SSL_read_ex(ssl_.get(), into.data() + total, into.size() - total, &got) == 1) {
         total += got;
+        is_waiting_for_server_ = false;
       } else if (!SSL_want_read(ssl_.get())) {
         if (SSL_get_error(ssl_.get(), 0) != SSL_ERROR_ZERO_RETURN) return give_up(cause());
         has_ended_ = true;
@@ -229,8 +231,11 @@ class TlsStream final : public env::Stream {
   }
 
   std::unexpected<Error> closed() const {
-    return fail(ErrorCode::kClosed, fmt::format("TLS with {} failed: {}", env::to_string(peer()),
-                                                failure_.empty() ? "the connection is not open" : failure_));
+    // In TLS 1.3 the server judges the client's certificate after the client has ended its handshake.
+    const bool is_turned_away = was_rejected() && is_waiting_for_server_;
+    return fail(is_turned_away ? ErrorCode::kUnsupported : ErrorCode::kClosed,
+                fmt::format("TLS with {} failed: {}", env::to_string(peer()),
+                            failure_.empty() ? "the connection is not open" : failure_));
   }
 
   std::string cause() const {
@@ -257,9 +262,10 @@ class TlsStream final : public env::Stream {
   Wire wire_;
   std::unique_ptr<SSL, void (*)(SSL*)> ssl_{nullptr, SSL_free};
   State state_ = State::kNew;
-  size_t unreported_ = 0;    // bytes that are encrypted, but that no write has reported as accepted
-  bool is_sending_ = false;  // stays true after a cancelled write, which may have sent a part of a record
-  bool has_ended_ = false;   // the closing alert has arrived
+  size_t unreported_ = 0;               // bytes that are encrypted, but that no write has reported as accepted
+  bool is_sending_ = false;             // stays true after a cancelled write, which may have sent a part of a record
+  bool has_ended_ = false;              // the closing alert has arrived
+  bool is_waiting_for_server_ = false;  // this side has connected, and has not read any data yet
   std::string failure_;
 };
 

@@ -37,7 +37,8 @@ class TlsNetwork final : public env::Network {
       : below_(below), context_(std::move(context)), policy_(std::move(policy)) {}
 
   Result<std::unique_ptr<env::Listener>> listen(const env::Address& address) override;
-  // Also kUnsupported: the handshake has failed, and will until a certificate or a setting changes.
+  // Also kUnsupported: the handshake has failed, and will until a certificate or a setting changes. The server may
+  // reject the client's certificate later; then the first read() fails with that code.
   Result<std::unique_ptr<env::Stream>> connect(const env::Address& address) override;
 
   // For later handshakes; connections stay.

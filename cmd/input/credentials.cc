@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "cmd/input/text_file.h"
-#include "cmd/input/values.h"
 #include "core/base/limits.h"
 #include "core/base/text.h"
 
@@ -16,95 +15,43 @@ namespace {
 constexpr size_t kMaxSecrets = 2;
 
 bool is_blank(char c) { return c == ' ' || c == '\t'; }
+bool is_letter_or_digit(char c) { return is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z'); }
 
-std::string_view without_last_blanks(std::string_view line) {
-  return line.substr(0, line.find_last_not_of(" \t\r") + 1);
+bool is_plain_line(std::string_view line) {
+  const auto is_control = [](char c) { return (static_cast<uint8_t>(c) < 0x20 && c != '\t') || c == 0x7f; };
+  return std::ranges::none_of(line, is_control) && utf8_prefix_bytes(line) == line.size();
 }
 
-bool is_binary(std::string_view line) {
-  const auto is_control = [](char c) { return static_cast<uint8_t>(c) < 0x20 && c != '\t' && c != '\r' && c != 0; };
-  return utf8_prefix_bytes(line) < line.size() && std::ranges::any_of(line, is_control);
+// The lines point into `bytes` or `storage`.
+Result<std::vector<std::string_view>> plain_lines_of(std::string_view bytes, std::string& storage) {
+  std::vector<std::string_view> lines = lines_of(TRY(text_of_file(bytes, storage)));
+  const auto other = std::ranges::find_if_not(lines, is_plain_line);
+  if (other == lines.end()) return lines;
+  return fail(ErrorCode::kInvalid,
+              fmt::format("has control characters or bytes that are not UTF-8 in line {}; save text as UTF-8",
+                          other - lines.begin() + 1));
 }
 
-// True for a line that is binary, or has no blanks and changes between digits, small and capital letters more often
-// than words and dates do.
-bool looks_generated(std::string_view line) {
-  constexpr size_t kLeastChanges = 8;
-  if (line.size() < limits::kMinSecretBytes) return false;
-  if (is_binary(line)) return true;
-  if (std::ranges::any_of(line, is_blank)) return false;
-  const auto class_of = [](char c) { return is_digit(c) ? 1 : c >= 'a' && c <= 'z' ? 2 : to_lower(c) != c ? 3 : 0; };
-  size_t changes = 0;
-  int last = 0;
-  for (const char c : line) {
-    const int now = class_of(c);
-    if (now == 0) continue;
-    changes += last != 0 && now != last ? 1 : 0;
-    last = now;
-  }
-  return changes >= kLeastChanges;
-}
-
-bool is_comment_among_secrets(std::string_view line) {
-  return line.starts_with('#') || ((line.starts_with("; ") || line.starts_with("// ")) && is_plain_text(line)) ||
-         line.find_first_not_of("-=*_~/; \t") == std::string_view::npos;
-}
-
-// Returns the secret in a line that is no comment.
-std::string_view secret_in(std::string_view line) {
-  if (!is_plain_text(line)) return line;
-  std::string_view secret = without_blanks(line);
-  if (secret.starts_with("\\#")) secret.remove_prefix(1);
-  const std::string_view word = secret.substr(0, secret.find_first_of(" \t"));
-  if (word.size() >= limits::kMinSecretBytes && without_blanks(secret.substr(word.size())).starts_with('#'))
-    return word;
-  return secret.size() >= limits::kMinSecretBytes || line.size() < limits::kMinSecretBytes ? secret : line;
-}
-
-struct SecretLine {
-  size_t number;  // from 1
-  std::string_view secret;
-};
-
-// Some scripts have no blanks, and word processors write other spaces, so all text beyond ASCII counts.
-bool may_be_title(std::string_view secret) {
-  const bool is_ascii = std::ranges::all_of(secret, [](char c) { return static_cast<uint8_t>(c) < 0x80; });
-  return (std::ranges::any_of(secret, is_blank) && !is_binary(secret)) || (!is_ascii && is_plain_text(secret));
-}
-
-Result<void> check_secret(const SecretLine& line) {
-  const size_t size = line.secret.size();
-  if (size < limits::kMinSecretBytes || size > limits::kMaxSecretBytes)
-    return fail(
-        ErrorCode::kInvalid,
-        fmt::format("has a secret of {} characters instead of {} to {} in line {}; {}", size, limits::kMinSecretBytes,
-                    limits::kMaxSecretBytes, line.number,
-                    line.secret.contains('\0') ? "the line has zero bytes, so save the whole file as UTF-8"
-                                               : "begin a title with #, or make a secret with `mneme cluster secret`"));
-  // HMAC pads its key with zero bytes, so all secrets of only such bytes are equal. A crash can leave such a file.
-  if (size - static_cast<size_t>(std::ranges::count(line.secret, '\0')) < limits::kMinSecretBytes / 2)
-    return fail(ErrorCode::kInvalid, fmt::format("has zero bytes instead of a secret in line {}", line.number));
-  // Two files with the same title would have a secret in common.
-  if (may_be_title(line.secret))
+// Empty: the line is blank or a comment.
+Result<std::string_view> secret_in(std::string_view line, size_t number) {
+  line = without_blanks(line);
+  if (line.empty() || line.starts_with('#')) return std::string_view();
+  std::string_view word = line.substr(0, line.find_first_of(" \t"));
+  const std::string_view rest = without_blanks(line.substr(word.size()));
+  if (word.starts_with("\\#")) word.remove_prefix(1);
+  // Two files with the same title or ruler must not have a secret in common. Some scripts are written without blanks.
+  const bool is_ascii = std::ranges::all_of(word, [](char c) { return static_cast<uint8_t>(c) < 0x80; });
+  if (!(rest.empty() || rest.starts_with('#')) || !is_ascii || std::ranges::none_of(word, is_letter_or_digit))
     return fail(ErrorCode::kInvalid,
                 fmt::format("has text in line {}, but a secret has no blanks and only ASCII; begin a title with #, "
                             "and make a secret with `mneme cluster secret`",
-                            line.number));
-  return {};
-}
-
-// Returns the line of the file that has the secret, as release 764077c reads it. That line is as hard to guess as the
-// secret. Empty: that release refuses the line.
-std::string_view undecoded_line_with(std::string_view bytes, const SecretLine& found) {
-  const std::string_view secret = found.secret;
-  for (std::string_view line : lines_of(bytes)) {
-    line = without_last_blanks(line);
-    if (line == secret) return line;
-    std::string narrow(line);
-    std::erase(narrow, '\0');
-    if (!line.starts_with('#') && line.size() <= limits::kMaxSecretBytes && narrow.contains(secret)) return line;
-  }
-  return {};
+                            number));
+  if (word.size() < limits::kMinSecretBytes || word.size() > limits::kMaxSecretBytes)
+    return fail(ErrorCode::kInvalid,
+                fmt::format("has a secret of {} characters instead of {} to {} in line {}; begin a title with #, or "
+                            "make a secret with `mneme cluster secret`",
+                            word.size(), limits::kMinSecretBytes, limits::kMaxSecretBytes, number));
+  return word;
 }
 
 bool is_comment_among_passwords(std::string_view line) {
@@ -113,7 +60,7 @@ bool is_comment_among_passwords(std::string_view line) {
   return hashes == line.size() || (hashes > 0 && is_blank(line[hashes]));
 }
 
-// Such as "#write it here" or "; empty". Release bb8e799 takes such a line for the password, so it is not skipped.
+// Such as "#write it here" or "; empty". Anyone could guess such a password.
 bool may_be_comment(std::string_view line) {
   line = without_blanks(line);
   return (line.starts_with('#') || line.starts_with(';') || line.starts_with("//")) &&
@@ -123,48 +70,35 @@ bool may_be_comment(std::string_view line) {
 }  // namespace
 
 Result<FoundSecrets> find_secrets(std::string_view bytes) {
-  const std::string text = decode_text(std::string(bytes));
+  std::string storage;
+  const std::vector<std::string_view> lines = TRY(plain_lines_of(bytes, storage));
   FoundSecrets found;
-  std::vector<SecretLine> lines;
-  std::vector<SecretLine> generated_comments;
-  size_t number = 0;
-  for (std::string_view line : lines_of(text)) {
-    ++number;
-    if (line.starts_with(kByteOrderMark)) line.remove_prefix(kByteOrderMark.size());  // of files that were joined
-    line = without_last_blanks(line);
-    if (!is_comment_among_secrets(without_blanks(line)))
-      lines.push_back({number, secret_in(line)});
-    else if (looks_generated(line))
-      generated_comments.push_back({number, line});
+  std::vector<size_t> numbers;
+  for (size_t number = 1; number <= lines.size(); ++number) {
+    const std::string_view secret = TRY(secret_in(lines[number - 1], number));
+    if (secret.empty()) continue;
+    found.secrets.emplace_back(secret);
+    numbers.push_back(number);
   }
-  if (lines.empty() && generated_comments.size() == 1) {
-    lines = generated_comments;
-    found.warnings.push_back(fmt::format(
-        "has its only secret in line {}, which begins like a comment; write \\# for the first #", lines[0].number));
-  }
-  for (const SecretLine& line : lines) TRY(check_secret(line));
-  if (lines.empty())
+  if (numbers.empty())
     return fail(ErrorCode::kInvalid,
                 fmt::format("has no secret{}; make one with `mneme cluster secret`",
-                            text.contains('#') ? ", only comments (write \\# if a secret begins with #)" : ""));
-  if (lines.size() > kMaxSecrets)
+                            bytes.contains('#') ? ", only comments (write \\# if a secret begins with #)" : ""));
+  if (numbers.size() > kMaxSecrets)
     return fail(
         ErrorCode::kInvalid,
-        fmt::format("has {} secrets, one per line; keep at most two, the old one and the new one", lines.size()));
-  for (const SecretLine& line : lines) found.secrets.emplace_back(line.secret);
-  if (lines.size() == kMaxSecrets)
-    found.warnings.push_back(
-        fmt::format("has two secrets, in lines {} and {}, and a node that knows either is accepted; begin a line with "
-                    "# if it is no secret",
-                    lines[0].number, lines[1].number));
-  else if (const std::string_view old = undecoded_line_with(bytes, lines[0]); !old.empty() && old != lines[0].secret)
-    found.secrets.emplace_back(old);
+        fmt::format("has {} secrets, one per line; keep at most two, the old one and the new one", numbers.size()));
+  if (numbers.size() == kMaxSecrets)
+    found.warning = fmt::format(
+        "has two secrets, in lines {} and {}, and a node that knows either is accepted; begin a line with # if it is "
+        "no secret",
+        numbers[0], numbers[1]);
   return found;
 }
 
 Result<FoundPassword> find_password(std::string_view bytes) {
-  const std::string text = decode_text(std::string(bytes));
-  std::vector<std::string_view> lines = lines_of(text);
+  std::string storage;
+  std::vector<std::string_view> lines = TRY(plain_lines_of(bytes, storage));
   std::erase(lines, std::string_view());
   const bool has_lines = !lines.empty();
   std::erase_if(lines, is_comment_among_passwords);
@@ -185,11 +119,9 @@ Result<FoundPassword> find_password(std::string_view bytes) {
 }
 
 bool has_whole_password(std::string_view bytes) {
-  // A zero byte, or the start of a wide byte order mark: the byte 0x0a may be a part of any character.
-  const std::string_view start = bytes.substr(0, 4);
-  if (start.contains('\0') || start.starts_with("\xff\xfe") || start.starts_with("\xfe\xff")) return false;
-  const std::string whole_lines = decode_text(std::string(bytes.substr(0, bytes.rfind('\n') + 1)));
-  return !std::ranges::all_of(lines_of(whole_lines), is_comment_among_passwords);
+  std::string storage;
+  const Result<std::string_view> whole_lines = text_of_file(bytes.substr(0, bytes.rfind('\n') + 1), storage);
+  return !whole_lines || !std::ranges::all_of(lines_of(*whole_lines), is_comment_among_passwords);
 }
 
 std::string_view invisible_part_of(std::string_view password) {
@@ -198,12 +130,12 @@ std::string_view invisible_part_of(std::string_view password) {
   if (password.back() == '\r' || password.back() == '\n') return "ends with a line break";
   if (is_blank(password.front())) return "begins with a blank";
   if (is_blank(password.back())) return "ends with a blank";
-  return is_plain_text(password) ? "" : "has control characters or is not UTF-8";
+  return is_plain_line(password) ? "" : "has control characters or is not UTF-8";
 }
 
-std::string_view without_file_marks(std::string_view password) {
-  if (password.starts_with(kByteOrderMark)) password.remove_prefix(kByteOrderMark.size());
-  return password.substr(0, password.find_last_not_of("\r\n") + 1);
+std::string hint_for_rejected(std::string_view password) {
+  const std::string_view invisible = invisible_part_of(password);
+  return invisible.empty() ? "" : fmt::format("; the given password {}", invisible);
 }
 
 }  // namespace mneme::cmd

@@ -19,7 +19,7 @@ inline constexpr size_t kMaxTomlKeys = 20'000;       // each part of a header or
 inline constexpr size_t kMaxTomlKeyBytes = 1024;     // of one part
 inline constexpr size_t kMaxTomlValues = 1'500'000;  // in all lists together
 
-// `text` comes from decode_text(). Comments may have any encoding. kInvalid: "WHERE:LINE: the mistake".
+// `text` comes from read_text(). Comments may have any encoding. kInvalid: "WHERE:LINE: the mistake".
 Result<toml::table> parse_toml(std::string_view where, std::string text);
 
 // Returns `text` as a TOML string, in quotes. Bytes that are not UTF-8 become '?'.

@@ -9,6 +9,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/input/credentials.h"
 #include "cmd/input/values.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/tool_flags.h"
@@ -55,7 +56,8 @@ Result<void> authenticate(env::Stream& stream) {
   TRY(stream.write(as_bytes(frame)));
   const auto replies = TRY(protocol::parse_sexp_replies(TRY(read_frame(stream))));
   if (replies.size() == 1 && replies[0].kind == protocol::SexpReply::Kind::kAccepted) return {};
-  return fail(ErrorCode::kRefused, replies.empty() ? "the node rejects the password" : replies[0].text);
+  return fail(ErrorCode::kRefused,
+              (replies.empty() ? "the node rejects the password" : replies[0].text) + hint_for_rejected(password()));
 }
 
 Result<std::string> ask(fiber::Scheduler& scheduler, net::EventLoop& loop, const ClientFlags& flags) {
@@ -63,7 +65,6 @@ Result<std::string> ask(fiber::Scheduler& scheduler, net::EventLoop& loop, const
   ToolNetwork network(loop);
   return fiber::with_deadline(scheduler, loop.timers(), loop.now() + std::chrono::milliseconds(flags.timeout_ms),
                               [&]() -> Result<std::string> {
-                                TRY(choose_password(network, {flags.host, flags.port}));
                                 auto stream = TRY(network.connect({flags.host, flags.port}));
                                 std::string frame;
                                 for (int shift : {24, 16, 8, 0})
@@ -185,8 +186,7 @@ int run_command(const ClientFlags& flags) {
       const auto checked = fiber::with_deadline(scheduler, loop.timers(),
                                                 loop.now() + std::min(options.timeout, options.connect_timeout),
                                                 [&] { return connect(network, options.seeds.front()); });
-      if (!checked &&
-          (checked.error().code == ErrorCode::kUnsupported || checked.error().message.contains("WRONGPASS"))) {
+      if (!checked && denies_access(checked.error())) {
         exit = complain(kUnavailable, fmt::format("the command was not executed: {}: {}",
                                                   env::to_string(options.seeds.front()), checked.error().message));
         return;

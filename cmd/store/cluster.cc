@@ -58,8 +58,9 @@ int exit_of(const Error& error) { return error.code == ErrorCode::kInvalid ? kUs
 
 // Prints an error of a command that was sent to the cluster. Returns the exit code.
 int complain_of(const Asker& asker, const Error& error) {
-  const bool from_cluster = error.code == ErrorCode::kInvalid || error.code == ErrorCode::kRefused;
-  const char* advice = error.message.starts_with("cannot connect") ? "; name a running node with --node" : "";
+  const bool from_cluster = error.code == ErrorCode::kInvalid || error.code == ErrorCode::kRefused ||
+                            error.code == ErrorCode::kBusy || error.code == ErrorCode::kNotFound;
+  const char* advice = error.code == ErrorCode::kNotFound ? "; name a running node with --node" : "";
   if (from_cluster) return complain(exit_of(error), fmt::format("{}; nothing was changed{}", error.message, advice));
   return complain(exit_of(error), fmt::format("{}: {}", asker.node(), error.message));
 }

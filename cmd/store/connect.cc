@@ -63,23 +63,14 @@ Result<std::unique_ptr<env::Stream>> ToolNetwork::connect(const env::Address& ad
 
 const std::string& password() { return given(); }
 
-Result<void> choose_password(env::Network& network, const env::Address& address) {
-  static bool is_chosen = false;
-  const std::string exact = given();
-  if (is_chosen || without_file_marks(exact) == exact) return {};
-  auto stream = TRY(network.connect(address));
-  auto accepted = client::give_password(*stream, exact, user());
-  if (!accepted && accepted.error().code != ErrorCode::kRefused) return accepted;
-  if (!accepted) given() = without_file_marks(exact);
-  is_chosen = true;
-  return {};
-}
-
 Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::Address& address) {
-  TRY(choose_password(network, address));
-  auto stream = TRY(network.connect(address));
-  if (!given().empty() || !user().empty()) TRY(client::give_password(*stream, given(), user()));
-  return stream;
+  Result<std::unique_ptr<env::Stream>> stream = network.connect(address);
+  if (!stream && stream.error().code == ErrorCode::kRefused) stream.error().code = ErrorCode::kNotFound;
+  if (!stream || (password().empty() && user().empty())) return stream;
+  Result<void> accepted = client::give_password(**stream, password(), user());
+  if (accepted) return stream;
+  if (accepted.error().code == ErrorCode::kRefused) accepted.error().message += hint_for_rejected(password());
+  return std::unexpected(std::move(accepted).error());
 }
 
 }  // namespace mneme::cmd

@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include "core/client/connection.h"
 #include "core/env/network.h"
 #include "net/tcp.h"
 #include "net/tls.h"
@@ -36,17 +37,14 @@ class ToolNetwork final : public env::Network {
   std::optional<net::TlsNetwork> tls_;
 };
 
-// A password from `$(cat FILE)` may have a byte order mark or end with a line break. If it does and the node rejects
-// it, password() is from now on without them. connect() calls this. Fails like env::Network::connect(). Suspends.
-Result<void> choose_password(env::Network& network, const env::Address& address);
-
-// Fails like env::Network::connect(), and with kRefused if the node rejects the password. Suspends.
+// Sends the password exactly as it was given. Suspends. Fails like ToolNetwork::connect() and client::give_password(),
+// but kRefused only means that the node rejects the password. kNotFound: nothing listens at the address.
 Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::Address& address);
 
-// True if a node runs, but does not accept the password, or TLS with it fails.
+// For the errors of connect() and of Asker: true if a node runs, but does not accept the password, or TLS with it
+// fails.
 inline bool denies_access(const Error& error) {
-  if (error.code == ErrorCode::kRefused) return !error.message.starts_with("cannot connect");
-  return error.code == ErrorCode::kUnsupported || error.message.starts_with("TLS with");
+  return error.code == ErrorCode::kRefused || error.code == ErrorCode::kUnsupported;
 }
 
 }  // namespace mneme::cmd

@@ -21,7 +21,7 @@ constexpr uint64_t kSecretWords = 4;  // of 64 random bits each
 Result<std::vector<std::string>> secrets_in(std::string_view source, std::string_view bytes) {
   auto found = find_secrets(bytes);
   if (!found) return fail(ErrorCode::kInvalid, fmt::format("{} {}", source, found.error().message));
-  for (const std::string& warning : found->warnings) warn(fmt::format("{} {}", source, warning));
+  if (!found->warning.empty()) warn(fmt::format("{} {}", source, found->warning));
   return std::move(found->secrets);
 }
 
@@ -37,9 +37,8 @@ int print_secret() {
   if (::fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode) && out.st_size == 0)
     (void)::fchmod(STDOUT_FILENO, S_IRUSR | S_IWUSR);
   const std::string earlier = earlier_output(out);
-  if (earlier.contains('\0') && !decode_text(earlier).contains('\0'))
-    return complain(kUsage,
-                    "the file for the output is UTF-16 or UTF-32, but a secret is ASCII; save it as UTF-8 first");
+  if (const auto narrow = refuse_wide_encoding(earlier); !narrow)
+    return complain(kUsage, "the file for the output " + narrow.error().message);
   net::SystemRandom random;
   std::string secret = earlier.empty() || earlier.ends_with('\n') ? "" : "\n";
   for (uint64_t i = 0; i < kSecretWords; ++i) secret += fmt::format("{:016x}", random.draw({}, i, 0));

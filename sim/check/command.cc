@@ -181,7 +181,7 @@ Result<CheckReport> run_check(const CheckRequest& request) {
   const std::string name = printable(request.name);
   auto refuse = [&](const Error& error) { return fail(error.code, fmt::format("{}: {}", name, error.message)); };
   std::string storage;
-  const Result<std::string_view> text = text_of_file(request.text, storage);
+  const Result<std::string_view> text = text_of_history(request.text, storage);
   if (!text) return refuse(text.error());
   const Format format = request.format == Format::kAuto ? format_of(*text) : request.format;
   if (!has_other_model(request, *text, format)) return check_registers(request, *text, format, name);

@@ -1,7 +1,7 @@
 // Turns the bytes of a history file into text, and states the limits of all readers of histories.
 //
 //   std::string storage;
-//   const std::string_view text = TRY(text_of_file(bytes, storage));
+//   const std::string_view text = TRY(text_of_history(bytes, storage));
 #pragma once
 
 #include <cstddef>
@@ -11,6 +11,7 @@
 
 #include "core/base/error.h"
 #include "core/base/limits.h"
+#include "core/base/utf8.h"
 
 namespace mneme::check {
 
@@ -24,14 +25,8 @@ inline constexpr size_t kMaxEntryNesting = 256;         // of Jepsen's entries; 
 // of file.
 Result<void> refuse_binary(std::string_view head);
 
-// Returns the text in UTF-8, without a byte order mark, and with lines that end in LF or CR LF. Converts UTF-16, UTF-32
-// and lines that end in CR. The result points into `bytes` or `storage`. Errors are kInvalid and kTooLarge.
-Result<std::string_view> text_of_file(std::string_view bytes, std::string& storage);
-
-void append_utf8(std::string& out, char32_t code);
-
-// Removes the first line from `rest`, and returns it without its line break.
-std::string_view take_line(std::string_view& rest);
+// refuse_binary(), then text_of_file(). Errors are kInvalid and kTooLarge.
+Result<std::string_view> text_of_history(std::string_view bytes, std::string& storage);
 
 // Quotes input for an error message: at most 40 bytes, with escapes for control characters.
 std::string in_quotes(std::string_view text);

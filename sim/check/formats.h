@@ -35,7 +35,7 @@
 // TEXT is a string, or {"hex": "00ff"} for bytes that are not UTF-8; null means absent.
 //
 // Parse errors are kInvalid (kUnsupported for a newer version of jsonl, kTooLarge for a limit of file_text.h) and name
-// the line. Memory use is proportional to the input. The text is UTF-8; text_of_file() converts other encodings.
+// the line. Memory use is proportional to the input. The text is UTF-8, as from text_of_history().
 #pragma once
 
 #include <string>

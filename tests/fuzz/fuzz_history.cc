@@ -74,7 +74,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   std::string_view text(block.data(), block.size());
   as_command(text);
   std::string storage;
-  text = text_of_file(text, storage).value_or(text);
+  text = text_of_history(text, storage).value_or(text);
   require(format_of(text) != Format::kAuto, "every text has a format");
   one(parse_jepsen(text));
   one(parse_kv(text));
@@ -85,11 +85,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 }
 
 std::vector<std::string> fuzz::corpus() {
-  std::string utf16 = "\xff\xfe";
-  for (const char c : std::string_view("0\t:invoke\t:write\t1\r\n0\t:info\t:write\t1\ttimed\nout\r\n"))
-    utf16 += {c, '\0'};
   return {
-      utf16,
+      "\xef\xbb\xbf"
+      "0\t:invoke\t:write\t1\r\n0\t:info\t:write\t1\ttimed\nout\r\n",
       "0 :invoke :txn [[:r :x nil] [:append 2 1]]\n1 :invoke :txn [[:r 2 nil] [:append :x 1]]\n"
       "0 :ok :txn [[:r :x [1]] [:append 2 1]]\n1 :ok :txn [[:r 2 ()] [:append :x 1]]\n",
       "0 :invoke :add [7 1]\n0 :ok :add [7 1]\n1 :invoke :read [7 nil]\n1 :ok :read [7 #{1 \"a\" ^:m [#_2 3N]}]\n",

@@ -72,8 +72,9 @@ void check_values(const std::string& text) {
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string bytes(data, data + size);
-  const std::string text = decode_text(bytes);
-  require(!text.contains("\r\n"), "decoded text has no CR LF");
+  std::string storage;
+  const std::string text(text_of_file(bytes, storage).value_or(""));
+  require(!text.starts_with(kByteOrderMark), "a text has no byte order mark");
   check_toml(text);
   if (const auto sentence = explain_redis_conf(text + "\nrequirepass Xq7-unshown\n"); sentence && !text.contains("Xq7"))
     require(!sentence->contains("Xq7"), "the explanation of a redis.conf shows no password");

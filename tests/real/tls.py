@@ -91,7 +91,7 @@ def broken_handshakes_harm_nobody(node, authority):
 def files_work_as_people_save_them(binary, node, authority):
     text = Path(authority.certificate).read_text()
     other = Path(Authority(authority.directory, "second").certificate).read_text()
-    for content in (text.replace("\n", "\r\n").encode("utf-8-sig"), text.encode("utf-16"),
+    for content in (text.replace("\n", "\r\n").encode("utf-8-sig"),
                     ("# ours\n  " + text.replace("\n", " \n\n  ")).encode(), (other.strip() + text.strip()).encode()):
         done = run([binary, "client", "-p", str(node.port), "--tls-ca", saved(authority, "as saved", content), "PING"])
         require("PONG" in done.stdout, f"{content[:50]}: {done}")

@@ -47,7 +47,7 @@ def require_safe(what, text):
 
 
 def password_files(binary):
-    for content in (b"pw\r\n", b"\xef\xbb\xbfpw", "pw\r\n".encode("utf-16"), b"\n# of clients\npw\n"):
+    for content in (b"pw\r\n", b"\xef\xbb\xbfpw", b"\n# of clients\npw\n"):
         node = listening(binary, "--password-file", saved(content))
         require(accepts(node, "pw"), f"{content!r} has the password pw")
         node.kill()
@@ -59,7 +59,7 @@ def password_files(binary):
     require(accepts(node, "pw"), "a pipe need not end after the password")
     node.kill()
     for content, sentence in ((COMMENT, "only comments"), ("#write it here\n", "looks like a comment"),
-                              ("Password of the shop\npw\n", "several lines")):
+                              ("Password of the shop\npw\n", "several lines"), ("pw\r\n".encode("utf-16"), "UTF-16")):
         refused(binary, ["--password-file", saved(content)], 2, sentence)
     for flag, code in (("--password-file", 2), ("--secret-file", 78)):
         refused(binary, [flag, harness.temporary_directory()], code, "it is a directory")
@@ -67,16 +67,18 @@ def password_files(binary):
 
 
 def passwords_of_tools(binary):
-    """The tools take `$(cat FILE)` of a Windows file, also for a node that has these bytes in its password."""
-    for of_node, of_tool in (("pw", "\ufeffpw\r"), ("pw\n", "pw\n")):
+    """The tools send the bytes of the variable, and name the invisible part of a password that is rejected."""
+    for of_node in "pw", "pw\n":
         node = listening(binary, environment={"MNEME_REQUIREPASS": of_node})
         require(("ends with a line break" in node.output()) == (of_node != "pw"), f"the warning: {node.output()}")
         port = str(node.port)
         for command in (["cluster", "init", "--node", f"127.0.0.1:{port}", "--wait", "20s"],
                         ["client", "-p", port, "GET", "a"], ["client", "-p", port, "((Get (String a)))"],
                         ["bench", "-p", port, "--requests", "10", "--clients", "2"]):
-            done = harness.run([binary, *command], env=harness.surroundings({"MNEME_PASSWORD": of_tool}))
-            require(done.returncode == 0, f"{command} with the password {of_tool!r}: {done}")
+            done = harness.run([binary, *command], env=harness.surroundings({"MNEME_PASSWORD": of_node}))
+            require(done.returncode == 0, f"{command} with the password {of_node!r}: {done}")
+            done = harness.run([binary, *command], env=harness.surroundings({"MNEME_PASSWORD": "pw\r"}))
+            require(done.returncode != 0 and "ends with a line break" in done.stderr, f"{command} says why: {done}")
         done = harness.run([binary, "client", "-p", port, "-a", "other", "--timeout", "10m", "GET", "a"])
         require(done.returncode == 69 and "WRONGPASS" in done.stderr, f"a wrong password is reported at once: {done}")
         node.kill()
@@ -111,8 +113,8 @@ def one_cluster_written_in_three_ways(binary):
     directory = harness.temporary_directory()
     ports = harness.free_ports(4)
     members = [f"{n + 1}=127.0.0.1:{ports[n]}" for n in range(3)]
-    ways = (["--config", saved(f"cluster = {json.dumps(members)}\r\n".encode("utf-16")),
-             "--secret-file", saved((COMMENT + SECRETS[0] + "\r\n").encode("utf-16"))],
+    ways = (["--config", saved(f"cluster = {json.dumps(members)}\r\n".encode("utf-8-sig")),
+             "--secret-file", saved(COMMENT + SECRETS[0] + " # new\r\n")],
             ["--cluster", ", ".join(members), "--secret-file", saved("\ufeff" + SECRETS[0])],
             ["--cluster", *", ".join(members).split()])
     nodes = [Node(binary, directory, n + 1, ports[n], flags=["--shards", "1", *ways[n]]) for n in range(3)]

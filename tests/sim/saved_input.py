@@ -25,8 +25,6 @@ FORMS = {
     "CRLF": lambda text: text.replace("\n", "\r\n").encode(),
     "CR": lambda text: text.replace("\n", "\r").encode(),
     "BOM": lambda text: text.encode("utf-8-sig"),
-    "UTF-16": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
-    "UTF-16BE without BOM": lambda text: text.encode("utf-16-be"),
     "no last line break": lambda text: text.rstrip().encode(),
     "blank lines": lambda text: text.replace("\n", "\n \n").encode(),
     "Latin-1 comment": lambda text: ("# Größe\n" + text).encode("latin-1"),
@@ -105,6 +103,8 @@ def other_things_are_no_files():
         refused(f"a directory as {kind}", [*command, "."], "it is a directory")
         refused(f"/dev/zero as {kind}", [*command, "/dev/zero"], "is larger than")
         refused(f"a long name as {kind}", [*command, "x" * 300], "File name too long")
+        for encoding in "utf-16", "utf-16-be", "utf-32":
+            refused(f"{encoding} as {kind}", [*command, saved(CONFIG.encode(encoding))], "save it as UTF-8")
         refused(f"a binary file as {kind}", [*command, saved(b"\x7fELF\x02\x01\x01\0\0\0")], "binary")
 
 

@@ -91,7 +91,7 @@ Result<backup::Taken> take_through_any(std::vector<env::Address>& nodes, const B
     bool is_locked_out = false;
     access.connect = [&](const env::Address& node) {
       auto stream = tool.access.connect(node);
-      is_locked_out = !stream && stream.error().message.contains("rejects the password");
+      is_locked_out = !stream && stream.error().code == ErrorCode::kRefused;
       return stream;
     };
     Result<backup::Taken> taken = take_to_place(flags, {tool.env, access, tool.bucket, tool.progress});

@@ -3,7 +3,6 @@
 
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
-#include "cmd/input/credentials.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/import/compare.h"
 #include "cmd/store/import/finish.h"
@@ -42,7 +41,7 @@ struct ImportFlags {
 
 Result<RedisUrl> source_url(const ImportFlags& flags) {
   RedisUrl url = TRY(parse_redis_url(flags.urls[0]));
-  if (url.password.empty()) url.password = without_file_marks(flags.source_password);
+  if (url.password.empty()) url.password = flags.source_password;
   const net::TlsFiles& files = flags.source_tls;
   if (!url.uses_tls && !(files.authority + files.certificate + files.key).empty())
     return fail(ErrorCode::kInvalid, "the options --source-tls-* need a URL that begins with rediss://");

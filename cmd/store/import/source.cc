@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "cmd/input/credentials.h"
 #include "core/base/limits.h"
 #include "core/client/outcome.h"
 #include "core/client/topology.h"
@@ -148,7 +149,8 @@ Result<Connection> Source::log_in(const env::Address& address) const {
   login.add(client::auth_command(url_.password, url_.user));
   // The reply is not shown, because a server that does not know a command repeats its arguments.
   if (is_error(TRY(server.exchange(login))[0]))
-    return fail(ErrorCode::kRefused, env::to_string(address) + " rejects the user and password, or needs none");
+    return fail(ErrorCode::kRefused, env::to_string(address) + " rejects the user and password, or needs none" +
+                                         hint_for_rejected(url_.password));
   return server;
 }
 

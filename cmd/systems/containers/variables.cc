@@ -6,6 +6,7 @@
 
 #include "cmd/input/values.h"
 #include "core/base/text.h"
+#include "core/base/utf8.h"
 
 namespace mneme::cmd {
 
@@ -79,12 +80,6 @@ Result<std::string> expanded(std::string_view text, const LookUpVariable& look_u
                   fmt::format("a value is longer than the limit of {} KiB", kMostValueBytes >> 10));
   }
   return out;
-}
-
-std::string_view take_line(std::string_view& text) {
-  const std::string_view line = text.substr(0, text.find('\n'));
-  text.remove_prefix(std::min(line.size() + 1, text.size()));
-  return line;
 }
 
 // `text` follows a backslash in double quotes, and is not empty. The result still needs with_variables().

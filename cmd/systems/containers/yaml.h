@@ -28,7 +28,7 @@ struct Yaml {
   uint8_t file = 0;  // 0: the first; see compose_merge.h
 };
 
-// `text` comes from decode_text(), and has one document. kInvalid: "WHERE:LINE: the mistake".
+// `text` comes from read_text(), and has one document. kInvalid: "WHERE:LINE: the mistake".
 Result<Yaml> parse_yaml(std::string_view where, std::string_view text, uint8_t file = 0);
 
 // What Compose makes of plain text where any type is allowed: "1.10" becomes "1.1", "010" "8", and "True" "true".

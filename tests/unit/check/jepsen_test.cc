@@ -262,27 +262,23 @@ TEST_CASE("a history with nothing to judge, or of another model, gets no verdict
              Contains("transactions"));
 }
 
-TEST_CASE("every format is read in the encodings and line breaks that editors save", "[check][files]") {
+TEST_CASE("every format is read in UTF-8 as editors save it, and refused in other encodings", "[check][files]") {
   for (const std::string& text : kStaleReads) {
     INFO(text);
-    std::vector<std::string> forms = {text,
-                                      "\xef\xbb\xbf" + text,
-                                      replaced(text, '\n', "\r\n"),
-                                      replaced(text, '\n', "\r"),
-                                      replaced(text, '\n', " \t\n\n"),
-                                      text.substr(0, text.size() - 1),
-                                      text + "\x1a"};
-    const std::u32string wide(text.begin(), text.end());
-    for (const bool big_endian : {false, true}) {
-      forms.push_back(encoded(wide, 2, big_endian));
-      forms.push_back(encoded(U'\ufeff' + wide, 2, big_endian));
-      forms.push_back(encoded(U'\ufeff' + wide, 4, big_endian));
-    }
+    const std::vector<std::string> forms = {text,
+                                            "\xef\xbb\xbf" + text,
+                                            replaced(text, '\n', "\r\n"),
+                                            replaced(text, '\n', "\r"),
+                                            replaced(text, '\n', " \t\n\n"),
+                                            text.substr(0, text.size() - 1),
+                                            text + "\x1a"};
     for (const std::string& form : forms) CHECK(result_of(form) == "1");
+    const std::u32string wide(text.begin(), text.end());
+    for (const bool big_endian : {false, true})
+      for (const std::string& form : {encoded(wide, 2, big_endian), encoded(U'\ufeff' + wide, 2, big_endian),
+                                      encoded(U'\ufeff' + wide, 4, big_endian)})
+        CHECK_THAT(result_of(form), StartsWith("is UTF-16"));
   }
-  std::string storage;
-  const std::u32string with_surrogates{0xfeff, 0xe9, 0x20ac, 0xd83d, 0xde00};
-  CHECK(text_of_file(encoded(with_surrogates, 2, false), storage) == "\xc3\xa9\xe2\x82\xac\xf0\x9f\x98\x80");
 }
 
 TEST_CASE("a file that is not text is refused with its cause", "[check][files]") {
@@ -290,7 +286,6 @@ TEST_CASE("a file that is not text is refused with its cause", "[check][files]")
   CHECK(result_of("PK\x03\x04") == "is a zip archive; unpack it first");
   CHECK_THAT(result_of(std::string("JEPSEN\0\0\0\1", 10)), Contains("history.edn"));
   CHECK_THAT(result_of(log_of("", "1") + std::string(9, '\0')), StartsWith("line 5: has a zero byte"));
-  CHECK_THAT(result_of(encoded(U"\ufeffa\nb", 2, false) + "c"), StartsWith("line 2: the UTF-16 text is damaged"));
 }
 
 TEST_CASE("entries beyond the limits of nesting, elements and size are refused", "[check][files]") {

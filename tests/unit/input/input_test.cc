@@ -43,10 +43,7 @@ std::string decoration(Dice& dice) {
                                          "# do not edit: this file is managed by Ansible\n",
                                          "   # the secret of the cluster in production\n",
                                          "#managed-by-ansible-2026-01-01-do-not-edit\n",
-                                         "########################################\n",
-                                         "----------------------------------------\n",
-                                         "; do not edit: this file is managed by Ansible\n",
-                                         "// do not edit: this file is managed by Ansible\n"};
+                                         "########################################\n"};
   std::string out;
   for (size_t lines = dice.below(4); lines > 0; --lines) out += kLines[dice.below(std::size(kLines))];
   return out;
@@ -54,14 +51,32 @@ std::string decoration(Dice& dice) {
 
 }  // namespace
 
-TEST_CASE("text is the same in every encoding and with every line break", "[input]") {
+TEST_CASE("lines are the same with every line break, and a wide encoding is refused", "[input]") {
   for (uint64_t seed = 0; seed < kSeeds; ++seed) {
     Dice dice(seed);
     const std::string text = "a=" + dice.word(dice.below(60), "ab #\t\n");
+    const std::string saved = saved_somehow(text, dice);
+    const std::string wide = saved_wide(text, dice);
+    std::string storage;
     INFO("seed " << seed);
-    CHECK(decode_text(saved_somehow(text, dice)) == text);
+    CHECK(lines_of(text_of_file(saved, storage).value()) == lines_of(text));
+    for (const std::string& error :
+         {error_of(text_of_file(wide, storage)), error_of(find_secrets(wide)), error_of(find_password(wide))})
+      CHECK(error.starts_with("is UTF-16"));
   }
-  CHECK(decode_text(std::string("\xff\xfe\xe4\0\x3d\xd8\x00\xde\n\0", 10)) == "ä😀\n");
+}
+
+TEST_CASE("only the shortest form of a character that Unicode has is UTF-8", "[input]") {
+  for (char32_t code = 0; code <= 0x110000; code += code < 0x900 ? 1 : 0x80) {
+    std::string text;
+    append_utf8(text, code);
+    const bool exists = code < 0xd800 || (code > 0xdfff && code <= 0x10ffff);
+    REQUIRE(utf8_prefix_bytes(text) == (exists ? text.size() : 0));
+    REQUIRE((!exists || first_character(text).code == code));
+    REQUIRE(utf8_prefix_bytes(text.substr(0, text.size() - 1)) == 0);
+  }
+  for (const char* text : {"\x80", "\xc1\xbf", "\xe0\x9f\xbf", "\xf0\x8f\xbf\xbf", "\xc3z"})
+    CHECK(utf8_prefix_bytes(text) == 0);
 }
 
 TEST_CASE("a file that cannot be text gets a sentence with the cause", "[input]") {
@@ -90,27 +105,17 @@ TEST_CASE("files with different secrets have no secret in common, whatever else 
   }
 }
 
-TEST_CASE("zero bytes are no secret", "[input]") {
-  CHECK(error_of(find_secrets(std::string(65, '\0'))).contains("zero bytes"));
-  CHECK(error_of(find_secrets("abc" + std::string(40, '\0'))).contains("zero bytes"));
-}
-
-TEST_CASE("a secret of release 764077c stays a secret", "[input]") {
+TEST_CASE("a line gives the secret that release bb8e799 reads in it, or an error", "[input]") {
   const std::string hex = repeated("0a1b2c3d", 8);
-  for (const std::string& line : {"\xef\xbb\xbf" + hex, "  " + hex, hex + " # old", "#" + hex, "\\#" + hex,
-                                  std::string("#q7W!e9R%t2Y&u4I*o6P(a8S)d1F-g3H"), repeated("a", 32)}) {
+  for (const std::string& line : {"\xef\xbb\xbf" + hex, "  " + hex, hex + " \t", hex + " # old", hex + "\t#"})
+    CHECK(secrets_of(line + "\r\n") == Texts{hex});
+  CHECK(secrets_of("\\#" + hex + "\n" + hex + "#") == Texts{"#" + hex, hex + "#"});
+  // That release takes the first four for secrets as they stand, and skips the next three.
+  for (const std::string& line :
+       {"#" + hex, hex + " # gr\xfcn", hex + "\x01\xff", hex + " " + hex, repeated("-", 40), "; " + hex, "// " + hex,
+        std::string(65, '\0'), "abc" + std::string(40, '\0'), "\\#" + hex.substr(0, 30)}) {
     INFO(line);
-    CHECK(std::ranges::count(secrets_of(line + "\r\n"), line) == 1);
-  }
-  CHECK(secrets_of("\\#" + hex + "\n" + hex) == Texts{"#" + hex, hex});
-  std::string all_bytes;
-  for (int byte = 0; byte < 256; ++byte)
-    if (byte != '\n') all_bytes += static_cast<char>(byte);
-  for (uint64_t seed = 0; seed < kSeeds; ++seed) {
-    Dice dice(seed);
-    const std::string binary = dice.word(1, "# \t;x") + dice.word(30, all_bytes) + "\x01\xff";
-    INFO("seed " << seed);
-    if (!binary.substr(1).starts_with('#')) CHECK(secrets_of(binary) == Texts{binary});
+    CHECK(!find_secrets(line + "\n"));
   }
 }
 
@@ -126,13 +131,13 @@ TEST_CASE("a title is never a secret, wherever it stands and however its file is
     INFO("seed " << seed);
     CHECK(error_of(find_secrets(saved_somehow(text, dice))).contains("a secret has no blanks"));
   }
-  CHECK(error_of(find_secrets("Geheimnis f\xfcr den Cluster in der Produktion\n")).starts_with("has text in line 1"));
+  CHECK(error_of(find_secrets("Geheimnis f\xfcr den Cluster in der Produktion\n")).contains("not UTF-8 in line 1"));
 }
 
 TEST_CASE("two secrets cause a warning that names their lines", "[input]") {
   const auto found = find_secrets(repeated("1b", 32) + "\n\n" + repeated("0a", 32));
   REQUIRE(found);
-  CHECK(found->warnings.at(0).contains("lines 1 and 3"));
+  CHECK(found->warning.contains("lines 1 and 3"));
 }
 
 TEST_CASE("a password is the same however its file is saved", "[input]") {
@@ -150,11 +155,14 @@ TEST_CASE("a password is the same however its file is saved", "[input]") {
   }
 }
 
-TEST_CASE("a password of release 764077c stays, with a warning if it may be a mistake", "[input]") {
-  for (const std::string line : {"pw ", " pw", "gr\xfcn", "a\x01z"}) {
+TEST_CASE("blanks belong to a password, with a warning, and bytes that are no text are refused", "[input]") {
+  for (const std::string line : {"pw ", " pw"}) {
     CHECK(password_of(line + "\n") == line);
     CHECK(!find_password(line + "\n")->warning.empty());
   }
+  CHECK(password_of("grün\n") == "grün");
+  for (const char* text : {"\ngr\xfcn\n", "\na\x01z"})
+    CHECK(error_of(find_password(text)).contains("not UTF-8 in line 2"));
 }
 
 TEST_CASE("a comment or a title is never the password", "[input]") {

@@ -24,21 +24,25 @@ class Dice {
   uint64_t state_;
 };
 
-// Returns `ascii` with one of three line breaks, in one of eight encodings.
-inline std::string saved_somehow(std::string_view ascii, Dice& dice) {
+// Returns `text` with one of three line breaks, and with or without a byte order mark.
+inline std::string saved_somehow(std::string_view text, Dice& dice) {
   constexpr std::string_view kBreaks[] = {"\n", "\r\n", "\r"};
   const std::string_view line_break = kBreaks[dice.below(3)];
-  std::string text;
-  for (const char c : ascii) text += c == '\n' ? line_break : std::string_view(&c, 1);
-  const size_t encoding = dice.below(8);
-  if (encoding < 2) return (encoding == 0 ? "" : "\xef\xbb\xbf") + text;
-  const size_t width = encoding < 6 ? 2 : 4;
+  std::string bytes = dice.below(2) == 0 ? "" : "\xef\xbb\xbf";
+  for (const char c : text) bytes += c == '\n' ? line_break : std::string_view(&c, 1);
+  return bytes;
+}
+
+// Returns `ascii` in UTF-16 or UTF-32, in either byte order, and with or without a byte order mark.
+inline std::string saved_wide(std::string_view ascii, Dice& dice) {
+  const size_t width = dice.below(2) == 0 ? 2 : 4;
+  const bool is_little_endian = dice.below(2) == 0;
   std::string bytes;
   const auto put = [&](uint32_t code) {
-    for (size_t i = 0; i < width; ++i) bytes += static_cast<char>(code >> 8 * (encoding % 2 == 0 ? i : width - 1 - i));
+    for (size_t i = 0; i < width; ++i) bytes += static_cast<char>(code >> 8 * (is_little_endian ? i : width - 1 - i));
   };
-  if (encoding >= 4) put(0xfeff);
-  for (const char c : text) put(static_cast<uint8_t>(c));
+  if (dice.below(2) == 0) put(0xfeff);
+  for (const char c : ascii) put(static_cast<uint8_t>(c));
   return bytes;
 }
 
