@@ -37,7 +37,10 @@ std::string in_known_unit(const sim::OptionSpec& spec, std::string_view text) {
   text = without_blanks(text);
   if (is_bare_number(text)) return std::string(text);
   if (spec.unit == "us" || spec.unit == "ms" || spec.unit == "s")
-    if (const auto ns = parse_duration(text); ns && *ns % 1000 == 0) return fmt::format("{} us", *ns / 1000);
+    if (const auto ns = parse_duration(text)) {
+      const int64_t unit = spec.unit == "us" ? 1'000 : spec.unit == "ms" ? 1'000'000 : 1'000'000'000;
+      if (*ns % unit == 0) return std::to_string(*ns / unit);
+    }
   if (spec.unit == "bytes" || spec.unit == "KiB" || spec.unit == "MiB")
     if (const auto bytes = parse_size(text)) {
       // 1M is no whole number of KiB, so it is rounded up.
@@ -240,9 +243,7 @@ Result<void> set_option(sim::Options& options, std::string_view name, std::strin
   const size_t dots = text.find("..");
   std::string rewritten = in_known_unit(spec, text.substr(0, dots));
   if (dots != std::string_view::npos) rewritten += ".." + in_known_unit(spec, text.substr(dots + 2));
-  Result<void> in_other_unit = options.set(name, rewritten);
-  // If the value is not valid in either form, the sentence must show the form that the user wrote.
-  return in_other_unit || !in_other_unit.error().message.contains("is not valid") ? in_other_unit : as_written;
+  return options.set(name, rewritten);
 }
 
 Result<void> apply_settings(sim::Options& options, const std::vector<std::string>& settings) {

@@ -17,6 +17,10 @@ namespace {
 
 constexpr Duration kChangeTimeout{15s};  // the node itself waits some seconds for a leader of the meta group
 
+std::unexpected<Error> not_a_node() {
+  return fail(ErrorCode::kUnsupported, "this is not a Mneme node, or its version is not compatible");
+}
+
 // Converts an error reply such as "REFUSED slot 7 ...". The first word determines the code; the rest is the message.
 Error error_of(const std::string& text) {
   const size_t blank = std::min(text.find(' '), text.size());
@@ -24,6 +28,7 @@ Error error_of(const std::string& text) {
   std::string sentence = text.substr(std::min(blank + 1, text.size()));
   if (kind == "NOAUTH")
     return {ErrorCode::kRefused, "NOAUTH: the node requires a password; set MNEME_PASSWORD, or give --password"};
+  if (client::cause_of(text) == client::Cause::kOperationUnderWay) return {ErrorCode::kBusy, std::move(sentence)};
   if (kind == "REFUSED" || kind == "DENIED" || kind == "NOPERM") return {ErrorCode::kRefused, std::move(sentence)};
   const client::Verdict verdict = client::judge_error(text);
   if (verdict == client::Verdict::kNodeUnavailable) return {ErrorCode::kUnavailable, std::move(sentence)};
@@ -100,13 +105,17 @@ void ask_about_unreachable(Asker& asker, const std::map<uint64_t, Error>& errors
 
 Result<protocol::Reply> Asker::ask(const std::string& address, const std::vector<std::string>& command,
                                    Duration timeout) {
+  const client::Dialer dialer = dialer_for(loop_, network_, timeout);
   return fiber::with_deadline(scheduler_, loop_.timers(), loop_.now() + timeout, [&]() -> Result<protocol::Reply> {
-    auto stream = TRY(connect(network_, TRY(env::parse_address(address))));
+    client::Connection connection = TRY(client::Connection::open(dialer, TRY(env::parse_address(address))));
     const std::vector<std::string_view> words(command.begin(), command.end());
-    protocol::Reply reply = TRY(client::ask(*stream, words));
+    auto replies = connection.exchange(client::Commands().add(words));
+    if (!replies && replies.error().code == ErrorCode::kRefused) return not_a_node();  // a malformed reply
+    if (!replies) return std::unexpected(replies.error());
+    protocol::Reply& reply = replies->front();
     if (client::is_error(reply)) return std::unexpected(error_of(reply.text));
     make_texts_safe(reply);
-    return reply;
+    return std::move(reply);
   });
 }
 
@@ -124,8 +133,7 @@ Result<Json> Asker::status(const std::string& address) {
   auto reply = ask(address, {"MNEME.STATUS"}, timeout_);
   if (!reply && reply.error().code != ErrorCode::kInvalid) return std::unexpected(reply.error());
   auto status = reply ? parse_safe_json(reply->text) : Json();
-  if (!status.is_object() || !status.contains("map_version"))
-    return fail(ErrorCode::kUnsupported, "this is not a Mneme node, or its version is not compatible");
+  if (!status.is_object() || !status.contains("map_version")) return not_a_node();
   return status;
 }
 
@@ -155,8 +163,7 @@ Result<Json> Asker::leaders_map() {
 
 Result<Json> Asker::map_of(const std::string& address) {
   auto map = parse_safe_json(TRY(ask(address, {"MNEME.MAP"}, timeout_)).text);
-  if (!map.is_object() || !map.contains("shards"))
-    return fail(ErrorCode::kUnsupported, "this is not a Mneme node, or its version is not compatible");
+  if (!map.is_object() || !map.contains("shards")) return not_a_node();
   return map;
 }
 

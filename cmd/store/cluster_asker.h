@@ -32,8 +32,10 @@ class Asker {
   // an Error whose code depends on its first word:
   //   kInvalid      ERR
   //   kRefused      REFUSED, NOAUTH
+  //   kBusy         REFUSED, because of an operation that ends by itself
   //   kUnavailable  CLUSTERDOWN, LOADING
   //   kTimeout      UNCERTAIN
+  // Other errors are those of connect() and of the stream.
   Result<protocol::Reply> ask(const std::vector<std::string>& command);
   // The same for a command that changes something. kTimeout: the outcome is unknown; sending it again is harmless.
   Result<protocol::Reply> change(const std::vector<std::string>& command);

@@ -73,4 +73,13 @@ Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::A
   return std::unexpected(std::move(accepted).error());
 }
 
+client::Dialer dialer_for(net::EventLoop& loop, env::Network& network, Duration silence) {
+  return {.scheduler = loop.scheduler(),
+          .clock = loop,
+          .connect = [&network](const env::Address& address) { return connect(network, address); },
+          .silence = silence,
+          .is_strict = true,
+          .keeps_errors = true};
+}
+
 }  // namespace mneme::cmd

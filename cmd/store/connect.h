@@ -41,6 +41,9 @@ class ToolNetwork final : public env::Network {
 // but kRefused only means that the node rejects the password. kNotFound: nothing listens at the address.
 Result<std::unique_ptr<env::Stream>> connect(env::Network& network, const env::Address& address);
 
+// For a client::Connection through connect(), whose errors keep their codes. `network` must outlive the result.
+client::Dialer dialer_for(net::EventLoop& loop, env::Network& network, Duration silence);
+
 // For the errors of connect() and of Asker: true if a node runs, but does not accept the password, or TLS with it
 // fails.
 inline bool denies_access(const Error& error) {

@@ -147,8 +147,10 @@ Result<void> Load::find_owners() {
   auto asked =
       fiber::with_deadline(loop_.scheduler(), loop_.timers(), loop_.now() + kConnectTimeout, [&]() -> Result<void> {
         const env::Address& node = nodes_.front();
-        auto stream = TRY(cmd::connect(network_, node));
-        const protocol::Reply reply = TRY(client::ask(*stream, {"CLUSTER", "SLOTS"}));
+        const client::Dialer dialer = dialer_for(loop_, network_, kConnectTimeout);
+        client::Connection connection = TRY(client::Connection::open(dialer, node));
+        TRY(connection.send(client::Commands().add({"CLUSTER", "SLOTS"})));
+        const protocol::Reply reply = TRY(connection.receive_any());
         if (!client::is_error(reply)) return topology.learn(reply, node);
         return fail(ErrorCode::kUnavailable,
                     fmt::format("{} answers CLUSTER SLOTS with '{}'; if it is not a cluster, leave out --cluster",

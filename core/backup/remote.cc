@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "core/client/outcome.h"
+
 namespace mneme::backup {
 
 using client::Connection;
@@ -18,7 +20,7 @@ constexpr Duration kStaleDataSize = 3s;
 std::string_view remedy_for(std::string_view error) {
   if (error.starts_with("NOAUTH")) return "; give --password, or set MNEME_PASSWORD";
   if (error.starts_with("NOPERM")) return "; a backup needs +mneme.backup +acl|list %R~*, and a restore +@all ~*";
-  if (error.starts_with("ERR unknown command")) return "; it is no node of Mneme, or needs an upgrade";
+  if (client::cause_of(error) == client::Cause::kUnknownCommand) return "; it is no node of Mneme, or needs an upgrade";
   return {};
 }
 
@@ -98,13 +100,19 @@ Result<Connection> RemoteCluster::connect(NodeId node) {
 
 Result<Reply> RemoteCluster::execute(const client::Commands& commands, std::vector<int64_t>* numbers) {
   Reply last;
+  client::Cause cause{};  // of the last attempt's error reply
   const auto send = [&]() -> Result<void> {
+    cause = client::Cause::kOther;
     if (!connection_) TRY(renew_map());  // also proves that the node belongs to this cluster
     Connection connection = *std::exchange(connection_, std::nullopt);
     TRY(connection.send(commands));
     if (numbers != nullptr) numbers->clear();
     for (size_t replies = 0; replies < commands.count; ++replies) {
-      last = TRY(connection.receive());
+      last = TRY(connection.receive_any());
+      if (client::is_error(last)) {
+        cause = client::cause_of(last.text);
+        return connection.refusal(last.text);
+      }
       if (numbers != nullptr && last.kind == Reply::Kind::kInteger) numbers->push_back(last.integer);
     }
     connection_ = std::move(connection);
@@ -113,7 +121,7 @@ Result<Reply> RemoteCluster::execute(const client::Commands& commands, std::vect
   Instant full_since = kNever;
   TRY(retry([&]() -> Result<void> {
     Result<void> sent = send();
-    if (sent || !sent.error().message.contains("exceeds 'max-data'")) return sent;
+    if (sent || cause != client::Cause::kDataTooLarge) return sent;
     full_since = std::min(full_since, dialer_.clock.now());
     if (dialer_.clock.now() >= full_since + kStaleDataSize) sent.error().code = ErrorCode::kRefused;
     return sent;

@@ -25,8 +25,7 @@ size_t announced_bulk_size(std::string_view bytes) {
   return std::max<int64_t>(parse_integer(bytes.substr(1, end - 1)).value_or(0), 0);
 }
 
-}  // namespace
-
+// kClosed: the stream ended first. kInvalid: the reply is malformed.
 Result<Reply> ask(env::Stream& stream, const std::vector<std::string_view>& words) {
   TRY(stream.write(as_bytes(Commands().add(words).bytes)));
   std::string buffer;
@@ -39,6 +38,8 @@ Result<Reply> ask(env::Stream& stream, const std::vector<std::string_view>& word
   }
 }
 
+}  // namespace
+
 std::vector<std::string_view> auth_command(std::string_view password, std::string_view user) {
   if (user.empty()) return {"AUTH", password};
   return {"AUTH", user, password};
@@ -50,7 +51,7 @@ Result<void> give_password(env::Stream& stream, std::string_view password, std::
   if (reply && reply->kind == Reply::Kind::kSimple) return {};
   const std::string& why = reply ? reply->text : reply.error().message;
   if (why.starts_with("DENIED ")) return fail(ErrorCode::kUnsupported, why);
-  if (why.starts_with("LOADING ")) return fail(ErrorCode::kUnavailable, why);
+  if (is_transient(why)) return fail(ErrorCode::kUnavailable, why);
   return fail(ErrorCode::kRefused, "the node rejects the password: " + why);
 }
 
@@ -58,7 +59,7 @@ template <class Fn>
 auto Connection::in_time(Fn fn) -> decltype(fn()) {
   env::Clock& clock = dialer_->clock;
   auto result = fiber::with_deadline(dialer_->scheduler, clock.timers(), clock.now() + dialer_->silence, fn);
-  if (result) return result;
+  if (result || dialer_->keeps_errors) return result;
   const auto& [code, message] = result.error();
   if (code == ErrorCode::kTimeout) return fail(ErrorCode::kUnavailable, name_ + " does not answer");
   return fail(ErrorCode::kUnavailable, message.contains(name_) ? message : name_ + ": " + message);
@@ -97,7 +98,7 @@ Result<std::vector<Reply>> Connection::exchange(const Commands& commands, const 
 }
 
 Result<Reply> Connection::receive() {
-  Reply reply = TRY(next_reply({}, 0));
+  Reply reply = TRY(receive_any());
   if (is_error(reply)) return refusal(reply.text);
   return reply;
 }
@@ -158,9 +159,10 @@ Result<Reply> Connection::next_long_bulk(size_t size, const Sink& sink) {
 
 Result<void> Connection::fill() {
   buffer_.erase(0, std::exchange(consumed_, 0));
-  if (TRY(in_time([&] { return env::read_more(*stream_, buffer_, limits::kReadChunkBytes); })) == 0)
-    return fail(ErrorCode::kUnavailable, name_ + " has closed the connection");
-  return {};
+  return in_time([&]() -> Result<void> {
+    if (TRY(env::read_more(*stream_, buffer_, limits::kReadChunkBytes)) > 0) return {};
+    return fail(ErrorCode::kClosed, name_ + " has closed the connection");
+  });
 }
 
 }  // namespace mneme::client

@@ -1,4 +1,4 @@
-// A connection to one server that has a single user, as the tools need it: backup, restore, export and import.
+// A connection to one server that has a single user, as the tools need it: cluster, backup, restore and import.
 //
 //   Connection connection = TRY(Connection::open(dialer, address));
 //   TRY(connection.call({"SELECT", "3"}));
@@ -31,14 +31,11 @@ namespace mneme::client {
 
 inline bool is_error(const protocol::Reply& reply) { return reply.kind == protocol::Reply::Kind::kError; }
 
-// Sends one command on a stream that owes no other reply, and returns its reply, also an error reply. The caller sets
-// the deadline. kClosed: the stream ended first. kInvalid: the reply is malformed. Suspends.
-Result<protocol::Reply> ask(env::Stream& stream, const std::vector<std::string_view>& words);
-
 // An empty `user` is the default user.
 std::vector<std::string_view> auth_command(std::string_view password, std::string_view user);
-// Sends AUTH with ask(). kRefused: the node rejects the password. kUnavailable: the node does not know the users yet.
-// kUnsupported: the node answers DENIED. Suspends.
+// Sends AUTH on a stream that owes no other reply. The caller sets the deadline. kRefused: the node rejects the
+// password. kUnavailable: the node does not know the users yet, or has too many clients. kUnsupported: the node answers
+// DENIED. Suspends.
 Result<void> give_password(env::Stream& stream, std::string_view password, std::string_view user = {});
 
 // Encoded commands that are sent together.
@@ -66,6 +63,9 @@ struct Dialer {
   // reply is kUnavailable, one with too many elements is kTooLarge, and a bulk string may have 4 GiB.
   bool is_strict = false;
   std::string_view (*advice_for)(std::string_view error) = nullptr;  // its result ends the message of refusal()
+  // For a caller that reports the cause instead of calling retry(): the errors of `connect` and of the stream stay as
+  // they are, silence is kTimeout, and the end of the stream is kClosed.
+  bool keeps_errors = false;
 };
 
 class Connection {
@@ -80,6 +80,7 @@ class Connection {
   static Result<Connection> open(const Dialer& dialer, const env::Address& address);
   Result<void> send(const Commands& commands);
   Result<protocol::Reply> receive();                                            // makes a refusal() of an error reply
+  Result<protocol::Reply> receive_any() { return next_reply({}, 0); }           // also an error reply
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);  // send() and receive()
   // Returns one reply for each command, also error replies.
   Result<std::vector<protocol::Reply>> exchange(const Commands& commands, const ChooseSink& choose_sink = {});

@@ -38,6 +38,19 @@ enum class Verdict : uint8_t {
 // True if the same command may succeed later or at another node. The command may have been executed, as with UNCERTAIN.
 [[nodiscard]] bool is_transient(std::string_view error);
 
+// Why a server has refused a command, where the error code does not tell. Redis clients know only a few codes, so
+// several causes share ERR or OOM, and the wording is a part of the protocol. Only cause_of() knows that wording.
+enum class Cause : uint8_t {
+  kOther,
+  kUnknownCommand,
+  kValueTooLarge,      // one key, value or command; others may succeed
+  kDataTooLarge,       // the data of the cluster exceeds max-data
+  kOperationUnderWay,  // a shard moves or splits, and that ends by itself
+  kTooManyConnections,
+  kSessionFull,  // the session has too many replies that are not acknowledged
+};
+[[nodiscard]] Cause cause_of(std::string_view error);
+
 // Whether a second execution of a command is harmless.
 enum class Repeatable : uint8_t {
   kRead,      // yes: the command changes nothing

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/client/outcome.h"
 #include "core/client/retry.h"
 #include "core/fiber/scope.h"
 #include "core/kv/session.h"
@@ -21,9 +22,7 @@ const Reply* first_error_in(std::span<const Reply> replies) {
   return nullptr;
 }
 
-bool concerns_one_value(std::string_view error) {
-  return error.contains("a collection must fit") || error.contains("exceeds maximum allowed size");
-}
+bool concerns_one_value(std::string_view error) { return client::cause_of(error) == client::Cause::kValueTooLarge; }
 
 }  // namespace
 

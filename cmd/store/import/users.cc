@@ -9,6 +9,7 @@
 #include "cmd/input/text_file.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
+#include "core/client/outcome.h"
 #include "core/kv/acl/selector.h"
 #include "core/service/admin/commands.h"
 #include "core/service/clients/user.h"
@@ -114,20 +115,24 @@ Result<void> UserCopier::copy(Target& target, const Source& source, const std::v
   if (given_) return copy_given(target);
   UserLines lines;
   for (const env::Address& master : masters) {
-    const Result<protocol::Reply> listed = TRY(source.log_in(master)).call({"ACL", "LIST"});
-    if (!listed && listed.error().code != ErrorCode::kRefused) return std::unexpected(listed.error());
-    if (!listed) {
+    client::Connection server = TRY(source.log_in(master));
+    const std::vector<protocol::Reply> replies = TRY(server.exchange(client::Commands().add({"ACL", "LIST"})));
+    TRY(server.check_available(replies));
+    const protocol::Reply& listed = replies[0];
+    if (client::is_error(listed)) {
       given_.emplace();
       const RedisUrl& url = source.url();
-      if (listed.error().message.contains("unknown command") && url.user.empty()) {  // Redis 5 has only a password
+      // Redis 5 has only a password.
+      if (client::cause_of(listed.text) == client::Cause::kUnknownCommand && url.user.empty()) {
         if (url.password.empty()) return {};
         return copy_lines(target, {fmt::format("user default on #{} ~* &* +@all", acl::hash_password(url.password))});
       }
-      warn(fmt::format("users are not copied: {}; give --acl-file, or --no-users", listed.error().message));
+      warn(fmt::format("users are not copied: {}; give --acl-file, or --no-users",
+                       server.refusal(listed.text).error().message));
       account_.lacks_default_rules = true;
       return {};
     }
-    for (const protocol::Reply& line : listed->elements) lines.push_back(line.text);
+    for (const protocol::Reply& line : listed.elements) lines.push_back(line.text);
   }
   return copy_lines(target, lines);
 }

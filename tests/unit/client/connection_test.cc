@@ -1,4 +1,4 @@
-// Tests of what the tools share: Connection, ask(), give_password() and retry().
+// Tests of what the tools share: Connection, give_password() and retry().
 #include "core/client/connection.h"
 
 #include "core/client/retry.h"
@@ -132,13 +132,16 @@ TEST_CASE("a long bulk string goes to its sink or its reply, and later bytes are
   });
 }
 
-TEST_CASE("ask tells an error reply from a malformed and a lost one", "[client]") {
+TEST_CASE("a connection that keeps errors tells an error reply from a malformed, a late and a lost one", "[client]") {
   with_server([](Dialer& dialer) -> Result<void> {
-    const auto stream = TRY(dialer.connect(kServer));
-    const protocol::Reply reply = TRY(ask(*stream, {"SAY", "-ERR", " no\r\n"}));
+    dialer.is_strict = dialer.keeps_errors = true;
+    Connection connection = TRY(Connection::open(dialer, kServer));
+    TRY(connection.send(Commands().add({"SAY", "-ERR", " no\r\n"})));
+    const protocol::Reply reply = TRY(connection.receive_any());
     CHECK(is_error(reply));
-    CHECK(has_error(ask(*stream, {"SAY", "HTTP\r\n"}), ErrorCode::kInvalid));
-    CHECK(has_error(ask(*stream, {"SAY", "close"}), ErrorCode::kClosed));
+    CHECK(has_error(call_once(dialer, {"SAY", "HTTP\r\n"}), ErrorCode::kRefused));
+    CHECK(has_error(call_once(dialer, {"SAY"}), ErrorCode::kTimeout));
+    CHECK(has_error(call_once(dialer, {"SAY", "close"}), ErrorCode::kClosed));
     return {};
   });
 }
@@ -148,6 +151,7 @@ TEST_CASE("a login tells a wrong password from a node that is not ready", "[clie
     const auto stream = TRY(dialer.connect(kServer));
     CHECK(give_password(*stream, "K\r\n", "+O").has_value());  // the user comes first
     CHECK(has_error(give_password(*stream, "-LOADING a\r\n"), ErrorCode::kUnavailable));
+    CHECK(has_error(give_password(*stream, "-ERR max number of clients reached\r\n"), ErrorCode::kUnavailable));
     CHECK(has_error(give_password(*stream, "-DENIED a\r\n"), ErrorCode::kUnsupported));
     for (const char* reply : {"-WRONGPASS a\r\n", ":1\r\n", "HTTP\r\n"})
       CHECK(has_error(give_password(*stream, reply), ErrorCode::kRefused, "rejects the password"));
