@@ -241,6 +241,8 @@ def lint(files: list[Path], jobs: int) -> bool:
         (WORK / "include/mneme").symlink_to("../../..")  # the examples include "mneme/core/..."
     for generated in ("python_helper.inc", "scripts.inc", "sdk_library.inc"):  # literals that CMake writes
         (WORK / "include" / generated).write_text('""')
+    header = subprocess.check_output(["g++", "-print-file-name=include/backtrace.h"], text=True).strip()
+    (WORK / "include/backtrace.h").write_bytes(Path(header).read_bytes())  # see cmd/cmake/backtrace.cmake
     headers, sources = set(having(".h")), having(".cc", ".c")
     sources += sorted(headers.difference(*map(inputs_of, sources)))
     if any(not cache_entry(path, headers).exists() for path in having(".cc")):
