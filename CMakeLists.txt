@@ -12,6 +12,15 @@ endif()
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
+option(MNEME_STORE "Build the program mneme with the store; OFF: only the libraries of the simulator and the runtime"
+       ${PROJECT_IS_TOP_LEVEL})
+# The files of a library are compiled together, so their headers are parsed once. That halves the time.
+if(NOT DEFINED CMAKE_UNITY_BUILD)
+  set(CMAKE_UNITY_BUILD ON)
+endif()
+if(NOT DEFINED CACHE{CMAKE_UNITY_BUILD_BATCH_SIZE})
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 32)
+endif()
 
 find_program(CCACHE ccache)
 if(CCACHE)
@@ -38,7 +47,6 @@ else()
   # With its heap in huge pages, Clang is up to a tenth faster. GCC maps its own pages.
   list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864)
 endif()
-add_compile_definitions(MNEME_OWN_BUILD)  # leaves out what headers keep only for other projects
 # For CI. A newer compiler may have new warnings, which must not keep a user from building.
 option(MNEME_WERROR "Make warnings errors; so does the environment variable MNEME_WERROR=ON" OFF)
 if(MNEME_WERROR OR "$ENV{MNEME_WERROR}")
@@ -81,6 +89,17 @@ find_package(tomlplusplus REQUIRED)              # scenario, case and configurat
 include(cmd/cmake/precompiled.cmake)
 mneme_precompile(mneme_precompiled)
 
+# The commands wait for nodes or for seeds: compiling them with -O3 takes half as long again and gains nothing. Without
+# the store, they are a third of what a new user compiles before the first seed.
+if(MNEME_STORE)
+  set(command_level -O1)
+  set(command_precompiled mneme_precompiled)
+else()
+  set(command_level -O0)
+  set(command_precompiled mneme_unoptimised_precompiled)
+  mneme_precompile(${command_precompiled} $<$<CONFIG:Release>:-O0>)
+endif()
+
 # Adds a library from all .cc files in and below a folder. DEPENDS follows the layers in ARCHITECTURE.md;
 # tests/unit/tidy checks the includes themselves. OPTIMISE replaces -O3 for code in which nodes and seeds spend little
 # time: -O2 saves an eighth of the time to compile it, and -O1 a third. WITHOUT is a pattern of files to leave out.
@@ -110,7 +129,11 @@ function(mneme_library name folder)
     target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:${arg_OPTIMISE}>)
   endif()
   mneme_use_headers(${name})
-  mneme_use_precompiled(${name} mneme_precompiled)
+  if(folder MATCHES "^cmd/")
+    mneme_use_precompiled(${name} ${command_precompiled})
+  else()
+    mneme_use_precompiled(${name} mneme_precompiled)
+  endif()
   target_link_libraries(${name} PUBLIC ${arg_DEPENDS})
 endfunction()
 
@@ -165,8 +188,8 @@ if(EXISTS "${head_log}")
   # Recipes name the build: a build after a commit must not name the one before.
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${head_log}")
 endif()
-mneme_library(mneme_input cmd/input OPTIMISE -O1 DEPENDS mneme_env tomlplusplus::tomlplusplus)
-mneme_library(mneme_common cmd/common WITHOUT program_build OPTIMISE -O1
+mneme_library(mneme_input cmd/input OPTIMISE ${command_level} DEPENDS mneme_env tomlplusplus::tomlplusplus)
+mneme_library(mneme_common cmd/common WITHOUT program_build OPTIMISE ${command_level}
               DEPENDS mneme_input $<BUILD_INTERFACE:CLI11::CLI11>)
 # The main function of any simulation: sim, replay, shrink, explain, corpus, check and scenarios.
 file(GLOB_RECURSE harness_sources CONFIGURE_DEPENDS cmd/common/program_build.cc cmd/explain/*.cc cmd/sim/*.cc)
@@ -178,10 +201,9 @@ include(cmd/cmake/backtrace.cmake)
 mneme_use_backtrace(mneme_harness)
 # Has code that runs before main(), which only test programs are to link.
 set_property(SOURCE cmd/sim/test_case.cc PROPERTY SKIP_UNITY_BUILD_INCLUSION ON)
-# The commands wait for nodes or for seeds: compiling them with -O3 takes half as long again and gains nothing.
 function(mneme_command_code target)
-  target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
-  mneme_use_precompiled(${target} mneme_precompiled)
+  target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:${command_level}>)
+  mneme_use_precompiled(${target} ${command_precompiled})
 endfunction()
 mneme_command_code(mneme_harness)
 target_link_libraries(mneme_harness PUBLIC mneme_run mneme_message mneme_common)
@@ -196,9 +218,21 @@ if(URING)
 else()
   mneme_library(mneme_disk disk WITHOUT uring DEPENDS mneme_env Threads::Threads)
 endif()
-mneme_library(mneme_runtime cmd/runtime OPTIMISE -O1
+mneme_library(mneme_runtime cmd/runtime OPTIMISE ${command_level}
               DEPENDS mneme_net mneme_disk mneme_message mneme_common nlohmann_json::nlohmann_json)
 target_compile_definitions(mneme_runtime INTERFACE MNEME_RUNTIME)
+
+# Without the store, a short build counts for more than the last percent of speed.
+function(mneme_lower_optimisation level)
+  foreach(library ${ARGN})
+    target_compile_options(mneme_${library} PRIVATE $<$<CONFIG:Release>:${level}>)
+  endforeach()
+endfunction()
+if(NOT MNEME_STORE)
+  mneme_lower_optimisation(-O2 sim)
+  mneme_lower_optimisation(-O1 check message net disk)
+  mneme_lower_optimisation(-Og faults run)
+endif()
 
 # The package for other projects: find_package(mneme), then link with mneme::harness or mneme::runtime.
 add_library(mneme::runtime ALIAS mneme_runtime)
@@ -224,8 +258,8 @@ install(FILES cmd/cmake/mneme-config.cmake ${PROJECT_BINARY_DIR}/mneme-config-ve
 install(CODE "set(SOURCE \"${PROJECT_SOURCE_DIR}\")" COMPONENT harness)
 install(SCRIPT cmd/cmake/install_headers.cmake COMPONENT harness)
 
-if(NOT PROJECT_IS_TOP_LEVEL)
-  return()  # another project does not need the store
+if(NOT MNEME_STORE)
+  return()
 endif()
 
 # --- The store
@@ -284,6 +318,7 @@ target_include_directories(mneme_scenarios PRIVATE ${PROJECT_BINARY_DIR}/generat
 add_library(mneme_tls STATIC net/tls.cc net/tls_context.cc)
 target_link_libraries(mneme_tls PUBLIC mneme_net OpenSSL::SSL)
 mneme_use_precompiled(mneme_tls mneme_precompiled)
+mneme_library(mneme_heap cmd/heap OPTIMISE -O1 DEPENDS mneme_common)
 mneme_library(mneme_http cmd/store/admin/http OPTIMISE -O1 DEPENDS mneme_service Boost::headers)  # Beast parses HTTP
 mneme_library(mneme_import_replica cmd/store/import/replica OPTIMISE -O1 DEPENDS mneme_kv mneme_cluster)
 
@@ -304,7 +339,7 @@ mneme_embed_page(mneme cmd/store/admin/page status cmd/store/admin/overview.h kS
 # The linker takes the first copy of a template's function, so the libraries that are optimised most come first.
 target_link_libraries(mneme PRIVATE mneme_kv mneme_replica mneme_sim)
 target_link_libraries(mneme PRIVATE mneme_http mneme_guest_readers mneme_scenarios mneme_tls mneme_disk ${SYSTEMD}
-                                    ${ZLIB} mneme_import_replica)
+                                    ${ZLIB} mneme_import_replica mneme_heap)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   find_library(SECCOMP seccomp REQUIRED)  # the names of system calls
   find_library(ZYDIS Zydis REQUIRED)      # decodes instructions, to find RDRAND

@@ -37,7 +37,7 @@ CLANG_TIDY = "clang-tidy-22"  # older versions also search system headers, which
 CLANG = "clang++-22"
 PRECOMPILED = WORK / "system_headers.pch"
 FLAGS = ["-I.", f"-I{WORK}/include", "-Wno-everything", "-Wreserved-identifier",
-         "-DMNEME_OWN_BUILD", '-DMNEME_SOURCE_DIR="."', '-DMNEME_VERSION="0"', '-DMNEME_REVISION="0"']
+         '-DMNEME_SOURCE_DIR="."', '-DMNEME_VERSION="0"', '-DMNEME_REVISION="0"']
 LANGUAGE_FLAGS = {".cc": ["-std=c++23"], ".h": ["-xc++-header", "-std=c++23"], ".c": ["-std=gnu17", "-D_GNU_SOURCE="]}
 INCLUDE = re.compile(r'^\s*#\s*include\s*["<]([^">]+)[">]', re.M)
 JS_DECLARATION = re.compile(r"^(?:async )?(?:function|class) ([\w$]+)|^(?:const|let) (.*)", re.M)

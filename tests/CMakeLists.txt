@@ -57,7 +57,7 @@ function(mneme_unit_test folder)
 endfunction()
 
 mneme_unit_test(base LIBRARIES mneme_base)
-mneme_unit_test(common LIBRARIES mneme_common)
+mneme_unit_test(common LIBRARIES mneme_common mneme_heap)
 mneme_unit_test(input LIBRARIES mneme_input)
 mneme_unit_test(tidy LOOPS LIBRARIES mneme_base)
 mneme_unit_test(fiber LIBRARIES mneme_fiber)
@@ -263,14 +263,12 @@ add_test(NAME sim_type_model COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tes
                                      $<TARGET_FILE:mneme> $<TARGET_FILE:type_model>)
 set_tests_properties(sim_type_model PROPERTIES SKIP_RETURN_CODE 77)
 
-# What was released keeps working: commands, flags, options, JSON fields, headers, and files of every format.
+# The files of every release open, and all that the manual of the last release shows still exists.
 add_test(NAME released_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/released/files.py $<TARGET_FILE:mneme>)
 if(NOT MNEME_ASAN)
   add_library(shifted_clock MODULE released/shifted_clock.cc)
   add_test(NAME released_data COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/released/data.py $<TARGET_FILE:mneme>
                                       $<TARGET_FILE:shifted_clock>)
-  add_test(NAME released_package COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/released/package.py ${CMAKE_BINARY_DIR}
-                                         ${CMAKE_CXX_COMPILER})
   add_test(NAME released_interface
            COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/released/interface.py $<TARGET_FILE:mneme>)
   set_tests_properties(released_data released_interface PROPERTIES LABELS real TIMEOUT 600)

@@ -4,8 +4,6 @@
 # tree as an include path, but copies of the headers, like the installed ones.
 include(${CMAKE_CURRENT_LIST_DIR}/headers.cmake)
 set(mneme_prefixed ${PROJECT_BINARY_DIR}/prefixed)
-# Release 764077c also let such a project leave out the prefix. The compiler searches this folder after all others.
-set(mneme_unprefixed ${PROJECT_BINARY_DIR}/unprefixed)
 
 function(mneme_write_headers_for_parent)
   file(GLOB_RECURSE headers RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS cmd/*.h core/*.h disk/*.h net/*.h sim/*.h)
@@ -13,18 +11,12 @@ function(mneme_write_headers_for_parent)
   foreach(header ${headers})
     mneme_copy_header(${PROJECT_SOURCE_DIR} ${header} ${mneme_prefixed})
   endforeach()
-  mneme_write_forwarding_headers(${mneme_prefixed})
-  list(TRANSFORM mneme_forwarded_headers PREPEND sim/)
-  foreach(header ${headers} ${mneme_forwarded_headers})
-    file(CONFIGURE OUTPUT ${mneme_unprefixed}/${header} CONTENT "#include <mneme/@header@>\n" @ONLY)
-  endforeach()
 endfunction()
 
 if(PROJECT_IS_TOP_LEVEL)
   # For the examples, which tests build within this project.
   file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/include)
   file(CREATE_LINK ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/include/mneme SYMBOLIC)
-  mneme_write_forwarding_headers(${PROJECT_BINARY_DIR}/forwarding)
 else()
   mneme_write_headers_for_parent()
 endif()
@@ -34,11 +26,9 @@ function(mneme_use_headers target)
   target_include_directories(${target} INTERFACE $<INSTALL_INTERFACE:include>)
   if(PROJECT_IS_TOP_LEVEL)
     target_include_directories(${target} PUBLIC $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}>
-                               INTERFACE $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/include>
-                                         $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/forwarding>)
+                               INTERFACE $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/include>)
   else()
     target_include_directories(${target} BEFORE PRIVATE ${PROJECT_SOURCE_DIR})
     target_include_directories(${target} SYSTEM INTERFACE $<BUILD_INTERFACE:${mneme_prefixed}>)
-    target_compile_options(${target} INTERFACE $<BUILD_INTERFACE:-idirafter${mneme_unprefixed}>)
   endif()
 endfunction()

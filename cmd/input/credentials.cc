@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "cmd/input/text_file.h"
-#include "core/base/limits.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {
@@ -46,11 +45,11 @@ Result<std::string_view> secret_in(std::string_view line, size_t number) {
                 fmt::format("has text in line {}, but a secret has no blanks and only ASCII; begin a title with #, "
                             "and make a secret with `mneme cluster secret`",
                             number));
-  if (word.size() < limits::kMinSecretBytes || word.size() > limits::kMaxSecretBytes)
+  if (word.size() < kMinSecretBytes || word.size() > kMaxSecretBytes)
     return fail(ErrorCode::kInvalid,
                 fmt::format("has a secret of {} characters instead of {} to {} in line {}; begin a title with #, or "
                             "make a secret with `mneme cluster secret`",
-                            word.size(), limits::kMinSecretBytes, limits::kMaxSecretBytes, number));
+                            word.size(), kMinSecretBytes, kMaxSecretBytes, number));
   return word;
 }
 

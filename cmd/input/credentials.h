@@ -15,6 +15,9 @@
 
 namespace mneme::cmd {
 
+inline constexpr size_t kMinSecretBytes = 32;  // of a cluster secret; an eavesdropper can try guesses offline
+inline constexpr size_t kMaxSecretBytes = 1024;
+
 // The sentences of errors and warnings lack their subject, the file: "has no secret". They never show a credential.
 
 struct FoundSecrets {

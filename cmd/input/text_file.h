@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/limits.h"
+#include "core/base/units.h"
 #include "core/base/utf8.h"
 
 namespace mneme::cmd {

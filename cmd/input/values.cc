@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <optional>
 
-#include "core/base/limits.h"
 #include "core/base/printable.h"
 #include "core/base/size.h"
 #include "core/base/text.h"
+#include "core/base/units.h"
 
 namespace mneme::cmd {
 

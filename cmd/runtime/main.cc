@@ -11,7 +11,7 @@
 #include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/runtime/runtime.h"
-#include "core/base/limits.h"
+#include "core/base/units.h"
 #include "disk/real_disk.h"
 #include "net/trace.h"
 

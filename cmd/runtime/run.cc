@@ -63,7 +63,7 @@ Result<void> run(const Options& options, const std::function<Result<void>(Env&)>
   const auto disk =
       TRY(disk::open_disk(scheduler, loop, {.root = has_data ? options.data : ".", .make_root = has_data}));
   const net::ThreadWorkers workers(loop, (options.threads != 0 ? options.threads : cmd::usable_cores()) - 1);
-  Env env{scheduler, loop, network, *disk, random, trace, kRealTuning, workers};
+  Env env{scheduler, loop, network, *disk, random, trace, default_tuning(), workers};
 
   Result<void> result;
   scheduler.run(loop, nullptr, [&] {

@@ -8,10 +8,10 @@
 #include "cmd/common/common.h"
 #include "cmd/store/connect.h"
 #include "core/base/hash.h"
-#include "core/base/limits.h"
 #include "core/client/connection.h"
 #include "core/client/topology.h"
 #include "core/protocol/request.h"
+#include "core/store/limits.h"
 
 namespace mneme::cmd {
 

@@ -9,6 +9,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/input/credentials.h"
 #include "cmd/input/text_file.h"
+#include "core/store/limits.h"
 #include "net/random.h"
 
 namespace mneme::cmd {

@@ -7,7 +7,7 @@
 
 #include <new>
 
-#include "cmd/common/node_heap.h"
+#include "cmd/heap/node_heap.h"
 #include "core/fiber/stack.h"
 #include "sim/world/memory_ledger.h"
 

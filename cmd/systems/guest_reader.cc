@@ -11,8 +11,8 @@
 #include "cmd/input/text_file.h"
 #include "cmd/systems/containers/container.h"
 #include "cmd/systems/guest_tests.h"
-#include "core/base/limits.h"
 #include "core/base/text.h"
+#include "core/store/limits.h"
 #include "sim/world/ip.h"
 
 namespace mneme::cmd {

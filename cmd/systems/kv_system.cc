@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/run.h"
 

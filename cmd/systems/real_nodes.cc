@@ -9,7 +9,7 @@
 
 #include "cmd/common/common.h"
 #include "cmd/systems/seed_kinds.h"
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/run.h"
 

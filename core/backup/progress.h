@@ -5,7 +5,7 @@
 #include <functional>
 #include <string_view>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::backup {
 

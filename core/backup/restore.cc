@@ -9,9 +9,9 @@
 #include "core/backup/restore_users.h"
 #include "core/backup/value_parts.h"
 #include "core/base/printable.h"
-#include "core/base/store_probes.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/scripting/libraries.h"
+#include "core/store/probes.h"
 
 namespace mneme::backup {
 

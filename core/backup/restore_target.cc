@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "core/base/tuning.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/text.h"
+#include "core/store/tuning.h"
 
 namespace mneme::backup {
 

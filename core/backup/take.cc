@@ -10,8 +10,8 @@
 
 #include "core/backup/folder.h"
 #include "core/backup/retention.h"
-#include "core/base/store_probes.h"
 #include "core/shard/import_user.h"
+#include "core/store/probes.h"
 
 namespace mneme::backup {
 

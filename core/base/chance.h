@@ -108,9 +108,3 @@ class Probes {
 };
 
 }  // namespace mneme
-
-// In release 764077c this header also listed the store's sites and probes, so other projects still get them.
-#ifndef MNEME_OWN_BUILD
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
-#endif

@@ -24,7 +24,7 @@ enum class ErrorCode : uint8_t {
   kUnavailable,  // not possible now, for example without a leader or connection; a retry may succeed
   kTimeout,      // a deadline has passed; the operation may still take effect
   kClosed,       // the stream, channel or file is closed
-  kTooLarge,     // larger than a bound in limits.h
+  kTooLarge,     // larger than a bound
   kNoSpace,      // the disk is full
   kIo,           // the disk or the network failed
   kCorrupt,      // bytes that Mneme wrote fail their checksum or make no sense

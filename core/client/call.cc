@@ -5,11 +5,11 @@
 #include <utility>
 
 #include "core/base/check.h"
-#include "core/base/store_sites.h"
-#include "core/base/tuning.h"
 #include "core/client/client.h"
 #include "core/kv/command.h"
 #include "core/protocol/request.h"
+#include "core/store/sites.h"
+#include "core/store/tuning.h"
 
 namespace mneme::client {
 

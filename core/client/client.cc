@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/base/store_sites.h"
 #include "core/protocol/request.h"
+#include "core/store/sites.h"
 
 namespace mneme::client {
 

@@ -57,7 +57,6 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/client/link.h"
 #include "core/client/outcome.h"
 #include "core/client/session.h"
@@ -66,6 +65,7 @@
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
 #include "core/protocol/reply_reader.h"
+#include "core/store/limits.h"
 
 namespace mneme::client {
 

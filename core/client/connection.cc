@@ -4,10 +4,10 @@
 
 #include <utility>
 
-#include "core/base/limits.h"
 #include "core/base/printable.h"
 #include "core/client/outcome.h"
 #include "core/fiber/scope.h"
+#include "core/store/limits.h"
 
 namespace mneme::client {
 

@@ -7,12 +7,12 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/base/limits.h"
-#include "core/base/store_sites.h"
-#include "core/base/tuning.h"
 #include "core/client/connection.h"
 #include "core/client/outcome.h"
 #include "core/protocol/request.h"
+#include "core/store/limits.h"
+#include "core/store/sites.h"
+#include "core/store/tuning.h"
 
 namespace mneme::client {
 

@@ -11,9 +11,9 @@
 #include <cstdint>
 #include <set>
 
-#include "core/base/ids.h"
-#include "core/base/limits.h"
 #include "core/fiber/sync.h"
+#include "core/store/ids.h"
+#include "core/store/limits.h"
 
 namespace mneme::client {
 

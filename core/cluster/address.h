@@ -4,9 +4,9 @@
 // address, so the shard map never has one.
 #pragma once
 
-#include "core/base/ids.h"
 #include "core/cluster/config.h"
 #include "core/shard/types.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

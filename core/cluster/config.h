@@ -6,12 +6,12 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/ids.h"
-#include "core/base/limits.h"
-#include "core/base/rules.h"
 #include "core/base/time.h"
 #include "core/env/network.h"
 #include "core/shard/slot_rules.h"
+#include "core/store/ids.h"
+#include "core/store/limits.h"
+#include "core/store/rules.h"
 
 namespace mneme::replica {
 class Observer;

@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
 #include "core/cluster/config.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

@@ -26,8 +26,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/env/disk.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

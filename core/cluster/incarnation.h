@@ -13,7 +13,7 @@
 
 #include <cstdint>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

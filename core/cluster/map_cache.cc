@@ -6,9 +6,9 @@
 
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
-#include "core/base/limits.h"
-#include "core/base/store_probes.h"
-#include "core/base/tuning.h"
+#include "core/store/limits.h"
+#include "core/store/probes.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

@@ -22,10 +22,10 @@
 #include <string>
 #include <vector>
 
-#include "core/base/recount.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
 #include "core/shard/map.h"
+#include "core/store/recount.h"
 
 namespace mneme::node {
 

@@ -8,8 +8,8 @@
 #include <algorithm>
 #include <map>
 
-#include "core/base/ids.h"
 #include "core/base/time.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

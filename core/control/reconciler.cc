@@ -4,10 +4,10 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
-#include "core/base/tuning.h"
 #include "core/cluster/incarnation.h"
 #include "core/kv/internal.h"
+#include "core/store/probes.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <deque>
 
-#include "core/base/tuning.h"
 #include "core/control/reconciler.h"
 #include "core/kv/internal.h"
 #include "core/protocol/reply_reader.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

@@ -5,6 +5,7 @@
 // real nodes, `sim` implements them for simulated ones, and core code cannot tell the difference.
 #pragma once
 
+#include "core/base/default_tuning.h"
 #include "core/env/clock.h"
 #include "core/env/disk.h"
 #include "core/env/network.h"
@@ -15,9 +16,6 @@
 
 namespace mneme {
 
-struct Tuning;  // core/base/tuning.h
-extern const Tuning kRealTuning;
-
 // One Env per reactor. The referenced objects must outlive every object that holds a copy of the Env.
 struct Env {
   fiber::Scheduler& scheduler;
@@ -26,7 +24,7 @@ struct Env {
   env::Disk& disk;
   env::Random& random;
   env::Trace& trace;
-  const Tuning& tuning = kRealTuning;  // of the store; other systems ignore it
+  const Tuning& tuning = default_tuning();  // the system's own type, if it has one
   const env::Workers& workers = env::kNoWorkers;
 };
 

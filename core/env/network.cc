@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/base/limits.h"
 #include "core/base/text.h"
+#include "core/base/units.h"
 
 namespace mneme::env {
 

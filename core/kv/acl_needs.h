@@ -5,8 +5,8 @@
 
 #include <cstdint>
 
-#include "core/base/limits.h"
 #include "core/kv/text.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 struct CommandSpec;

@@ -4,8 +4,8 @@
 
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
-#include "core/base/limits.h"
 #include "core/kv/text.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

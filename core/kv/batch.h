@@ -63,9 +63,9 @@
 
 #include "core/base/bytes.h"
 #include "core/base/error.h"
-#include "core/base/ids.h"
-#include "core/base/rules.h"
 #include "core/kv/text.h"
+#include "core/store/ids.h"
+#include "core/store/rules.h"
 
 namespace mneme::kv {
 

@@ -6,9 +6,9 @@
 #include <string>
 #include <string_view>
 
-#include "core/base/ids.h"
-#include "core/base/limits.h"
 #include "core/protocol/reply.h"
+#include "core/store/ids.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/base/recount.h"
+#include "core/store/recount.h"
 
 namespace mneme::kv {
 

@@ -10,7 +10,7 @@
 
 #include <cstdint>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

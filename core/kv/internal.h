@@ -27,12 +27,12 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/ids.h"
 #include "core/kv/text.h"
 #include "core/shard/command.h"
 #include "core/shard/map.h"
 #include "core/shard/slot_set.h"
 #include "core/shard/types.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 

@@ -5,9 +5,9 @@
 #include <string>
 #include <string_view>
 
-#include "core/base/rules.h"
 #include "core/kv/refusal.h"
 #include "core/kv/unit_replies.h"
+#include "core/store/rules.h"
 
 namespace mneme::kv {
 

@@ -6,8 +6,8 @@
 #include <optional>
 #include <string_view>
 
-#include "core/base/tuning.h"
 #include "core/kv/text.h"
+#include "core/store/tuning.h"
 
 namespace mneme::kv {
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/kv/command.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

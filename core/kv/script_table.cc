@@ -1,7 +1,7 @@
 #include "core/kv/script_table.h"
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

@@ -35,10 +35,10 @@
 #include <utility>
 #include <vector>
 
-#include "core/base/ids.h"
-#include "core/base/limits.h"
-#include "core/base/recount.h"
-#include "core/base/tuning.h"
+#include "core/store/ids.h"
+#include "core/store/limits.h"
+#include "core/store/recount.h"
+#include "core/store/tuning.h"
 
 namespace mneme::kv {
 

@@ -2,7 +2,7 @@
 // (internal.h), by its owner. So any node can tell whose replies a session keeps.
 #pragma once
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 

@@ -6,9 +6,9 @@
 
 #include <string>
 
-#include "core/base/ids.h"
 #include "core/shard/slot_rules.h"
 #include "core/shard/slot_set.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
 #include "core/shard/slot_rules.h"
 #include "core/shard/slot_set.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/base/tuning.h"
 #include "core/kv/batch.h"
+#include "core/store/tuning.h"
 
 namespace mneme::kv {
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "core/base/bytes.h"
-#include "core/base/limits.h"
 #include "core/kv/refusal.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

@@ -4,12 +4,12 @@
 
 #include <algorithm>
 
-#include "core/base/store_sites.h"
 #include "core/cluster/address.h"
 #include "core/cluster/incarnation.h"
 #include "core/node/data_format.h"
 #include "core/node/recover/journal.h"
 #include "core/storage/file_store.h"
+#include "core/store/sites.h"
 #include "core/wal/anchor.h"
 #include "core/wal/segment_file.h"
 

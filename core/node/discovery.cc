@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/base/tuning.h"
 #include "core/cluster/address.h"
 #include "core/node/data_directory.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

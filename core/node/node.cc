@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <memory>
 
-#include "core/base/store_sites.h"
 #include "core/control/reconciler.h"
 #include "core/fiber/scope.h"
 #include "core/node/data_directory.h"
@@ -32,6 +31,7 @@
 #include "core/service/frontend/resp_session.h"
 #include "core/service/frontend/sexp_session.h"
 #include "core/service/routing/router.h"
+#include "core/store/sites.h"
 #include "core/transport/peers.h"
 
 namespace mneme::node {

@@ -4,12 +4,12 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
-#include "core/base/tuning.h"
 #include "core/kv/table/table.h"
 #include "core/node/data_directory.h"
 #include "core/node/data_format.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

@@ -4,10 +4,10 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
 #include "core/base/text.h"
 #include "core/kv/table/table.h"
 #include "core/node/replica_manager.h"
+#include "core/store/probes.h"
 
 namespace mneme::node {
 

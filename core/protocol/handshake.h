@@ -74,8 +74,8 @@
 
 #include "core/base/bytes.h"
 #include "core/base/error.h"
-#include "core/base/ids.h"
 #include "core/protocol/frame_cipher.h"
+#include "core/store/ids.h"
 
 namespace mneme::protocol {
 

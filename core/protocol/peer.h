@@ -23,9 +23,9 @@
 #include <string_view>
 
 #include "core/base/error.h"
-#include "core/base/limits.h"
 #include "core/protocol/frame_cipher.h"
 #include "core/protocol/progress.h"
+#include "core/store/limits.h"
 
 namespace mneme::protocol {
 

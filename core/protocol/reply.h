@@ -36,7 +36,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::protocol {
 

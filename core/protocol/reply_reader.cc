@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "core/base/check.h"
-#include "core/base/limits.h"
 #include "core/base/text.h"
 #include "core/protocol/request.h"
+#include "core/store/limits.h"
 
 namespace mneme::protocol {
 

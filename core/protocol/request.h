@@ -28,10 +28,10 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/base/text.h"
 #include "core/protocol/progress.h"
 #include "core/protocol/size_errors.h"
+#include "core/store/limits.h"
 
 namespace mneme::protocol {
 

@@ -53,8 +53,8 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/limits.h"
 #include "core/protocol/progress.h"
+#include "core/store/limits.h"
 
 namespace mneme::protocol {
 

@@ -26,7 +26,7 @@
 #include <string_view>
 
 #include "core/base/error.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::protocol {
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::protocol {
 

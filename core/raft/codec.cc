@@ -6,7 +6,7 @@
 #include <memory>
 #include <utility>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::raft {
 

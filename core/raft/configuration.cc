@@ -6,8 +6,8 @@
 #include <iterator>
 
 #include "core/base/bytes.h"
-#include "core/base/limits.h"
 #include "core/raft/text.h"
+#include "core/store/limits.h"
 
 namespace mneme::raft {
 

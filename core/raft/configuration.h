@@ -28,7 +28,7 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::raft {
 
@@ -37,7 +37,7 @@ struct Configuration {
   std::vector<ReplicaId> voters;
   std::vector<ReplicaId> outgoing;  // joint configuration: the old voters; otherwise empty
   std::vector<ReplicaId> learners;
-  uint32_t generation = 0;  // the highest generation (core/base/ids.h) of all replicas that were ever members
+  uint32_t generation = 0;  // the highest generation (core/store/ids.h) of all replicas that were ever members
 
   bool joint() const { return !outgoing.empty(); }
   bool votes(ReplicaId id) const;  // is in `voters` or `outgoing`

@@ -6,9 +6,9 @@
 //   election timer -> kPreVote to all voters -> majority grants -> new term, kVote -> majority grants -> leader
 #include <utility>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/raft/state.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 
 namespace mneme::raft {
 

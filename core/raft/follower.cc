@@ -1,8 +1,8 @@
 // The follower's side of replication (Raft 5.3).
 #include <utility>
 
-#include "core/base/store_probes.h"
 #include "core/raft/state.h"
+#include "core/store/probes.h"
 
 namespace mneme::raft {
 

@@ -18,9 +18,9 @@
 #include <utility>
 
 #include "core/base/hash.h"
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/raft/state.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 
 namespace mneme::raft {
 

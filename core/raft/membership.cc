@@ -9,9 +9,9 @@
 // the most up-to-date voter to take over, and steps down. A learner that was elected (election.cc) does the same.
 #include <utility>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/raft/state.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 
 namespace mneme::raft {
 

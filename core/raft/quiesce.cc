@@ -11,8 +11,8 @@
 // Each quiesce heartbeat has a new round. An active follower ignores the `quiesce` mark unless the round is higher than
 // all that it has heard from this leader. So a heartbeat that arrives late or twice cannot make the follower quiescent
 // again after a newer message has woken it.
-#include "core/base/store_probes.h"
 #include "core/raft/state.h"
+#include "core/store/probes.h"
 
 namespace mneme::raft {
 

@@ -11,7 +11,7 @@
 #include <cstdint>
 
 #include "core/base/check.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::raft {
 

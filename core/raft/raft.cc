@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/base/busy_leader.h"
-#include "core/base/limits.h"
-#include "core/base/store_probes.h"
 #include "core/raft/state.h"
+#include "core/store/busy_leader.h"
+#include "core/store/limits.h"
+#include "core/store/probes.h"
 
 namespace mneme::raft {
 

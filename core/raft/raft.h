@@ -85,7 +85,7 @@ enum class Role : uint8_t { kFollower, kPreCandidate, kCandidate, kLeader };
 struct Config {
   ReplicaId id;
   // The group's first configuration: in force until the log or a checkpoint has one. Sorted, at most one replica per
-  // node, and the same on all these replicas. Replicas that are added later get higher generations (core/base/ids.h);
+  // node, and the same on all these replicas. Replicas that are added later get higher generations (core/store/ids.h);
   // their own `voters` is empty, and they learn the configuration from the leader.
   std::vector<ReplicaId> voters;
   Duration election_timeout{1000ms};  // each election attempt draws its own, from [1, 2) times this

@@ -8,9 +8,9 @@
 // Reads and the recovery of suspect replicas (restore.cc) wait for rounds.
 #include <utility>
 
-#include "core/base/limits.h"
-#include "core/base/store_probes.h"
 #include "core/raft/state.h"
+#include "core/store/limits.h"
+#include "core/store/probes.h"
 
 namespace mneme::raft {
 

@@ -7,10 +7,10 @@
 // and commit while the group has little to do, and nothing while it is busy.
 #include <utility>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/raft/codec.h"
 #include "core/raft/state.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 
 namespace mneme::raft {
 

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/base/store_probes.h"
 #include "core/raft/state.h"
+#include "core/store/probes.h"
 
 namespace mneme::raft {
 

@@ -9,12 +9,12 @@
 #include <vector>
 
 #include "core/base/check.h"
-#include "core/base/limits.h"
 #include "core/raft/log.h"
 #include "core/raft/memberships.h"
 #include "core/raft/progress.h"
 #include "core/raft/quorum.h"
 #include "core/raft/raft.h"
+#include "core/store/limits.h"
 
 namespace mneme::raft {
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::raft {
 

@@ -8,11 +8,11 @@
 
 #include <functional>
 
-#include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/kv/effects.h"
 #include "core/replica/entry_watcher.h"
 #include "core/replica/limit_log.h"
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 

@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/base/limits.h"
-#include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/kv/refusal_sentences.h"
 #include "core/kv/table/table.h"
 #include "core/replica/unit_budget.h"
+#include "core/store/limits.h"
+#include "core/store/probes.h"
 
 namespace mneme::replica {
 

@@ -9,12 +9,12 @@
 
 #include <deque>
 
-#include "core/base/recount.h"
 #include "core/replica/checkpointer.h"
 #include "core/replica/lag_meter.h"
 #include "core/replica/look_ahead.h"
 #include "core/replica/replay_guard.h"
 #include "core/replica/replica_part.h"
+#include "core/store/recount.h"
 
 namespace mneme::replica {
 

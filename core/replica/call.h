@@ -11,11 +11,11 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/base/time.h"
 #include "core/fiber/sync.h"
 #include "core/kv/batch.h"
 #include "core/replica/request.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 class Demand;

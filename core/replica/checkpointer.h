@@ -18,13 +18,13 @@
 #include <memory>
 #include <string>
 
-#include "core/base/recount.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
 #include "core/raft/raft.h"
 #include "core/replica/applier.h"
 #include "core/replica/checkpoint_store.h"
 #include "core/replica/log_writer.h"
+#include "core/store/recount.h"
 
 namespace mneme::replica {
 

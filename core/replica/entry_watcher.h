@@ -4,8 +4,8 @@
 
 #include <cstdint>
 
-#include "core/base/ids.h"
 #include "core/kv/events.h"
+#include "core/store/ids.h"
 
 namespace mneme::replica {
 

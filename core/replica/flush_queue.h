@@ -6,7 +6,7 @@
 #include <map>
 #include <utility>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::replica {
 

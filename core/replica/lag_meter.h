@@ -6,8 +6,8 @@
 #include <optional>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/base/time.h"
+#include "core/store/ids.h"
 
 namespace mneme::replica {
 

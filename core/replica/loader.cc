@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "core/base/tuning.h"
 #include "core/kv/table/demand.h"
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 

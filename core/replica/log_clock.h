@@ -38,10 +38,10 @@
 #include <cstdint>
 #include <optional>
 
-#include "core/base/ids.h"
-#include "core/base/limits.h"
 #include "core/base/time.h"
-#include "core/base/tuning.h"
+#include "core/store/ids.h"
+#include "core/store/limits.h"
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/base/store_sites.h"
+#include "core/store/sites.h"
 
 namespace mneme::replica {
 

@@ -1,8 +1,8 @@
 #include "core/replica/log_writer.h"
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
-#include "core/base/tuning.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 

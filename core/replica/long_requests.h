@@ -1,9 +1,9 @@
 // Timeouts are meant for requests that fit into one log entry. A longer one (core/kv/staging.h) gets a multiple.
 #pragma once
 
-#include "core/base/limits.h"
 #include "core/kv/staging.h"
 #include "core/replica/request.h"
+#include "core/store/limits.h"
 
 namespace mneme::replica {
 

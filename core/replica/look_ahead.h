@@ -8,9 +8,9 @@
 #include <functional>
 #include <memory>
 
-#include "core/base/recount.h"
 #include "core/raft/log.h"
 #include "core/replica/loader.h"
+#include "core/store/recount.h"
 
 namespace mneme::replica {
 

@@ -7,13 +7,13 @@
 #include <memory>
 #include <string_view>
 
-#include "core/base/ids.h"
 #include "core/kv/batch.h"
 #include "core/kv/locks/two_phase_commit.h"
 #include "core/kv/shard_state.h"
 #include "core/kv/table/recent_changes.h"
 #include "core/raft/raft.h"
 #include "core/replica/raft_observer.h"
+#include "core/store/ids.h"
 
 namespace mneme::replica {
 

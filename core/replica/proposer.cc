@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "core/base/busy_leader.h"
 #include "core/kv/table/table.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/unit_budget.h"
+#include "core/store/busy_leader.h"
 
 namespace mneme::replica {
 

@@ -1,11 +1,11 @@
 #include "core/replica/read_server.h"
 
 #include "core/base/hash.h"
-#include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/kv/machine/instant_reader.h"
 #include "core/kv/table/demand.h"
 #include "core/replica/unit_budget.h"
+#include "core/store/probes.h"
 
 namespace mneme::replica {
 

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "core/base/bytes.h"
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::replica {
 

@@ -22,9 +22,9 @@
 #include <optional>
 #include <string>
 
-#include "core/base/ids.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
+#include "core/store/ids.h"
 
 namespace mneme::replica {
 

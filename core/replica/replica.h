@@ -34,7 +34,6 @@
 #include <string>
 #include <vector>
 
-#include "core/base/store_probes.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
@@ -55,6 +54,7 @@
 #include "core/replica/replica_scheduler.h"
 #include "core/replica/set_aside.h"
 #include "core/storage/file_writer.h"
+#include "core/store/probes.h"
 
 namespace mneme::replica {
 

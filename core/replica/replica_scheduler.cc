@@ -3,10 +3,10 @@
 #include <algorithm>
 
 #include "core/base/alarm.h"
-#include "core/base/store_probes.h"
-#include "core/base/tuning.h"
 #include "core/kv/table/demand.h"
 #include "core/replica/replica.h"
+#include "core/store/probes.h"
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 

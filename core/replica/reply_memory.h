@@ -15,8 +15,8 @@
 #include <string>
 #include <utility>
 
-#include "core/base/tuning.h"
 #include "core/kv/command.h"
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 

@@ -13,13 +13,13 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/kv/batch.h"
 #include "core/kv/command.h"
 #include "core/kv/effects.h"
 #include "core/kv/refusal.h"
 #include "core/replica/receipt.h"
 #include "core/replica/reply_memory.h"
+#include "core/store/ids.h"
 
 namespace mneme::replica {
 

@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
-#include "core/base/limits.h"
-#include "core/base/store_probes.h"
 #include "core/base/text.h"
 #include "core/storage/sorted_file.h"
+#include "core/store/limits.h"
+#include "core/store/probes.h"
 
 namespace mneme::replica {
 

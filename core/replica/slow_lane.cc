@@ -1,7 +1,7 @@
 #include "core/replica/slow_lane.h"
 
-#include "core/base/store_probes.h"
 #include "core/kv/table/demand.h"
+#include "core/store/probes.h"
 
 namespace mneme::replica {
 

@@ -3,9 +3,9 @@
 
 #include <algorithm>
 
-#include "core/base/tuning.h"
 #include "core/kv/batch.h"
 #include "core/kv/meter.h"
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 

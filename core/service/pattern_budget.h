@@ -9,8 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "core/base/tuning.h"
 #include "core/kv/text.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

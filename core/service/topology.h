@@ -18,8 +18,8 @@
 #include <optional>
 #include <string>
 
-#include "core/base/ids.h"
 #include "core/shard/map.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

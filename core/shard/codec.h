@@ -20,10 +20,10 @@
 
 #include "core/base/bytes.h"
 #include "core/base/error.h"
-#include "core/base/limits.h"
 #include "core/shard/command.h"
 #include "core/shard/types.h"
 #include "core/shard/users.h"
+#include "core/store/limits.h"
 
 namespace mneme::shard {
 

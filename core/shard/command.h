@@ -15,12 +15,12 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/ids.h"
 #include "core/shard/eviction.h"
 #include "core/shard/layout.h"
 #include "core/shard/settings.h"
 #include "core/shard/slot_rules.h"
 #include "core/shard/types.h"
+#include "core/store/ids.h"
 
 namespace mneme::shard {
 

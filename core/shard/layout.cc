@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <set>
 
-#include "core/base/limits.h"
 #include "core/shard/founding.h"
 #include "core/shard/map.h"
+#include "core/store/limits.h"
 
 namespace mneme::shard {
 

@@ -14,8 +14,8 @@
 #include <string>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/shard/slot_rules.h"
+#include "core/store/ids.h"
 
 namespace mneme::shard {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <set>
 
-#include "core/base/limits.h"
 #include "core/shard/codec.h"
+#include "core/store/limits.h"
 
 namespace mneme::shard {
 

@@ -38,12 +38,12 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/ids.h"
-#include "core/base/rules.h"
 #include "core/shard/command.h"
 #include "core/shard/table.h"
 #include "core/shard/types.h"
 #include "core/shard/users.h"
+#include "core/store/ids.h"
+#include "core/store/rules.h"
 
 namespace mneme::shard {
 

@@ -1,9 +1,9 @@
 // Encodes and applies the difference between two versions of the shard map.
 #include <fmt/format.h>
 
-#include "core/base/limits.h"
 #include "core/shard/codec.h"
 #include "core/shard/map.h"
+#include "core/store/limits.h"
 
 namespace mneme::shard {
 

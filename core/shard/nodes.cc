@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/base/limits.h"
 #include "core/shard/founding.h"
 #include "core/shard/map.h"
+#include "core/store/limits.h"
 
 namespace mneme::shard {
 

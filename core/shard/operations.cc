@@ -7,8 +7,8 @@
 #include <span>
 
 #include "core/base/check.h"
-#include "core/base/limits.h"
 #include "core/shard/map.h"
+#include "core/store/limits.h"
 
 namespace mneme::shard {
 

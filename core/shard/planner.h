@@ -27,9 +27,9 @@
 #include <string>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/shard/command.h"
 #include "core/shard/map.h"
+#include "core/store/ids.h"
 
 namespace mneme::shard {
 

@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
-#include "core/base/limits.h"
 #include "core/shard/map.h"
+#include "core/store/limits.h"
 
 namespace mneme::shard {
 

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
 #include "core/base/text.h"
 #include "core/storage/sorted_file.h"
+#include "core/store/probes.h"
 
 namespace mneme::storage {
 

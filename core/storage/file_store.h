@@ -23,11 +23,11 @@
 #include <vector>
 
 #include "core/base/chance.h"
-#include "core/base/ids.h"
-#include "core/base/recount.h"
-#include "core/base/tuning.h"
 #include "core/env/disk.h"
 #include "core/fiber/sync.h"
+#include "core/store/ids.h"
+#include "core/store/recount.h"
+#include "core/store/tuning.h"
 
 namespace mneme::storage {
 

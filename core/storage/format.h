@@ -41,7 +41,7 @@
 
 #include "core/base/error.h"
 #include "core/base/hash.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::storage {
 

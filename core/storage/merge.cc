@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/base/store_probes.h"
 #include "core/storage/file_writer.h"
+#include "core/store/probes.h"
 
 namespace mneme::storage {
 

@@ -9,8 +9,8 @@
 #include <functional>
 #include <utility>
 
-#include "core/base/tuning.h"
 #include "core/env/env.h"
+#include "core/store/tuning.h"
 
 namespace mneme::storage {
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 
 namespace mneme::storage {
 

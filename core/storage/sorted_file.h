@@ -16,10 +16,10 @@
 #include <string>
 #include <vector>
 
-#include "core/base/recount.h"
 #include "core/storage/entry.h"
 #include "core/storage/file_store.h"
 #include "core/storage/format.h"
+#include "core/store/recount.h"
 
 namespace mneme::storage {
 

@@ -1,6 +1,6 @@
 #include "core/transport/broadcast.h"
 
-#include "core/base/store_sites.h"
+#include "core/store/sites.h"
 
 namespace mneme::node {
 

@@ -8,8 +8,8 @@
 #include <functional>
 #include <map>
 
-#include "core/base/ids.h"
 #include "core/base/time.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

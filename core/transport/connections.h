@@ -23,10 +23,10 @@
 #include <string>
 #include <vector>
 
-#include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
+#include "core/store/tuning.h"
 #include "core/transport/directory.h"
 #include "core/transport/handshakes.h"
 #include "core/transport/liveness.h"

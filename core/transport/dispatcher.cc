@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/kv/table/table.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 #include "core/transport/backoff.h"
 #include "core/transport/slow_scripts.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/base/tuning.h"
+#include "core/store/tuning.h"
 #include "core/transport/replacing.h"
 
 namespace mneme::node {

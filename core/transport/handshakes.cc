@@ -4,12 +4,12 @@
 
 #include <algorithm>
 
-#include "core/base/limits.h"
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
-#include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/first_byte.h"
+#include "core/store/limits.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

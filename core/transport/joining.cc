@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "core/base/tuning.h"
 #include "core/fiber/scope.h"
+#include "core/store/tuning.h"
 #include "core/transport/frame_stream.h"
 
 namespace mneme::node {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "core/base/store_sites.h"
-#include "core/base/tuning.h"
 #include "core/kv/table/table.h"
+#include "core/store/sites.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

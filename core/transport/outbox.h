@@ -7,11 +7,11 @@
 #include <optional>
 #include <string>
 
-#include "core/base/tuning.h"
 #include "core/env/clock.h"
 #include "core/fiber/sync.h"
 #include "core/protocol/peer.h"
 #include "core/replica/reply_memory.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

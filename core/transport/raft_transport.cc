@@ -1,7 +1,7 @@
 #include "core/transport/raft_transport.h"
 
-#include "core/base/store_probes.h"
 #include "core/raft/codec.h"
+#include "core/store/probes.h"
 
 namespace mneme::node {
 

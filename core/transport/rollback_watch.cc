@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
-#include "core/base/store_probes.h"
+#include "core/store/limits.h"
+#include "core/store/probes.h"
 
 namespace mneme::node {
 

@@ -21,11 +21,11 @@
 #include <set>
 #include <utility>
 
-#include "core/base/recount.h"
-#include "core/base/tuning.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
 #include "core/replica/replica_table.h"
+#include "core/store/recount.h"
+#include "core/store/tuning.h"
 #include "core/transport/connections.h"
 
 namespace mneme::node {

@@ -129,8 +129,8 @@
 #include "core/base/bytes.h"
 #include "core/base/error.h"
 #include "core/base/hash.h"
-#include "core/base/ids.h"
-#include "core/base/limits.h"
+#include "core/store/ids.h"
+#include "core/store/limits.h"
 
 namespace mneme::wal {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 #include "core/wal/record.h"
 #include "core/wal/segment_file.h"
 

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/base/check.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::wal {
 

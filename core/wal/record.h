@@ -10,7 +10,7 @@
 //        8  u64   group
 //       16        fields of the type, in the order given below
 //
-//   1 entry        u64 index, u64 term, u32 generation of the replica (core/base/ids.h), u32 reserved, payload.
+//   1 entry        u64 index, u64 term, u32 generation of the replica (core/store/ids.h), u32 reserved, payload.
 //                  Replaces all entries of the group from `index` on.
 //                  kind: raft::EntryKind. flags: 1 if there is a payload, even an empty one.
 //   2 hard state   u64 term, u64 vote.

@@ -17,8 +17,8 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 #include "core/wal/chain.h"
 #include "core/wal/log.h"
 #include "core/wal/replay.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/base/tuning.h"
+#include "core/store/tuning.h"
 
 namespace mneme::wal {
 

@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "core/base/error.h"
-#include "core/base/limits.h"
+#include "core/base/units.h"
 #include "core/base/utf8.h"
 
 namespace mneme::check {

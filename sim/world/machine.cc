@@ -80,7 +80,7 @@ Machine::Process::Process(Machine& m)
       random(std::make_unique<MachineRandom>(m)),
       trace(std::make_unique<MachineTrace>(m)),
       workers(m),
-      env{m.world().scheduler(), clock, *network, *disk, *random, *trace, kRealTuning, workers} {
+      env{m.world().scheduler(), clock, *network, *disk, *random, *trace, default_tuning(), workers} {
   clock.set_tick(m.options_.tick_ns);
 }
 

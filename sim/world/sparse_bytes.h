@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "core/base/bytes.h"
-#include "core/base/limits.h"
+#include "core/base/units.h"
 
 namespace mneme::sim {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
+#include "core/base/units.h"
 
 namespace mneme::sim {
 

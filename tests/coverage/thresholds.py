@@ -18,7 +18,7 @@ from pathlib import Path
 CORE = Path(__file__).resolve().parents[2] / "core"
 LARGE_NUMBER = 32
 LONG_SECONDS = 10
-TUNING = "base/tuning.h"
+TUNING = "store/tuning.h"
 CONSTANT = re.compile(r"constexpr (size_t|ptrdiff_t|u?int(?:16|32|64)_t|int|unsigned|Duration) (k\w+)\s*[={]([^;]*);")
 
 
@@ -39,7 +39,7 @@ def thresholds(sources: dict[str, str]) -> Iterator[str]:
     only_tuned = tuned - {name for text in code.values() for name in re.findall(r"limits::(k\w+)", text)}
     for path, text in code.items():
         for kind, name, value in CONSTANT.findall(text):
-            if is_large(kind, value) and not (path == "base/limits.h" and name in only_tuned):
+            if is_large(kind, value) and not (path == "store/limits.h" and name in only_tuned):
                 yield f"{path}:{name}"
         if re.search(r"(\d \*|[<>=,]) limits::k[KM]iB|[<>=] (\d+'\d{3}|\d+(ull)? << [23]0)", CONSTANT.sub("", text)):
             yield f"{path}:unnamed"
@@ -48,10 +48,10 @@ def thresholds(sources: dict[str, str]) -> Iterator[str]:
 def check_finder() -> None:
     found = thresholds({
         TUNING: "size_t a = limits::kTuned; size_t b = limits::kBypassed;",
-        "base/limits.h": "constexpr size_t kTuned = kMiB; constexpr size_t kBypassed = 1'000;",
+        "store/limits.h": "constexpr size_t kTuned = kMiB; constexpr size_t kBypassed = 1'000;",
         "a.cc": "constexpr int kFew = 4; constexpr uint64_t kSeed = 0x64; constexpr Duration kSoon = 500ms;"
                 "constexpr Duration kLate = 1min; f(limits::kBypassed); if (size > 2 * limits::kKiB) g();"})
-    assert list(found) == ["base/limits.h:kBypassed", "a.cc:kLate", "a.cc:unnamed"]
+    assert list(found) == ["store/limits.h:kBypassed", "a.cc:kLate", "a.cc:unnamed"]
 
 
 def main() -> int:

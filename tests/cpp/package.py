@@ -5,7 +5,7 @@ usage: package.py BUILD_FOLDER [--full]
 
 Builds and runs the project with the installed package and GCC. With FetchContent and Clang, compiles only the project's
 headers and one of Mneme's libraries. --full builds and runs all four combinations, each with the examples of release
-764077c and the server of replicated_log.cc. That compiles the library twice.
+bb8e799 and the server of replicated_log.cc. That compiles the library twice.
 """
 import json
 import os
@@ -18,7 +18,7 @@ import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCE = HERE.parent.parent
-RELEASE = "764077c"
+RELEASE = "bb8e799"
 RELEASED_EXAMPLES = {"quorum": "write_back=0", "lease": "fencing=0", "sqlite": "synchronous=0"}  # with their bugs
 OWN_FLAGS = {"-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wconversion", "-Werror"}
 OBJECTS = ["CMakeFiles/all_headers.dir/all_headers.cc.o", "CMakeFiles/server.dir/server.cc.o"]
@@ -30,7 +30,7 @@ ALL_HEADERS = """#define MNEME_NO_SHORT_MACROS
 #if defined(CHECK) || defined(TRY) || X != 1
 #error a header has changed a macro without a prefix
 #endif
-#if __has_include("CMakePresets.json")
+#if __has_include("CMakePresets.json") || __has_include("sim/run/system.h")
 #error the source tree is in the include path
 #endif
 """
@@ -60,8 +60,6 @@ def configure(folder, way, compiler, full):
     shutil.copytree(HERE / "project", project)
     include = folder / "package/include"
     headers = sorted(str(path.relative_to(include)) for path in include.rglob("*.h"))
-    if way == "FetchContent":
-        headers += ["sim/run/system.h", "sim/world.h", "mneme/core/raft/raft.h"]  # as the release allowed
     (project / "all_headers.cc").write_text(ALL_HEADERS.format("\n".join(f'#include "{name}"' for name in headers)))
     (project / "released").mkdir()
     for name in RELEASED_EXAMPLES if full else ():
@@ -79,9 +77,21 @@ def check_flags(build):
     assert "CMAKE_BUILD_TYPE:STRING=\n" in (build / "CMakeCache.txt").read_text()
     commands = {entry["output"]: entry["command"] for entry in json.loads(run("ninja", "-C", build, "-t", "compdb"))}
     for output in (*OBJECTS, "server"):
-        flags = re.findall(r" (-(?:[fgOwW]|DMNEME_OWN|DNDEBUG|include|-param)\S*)", commands[output])
+        flags = re.findall(r" (-(?:[fgOwW]|DNDEBUG|include|-param)\S*)", commands[output])
         assert {flag for flag in flags if not flag.startswith("-Wl,")} <= OWN_FLAGS, commands[output]
+    assert not any(output.endswith("/fiber.cc.o") for output in commands), "Mneme's files are compiled together"
     assert "libmneme_sim" not in commands["server"], commands["server"]
+
+
+def check_harness_stands_alone(folder):
+    """The package and a build without the store have none of the store's headers, libraries or targets."""
+    assert not (folder / "package/include/mneme/core/store").exists()
+    build = folder / "harness"
+    run("cmake", "-S", folder / "repository", "-B", build, "-G", "Ninja", "-DMNEME_STORE=OFF")
+    cache = (build / "CMakeCache.txt").read_text()
+    assert not re.search(r"^(OPENSSL|LZ4|LZF|LUA|MPFR|SYSTEMD|ZLIB|CURL|SECCOMP|ZYDIS|YAML|ARCHIVE)", cache, re.M)
+    steps = run("ninja", "-C", build, "-t", "commands")
+    assert "mneme_harness.dir/Unity/" in steps and "mneme_raft" not in steps, steps
 
 
 def check_test_cases(program, select):
@@ -119,6 +129,7 @@ def main():
         os.environ.update(CCACHE_BASEDIR=name, CCACHE_NOHASHDIR="1")  # so ccache ignores the folder's random name
         run("cmake", "--install", sys.argv[1], "--component", "harness", "--prefix", folder / "package")
         publish(folder / "repository")
+        check_harness_stands_alone(folder)
         for way, compiler in combinations:
             build = configure(folder, way, compiler, full)
             check_flags(build)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks the Markdown pages: the README is short and lists all pages, and links and paths lead somewhere.
 
-A path is a word in backticks that begins with a folder of the repository, such as `core/base/limits.h`. It may have
+A path is a word in backticks that begins with a folder of the repository, such as `core/store/limits.h`. It may have
 wildcards. A link may name a heading of its page. Comments, messages and scripts may name only pages that exist.
 The page on troubleshooting must name each alert, and no other.
 """
@@ -21,7 +21,7 @@ PAGE = re.compile(r"(?<![\w-])docs/[\w/-]+\.md\b")
 URL = re.compile(r"\w+://\S+")
 ALERTS = "docs/monitoring/alerts.yml"
 TROUBLESHOOTING = "docs/store/TROUBLESHOOTING.md"
-RELEASED = ("tests/golden/released/*/*", "tests/released/*.txt")  # written by earlier releases, and never changed
+RELEASED = ("tests/golden/released/*/*", "tests/released/*.txt")  # written by earlier releases
 
 
 def prose(page):

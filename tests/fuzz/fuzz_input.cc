@@ -43,7 +43,7 @@ void check_credentials(std::string_view bytes) {
   if (const auto found = find_secrets(bytes)) {
     require(found->secrets.size() == 1 || found->secrets.size() == 2, "a handshake gets one or two secrets");
     for (const std::string& secret : found->secrets)
-      require(secret.size() >= limits::kMinSecretBytes && secret.size() <= limits::kMaxSecretBytes,
+      require(secret.size() >= cmd::kMinSecretBytes && secret.size() <= cmd::kMaxSecretBytes,
               "the length of a secret is within its limits");
   }
   if (const auto found = find_password(bytes))

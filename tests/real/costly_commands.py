@@ -20,7 +20,7 @@ from costly_recipes import RECIPES
 from harness import Closed, as_bytes, bulk, request, require
 
 KIB, MIB = 1 << 10, 1 << 20
-# From core/base/limits.h.
+# From core/store/limits.h.
 MAX_VALUE, MAX_NAME, MAX_ARGUMENTS, MAX_COMMAND, MAX_QUEUED, MAX_BATCH = 8 * MIB, 65535, 65536, 12 * MIB, 16384, 1024
 MAX_SCRIPT_ARGUMENTS = 7900  # Lua's stack
 TAG = "{costly}"

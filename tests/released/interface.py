@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Tests that the program still has all that scripts and other projects could use in any release.
+"""Tests that the program still has all that the manual of the last release shows.
 
-usage: interface.py MNEME                     compares the program and this source tree with the lists COMMIT.txt
+usage: interface.py MNEME                     compares the program and this source tree with the list COMMIT.txt
        interface.py MNEME --list SOURCE       prints the list for the program and the source tree of a release
 
-A line of a list is one of:
+What is removed on purpose leaves the list, and gets a step in CHANGELOG.md. A line of the list is one of:
 
     command cluster split                     flag cluster split --at         variable cluster split MNEME_NODE
     argument cluster split 1                  value node --io uring           key node max-clients
@@ -88,7 +88,7 @@ def options() -> Iterator[str]:
 
 
 def takes_option(section: str, name: str, value: str) -> bool:
-    """`scenarios --options` does not list former names, so this tries the option. The second key ends the command."""
+    """Tries the value in a scenario. The second key ends the command."""
     pathlib.Path("scenario.toml").write_text(f'[{section}]\n{name} = "{value}"\nzzz = 1\n', encoding="utf-8")
     return "scenario.toml:3: unknown option 'zzz'" in run("sim", "scenario.toml").stderr
 
@@ -169,12 +169,31 @@ def all_but_options(source: pathlib.Path) -> set[str]:
     return {*commands(page), *scenarios(), *json_of_simulator(), *json_of_nodes(), *headers(source)}
 
 
+def shown_by_manual(lines: set[str], source: pathlib.Path) -> Iterator[str]:
+    """Yields the lines that the manual in `source` shows. All of --help counts, and so do the public headers."""
+    pages = [source / "README.md", *source.glob("docs/**/*.md")]
+    manual = "".join(page.read_text(encoding="utf-8") for page in pages)
+    words = set(re.findall(r"\w+", manual))
+    public = (source / "cmd/cmake/headers.cmake").read_text(encoding="utf-8").partition("set(mneme_public_headers")[2]
+    for line in lines:
+        kind, *rest = line.split()
+        if kind == "header":
+            is_shown = rest[0].removeprefix("mneme/") in public.partition(")")[0].split() or rest[0] in manual
+        elif kind == "json":
+            is_shown = re.findall(r"\w+", rest[-2])[-1] in words
+        else:
+            is_shown = kind != "option" or rest[1] in words
+        if is_shown:
+            yield line
+
+
 def compare() -> int:
-    released = {line: path.stem for path in sorted(HERE.glob("*.txt")) for line in path.read_text().splitlines()}
-    assert released, "the lists exist"
+    (path,) = HERE.glob("*.txt")
+    released = path.read_text(encoding="utf-8").splitlines()
+    assert released, "the list is not empty"
     present = all_but_options(HERE.parents[1])
     present |= {line.rsplit(" ", 1)[0] + " any" for line in present if line.startswith("json ")}
-    gone = [f"release {commit} has this, and it is gone: {line}" for line, commit in released.items()
+    gone = [f"release {path.stem} has this, and it is gone: {line}" for line in released
             if not (takes_option(*line.split()[1:]) if line.startswith("option ") else line in present)]
     print("\n".join(gone) or f"all {len(released)} released items exist")
     return 1 if gone else 0
@@ -186,7 +205,7 @@ def main() -> int:
         os.chdir(folder)
         if not source:
             return compare()
-        print("\n".join(sorted({*all_but_options(source), *options()})))
+        print("\n".join(sorted(shown_by_manual({*all_but_options(source), *options()}, source))))
     return 0
 
 

@@ -22,7 +22,7 @@
 
 #include "cmd/input/values.h"
 #include "cmd/store/tls/files.h"
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"
 #include "net/random.h"

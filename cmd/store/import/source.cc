@@ -5,11 +5,11 @@
 #include <algorithm>
 
 #include "cmd/input/credentials.h"
-#include "core/base/limits.h"
 #include "core/client/outcome.h"
 #include "core/client/topology.h"
 #include "core/kv/text.h"
 #include "core/service/admin/commands.h"
+#include "core/store/limits.h"
 
 namespace mneme::cmd::importing {
 

@@ -9,9 +9,9 @@
 #include <optional>
 
 #include "cmd/store/import/replies.h"
-#include "core/base/limits.h"
 #include "core/kv/locks/two_phase_commit.h"
 #include "core/shard/map.h"
+#include "core/store/limits.h"
 
 namespace mneme::cmd::importing {
 

@@ -5,8 +5,8 @@
 #include <cstring>
 #include <utility>
 
-#include "core/base/limits.h"
 #include "core/protocol/request.h"
+#include "core/store/limits.h"
 
 namespace mneme::backup::rdb {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::acl {
 

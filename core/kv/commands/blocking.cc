@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "core/base/limits.h"
 #include "core/kv/commands/decimal.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

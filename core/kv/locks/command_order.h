@@ -20,7 +20,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

@@ -31,7 +31,7 @@
 #include <string>
 
 #include "core/base/bytes.h"
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 

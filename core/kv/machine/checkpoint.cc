@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
 #include "core/kv/stored/layout.h"
 #include "core/kv/table/table.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

@@ -2,8 +2,8 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/base/store_probes.h"
 #include "core/kv/table/table.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

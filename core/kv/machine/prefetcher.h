@@ -10,9 +10,9 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/kv/batch.h"
 #include "core/kv/table/store.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

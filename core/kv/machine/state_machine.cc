@@ -1,9 +1,9 @@
 #include "core/kv/machine/state_machine.h"
 
 #include "core/base/check.h"
-#include "core/base/store_probes.h"
 #include "core/kv/machine/admission.h"
 #include "core/kv/machine/unit_applier.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

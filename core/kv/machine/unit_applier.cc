@@ -1,11 +1,11 @@
 #include "core/kv/machine/unit_applier.h"
 
 #include "core/base/check.h"
-#include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/kv/machine/admission.h"
 #include "core/kv/machine/group_commands.h"
 #include "core/kv/refusal_sentences.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

@@ -6,8 +6,8 @@
 #include <deque>
 #include <memory>
 
-#include "core/base/recount.h"
-#include "core/base/tuning.h"
+#include "core/store/recount.h"
+#include "core/store/tuning.h"
 
 namespace mneme::kv {
 

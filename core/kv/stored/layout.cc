@@ -2,9 +2,9 @@
 
 #include <bit>
 
-#include "core/base/limits.h"
 #include "core/kv/stored/deadline_format.h"
 #include "core/kv/stored/totals.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

@@ -17,6 +17,7 @@
 #include "core/shard/slot_set.h"
 #include "core/storage/pace.h"
 #include "core/storage/version.h"
+#include "core/store/tuning.h"
 
 namespace mneme::kv {
 

@@ -52,9 +52,9 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/limits.h"
 #include "core/kv/stored/summary.h"
 #include "core/storage/version.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

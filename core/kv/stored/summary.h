@@ -6,12 +6,12 @@
 #include <utility>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/kv/shard_state.h"
 #include "core/kv/spaces.h"
 #include "core/kv/stored/restore_mark.h"
 #include "core/kv/stored/totals.h"
 #include "core/kv/stored/watch_history.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 

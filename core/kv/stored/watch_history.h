@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 

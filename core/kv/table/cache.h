@@ -16,8 +16,6 @@
 #include <memory>
 
 #include "core/base/chance.h"
-#include "core/base/recount.h"
-#include "core/base/tuning.h"
 #include "core/kv/pages/heap.h"
 #include "core/kv/shared_sources.h"
 #include "core/kv/spaces.h"
@@ -25,6 +23,8 @@
 #include "core/kv/table/uses/access_times.h"
 #include "core/storage/file_store.h"
 #include "core/storage/memory_run.h"
+#include "core/store/recount.h"
+#include "core/store/tuning.h"
 
 namespace mneme::kv {
 

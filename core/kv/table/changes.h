@@ -15,11 +15,11 @@
 #include <memory>
 #include <vector>
 
-#include "core/base/recount.h"
 #include "core/kv/pages/fields.h"
 #include "core/kv/spaces.h"
 #include "core/kv/table/record.h"
 #include "core/storage/memory_run.h"
+#include "core/store/recount.h"
 
 namespace mneme::kv {
 

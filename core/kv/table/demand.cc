@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
 #include "core/kv/stored/value_reader.h"
 #include "core/kv/work.h"
 #include "core/shard/layout.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

@@ -6,10 +6,10 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "core/base/ids.h"
-#include "core/base/limits.h"
 #include "core/kv/held_time.h"
 #include "core/kv/locks/locks.h"
+#include "core/store/ids.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

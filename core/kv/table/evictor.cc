@@ -3,7 +3,7 @@
 #include <span>
 #include <utility>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

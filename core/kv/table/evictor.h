@@ -5,9 +5,9 @@
 #include <cstdint>
 #include <list>
 
-#include "core/base/recount.h"
 #include "core/kv/table/contents.h"
 #include "core/kv/table/unit_context.h"
+#include "core/store/recount.h"
 
 namespace mneme::kv {
 

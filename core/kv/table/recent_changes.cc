@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/bytes.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

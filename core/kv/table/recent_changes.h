@@ -11,8 +11,8 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/kv/table/entry_clock.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 

@@ -4,9 +4,9 @@
 #include <new>
 
 #include "core/base/check.h"
-#include "core/base/limits.h"
 #include "core/kv/pages/fields.h"
 #include "core/kv/work.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

@@ -9,12 +9,12 @@
 #include <cstring>
 #include <string_view>
 
-#include "core/base/recount.h"
 #include "core/kv/pages/heap.h"
 #include "core/kv/pages/prefetch.h"
 #include "core/kv/stored/totals.h"
 #include "core/kv/table/entry_clock.h"
 #include "core/kv/value.h"
+#include "core/store/recount.h"
 
 namespace mneme::kv {
 

@@ -12,8 +12,8 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/recount.h"
 #include "core/kv/table/record.h"
+#include "core/store/recount.h"
 
 namespace mneme::kv {
 

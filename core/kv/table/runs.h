@@ -10,11 +10,11 @@
 #include <optional>
 #include <utility>
 
-#include "core/base/recount.h"
 #include "core/kv/stored/summary.h"
 #include "core/kv/table/cache.h"
 #include "core/kv/table/changes.h"
 #include "core/storage/version.h"
+#include "core/store/recount.h"
 
 namespace mneme::kv {
 

@@ -30,8 +30,6 @@
 #include <string_view>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
-#include "core/base/tuning.h"
 #include "core/kv/database_counts.h"
 #include "core/kv/effects.h"
 #include "core/kv/events.h"
@@ -43,6 +41,8 @@
 #include "core/kv/table/unit_context.h"
 #include "core/kv/table/uses/access_times.h"
 #include "core/kv/value.h"
+#include "core/store/limits.h"
+#include "core/store/tuning.h"
 
 namespace mneme::kv {
 

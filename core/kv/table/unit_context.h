@@ -6,13 +6,13 @@
 #include <cstdint>
 #include <memory>
 
-#include "core/base/rules.h"
 #include "core/kv/events.h"
 #include "core/kv/meter.h"
 #include "core/kv/table/entry_clock.h"
 #include "core/kv/table/recent_changes.h"
 #include "core/kv/work.h"
 #include "core/shard/slot_rules.h"
+#include "core/store/rules.h"
 
 namespace mneme::kv {
 

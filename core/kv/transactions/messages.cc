@@ -3,7 +3,7 @@
 #include <tuple>
 #include <type_traits>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

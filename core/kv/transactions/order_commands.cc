@@ -1,12 +1,12 @@
 // The steps of core/kv/locks/command_order.h, on the meta group and on the shards. CommandOrder has no undo, so each
 // function changes it last.
-#include "core/base/store_probes.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/executor/obstacle.h"
 #include "core/kv/executor/running_unit.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/transactions/messages.h"
 #include "core/protocol/reply.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

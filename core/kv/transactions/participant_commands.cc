@@ -3,13 +3,13 @@
 // A unit that misses is undone, but CommitState has no undo. So each function changes that state last.
 #include <algorithm>
 
-#include "core/base/store_probes.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/executor/running_unit.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/transactions/changes.h"
 #include "core/kv/transactions/excerpts.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

@@ -18,7 +18,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::kv {
 

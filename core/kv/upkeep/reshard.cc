@@ -1,10 +1,10 @@
 #include "core/kv/upkeep/reshard.h"
 
-#include "core/base/store_probes.h"
 #include "core/kv/commands/restore/restored_part.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
 #include "core/kv/executor/running_unit.h"
+#include "core/store/probes.h"
 
 namespace mneme::kv {
 

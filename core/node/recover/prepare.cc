@@ -4,12 +4,12 @@
 
 #include <algorithm>
 
-#include "core/base/store_sites.h"
 #include "core/cluster/config.h"
 #include "core/cluster/incarnation.h"
 #include "core/kv/machine/checkpoint.h"
 #include "core/kv/session_id.h"
 #include "core/raft/configuration.h"
+#include "core/store/sites.h"
 
 namespace mneme::node::recover {
 

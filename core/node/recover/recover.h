@@ -16,9 +16,9 @@
 #include <string>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/env/env.h"
 #include "core/node/recover/report.h"
+#include "core/store/limits.h"
 
 namespace mneme::node::recover {
 

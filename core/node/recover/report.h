@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/shard/slot_set.h"
+#include "core/store/ids.h"
 
 namespace mneme::node::recover {
 

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "core/base/store_sites.h"
 #include "core/cluster/map_cache.h"
 #include "core/kv/table/table.h"
 #include "core/node/recover/skip.h"
@@ -10,6 +9,7 @@
 #include "core/node/verify_log.h"
 #include "core/replica/checkpoint_store.h"
 #include "core/replica/replay.h"
+#include "core/store/sites.h"
 #include "core/wal/salvage.h"
 
 namespace mneme::node::recover {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "core/wal/segment_file.h"
 
 namespace mneme::replica {

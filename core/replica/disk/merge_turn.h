@@ -8,7 +8,7 @@
 #include <map>
 #include <utility>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::replica {
 

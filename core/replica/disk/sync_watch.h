@@ -13,8 +13,8 @@
 
 #include "core/base/alarm.h"
 #include "core/base/histogram.h"
-#include "core/base/tuning.h"
 #include "core/env/env.h"
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 

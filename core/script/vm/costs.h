@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::script {
 

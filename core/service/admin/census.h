@@ -17,8 +17,8 @@
 #include <string>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/fiber/sync.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

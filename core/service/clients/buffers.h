@@ -13,8 +13,8 @@
 #include <list>
 #include <string>
 
-#include "core/base/recount.h"
 #include "core/env/network.h"
+#include "core/store/recount.h"
 
 namespace mneme::node {
 

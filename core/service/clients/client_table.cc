@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/base/tuning.h"
 #include "core/service/clients/client.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

@@ -1,7 +1,7 @@
 #include "core/service/clients/data_bound.h"
 
-#include "core/base/store_probes.h"
 #include "core/kv/table/table.h"
+#include "core/store/probes.h"
 
 namespace mneme::node {
 

@@ -15,9 +15,9 @@
 #include <list>
 #include <optional>
 
-#include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

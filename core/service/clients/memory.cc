@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <array>
 
-#include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/kv/table/table.h"
 #include "core/replica/unit_budget.h"
 #include "core/service/clients/clients.h"
+#include "core/store/probes.h"
 
 namespace mneme::node {
 

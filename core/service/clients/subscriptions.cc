@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/base/limits.h"
 #include "core/protocol/reply.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

@@ -15,11 +15,11 @@
 #include <set>
 #include <string>
 
-#include "core/base/recount.h"
-#include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
 #include "core/replica/request.h"
+#include "core/store/recount.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

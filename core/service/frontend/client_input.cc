@@ -1,7 +1,7 @@
 #include "core/service/frontend/client_input.h"
 
-#include "core/base/store_sites.h"
 #include "core/service/frontend/linger.h"
+#include "core/store/sites.h"
 
 namespace mneme::node {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <string>
 
-#include "core/base/limits.h"
 #include "core/fiber/scope.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

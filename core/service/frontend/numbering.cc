@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
-#include "core/base/tuning.h"
 #include "core/kv/errors.h"
 #include "core/kv/internal.h"
 #include "core/kv/session_id.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

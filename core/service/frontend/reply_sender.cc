@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/base/store_sites.h"
-#include "core/base/tuning.h"
+#include "core/store/sites.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

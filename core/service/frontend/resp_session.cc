@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include "core/base/text.h"
-#include "core/base/tuning.h"
 #include "core/kv/errors.h"
 #include "core/kv/internal.h"
 #include "core/kv/session_id.h"
@@ -19,6 +18,7 @@
 #include "core/service/notify/blocking/waiter.h"
 #include "core/service/routing/version_gate.h"
 #include "core/service/topology.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

@@ -4,9 +4,9 @@
 #include <forward_list>
 #include <list>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/kv/staging.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 
 namespace mneme::node {
 

@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/base/store_probes.h"
 #include "core/cluster/appearance.h"
 #include "core/kv/errors.h"
 #include "core/kv/refusal_sentences.h"
@@ -15,6 +14,7 @@
 #include "core/service/routing/optimistic_read.h"
 #include "core/service/routing/scan_shards.h"
 #include "core/service/topology.h"
+#include "core/store/probes.h"
 #include "core/transport/backoff.h"
 
 namespace mneme::node {

@@ -26,11 +26,11 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/tuning.h"
 #include "core/kv/command.h"
 #include "core/kv/stored/scan_cursor.h"
 #include "core/service/routing/scatter.h"
 #include "core/shard/map.h"
+#include "core/store/tuning.h"
 
 namespace mneme::node {
 

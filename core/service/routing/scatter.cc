@@ -7,9 +7,9 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/base/limits.h"
 #include "core/kv/errors.h"
 #include "core/service/routing/gather.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

@@ -33,11 +33,11 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/ids.h"
-#include "core/base/limits.h"
 #include "core/kv/command.h"
 #include "core/replica/request.h"
 #include "core/shard/map.h"
+#include "core/store/ids.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

@@ -1,6 +1,6 @@
 #include "core/service/routing/snapshot_reads.h"
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 
 namespace mneme::node {
 

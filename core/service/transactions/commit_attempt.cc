@@ -4,9 +4,9 @@
 #include <set>
 #include <tuple>
 
-#include "core/base/store_probes.h"
 #include "core/kv/errors.h"
 #include "core/kv/stored/totals.h"
+#include "core/store/probes.h"
 
 namespace mneme::node {
 

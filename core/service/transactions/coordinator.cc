@@ -4,14 +4,14 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/kv/errors.h"
 #include "core/kv/refusal_sentences.h"
 #include "core/replica/applier.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/observer.h"
 #include "core/service/transactions/overtime.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 #include "core/transport/backoff.h"
 
 namespace mneme::node {

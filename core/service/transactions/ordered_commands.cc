@@ -1,9 +1,9 @@
 #include "core/service/transactions/ordered_commands.h"
 
-#include "core/base/store_probes.h"
 #include "core/kv/executor/obstacle.h"
 #include "core/replica/long_requests.h"
 #include "core/service/elements.h"
+#include "core/store/probes.h"
 #include "core/transport/backoff.h"
 
 namespace mneme::node {

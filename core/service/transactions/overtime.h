@@ -4,7 +4,7 @@
 // the client should get a late reply instead of CLUSTERDOWN.
 #pragma once
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "core/transport/dispatcher.h"
 
 namespace mneme::node {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/replica/long_requests.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 
 namespace mneme::node {
 

@@ -8,8 +8,8 @@
 #include <boost/beast/http/string_body.hpp>
 #include <nlohmann/json.hpp>
 
-#include "core/base/limits.h"
 #include "core/base/text.h"
+#include "core/base/units.h"
 
 namespace mneme::sim::guest {
 

@@ -8,7 +8,7 @@
 //   - under LRU and LFU, keys stay that are read often, also if only through followers;
 //   - OBJECT shows a read through any node as a use of the key, unless its client has sent CLIENT NO-TOUCH ON.
 // Finally the policy is switched off, because the audit expects its keys to stay.
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/parts.h"
 #include "sim/store/clients/player.h"
 #include "sim/store/clients/workloads/workload.h"

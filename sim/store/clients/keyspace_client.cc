@@ -15,7 +15,7 @@
 #include <ranges>
 #include <utility>
 
-#include "core/base/rules.h"
+#include "core/store/rules.h"
 #include "sim/store/clients/call_log.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/clients/resp_connection.h"

@@ -3,7 +3,7 @@
 // Each use prepares some state, waits for the end of an attempt, and then checks that state. The uses run during the
 // faults, where most attempts are interrupted. The healed cluster must then complete a reshard under them, and a node
 // must go on confirming the caches of its clients.
-#include "core/base/store_sites.h"
+#include "core/store/sites.h"
 #include "sim/store/clients/parts.h"
 #include "sim/store/clients/player.h"
 #include "sim/store/clients/workloads/workload.h"

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
 #include "core/kv/table/table.h"
 #include "core/replica/replica.h"
 #include "core/storage/file_store.h"
+#include "core/store/probes.h"
 #include "core/wal/anchor.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/world/machine.h"

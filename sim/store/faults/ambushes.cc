@@ -2,8 +2,8 @@
 // a step.
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
 #include "core/base/text.h"
+#include "core/store/probes.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/plan/options.h"
 #include "sim/world/network.h"

@@ -3,7 +3,7 @@
 
 #include <fmt/format.h>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 #include "sim/store/model/history.h"
 #include "sim/store/model/words.h"
 

@@ -2,7 +2,7 @@
 //
 // The changes are not taken from the lists that the feeds read. An entry has changed some key if the shard's digest
 // differs, and a key that the entry names if its record has the entry's version.
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/oracles/feed_spec.h"
 #include "sim/store/oracles/parts.h"
 

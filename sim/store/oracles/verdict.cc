@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
 #include "core/base/text.h"
+#include "core/store/limits.h"
 #include "sim/check/checker.h"
 #include "sim/check/report.h"
 #include "sim/store/oracles/cause.h"

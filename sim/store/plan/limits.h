@@ -1,4 +1,4 @@
-// Makes the bounds and intervals of a node (core/base/tuning.h) options of a run, in the section [limits].
+// Makes the bounds and intervals of a node (core/store/tuning.h) options of a run, in the section [limits].
 //
 // A run is too short to fill a queue of 32 MiB or to wait for a minute. So each option is small in some seeds, and has
 // its real value in the others.
@@ -6,9 +6,9 @@
 
 #include <span>
 
-#include "core/base/tuning.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
+#include "core/store/tuning.h"
 #include "sim/world/options.h"
 
 namespace mneme::sim {

@@ -4,7 +4,7 @@
 
 #include <span>
 
-#include "core/base/rules.h"
+#include "core/store/rules.h"
 #include "sim/world/options.h"
 #include "sim/world/world_options.h"
 

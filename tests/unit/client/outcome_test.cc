@@ -1,8 +1,8 @@
 #include "core/client/outcome.h"
 
-#include "core/base/limits.h"
 #include "core/client/session.h"
 #include "core/fiber/scope.h"
+#include "core/store/limits.h"
 #include "tests/one_machine.h"
 #include "tests/test.h"
 

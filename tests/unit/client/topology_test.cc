@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "tests/test.h"
 
 using namespace mneme;

@@ -1,4 +1,4 @@
-#include "cmd/common/small_blocks.h"
+#include "cmd/heap/small_blocks.h"
 
 #include <algorithm>
 #include <span>
@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "tests/test.h"
 
 using namespace mneme;

@@ -10,7 +10,7 @@
 #include <set>
 #include <thread>
 
-#include "core/base/store_sites.h"
+#include "core/store/sites.h"
 #include "disk/system_error.h"
 #include "net/address.h"
 #include "net/mailbox.h"

@@ -49,7 +49,7 @@ class RealWorld {
     auto opened = disk::open_disk(scheduler_, loop_, std::move(options));
     if (opened) {
       disk_ = std::move(*opened);
-      env_.emplace(Env{scheduler_, loop_, network_, *disk_, random_, trace_, kRealTuning, workers_});
+      env_.emplace(Env{scheduler_, loop_, network_, *disk_, random_, trace_, default_tuning(), workers_});
     } else {
       if (opened.error().code != ErrorCode::kUnsupported) FAIL(opened.error().message);
       unavailable_ = opened.error().message;

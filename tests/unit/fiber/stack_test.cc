@@ -3,7 +3,7 @@
 #include <fstream>
 #include <string>
 
-#include "core/base/limits.h"
+#include "core/base/units.h"
 #include "tests/test.h"
 
 using namespace mneme;

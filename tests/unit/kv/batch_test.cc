@@ -1,6 +1,6 @@
 #include "core/kv/batch.h"
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 

@@ -1,8 +1,8 @@
 // Tests that clients share entries, forwards and read indexes, and that none of them suffers from another's commands.
 #include "core/base/hash.h"
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
-#include "core/base/tuning.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
+#include "core/store/tuning.h"
 #include "tests/unit/node/dialogue.h"
 
 using namespace mneme;

@@ -1,8 +1,8 @@
 // Tests what a node does with damaged checkpoints, and with the files of replicas that have moved to another node.
 //
 // Unless a test says otherwise, nodes 1 to 3 each have a replica of groups 2 to 5, and node 4 has none (cluster.h).
-#include "core/base/store_probes.h"
-#include "core/base/tuning.h"
+#include "core/store/probes.h"
+#include "core/store/tuning.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;

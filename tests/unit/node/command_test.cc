@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "core/base/limits.h"
 #include "core/service/admin/commands.h"
+#include "core/store/limits.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 #include "tests/unit/node/one_server.h"

@@ -4,8 +4,8 @@
 #include <map>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
 #include "core/kv/table/uses/access_times.h"
+#include "core/store/limits.h"
 #include "tests/unit/shard/support.h"
 
 using namespace mneme;

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/env/env.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

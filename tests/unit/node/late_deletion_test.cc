@@ -1,5 +1,5 @@
 // Deletions that a replica applies while it writes a checkpoint.
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;

@@ -1,6 +1,6 @@
 // Tests nodes that restart with outdated information about each other. The map on a node's disk may be older than the
 // configuration in the meta group's log, and no newer map is available until that group has a leader.
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/world/machine.h"
 #include "tests/test.h"
 #include "tests/unit/node/cluster.h"

@@ -1,8 +1,8 @@
 // Tests that a connection's commands keep their order, database and outcome on their way to the shards.
 #include <regex>
 
-#include "core/base/store_probes.h"
 #include "core/kv/refusal.h"
+#include "core/store/probes.h"
 #include "tests/unit/node/dialogue.h"
 
 using namespace mneme;

@@ -6,11 +6,11 @@
 #include <string>
 #include <vector>
 
-#include "core/base/limits.h"
 #include "core/kv/errors.h"
 #include "core/kv/refusal_sentences.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
+#include "core/store/limits.h"
 #include "tests/unit/kv/support.h"
 #include "tests/unit/shard/support.h"
 

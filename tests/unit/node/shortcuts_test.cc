@@ -1,6 +1,6 @@
 // Tests the ways on which a node saves entries and round trips, and that each gives way when it cannot be right.
-#include "core/base/store_probes.h"
-#include "core/base/tuning.h"
+#include "core/store/probes.h"
+#include "core/store/tuning.h"
 #include "core/transport/client_loads.h"
 #include "tests/unit/node/dialogue.h"
 

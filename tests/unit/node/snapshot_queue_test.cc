@@ -1,5 +1,5 @@
 // Tests that snapshots for a dead node do not hold up those for a live one.
-#include "core/base/tuning.h"
+#include "core/store/tuning.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;

@@ -1,5 +1,5 @@
 // Tests how sorted files reach other nodes as snapshots, and how other nodes replace damaged ones.
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "tests/unit/node/cluster.h"
 #include "tests/unit/storage/support.h"
 

@@ -3,9 +3,9 @@
 // Node 4 holds no replica of the parent, so the tests ask it for the shard map and send it the operators' commands.
 #include <map>
 
-#include "core/base/store_probes.h"
 #include "core/cluster/identity.h"
 #include "core/replica/observer.h"
+#include "core/store/probes.h"
 #include "core/wal/log.h"
 #include "tests/unit/node/cluster.h"
 

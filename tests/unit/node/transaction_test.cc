@@ -1,6 +1,6 @@
 // Tests transactions over several slots: a cluster with one data shard executes them. A larger one borrows their keys,
 // or before cluster version 4 refuses each of them as a whole.
-#include "core/base/store_sites.h"
+#include "core/store/sites.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;

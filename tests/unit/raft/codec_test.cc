@@ -1,7 +1,7 @@
 #include "core/raft/codec.h"
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "tests/test.h"
 
 using namespace mneme;

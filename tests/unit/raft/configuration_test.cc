@@ -3,8 +3,8 @@
 #include "core/raft/configuration.h"
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
 #include "core/raft/text.h"
+#include "core/store/limits.h"
 #include "tests/test.h"
 
 using namespace mneme;

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "tests/test.h"
 #include "tests/unit/raft/random_world.h"
 

@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "tests/test.h"
 #include "tests/unit/raft/random_world.h"
 

@@ -35,7 +35,7 @@
 #include <string>
 #include <vector>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "tests/unit/raft/replica.h"
 
 namespace mneme::raft {

@@ -6,9 +6,9 @@
 #include <stdexcept>
 #include <utility>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
 #include "core/raft/text.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 
 namespace mneme::raft {
 

@@ -6,9 +6,9 @@
 
 #include <map>
 
-#include "core/base/store_probes.h"
 #include "core/kv/stored/verify.h"
 #include "core/kv/table/table.h"
+#include "core/store/probes.h"
 #include "tests/unit/replica/support.h"
 
 using namespace mneme;

@@ -4,7 +4,7 @@
 // machine that has all keys in memory is the model.
 #include <fstream>
 
-#include "core/base/store_sites.h"
+#include "core/store/sites.h"
 #include "tests/unit/kv/old_checkpoint.h"
 #include "tests/unit/kv/stream.h"
 #include "tests/unit/replica/support.h"

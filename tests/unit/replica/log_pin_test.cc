@@ -1,8 +1,8 @@
 // Tests LogPin with a shard that splits: the parent's log is pinned until the split child has a checkpoint.
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
 #include "core/kv/table/table.h"
+#include "core/store/probes.h"
 #include "tests/unit/replica/support.h"
 
 using namespace mneme;

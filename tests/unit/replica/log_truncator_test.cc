@@ -6,7 +6,7 @@
 
 #include <map>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "tests/unit/replica/support.h"
 
 using namespace mneme;

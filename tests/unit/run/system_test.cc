@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "tests/test.h"
 
 using namespace mneme;

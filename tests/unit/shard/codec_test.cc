@@ -1,7 +1,7 @@
 // Tests of the encodings of commands and maps: decoding returns an equal value, and damaged bytes do no harm.
 #include <set>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "tests/unit/shard/random.h"
 #include "tests/unit/shard/support.h"
 

@@ -1,5 +1,5 @@
 // Tests of the commands that change shards: what they refuse, and that late, repeated and reordered ones do no harm.
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "tests/unit/shard/support.h"
 
 using namespace mneme;

@@ -4,7 +4,7 @@
 #include <map>
 #include <set>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 #include "tests/unit/shard/support.h"
 
 using namespace mneme;

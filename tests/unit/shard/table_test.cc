@@ -4,7 +4,7 @@
 #include <map>
 #include <string>
 
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 #include "tests/test.h"
 #include "tests/unit/shard/random.h"
 

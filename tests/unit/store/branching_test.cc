@@ -7,7 +7,7 @@
 #include <map>
 #include <set>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/run.h"
 #include "tests/test.h"

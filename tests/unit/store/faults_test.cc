@@ -1,5 +1,5 @@
 // Ambushes: faults that wait until a node reaches a probe.
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/run.h"
 #include "tests/test.h"
 

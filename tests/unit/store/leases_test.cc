@@ -2,7 +2,7 @@
 // both the oracles and the linearizability checker find them.
 #include <map>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/run.h"
 #include "tests/test.h"
 

@@ -82,7 +82,7 @@ TEST_CASE("each field of Tuning has at most half of its real value in ten of 200
     for (size_t i = 0; i < real.size(); ++i) small[i] += std::min(of_cluster[i], of_scripts[i]) <= real[i] / 2 ? 1 : 0;
   }
   for (size_t i = 0; i < real.size(); ++i) {
-    INFO("field " << i + 1 << " of core/base/tuning.h needs small values in sim/store/plan/limits.cc");
+    INFO("field " << i + 1 << " of core/store/tuning.h needs small values in sim/store/plan/limits.cc");
     CHECK(small[i] >= 10);
   }
 }

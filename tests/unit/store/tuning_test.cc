@@ -13,7 +13,7 @@ namespace {
 // A line for each field that is not Local, with its kind, name and value.
 std::string shared_fields_of(const Tuning& tuning) {
   const auto values = std::bit_cast<std::array<uint64_t, sizeof(Tuning) / 8>>(tuning);
-  std::ifstream header(MNEME_SOURCE_DIR "/core/base/tuning.h");
+  std::ifstream header(MNEME_SOURCE_DIR "/core/store/tuning.h");
   std::string lines;
   size_t fields = 0;
   for (std::string word, name; header >> word;) {

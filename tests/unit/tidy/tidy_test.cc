@@ -59,33 +59,35 @@ void check_layers(const std::string& top, const std::vector<std::string>& layers
 TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
   const std::map<std::string, std::set<std::string>> allowed = {
       {"core/base", {}},
+      {"core/store", {"core/base"}},
       {"core/fiber", {"core/base"}},
       {"core/env", {"core/base", "core/fiber"}},
-      {"core/raft", {"core/base"}},
-      {"core/protocol", {"core/base"}},
+      {"core/raft", {"core/base", "core/store"}},
+      {"core/protocol", {"core/base", "core/store"}},
       {"core/message", {"core/base", "core/fiber", "core/env"}},
-      {"core/storage", {"core/base", "core/fiber", "core/env"}},
-      {"core/script", {"core/base", "core/fiber", "core/protocol"}},
-      {"core/kv", {"core/base", "core/script", "core/storage", "core/protocol", "core/shard"}},
-      {"core/shard", {"core/base"}},
-      {"core/wal", {"core/base", "core/fiber", "core/env", "core/raft"}},
-      {"core/replica", {"core/base", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/wal"}},
-      {"core/cluster", {"core/base", "core/fiber", "core/env", "core/shard"}},
+      {"core/storage", {"core/base", "core/store", "core/fiber", "core/env"}},
+      {"core/script", {"core/base", "core/store", "core/fiber", "core/protocol"}},
+      {"core/kv", {"core/base", "core/store", "core/script", "core/storage", "core/protocol", "core/shard"}},
+      {"core/shard", {"core/base", "core/store"}},
+      {"core/wal", {"core/base", "core/store", "core/fiber", "core/env", "core/raft"}},
+      {"core/replica",
+       {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/wal"}},
+      {"core/cluster", {"core/base", "core/store", "core/fiber", "core/env", "core/shard"}},
       {"core/transport",
-       {"core/base", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard", "core/protocol",
-        "core/replica", "core/cluster"}},
+       {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard",
+        "core/protocol", "core/replica", "core/cluster"}},
       {"core/control",
-       {"core/base", "core/fiber", "core/env", "core/raft", "core/kv", "core/shard", "core/protocol", "core/replica",
-        "core/cluster", "core/transport"}},
+       {"core/base", "core/store", "core/fiber", "core/env", "core/raft", "core/kv", "core/shard", "core/protocol",
+        "core/replica", "core/cluster", "core/transport"}},
       {"core/service",
-       {"core/base", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard", "core/protocol",
-        "core/script", "core/replica", "core/cluster", "core/transport", "core/control"}},
+       {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard",
+        "core/protocol", "core/script", "core/replica", "core/cluster", "core/transport", "core/control"}},
       {"core/node",
-       {"core/base", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard", "core/wal",
-        "core/protocol", "core/replica", "core/cluster", "core/transport", "core/control", "core/service"}},
-      {"core/client", {"core/base", "core/fiber", "core/env", "core/kv", "core/protocol"}},
+       {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard",
+        "core/wal", "core/protocol", "core/replica", "core/cluster", "core/transport", "core/control", "core/service"}},
+      {"core/client", {"core/base", "core/store", "core/fiber", "core/env", "core/kv", "core/protocol"}},
       {"core/backup",
-       {"core/base", "core/fiber", "core/env", "core/storage", "core/kv", "core/shard", "core/protocol",
+       {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/kv", "core/shard", "core/protocol",
         "core/client"}},
       {"net", {"core/base", "core/fiber", "core/env"}},
       {"disk", {"core/base", "core/fiber", "core/env"}},
@@ -96,22 +98,23 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"sim/guest", {"core/base", "core/fiber", "core/env", "core/protocol", "sim/world", "sim/check", "sim/run"}},
       {"sim/examples", {"core/base", "core/fiber", "core/env", "core/message", "cmd/runtime", "sim/run"}},
       {"sim/store",
-       {"core/base",   "core/fiber",    "core/env",     "core/storage", "core/raft",    "core/kv",   "core/shard",
-        "core/wal",    "core/protocol", "core/replica", "core/cluster", "core/service", "core/node", "core/client",
-        "core/backup", "core/script",   "sim/world",    "sim/check",    "sim/faults",   "sim/run"}},
+       {"core/base",   "core/store",  "core/fiber",    "core/env",     "core/storage", "core/raft",    "core/kv",
+        "core/shard",  "core/wal",    "core/protocol", "core/replica", "core/cluster", "core/service", "core/node",
+        "core/client", "core/backup", "core/script",   "sim/world",    "sim/check",    "sim/faults",   "sim/run"}},
       {"cmd/input", {"core/base", "core/env"}},
       {"cmd/common", {"core/base", "sim/run", "cmd/input"}},
+      {"cmd/heap", {"core/base", "core/store", "cmd/common"}},
       {"cmd/sim",
        {"core/base", "core/fiber", "core/env", "sim/world", "sim/check", "sim/faults", "sim/run", "cmd/input",
         "cmd/common", "cmd/explain"}},
       {"cmd/explain", {"core/base", "sim/world", "sim/run", "cmd/common", "cmd/sim"}},
       {"cmd/store",
-       {"core/base", "core/fiber", "core/env", "core/storage", "core/protocol", "core/shard", "core/kv", "core/wal",
-        "core/cluster", "core/service", "core/node", "core/client", "core/backup", "net", "disk", "cmd/input",
-        "cmd/common"}},
+       {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/protocol", "core/shard", "core/kv",
+        "core/wal", "core/cluster", "core/service", "core/node", "core/client", "core/backup", "net", "disk",
+        "cmd/input", "cmd/common", "cmd/heap"}},
       {"cmd/systems",
-       {"core/base", "core/fiber", "sim/world", "sim/run", "sim/guest", "sim/store", "cmd/input", "cmd/common",
-        "cmd/sim"}},
+       {"core/base", "core/store", "core/fiber", "sim/world", "sim/run", "sim/guest", "sim/store", "cmd/input",
+        "cmd/common", "cmd/heap", "cmd/sim"}},
       {"cmd/runtime", {"core/base", "core/fiber", "core/env", "core/message", "net", "disk", "cmd/common"}},
       {"cmd/cmake", {}},
       {"cmd/package", {}},
@@ -146,15 +149,6 @@ TEST_CASE("a folder of core/service includes only those before it", "[tidy]") {
   check_layers("core/service", {".", "transactions", "routing", "clients", "notify", "upkeep", "admin", "frontend"});
 }
 
-TEST_CASE("the generic simulator includes neither the store's probes nor its sites", "[tidy]") {
-  for (const char* folder : {"core/fiber", "core/env", "net", "disk", "sim/world", "sim/faults", "sim/run", "sim/check",
-                             "sim/guest", "cmd/input", "cmd/common", "cmd/sim", "cmd/explain"})
-    for (const fs::path& path : sources(folder)) {
-      INFO(path.string());
-      CHECK_FALSE(text_of(path).contains("#include \"core/base/store_"));
-    }
-}
-
 TEST_CASE("the store computes slots by its placement rules", "[tidy]") {
   for (const char* folder : {"core/kv", "core/replica", "core/control", "core/service", "core/node", "core/backup"})
     for (const fs::path& path : sources(folder)) {
@@ -168,7 +162,7 @@ TEST_CASE("only Rules knows what a cluster version changes", "[tidy]") {
       R"((cluster_version(_|\(\))?|rules(\(\))?(\.|->)version) ([<>]=?|[=!]=) ([1-9]|[\w:]*kVersion|first_version))");
   for (const char* top : {"core", "cmd/store"})
     for (const fs::path& path : sources(top)) {
-      INFO(path.string() << " needs a field in core/base/rules.h");
+      INFO(path.string() << " needs a field in core/store/rules.h");
       CHECK_FALSE(std::regex_search(text_of(path), comparison));
     }
 }

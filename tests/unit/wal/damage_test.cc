@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "core/wal/replay.h"
 #include "core/wal/segment_file.h"
 #include "tests/test.h"

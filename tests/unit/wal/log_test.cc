@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
 #include "core/fiber/scope.h"
+#include "core/store/probes.h"
 #include "tests/test.h"
 #include "tests/unit/wal/world.h"
 

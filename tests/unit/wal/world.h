@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/base/store_probes.h"
 #include "core/env/env.h"
+#include "core/store/probes.h"
 #include "core/wal/log.h"
 #include "tests/unit/wal/memory_disk.h"
 

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "core/base/store_sites.h"
 #include "core/fiber/sync.h"
+#include "core/store/sites.h"
 #include "tests/one_machine.h"
 #include "tests/test.h"
 

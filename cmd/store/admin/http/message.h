@@ -6,7 +6,7 @@
 #include <string_view>
 #include <variant>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::cmd::http {
 

@@ -11,9 +11,9 @@
 #pragma once
 
 #include "core/base/error.h"
-#include "core/base/limits.h"
 #include "core/kv/commands/dump/contents.h"
 #include "core/kv/meter.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv::dump {
 

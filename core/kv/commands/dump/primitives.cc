@@ -7,8 +7,8 @@
 #include <bit>
 
 #include "core/base/bytes.h"
-#include "core/base/limits.h"
 #include "core/kv/commands/sets/member_table.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv::dump {
 

@@ -4,11 +4,11 @@
 #include <cmath>
 #include <utility>
 
-#include "core/base/limits.h"
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/streams/layout.h"
 #include "core/kv/table/deadlines.h"
 #include "core/kv/text.h"
+#include "core/store/limits.h"
 
 namespace mneme::kv {
 

@@ -6,10 +6,10 @@
 #include <set>
 
 #include "core/base/printable.h"
-#include "core/base/store_sites.h"
 #include "core/kv/errors.h"
 #include "core/service/admin/access/password.h"
 #include "core/service/admin/access/replication.h"
+#include "core/store/sites.h"
 
 namespace mneme::node::acl_command {
 

@@ -12,9 +12,9 @@
 #include <set>
 #include <vector>
 
-#include "core/base/ids.h"
 #include "core/raft/configuration.h"
 #include "core/replica/digest_marks.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

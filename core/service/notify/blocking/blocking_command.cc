@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "core/base/limits.h"
 #include "core/kv/commands/blocking.h"
 #include "core/kv/commands/streams/read_arguments.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

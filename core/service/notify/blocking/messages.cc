@@ -1,7 +1,7 @@
 #include "core/service/notify/blocking/messages.h"
 
 #include "core/base/bytes.h"
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

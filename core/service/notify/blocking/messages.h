@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/base/ids.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

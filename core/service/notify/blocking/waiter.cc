@@ -5,13 +5,13 @@
 #include <algorithm>
 #include <forward_list>
 
-#include "core/base/busy_leader.h"
-#include "core/base/store_probes.h"
 #include "core/kv/commands/streams/id.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/elements.h"
 #include "core/service/notify/blocking/waiters.h"
+#include "core/store/busy_leader.h"
+#include "core/store/probes.h"
 
 namespace mneme::node {
 

@@ -1,8 +1,8 @@
 #include "core/service/notify/blocking/waiters.h"
 
-#include "core/base/store_sites.h"
 #include "core/kv/table/table.h"
 #include "core/service/notify/blocking/waiter.h"
+#include "core/store/sites.h"
 
 namespace mneme::node {
 

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "core/base/limits.h"
 #include "core/kv/errors.h"
 #include "core/service/notify/pubsub/relay.h"
 #include "core/service/pattern_budget.h"
+#include "core/store/limits.h"
 
 namespace mneme::node {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/base/store_sites.h"
+#include "core/store/sites.h"
 
 namespace mneme::node {
 

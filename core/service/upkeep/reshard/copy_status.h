@@ -4,8 +4,8 @@
 #include <optional>
 #include <string>
 
-#include "core/base/ids.h"
 #include "core/kv/upkeep/reshard.h"
+#include "core/store/ids.h"
 
 namespace mneme::node {
 

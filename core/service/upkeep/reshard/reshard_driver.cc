@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
-#include "core/base/store_sites.h"
+#include "core/store/probes.h"
+#include "core/store/sites.h"
 #include "core/transport/backoff.h"
 
 namespace mneme::node {

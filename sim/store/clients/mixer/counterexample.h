@@ -13,7 +13,7 @@
 
 #include <functional>
 
-#include "core/base/tuning.h"
+#include "core/store/tuning.h"
 #include "sim/store/model/model.h"
 
 namespace mneme::sim {

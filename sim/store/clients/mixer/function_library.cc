@@ -1,6 +1,6 @@
 #include "sim/store/clients/mixer/function_library.h"
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 
 namespace mneme::sim {
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/mixer/waiters.h"
 
 namespace mneme::sim {

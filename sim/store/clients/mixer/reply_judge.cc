@@ -1,7 +1,7 @@
 #include "sim/store/clients/mixer/reply_judge.h"
 
-#include "core/base/store_probes.h"
 #include "core/kv/table/entry_clock.h"
+#include "core/store/probes.h"
 #include "sim/world/machine.h"
 
 namespace mneme::sim {

@@ -2,7 +2,7 @@
 
 #include <list>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 
 namespace mneme::sim {
 

@@ -2,7 +2,7 @@
 
 #include <fmt/ranges.h>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/model/event_ledger.h"
 
 namespace mneme::sim {

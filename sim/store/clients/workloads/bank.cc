@@ -6,8 +6,8 @@
 //   - A script that exceeds its memory between debit and credit must have no effect.
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
 #include "core/kv/text.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/model/words.h"

@@ -5,7 +5,7 @@
 // (property "collections").
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/transcript.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/model/generator.h"

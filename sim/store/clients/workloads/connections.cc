@@ -4,7 +4,7 @@
 // them. A connection that is reported as killed answers no more.
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/workloads/workload.h"
 
 namespace mneme::sim {

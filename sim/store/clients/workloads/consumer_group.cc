@@ -5,7 +5,7 @@
 // XACK succeeds at most once for a job, and that each job without an XACK is pending or unread in the end.
 #include <fmt/format.h>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/workloads/job_ledger.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/world/world.h"

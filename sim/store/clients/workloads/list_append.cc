@@ -9,8 +9,8 @@
 
 #include <set>
 
-#include "core/base/store_probes.h"
 #include "core/kv/text.h"
+#include "core/store/probes.h"
 #include "sim/check/models/built_in.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/world/world.h"

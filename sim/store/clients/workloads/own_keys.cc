@@ -5,7 +5,7 @@
 #include <fmt/format.h>
 
 #include "core/base/hash.h"
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/mixer/mixer.h"
 #include "sim/store/clients/workloads/workload.h"
 

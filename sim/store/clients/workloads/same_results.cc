@@ -1,6 +1,6 @@
 #include "sim/store/clients/workloads/same_results.h"
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/workloads/shortcuts.h"
 
 namespace mneme::sim {

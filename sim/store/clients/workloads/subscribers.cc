@@ -8,7 +8,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/workloads/message_ledger.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/world/world.h"

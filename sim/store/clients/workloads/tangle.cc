@@ -1,6 +1,6 @@
 #include "sim/store/clients/workloads/tangle.h"
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/workloads/same_results.h"
 #include "sim/store/plan/limits.h"
 

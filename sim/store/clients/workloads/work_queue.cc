@@ -9,7 +9,7 @@
 
 #include <vector>
 
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/workloads/job_ledger.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/world/world.h"

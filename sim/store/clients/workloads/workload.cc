@@ -5,7 +5,7 @@
 #include <deque>
 
 #include "core/base/hash.h"
-#include "core/base/store_probes.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/client_process.h"
 #include "sim/world/world.h"
 

@@ -5,8 +5,8 @@
 // Call all functions in a fiber of the world.
 #pragma once
 
-#include "core/base/tuning.h"
 #include "core/fiber/sync.h"
+#include "core/store/tuning.h"
 #include "sim/store/cluster/disks/guarded_disk.h"
 #include "sim/store/model/finding.h"
 

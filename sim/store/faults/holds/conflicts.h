@@ -14,7 +14,7 @@
 // They use only legal means: commands, faults of the network, and BUGGIFY sites.
 #pragma once
 
-#include "core/base/store_sites.h"
+#include "core/store/sites.h"
 #include "sim/store/faults/faults.h"
 
 namespace mneme::sim {

@@ -1,7 +1,7 @@
 // Adds up again what a node keeps running sums of, and compares each result with the sum and with its bound.
 //
 // A node decides by these sums when to evict, flush and refuse, so a wrong one shows to clients only after days.
-// Recount reads private members (core/base/recount.h) and changes nothing. Use it between the turns of the node's
+// Recount reads private members (core/store/recount.h) and changes nothing. Use it between the turns of the node's
 // fibers.
 
 #include "core/kv/table/demand.h"

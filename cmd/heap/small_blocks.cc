@@ -1,4 +1,4 @@
-#include "cmd/common/small_blocks.h"
+#include "cmd/heap/small_blocks.h"
 
 #include <sys/mman.h>
 

@@ -1,4 +1,4 @@
-#include "cmd/common/long_blocks.h"
+#include "cmd/heap/long_blocks.h"
 
 #include <malloc.h>
 

@@ -10,7 +10,7 @@
 #include <cstddef>
 #include <mutex>
 
-#include "core/base/limits.h"
+#include "core/store/limits.h"
 
 namespace mneme::cmd {
 

@@ -7,10 +7,9 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace mneme::limits {
+#include "core/base/units.h"
 
-inline constexpr size_t kKiB = 1024;
-inline constexpr size_t kMiB = 1024 * kKiB;
+namespace mneme::limits {
 
 // Commands.
 inline constexpr size_t kMaxKeyBytes = 64 * kKiB - 1;
@@ -38,7 +37,6 @@ inline constexpr size_t kMaxSexpDepth = 32;
 // Connections.
 inline constexpr size_t kMaxBatchCommands = 1024;            // commands of one connection that are executed at once
 inline constexpr size_t kFullBatchBytes = 512 * kKiB;        // such a batch is executed before more is parsed
-inline constexpr size_t kReadChunkBytes = 64 * kKiB;         // read from a stream in one call
 inline constexpr size_t kKeptClientBufferBytes = 32 * kKiB;  // memory that a client's empty read buffer may keep
 inline constexpr size_t kKeptPeerBufferBytes = 16 * kKiB;    // the same for a peer's; a node may have hundreds of peers
 inline constexpr size_t kMaxReplyBytes = 64 * kMiB;          // replies of one batch; further reads get an error
@@ -85,10 +83,8 @@ inline constexpr size_t kMaxPeerQueueBytes = 32 * kMiB;    // queued for one pee
 inline constexpr size_t kMaxForwards = 4096;               // requests of other nodes that a node serves at a time
 inline constexpr size_t kForwardPieceBytes = 8 * kMiB;     // of the reply to such a request, in one frame
 inline constexpr size_t kSnapshotChunkBytes = 256 * kKiB;
-inline constexpr size_t kMaxGroupReplicas = 64;   // replicas of a Raft group, and nodes that --cluster can name
-inline constexpr size_t kMaxUnprovenPeers = 256;  // connections that have not proven the cluster secret yet
-inline constexpr size_t kMinSecretBytes = 32;     // of a cluster secret; an eavesdropper can try guesses offline
-inline constexpr size_t kMaxSecretBytes = 1024;
+inline constexpr size_t kMaxGroupReplicas = 64;          // replicas of a Raft group, and nodes that --cluster can name
+inline constexpr size_t kMaxUnprovenPeers = 256;         // connections that have not proven the cluster secret yet
 inline constexpr uint64_t kTermEnd = uint64_t{1} << 48;  // terms and log indexes in messages are smaller
 
 // Clusters and shards.
@@ -100,7 +96,6 @@ inline constexpr size_t kMaxRackBytes = 64;
 inline constexpr size_t kMaxMapBytes = 256 * kMiB;  // an encoded shard map; far more than the other bounds allow
 
 // Write-ahead log.
-inline constexpr size_t kSectorBytes = 512;  // the unit that a disk writes completely or not at all
 inline constexpr size_t kBlockBytes = 4096;  // the unit in which disks and file systems lose data
 inline constexpr size_t kMaxFrameBytes = 32 * kMiB;
 inline constexpr size_t kSegmentBytes = 64 * kMiB;

@@ -4,12 +4,12 @@
 // (sim/store/plan/limits.cc). The store must be safe with any values from 1, or 1 ms. Code reads Env::tuning.
 #pragma once
 
-#include "core/base/limits.h"
+#include "core/base/default_tuning.h"
 #include "core/base/time.h"
+#include "core/store/limits.h"
 
 namespace mneme {
 
-// Programs initialise the fields by name and in this order, so add new ones only.
 struct Tuning {
   // Each node may have its own value, and a release may change it.
   template <class T>
@@ -211,5 +211,8 @@ struct Tuning {
   Local<size_t> evicted_keys = 1024;                // in one round of eviction
   Local<size_t> copied_bytes = 256 * limits::kKiB;  // that a node sends to the staged shards of a reshard at once
 };
+
+inline constexpr Tuning kRealTuning;
+inline const bool kTuningIsRegistered = register_default_tuning(kRealTuning);
 
 }  // namespace mneme

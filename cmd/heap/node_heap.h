@@ -3,8 +3,8 @@
 // `ulimit -d` counts all writable pages, so under that limit freed memory is also unmapped.
 #pragma once
 
-#include "cmd/common/long_blocks.h"
-#include "cmd/common/small_blocks.h"
+#include "cmd/heap/long_blocks.h"
+#include "cmd/heap/small_blocks.h"
 
 namespace mneme::cmd {
 

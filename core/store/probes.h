@@ -1,4 +1,4 @@
-// The store's probes (chance.h). The generic simulator does not include this file: it knows the registered names.
+// The store's probes (core/base/chance.h). The harness knows only the registered names.
 #pragma once
 
 #include "core/base/chance.h"

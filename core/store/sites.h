@@ -1,4 +1,4 @@
-// The store's random decisions and BUGGIFY sites (chance.h). The generic simulator does not include this file.
+// The store's random decisions and BUGGIFY sites (core/base/chance.h).
 #pragma once
 
 #include "core/base/chance.h"

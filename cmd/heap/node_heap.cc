@@ -1,4 +1,4 @@
-#include "cmd/common/node_heap.h"
+#include "cmd/heap/node_heap.h"
 
 #include <malloc.h>
 #include <sys/resource.h>
