@@ -22,6 +22,26 @@ namespace {
 constexpr std::string_view kLastLine = "# end of the case";
 constexpr size_t kMaxPlanLineBytes = 4096;
 
+// Options that the case files of earlier releases name. Only case files can use these names.
+struct FormerOption {
+  std::string_view former;
+  std::string_view name;  // empty: the option is gone, and its value is ignored
+};
+constexpr FormerOption kFormerOptions[] = {
+    {"delusions", "isolations_with_slow_clock"},
+    {"exact_excuses", ""},
+    {"exiles", "isolations_until_checkpoint"},
+    {"related", ""},
+};
+
+// The option that a case means by `written`; nothing if it is gone. A system may have its own option of a former name.
+std::optional<std::string_view> option_meant_by(std::string_view written, const sim::OptionTable& table) {
+  const auto* const row = std::ranges::find(kFormerOptions, written, &FormerOption::former);
+  if (row == std::end(kFormerOptions) || table.has(written)) return written;
+  if (row->name.empty()) return std::nullopt;
+  return table.has(row->name) ? row->name : written;
+}
+
 std::string option_line(const sim::OptionSpec& spec, int64_t value) {
   const std::string text = spec.text(value);
   return spec.named() ? fmt::format("{} = \"{}\"\n", spec.name, text) : fmt::format("{} = {}\n", spec.name, text);
@@ -50,7 +70,9 @@ Result<void> read_options(const toml::node& node, sim::Options& options) {
     auto number = value.value_exact<int64_t>();
     auto text = value.value_exact<std::string>();
     if (!number && !text) return wrong(value, fmt::format("{} must be a whole number or text in quotes", name.str()));
-    if (auto set = set_option(options, name.str(), text ? *text : std::to_string(*number)); !set)
+    const auto meant = option_meant_by(name.str(), options.table());
+    if (!meant) continue;
+    if (auto set = set_option(options, *meant, text ? *text : std::to_string(*number)); !set)
       return wrong(value, set.error().message, ErrorCode::kUnsupported);
   }
   return {};

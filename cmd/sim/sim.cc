@@ -171,7 +171,6 @@ void add_sim(CLI::App& app, Run& run, const Harness& harness) {
   sim->add_flag("--verify", flags->verify, "run every seed twice and compare the trace hashes");
   sim->add_option("--branch", flags->branch, "fork up to this many more runs per seed, at rare events")
       ->capture_default_str();
-  sim->add_flag("--guided")->description("has no effect; accepted for older scripts")->needs("--branch");
   sim->add_flag("--black-box-only", flags->black_box_only, "check only what clients see, not the state of the servers");
   sim->add_option("--out", flags->out, "directory for the case files of failures")
       ->check(local_path())

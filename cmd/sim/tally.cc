@@ -120,9 +120,6 @@ nlohmann::ordered_json to_json(const Tally& t, const sim::Recipe& recipe, const 
   out["sometimes"] = nlohmann::ordered_json::object();
   for (Probe probe : recipe.system->probes)
     out["sometimes"][std::string(name_of(probe))] = t.probes[static_cast<size_t>(probe)];
-  for (const auto& [probe, name] : recipe.system->former_probe_names)
-    if (std::ranges::count(recipe.system->probes, probe) > 0)
-      out["sometimes"][std::string(name)] = t.probes[static_cast<size_t>(probe)];
   return out;
 }
 

@@ -99,7 +99,6 @@ void add_inspect(CLI::App& app, Run& run) {
 
   CLI::App* manifest =
       inspect->add_subcommand("manifest", "Print a checkpoint: its position, its counts and its sorted files");
-  manifest->alias("checkpoint");
   describe_path(*manifest, run, "a checkpoint file, or the directory of a group",
                 {"checkpoint-", "a checkpoint file", "checkpoints",
                  with_file([](env::File& file) { return node::inspect_manifest(file, print_inspected); })});

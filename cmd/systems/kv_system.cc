@@ -10,13 +10,6 @@ namespace mneme::cmd {
 
 namespace {
 
-// Probes that the field "sometimes" also has under the name of an earlier release.
-constexpr std::pair<Probe, std::string_view> kFormerProbeNames[] = {
-    {Probe::leader_quiesced, "leader_rested"},
-    {Probe::follower_quiesced, "follower_rested"},
-    {Probe::quiescence_ended, "rest_ended"},
-    {Probe::lagging_group_rewritten, "laggard_rewritten"}};
-
 // Describes the options on which the number of events and operations depends most: the heartbeat and the mix of
 // operations. Each seed draws from the ranges.
 std::string workload(const sim::Options& options) {
@@ -55,8 +48,7 @@ sim::SystemKind kv_system() {
           .servers = [](const sim::Options& options) { return sim::fault_targets(options, 0).servers; },
           .probes = kCoreProbes,
           .workload = workload,
-          .combine = sim::combine_writes,
-          .former_probe_names = kFormerProbeNames};
+          .combine = sim::combine_writes};
 }
 
 }  // namespace mneme::cmd

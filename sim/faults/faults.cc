@@ -130,8 +130,6 @@ void Faults::apply(const Fault& fault) {
   if (!dynamic_cast<const Ambush*>(&fault)) {
     world_.trace().add_struck(words_of(fault, world_.now()));
     if (!dynamic_cast<const LastingFault*>(&fault) || !lasting_fault()) note_end(fault);
-    std::erase_if(lasting_, [this](const auto& one) { return one.first <= world_.now(); });
-    lasting_.emplace_back(world_.now() + fault.duration, fault.kind);
   }
   if (world_.trace().recording()) {
     const bool waits = dynamic_cast<const Ambush*>(&fault) != nullptr;
@@ -150,13 +148,6 @@ void Faults::note_end(const Fault& fault) {
 void Faults::begin_lasting(const LastingFault& fault) {
   sick_ = std::static_pointer_cast<const LastingFault>(fault.shared_from_this());
   sick_until_ = world_.now() + fault.duration;
-}
-
-const FaultKind* Faults::under_way() const {
-  const FaultKind* newest = nullptr;
-  for (const auto& [end, kind] : lasting_)
-    if (end > world_.now()) newest = kind;
-  return newest;
 }
 
 WorldTime Faults::until(const Fault& fault) {

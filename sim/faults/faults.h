@@ -38,8 +38,6 @@ class FaultHost {
   virtual bool may_evict(uint32_t) const { return true; }
   // Whether the server leads others now; true if the system does not tell.
   virtual bool leads(uint32_t) const { return true; }
-  // A number for the kind of long operation in which the server takes part, such as a move of a replica; 0: none.
-  virtual uint64_t operation_of(uint32_t) const { return 0; }
 };
 
 // A fault that an ambush ends in.
@@ -146,8 +144,6 @@ class Faults {
   WorldTime others_over_at() const { return others_over_at_; }
   // The lasting fault that is under way; null: there is none.
   const LastingFault* lasting_fault() const { return !ended_ && world_.now() <= sick_until_ ? sick_.get() : nullptr; }
-  // The kind of the newest fault that is not over; null: there is none.
-  const FaultKind* under_way() const;
 
   // For faults.
   World& world() { return world_; }
@@ -227,8 +223,7 @@ class Faults {
   WorldTime others_over_at_ = 0;
   std::shared_ptr<const LastingFault> sick_;  // the last one that has begun
   WorldTime sick_until_ = 0;
-  std::vector<std::pair<WorldTime, const FaultKind*>> lasting_;  // ends and kinds of faults, the newest last
-  std::vector<Started> started_;                                 // by server
+  std::vector<Started> started_;  // by server
   std::vector<Laid> ambushes_;
   std::vector<std::shared_ptr<const GapAmbush>> gap_ambushes_;
   std::vector<Sprung> sprung_;  // about to strike

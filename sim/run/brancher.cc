@@ -33,20 +33,10 @@ void Brancher::reached(Probe probe, uint32_t actor) {
   if (taken_ < recipe_.branches.size()) {
     const Branch& next = recipe_.branches[taken_];
     due_ |= window >= next.window && next.machine == machine() && next.probe == branch_word(name_of(probe));
-  } else if (hooks_.branch && is_rare(probe, actor, window)) {
+  } else if (hooks_.branch && world.trace().times_reached(probe) == 1) {
     if (first_.empty()) place_ = {window, machine(), branch_word(name_of(probe))};
     first_.push_back(probe);
   }
-}
-
-bool Brancher::is_rare(Probe probe, uint32_t actor, uint64_t window) {
-  if (!hooks_.novelty) return faults_.world().trace().times_reached(probe) == 1;
-  if (in_branch_ || !faults_.striking() || actor == 0 || actor > faults_.targets().servers) return false;
-  // A replay branches at the probe's first occurrence in the window, so later occurrences cannot be used.
-  if (std::exchange(next_window_[{actor, probe}], window + 1) > window) return false;
-  const uint64_t server = fold(faults_.host().leads(actor), faults_.host().operation_of(actor) << 1);
-  const FaultKind* fault = faults_.under_way();
-  return hooks_.novelty->meet(mix(fold(fold(server, static_cast<uint64_t>(probe)), fault ? fault->number : 0)));
 }
 
 void Brancher::event_begins(uint64_t number, uint64_t hash) {
@@ -69,7 +59,6 @@ void Brancher::event_begins(uint64_t number, uint64_t hash) {
 
 void Brancher::take(const Branch& branch) {
   World& world = faults_.world();
-  in_branch_ = true;
   const std::string name = to_text({branch});
   world.trace().record(0, "world", "branch " + name);
   world.branch(xxh3(as_bytes(name)));

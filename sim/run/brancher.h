@@ -5,8 +5,6 @@
 // drawn anew, unless the recipe has a written plan.
 #pragma once
 
-#include <map>
-
 #include "sim/faults/faults.h"
 #include "sim/run/run.h"
 
@@ -27,7 +25,6 @@ class Brancher {
 
  private:
   void reached(Probe probe, uint32_t actor);
-  bool is_rare(Probe probe, uint32_t actor, uint64_t window);
   void event_begins(uint64_t number, uint64_t hash);
   void take(const Branch& branch);
 
@@ -41,9 +38,6 @@ class Brancher {
   bool due_ = false;          // the run has reached the place of the recipe's next branch
   Branch place_;              // where the run has reached the first probe of first_
   bool asks_ = true;
-  bool in_branch_ = false;  // the run has taken a branch, so its situations do not count any more
-  // By server and probe: the earliest window in which a situation counts again.
-  std::map<std::pair<uint32_t, Probe>, uint64_t> next_window_;
   bool redrawn_;  // there is nothing more to do for Recipe::redraw
 };
 

@@ -2,8 +2,7 @@
 //
 // A moment is rare if the run reaches a rare probe for the first time. A system says which of its listed probes are
 // rare (register_rare_probes()). Named probes (core/base/chance.h) all count as rare, and share the branches of a run
-// equally. So a run's branches depend on nothing but the run. With RunHooks::novelty, earlier runs decide what is rare
-// instead (novelty.h).
+// equally. So a run's branches depend on nothing but the run.
 #pragma once
 
 #include <compare>
@@ -53,8 +52,6 @@ class Energy {
   // Returns how many branches to make at an event if the run has just reached these probes for the first time, and
   // deducts them from the energy.
   uint64_t spend(std::span<const Probe> reached_first);
-  // Returns the number of branches for a new situation, and deducts it: 1, or 0 if no energy is left.
-  uint64_t spend_one() { return left_ == 0 ? 0 : (--left_, 1); }
 
  private:
   uint64_t worth(Probe probe) const;

@@ -14,7 +14,6 @@
 #include "sim/faults/fault.h"
 #include "sim/run/branching.h"
 #include "sim/run/inspector.h"
-#include "sim/run/novelty.h"
 #include "sim/world/options.h"
 #include "sim/world/world.h"
 
@@ -117,8 +116,6 @@ struct RunHooks {
   // and there is no finding yet. Returns n to take the nth branch at this place, or 0 to go on without one. May fork
   // the process and return different values in both.
   std::function<uint64_t(const Branch& place, std::span<const Probe> first)> branch;
-  // If not null, `branch` is called after new situations instead, and the run's situations are counted here.
-  Novelty* novelty = nullptr;
   WorldTime until = INT64_MAX;  // end the run at this time if faults still strike then; see RunResult::cut
   bool black_box = true;        // use the linearizability checker
   bool white_box = true;        // use the oracles that observe the servers
@@ -167,8 +164,6 @@ struct SystemKind {
   std::function<ClientOperation(std::span<const ClientOperation>)> combine = {};
   // Runs have real processes (sim/guest), so they cannot be forked, and their events cost far more.
   bool has_guests = false;
-  // Probes that reports in JSON also have under the name of an earlier release.
-  std::span<const std::pair<Probe, std::string_view>> former_probe_names = {};
 
   Recipe recipe(uint64_t seed = 1) const { return {this, name, seed, Options(*options)}; }
 };

@@ -76,8 +76,6 @@ class OptionTable {
   explicit OptionTable(std::initializer_list<std::span<const OptionSpec>> groups, Reconcile reconcile = {});
   void add(const OptionSpec& spec);  // no two options have the same name
   void replace(const OptionSpec& spec) { specs_[places_.at(spec.name)] = &spec; }
-  // Lets users also write `former`, a name that an earlier release had for the option. `former` outlives the table.
-  void add_former_name(std::string_view former, std::string_view name) { places_.emplace(former, places_.at(name)); }
   bool has(std::string_view name) const { return places_.contains(name); }
 
   size_t size() const { return specs_.size(); }

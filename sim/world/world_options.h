@@ -31,7 +31,6 @@ namespace mneme::sim {
   X(schedule, compute, "us", 0, 10000, 0, 20, "CPU time of a fiber's turn on a server")                                \
   X(schedule, rarely, "ppm", 0, 1000000, 0, 500000, "share of BUGGIFY sites that are enabled")                         \
   X(schedule, stack, "KiB", 128, 65536, 128, 128, "size of a fiber's stack")                                                    \
-  X(faults, related, "percent", 0, 100, 0, 0, "has no effect; accepted for older cases and scenarios")                 \
   X(properties, heal_timeout, "ms", 1000, 600000, 20000, 20000, "virtual time in which a healed system must recover") \
   X(disk, file_system, "posix|ext4", 0, 1, 0, 0, "what survives a power loss without a sync; stock programs get ext4") \
   X(schedule, work_time, "percent", 0, 1000000, 100, 100, "share of its reported work for which a server is busy")

@@ -234,7 +234,6 @@ def inspects(binary, data, released):
     manifest = next(path for path in used if path.parent.name == "group-2")
     files = [path for path in used if path.name.startswith("group-2-")]
     require("manifest, format version 6" in output("manifest", manifest), "inspect shows the version")
-    require(output("checkpoint", manifest) == output("manifest", manifest), "checkpoint is another name of manifest")
     require("checkpoint with the whole state" in output("manifest", released / "group-2"), "it reads old checkpoints")
     entries = "".join(output("file", file, "--entries") for file in files)
     for expected in (r'head "odd\x0a\x1b[31m\xff": string "say \"hi\"", version', r'expiry "odd\x0a', 'hash "a"="b"',

@@ -17,6 +17,7 @@ import tomllib
 GOLDEN = pathlib.Path(__file__).resolve().parents[1] / "golden/released"
 VIOLATED, NOT_REPRODUCED = 1, 5
 RENAMED = {"delusions": "isolations_with_slow_clock", "exiles": "isolations_until_checkpoint"}
+GONE = {"exact_excuses", "related"}  # options that are ignored
 # The keys of a case that describe its result or the file, and not its run.
 RESULT = {"format", "build", "property", "trace_hash", "cpu_ms", "faults", "operations"}
 
@@ -43,7 +44,8 @@ def case_opens_whole(path, folder):
     require(done.returncode == 0, "the case can be kept", done)
     released, kept = (tomllib.loads(one.read_text(encoding="utf-8")) for one in (path, next(folder.iterdir())))
     for name, value in released.pop("options").items():
-        require(kept["options"].get(RENAMED.get(name, name)) == value, f"{name} is {value}", done)
+        expected = None if name in GONE else value
+        require(kept["options"].get(RENAMED.get(name, name)) == expected, f"{name} is {expected}", done)
     for name, lines in released.pop("plan", {}).items():
         require(has_all_words(kept["plan"][name], lines), f"the plan has the {name} {lines}", done)
     for name in released.keys() - RESULT:

@@ -57,9 +57,9 @@ def failing_branches_replay(mneme, cases):
             "a seed counts as failed once, for its own run or for its branches", done)
     require(0 < result["branches_cpu_s"] < result["cpu_s"], "the CPU time of branches is part of the total", done)
     require(result["trace_hash"] == plain["trace_hash"], "branches do not change the trace hash of own runs", done)
-    require(found(mneme, cases, "--branch", str(ENERGY), "-j3", "--guided")[0]["branches_trace_hash"] ==
+    require(found(mneme, cases, "--branch", str(ENERGY), "-j3")[0]["branches_trace_hash"] ==
             result["branches_trace_hash"],
-            "runs branch at the same events with any number of processes, and --guided has no effect", done)
+            "runs branch at the same events with any number of processes", done)
 
     for failure in branched:
         by_case = run(mneme, "replay", failure["case"])

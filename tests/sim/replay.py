@@ -119,11 +119,10 @@ def log_chooses_servers_and_levels(mneme, case):
         require(done.returncode == USAGE and "write node=N or node=N:LEVEL" in done.stderr, f"{wrong} is refused", done)
 
 
-def former_names_keep_their_meaning(mneme, case):
-    for former, name in (("delusions", "isolations_with_slow_clock"), ("exiles", "isolations_until_checkpoint")):
-        old, new, none = (run(mneme, "replay", case, "--plan", "--set", setting)
-                          for setting in (f"{former}=9", f"{name}=9", f"{name}=0"))
-        require(old.returncode != USAGE and old.stdout == new.stdout != none.stdout, f"{former} is {name}", old)
+def former_names_are_only_for_case_files(mneme, case):
+    for former in ("delusions", "exact_excuses", "exiles", "related"):
+        done = run(mneme, "replay", case, "--plan", "--set", f"{former}=1")
+        require(done.returncode == USAGE and f"unknown option '{former}'" in done.stderr, f"{former} is refused", done)
 
 
 def branches_can_leave_at_an_event(mneme):
@@ -209,7 +208,7 @@ def main():
         until_ends_only_longer_runs(sys.argv[1], case)
         traces_have_levels_and_filters(sys.argv[1], case)
         log_chooses_servers_and_levels(sys.argv[1], case)
-        former_names_keep_their_meaning(sys.argv[1], case)
+        former_names_are_only_for_case_files(sys.argv[1], case)
         branches_can_leave_at_an_event(sys.argv[1])
         stories_have_about_100_lines(sys.argv[1])
         plans_are_printed(sys.argv[1])

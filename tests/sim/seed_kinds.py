@@ -29,7 +29,7 @@ assert kind_and_hash(seed, "--trace") == (kind, drill), "a flag that observes se
 assert kind_and_hash(seed, "--scenario", kind) == kind_and_hash(seed, "--set", f"kind={kind}") == (None, drill)
 cluster = kind_and_hash(seed, "--set", "kind=cluster")
 assert cluster[1] != drill
-assert kind_and_hash(seed, "--set", "exact_excuses=1") == cluster, "any option selects a cluster"
+assert kind_and_hash(seed, "--set", "specification=1") == cluster, "any option selects a cluster"
 with tempfile.TemporaryDirectory() as folder:
     case = pathlib.Path(folder, "bare.case")
     case.write_text(f"format = 1\nseed = {seed}\n")

@@ -124,7 +124,6 @@ bool KvDamage::has_latent_damage(uint32_t n) const {
 }
 
 std::optional<Probe> KvDamage::excuse_for_end(uint32_t n, std::string_view message) const {
-  if (options_[KvOption::exact_excuses] == 0 && any_damaged_) return Probe::excused_majority_damaged;
   const Disk& disk = disks_[n - 1];
   auto is_here = [&](ReplicaId replica) { return nodes_.machine_of(replica.node()) == n; };
   auto is_only_copy = [&](GroupId group) {

@@ -65,7 +65,6 @@ class KvDamage {
   //   excused_only_copy_damaged  the log or a checkpoint, and the machine has all voters of a group concerned
   //   excused_log_damaged_twice  the log, and both copies of its anchor are damaged, too
   //   excused_stray_write        any message, after the disk has silently lost or misplaced writes
-  // The option exact_excuses=0 replaces these rules with a lax one, to measure what they add.
   std::optional<Probe> excuse_for_end(uint32_t machine, std::string_view message) const;
   // A sentence if a node has begun a repair although no disk was damaged. Repairs hide the bugs that cause them.
   Violation false_alarm() const;

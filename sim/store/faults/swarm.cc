@@ -184,8 +184,6 @@ OptionTable make_kv_option_table(OptionTable::Reconcile reconcile) {
   table.replace(kDuration);
   table.replace(kWorkTime);
   add_options(table, kv_fault_kinds());
-  table.add_former_name("delusions", "isolations_with_slow_clock");
-  table.add_former_name("exiles", "isolations_until_checkpoint");
   return table;
 }
 

@@ -92,7 +92,6 @@ namespace mneme::sim {
   X(properties, procedures, "", 0, 1000, 0, 0, "scripts of operators that are played, each on a new cluster")          \
   X(properties, bulk_keys, "", 10, 100000, 10, 300, "keys that are loaded before those operations", kMagnitudes)       \
   X(properties, specification, "", 0, 1, 1, 1, "1: each step of a replica must follow the specification of Raft")      \
-  X(properties, exact_excuses, "", 0, 1, 1, 1, "0: once any disk was damaged, any node may end as corrupt")            \
   X(properties, memory_allowance, "KiB", 0, 1048576, 8192, 8192, "what a node may allocate beyond twice its memory")   \
   X(properties, longest_turn, "ms", 0, 600000, 0, 0, "time for which a node may compute without a break; 0: any")      \
   X(properties, longest_wait, "ms", 0, 600000, 0, 0, "work of a replica until it applies the next entry; 0: any")      \

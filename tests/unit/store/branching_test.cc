@@ -90,23 +90,6 @@ TEST_CASE("a branch is its run up to its event and another one from then on, in 
   }
 }
 
-TEST_CASE("with a table of situations, a run offers branches only at new ones", "[scenarios]") {
-  const auto novelty = std::make_unique<Novelty>();
-  for (uint64_t runs = 0; runs < Novelty::kCountingRuns; ++runs) novelty->begin_run();
-  auto count_offers = [&] {
-    int offers = 0;
-    auto decline = [&](const Branch&, std::span<const Probe>) -> uint64_t {
-      ++offers;
-      return 0;
-    };
-    novelty->begin_run();
-    REQUIRE(run_kv(recipe_of(1), {.branch = decline, .novelty = novelty.get()}).has_value());
-    return offers;
-  };
-  CHECK(count_offers() > 0);
-  CHECK(count_offers() == 0);
-}
-
 TEST_CASE("a branch keeps its place if earlier operations are left out", "[scenarios]") {
   size_t kept = 0;
   for (const uint64_t seed : kSeedsWithPlaces) {
