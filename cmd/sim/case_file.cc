@@ -25,13 +25,12 @@ constexpr size_t kMaxPlanLineBytes = 4096;
 // Options that the case files of earlier releases name. Only case files can use these names.
 struct FormerOption {
   std::string_view former;
-  std::string_view name;  // empty: the option is gone, and its value is ignored
+  std::string_view name;     // empty: the option is gone, and its value is ignored
+  int64_t most = INT64_MAX;  // a higher value counts as this one
 };
 constexpr FormerOption kFormerOptions[] = {
-    {"delusions", "isolations_with_slow_clock"},
-    {"exact_excuses", ""},
-    {"exiles", "isolations_until_checkpoint"},
-    {"related", ""},
+    {"delusions", "isolations_with_slow_clock"}, {"exact_excuses", ""}, {"exiles", "isolations_until_checkpoint"},
+    {"previous_release", "previous_release", 1}, {"related", ""},
 };
 
 // The option that a case means by `written`; nothing if it is gone. A system may have its own option of a former name.
@@ -72,6 +71,8 @@ Result<void> read_options(const toml::node& node, sim::Options& options) {
     if (!number && !text) return wrong(value, fmt::format("{} must be a whole number or text in quotes", name.str()));
     const auto meant = option_meant_by(name.str(), options.table());
     if (!meant) continue;
+    const auto* const former = std::ranges::find(kFormerOptions, name.str(), &FormerOption::former);
+    if (number && former != std::end(kFormerOptions)) number = std::min(*number, former->most);
     if (auto set = set_option(options, *meant, text ? *text : std::to_string(*number)); !set)
       return wrong(value, set.error().message, ErrorCode::kUnsupported);
   }

@@ -123,6 +123,12 @@ def former_names_are_only_for_case_files(mneme, case):
     for former in ("delusions", "exact_excuses", "exiles", "related"):
         done = run(mneme, "replay", case, "--plan", "--set", f"{former}=1")
         require(done.returncode == USAGE and f"unknown option '{former}'" in done.stderr, f"{former} is refused", done)
+    older = f"{case}.older"
+    with open(case) as new, open(older, "w") as old:
+        text = re.sub(r"(?m)^previous_release = .*\n", "", new.read())
+        old.write(text.replace("[options]\n", "[options]\nprevious_release = 3\n"))
+    done = run(mneme, "replay", older, "--options")
+    require(re.search(r"previous_release = 1\b", done.stdout), "the last release stands for an older one", done)
 
 
 def branches_can_leave_at_an_event(mneme):
