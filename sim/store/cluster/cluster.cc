@@ -42,10 +42,7 @@ void KvCluster::make_config(uint32_t n) {
   node::Config& config = servers_[n - 1].config;
   config.listen = nodes_.address(n);
   if (n <= founders) servers_[n - 1].installed_version -= static_cast<uint32_t>(options_[KvOption::previous_release]);
-  if (options_[KvOption::old_entries] != 0) {
-    servers_[n - 1].installed_version = kLeastPeerClusterVersion;
-    config.entry_version = kVersionOfFlatValues;
-  }
+  if (options_[KvOption::old_entries] != 0) servers_[n - 1].installed_version = kLeastPeerClusterVersion;
   config.id = NodeId();
   if (n <= founders && options_[KvOption::discovery] != 0 && founders > 1 && !external_node) {
     config.advertise = config.listen;
@@ -168,6 +165,8 @@ void KvCluster::boot(uint32_t n) {
   if (damage_.is_wiped(n) && !nodes_.is_replaced(n) && !server.config.founders.empty())
     name_founders(server.config, nodes_, n);
   server.config.cluster_version = server.installed_version;
+  const bool has_old_entries = options_[KvOption::old_entries] != 0 && server.installed_version < kClusterVersion;
+  server.config.entry_version = has_old_entries ? kVersionOfFlatValues : 0;
   server.config.can_encrypt = rules_of(server.installed_version).encrypted_frames;
   server.asked = false;
   server.disk_errors = machine.disk().errors();
