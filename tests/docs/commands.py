@@ -49,7 +49,8 @@ def commands_of(page, binary):
     for line in "".join(BLOCK.findall(text)).splitlines():
         if line.startswith("script/install"):
             build = shlex.quote(os.path.dirname(binary))
-            commands.append(f"cmake --install {build} --component harness --prefix {line.partition('#')[0].split()[-1]}")
+            prefix = line.partition("#")[0].split()[-1]
+            commands.append(f"cmake --install {build} --component harness --prefix {prefix}")
         elif line.startswith("script/image"):
             commands.append(f"{shlex.quote(str(ROOT))}/{line}")
         elif "# fails: " in line:

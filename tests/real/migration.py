@@ -258,7 +258,7 @@ def passwords_and_tls(binary):
     run_import(node, redis.url, "--timeout", url, code=2, says="--timeout")
     run_import(node, url, code=69, says="certificate")
     run_import(node, url, "--source-tls-ca", authority.certificate, "--source-tls-cert", certificate,
-               "--source-tls-key", key, code=1, says="give --acl-file")  # the reader cannot see the password of `default`
+               "--source-tls-key", key, code=1, says="give --acl-file")  # the reader cannot list the users
     require_contents(mneme, contents(redis))
     run_import(node, redis.url, "--replace", env=harness.surroundings({"MNEME_IMPORT_SOURCE_PASSWORD": "s3cret"}))
 

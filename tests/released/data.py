@@ -88,7 +88,7 @@ def opens_whole(binary, library, archive):
         for node in range(1, contents["nodes"] + 1):
             compare_keys(node, contents, shift)
         nodes.cluster("init")  # waits for the leader of the shard map, which no command has needed so far
-        harness.wait_until(lambda: NEWEST in Connection(1).ask("INFO", "consensus"), 30, "the cluster reaches the newest version")
+        harness.wait_until(lambda: NEWEST in Connection(1).ask("INFO", "consensus"), 30, "the version is the newest")
         shards = json.loads(nodes.cluster("status", "--json"))["shards"]
         require(len(shards) == contents["shards"], f"there are {contents['shards']} shards: {shards}")
         connection, key = Connection(1), b"new after %d s" % later

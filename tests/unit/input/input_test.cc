@@ -112,8 +112,8 @@ TEST_CASE("a line gives the secret that release bb8e799 reads in it, or an error
   CHECK(secrets_of("\\#" + hex + "\n" + hex + "#") == Texts{"#" + hex, hex + "#"});
   // That release takes the first four for secrets as they stand, and skips the next three.
   for (const std::string& line :
-       {"#" + hex, hex + " # gr\xfcn", hex + "\x01\xff", hex + " " + hex, repeated("-", 40), "; " + hex, "// " + hex,
-        std::string(65, '\0'), "abc" + std::string(40, '\0'), "\\#" + hex.substr(0, 30)}) {
+       {"#" + hex, hex + " # gr\xfcn", hex + "\x01\xff", fmt::format("{0} {0}", hex), repeated("-", 40), "; " + hex,
+        "// " + hex, std::string(65, '\0'), "abc" + std::string(40, '\0'), "\\#" + hex.substr(0, 30)}) {
     INFO(line);
     CHECK(!find_secrets(line + "\n"));
   }
