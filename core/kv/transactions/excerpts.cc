@@ -11,6 +11,8 @@ namespace mneme::kv {
 
 namespace {
 
+constexpr uint64_t kMarginsOfLongValue = 8;
+
 class WindowReader {
  public:
   WindowReader(Store& store, const LargeValue& value, ExcerptForm form, int64_t& bytes_left, Excerpt& excerpt)
@@ -23,7 +25,7 @@ class WindowReader {
         excerpt_(excerpt) {}
 
   // Queues and ranges are mostly used at their ends. A hash of a few fields is an object, such as a job with its
-  // payload.
+  // payload. Long elements are withheld, as long strings are.
   void read_first() {
     constexpr int64_t kFieldsOfObject = 32;
     const Type type = value_.fields->type();
@@ -33,7 +35,8 @@ class WindowReader {
     } else if (is_brief_ && size <= kFieldsOfObject &&
                value_.fields->sums().bytes <= store_.tuning->whole_string_bytes) {
       send(Order::kByName, {0, value_.fields->size()}, [](int64_t, std::string_view) { return false; });
-    } else if (type != Type::kHash && type != Type::kSet) {
+    } else if (type != Type::kHash && type != Type::kSet &&
+               value_.fields->sums().bytes <= kMarginsOfLongValue * margin_bytes_ * value_.fields->size()) {
       for (const int64_t end : {int64_t{0}, size}) read(order_of_ranks(type), end, end);
     }
   }
@@ -105,7 +108,8 @@ Excerpt read_excerpt(Store& store, const WantedPart& wanted, ExcerptForm form, i
   excerpt.kind = head->kind;
   excerpt.expire_at_ms = head->expire_at_ms;
   // Many commands replace or delete a string without reading it.
-  if (is_whole_string(head->kind) && head->size > 8 * form.margin_bytes && wanted.extent != Extent::kString) {
+  if (is_whole_string(head->kind) && head->size > kMarginsOfLongValue * form.margin_bytes &&
+      wanted.extent != Extent::kString) {
     excerpt.withheld_size = head->size;
     return excerpt;
   }

@@ -19,6 +19,7 @@ namespace {
 constexpr size_t kLeastKeyBytes = limits::kMaxValueBytes / 2;
 constexpr size_t kBytesOfFetchedField = 48;  // in the coordinator's tree
 constexpr size_t kBytesOfWantedPart = 48;
+constexpr size_t kSharesOfParticipant = 3;
 constexpr size_t kBytesOfCopy = 384;  // of any key in the coordinator's tables
 
 // A part that is dropped for an equal hash is missed again, and then comes first.
@@ -63,12 +64,18 @@ void CommitAttempt::plan(const OwnerOfKey& owner_of) {
   }
   // A unit that keeps missing walks through a large value, so the windows grow. Many windows share that growth.
   const size_t growth = size_t{1} << std::min<size_t>(gatherings_ / 2, 8);
+  size_t parts = 0;
+  for (const auto& [group, asking] : askings_) parts += asking.fetch.parts.size();
+  const size_t bytes_left = context_.most_bytes - std::min(context_.most_bytes, fetched_bytes_);
   for (auto& [group, asking] : askings_) {
     asking.fetch.transaction = id_;
     const auto windows = static_cast<size_t>(
         std::ranges::count(asking.fetch.parts, kv::WantedPart::Extent::kWindow, &kv::WantedPart::extent));
     asking.fetch.margin_bytes = context_.tuning.page_bytes / 4 * std::max<size_t>(growth / (1 + windows / 4), 1);
-    asking.fetch.most_bytes = context_.most_bytes - std::min(context_.most_bytes, fetched_bytes_);
+    // Many small transactions run at once, and one node may lead all their shards. So each participant gets only a few
+    // times its share.
+    const size_t share = bytes_left * kSharesOfParticipant * (asking.fetch.parts.size() + 1) / (parts + 1);
+    asking.fetch.most_bytes = is_large_ ? bytes_left : std::min(bytes_left, share);
   }
 }
 

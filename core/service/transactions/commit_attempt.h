@@ -71,7 +71,11 @@ class CommitAttempt {
   // The first step of an escalated transaction, which then only fetches. Any answer but kTaken ends the attempt.
   ShardBatches ask_for_shards(const shard::Map& map, bool passes_restore);
   Answer take_shards(const ShardBatches& answered, ShardClocks::RoundTrip trip = {});
-  void allow(size_t most_bytes) { context_.most_bytes = most_bytes; }  // after kTooLong, the attempt may then go on
+  // Makes the transaction large. After kTooLong, the attempt may then go on.
+  void allow(size_t most_bytes) {
+    context_.most_bytes = most_bytes;
+    is_large_ = true;
+  }
 
   // `changes`: by key. `rest`: without transaction, releases and locks. The session of `meta` keeps its replies at
   // `first_key`.
@@ -125,6 +129,7 @@ class CommitAttempt {
   std::map<std::string, uint64_t, std::less<>> lock_ids_;  // of all keys that may be locked; 0: not known
   size_t key_bytes_ = 0;                                   // of those
   bool is_escalated_ = false;
+  bool is_large_ = false;
   std::map<GroupId, kv::LockedSlots> shard_locks_;  // of all shards that may be locked
   ShardClocks clocks_;
   GroupId home_ = id_.primary;  // is asked for the scripts
