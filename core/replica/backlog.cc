@@ -16,7 +16,7 @@ constexpr size_t kHarmlessRequests = 16;
 // Before work that takes much memory. Any replica's flush makes room.
 bool Backlog::waits_for_flush() {
   if (!checkpointer_.taking() && storage_.flush_queue.take_turn(config_.group)) return false;
-  const bool has_long_logs = storage_.account.bytes(Consumer::kLogs) > storage_.read_budget.bytes / 2;
+  const bool has_long_logs = storage_.account.bytes(Consumer::kLogs) > storage_.read_budget.bytes / 3;
   return (storage_.cache->has_too_many_runs() || has_long_logs) &&
          storage_.flush_queue.wait(config_.group, owner_.wake_if_alive());
 }

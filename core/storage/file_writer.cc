@@ -4,6 +4,13 @@
 
 namespace mneme::storage {
 
+namespace {
+// A buffer that one long entry has made larger is freed.
+size_t kept_buffer_bytes(const Tuning& tuning) {
+  return 4 * std::max<size_t>(tuning.writeback_bytes, tuning.block_bytes);
+}
+}  // namespace
+
 Result<std::unique_ptr<FileSink>> FileSink::create(FileStore& store, GroupId group) {
   std::unique_ptr<FileSink> sink(new FileSink(store, TRY(store.new_file(group))));
   sink->handle_ = TRY(store.disk().open(sink->file_->info().path(), env::OpenMode::kCreate));
@@ -62,7 +69,7 @@ void FileWriter::end_block(std::string_view key, bool is_last) {
     put_indexed(index_, key, top_);
     index_.clear();
   }
-  block_.clear();
+  reuse(block_, kept_buffer_bytes(tuning_));
 }
 
 void FileWriter::add(const Entry& entry) {
@@ -86,7 +93,7 @@ void FileWriter::add(const Entry& entry) {
 Result<void> FileWriter::write_chunk() {
   if (!has_chunk()) return {};
   TRY(sink_->write(out_));
-  out_.clear();
+  reuse(out_, kept_buffer_bytes(tuning_));
   return {};
 }
 

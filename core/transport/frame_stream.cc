@@ -1,5 +1,7 @@
 #include "core/transport/frame_stream.h"
 
+#include "core/store/limits.h"
+
 namespace mneme::node {
 
 Result<void> FrameStream::put(protocol::FrameType type, std::string_view body) {
@@ -18,6 +20,7 @@ Result<std::pair<protocol::FrameType, std::string_view>> FrameStream::get() {
     }
     buffer_.erase(0, used_);
     used_ = 0;
+    buffer_.reserve(buffer_.size() + step.need + limits::kReadChunkBytes);  // growing step by step would double it
     if (TRY(env::read_more(stream_, buffer_, step.need)) == 0)
       return fail(ErrorCode::kClosed, "the other side closed the connection");
   }

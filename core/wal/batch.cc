@@ -1,12 +1,18 @@
 #include "core/wal/batch.h"
 
 #include "core/base/check.h"
+#include "core/store/limits.h"
 
 namespace mneme::wal {
 
 void Batch::entries(GroupId group, uint32_t generation, std::span<const raft::Entry> entries) {
   CHECK(group);
-  for (const raft::Entry& entry : entries) encode_entry(frame_, group, generation, entry);
+  for (const raft::Entry& entry : entries) {
+    // Batches that wait for a slow disk would take twice their size if the buffer doubled, here or when it is sealed.
+    const size_t sealed = frame_.size() + entry.payload_bytes() + 4 * kSector;
+    if (sealed > frame_.capacity()) frame_.reserve(sealed + sealed / 4);
+    encode_entry(frame_, group, generation, entry);
+  }
   records_ += static_cast<uint32_t>(entries.size());
 }
 
@@ -61,6 +67,7 @@ void Batch::forget(GroupId group) {
 }
 
 void Batch::clear() {
+  reuse(frame_, limits::kMaxFrameBytes / 4);
   frame_.resize(kFrameHeaderBytes);
   state_.clear();
   records_ = 0;

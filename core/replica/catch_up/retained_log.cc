@@ -42,11 +42,11 @@ Result<void> RetainedLog::append(const LogStretch& stretch, storage::FileStore& 
   const auto writer = TRY(storage::FileWriter::create(store, group));
   std::string value;
   for (const raft::Entry& entry : stretch.entries) {
-    value.clear();
     raft::encode_entry(entry, value);
     writer->add({key_of_index(entry.index), value});
+    reuse(value, limits::kMaxAppendBytes);
     TRY(writer->write_chunk());
-    pace.spend(value.size());
+    pace.spend(raft::encoded_size(entry));
   }
   writer->end();
   auto file = TRY(writer->finish());
