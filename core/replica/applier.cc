@@ -107,13 +107,15 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   return {};
 }
 
-void Applier::review_forwards(const std::deque<raft::Entry>& backlog, Duration timeout) {
-  CHECK(!backlog.empty());
-  const Term term = backlog.back().term;
-  if (term == term_) return;
-  if (std::exchange(committed_term_, term) != term) settle_forwards_at_ = env_.clock.now() + timeout;
+void Applier::review_forwards(Term led, const std::deque<raft::Entry>& backlog, Duration timeout) {
+  const Term term = backlog.empty() ? term_ : backlog.back().term;
+  led = std::max(led, term);
+  if (led == term_) return;
+  if (std::exchange(reviewed_term_, led) != led) settle_forwards_at_ = env_.clock.now() + timeout;
   if (env_.clock.now() < settle_forwards_at_) return;
-  settle_forwards_at_ = kNever;
+  settle_forwards_at_ = env_.clock.now() + timeout / 4;
+  if (term < led) forwards_.give_up_lost(group_, led);
+  if (term == term_) return;
   // These will be executed, so they must not be sent again.
   for (const raft::Entry& entry : backlog) {
     if (entry.kind != raft::EntryKind::kData || entry.term == term) continue;

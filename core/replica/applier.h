@@ -53,9 +53,10 @@ class Applier final : private kv::ReplySink {
   // For a lane, before and after each suspension, during which the entry's call may go.
   void leave_call();
   void find_call(const raft::Entry& entry);
-  // A write whose leader is lost gets its outcome when an entry of a later term is applied. If such an entry has been
-  // in the backlog for `timeout`, this settles the writes without it, which would otherwise wait for their timeout.
-  void review_forwards(const std::deque<raft::Entry>& backlog, Duration timeout);
+  // A write whose leader is lost gets its outcome when an entry of a later term is applied. If a replica that is far
+  // behind has known such a term for `timeout`, this settles the writes, which would otherwise wait for their own
+  // timeout. `led`: the term of the leader that the replica knows; 0: none.
+  void review_forwards(Term led, const std::deque<raft::Entry>& backlog, Duration timeout);
   // Replaces the state by that of a snapshot, whose last entry has `term`.
   void replace(std::shared_ptr<kv::StateMachine> machine, Term term);
 
@@ -98,7 +99,7 @@ class Applier final : private kv::ReplySink {
   Term term_;
   raft::LogPosition recovered_;
   EntryWatcher::Entry entry_;  // that is being applied; watched_entry() completes it
-  Term committed_term_;        // the latest that review_forwards() has seen
+  Term reviewed_term_;         // the latest that review_forwards() has seen
   Instant settle_forwards_at_ = kNever;
   uint64_t entries_ = 0;
   uint64_t work_before_entry_ = 0;          // of the table

@@ -144,7 +144,8 @@ void Backlog::note_lag(Instant now) {
   lag.note(now, machine().applied(), raft_.status().commit);
   // Before the leader is_behind(), so it stays if an entry is slow on all replicas.
   if (lag.lag(now) > config_.raft.election_timeout / 2) storage_.lagged_at = now;
-  if (!entries_.empty()) applier_.review_forwards(entries_, config_.raft.election_timeout);
+  const raft::Status& status = raft_.status();
+  applier_.review_forwards(status.leader ? status.term : Term(), entries_, config_.raft.election_timeout);
 }
 
 // The backlog of a halted replica may stay for good, and must not stop the others.

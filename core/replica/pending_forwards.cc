@@ -81,6 +81,12 @@ void PendingForwards::later_term_applied(GroupId group, Term term) {
   });
 }
 
+void PendingForwards::give_up_lost(GroupId group, Term term) {
+  for_each([&](Call& call) {
+    if (call.group == group && call.forwarded_at < term && call.cut_off) call.settle(Outcome::kUnknown, kReplaced);
+  });
+}
+
 void PendingForwards::entries_skipped(GroupId group) {
   for_each([&](Call& call) {
     if (call.group == group) call.bound_to_term = false;

@@ -60,6 +60,9 @@ class PendingForwards final : private Call::Register {
   // A batch that is bound to its term is settled with kNotDone at once, so its client gets no error in a failover.
   // Applier::review_forwards() calls this early for a replica that is far behind.
   void later_term_applied(GroupId group, Term term);
+  // The group has a leader of `term`, and the replica on this node still lacks its entries. Settles with kUnknown the
+  // writes of earlier terms whose node is lost.
+  void give_up_lost(GroupId group, Term term);
   // The replica on this node is a new one or has installed a snapshot, so it may never apply entries that are
   // committed.
   void entries_skipped(GroupId group);

@@ -120,3 +120,18 @@ TEST_CASE("a command over shards does not keep meeting the locks of its own earl
 }
 
 }  // namespace
+
+TEST_CASE("a transaction over two shards fetches long elements of a list only if it needs them", "[node]") {
+  Cluster cluster(with_one_shard);
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    split(cluster);
+    ClientConnection client = cluster.connect(1);
+    const std::string job(50'000, 'j');
+    for (const std::string_view key : {"foo", "bar"}) REQUIRE(client.ask({"RPUSH", key, job, job})->integer == 2);
+    CHECK(transact(client, {{"DEL", "foo"}, {"RPUSH", "foo", job}, {"LLEN", "bar"}}) == "1 1 2");
+    CHECK(cluster.status(1)["loans"]["commits"] == 1);
+    CHECK(cluster.status(1)["loans"]["fetched_bytes"] < 1000);
+    CHECK(client.ask({"LMOVE", "bar", "foo", "LEFT", "RIGHT"})->text == job);
+  });
+}

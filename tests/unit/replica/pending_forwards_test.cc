@@ -91,3 +91,21 @@ TEST_CASE("a write that is bound to its term was not executed if the replica has
   CHECK(seen.call->outcome == Outcome::kNotDone);
   CHECK(skipped.call->outcome == Outcome::kUnknown);
 }
+
+TEST_CASE("a replica that lacks the entries of the next leader gives up only the writes whose node is lost",
+          "[replica]") {
+  PendingForwards forwarded;
+  Sent lost({"SET", "k", "v"}, 1, NodeId(2), GroupId(2));
+  Sent connected({"SET", "k", "v"}, 2, NodeId(3), GroupId(2));
+  for (Sent* sent : {&lost, &connected}) {
+    sent->call->bound_to_term = true;
+    forwarded.watch(*sent->call);
+  }
+  forwarded.lost(NodeId(2), [](GroupId) { return true; });
+  forwarded.give_up_lost(GroupId(2), Term(4));
+  forwarded.give_up_lost(GroupId(3), Term(5));
+  CHECK(lost.call->outcome == Outcome::kPending);
+  forwarded.give_up_lost(GroupId(2), Term(5));
+  CHECK(lost.call->outcome == Outcome::kUnknown);  // the missing entries may have it
+  CHECK(connected.call->outcome == Outcome::kPending);
+}
