@@ -3,7 +3,8 @@
 Three nodes with one shard hold 5 GB in values of 10 kB that do not compress. Eight clients overwrite them, together
 20 MB a second if they can. One follower is killed, an empty node joins, and `mneme cluster replace` runs. Beside it, a
 Valkey primary that syncs every write and has one replica gets a second one; that time ends when the new replica has
-acknowledged a later write. The bytes are what the leader sends to bring the new replica up to date.
+loaded its copy. The bytes are what the leader sends for the new replica. Valkey sends the writes of the meantime
+afterwards, so its time and bytes lack them.
 
 The cache is full and gets new keys from 50 clients. A proxy delays all that is sent to one follower.
 """
