@@ -95,8 +95,7 @@ def test(binary, arguments):
     refused(operator, "n1 is alive", "n1")
     first.kill()
     refused(operator, "start an empty node", "n1")
-    fourth = empty_node(binary, directory, 4, first.port, second)
-    fourth.wait_ready(30)
+    fourth = empty_node(binary, directory, 4, first.port, second)  # the command waits until it has joined
     replace(operator, 1, [2, 3, 4])
 
     print("node 3 is lost; the new node has another address", flush=True)

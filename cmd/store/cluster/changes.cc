@@ -448,11 +448,20 @@ int remove(Context& context) {
   return kOk;
 }
 
+// The map, once it has enough other nodes. A node that was started just before this command needs a moment to join.
+Result<Json> map_with_spare(Context& context, const std::string& id) {
+  constexpr Duration kJoinTime = 3s;
+  for (const Instant until = context.asker.now() + kJoinTime;; context.asker.sleep(100ms)) {
+    Json map = TRY(map_without(context, id));
+    if (nodes_up(map, id) >= map["copies"].get<uint64_t>() || context.asker.now() >= until) return map;
+  }
+}
+
 // Replaces a dead node: recreates its replicas on other nodes, then removes it.
 int replace(Context& context) {
   const std::string id = number_in(context.flags.from), successor = number_in(context.flags.to);
   const Instant begun = context.asker.now();
-  const auto map = map_without(context, id);
+  const auto map = map_with_spare(context, id);
   if (!map) return complain_of(context.asker, map.error());
   if (!successor.empty())
     if (const auto node = member(*map, successor); !node) return complain_of(context.asker, node.error());
