@@ -2,15 +2,6 @@
 //
 // An operation makes one attempt and returns what the system call returns: a byte count, which may be short, or a
 // negated errno. The caller must retry (disk/real_file.cc).
-//
-// Every commit waits for a sync, and a sync on the reactor's thread also delays all other fibers. Time to write and
-// sync 300 bytes in a preallocated, zero-filled file (ext4, two cores):
-//
-//   reactor's thread   106 us
-//   io_uring           113 us
-//   helper thread      150 to 200 us, because of wake-ups across threads
-//
-// If the write makes the file longer, these times are 50 % higher.
 #pragma once
 
 #include <cstdint>
@@ -49,9 +40,9 @@ Result<std::unique_ptr<Engine>> make_thread_engine(fiber::Scheduler& scheduler, 
 // Uses io_uring, and a helper thread for call(). kUnsupported: io_uring is missing or forbidden, as in many containers.
 Result<std::unique_ptr<Engine>> make_uring_engine(fiber::Scheduler& scheduler, env::Completions& completions);
 
-// Executes small operations on the reactor's thread while `busy()`, the number of connections, is low. Passes all
-// others to `other`. disk/adaptive.cc has the rule.
-std::unique_ptr<Engine> make_adaptive_engine(fiber::Scheduler& scheduler, std::unique_ptr<Engine> other,
-                                             std::function<size_t()> busy);
+// Never lets the reactor wait for the disk. Small reads from the page cache run on its thread, and all else in
+// io_uring. Without io_uring, write_and_sync() has a thread of its own, so that commits do not queue behind
+// checkpoints. kUnavailable: a thread could not be started.
+Result<std::unique_ptr<Engine>> make_adaptive_engine(fiber::Scheduler& scheduler, env::Completions& completions);
 
 }  // namespace mneme::disk

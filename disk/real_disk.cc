@@ -10,7 +10,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <limits>
 
 #include "core/base/check.h"
 #include "disk/real_file.h"
@@ -274,19 +273,14 @@ Result<Descriptor> open_root(const Options& options) {
   return root;
 }
 
-Result<std::unique_ptr<Engine>> make_engine(fiber::Scheduler& scheduler, env::Completions& completions,
-                                            Options& options) {
-  switch (options.way) {
+Result<std::unique_ptr<Engine>> make_engine(fiber::Scheduler& scheduler, env::Completions& completions, Way way) {
+  switch (way) {
     case Way::kBlocking: return make_blocking_engine(scheduler);
     case Way::kThread: return make_thread_engine(scheduler, completions);
     case Way::kUring: return make_uring_engine(scheduler, completions);
     case Way::kAdaptive: break;
   }
-  auto other = make_uring_engine(scheduler, completions);
-  if (!other) other = make_thread_engine(scheduler, completions);
-  if (!other) return other;
-  if (!options.busy) options.busy = [] { return std::numeric_limits<size_t>::max(); };
-  return make_adaptive_engine(scheduler, std::move(*other), std::move(options.busy));
+  return make_adaptive_engine(scheduler, completions);
 }
 
 }  // namespace
@@ -294,7 +288,7 @@ Result<std::unique_ptr<Engine>> make_engine(fiber::Scheduler& scheduler, env::Co
 Result<std::unique_ptr<env::Disk>> open_disk(fiber::Scheduler& scheduler, env::Completions& completions,
                                              Options options) {
   Descriptor root = TRY(open_root(options));
-  auto engine = TRY(make_engine(scheduler, completions, options));
+  auto engine = TRY(make_engine(scheduler, completions, options.way));
   return std::make_unique<RealDisk>(std::move(options.root), std::move(root), std::move(engine));
 }
 

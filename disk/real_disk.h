@@ -25,9 +25,6 @@ struct Options {
   std::string root;
   bool make_root = false;  // create the last component of `root` if it is missing
   Way way = Way::kAdaptive;
-  // For kAdaptive: returns the number of connections, which an operation on the reactor's thread would delay. nullptr:
-  // never use the reactor's thread.
-  std::function<size_t()> busy;
 };
 
 // The scheduler and the completions must outlive the disk, and the disk must outlive its files. Errors:

@@ -51,6 +51,7 @@ class UringEngine final : public Engine, private env::Completions::Source {
   int64_t write(int descriptor, uint64_t offset, ByteView data) override {
     return run([&](io_uring_sqe* entry) {
       ::io_uring_prep_write(entry, descriptor, data.data(), bounded(data.size()), offset);
+      ::io_uring_sqe_set_flags(entry, IOSQE_ASYNC);  // some kernels wait for a frozen file system while they submit
     });
   }
   int64_t write_and_sync(int descriptor, uint64_t offset, ByteView data, bool only_these) override {

@@ -413,8 +413,7 @@ int run_node(NodeFlags flags, bool listen_given) {
   const bool watched = flags.slow_turns > 0s;
   int exit = kOk;
   scheduler.run(watched ? static_cast<fiber::EventSource&>(watch) : loop, watched ? &watch : nullptr, [&] {
-    size_t connections = 0;
-    disk::Options disk_options{.root = flags.data, .make_root = true, .busy = [&connections] { return connections; }};
+    disk::Options disk_options{.root = flags.data, .make_root = true};
     disk_options.way = flags.io == "blocking" ? disk::Way::kBlocking
                        : flags.io == "thread" ? disk::Way::kThread
                        : flags.io == "uring"  ? disk::Way::kUring
@@ -426,7 +425,6 @@ int run_node(NodeFlags flags, bool listen_given) {
     }
     avoid_copy_on_write(flags.data);
     make_data_private(flags.data);
-    config.connections = &connections;
     node::Server* server = nullptr;
     config.server = &server;
     Env env{scheduler, loop, tls.network(), **disk, random, trace, kRealTuning, workers};

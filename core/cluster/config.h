@@ -162,7 +162,6 @@ struct Config {
   bool can_encrypt = true;                     // the same; the previous release sends readable frames
   // For tests of old data, with one shard: its entries name this version, as in the log of that release. 0: the map's.
   uint32_t entry_version = 0;
-  size_t* connections = nullptr;            // if not null, the node keeps the number of its client connections here
   std::function<Usage()>* usage = nullptr;  // if not null, set while the node runs
   Server** server = nullptr;                // the same; null before and after
   replica::Observer* observer = nullptr;    // for simulations and tests; may be null

@@ -10,7 +10,7 @@ import sys
 from common import MNEME, ROOT, Figure, Problem, run
 
 SKIPPED = 77
-TARGETS = {"hung-syncs-thread": 3, "hung-syncs": 3, "full-disk": 5, "one-way": 5}  # seconds
+TARGETS = {"hung-syncs-thread": 3, "hung-syncs-blocking": 3, "hung-syncs": 3, "full-disk": 5, "one-way": 5}  # seconds
 
 
 def measure(report, flags):

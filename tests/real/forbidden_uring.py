@@ -3,19 +3,16 @@
 usage: forbidden_uring.py MNEME
 """
 
-import subprocess
-from pathlib import Path
-
 import harness
+import sickness
 from harness import Connection, Node, bulk, require
 
 CONFIGURATION = 78
-VALUE = bytes(range(256)) * 4096  # too large for a write on the reactor's thread
+VALUE = bytes(range(256)) * 4096
 
 
 def test(binary, arguments):
-    forbid = f"{harness.temporary_directory()}/forbid"
-    subprocess.run(["gcc", Path(__file__).parents[1] / "guest/tools/forbid.c", "-lseccomp", "-o", forbid], check=True)
+    forbid = sickness.build_forbid()
     if harness.run([forbid, "io_uring_setup", binary, "--version"]).returncode != 0:
         return "this machine allows no filter of system calls"
     for call in "io_uring_setup", "io_uring_register", "io_uring_enter":

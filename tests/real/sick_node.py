@@ -34,7 +34,6 @@ def syncs_hang(binary, io):
     with Ward(binary, harness.temporary_directory(), lambda _: [*SMALL, "--io", io]) as ward:
         sick = ward.busiest_leader()
         with sickness.hung_syncs(ward, sick) as healthy:
-            # With io_uring, syncs escape strace until the next one runs on the reactor's thread.
             wait_until(lambda: not sick.serves(0.2), PATIENCE, "a sync hangs")
             seconds = 0.2 + ward.seconds_until_service(healthy)
             wait_until(lambda: not sick.is_ready(), PATIENCE, "the sick node is not ready")
@@ -42,7 +41,7 @@ def syncs_hang(binary, io):
             write_much(healthy[0], 64)
             growth = sick.resident_kib() - before
             require(growth < 48 << 10, f"the sick node grows by {growth} KiB while the others take 64 MiB")
-            if io == "thread":
+            if io != "blocking":
                 require(sick.readiness().startswith("disk stalled"), f"/readyz says {sick.readiness()!r}")
                 require(not sick.led_groups(), "the sick node leads nothing")
         require_recovery(ward)
@@ -91,6 +90,7 @@ def link_fails(binary):
 # Each takes the binary, and returns the seconds until service.
 CASES = {
     "hung-syncs-thread": lambda binary: syncs_hang(binary, "thread"),
+    "hung-syncs-blocking": lambda binary: syncs_hang(binary, "blocking"),
     "hung-syncs": lambda binary: syncs_hang(binary, "adaptive"),
     "full-disk": disk_is_full,
     "one-way": link_fails,

@@ -6,8 +6,8 @@
             seconds = ward.seconds_until_service(ward.others(sick))
 
 Each node has a network namespace and a tmpfs of its own. Each sickness is a context manager, which yields the nodes
-that are healthy meanwhile. strace delays system calls, which io_uring does not make: with the default `--io`, the
-first sync on the reactor's thread hangs, and so the whole process does.
+that are healthy meanwhile. strace delays system calls, which io_uring does not make. So a filter forbids io_uring,
+as Docker's does; frozen_disk.py covers it.
 """
 
 import contextlib
@@ -22,6 +22,7 @@ import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import harness
 import namespace
@@ -33,6 +34,13 @@ PATIENCE = 60  # seconds for anything that a sound cluster does within a few
 OK = b"+OK\r\n"
 KEYS = [f"probe{n}" for n in range(32)]  # on all shards
 _host_numbers = itertools.count(101)
+
+
+def build_forbid():
+    """Returns a program that takes the name of a system call, and then a command that must do without it."""
+    forbid = f"{harness.temporary_directory()}/forbid"
+    subprocess.run(["gcc", Path(__file__).parents[1] / "guest/tools/forbid.c", "-lseccomp", "-o", forbid], check=True)
+    return forbid
 
 
 class Patient(Node):
@@ -80,6 +88,7 @@ class Ward(Cluster):
 
     def __init__(self, binary, directory, flags_of=lambda number: (), disk_bytes=128 << 20, wrapper=(), shards=4):
         self.disk_bytes = disk_bytes
+        wrapper = [*wrapper, build_forbid(), "io_uring_setup"]
         hosts = [namespace.Host(next(_host_numbers)) for _ in range(3)]
         super().__init__(binary, directory, shards=shards, balance=True,
                          addresses=[(host.address, PORT) for host in hosts],

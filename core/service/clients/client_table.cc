@@ -14,14 +14,12 @@ bool ClientTable::add(Client& client) {
   constexpr uint64_t kNodeWithoutId = 1 << 12;  // keeps the id exact in a double; a joining node must not take node 1's
   client.id = ((identity_.node ? identity_.node.value : kNodeWithoutId) - 1) << kNumberBits | ++last_id_;
   by_id_[client.id] = &client;
-  if (config_.connections) *config_.connections = size();
   return true;
 }
 
 void ClientTable::remove(Client& client) {
   by_id_.erase(client.id);
   client.id = 0;
-  if (config_.connections) *config_.connections = size();
 }
 
 Client* ClientTable::find(uint64_t id) const {

@@ -45,7 +45,7 @@ template <disk::Way kWay, size_t kSenders = 0>
 class RealWorld {
  public:
   RealWorld() {
-    disk::Options options{.root = directory_.path(), .way = kWay, .busy = [this] { return calls_++ % 3 * 1000; }};
+    disk::Options options{.root = directory_.path(), .way = kWay};
     auto opened = disk::open_disk(scheduler_, loop_, std::move(options));
     if (opened) {
       disk_ = std::move(*opened);
@@ -71,7 +71,6 @@ class RealWorld {
 
  private:
   TemporaryDirectory directory_;
-  size_t calls_ = 0;  // calls of Options::busy; the varying result makes kAdaptive use both of its engines
   fiber::Scheduler scheduler_;
   net::EventLoop loop_{scheduler_};
   net::TcpNetwork network_{loop_, kSenders};
