@@ -285,6 +285,7 @@ class Replica final : public ReplicaOwner, public std::enable_shared_from_this<R
   std::vector<Staged> staged_;
   Term recovered_term_;  // when the process started; for Probe::election_during_recovery
   bool heard_leader_ = false;
+  bool has_put_off_applying_ = false;
   ReplicaScheduler::Listed listed_;
 };
 

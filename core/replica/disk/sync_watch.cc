@@ -22,6 +22,7 @@ void SyncWatch::end(const Result<void>& result, size_t bytes) {
   if (!result) return;
   if (space_alarm_.clear()) env::log(trace_, env::Level::kNotice, "wal", "the log has room again");
   durations_.add(taken);
+  usual_ += (std::min<Duration>(taken, 2 * usual_ + 1ms) - usual_) / 8;
   written_bytes_ += bytes;
   if (on_sync) on_sync(taken);
   if (taken < kSlow) return;

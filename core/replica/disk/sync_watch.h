@@ -30,6 +30,7 @@ class SyncWatch {
 
   // For how long the current sync has run; 0: there is none.
   Duration pending() const { return begun_ ? clock_.now() - *begun_ : 0s; }
+  Duration usual() const { return usual_; }  // a moving average, which single slow syncs hardly raise
   // The longest sync since the disk became slow, including the current one; 0: the disk is not slow.
   Duration slowest(Instant now) const;
   // The last append has found no room. A quota can cause that although the disk reports free space.
@@ -46,6 +47,7 @@ class SyncWatch {
   env::Trace& trace_;
   const Duration calm_;
   std::optional<Instant> begun_;
+  Duration usual_{0};
   Duration slowest_{0};  // valid until `slow_until_`
   Instant slow_until_{INT64_MIN};
   bool lacks_space_ = false;

@@ -17,6 +17,7 @@ using replica::Request;
 namespace {
 
 constexpr size_t kUsualShards = 16;
+constexpr Duration kLongestUsualSync = 8ms;
 constexpr Duration kLatestJoin = 40ms;  // upper bound of the pause that Site::kLateJoin draws
 
 // A deferred read costs two attempts. After each, so many reads of its shard go alone. So if all keys are in files, 6 %
@@ -99,17 +100,22 @@ void Batcher::run() {
   }
 }
 
+// Of this node's disk, which stands for those of the replicas. A sick disk must not delay writes that go elsewhere.
+Duration Batcher::sync_time() const { return std::min<Duration>(syncs_.usual(), kLongestUsualSync); }
+
 // Reads go on meanwhile.
 void Batcher::gather_writes() {
   static constexpr size_t kFewWriters = 4;
-  constexpr Duration kLongestWait = 1ms;
   if (unsent_writers_ == 0 || std::max(sent_writers_, last_writers_) < kFewWriters) return;
-  const Instant until = env_.clock.now() + kLongestWait;
+  const Instant until = env_.clock.now() + std::max<Duration>(1ms, 2 * sync_time());
   const auto is_outnumbered = [this] { return !has_pops_ && sent_writers_ >= std::max(kFewWriters, unsent_writers_); };
   for (size_t before = 0; !has_pops_ && env_.clock.now() < until;) {
     send_all(/*writes_too=*/false);
     if (is_outnumbered()) {
       opened_.wait_until(env_.clock.timers(), until, [&] { return has_unsent_reads_ || !is_outnumbered(); });
+    } else if (awaited_writers_ > 0 && env_.clock.now() < awaited_until_) {
+      opened_.wait_until(env_.clock.timers(), std::min(until, awaited_until_),
+                         [this] { return has_unsent_reads_ || has_pops_ || awaited_writers_ == 0; });
     } else {
       if (std::exchange(before, unsent_writers_) == unsent_writers_) return;
       env_.scheduler.yield();  // takes the requests that have arrived meanwhile
@@ -164,6 +170,11 @@ void Batcher::settled(Batch& batch) {
   for (size_t at = 0; batch.call.was_costly && at < batch.call.requests.size(); ++at)
     if (!batch.call.requests[at]->is_deferred()) batch.last_executed = at;
   sent_writers_ -= batch.sent_writers;
+  if (batch.sent_writers > 0) {
+    const Instant now = env_.clock.now();
+    awaited_writers_ = (now < awaited_until_ ? awaited_writers_ : 0) + batch.sent_writers;
+    awaited_until_ = now + sync_time() / 4;
+  }
   if (!unsent_.empty()) opened_.notify_one();
 }
 
@@ -230,6 +241,7 @@ void Batcher::Member::join(Part& part, bool joins_reads) {
   ++unsettled_;
   part.batch->has_scripts |= part.has_read_scripts;
   batcher_.unsent_writers_ += writes ? 1 : 0;
+  batcher_.awaited_writers_ -= writes && batcher_.awaited_writers_ > 0 ? 1 : 0;
   batcher_.opened_.notify_one();
 }
 

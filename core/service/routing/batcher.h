@@ -15,8 +15,9 @@
 //                  at once (Call::answers_at_once). The rest, such as a read from files, is kNotDone, and the caller
 //                  sends it again by itself.
 //
-// Each sync keeps all replicas busy. So a few writes wait up to a millisecond for many that are under way, and then
-// leave together with the next writes of those clients.
+// A log makes one sync at a time, so two groups of writers that take turns each wait for two. Therefore a few writes
+// wait for many that are under way, at most for two syncs. They then wait up to a quarter of a sync for the next writes
+// of those clients, and all leave together.
 //
 // Joined reads go to the follower on this node if it has all keys in memory, so each replica serves its own clients.
 // If that follower does not answer within a quarter of a heartbeat interval, the leader does for an election timeout.
@@ -30,6 +31,7 @@
 #include <vector>
 
 #include "core/fiber/sync.h"
+#include "core/replica/disk/sync_watch.h"
 #include "core/service/routing/read_hints.h"
 #include "core/transport/dispatcher.h"
 
@@ -81,8 +83,8 @@ class Batcher {
   };
 
   // All references outlive the Batcher.
-  Batcher(Env& env, const Config& config, const MapCache& map, Dispatcher& dispatcher)
-      : env_(env), config_(config), map_(map), dispatcher_(dispatcher), opened_(env.scheduler) {}
+  Batcher(Env& env, const Config& config, const MapCache& map, Dispatcher& dispatcher, const replica::SyncWatch& syncs)
+      : env_(env), config_(config), map_(map), dispatcher_(dispatcher), syncs_(syncs), opened_(env.scheduler) {}
 
   // The fiber that sends the batches, after all fibers that were ready have run. Runs until cancelled.
   void run();
@@ -104,6 +106,7 @@ class Batcher {
   bool fits(size_t commands, size_t bytes) const;
   std::shared_ptr<Batch> open(GroupId group, Kind kind, std::span<replica::Request* const> requests);
   bool tries_as_reads(std::span<replica::Request* const> requests);
+  Duration sync_time() const;
   void gather_writes();
   void send_all(bool writes_too);
   void send(Batch& batch);
@@ -113,12 +116,15 @@ class Batcher {
   const Config& config_;
   const MapCache& map_;
   Dispatcher& dispatcher_;
+  const replica::SyncWatch& syncs_;
   std::map<GroupId, Shard> shards_;
   std::vector<std::shared_ptr<Batch>> unsent_;
   ReadHints script_hints_;
-  size_t unsent_writers_ = 0;  // parts
-  size_t sent_writers_ = 0;    // parts that are not settled
-  size_t last_writers_ = 0;    // parts that left together
+  size_t unsent_writers_ = 0;   // parts
+  size_t sent_writers_ = 0;     // parts that are not settled
+  size_t last_writers_ = 0;     // parts that left together
+  size_t awaited_writers_ = 0;  // parts that were settled lately, less those that have joined since
+  Instant awaited_until_;
   bool has_unsent_reads_ = false;
   bool has_pops_ = false;
   fiber::Condition opened_;

@@ -88,7 +88,7 @@ Router::Router(Env& env, const Config& config, const Identity& identity, replica
       map_(map),
       liveness_(liveness),
       dispatcher_(dispatcher),
-      batcher_(env, config, map, dispatcher_),
+      batcher_(env, config, map, dispatcher_, storage.activity.syncs),
       snapshots_({env, map, replicas, storage, dispatcher}, config, replicas.forwards().reply_memory),
       calls_(env, map, dispatcher_,
              [this](Requests steps, Instant deadline) {
