@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/check.h"
 #include "core/storage/entry.h"
@@ -22,20 +23,33 @@ uint64_t checksum_of(std::string_view bytes, uint64_t identity, uint64_t offset)
   return xxh3(bytes, mix(identity ^ mix(offset)));
 }
 
+bool is_worth_compressing(size_t bytes, int compressed) {
+  return compressed > 0 && std::cmp_less_equal(compressed, bytes / 8 * 7);
+}
+
+// LZ4 is slowest on data that it can hardly shrink, so a long block is judged by a sample from its middle.
+bool may_compress(std::string_view content) {
+  constexpr size_t kSampleBytes = 2048;
+  constexpr size_t kSamplesInLongBlock = 8;
+  if (content.size() < kSamplesInLongBlock * kSampleBytes) return content.size() >= kLeastCompressedBytes;
+  std::string sample(kSampleBytes, '\0');
+  return is_worth_compressing(kSampleBytes, LZ4_compress_default(content.data() + content.size() / 2, sample.data(),
+                                                                 kSampleBytes, kSampleBytes));
+}
+
 }  // namespace
 
 void append_block(std::string& out, std::string_view content, uint64_t identity, uint64_t offset, bool compress) {
   CHECK(content.size() <= kMaxBlockBytes);
   const size_t at = out.size();
   bool compressed = false;
-  if (compress && content.size() >= kLeastCompressedBytes) {
+  if (compress && may_compress(content)) {
     // With room for the worst case, LZ4 does not check the room all the time.
     const int room = LZ4_compressBound(static_cast<int>(content.size()));
     out.resize_and_overwrite(at + static_cast<size_t>(room), [&](char* bytes, size_t) {
-      const auto size =
-          static_cast<size_t>(LZ4_compress_default(content.data(), bytes + at, static_cast<int>(content.size()), room));
-      compressed = size > 0 && size <= content.size() / 8 * 7;
-      return compressed ? at + size : at;
+      const int size = LZ4_compress_default(content.data(), bytes + at, static_cast<int>(content.size()), room);
+      compressed = is_worth_compressing(content.size(), size);
+      return compressed ? at + static_cast<size_t>(size) : at;
     });
   }
   if (!compressed) out += content;
