@@ -1,5 +1,6 @@
 #include "disk/real_file.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -122,6 +123,21 @@ Result<void> RealFile::truncate(uint64_t size_bytes) {
     error = 0;
   });
   if (error != 0) return system_error("truncate", path_, error);
+  return {};
+}
+
+Result<void> RealFile::extend(uint64_t size_bytes) {
+  const uint64_t end = TRY(size());
+  if (end >= size_bytes) return {};
+  TRY(check_writable("extend"));
+  if (beyond(size_bytes, 0)) return system_error("extend", path_, EFBIG);
+  const Change change(*this);
+  int error = 0;
+  engine_.call([&] {
+    do error = ::posix_fallocate(descriptor_, static_cast<off_t>(end), static_cast<off_t>(size_bytes - end));
+    while (error == EINTR);
+  });
+  if (error != 0) return system_error("extend", path_, error);
   return {};
 }
 

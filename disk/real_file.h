@@ -22,6 +22,7 @@ class RealFile final : public env::File {
   Result<void> write_and_sync(uint64_t offset, ByteView data) override;
   Result<void> sync() override;
   Result<void> truncate(uint64_t size_bytes) override;
+  Result<void> extend(uint64_t size_bytes) override;
   Result<uint64_t> size() override;
 
  private:

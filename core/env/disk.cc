@@ -8,6 +8,11 @@ namespace {
 constexpr size_t kMaxNameBytes = 255;  // NAME_MAX of Linux
 }
 
+Result<void> File::extend(uint64_t size_bytes) {
+  const uint64_t end = TRY(size());
+  return end < size_bytes ? write(end, Bytes(size_bytes - end)) : Result<void>();
+}
+
 Result<void> check_path(std::string_view path, bool may_be_root) {
   if (path.empty() && may_be_root) return {};
   if (path.find('\0') != std::string_view::npos) return fail(ErrorCode::kInvalid, "a path contains a zero byte");

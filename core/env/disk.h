@@ -41,6 +41,9 @@ class File {
   // Makes all earlier writes to this file durable. kIo: the content of the unsynced parts is unknown; see above.
   virtual Result<void> sync() = 0;
   virtual Result<void> truncate(uint64_t size_bytes) = 0;
+  // Appends zeros until the file has this size, and takes their room on the disk. A real file system does not write
+  // them, so the first sync of each part then takes longer. Errors as for write().
+  virtual Result<void> extend(uint64_t size_bytes);
   virtual Result<uint64_t> size() = 0;
 };
 

@@ -8,9 +8,10 @@ namespace mneme::wal {
 void Batch::entries(GroupId group, uint32_t generation, std::span<const raft::Entry> entries) {
   CHECK(group);
   for (const raft::Entry& entry : entries) {
-    // Batches that wait for a slow disk would take twice their size if the buffer doubled, here or when it is sealed.
+    // Large batches that wait for a slow disk would take twice their size if the buffer doubled, here or when it is
+    // sealed.
     const size_t sealed = frame_.size() + entry.payload_bytes() + 4 * kSector;
-    if (sealed > frame_.capacity()) frame_.reserve(sealed + sealed / 4);
+    if (sealed > frame_.capacity()) frame_.reserve(sealed + (sealed < limits::kMaxAppendBytes ? sealed : sealed / 4));
     encode_entry(frame_, group, generation, entry);
   }
   records_ += static_cast<uint32_t>(entries.size());

@@ -146,6 +146,7 @@ Result<void> Log::append_frame(Bytes& frame, const Bytes& state, uint32_t record
                                             written.error().message));
   }
   offset_ += total;
+  usual_frame_bytes_ = (31 * usual_frame_bytes_ + total) / 32;
   previous_hash_ = header.hash;
   ++next_sequence_;
   return state.empty() ? Result<void>() : anchor_end();
@@ -212,7 +213,8 @@ Result<void> Log::prepare() {
     }
     Log& log;
   } preparing(*this);
-  auto file = create_segment(env_, options_.directory, segments_.back().number + 1, options_.segment_bytes);
+  auto file =
+      create_segment(env_, options_.directory, segments_.back().number + 1, options_.segment_bytes, usual_frame_bytes_);
   if (!file) {
     if (file.error().code == ErrorCode::kNoSpace) env_.trace.reached(Probe::disk_full_met);
     return std::unexpected(std::move(file).error());

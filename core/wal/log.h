@@ -159,6 +159,7 @@ class Log {
   uint64_t offset_ = 0;               // where the next frame begins in file_
   uint64_t next_sequence_ = 1;        // of the next frame
   uint64_t previous_hash_ = 0;        // of the last frame
+  uint64_t usual_frame_bytes_ = 0;    // a moving average
 
   std::unique_ptr<env::File> prepared_;  // the next segment, created but not begun; null: none
   uint64_t prepared_bytes_ = 0;

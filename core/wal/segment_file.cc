@@ -36,8 +36,15 @@ Result<void> read_around_errors(env::File& file, uint64_t offset, std::span<uint
   return {};
 }
 
-Result<void> create_filled(const Env& env, const std::string& directory, env::File& file, uint64_t bytes) {
-  for (uint64_t at = 0; at < bytes; at += env.tuning.segment_fill_bytes) {
+Result<void> create_filled(const Env& env, const std::string& directory, env::File& file, uint64_t bytes,
+                           uint64_t usual_frame_bytes) {
+  // On a disk that is nearly full, written zeros take from the reserve only what they need.
+  const bool is_extended = usual_frame_bytes >= env.tuning.segment_fill_bytes / 8 && env.disk.free_bytes() / 4 > bytes;
+  if (is_extended) {
+    TRY(file.extend(bytes));
+    TRY(file.sync());
+  }
+  for (uint64_t at = 0; at < bytes && !is_extended; at += env.tuning.segment_fill_bytes) {
     TRY(fill_with_zeros(file, at, std::min<uint64_t>(at + env.tuning.segment_fill_bytes, bytes)));
     TRY(file.sync());
   }
@@ -91,7 +98,7 @@ Result<void> fill_with_zeros(env::File& file, uint64_t begin, uint64_t end) {
 }
 
 Result<std::unique_ptr<env::File>> create_segment(const Env& env, const std::string& directory, uint64_t segment,
-                                                  uint64_t bytes) {
+                                                  uint64_t bytes, uint64_t usual_frame_bytes) {
   const std::string path = segment_path(directory, segment);
   auto file = env.disk.open(path, env::OpenMode::kCreate);
   if (!file && file.error().code == ErrorCode::kExists) {
@@ -99,7 +106,7 @@ Result<std::unique_ptr<env::File>> create_segment(const Env& env, const std::str
     file = env.disk.open(path, env::OpenMode::kCreate);
   }
   if (!file) return file;
-  auto filled = create_filled(env, directory, **file, bytes);
+  auto filled = create_filled(env, directory, **file, bytes, usual_frame_bytes);
   if (!filled) {
     file->reset();
     if (filled.error().code == ErrorCode::kNoSpace) static_cast<void>(env.disk.remove(path));

@@ -25,8 +25,11 @@ Result<LoadedSegment> load_segment(env::Disk& disk, const std::string& path, uin
 
 // Creates a segment file full of zeros and syncs the file and its directory. Replaces an existing file, which must
 // never have been begun. kNoSpace: the incomplete file is removed if possible. Suspends.
+//
+// Writing the zeros spares each later sync a change of the file system's journal, but doubles the bytes that the disk
+// gets. So they are left to the file system if `usual_frame_bytes` is large.
 Result<std::unique_ptr<env::File>> create_segment(const Env& env, const std::string& directory, uint64_t segment,
-                                                  uint64_t bytes);
+                                                  uint64_t bytes, uint64_t usual_frame_bytes = 0);
 Result<void> fill_with_zeros(env::File& file, uint64_t begin, uint64_t end);
 
 // The bytes that begin a segment, to be written at offset 0: both copies of the header, and the summary frame.

@@ -51,6 +51,7 @@ class DiskReserve::BackedFile final : public env::File {
     known_bytes_ = 0;
     return file_->truncate(size_bytes);
   }
+  Result<void> extend(uint64_t size_bytes) override { return file_->extend(size_bytes); }
   Result<size_t> read(uint64_t offset, std::span<uint8_t> into) override { return file_->read(offset, into); }
   Result<void> sync() override { return file_->sync(); }
   Result<uint64_t> size() override { return file_->size(); }

@@ -48,6 +48,10 @@ class DiskWatch::WatchedFile final : public env::File {
     const Call call(watch_);
     return file_->truncate(size_bytes);
   }
+  Result<void> extend(uint64_t size_bytes) override {
+    const Call call(watch_);
+    return file_->extend(size_bytes);
+  }
   Result<uint64_t> size() override { return file_->size(); }
 
  private:

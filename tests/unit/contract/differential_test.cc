@@ -47,7 +47,7 @@ class RandomProgram {
       case 6: return write(numbers_.below(4) == 0);
       case 7:
       case 8: return read();
-      case 9: return truncate();
+      case 9: return resize();
       case 10: return sync();
       case 11: return list();
       case 12:
@@ -142,10 +142,12 @@ class RandomProgram {
     note(fmt::format("{} of {} bytes, {}+{}", call, *size, at, into.size()), env::read_up_to(*f, at, into),
          [&](size_t got) { return fmt::format("{} bytes {:016x}", got, xxh3(ByteView(into).first(got))); });
   }
-  void truncate() {
-    std::string call = "truncate";
+  void resize() {
+    const bool extends = numbers_.below(2) == 0;
+    std::string call = extends ? "extend" : "truncate";
     const uint64_t size = offset();
-    if (env::File* f = file(call)) note(fmt::format("{} to {}", call, size), f->truncate(size));
+    if (env::File* f = file(call))
+      note(fmt::format("{} to {}", call, size), extends ? f->extend(size) : f->truncate(size));
   }
   void sync() {
     std::string call = "sync";
