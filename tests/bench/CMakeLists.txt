@@ -1,5 +1,5 @@
 # Benchmark programs for script/bench and script/scale. They are not tests, because no measured time may fail a build.
-foreach(name requests scale capacity hashmap checker echo echo_asio)
+foreach(name requests scale capacity hashmap checker echo echo_asio slow_link)
   add_executable(bench_${name} EXCLUDE_FROM_ALL ${name}.cc)
 endforeach()
 target_link_libraries(bench_scale PRIVATE mneme_sim mneme_node mneme_client nlohmann_json::nlohmann_json)
@@ -12,3 +12,5 @@ target_link_libraries(bench_checker PRIVATE mneme_check)
 target_link_libraries(bench_echo PRIVATE mneme::runtime)
 target_link_libraries(bench_echo_asio PRIVATE Boost::headers Threads::Threads)
 target_include_directories(bench_echo_asio PRIVATE ${PROJECT_SOURCE_DIR})
+target_link_libraries(bench_slow_link PRIVATE Boost::headers Threads::Threads)
+add_library(bench_slow_syncs MODULE EXCLUDE_FROM_ALL slow_syncs.cc)

@@ -44,7 +44,7 @@ struct RequestDraw {
 
 inline std::string_view value_of(size_t bytes) {
   static const std::string digits = [] {
-    std::string text(50'000, '0');
+    std::string text(500'000, '0');
     for (uint64_t number = 0; char& digit : text) digit = RequestDraw{++number, 10}.key("")[0];
     return text;
   }();

@@ -26,6 +26,7 @@ import long_requests
 import moving
 import nodes
 import operations
+import real_disks
 import repairs
 import resharding
 import scale
@@ -45,7 +46,8 @@ class Part(NamedTuple):
 
 
 PARTS = {
-    "three": Part("Three nodes beside Valkey", three_nodes),
+    "real": Part("Three nodes beside Valkey, on slow disks", real_disks),
+    "three": Part("Three nodes beside Valkey, on a fast disk", three_nodes),
     "counts": Part("The steps of a request", counts),
     "cluster": Part("Three nodes against etcd", cluster),
     "sharding": Part("Changing shards", sharding),

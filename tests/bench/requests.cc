@@ -2,9 +2,10 @@
 //
 //   usage: bench_requests                                 lists the loads
 //          bench_requests PORT LOAD prepare               stores the values that the load reads
-//          bench_requests PORT LOAD SECONDS [waitaof]     prints one line of JSON
+//          bench_requests PORT LOAD SECONDS [waitaof]     prints one line of JSON for each load
 //
-// With `waitaof`, each write is followed by WAITAOF 1 1 0 in the same packet.
+// Loads that are joined by + share the connections. With `waitaof`, each write is followed by WAITAOF 1 1 0 in the same
+// packet.
 #include <arpa/inet.h>
 #include <fmt/format.h>
 #include <netinet/tcp.h>
@@ -14,9 +15,10 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <ranges>
 #include <stdexcept>
 
-#include "tests/bench/application_loads.h"
+#include "tests/bench/further_loads.h"
 
 using namespace mneme::bench;
 
@@ -58,6 +60,7 @@ struct Connection {
   }
 
   int descriptor = -1;
+  size_t load = 0;
   ReplyCounter replies;
   uint64_t request = 0;
   size_t trips = 0;  // that were sent for the request
@@ -67,14 +70,17 @@ struct Connection {
 void prepare(uint16_t port, const ApplicationLoad& load) {
   Connection connection;
   connection.open(port);
-  for (uint64_t key = 0; key < kKeys && load.stored_bytes > 0; ++key)
-    for (connection.send(load.preparation(key)); !connection.receive();) continue;
+  if (load.stored_bytes == 0) return;
+  RoundTrip all;
+  for (uint64_t key = 0; key < kKeys; ++key, ++all.commands) all.bytes += load.preparation(key).bytes;
+  for (connection.send(all); !connection.receive();) continue;
 }
 
-void measure(uint16_t port, const ApplicationLoad& load, Seconds length, bool waits_for_replica) {
+void measure(uint16_t port, const std::vector<ApplicationLoad>& loads, Seconds length, bool waits_for_replica) {
   const int epoll = ::epoll_create1(0);
   std::array<Connection, kConnections> connections;
-  for (Connection& one : connections) {
+  for (size_t at = 0; Connection & one : connections) {
+    one.load = at++ % loads.size();
     one.open(port);
     epoll_event event{.events = EPOLLIN, .data = {.ptr = &one}};
     require(::epoll_ctl(epoll, EPOLL_CTL_ADD, one.descriptor, &event) == 0, "epoll has failed");
@@ -87,12 +93,13 @@ void measure(uint16_t port, const ApplicationLoad& load, Seconds length, bool wa
       one.request = ++last_request;
       one.begun = Clock::now();
     }
-    RoundTrip trip = load.round_trip({one.request, kKeys}, one.trips++);
+    RoundTrip trip = loads[one.load].round_trip({one.request, kKeys}, one.trips++);
     if (waits_for_replica && trip.writes) trip.add({"WAITAOF", "1", "1", "0"});
     one.send(trip);
   };
   std::ranges::for_each(connections, send_next);
-  std::vector<Seconds> latencies;
+  std::vector<std::vector<Seconds>> latencies(loads.size());
+  std::vector<double> in_time(loads.size());  // a late last reply, as to WAITAOF, must not lower the rate
   for (int open = kConnections; open > 0;) {
     std::array<epoll_event, kConnections> events{};
     const int ready = ::epoll_wait(epoll, events.data(), kConnections, kTimeoutMs);
@@ -100,32 +107,41 @@ void measure(uint16_t port, const ApplicationLoad& load, Seconds length, bool wa
     for (const epoll_event& event : std::span(events).first(static_cast<size_t>(ready))) {
       Connection& one = *static_cast<Connection*>(event.data.ptr);
       if (!one.receive()) continue;
-      one.trips %= load.round_trips;
+      one.trips %= loads[one.load].round_trips;
       const Clock::time_point now = Clock::now();
-      if (one.trips == 0) latencies.emplace_back(now - one.begun);
+      if (one.trips == 0) latencies[one.load].emplace_back(now - one.begun);
+      if (one.trips == 0 && now <= begun + length) ++in_time[one.load];
       if (one.trips == 0 && now > begun + length)
         --open;
       else
         send_next(one);
     }
   }
-  const Seconds taken = Clock::now() - begun;
-  std::ranges::sort(latencies);
-  fmt::print("{{\"requests\": {}, \"seconds\": {}, \"p99_ms\": {}}}\n", latencies.size(), taken.count(),
-             1000 * latencies[latencies.size() * 99 / 100].count());
+  for (size_t at = 0; std::vector<Seconds> & all : latencies) {
+    std::ranges::sort(all);
+    const auto ms = [&](size_t percent) { return 1000 * all[all.size() * percent / 100].count(); };
+    fmt::print("{{\"requests\": {}, \"rate\": {}, \"p50_ms\": {}, \"p99_ms\": {}}}\n", all.size(),
+               in_time[at++] / length.count(), ms(50), ms(99));
+  }
 }
 
 void run(const std::vector<std::string>& words) {
+  std::vector<ApplicationLoad> known(std::from_range, kApplicationLoads);
+  known.append_range(kFurtherLoads);
   if (words.empty()) {
-    for (const ApplicationLoad& load : kApplicationLoads) fmt::print("{}\n", load.name);
+    for (const ApplicationLoad& load : known) fmt::print("{}\n", load.name);
     return;
   }
   require(words.size() >= 3, "see tests/bench/requests.cc for the arguments");
-  const auto* load = std::ranges::find(kApplicationLoads, words[1], &ApplicationLoad::name);
-  require(load != std::end(kApplicationLoads), "unknown load; run without arguments for a list");
+  std::vector<ApplicationLoad> loads;
+  for (const auto name : std::views::split(words[1], '+')) {
+    const auto load = std::ranges::find(known, std::string_view(name), &ApplicationLoad::name);
+    require(load != known.end(), "unknown load; run without arguments for a list");
+    loads.push_back(*load);
+  }
   const auto port = static_cast<uint16_t>(std::stoi(words[0]));
-  if (words[2] == "prepare") return prepare(port, *load);
-  measure(port, *load, Seconds(std::stod(words[2])), words.back() == "waitaof");
+  if (words[2] == "prepare") return prepare(port, loads.at(0));
+  measure(port, loads, Seconds(std::stod(words[2])), words.back() == "waitaof");
 }
 
 }  // namespace

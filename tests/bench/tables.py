@@ -63,7 +63,7 @@ def shown(value: object) -> str:
 def section(commit: str, turns: int, figures: Sequence[Figure], skipped: Sequence[str]) -> Section:
     """Makes a row of each figure, with a column for each shown detail that any of them has."""
     details = dict.fromkeys(name for one in figures for name in one.details
-                            if one.part in ("three", "counts", "scale") or name.startswith(SHOWN_DETAILS))
+                            if one.part in ("real", "three", "counts", "scale") or name.startswith(SHOWN_DETAILS))
     rows = [{"figure": shown(one.name), "result": f"{shown(one.value)} {one.unit}".strip(),
              **{name: shown(one.details.get(name, "")) for name in details}} for one in figures]
     return Section(commit, processors(), turns, rows, [why.partition("\n")[0] for why in skipped])

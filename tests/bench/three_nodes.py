@@ -4,7 +4,8 @@ The nodes have default settings apart from `--shards`, and Valkey has `appendfsy
 so a failover can lose its writes. In the column *x WAITAOF*, its clients wait for one replica's sync after each write,
 which is nearer to Mneme's promise.
 
-32 connections are at the node that Sentinel names, each with one request at a time (`tests/bench/application_loads.h`).
+32 connections are at the node that Sentinel names, each with one request at a time (`application_loads.h` and
+`further_loads.h` in `tests/bench`).
 With 16 shards, the leaders have already followed these clients. CPU time is that of all three servers for one request.
 Pairs of figures are Mneme's and Valkey's, and *turns* is the range of the ratio.
 
@@ -17,14 +18,16 @@ import os
 import shutil
 import statistics
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from common import BUILD, Cluster, Figure, Report, Workspace, ask, cpu_seconds_of, free_ports, run, wait_for
 from cpu_load import REST
 
 GENERATOR = os.path.join(BUILD, "tests", "bench", "bench_requests")
-TARGETS = {1: (0.95, 0.7), 16: (0.7, 0.2)}  # by the number of shards: for the median, and for each load
+TARGETS = {1: (1.0, 0.7), 16: (0.7, 0.2)}  # by the number of shards: for the median, and for each load
+HIGHER_TARGETS = {"SET of 50 kB": 0.8, "SET of 500 kB": 0.8, "LPUSH, BLMOVE, LREM in one pipeline": 0.9,
+                  "script with JSON": 0.9, "MSET of 20 keys": 0.9}  # with one shard
 
 
 @dataclass
@@ -52,11 +55,11 @@ class Servers:
     def turn(self, load: str, seconds: float) -> Turn:
         before = self.cpu_seconds()
         out, wall, cpu, _ = run([GENERATOR, str(self.port), load, str(seconds), *self.mode])
-        if "50 kB" in load and not self.is_valkey:
+        if "0 kB" in load and not self.is_valkey:
             time.sleep(REST)
         self.settle()
         done = json.loads(out)
-        return Turn(done["requests"], done["requests"] / done["seconds"], done["p99_ms"],
+        return Turn(done["requests"], done["rate"], done["p99_ms"],
                     1e6 * (self.cpu_seconds() - before) / done["requests"], cpu / wall)
 
     def settle(self) -> None:
@@ -72,18 +75,20 @@ class Servers:
 def load_names(only: str) -> list[str]:
     """Large values come last, because their flushes and rewrites would count for later loads."""
     names = [name for name in run([GENERATOR])[0].splitlines() if only in name]
-    return sorted(names, key=lambda name: ("50 kB" in name, "SET of" in name))
+    return sorted(names, key=lambda name: ("0 kB" in name, "SET of" in name))
 
 
-def start_valkey(space: Workspace) -> Servers:
+def start_valkey(space: Workspace, wrapper: Sequence[str] = (), reach: Callable[[int], int] = int) -> Servers:
+    """`reach` gives the port at which the replicas find the primary."""
     ports, pids = free_ports(3), []
+    primary = reach(ports[0])
     for port in ports:
         folder = os.path.join(space.path, f"valkey{port}")
         os.mkdir(folder)
-        role = [] if port == ports[0] else ["--replicaof", "127.0.0.1", str(ports[0])]
+        role = [] if port == ports[0] else ["--replicaof", "127.0.0.1", str(primary)]
         # Without a limit on their buffers, replicas that fall behind cause no full copy.
         pids.append(space.start(f"valkey{port}", [
-            "valkey-server", "--bind", "127.0.0.1", "--port", str(port), "--dir", folder, "--save", "",
+            *wrapper, "valkey-server", "--bind", "127.0.0.1", "--port", str(port), "--dir", folder, "--save", "",
             "--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0",
             "--client-output-buffer-limit", "replica 0 0 0", *role]).pid)
         wait_for(space, ports[0])
@@ -126,8 +131,9 @@ def compare(load: str, flags: argparse.Namespace, systems: list[Servers]) -> dic
                    "CPU us": f"{own.cpu_us:.0f}/{theirs.cpu_us:.0f}", "p99 ms": f"{own.p99_ms:.1f}/{theirs.p99_ms:.1f}",
                    "turns": f"{min(ratios):.2f}..{max(ratios):.2f}",
                    "generator's CPU": f"{own.generator:.0%}/{theirs.generator:.0%}"}
+        target = max(TARGETS[shards][1], HIGHER_TARGETS.get(load, 0) if shards == 1 else 0)
         figures[shards] = Figure("three", f"{load}, {shards_text(shards)}", "x Valkey", own.rate / theirs.rate,
-                                 TARGETS[shards][1], details=details)
+                                 target, details=details)
     return figures
 
 
