@@ -9,8 +9,11 @@ constexpr size_t kMaxNameBytes = 255;  // NAME_MAX of Linux
 }
 
 Result<void> File::extend(uint64_t size_bytes) {
+  constexpr uint8_t kZero = 0;
   const uint64_t end = TRY(size());
-  return end < size_bytes ? write(end, Bytes(size_bytes - end)) : Result<void>();
+  if (end >= size_bytes) return {};
+  TRY(write(size_bytes - 1, {&kZero, 1}));  // refuses an impossible size before it takes any memory
+  return write(end, Bytes(size_bytes - end));
 }
 
 Result<void> check_path(std::string_view path, bool may_be_root) {

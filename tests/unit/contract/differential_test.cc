@@ -143,9 +143,9 @@ class RandomProgram {
          [&](size_t got) { return fmt::format("{} bytes {:016x}", got, xxh3(ByteView(into).first(got))); });
   }
   void resize() {
+    const uint64_t size = offset();
     const bool extends = numbers_.below(2) == 0;
     std::string call = extends ? "extend" : "truncate";
-    const uint64_t size = offset();
     if (env::File* f = file(call))
       note(fmt::format("{} to {}", call, size), extends ? f->extend(size) : f->truncate(size));
   }
