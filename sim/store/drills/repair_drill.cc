@@ -12,6 +12,7 @@
 #include <deque>
 #include <map>
 
+#include "core/kv/table/table.h"
 #include "core/node/node.h"
 #include "core/service/admin/server.h"
 #include "sim/store/clients/workloads/caller.h"
@@ -233,12 +234,16 @@ class RepairDrill {
       return await({"SAVE"}, "+OK", 2);
     }));
     stale_index_ = applied_on(0).next();
-    room_beside_stale_state_ = keys_ * kValueBytes * 2 / 3;
     sleep_for(*env_, 65s);  // until the leader keeps no log for the follower
     for (const size_t at : {0, 1}) {
       TRY(load(keys_ / 2));
       TRY(await({"SAVE"}, "+OK", at));
     }
+    // The disk holds the leader's files, which may still have the overwritten values, but not beside the stale state.
+    sleep_for(*env_, configs_[0].election_timeout);
+    const uint64_t snapshot_bytes = replica_on(replica_on(0)->leads() ? 0 : 1)->machine().table().files()->file_bytes();
+    machine_.tell(fmt::format("a follower with {} keys needs a snapshot of {} bytes", keys_, snapshot_bytes));
+    room_beside_stale_state_ = snapshot_bytes - keys_ * kValueBytes / 3;
     return with_node(2, env_->network, [&]() -> Result<void> {
       const auto has_dropped = [this] { return replica_on(2) && replica_on(2)->receiving_snapshot && !applied_on(2); };
       for (const Instant end = now() + kPatience; !has_dropped(); sleep_for(*env_, 50ms))
