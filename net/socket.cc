@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "core/base/check.h"
-#include "net/outbox.h"
 
 namespace mneme::net {
 
@@ -25,9 +24,10 @@ void Socket::close() {
 
 void Socket::ready(uint32_t events) {
   constexpr uint32_t kBroken = EPOLLHUP | EPOLLERR;
+  constexpr size_t kLeastRoom = 8192;  // a socket that epoll calls writable has a third of its buffer free
   if (events & (kBroken | EPOLLRDHUP)) ended_ = true;
   if (events & (kBroken | EPOLLRDHUP | EPOLLIN)) wake(readable_, reader_);
-  room = (events & (kBroken | EPOLLOUT)) == EPOLLOUT ? Outbox::kMostBytes : 0;
+  room = (events & (kBroken | EPOLLOUT)) == EPOLLOUT ? kLeastRoom : 0;
   if (!(events & (kBroken | EPOLLOUT))) return;
   wake(writable_, writer_);
   if (on_writable) std::exchange(on_writable, nullptr)();
@@ -47,6 +47,10 @@ void Socket::wait(bool& worth_while, fiber::Fiber*& waiter) {
 
 void Socket::wake(bool& worth_while, fiber::Fiber*& waiter) {
   worth_while = true;
+  wake(waiter);
+}
+
+void Socket::wake(fiber::Fiber*& waiter) {
   if (waiter) loop_.scheduler().wake(*std::exchange(waiter, nullptr));
 }
 

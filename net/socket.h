@@ -41,6 +41,9 @@ class Socket final : public env::Completions::Source {
   // Call when a receive has emptied the socket's buffer: the loop reports new data. After the other side has ended the
   // connection there may be no further event, so the socket stays readable.
   void drained() { readable_ = ended_; }
+  void undrained() { readable_ = true; }
+  // Ends wait_readable(), because another thread has received bytes for the reader.
+  void wake_reader() { wake(reader_); }
   // Call when a send returned EAGAIN.
   void full() { writable_ = false; }
   // These two suspend until another attempt can succeed or the socket is closed. Cancellable.
@@ -55,6 +58,7 @@ class Socket final : public env::Completions::Source {
  private:
   void wait(bool& worth_while, fiber::Fiber*& waiter);
   void wake(bool& worth_while, fiber::Fiber*& waiter);
+  void wake(fiber::Fiber*& waiter);
 
   EventLoop& loop_;
   int descriptor_;

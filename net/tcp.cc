@@ -14,15 +14,14 @@
 
 #include "core/base/check.h"
 #include "core/fiber/scope.h"
-#include "net/silence_limit.h"
 #include "net/socket.h"
+#include "net/tcp_stream.h"
 
 namespace mneme::net {
 
 namespace {
 
 constexpr int kBacklog = 4096;
-constexpr size_t kDiscardedAtClose = 1 << 20;  // bytes; see TcpStream::close()
 // Between the attempts to connect to the addresses of one name (RFC 8305, section 5). With many addresses the delay is
 // shorter, so that a caller with a deadline of a second tries all of them.
 constexpr Duration kAttemptDelay = 250ms;
@@ -58,139 +57,6 @@ bool is_abandoned(const sockaddr_un& address) {
   ::close(probe);
   return is_refused;
 }
-
-class TcpStream final : public env::Stream {
- public:
-  TcpStream(EventLoop& loop, int descriptor, env::Address peer, uint64_t id, Senders* senders)
-      : loop_(loop), senders_(senders), socket_(loop, descriptor), peer_(std::move(peer)), id_(id) {}
-  ~TcpStream() override {
-    CHECK(!socket_.has_waiters());
-    close();
-  }
-
-  Result<size_t> read(std::span<uint8_t> into) override {
-    CHECK(!into.empty());
-    loop_.scheduler().throw_if_cancelled();
-    loop_.scheduler().yield_if_due();
-    for (;;) {
-      if (!socket_.is_open()) return closed_here();
-      if (socket_.readable()) {
-        ssize_t got = ::recv(socket_.descriptor(), into.data(), into.size(), 0);
-        const int error = got < 0 ? errno : 0;
-        // The kernel reports a reset only once. If a send has got it already, recv() returns 0 as if the other side had
-        // ended the connection normally.
-        if (got == 0 && outbox_) (void)flush_outbox();
-        if (got == 0 && broken_) return broken(ECONNRESET);
-        if (got >= 0) {
-          // A short read has emptied the buffer (epoll(7)). Noting it saves the next call a recv() that returns EAGAIN.
-          if (static_cast<size_t>(got) < into.size()) socket_.drained();
-          return static_cast<size_t>(got);
-        }
-        if (error == EINTR) continue;
-        if (error != EAGAIN) return broken(error);
-        socket_.drained();
-        if (socket_.readable()) return broken(ECONNRESET);  // the connection has ended, and there is nothing to read
-      }
-      socket_.wait_readable();
-    }
-  }
-
-  Result<void> write(ByteView data) override {
-    loop_.scheduler().throw_if_cancelled();
-    loop_.scheduler().yield_if_due();
-    for (;;) {
-      data = data.subspan(TRY(send(data)));
-      if (data.empty()) return {};
-      socket_.wait_writable();
-    }
-  }
-
-  Result<size_t> write_some(ByteView data) override {
-    if (!post(data)) return send(data);
-    if (silence_limit_) silence_limit_->sent();
-    return data.size();
-  }
-
-  void close() override {
-    if (!socket_.is_open()) return;
-    if (outbox_) std::exchange(outbox_, nullptr)->close();
-    // Discard unread bytes. Otherwise the kernel sends a reset, and the other side may lose the last reply, which can
-    // be the error message that explains why the connection is closed.
-    ::recv(socket_.descriptor(), nullptr, kDiscardedAtClose, MSG_TRUNC | MSG_DONTWAIT);
-    silence_limit_.reset();
-    socket_.close();
-  }
-
-  void limit_silence(Duration limit) override {
-    if (socket_.is_open() && !peer_.is_path()) silence_limit_.emplace(loop_, socket_.descriptor(), limit);
-  }
-
-  bool has_ended() const override { return broken_ || socket_.has_ended(); }
-  const env::Address& peer() const override { return peer_; }
-  uint64_t id() const override { return id_; }
-  Socket& socket() { return socket_; }
-
- private:
-  // False: the caller must send the data.
-  bool post(ByteView data) {
-    if (senders_ == nullptr || data.size() > socket_.room || broken_ || !socket_.is_open()) return false;
-    if (!senders_->is_worth_while()) return false;
-    if (!outbox_) {
-      outbox_ = std::make_shared<Outbox>(socket_.descriptor());
-      outbox_->on_stuck = [this] { (void)flush_outbox(); };
-    }
-    socket_.room -= data.size();
-    return senders_->send(outbox_, data);
-  }
-
-  // False: bytes are left, which follow when the socket has room.
-  Result<bool> flush_outbox() {
-    const int error = outbox_ ? outbox_->flush() : 0;
-    if (error == 0) return true;
-    if (error != EAGAIN) return broken(error);
-    socket_.full();
-    socket_.on_writable = [this] { (void)flush_outbox(); };
-    return false;
-  }
-
-  Result<size_t> send(ByteView data) {
-    socket_.room = 0;
-    if (!TRY(flush_outbox())) return 0;
-    size_t accepted = 0;
-    while (accepted < data.size()) {
-      if (!socket_.is_open()) return closed_here();
-      const ssize_t sent = ::send(socket_.descriptor(), data.data() + accepted, data.size() - accepted, MSG_NOSIGNAL);
-      if (sent >= 0) {
-        accepted += static_cast<size_t>(sent);
-        if (silence_limit_) silence_limit_->sent();
-      } else if (errno == EAGAIN) {
-        socket_.full();
-        break;
-      } else if (errno != EINTR) {
-        return broken(errno);
-      }
-    }
-    return accepted;
-  }
-
-  std::unexpected<Error> closed_here() const {
-    return fail(ErrorCode::kClosed, fmt::format("the connection with {} was closed here", env::to_string(peer_)));
-  }
-  std::unexpected<Error> broken(int error) {
-    broken_ = true;
-    return fail(ErrorCode::kClosed,
-                fmt::format("the connection with {} broke: {}", env::to_string(peer_), text_of(error)));
-  }
-
-  EventLoop& loop_;
-  Senders* const senders_;  // may be null
-  Socket socket_;
-  std::shared_ptr<Outbox> outbox_;  // null: not needed so far
-  const env::Address peer_;
-  const uint64_t id_;
-  bool broken_ = false;
-  std::optional<SilenceLimit> silence_limit_;
-};
 
 }  // namespace
 
@@ -243,7 +109,7 @@ class TcpListener final : public env::Listener {
       int descriptor = ::accept4(socket_.descriptor(), peer.get(), &peer.size, SOCK_NONBLOCK | SOCK_CLOEXEC);
       if (descriptor >= 0) {
         auto stream = std::make_unique<TcpStream>(network_.loop_, descriptor, owns_path_ ? address_ : to_address(peer),
-                                                  ++network_.streams_, owns_path_ ? nullptr : network_.senders_.get());
+                                                  ++network_.streams_, owns_path_ ? nullptr : network_.carriers_.get());
         if (stream->socket().attach()) return stream;
         wait_out_shortage();
         continue;
@@ -388,7 +254,7 @@ Result<std::unique_ptr<env::Stream>> TcpNetwork::connect_to(const SocketAddress&
   };
   int descriptor = ::socket(target.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (descriptor < 0) return failed(errno);
-  auto stream = std::make_unique<TcpStream>(loop_, descriptor, to_address(target), ++streams_, senders_.get());
+  auto stream = std::make_unique<TcpStream>(loop_, descriptor, to_address(target), ++streams_, carriers_.get());
   set_options(descriptor);
   bool connected = ::connect(descriptor, target.get(), target.size) == 0;
   if (!connected && errno != EINPROGRESS && errno != EINTR) return failed(errno);

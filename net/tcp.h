@@ -1,4 +1,4 @@
-// The network of a real node: env::Network over TCP, with IPv4 and IPv6.
+// The network of a real node: env::Network over TCP, with IPv4 and IPv6. All its streams are TcpStreams.
 //
 // A listener on "::" accepts IPv4 connections too. Small writes are sent immediately (TCP_NODELAY). If a name has
 // several addresses, connect() does not wait for a silent one before it tries the next (RFC 8305), and listen() takes
@@ -11,17 +11,17 @@
 #include "core/env/network.h"
 #include "core/env/trace.h"
 #include "net/address.h"
+#include "net/carriers.h"
 #include "net/event_loop.h"
-#include "net/outbox.h"
 
 namespace mneme::net {
 
 class TcpNetwork final : public env::Network {
  public:
-  // `loop` must outlive this object and its streams; this object must outlive its listeners. `senders`: threads that
-  // send the bytes of write_some() while the reactor is busy (outbox.h); with any, this object outlives its streams.
-  explicit TcpNetwork(EventLoop& loop, size_t senders = 0)
-      : loop_(loop), resolver_(loop), senders_(senders > 0 ? std::make_unique<Senders>(loop, senders) : nullptr) {}
+  // `loop` must outlive this object and its streams; this object must outlive its listeners. `carriers`: threads that
+  // move the bytes of clients while the reactor is busy (carriers.h); with any, this object outlives its streams.
+  explicit TcpNetwork(EventLoop& loop, size_t carriers = 0)
+      : loop_(loop), resolver_(loop), carriers_(carriers > 0 ? std::make_unique<Carriers>(loop, carriers) : nullptr) {}
 
   // Makes listen() wait for an address that no interface has yet, as at a boot with DHCP or a VPN. listen() logs that
   // it waits, and fails with kTimeout after `longest`, in place of kInvalid at once. `trace` must outlive those calls.
@@ -47,8 +47,8 @@ class TcpNetwork final : public env::Network {
 
   EventLoop& loop_;
   Resolver resolver_;
-  const std::unique_ptr<Senders> senders_;  // may be null
-  uint64_t streams_ = 0;                    // the number of streams so far; the source of Stream::id()
+  const std::unique_ptr<Carriers> carriers_;  // may be null
+  uint64_t streams_ = 0;                      // the number of streams so far; the source of Stream::id()
   std::optional<AddressWait> address_wait_;
 };
 

@@ -31,6 +31,11 @@ void Threads::add(std::move_only_function<void()> task) {
   wanted_.notify_one();
 }
 
+bool Threads::has_thread() {
+  if (threads_.empty() && most_ > 0) start();
+  return !threads_.empty();
+}
+
 void Threads::start() {
   pthread_attr_t attributes;
   ::pthread_attr_init(&attributes);

@@ -29,6 +29,8 @@ class Threads {
   // Runs the task itself if there is no thread and the system grants none.
   void add(std::move_only_function<void()> task);
   size_t most() const { return most_; }
+  // Starts the first thread if there is none. False: the system grants none.
+  bool has_thread();
 
  private:
   void start();

@@ -4,38 +4,27 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
-#include <algorithm>
 #include <array>
 #include <utility>
 
 #include "core/base/check.h"
+#include "net/tcp_stream.h"
 
 namespace mneme::net {
 
 namespace {
 
-constexpr size_t kTlsReceiveBytes = size_t{32} * 1024;  // at a time
-constexpr size_t kTlsSendBytes = size_t{64} * 1024;
-constexpr size_t kTlsKeptBytes = size_t{4} * 1024;  // by an empty buffer
+constexpr size_t kRecordBytes = size_t{16} * 1024;  // the most that TLS puts into one
+constexpr size_t kMostAlertBytes = size_t{128} * 1024;
 
-void empty_buffer(std::string& buffer) {
-  buffer.clear();
-  if (buffer.capacity() > kTlsKeptBytes) buffer.shrink_to_fit();
-}
-
-// The bytes between OpenSSL and the stream below. OpenSSL only uses these buffers, so no fiber suspends inside it.
+// The bytes between OpenSSL and the connection. OpenSSL only uses these, so no fiber suspends inside it.
 struct Wire {
-  std::string received;
-  size_t taken = 0;  // of `received`
+  std::string_view received;  // that OpenSSL has not taken yet
   std::string unsent;
 
   size_t take(void* into, size_t most) {
-    const size_t count = received.copy(static_cast<char*>(into), most, taken);
-    taken += count;
-    if (taken == received.size()) {
-      empty_buffer(received);
-      taken = 0;
-    }
+    const size_t count = received.copy(static_cast<char*>(into), most);
+    received.remove_prefix(count);
     return count;
   }
 };
@@ -64,17 +53,80 @@ BIO* make_bio(Wire& wire) {
   return bio;
 }
 
+// OpenSSL's state of one connection.
+class TlsSession final : public Cipher {
+ public:
+  TlsSession(const TlsContext& context, int verification) : ssl_(SSL_new(context.get()), SSL_free) {
+    CHECK(ssl_ != nullptr);
+    BIO* bio = make_bio(wire);
+    SSL_set_bio(ssl_.get(), bio, bio);
+    SSL_set_verify(ssl_.get(), verification, nullptr);
+  }
+
+  SSL* ssl() const { return ssl_.get(); }
+  // Call right after a function of OpenSSL has failed, because its errors belong to the thread.
+  void note_failure() {
+    failure_ = take_tls_error();
+    if (const long verdict = SSL_get_verify_result(ssl()); verdict != X509_V_OK)
+      failure_ = fmt::format("its certificate is not accepted ({})", X509_verify_cert_error_string(verdict));
+  }
+
+  Opened open(std::string_view received, std::string& plain) override {
+    std::array<char, kRecordBytes> record;
+    for (wire.received = received; !wire.received.empty() || SSL_pending(ssl()) > 0;) {
+      if (size_t got = 0; SSL_read_ex(ssl(), record.data(), record.size(), &got) == 1) {
+        plain.append(record.data(), got);
+      } else if (!SSL_want_read(ssl())) {
+        wire.received = {};
+        if (SSL_get_error(ssl(), 0) == SSL_ERROR_ZERO_RETURN) return Opened::kEnded;
+        note_failure();
+        return Opened::kFailed;
+      }
+    }
+    // Such as refusals to renegotiate, which leave with the next write.
+    if (wire.unsent.size() <= kMostAlertBytes) return Opened::kGoesOn;
+    failure_ = "it provokes alerts without end";
+    return Opened::kFailed;
+  }
+
+  bool seal(std::string_view plain, std::string& unsent) override {
+    lend(unsent);
+    size_t written = 0;
+    const bool is_sealed = SSL_write_ex(ssl(), plain.data(), plain.size(), &written) == 1;
+    if (!is_sealed) note_failure();
+    unsent = std::exchange(wire.unsent, {});
+    return is_sealed;
+  }
+
+  void close(std::string& unsent) override {
+    lend(unsent);
+    if (failure_.empty() && SSL_shutdown(ssl()) < 0) ERR_clear_error();
+    unsent = std::exchange(wire.unsent, {});
+  }
+
+  std::string failure() const override { return failure_; }
+
+  Wire wire;
+
+ private:
+  // OpenSSL then appends to the caller's buffer, which saves a copy.
+  void lend(std::string& unsent) { wire.unsent = std::move(unsent += wire.unsent); }
+
+  std::unique_ptr<SSL, void (*)(SSL*)> ssl_;
+  std::string failure_;
+};
+
+// Makes the handshake, and then leaves the encryption to the stream below.
 class TlsStream final : public env::Stream {
  public:
+  // `below` is of a TcpNetwork.
   TlsStream(const TlsNetwork& network, std::unique_ptr<env::Stream> below)
-      : network_(network), below_(std::move(below)) {}
-  // NOLINTNEXTLINE(bugprone-exception-escape): TRY takes the value only of a result that has one
-  ~TlsStream() override { close(); }
+      : network_(network), below_(static_cast<TcpStream*>(below.release())) {}
 
   Result<void> greet(const std::string& host) {
     begin(SSL_VERIFY_PEER);
-    if (expect_host(SSL_get0_param(ssl_.get()), host)) SSL_set_tlsext_host_name(ssl_.get(), host.c_str());
-    SSL_set_connect_state(ssl_.get());
+    if (expect_host(SSL_get0_param(session_->ssl()), host)) SSL_set_tlsext_host_name(session_->ssl(), host.c_str());
+    SSL_set_connect_state(session_->ssl());
     is_waiting_for_server_ = true;
     return shake_hands();
   }
@@ -86,42 +138,28 @@ class TlsStream final : public env::Stream {
       TRY(answer_first_bytes());
     }
     if (state_ == State::kHandshake) TRY(shake_hands());
-    if (state_ == State::kPlain)
-      return wire_.received.empty() ? below_->read(into) : wire_.take(into.data(), into.size());
-    for (;;) {
-      const size_t got = TRY(decrypt(into));
-      if (got > 0 || has_ended_ || !TRY(receive())) return got;
+    if (state_ == State::kClosed) return closed();
+    if (!received_.empty()) {  // the first bytes of a plain connection
+      const size_t count = received_.copy(reinterpret_cast<char*>(into.data()), into.size());
+      received_ = received_.substr(count);
+      return count;
     }
+    const size_t got = TRY(explained(below_->read(into)));
+    is_waiting_for_server_ = is_waiting_for_server_ && got == 0;
+    return got;
   }
 
   Result<void> write(ByteView data) override {
-    if (state_ == State::kPlain) return below_->write(data);
-    TRY(check_writable());
-    do {
-      if (unreported_ == 0) TRY(encrypt(data));
-      TRY(send_all());
-      data = data.subspan(report(data.size()));
-    } while (!data.empty());
-    return {};
+    if (state_ != State::kOpen) return closed();
+    return explained(below_->write(data));
   }
 
   Result<size_t> write_some(ByteView data) override {
-    if (state_ == State::kPlain) return below_->write_some(data);
-    TRY(check_writable());
-    size_t accepted = 0;
-    while (accepted < data.size()) {
-      if (unreported_ == 0) TRY(encrypt(data.subspan(accepted)));
-      if (!TRY(send_some())) break;
-      accepted += report(data.size() - accepted);
-    }
-    return accepted;
+    if (state_ != State::kOpen) return closed();
+    return explained(below_->write_some(data));
   }
 
   void close() override {
-    if (state_ == State::kSecure && !is_sending_ && unreported_ == 0) {
-      if (SSL_shutdown(ssl_.get()) < 0) ERR_clear_error();
-      (void)send_some();
-    }
     state_ = State::kClosed;
     below_->close();
   }
@@ -132,102 +170,59 @@ class TlsStream final : public env::Stream {
   uint64_t id() const override { return below_->id(); }
 
  private:
-  enum class State : uint8_t { kNew, kHandshake, kSecure, kPlain, kClosed };
+  enum class State : uint8_t { kNew, kHandshake, kOpen, kClosed };
 
   void begin(int verification) {
-    ssl_.reset(SSL_new(network_.context().get()));
-    CHECK(ssl_ != nullptr);
-    BIO* bio = make_bio(wire_);
-    SSL_set_bio(ssl_.get(), bio, bio);
-    SSL_set_verify(ssl_.get(), verification, nullptr);
+    session_ = std::make_unique<TlsSession>(network_.context(), verification);
     state_ = State::kHandshake;
   }
 
   Result<void> answer_first_bytes() {
     const TlsPolicy& policy = network_.policy();
-    if (wire_.received[0] == SSL3_RT_HANDSHAKE) {
+    if (received_[0] == SSL3_RT_HANDSHAKE) {
       begin(policy.needs_client_certificate ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE);
-      SSL_set_accept_state(ssl_.get());
+      SSL_set_accept_state(session_->ssl());
     } else if (policy.accepts_plain) {
-      state_ = State::kPlain;
+      state_ = State::kOpen;
     } else {
-      wire_.unsent = policy.plain_refusal;
-      return give_up("it does not speak TLS");
+      return refuse("it does not speak TLS", policy.plain_refusal);
     }
     return {};
   }
 
   // May be cancelled while it waits for the other side, and called again.
   Result<void> shake_hands() {
-    for (;;) {
-      const bool is_done = SSL_do_handshake(ssl_.get()) == 1;
-      if (!is_done && !SSL_want_read(ssl_.get())) return give_up(cause());
-      if (!TRY(send_some())) TRY(send_all());
-      if (is_done) break;
-      if (!TRY(receive())) return give_up("it closed the connection during the handshake, and may have no TLS");
+    Wire& wire = session_->wire;
+    for (bool is_done = false; !is_done;) {
+      wire.received = received_;
+      is_done = SSL_do_handshake(session_->ssl()) == 1;
+      received_ = std::string(std::exchange(wire.received, {}));
+      if (!is_done && !SSL_want_read(session_->ssl())) {
+        session_->note_failure();
+        return refuse(session_->failure(), wire.unsent);
+      }
+      TRY(below_->write(as_bytes(std::exchange(wire.unsent, {}))));
+      if (!is_done && !TRY(receive()))
+        return refuse("it closed the connection during the handshake, and may have no TLS", {});
     }
-    state_ = State::kSecure;
+    below_->encrypt_with(std::move(session_), std::exchange(received_, {}));
+    received_.shrink_to_fit();
+    state_ = State::kOpen;
     return {};
   }
 
-  // False: the other side sends nothing more. Suspends.
+  // False: the other side sends nothing more. Suspends, and loses no bytes if it is cancelled.
   Result<bool> receive() {
-    std::array<uint8_t, kTlsReceiveBytes> bytes;
+    std::array<uint8_t, kRecordBytes> bytes;
     const size_t got = TRY(below_->read(bytes));
-    wire_.received += as_text(std::span(bytes).first(got));
+    received_ += as_text(std::span(bytes).first(got));
     return got > 0;
   }
 
-  Result<size_t> decrypt(std::span<uint8_t> into) {
-    if (state_ == State::kClosed) return closed();
-    size_t total = 0;
-    while (total < into.size() && !has_ended_ && (!wire_.received.empty() || SSL_pending(ssl_.get()) > 0)) {
-      size_t got = 0;
-      if (SSL_read_ex(ssl_.get(), into.data() + total, into.size() - total, &got) == 1) {
-        total += got;
-        is_waiting_for_server_ = false;
-      } else if (!SSL_want_read(ssl_.get())) {
-        if (SSL_get_error(ssl_.get(), 0) != SSL_ERROR_ZERO_RETURN) return give_up(cause());
-        has_ended_ = true;
-      }
-    }
-    // Such as refusals to renegotiate, which leave with the next write.
-    if (wire_.unsent.size() > 2 * kTlsSendBytes) return give_up("it provokes alerts without end");
-    return total;
-  }
-
-  Result<void> encrypt(ByteView data) {
-    if (data.empty() || SSL_write_ex(ssl_.get(), data.data(), std::min(data.size(), kTlsSendBytes), &unreported_) == 1)
-      return {};
-    return give_up(cause());
-  }
-
-  size_t report(size_t most) {
-    const size_t count = std::min(most, unreported_);
-    unreported_ -= count;
-    return count;
-  }
-
-  // True if nothing is left.
-  Result<bool> send_some() {
-    wire_.unsent.erase(0, TRY(below_->write_some(as_bytes(wire_.unsent))));
-    if (!wire_.unsent.empty()) return false;
-    empty_buffer(wire_.unsent);
-    return true;
-  }
-
-  // Suspends. The reading fiber may add an alert to the wire meanwhile.
-  Result<void> send_all() {
-    is_sending_ = true;
-    const std::string bytes = std::exchange(wire_.unsent, {});
-    TRY(below_->write(as_bytes(bytes)));
-    is_sending_ = false;
-    return {};
-  }
-
-  Result<void> check_writable() const {
-    if (state_ != State::kSecure || is_sending_) return closed();
-    return {};
+  template <class T>
+  Result<T> explained(Result<T> result) {
+    if (result || result.error().code != ErrorCode::kInvalid) return result;
+    return give_up(std::move(result.error().message));
   }
 
   std::unexpected<Error> closed() const {
@@ -238,33 +233,25 @@ class TlsStream final : public env::Stream {
                             failure_.empty() ? "the connection is not open" : failure_));
   }
 
-  std::string cause() const {
-    std::string error = take_tls_error();
-    const long verdict = SSL_get_verify_result(ssl_.get());
-    return verdict == X509_V_OK
-               ? std::move(error)
-               : fmt::format("its certificate is not accepted ({})", X509_verify_cert_error_string(verdict));
+  // Ends a handshake. `last_words` tell the other side why.
+  std::unexpected<Error> refuse(std::string why, std::string_view last_words) {
+    const bool is_server = !session_ || SSL_is_server(session_->ssl()) == 1;
+    if (is_server && network_.policy().on_refusal) network_.policy().on_refusal(peer(), why);
+    (void)below_->write_some(as_bytes(last_words));
+    return give_up(std::move(why));
   }
 
-  // Sends the alert that tells the other side why, and closes the connection.
   std::unexpected<Error> give_up(std::string why) {
-    const bool is_refusal = state_ != State::kSecure && (!ssl_ || SSL_is_server(ssl_.get()) == 1);
-    if (is_refusal && network_.policy().on_refusal) network_.policy().on_refusal(peer(), why);
-    if (!is_sending_) (void)send_some();
     failure_ = std::move(why);
-    state_ = State::kClosed;
-    below_->close();
+    close();
     return closed();
   }
 
   const TlsNetwork& network_;
-  const std::unique_ptr<env::Stream> below_;
-  Wire wire_;
-  std::unique_ptr<SSL, void (*)(SSL*)> ssl_{nullptr, SSL_free};
+  const std::unique_ptr<TcpStream> below_;
+  std::unique_ptr<TlsSession> session_;  // only during the handshake
+  std::string received_;                 // before the connection is open
   State state_ = State::kNew;
-  size_t unreported_ = 0;               // bytes that are encrypted, but that no write has reported as accepted
-  bool is_sending_ = false;             // stays true after a cancelled write, which may have sent a part of a record
-  bool has_ended_ = false;              // the closing alert has arrived
   bool is_waiting_for_server_ = false;  // this side has connected, and has not read any data yet
   std::string failure_;
 };

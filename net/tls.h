@@ -1,4 +1,4 @@
-// TLS on top of another env::Network.
+// TLS on top of a TcpNetwork.
 //
 //   TlsNetwork secure(tcp, context);
 //   auto stream = TRY(secure.connect({"n2", 6399}));   // the server has proven that it is n2
@@ -18,6 +18,7 @@
 #include <string>
 
 #include "core/env/network.h"
+#include "net/tcp.h"
 #include "net/tls_context.h"
 
 namespace mneme::net {
@@ -33,7 +34,7 @@ struct TlsPolicy {
 class TlsNetwork final : public env::Network {
  public:
   // `below` must outlive this object, and this object its listeners and streams.
-  TlsNetwork(env::Network& below, std::shared_ptr<TlsContext> context, TlsPolicy policy = {})
+  TlsNetwork(TcpNetwork& below, std::shared_ptr<TlsContext> context, TlsPolicy policy = {})
       : below_(below), context_(std::move(context)), policy_(std::move(policy)) {}
 
   Result<std::unique_ptr<env::Listener>> listen(const env::Address& address) override;
@@ -47,7 +48,7 @@ class TlsNetwork final : public env::Network {
   const TlsPolicy& policy() const { return policy_; }
 
  private:
-  env::Network& below_;
+  TcpNetwork& below_;
   std::shared_ptr<TlsContext> context_;
   const TlsPolicy policy_;
 };

@@ -25,12 +25,12 @@ Result<void> check_tls_flags(const node::NodeFlags& flags);
 class NodeTls {
  public:
   // All references outlive this object.
-  NodeTls(const node::NodeFlags& flags, net::EventLoop& loop, env::Trace& trace, env::Network& tcp)
+  NodeTls(const node::NodeFlags& flags, net::EventLoop& loop, env::Trace& trace, net::TcpNetwork& tcp)
       : flags_(flags), loop_(loop), trace_(trace), tcp_(tcp), asked_(loop.scheduler()) {}
 
   // kInvalid: the files are unusable, or the node's peers would refuse them.
   Result<void> open(node::Config& config);
-  env::Network& network() { return network_ ? *network_ : tcp_; }
+  env::Network& network() { return network_ ? static_cast<env::Network&>(*network_) : tcp_; }
 
   // Loads the files again when they change, or after ask_to_reload(). Keeps the old certificates if the new ones are
   // unusable. Warns before the certificate or one of its authorities expires. Suspends until it is cancelled.
@@ -49,7 +49,7 @@ class NodeTls {
   const node::NodeFlags& flags_;
   net::EventLoop& loop_;
   env::Trace& trace_;
-  env::Network& tcp_;
+  net::TcpNetwork& tcp_;
   std::optional<net::TlsNetwork> network_;
   std::optional<std::string> host_for_peers_;  // nothing: the node takes no peers; empty: the flags do not say
   FileTimes loaded_{};                         // of the files in use

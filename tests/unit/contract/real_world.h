@@ -40,8 +40,8 @@ class TemporaryDirectory {
   std::string path_;
 };
 
-// kSenders: threads that send for a busy reactor.
-template <disk::Way kWay, size_t kSenders = 0>
+// kCarriers: threads that receive and send for a busy reactor.
+template <disk::Way kWay, size_t kCarriers = 0>
 class RealWorld {
  public:
   RealWorld() {
@@ -73,7 +73,7 @@ class RealWorld {
   TemporaryDirectory directory_;
   fiber::Scheduler scheduler_;
   net::EventLoop loop_{scheduler_};
-  net::TcpNetwork network_{loop_, kSenders};
+  net::TcpNetwork network_{loop_, kCarriers};
   net::ThreadWorkers workers_{loop_, 3};
   net::SystemRandom random_;
   net::StderrTrace trace_{loop_, env::Level::kWarn};

@@ -1,0 +1,58 @@
+// A connection of TcpNetwork: the waits of env::Stream around a Channel, and the choice of who moves its bytes.
+//
+// Only a stream that sends with write_some() goes to a carrier. Those are the ones of clients; between nodes, the
+// switches of threads would delay each commit.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "core/env/network.h"
+#include "net/carriers.h"
+#include "net/channel.h"
+#include "net/silence_limit.h"
+#include "net/socket.h"
+
+namespace mneme::net {
+
+class TcpStream final : public env::Stream {
+ public:
+  // Takes ownership of the descriptor. `carriers` may be null; it and `loop` outlive the stream.
+  TcpStream(EventLoop& loop, int descriptor, env::Address peer, uint64_t id, Carriers* carriers);
+  ~TcpStream() override;
+
+  // From now on, reads and writes go through the cipher, and fail with kInvalid and its sentence if it does.
+  // `received`: bytes for the cipher that the caller has read already.
+  void encrypt_with(std::unique_ptr<Cipher> cipher, std::string_view received);
+
+  Result<size_t> read(std::span<uint8_t> into) override;
+  Result<void> write(ByteView data) override;
+  Result<size_t> write_some(ByteView data) override;
+  void close() override;
+  void limit_silence(Duration limit) override;
+  bool has_ended() const override { return broken_ || socket_.has_ended(); }
+  const env::Address& peer() const override { return peer_; }
+  uint64_t id() const override { return id_; }
+  Socket& socket() { return socket_; }
+
+ private:
+  void choose_carrier();
+  void take(const Channel::News& news);
+  bool post(ByteView data);
+  Result<size_t> send(ByteView data);
+  std::unexpected<Error> closed_here() const;
+  std::unexpected<Error> broken(int error);
+
+  EventLoop& loop_;
+  Carriers* const carriers_;
+  Carrier* carrier_ = nullptr;  // that watches the socket; null: the loop does
+  Socket socket_;
+  const std::shared_ptr<Channel> channel_;
+  const env::Address peer_;
+  const uint64_t id_;
+  bool broken_ = false;
+  bool has_sent_itself_ = false;  // since the last post
+  std::optional<SilenceLimit> silence_limit_;
+};
+
+}  // namespace mneme::net
