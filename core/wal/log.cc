@@ -108,6 +108,8 @@ Result<void> Log::append_in_parts(Batch& batch) {
       state.clear();
       records = 0;
     }
+    // The buffer of a long entry would double when the frame is sealed.
+    if (bytes.size() > frame.capacity()) frame.reserve(frame.size() + bytes.size() + bytes.size() / 64 + 4 * kSector);
     frame.insert(frame.end(), bytes.begin(), bytes.end());
     if (is_state) state.insert(state.end(), bytes.begin(), bytes.end());
     ++records;
