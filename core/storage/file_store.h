@@ -25,6 +25,7 @@
 #include "core/base/chance.h"
 #include "core/env/disk.h"
 #include "core/fiber/sync.h"
+#include "core/storage/sought_blocks.h"
 #include "core/store/ids.h"
 #include "core/store/recount.h"
 #include "core/store/tuning.h"
@@ -143,6 +144,7 @@ class FileStore {
   std::deque<CachedPage> pages_;  // in the order in which evict_pages() looks at them
   size_t page_bytes_ = 0;
   Counts counts_;
+  SoughtBlocks sought_blocks_;
 };
 
 }  // namespace mneme::storage

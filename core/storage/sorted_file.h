@@ -1,8 +1,8 @@
 // Reads a sorted file (format.h).
 //
 // The top block is always in memory. Index and filter pages are read when they are needed, and stay until the store
-// evicts them. Data blocks are not kept: the operating system caches them in compressed form, and the caller keeps the
-// records that it needs.
+// evicts them. Data blocks are not kept, but for a few (sought_blocks.h): the operating system caches them in
+// compressed form, and the caller keeps the records that it needs.
 //
 // Functions that return a Result suspend; the caller holds a shared_ptr of the file. Their errors name the file:
 //   kCorrupt      The file is missing, unreadable or damaged. It stays marked (damage()), and the store reports it.
@@ -80,6 +80,7 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
   Result<std::shared_ptr<const Page>> index_page(size_t number, bool keep);
   Result<void> read(BlockPlace place, std::string& into);
   const Tuning& tuning() const { return store_.tuning(); }
+  SoughtBlocks& sought_blocks() const { return store_.sought_blocks_; }
   // Verifies a data block, whose bytes are `stored`, and returns its entries. They are in `stored` or `buffer`.
   Result<std::string_view> entries_of(std::string_view stored, uint64_t offset, std::string& buffer);
   // Marks the file as damaged, and returns the error. Does not suspend.

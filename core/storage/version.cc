@@ -34,7 +34,7 @@ class RunCursor final : public Cursor {
     page_ = TRY(file().index_page(page_number_, true));
     block_ = page_->block_for(key);
     read_ = {};
-    std::string_view piece = TRY(load_piece());
+    std::string_view piece = TRY(first_piece());
     Entry entry;
     for (std::string_view rest = piece; take_entry(rest, entry) && entry.key < key;) piece = rest;
     return piece.empty() ? load_piece() : piece;
@@ -53,6 +53,20 @@ class RunCursor final : public Cursor {
     }
     ++block_;
     return *entries;
+  }
+
+  Result<std::string_view> first_piece() {
+    if (block_ == page_->blocks.size()) return load_piece();
+    const uint64_t name = fold(file().info().identity, file().info().number);
+    const BlockPlace place = page_->blocks[block_].place;
+    sought_ = file().sought_blocks().find(name, place.offset);
+    if (sought_) {
+      ++block_;
+      return *sought_;
+    }
+    const std::string_view piece = TRY(load_piece());
+    if (piece.size() <= 2 * file().tuning().block_bytes) file().sought_blocks().add(name, place.offset, piece);
+    return piece;
   }
 
   Result<std::string_view> load_piece() {
@@ -81,6 +95,7 @@ class RunCursor final : public Cursor {
   size_t block_ = 0;  // the next one in page_
   BlockPlace read_;   // the bytes in buffers_.stored
   ReadBuffers buffers_;
+  SoughtBlocks::Entries sought_;
   std::string damage_;  // that next_piece() has found, and load() reports
 };
 
