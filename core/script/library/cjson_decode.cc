@@ -1,3 +1,4 @@
+#include <charconv>
 #include <cstdlib>
 
 #include "core/base/text.h"
@@ -36,6 +37,12 @@ class JsonDecoder {
     return true;
   }
 
+  bool take(char sign) {
+    if (peek() != sign) return false;
+    ++at_;
+    return true;
+  }
+
   [[noreturn]] void refuse(const char* found) const {
     fail(lua_, "Expected %s but found %s at character %d", expected_, found, static_cast<int>(at_ + 1));
   }
@@ -63,11 +70,11 @@ class JsonDecoder {
       case '"': push_string(); return "T_STRING";
       default: break;
     }
-    if (take("true") || take("false")) {
+    if ((first == 't' && take("true")) || (first == 'f' && take("false"))) {
       lua_pushboolean(lua_, first == 't' ? 1 : 0);
       return "T_BOOLEAN";
     }
-    if (take("null")) {
+    if (first == 'n' && take("null")) {
       lua_pushlightuserdata(lua_, nullptr);
       return "T_NULL";
     }
@@ -89,6 +96,13 @@ class JsonDecoder {
       refuse(begins_well ? "invalid number" : "invalid token");
     }
     const char* begin = &text_[at_];
+    // from_chars() is several times faster. It stops at the x of a hexadecimal number, and refuses an overflow.
+    double number = 0;
+    const auto [last, error] = std::from_chars(begin, text_.data() + text_.size(), number);
+    if (is_digit(first) && error == std::errc() && to_lower(*last) != 'x') {
+      at_ += static_cast<size_t>(last - begin);
+      return lua_pushnumber(lua_, number);
+    }
     char* end = nullptr;
     lua_pushnumber(lua_, std::strtod(begin, &end));
     if (end == begin) refuse("invalid number");
@@ -156,33 +170,33 @@ class JsonDecoder {
 
   void push_object(int depth) {
     push_table(depth);
-    if (take("}")) return;
+    if (take('}')) return;
     do {
       expected_ = "object key string";
       if (peek() != '"') unexpected(expected_);
       push_string();
-      if (!take(":")) unexpected("colon");
+      if (!take(':')) unexpected("colon");
       push_value(depth);
       lua_rawset(lua_, -3);
-    } while (take(","));
-    if (!take("}")) unexpected("comma or object end");
+    } while (take(','));
+    if (!take('}')) unexpected("comma or object end");
   }
 
   void push_array(int depth) {
     push_table(depth);
-    if (take("]")) return;
+    if (take(']')) return;
     int count = 0;
     do {
       push_value(depth);
       lua_rawseti(lua_, -2, ++count);
-    } while (take(","));
-    if (!take("]")) unexpected("comma or array end");
+    } while (take(','));
+    if (!take(']')) unexpected("comma or array end");
   }
 
   void push_value(int depth) {
     charge(cost::kValue);
-    if (take("{")) return push_object(depth + 1);
-    if (take("[")) return push_array(depth + 1);
+    if (take('{')) return push_object(depth + 1);
+    if (take('[')) return push_array(depth + 1);
     expected_ = "value";
     push_scalar();
   }

@@ -45,6 +45,11 @@ class NumberText {
       if (size_ <= static_cast<size_t>(digits)) return;
     }
     charge(cost::kNumberText);
+    // Most fractions are short. Up to 15 digits, the shortest text is also the rounded one, and far quicker to find.
+    if (digits <= std::numeric_limits<double>::digits10 && std::abs(number) >= 1 && std::abs(number) < 1e15) {
+      print(number, std::chars_format::fixed);
+      if (size_ <= static_cast<size_t>(digits)) return;
+    }
     print(with_plain_nan(number), std::chars_format::general, digits);
   }
   std::string_view view() const { return {bytes_.data(), size_}; }
