@@ -26,22 +26,35 @@ char escape_letter(char c) {
   }
 }
 
-bool is_printable(char c) { return c >= ' ' && c <= '~'; }
+// These have no branches, so that find_first() becomes vector instructions.
+template <char... kSet>
+uint8_t is_one_of(char c) {
+  return (uint8_t{c == kSet} | ...);
+}
+uint8_t is_unprintable(char c) { return static_cast<uint8_t>(c - ' ') > '~' - ' '; }
+uint8_t is_quote_or_backslash(char c) { return is_one_of<'"', '\\'>(c); }
+uint8_t needs_escape(char c) { return is_unprintable(c) | is_quote_or_backslash(c); }
+uint8_t is_special(char c) { return needs_escape(c) | is_one_of<' ', '(', ')', ';', '#', '|'>(c); }
 
-size_t find_quote_or_backslash(std::string_view text, size_t from) {
-  while (from < text.size() && text[from] != '"' && text[from] != '\\') ++from;
-  return from < text.size() ? from : std::string_view::npos;
+// Returns the size of the text if no byte matches.
+template <uint8_t (*matches)(char)>
+size_t find_first(std::string_view text, size_t from) {
+  constexpr size_t kBlock = 16;
+  for (; from + kBlock <= text.size(); from += kBlock) {
+    uint8_t found = 0;
+    for (size_t i = 0; i < kBlock; ++i) found |= matches(text[from + i]);
+    if (found != 0) break;
+  }
+  while (from < text.size() && matches(text[from]) == 0) ++from;
+  return from;
 }
 
 bool needs_quotes(std::string_view text) {
-  if (text.empty()) return true;
-  char previous = 0;
-  for (char c : text) {
-    if (c <= ' ' || c > '~' || c == '"' || c == '(' || c == ')' || c == ';' || c == '\\') return true;
-    if ((c == '|' && previous == '#') || (c == '#' && previous == '|')) return true;
-    previous = c;
+  for (size_t at = 0; (at = find_first<is_special>(text, at)) < text.size(); ++at) {
+    const std::string_view pair = text.substr(at, 2);
+    if ((text[at] != '#' && text[at] != '|') || pair == "#|" || pair == "|#") return true;
   }
-  return false;
+  return text.empty();
 }
 
 }  // namespace
@@ -52,14 +65,15 @@ void put_sexp_atom(std::string& out, std::string_view text) {
     return;
   }
   out += '"';
-  for (char c : text) {
-    if (char letter = escape_letter(c)) {
-      (out += '\\') += letter;
-    } else if (is_printable(c)) {
-      out += c;
+  for (size_t from = 0;; ++from) {
+    const size_t stop = find_first<needs_escape>(text, from);
+    out += text.substr(from, stop - from);
+    if ((from = stop) == text.size()) break;
+    out += '\\';
+    if (const char letter = escape_letter(text[stop])) {
+      out += letter;
     } else {
-      auto byte = static_cast<unsigned>(static_cast<uint8_t>(c));
-      out += '\\';
+      auto byte = static_cast<unsigned>(static_cast<uint8_t>(text[stop]));
       out += static_cast<char>('0' + byte / 100);
       out += static_cast<char>('0' + byte / 10 % 10);
       out += static_cast<char>('0' + byte % 10);
@@ -70,8 +84,9 @@ void put_sexp_atom(std::string& out, std::string_view text) {
 
 size_t sexp_atom_size(std::string_view text) {
   if (!needs_quotes(text)) return text.size();
-  size_t size = 2;
-  for (char c : text) size += escape_letter(c) != 0 ? 2 : is_printable(c) ? 1 : 4;
+  size_t size = text.size() + 2;
+  for (size_t at = 0; (at = find_first<needs_escape>(text, at)) < text.size(); ++at)
+    size += escape_letter(text[at]) != 0 ? 1 : 3;
   return size;
 }
 
@@ -167,14 +182,14 @@ bool SexpReader::read_escape() {
 // Reads a quoted atom; at_ is at the opening quote. An atom without escapes stays a view into the text.
 bool SexpReader::read_quoted() {
   size_t begin = at_++;
-  size_t stop = find_quote_or_backslash(text_, at_);
-  if (stop != std::string_view::npos && text_[stop] == '"') {
+  size_t stop = find_first<is_quote_or_backslash>(text_, at_);
+  if (at(stop) == '"') {
     atom_ = text_.substr(at_, stop - at_);
     at_ = stop + 1;
     return true;
   }
   unescaped_.clear();
-  while (stop != std::string_view::npos) {
+  while (stop < text_.size()) {
     unescaped_ += text_.substr(at_, stop - at_);
     at_ = stop + 1;
     if (text_[stop] == '"') {
@@ -182,7 +197,7 @@ bool SexpReader::read_quoted() {
       return true;
     }
     if (!read_escape()) return false;
-    stop = find_quote_or_backslash(text_, at_);
+    stop = find_first<is_quote_or_backslash>(text_, at_);
   }
   failed(begin, "a quoted atom without its closing quote");
   return false;
@@ -190,7 +205,7 @@ bool SexpReader::read_quoted() {
 
 bool SexpReader::read_unquoted() {
   size_t begin = at_;
-  while (at_ < text_.size() && !ends_atom(text_[at_])) {
+  while ((at_ = find_first<is_special>(text_, at_)) < text_.size() && !ends_atom(text_[at_])) {
     char c = text_[at_];
     char following = at(at_ + 1);
     if ((c == '#' && following == '|') || (c == '|' && following == '#')) {
