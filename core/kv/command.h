@@ -89,6 +89,7 @@ enum CommandFlag : uint64_t {
   kDrains = uint64_t{1} << 51,         // with kDenyOom: adds little, and workers need it on a full disk
   kOrdered = uint64_t{1} << 53,        // with kAllKeys: all shards execute such commands in one order (command_order.h)
   kPassesSeal = uint64_t{1} << 54,     // with kInternal: a sealed shard executes it (upkeep/reshard.h)
+  kAddsRecord = uint64_t{1} << 55,     // with kCommitStep: may leave a commit record
   kDuringRestore = uint64_t{1} << 60,  // uses keys, but a shard that is loading a backup executes it
 
   // For eviction and OBJECT, other commands of clients use their keys (table/uses/use_recorder.h).
@@ -155,6 +156,13 @@ enum class ChannelUse : uint8_t { kNone, kPublishes, kPublishesSharded, kSubscri
 // refused (core/service/frontend/transaction.h).
 enum class TransactionEffect : uint8_t { kNone, kAddsGuards, kDropsGuards, kSelectsDatabase, kExecutes };
 
+// In which states a write changes nothing (executor/idle_write.h).
+enum class Idleness : uint8_t { kNever, kWithoutKeys, kWithoutFirstKey, kWithFirstKey };
+template <Idleness kIdleness>
+Idleness always(Args /*args*/) {
+  return kIdleness;
+}
+
 // The fields of a row that have a default. A row names those that differ. Functions get `args` that passed check().
 struct CommandTraits {
   Gather gather = Gather::kNone;
@@ -182,6 +190,8 @@ struct CommandTraits {
   size_t secrets_from = SIZE_MAX;
   // Whether its work hardly depends on the size of the stored values. Default: if it has kFast.
   std::optional<bool> is_cheap;
+  // For a WriteFunction with kDenyOom. Default: never.
+  Idleness (*find_idleness)(Args args) = nullptr;
 };
 
 struct CommandSpec {

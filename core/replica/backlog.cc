@@ -150,7 +150,7 @@ void Backlog::note_lag(Instant now) {
 
 // The backlog of a halted replica may stay for good, and must not stop the others.
 void Backlog::note_pressure() {
-  const WritePressure::Load load{raft_.status().uncommitted_bytes, bytes_};
+  const WritePressure::Load load{raft_.status().uncommitted_bytes, bytes_, machine().store().commits.record_bytes()};
   storage_.pressure.change(load_, owner_.is_retired() || halt() != nullptr ? WritePressure::Load() : load);
 }
 

@@ -25,6 +25,15 @@ Result<raft::LogPosition> Proposer::append_batch(std::string payload, bool is_st
   return position;
 }
 
+bool Proposer::has_room_for_long(const Call& call) const {
+  const auto adds_record = [](const Request* request) { return request->spec->is(kv::kAddsRecord); };
+  if (storage_.pressure.is_too_high_to_commit(env_.tuning) && std::ranges::any_of(call.requests, adds_record)) {
+    env_.trace.reached(Probe::commit_waited_for_records);
+    return false;
+  }
+  return !storage_.pressure.is_too_high_to_lead(log_.waiting_bytes());
+}
+
 void Proposer::propose(Call& call) {
   CHECK(call.writes);
   if (owner_.is_retired()) return call.settle(Outcome::kNotDone, kReplicaGone);
@@ -44,7 +53,7 @@ void Proposer::propose(Call& call) {
     return refuse_call(call, raft_, kWritesOutrunRepair);
   }
   std::string payload = call.payload.empty() ? call.encoded() : std::string(call.payload);
-  if (payload.size() > env_.tuning.long_request_bytes && storage_.pressure.is_too_high_to_lead(log_.waiting_bytes()))
+  if (payload.size() > env_.tuning.long_request_bytes && !has_room_for_long(call))
     return refuse_call(call, raft_, kTooManyLongWrites);
   // The shard map is read from entries that are not applied yet, so those of the meta group stay whole.
   const bool is_staged =

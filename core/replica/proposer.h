@@ -46,6 +46,7 @@ class Proposer : private ReplicaPart {
   void stop_leading() { time_entry_ = internal_entry_ = LogIndex(); }
 
  private:
+  bool has_room_for_long(const Call& call) const;
   Result<raft::LogPosition> append_batch(std::string payload, bool is_staged);
 
   GroupTime& time_;

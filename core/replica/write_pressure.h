@@ -1,4 +1,4 @@
-// What the replicas of a node hold together of entries that they have not applied.
+// What the replicas of a node hold together of entries that they have not applied, and of commit records.
 //
 // Bounds for each replica are not enough: sixteen of them, with a few entries of 8 MiB each, take more than a small
 // node has. Only long entries are held back, and what follows them in their shard. No function suspends.
@@ -6,6 +6,8 @@
 
 #include <algorithm>
 #include <cstddef>
+
+#include "core/store/tuning.h"
 
 namespace mneme::replica {
 
@@ -15,6 +17,7 @@ class WritePressure {
   struct Load {
     size_t proposed = 0;   // here, and not committed
     size_t committed = 0;  // and not applied
+    size_t recorded = 0;   // in commit records (core/kv/locks/commit_state.h)
   };
 
   size_t budget = 0;  // of the node; 0: none
@@ -23,6 +26,7 @@ class WritePressure {
   void change(Load& own, Load to) {
     all_.proposed += to.proposed - own.proposed;
     all_.committed += to.committed - own.committed;
+    all_.recorded += to.recorded - own.recorded;
     own = to;
   }
   // Followers ignore proposals. Otherwise each node could wait for the others to take its entries first.
@@ -32,8 +36,15 @@ class WritePressure {
     return is_too_high_to_follow() ||
            (budget != 0 && std::max(all_.proposed, unstored) + all_.committed > budget / kLeadingShare);
   }
+  size_t recorded_bytes() const { return all_.recorded; }
+  // A record stays until all participants have their changes, which a sick one delays. Any node may coordinate a large
+  // transaction meanwhile, so only the nodes that keep the records can bound their sum.
+  bool is_too_high_to_commit(const Tuning& tuning) const {
+    return all_.recorded > std::min<size_t>(tuning.commit_record_bytes, budget != 0 ? budget / kRecordShare : SIZE_MAX);
+  }
 
  private:
+  static constexpr size_t kRecordShare = 32;
   static constexpr size_t kFollowingShare = 8;
   static constexpr size_t kLeadingShare = 6;
 

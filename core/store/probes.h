@@ -134,6 +134,10 @@ namespace mneme {
   X(snapshot_read)                   \
   X(snapshot_read_declined)          \
   X(pop_served_at_once)              \
+  X(pop_served_in_batch)             \
+  X(pop_taken_back)                  \
+  X(idle_write_read)                 \
+  X(commit_waited_for_records)       \
   X(spare_follower_needed)           \
   X(leaders_follow_clients)          \
   X(tombstones_compacted)            \

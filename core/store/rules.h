@@ -73,6 +73,9 @@ struct Rules {
   // A follower gets retained entries after its snapshot, and may drop its state for it (core/transport/snapshots.h).
   bool catch_up = version >= 6;
   bool copies_changed_fields = version >= 6;  // a reshard, instead of the whole value (core/kv/table/changed_keys.h)
+  bool idle_writes = version >= 6;            // are answered outside the log (core/kv/executor/idle_write.h)
+  // After a blocking pop that finds nothing, an entry leaves out the client's later commands.
+  bool pops_in_batches = version >= 6;
 
   // `needed`: as a row of the command table names it.
   constexpr bool has_commands_of(uint32_t needed) const { return version >= needed; }

@@ -138,6 +138,7 @@ struct Tuning {
 
   // Connections.
   Local<size_t> long_request_bytes = 64 * limits::kKiB;  // longer requests and entries wait while a node has too many
+  Local<size_t> job_bytes = 256 * limits::kKiB;  // of frames between nodes, from which another core encrypts them
   // Estimated replies at which a batch is executed before more is parsed.
   Local<size_t> batch_reply_bytes = limits::kMiB;
   Local<size_t> reply_piece_bytes = 64 * limits::kKiB;  // in one write, so that a slow reader still shows progress
@@ -201,6 +202,8 @@ struct Tuning {
   // That a cross-shard transaction may write, if the memory allows (transactions/transaction_memory.h).
   Local<size_t> commit_bytes = limits::kMaxLargeCommandBytes - 256 * limits::kKiB;
   Local<size_t> locked_keys = 2 * limits::kMaxCommandArgs;  // the same; with more keys, it locks whole shards
+  // Of all commit records on a node, if the memory allows; above that, long commits wait.
+  Local<size_t> commit_record_bytes = 256 * limits::kMiB;
   Local<size_t> shared_work = 200'000'000;                  // of the units that share a commit
   Local<size_t> shared_units = limits::kMaxBatchCommands;   // the number of those units
   Local<size_t> wanted_bytes = limits::kMaxValueBytes / 4;  // of the names of the fields in one FETCH

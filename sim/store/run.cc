@@ -93,6 +93,7 @@ class KvRun {
     if (hooks_.white_box) add(make_forward_watch(cluster_, oracle_));
     add(make_key_tracer(cluster_, oracle_));
     add(make_costs(cluster_));
+    if (hooks_.white_box) add(make_commit_record_watch(cluster_));
     if (hooks_.white_box) add(make_catch_up_watch(cluster_, oracle_));
     if (hooks_.white_box) add(make_account_watch(cluster_));
     if (hooks_.white_box && options_[KvOption::costly] != 0) add(make_fairness(faults_, oracle_));

@@ -6,12 +6,18 @@
 namespace mneme::kv {
 
 void CommitState::add_record(const TransactionId& transaction, std::string releases) {
+  releases.shrink_to_fit();
   const auto [record, is_new] = records_.emplace(transaction, std::make_shared<const std::string>(std::move(releases)));
-  if (is_new) records_digest_ += xxh3(*record->second, transaction.number);
+  if (!is_new) return;
+  records_digest_ += xxh3(*record->second, transaction.number);
+  record_bytes_ += record->second->size();
 }
 
 void CommitState::forget(const TransactionId& transaction) {
-  if (const auto record = records_.extract(transaction)) records_digest_ -= xxh3(*record.mapped(), transaction.number);
+  if (const auto record = records_.extract(transaction)) {
+    records_digest_ -= xxh3(*record.mapped(), transaction.number);
+    record_bytes_ -= record.mapped()->size();
+  }
   CHECK(!records_.empty() || records_digest_ == 0);
 }
 

@@ -34,6 +34,7 @@ class CommitState {
 
   uint64_t round() const { return round_; }
   const CommitRecords& records() const { return records_; }
+  size_t record_bytes() const { return record_bytes_; }
   void add_record(const TransactionId& transaction, std::string releases);
   void forget(const TransactionId& transaction);
   // Returns whether the transaction has a commit record. If not, it has none from now on.
@@ -47,6 +48,7 @@ class CommitState {
   uint64_t round_ = 0;
   CommitRecords records_;
   uint64_t records_digest_ = 0;
+  size_t record_bytes_ = 0;
 };
 
 }  // namespace mneme::kv

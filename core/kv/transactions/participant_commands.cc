@@ -259,7 +259,7 @@ std::span<const CommandSpec> commit_commands() {
     {"mneme.lock", 2, kStep | kWrite | kNoMulti | kVersion6, 0, 0, 0, "mneme", "0.4.0", "Locks the whole shard for a transaction", lock_shard},
     {"mneme.resolve", 2, kStep | kWrite | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Ends a transaction unless it has committed", resolve_transaction},
     {"mneme.return", -2, kStep | kWrite | kLongArgument, 2, 2, 1, "mneme", "0.2.0", "Changes and unlocks keys", unlock_keys},
-    {"mneme.run", -2, kStep | kWrite | kLongArgument, 2, 2, 1, "mneme", "0.2.0", "Commits a transaction", commit_transaction},
+    {"mneme.run", -2, kStep | kWrite | kLongArgument | kAddsRecord, 2, 2, 1, "mneme", "0.2.0", "Commits a transaction", commit_transaction},
   };
   // clang-format on
   return kRows;

@@ -267,6 +267,7 @@ class PrivateTable final : private Lane, private KeyCopies {
     std::string& changes = result_.changes[key];
     const size_t begin = changes.size();
     append_change(database, before, after, -shift_ms, changes);
+    if (changes.size() > limits::kKiB) changes.shrink_to_fit();  // its last byte may have doubled the buffer
     spend_outside_unit(kWorkOfComputedKey + work_of_copying(changes.size()));
     return key.size() + changes.size() - begin;
   }

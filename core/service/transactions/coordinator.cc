@@ -610,7 +610,9 @@ Coordinator::Ending Coordinator::commit(Try& one, kv::PrivateResult result, std:
   if (commit_bytes + kept.size() + kRestOfCommitBytes > most_bytes)
     return refuse(one, {kv::Refusal::kOverCommitRecord, most_bytes});
   std::vector<kv::TransactionId> finished;
-  if (const auto some = finished_.find(id.primary); some != finished_.end() && !one.open->share.is_large()) {
+  // A long COMMIT may have to wait for the very records that it would drop.
+  const bool may_wait = one.open->share.is_large() || storage_.pressure.is_too_high_to_commit(env_.tuning);
+  if (const auto some = finished_.find(id.primary); some != finished_.end() && !may_wait) {
     finished = std::move(some->second);
     finished_.erase(some);
   }
@@ -676,7 +678,10 @@ void Coordinator::unlock(const std::shared_ptr<OpenAttempt>& open, kv::Age reser
     Unlocking unlocking = open->attempt->unlock(reserving);
     const Duration timeout = open->share.is_large() ? config_.request_timeout : config_.election_timeout;
     const bool is_unlocked = calls_.unlock(unlocking, timeout);
-    if (is_unlocked && unlocking.has_changes()) finished_[id.primary].push_back(id);
+    if (!is_unlocked || !unlocking.has_changes()) return;
+    if (!open->share.is_large()) return finished_[id.primary].push_back(id);
+    // While the transaction is open. Otherwise the primary's leader would send all changes once more.
+    calls_.send(id.primary, forget_request({id}), env_.clock.now() + config_.election_timeout);
   });
 }
 

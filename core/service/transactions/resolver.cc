@@ -108,6 +108,8 @@ void CommitResolver::finish_commit(const Task& task) {
   const size_t bytes = primary->records().at(task.transaction)->size();
   // The coordinator's own UNLOCK may take a while, and a second one would only slow it down.
   if (bytes > coordinator_.large_bytes() && is_open(task.transaction)) return;
+  primary = state_of(task.group);  // the record may have gone during the question
+  if (primary == nullptr || !primary->records().contains(task.transaction)) return;
   if (!calls_.unlock(unlocking, timeout(bytes))) return;
   env_.trace.reached(Probe::commit_completed_by_primary);
   calls_.send(task.group, forget_request({task.transaction}), deadline());

@@ -18,7 +18,8 @@ constexpr size_t kUsualChangedBytes = 32 * limits::kMiB;
 
 TransactionMemory::TransactionMemory(Env& env, replica::Storage& storage)
     : env_(env), storage_(storage), queues_(env, 24h), freed_(env.scheduler) {
-  storage.account.watch(replica::Consumer::kTransactions, [this] { return large_bytes_; });
+  storage.account.watch(replica::Consumer::kTransactions,
+                        [this] { return large_bytes_ + storage_.pressure.recorded_bytes(); });
 }
 
 // Each node may get the commit records of all coordinators at once, so the smallest budget counts.
@@ -57,6 +58,9 @@ bool TransactionMemory::Share::wait(bool is_large, RequestBudget& budget) {
     turn_.emplace(all_.queues_, std::vector{kLargeQueue}, budget).wait();
     if (!turn_->is_first()) turn_.reset();
     CHECK(!turn_ || all_.large_bytes_ == 0);
+    // The primary would refuse the COMMIT, while the transaction holds its locks and its copies.
+    while (turn_ && all_.has_too_many_records())
+      if (!budget.retry()) return false;
     return turn_.has_value();
   }
   const size_t bytes = std::min(all_.small_bytes() / 32, all_.storage_.account.budget / 512);
@@ -70,7 +74,8 @@ bool TransactionMemory::Share::wait(bool is_large, RequestBudget& budget) {
 }
 
 bool TransactionMemory::Share::enlarge(RequestBudget& budget) {
-  if (!turn_ && all_.queues_.length(kLargeQueue) == 0) turn_.emplace(all_.queues_, std::vector{kLargeQueue}, budget);
+  if (!turn_ && all_.queues_.length(kLargeQueue) == 0 && !all_.has_too_many_records())
+    turn_.emplace(all_.queues_, std::vector{kLargeQueue}, budget);
   return turn_.has_value();
 }
 

@@ -5,8 +5,8 @@
 //   if (!share.hold(bytes, budget)) ...  // unlock, and begin again as a large transaction
 //
 // A short command may move megabytes, which are copied several times on their way. Small transactions reserve that from
-// the account. One large transaction at a time may exceed it, up to the limits. No transaction waits for memory while
-// it has locks.
+// the account. One large transaction at a time may exceed it, up to the limits, and begins only while the node has few
+// commit records of any coordinator. No transaction waits for this memory while it has locks.
 #pragma once
 
 #include <optional>
@@ -51,6 +51,8 @@ class TransactionMemory {
   };
 
  private:
+  bool has_too_many_records() const { return storage_.pressure.is_too_high_to_commit(env_.tuning); }
+
   Env& env_;
   replica::Storage& storage_;
   KeyQueues queues_;  // one for large transactions, and one for small ones that wait for room

@@ -12,6 +12,7 @@ PartPtr make_bounds(KvCluster& cluster, KvOracle& oracle, uint64_t largest_value
 PartPtr make_catch_up_watch(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_claims(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_costs(KvCluster& cluster);
+PartPtr make_commit_record_watch(KvCluster& cluster);
 PartPtr make_account_watch(KvCluster& cluster);
 PartPtr make_eviction_spec(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_fairness(KvFaults& faults, KvOracle& oracle);

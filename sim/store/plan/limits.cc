@@ -80,6 +80,8 @@ namespace {
   X(staged_bytes, "bytes", 24, 256, "part of a long batch in one entry")                                               \
   X(shared_units, "", 1, 3, "commands of any clients that share a cross-shard transaction")                               \
   X(locked_keys, "", 1, 6, "keys that such a transaction locks; with more, it locks whole shards") \
+  X(commit_record_bytes, "bytes", 256, 8192, "commit records on a node, above which long commits wait")                \
+  X(job_bytes, "bytes", 256, 8192, "frames that another core encrypts")                                                \
   X(wanted_bytes, "bytes", 256, 2048, "names of the fields that such a transaction fetches in one round")              \
   X(turn_work, "", 100, 100000, "work of units before other fibers run")                                               \
   X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
