@@ -51,6 +51,12 @@ void PeerFrameWriter::seal(std::span<char> whole_frames) {
   }
 }
 
+size_t PeerFrameParser::whole_body_bytes(std::span<const char> unconsumed) {
+  if (unconsumed.size() < kFrameHeaderBytes) return 0;
+  const size_t length = load_le<uint32_t>(reinterpret_cast<const uint8_t*>(unconsumed.data()));
+  return length <= unconsumed.size() - kFrameHeaderBytes ? length : 0;
+}
+
 PeerFrameParser::Step PeerFrameParser::next(std::span<char> unconsumed) {
   auto bad = [&](ErrorCode code, std::string_view what) {
     return Step{.progress = Progress::kError,

@@ -105,6 +105,8 @@ class PeerFrameParser {
   explicit PeerFrameParser(const FrameKey& key) : cipher_(key) {}
 
   [[nodiscard]] Step next(std::span<char> unconsumed);
+  // The bytes that next() would decrypt, by a header that may not be checked yet; 0 until the whole frame has arrived.
+  [[nodiscard]] static size_t whole_body_bytes(std::span<const char> unconsumed);
 
  private:
   FrameCipher cipher_;

@@ -25,6 +25,12 @@ uint32_t founding_settings_of(const Config& config) {
   return static_cast<uint32_t>(cluster_id_of(founders, config).value);
 }
 
+// Waking a thread takes as long as encrypting some 100 kB, so only long frames go to another core. May suspend.
+template <class Work>
+auto run_cipher(Env& env, size_t bytes, Work work) {
+  return bytes >= env.tuning.job_bytes ? env.workers.run(work) : work();
+}
+
 }  // namespace
 
 Connections::Connections(Env& env, const Config& config, const Identity& identity, MapCache& map,
@@ -223,7 +229,6 @@ Result<void> Connections::keep_connected(Link& link) {
       link.connected = true;
       ++link.made;
       link.came.notify_all();
-      link.outbox.begin(made->keys.connecting);
       const auto ended = write_outbox(link, *made);
       link.connected = false;
       link.came.notify_all();
@@ -255,6 +260,7 @@ Result<void> Connections::write_outbox(Link& link, const Handshakes::Connected& 
       return fail(ErrorCode::kClosed, "the other side closed the connection");
     });
     std::string sending;
+    protocol::PeerFrameWriter writer(made.keys.connecting);
     for (;;) {
       link.outbox.wait(env_.clock, [&] { return !link.kept; });
       if (!link.kept) return {};
@@ -263,6 +269,7 @@ Result<void> Connections::write_outbox(Link& link, const Handshakes::Connected& 
       CHECK(link.outbox.bytes() > 0);
       link.outbox.take(sending);
       link.came.notify_all();
+      run_cipher(env_, sending.size(), [&] { writer.seal(sending); });
       TRY(stream.write(as_bytes(sending)));
       reuse(sending, limits::kKeptPeerBufferBytes);
     }
@@ -344,7 +351,8 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
   size_t used = 0;
   size_t last_read = 0;
   for (;;) {
-    auto step = parser.next(std::span(buffer).subspan(used));
+    const std::span<char> rest = std::span(buffer).subspan(used);
+    auto step = run_cipher(env_, protocol::PeerFrameParser::whole_body_bytes(rest), [&] { return parser.next(rest); });
     if (step.progress == Progress::kError) {
       env_.trace.reached(Probe::changed_frame_refused);
       return std::unexpected(step.error);

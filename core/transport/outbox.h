@@ -4,7 +4,6 @@
 #pragma once
 
 #include <list>
-#include <optional>
 #include <string>
 
 #include "core/env/clock.h"
@@ -59,10 +58,6 @@ class Outbox {
   }
 
   // For the fiber that writes to the connection.
-  void begin(const protocol::FrameKey& key) {  // a new connection
-    writer_.emplace(key);
-    end();
-  }
   void end() {  // the connection has ended
     full_.clear();
     full_bytes_ = reserved_ = 0;
@@ -81,12 +76,11 @@ class Outbox {
     written_at_ = clock.now();
   }
   void wake() { filled_.notify_one(); }
-  // Swaps the oldest chunk with `bytes`, which must be empty, and seals its frames.
+  // Swaps the oldest chunk with `bytes`, which must be empty. Its frames are not sealed yet.
   void take(std::string& bytes) {
     reserved_ = 0;
     Chunk& oldest = full_.empty() ? last_ : full_.front();
     std::swap(bytes, oldest.bytes);
-    writer_->seal(bytes);
     held_by_writer_ = std::move(oldest.held);
     if (full_.empty()) return;
     full_bytes_ -= bytes.size();
@@ -109,8 +103,7 @@ class Outbox {
   }
 
   const size_t max_bytes_;
-  const size_t chunk_bytes_;                         // a chunk of this size takes no further frame
-  std::optional<protocol::PeerFrameWriter> writer_;  // numbers and encrypts the frames of one connection
+  const size_t chunk_bytes_;  // a chunk of this size takes no further frame
   std::list<Chunk> full_;
   size_t full_bytes_ = 0;
   Chunk last_;
