@@ -39,7 +39,7 @@
 //        0    1  flags: 1 in a transaction, 2 first command of it, 4 last command of it, 8 has permissions;
 //                from cluster version 4 on: 16 the earlier commands are of other clients;
 //                from cluster version 5 on: 32 a script that runs on a full disk (script_host.h); 64 a script
-//                that is tried as a read (script_reader.h), which no entry has;
+//                or an idle write that is tried as a read (script_reader.h), which no entry has;
 //                from cluster version 6 on: 128 a script whose reply also lists what it has read (script_reads.h)
 //        1    1  database; other than 0 only from cluster version 2 on
 //        2    1  from cluster version 6 on: 1 if the client has sent CLIENT NO-TOUCH ON; plus 2 for a read of the

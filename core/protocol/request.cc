@@ -87,6 +87,14 @@ void RequestParser::rebase(std::string_view bytes) {
   }
 }
 
+void RequestParser::restart() {
+  at_ = scanned_ = remaining_ = 0;
+  bulk_ = -1;
+  error_.clear();
+  refusal_ = {};
+  begin_command();
+}
+
 void RequestParser::begin_command() {
   total_ = 0;
   reuse(args_, kKeptArgs);

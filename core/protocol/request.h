@@ -71,6 +71,8 @@ class RequestParser {
   CommandBounds bounds;  // may change between calls
 
   [[nodiscard]] Step next(std::string_view unconsumed);
+  // Forgets an incomplete command and an error, for a caller that goes back to the beginning of an earlier command.
+  void restart();
 
   // While `restricted`, a command may have only kMaxUnauthenticatedArgs arguments of kMaxUnauthenticatedBytes each. For
   // clients that have not given the password yet.

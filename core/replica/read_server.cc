@@ -128,6 +128,7 @@ void ReadServer::answer_at_once(Call& call) {
     }
     memory.keep(request, std::exchange(reply_bytes, reply_bytes + request.text.size()));
     storage_.announcer.lookups += reader.take_lookups();
+    if (request.spec->is(kv::kWrite) && !request.spec->is(kv::kScript)) env_.trace.reached(Probe::idle_write_read);
     if (observer_)
       observer_->read_served(config_.raft.id.node(), config_.group, call.origin, call.rules(), machine().applied(),
                              position, position + 1);
@@ -145,6 +146,15 @@ std::optional<std::string> ReadServer::peek(kv::Args args, uint8_t database) {
       {.spec = *kv::store_commands().find(args[0]), .args = args, .database = database, .is_untouching = true}, demand,
       reply);
   return read == Read::kDone ? std::optional(std::move(reply)) : std::nullopt;
+}
+
+bool ReadServer::seems_idle(const Request& write) {
+  kv::GroupState* state = applied_state();
+  if (state == nullptr) return false;
+  uint64_t work = 0;
+  std::string ignored;
+  return kv::InstantReader(*state, time_.now(), 0, work, /*is_untouching=*/true)
+      .read(*write.spec, write.args(), write.meta.database, ignored);
 }
 
 void ReadServer::serve_reads() {

@@ -8,7 +8,7 @@
 // A unit that meets a lock waits for a heartbeat interval at most, and then is refused.
 //
 // A batch of several clients never waits: the replica defers what it cannot answer at once (Call::answers_at_once).
-// Only such a batch may have scripts.
+// Only such a batch may have scripts and idle writes.
 #pragma once
 
 #include <optional>
@@ -41,6 +41,8 @@ class ReadServer : private ReplicaPart {
   // memory, or is due to expire. Only if can_peek().
   std::optional<std::string> peek(kv::Args args, uint8_t database);
   bool can_peek() const { return leads() && !machine().is_busy(); }
+  // True if the write would change nothing in the applied state, which is only a hint.
+  bool seems_idle(const Request& write);
   // For readers that check their result later (core/service/routing/snapshot_reads.h). Null: the machine is busy.
   kv::GroupState* applied_state() { return machine().is_busy() ? nullptr : &applier_.machine(); }
   int64_t now_ms() { return time_.now(); }  // the estimate of log time

@@ -15,6 +15,7 @@
 
 #include "core/kv/batch.h"
 #include "core/kv/command.h"
+#include "core/kv/commands/blocking.h"
 #include "core/kv/effects.h"
 #include "core/kv/refusal.h"
 #include "core/replica/receipt.h"
@@ -58,6 +59,10 @@ struct Request {
   kv::CommandMeta meta;
   std::string_view audience;       // for the header of its batch (core/kv/audience.h); owned like the words
   bool covers_all_shards = false;  // even with --keyspace led
+  bool follows_pops = false;       // blocked clients are taking elements from its keys, so it must go through the log
+  // A blocking pop in a batch. Unless it finds an element, the router executes no later request.
+  bool may_block = false;
+  bool must_block() const { return may_block && outcome == Outcome::kDone && kv::is_null_reply(text); }
 
   // Set by the router.
   uint16_t slot = kv::kNoSlot;    // the owner of this slot executes the request

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/kv/executor/idle_write.h"
 #include "core/kv/table/table.h"
 #include "core/store/probes.h"
 #include "core/store/sites.h"
@@ -67,6 +68,12 @@ bool Dispatcher::has_ready_follower(GroupId group) const {
   if (!here || here->raft().status().role != raft::Role::kFollower || !here->raft().status().leader) return false;
   return here->machine().table().contents.keys.is_resident() && !here->receiving_snapshot &&
          liveness_.symptoms_of(identity_.node) == Symptoms();
+}
+
+bool Dispatcher::seems_idle(GroupId group, const replica::Request& write) const {
+  if (!kv::may_be_idle(*write.spec, write.args()) || !map_.map().rules().idle_writes) return false;
+  replica::Replica* here = replicas_.find(group);
+  return here != nullptr && (here->leads() || has_ready_follower(group)) && here->reads().seems_idle(write);
 }
 
 bool Dispatcher::serves(GroupId group) const {

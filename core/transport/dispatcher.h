@@ -35,6 +35,8 @@ class Dispatcher {
   NodeId leader_of(GroupId group);      // may be a guess; 0: an election is under way
   // True if this node is healthy, and has a follower of the group with all keys in memory.
   bool has_ready_follower(GroupId group) const;
+  // True if the replica on this node finds that the write would change nothing (core/kv/executor/idle_write.h).
+  bool seems_idle(GroupId group, const replica::Request& write) const;
 
   // True if the shard has a leader and a majority of voters that work, as far as this node can tell.
   bool serves(GroupId group) const;

@@ -320,14 +320,14 @@ std::span<const CommandSpec> list_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"blmove", 6, kMoves | kWaits | kVersion2, 1, 2, 1, "list", "6.2.0", "Waits for an element and moves it to another list", move_element<true>, {.needs = acl::kMovesToSecondKey}},
-    {"blmpop", -5, kWrite | kBlocking | kNumKeys | kLongReply | kPops | kVersion2, 2, 2, 1, "list", "7.0.0", "Waits for one of several lists and pops elements from it", pop_from_lists<true>},
+    {"blmpop", -5, kWrite | kBlocking | kNumKeys | kLongReply | kPops | kVersion2, 2, 2, 1, "list", "7.0.0", "Waits for one of several lists and pops elements from it", pop_from_lists<true>, {.most_values = counted_values<1>}},
     {"blpop", -3, kWrite | kWaits | kReturnsValues | kPops | kVersion2, 1, -2, 1, "list", "2.0.0", "Waits for one of several lists and pops its first element", pop_element_blocking<kLeftEnd>},
     {"brpop", -3, kWrite | kWaits | kReturnsValues | kPops | kVersion2, 1, -2, 1, "list", "2.0.0", "Waits for one of several lists and pops its last element", pop_element_blocking<kRightEnd>},
     {"brpoplpush", 4, kMoves | kWaits | kPops | kVersion2, 1, 2, 1, "list", "2.2.0", "Waits for a last element and moves it to the front of another list", move_element<true>, {.needs = acl::kMovesToSecondKey}},
     {"lindex", 3, kRead | kReturnsValues | kVersion2, 1, 1, 1, "list", "1.0.0", "Returns the element at an index", get_list_element},
     {"linsert", 5, kGrow | kVersion2, 1, 1, 1, "list", "2.2.0", "Inserts an element before or after another", insert_element, {.needs = acl::kOnlyWrites}},
     {"llen", 2, kReadFast | kVersion2, 1, 1, 1, "list", "1.0.0", "Counts the elements", count_fields<Type::kList>, {.needs = acl::kShowsNoValue}},
-    {"lmove", 5, kMoves | kVersion2, 1, 2, 1, "list", "6.2.0", "Moves an element from an end of one list to an end of another", move_element<false>, {.needs = acl::kMovesToSecondKey}},
+    {"lmove", 5, kMoves | kVersion2, 1, 2, 1, "list", "6.2.0", "Moves an element from an end of one list to an end of another", move_element<false>, {.needs = acl::kMovesToSecondKey, .find_idleness = always<Idleness::kWithoutFirstKey>}},
     {"lmpop", -4, kWrite | kNumKeys | kLongReply | kPops | kVersion2, 1, 1, 1, "list", "7.0.0", "Pops elements from the first list that exists", pop_from_lists<false>, {.most_values = counted_values<1>}},
     {"lpop", -2, kWriteFast | kLongReply | kPops | kVersion2, 1, 1, 1, "list", "1.0.0", "Removes and returns the first elements", pop_elements<kLeftEnd>, {.most_values = values_of_pop}},
     {"lpos", -3, kRead | kLongReply | kVersion2, 1, 1, 1, "list", "6.0.6", "Returns the indexes at which an element occurs", find_in_list},
@@ -338,7 +338,7 @@ std::span<const CommandSpec> list_commands() {
     {"lset", 4, kGrow | kVersion2, 1, 1, 1, "list", "1.0.0", "Replaces the element at an index", replace_element, {.needs = acl::kOnlyWrites}},
     {"ltrim", 4, kWrite | kVersion2, 1, 1, 1, "list", "1.0.0", "Keeps only the elements between two indexes", trim_list, {.needs = acl::kOnlyWrites}},
     {"rpop", -2, kWriteFast | kLongReply | kPops | kVersion2, 1, 1, 1, "list", "1.0.0", "Removes and returns the last elements", pop_elements<kRightEnd>, {.most_values = values_of_pop}},
-    {"rpoplpush", 3, kMoves | kPops | kVersion2, 1, 2, 1, "list", "1.2.0", "Moves the last element to the front of another list", move_element<false>, {.needs = acl::kMovesToSecondKey}},
+    {"rpoplpush", 3, kMoves | kPops | kVersion2, 1, 2, 1, "list", "1.2.0", "Moves the last element to the front of another list", move_element<false>, {.needs = acl::kMovesToSecondKey, .find_idleness = always<Idleness::kWithoutFirstKey>}},
     {"rpush", -3, kGrowFast | kVersion2, 1, 1, 1, "list", "1.0.0", "Adds elements at the back", push_elements<kRightEnd, true>, {.needs = acl::kOnlyWrites}},
     {"rpushx", -3, kGrowFast | kVersion2, 1, 1, 1, "list", "2.2.0", "Adds elements at the back if the list exists", push_elements<kRightEnd, false>, {.needs = acl::kOnlyWrites}},
   };

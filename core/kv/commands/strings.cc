@@ -198,6 +198,12 @@ void set(Args args, Store& store, std::string& out) {
   }
 }
 
+Idleness idleness_of_set(Args args) {
+  Options o;
+  if (args.size() == 3 || !parse_options(args.subspan(3), true, o)) return Idleness::kNever;
+  return o.only_new ? Idleness::kWithFirstKey : o.only_existing ? Idleness::kWithoutFirstKey : Idleness::kNever;
+}
+
 template <Unit unit>
 void set_for(Args args, Store& store, std::string& out) {
   auto deadline = positive_deadline(args[2], unit, false, store, args[0], out);
@@ -414,9 +420,9 @@ std::span<const CommandSpec> string_commands() {
     {"msetex", -4, kGrow | kMayExpire | kNumKeys | kVersion4, 1, 1, 2, "string", "9.1.0", "Sets several values with one time to live", set_many_until, {.needs = acl::kOnlyWrites}},
     {"msetnx", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values if none of the keys exists", set_many_if_new, {.needs = acl::kOnlyWrites}},
     {"psetex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.6.0", "Sets a value with a time to live in milliseconds", set_for<Unit::kMs>, {.needs = acl::kOnlyWrites, .is_cheap = true}},
-    {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set, {.find_needs = needs_of_set, .find_version = version_4_if<compares_old_value>, .is_cheap = true}},
+    {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set, {.find_needs = needs_of_set, .find_version = version_4_if<compares_old_value>, .is_cheap = true, .find_idleness = idleness_of_set}},
     {"setex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.0.0", "Sets a value with a time to live in seconds", set_for<Unit::kSeconds>, {.needs = acl::kOnlyWrites, .is_cheap = true}},
-    {"setnx", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Sets a value if the key does not exist", set_if_new, {.needs = acl::kOnlyWrites}},
+    {"setnx", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Sets a value if the key does not exist", set_if_new, {.needs = acl::kOnlyWrites, .find_idleness = always<Idleness::kWithFirstKey>}},
     {"setrange", 4, kGrow, 1, 1, 1, "string", "2.2.0", "Overwrites part of a value", set_range, {.needs = acl::kOnlyWrites}},
     {"strlen", 2, kReadFast, 1, 1, 1, "string", "2.2.0", "Returns a value's length", length_of, {.needs = acl::kShowsNoValue}},
     {"substr", 4, kRead | kReturnsValues, 1, 1, 1, "string", "1.0.0", "Returns part of a value", get_range},

@@ -13,8 +13,8 @@ inline bool reads_named_keys(const CommandSpec& spec) {
 
 class KeyReader {
  public:
-  // For a command with reads_named_keys(). Appends the reply. False: there is none without waiting, or it is an error;
-  // `out` may then have a part of one. Does not suspend.
+  // For a command with reads_named_keys() or may_be_idle(). Appends the reply. False: there is none without waiting or
+  // writing, or it is an error; `out` may then have a part of one. Does not suspend.
   virtual bool read(const CommandSpec& spec, Args args, uint8_t database, std::string& out) = 0;
 
  protected:

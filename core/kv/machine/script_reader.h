@@ -1,9 +1,9 @@
 // Runs a script that only reads without a log entry, so it needs no sync, and only one replica runs it.
 //
 // Nothing tells in advance whether a script writes. So the reader tries it, and declines at the first call that is no
-// plain read: a write, PUBLISH, TIME, SELECT or a command about all keys. It also declines if the KeyReader does, after
-// Tuning::turn_work, and at any error, such as that for an unknown script. The caller then sends the script through
-// the log.
+// plain read: a write that is not idle (executor/idle_write.h), PUBLISH, TIME, SELECT or a command about all keys. It
+// also declines if the KeyReader does, after Tuning::turn_work, and at any error, such as that for an unknown script.
+// The caller then sends the script through the log.
 #pragma once
 
 #include <memory>

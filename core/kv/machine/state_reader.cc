@@ -1,6 +1,7 @@
 #include "core/kv/machine/state_reader.h"
 
 #include "core/base/check.h"
+#include "core/kv/executor/idle_write.h"
 #include "core/kv/machine/admission.h"
 #include "core/kv/table/demand.h"
 #include "core/kv/table/reading.h"
@@ -35,6 +36,8 @@ bool StateReader::reads_true_times(const Command& command) const {
 ReadResult StateReader::read(const Command& command, std::shared_ptr<Demand>& demand, std::string& out) {
   CHECK(!table_.clock.in_entry());
   table_.refusal.reason = Refusal::kNone;
+  // The writes of an import must find the keys that reads do not show any more.
+  if (command.spec.is(kWrite) && table_.cache()->has_held_times) return ReadResult::kWrites;
   if (!state_.has_all_slots() && !serves(table_, command.spec, command.args)) {
     table_.refuse({Refusal::kWrongShard}, out);
     return ReadResult::kDone;
@@ -69,9 +72,14 @@ ReadResult StateReader::read_keys(const Command& command, std::shared_ptr<Demand
   const size_t begin = out.size();
   table_.lookups = lookups_;
   bool was_stopped = false;
+  bool needs_entry = false;
   try {
     const UseRecorder::Command using_keys(table_.uses, command.spec, {.is_untouching = command.is_untouching});
-    std::get<ReadFunction>(command.spec.execute)(command.args, reading, out);
+    if (const auto* read = std::get_if<ReadFunction>(&command.spec.execute))
+      (*read)(command.args, reading, out);
+    else
+      needs_entry = !answer_if_idle(command.spec, command.args, reading, out);
+    CHECK(table_.journal.is_empty());
     // Each turn repeats the reads that wait for a lock. If they used up its work, the replica would never rest.
     if (!reading.is_locked)
       meter.spend_unpriced(work_of_command(command.args.size()) + work_of_reading(out.size() - begin));
@@ -84,6 +92,7 @@ ReadResult StateReader::read_keys(const Command& command, std::shared_ptr<Demand
   if (!command.spec.is(kInternal)) lookups_ = table_.lookups;
   if (take_misses(table_, demand))
     return was_stopped && meter.needs_lane() ? ReadResult::kTooSlow : ReadResult::kWaiting;
+  if (needs_entry) return ReadResult::kWrites;
   if (was_stopped && meter.exceeded() == Meter::Limit::kNone) return ReadResult::kTooSlow;
   if (was_stopped) table_.refuse(meter.overrun(), out);
   return reading.expiry_due ? ReadResult::kExpiryDue : ReadResult::kDone;

@@ -25,6 +25,7 @@ enum class ReadResult : uint8_t {
   kWaiting,  // run the jobs of the demand, and read again
   kTooSlow,  // read again in a lane
   kLocked,   // read again after a later entry
+  kWrites,   // the command is a write that is not idle, so it needs an entry
 };
 
 class StateReader {
@@ -37,7 +38,7 @@ class StateReader {
     bool shows_true_times = true;        // during an import; its own scripts need the held ones (core/kv/held_time.h)
   };
   struct Command {
-    const CommandSpec& spec;  // has the flag kRead
+    const CommandSpec& spec;  // has the flag kRead, or may be idle (executor/idle_write.h)
     Args args;
     uint8_t database = 0;
     size_t position = 0;         // among the commands that share a Demand

@@ -1,6 +1,7 @@
 #include "core/kv/machine/unit_applier.h"
 
 #include "core/base/check.h"
+#include "core/kv/commands/blocking.h"
 #include "core/kv/errors.h"
 #include "core/kv/machine/admission.h"
 #include "core/kv/machine/group_commands.h"
@@ -127,6 +128,7 @@ UnitApplier::Step UnitApplier::execute(BatchReader& reader, ReplySink& sink, Lan
 
   const UnitReplies& replies = attempt.replies();
   if (ending == Ending::kObstacle) note_obstacle(replies.refusal(0));
+  if (must_block(replies.text(0))) entry_->defers_client = true;
   if (!attempt.effects().is_empty()) sink.announce(attempt.effects(), call.position + replies.size() - 1);
   for (size_t nth = 0; nth < replies.size(); ++nth, ++entry_->position) {
     if (replies.has_refusal() && replies.refusal(nth))
@@ -141,6 +143,13 @@ UnitApplier::Step UnitApplier::execute(BatchReader& reader, ReplySink& sink, Lan
   else if (const auto committed = attempt.committed_replies())
     *kept = committed->size() <= tuning.kept_reply_bytes ? *committed : std::string_view();
   return Step::kApplied;
+}
+
+// True for a blocking pop whose client now waits for an element, and so must its later commands.
+bool UnitApplier::must_block(std::string_view reply) const {
+  if (!is_null_reply(reply) || (meta_.flags & kInTransaction) || meta_.session) return false;
+  const CommandSpec* spec = table_.rules->pops_in_batches ? find_spec(args_) : nullptr;
+  return spec != nullptr && spec->is(kBlocking) && !spec->is(kBlockOption);
 }
 
 void UnitApplier::charge(const Executor::Attempt& attempt, Executor::Ending ending) {

@@ -70,6 +70,7 @@ class UnitApplier {
   Step repeat(BatchReader& reader, ReplySink& sink, std::string_view kept);
 
   bool next_of_unit(BatchReader& reader);
+  bool must_block(std::string_view reply) const;
   void charge(const Executor::Attempt& attempt, Executor::Ending ending);
   Step plan_next_attempt(bool was_stopped, uint64_t work);
   void note_obstacle(const Refusal& obstacle);

@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 
+#include "core/base/check.h"
 #include "core/kv/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/access/logins.h"
@@ -142,12 +144,20 @@ ClientRequest& ClientBatch::add_command(const kv::CommandSpec& spec, Args args, 
   return enlist(request);
 }
 
-void ClientBatch::add_for_shard(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {
+ClientRequest& ClientBatch::add_for_shard(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {
   const bool is_alone = bytes_ == 0 && input_.is_all_parsed();  // as in most batches
   if (!is_alone) reply_bytes_ += expected_reply_bytes(server_.local, spec, args, client_.database);
   ClientRequest& request = add_command(spec, args, meta);
   bytes_ += request.restrict_to(client_.login.user);
   if (client_.tracking != nullptr) track(request);
+  return request;
+}
+
+bool ClientBatch::has_writes() const {
+  const auto writes = [](const ClientRequest& one) {
+    return one.outcome == Outcome::kPending && !one.spec->is(kv::kRead);
+  };
+  return std::ranges::any_of(requests_ | std::views::reverse, writes);
 }
 
 void ClientBatch::track(ClientRequest& request) {
@@ -194,8 +204,25 @@ void ClientBatch::add_last(ClientRequest&& request, std::function<void(ClientReq
   take_last_ = std::move(take);
 }
 
-void ClientBatch::execute() {
-  if (requests_.empty()) return output_.end_replies();
+// Returns what execute() does. A pop that no leader has served in time goes on waiting, too.
+uint64_t ClientBatch::drop_from_blocked_pop(std::vector<replica::Request*>& pending) {
+  const auto is_unanswered = [](const replica::Request* one) {
+    return one->must_block() || (one->may_block && one->outcome == Outcome::kNotDone);
+  };
+  const auto pop = std::ranges::find_if(pending, is_unanswered);
+  if (pop == pending.end()) return 0;
+  CHECK(std::all_of(pop + 1, pending.end(), [](const auto* one) { return one->outcome == Outcome::kNotDone; }));
+  const uint64_t number = (*pop)->number;
+  requests_.erase(requests_.begin() + (static_cast<ClientRequest*>(*pop) - requests_.data()), requests_.end());
+  pending.erase(pop, pending.end());
+  return number;
+}
+
+uint64_t ClientBatch::execute() {
+  if (requests_.empty()) {
+    output_.end_replies();
+    return 0;
+  }
   if (requests_.size() > limits::kMaxCommandArgs) server_.local.env.scheduler.yield();  // EXEC has taken long
   std::vector<replica::Request*> pending;
   for (ClientRequest& request : requests_)
@@ -213,6 +240,7 @@ void ClientBatch::execute() {
                                      .keeps_order = !client_.gives_up_order,
                                      .ask_node = [this](Args args, std::string& out) { answer_script(args, out); }});
   uses.complete_replies();
+  const uint64_t unanswered = drop_from_blocked_pop(pending);
   if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());
   for (const replica::Request* request : pending) {
     if (!request->meta.permissions.empty()) note_script_reply(server_.clients, client_, *request);
@@ -228,6 +256,7 @@ void ClientBatch::execute() {
   reuse(requests_, kKeptRequests);
   bytes_ = 0;
   reply_bytes_ = 0;
+  return unanswered;
 }
 
 void ClientBatch::complete_replies() {

@@ -56,7 +56,7 @@ class ClientBatch {
   // The request must own its words, unless the ClientInput holds them.
   ClientRequest& add(ClientRequest&& request);
   // `meta`: the session and the sequence number, if any.
-  void add_for_shard(const kv::CommandSpec& spec, kv::Args args, const kv::CommandMeta& meta);
+  ClientRequest& add_for_shard(const kv::CommandSpec& spec, kv::Args args, const kv::CommandMeta& meta);
   // For a PUBLISH that needs no shard. Its message leaves after the earlier commands are executed.
   void add_message(const kv::CommandSpec& spec, kv::Args args);
   // Adds EXEC, and moves its guards and commands here. `bytes`: their encoded size.
@@ -65,7 +65,10 @@ class ClientBatch {
   // which may change the reply.
   void add_last(ClientRequest&& request, std::function<void(ClientRequest&)> take);
 
-  void execute();  // leaves the batch empty
+  bool has_writes() const;
+  // Leaves the batch empty. Returns 0, or the number of a pop that must wait (batched_pops.h). That command and all
+  // later ones have then had no effect, and get no reply.
+  uint64_t execute();
 
  private:
   ClientRequest& enlist(ClientRequest& request);  // the last of requests_
@@ -73,6 +76,7 @@ class ClientBatch {
   void track(ClientRequest& request);                // for a client that caches
   void let_others_run(const kv::CommandSpec& spec);  // before a local command
   void complete_replies();                           // gives each executed request its text
+  uint64_t drop_from_blocked_pop(std::vector<replica::Request*>& pending);
   std::string finish_transaction(std::span<ClientRequest> requests);
   void execute_queued_here(std::span<ClientRequest> commands);
   void answer_script(kv::Args args, std::string& out);

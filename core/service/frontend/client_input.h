@@ -27,12 +27,20 @@ class ClientInput {
   protocol::RequestParser::Step next() {
     parser_.restrict(clients_.must_authenticate(client_));
     const auto step = parser_.next(std::string_view(buffer_).substr(consumed_));
+    command_at_ = consumed_;
     consumed_ += step.consumed;
     need_ = step.progress == protocol::Progress::kMore ? std::max<size_t>(step.need, 1) : 0;
     return step;
   }
   const protocol::CommandBounds& bounds() const { return parser_.bounds; }
   bool is_all_parsed() const { return consumed_ == buffer_.size(); }
+  // Of the last command that next() has returned. Valid until the next read.
+  size_t position_of_command() const { return command_at_; }
+  void go_back_to(size_t position) {
+    parser_.restart();
+    consumed_ = position;
+    need_ = 0;
+  }
   // Whether the words stay valid until the next read. Those of inline commands do not: the parser reuses their memory.
   bool holds(kv::Args args) const {
     return std::ranges::all_of(args, [&](std::string_view arg) {
@@ -58,6 +66,7 @@ class ClientInput {
   std::string buffer_;
   size_t consumed_ = 0;  // bytes at the beginning of `buffer_` that are parsed
   size_t need_ = 0;      // minimum number of bytes missing for the next command; 0: `buffer_` may have more commands
+  size_t command_at_ = 0;
   Buffers::Share memory_share_{clients_.memory.buffers, stream_};
   Intake::Ticket ticket_{clients_.memory.intake};
 };

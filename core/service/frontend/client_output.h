@@ -40,6 +40,7 @@ class ClientOutput {
   void turn_replies_off() { silent_ = true; }
   void skip_next_reply() { skip_next_ = true; }
 
+  bool wants_next_reply() const { return !skip_next_ && !silent_; }
   // False: the client has turned this reply off.
   bool expect_reply() {
     expects_replies_ = true;

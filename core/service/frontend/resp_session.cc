@@ -64,11 +64,11 @@ void RespSession::serve() {
     batch_.measure_from(client_.last_active);
     const uint64_t commands_before = client_.commands;
     client_.pattern_steps = 0;
-    const AfterBatch after = fill_batch();
+    AfterBatch after = fill_batch();
     server_.clients.stats.command_rate.add(client_.last_active, client_.commands - commands_before);
     client_.queued = transaction_.is_open() ? static_cast<int64_t>(transaction_.commands()) : -1;
     client_.watched_keys = transaction_.watched_keys();
-    batch_.execute();
+    if (!execute_batch() && !client_.killed) after = AfterBatch::kParse;
     if (client_.pattern_steps > server_.local.env.tuning.turn_work) {
       server_.local.env.clock.spend(Duration(client_.pattern_steps));
       server_.local.env.scheduler.yield();
@@ -113,6 +113,12 @@ RespSession::AfterBatch RespSession::fill_batch() {
   return AfterBatch::kParse;
 }
 
+bool RespSession::execute_batch() {
+  const uint64_t unanswered = batch_.execute();
+  if (!pops_.is_empty()) pops_.end_batch(unanswered);
+  return unanswered == 0;
+}
+
 // SESSION SEQ and CLIENT CACHING hold for one command or transaction, also if that is refused.
 void RespSession::end_command() {
   numbering_.end_command(transaction_.is_open());
@@ -132,6 +138,7 @@ void RespSession::dispatch(Args args) {
   ++server_.clients.stats.commands;
   std::string error;
   const kv::CommandSpec* spec = node::commands().check(args, error, kv::Sender::kClient, input_.bounds());
+  if (!pops_.is_empty() && !pops_.may_follow(spec) && !execute_batch()) return;
   if (!spec) return transaction_.answer_malformed(args[0], error);
   server_.clients.pause.is_on() && is_paused(*spec, args) ? dispatch_after_pause(*spec, args)
                                                           : dispatch_checked(*spec, args);
@@ -213,11 +220,15 @@ void RespSession::add_data_command(const kv::CommandSpec& spec, Args args) {
   if (auto moved = redirect(server_, client_, spec, args)) return batch_.answer_error(*moved);
   if (const auto refusal = numbering_.refusal()) return batch_.answer_error(*refusal);
   // A session keeps one reply for each number, so a numbered command makes one attempt and does not wait.
-  if (spec.is(kv::kBlocking) && !numbering_.has_number() && BlockingCommand::parse(spec, args))
-    return block(spec, args);
+  const bool may_block = spec.is(kv::kBlocking) && !numbering_.has_number() && BlockingCommand::parse(spec, args);
+  if (may_block) {
+    // By itself, a pop needs no log entry until there is an element.
+    const bool has_neighbours = batch_.has_writes() || !input_.is_all_parsed();
+    if (!has_neighbours || !output_.wants_next_reply() || !pops_.admit(spec, args)) return block(spec, args);
+  }
   kv::CommandMeta meta = numbering_.take();
   meta.flags |= flags;
-  batch_.add_for_shard(spec, args, meta);
+  batch_.add_for_shard(spec, args, meta).may_block = may_block;
 }
 
 void RespSession::open_or_close_session(const kv::CommandSpec& spec, Args args) {
@@ -236,7 +247,7 @@ void RespSession::open_or_close_session(const kv::CommandSpec& spec, Args args) 
 
 // The command is a batch by itself. Earlier replies are sent first, because the wait may be long.
 void RespSession::block(const kv::CommandSpec& spec, Args args) {
-  batch_.execute();
+  if (!execute_batch()) return;
   if (!output_.send(*scope_)) client_.killed = true;
   const Instant begun = server_.local.env.clock.now();
   ClientRequest request(client_, spec, args);

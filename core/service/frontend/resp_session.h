@@ -12,6 +12,7 @@
 //   ClientInput        the bytes that have arrived
 //   ClientOutput       the replies and messages to send
 //   ClientBatch        the commands that are executed together
+//   BatchedPops        the blocking pops among them
 //   SessionNumbering   the session, and the sequence number of the next command
 //   Transaction        the watched keys, and the commands that wait for EXEC
 #pragma once
@@ -21,6 +22,7 @@
 #include <string>
 
 #include "core/service/admin/server.h"
+#include "core/service/frontend/batched_pops.h"
 #include "core/service/frontend/client_batch.h"
 #include "core/service/frontend/client_input.h"
 #include "core/service/frontend/client_output.h"
@@ -55,6 +57,8 @@ class RespSession {
 
   void serve();
   AfterBatch fill_batch();
+  // False: a pop must wait, so the session has gone back to it, and has forgotten all later commands.
+  [[nodiscard]] bool execute_batch();
   void wait_for_databases(const acl::Databases& named);
   std::optional<std::string> refuse_command(const kv::CommandSpec& spec, kv::Args args);  // the error, if any
 
@@ -92,6 +96,7 @@ class RespSession {
   ClientInput input_;
   ClientOutput output_;
   ClientBatch batch_{server_, client_, input_, output_};
+  BatchedPops pops_{server_, client_, input_};
   SessionNumbering numbering_{server_.clients, client_, batch_};
   Transaction transaction_{server_.clients, server_.router, client_, batch_, numbering_};
   fiber::Scope* scope_ = nullptr;  // of run()

@@ -61,7 +61,7 @@ struct Batcher::Batch {
   std::forward_list<std::string> permissions;  // of those
   replica::Call call;
   Kind kind = kReads;
-  bool has_scripts = false;  // among reads
+  bool has_trials = false;   // among reads: scripts or writes
   size_t last_executed = 0;  // the position of the request after which a costly entry has deferred the rest
   size_t sent_writers = 0;   // its share in Batcher::sent_writers_
   boost::container::small_vector<Member*, 8> members;
@@ -136,9 +136,10 @@ void Batcher::send_all(bool writes_too) {
   std::erase(unsent_, nullptr);
 }
 
-bool Batcher::tries_as_reads(std::span<Request* const> requests) {
-  const auto may_read = [](const Request* one) {
-    return (one->spec->is(kv::kScript) || one->spec->is(kv::kRead)) && may_share_read(one) && !one->meta.session;
+bool Batcher::tries_as_reads(GroupId group, std::span<Request* const> requests) {
+  const auto may_read = [&](const Request* one) {
+    if (!may_share_read(one) || one->meta.session || one->follows_pops) return false;
+    return one->spec->is(kv::kScript) || one->spec->is(kv::kRead) || dispatcher_.seems_idle(group, *one);
   };
   return std::ranges::all_of(requests, may_read) && std::ranges::all_of(requests, [this](const Request* one) {
            return !one->spec->is(kv::kScript) || script_hints_.is_worth_trying(*one);
@@ -154,7 +155,7 @@ void Batcher::send(Batch& batch) {
   if (is_shared && batch.kind == kUnits) env_.trace.reached(Probe::units_joined);
   batch.sent_writers = call.writes ? batch.members.size() : 0;
   sent_writers_ += batch.sent_writers;
-  call.answers_at_once = !call.writes && (is_shared || batch.has_scripts || batch.place == Dispatcher::Place::kHere);
+  call.answers_at_once = !call.writes && (is_shared || batch.has_trials || batch.place == Dispatcher::Place::kHere);
   dispatcher_.announce(call);
   batch.asked = dispatcher_.send(call, batch.place, kNever);
   if (call.outcome != Outcome::kPending) return settled(batch);
@@ -211,11 +212,11 @@ void Batcher::Member::join(Part& part, bool joins_reads) {
       shard.lone_reads -= std::min(shard.lone_reads, requests.size());
       return;
     }
+  } else if (batcher_.tries_as_reads(part.group, requests)) {
+    part.is_tried_as_reads = true;
+    for (Request* request : requests) request->meta.flags |= request->spec->is(kv::kRead) ? 0 : kv::kAsRead;
   } else if (std::ranges::all_of(requests, may_share_entry)) {
     kind = kCheapWrites;
-  } else if (batcher_.tries_as_reads(requests)) {
-    part.has_read_scripts = true;
-    for (Request* request : requests) request->meta.flags |= request->spec->is(kv::kScript) ? kv::kAsRead : 0;
   } else if (std::ranges::all_of(requests, may_share_as_unit)) {
     kind = kUnits;
   } else {
@@ -239,14 +240,14 @@ void Batcher::Member::join(Part& part, bool joins_reads) {
   part.batch->members.push_back(this);
   reads_here_ |= part.batch->place == Dispatcher::Place::kHere;
   ++unsettled_;
-  part.batch->has_scripts |= part.has_read_scripts;
+  part.batch->has_trials |= part.is_tried_as_reads;
   batcher_.unsent_writers_ += writes ? 1 : 0;
   batcher_.awaited_writers_ -= writes && batcher_.awaited_writers_ > 0 ? 1 : 0;
   batcher_.opened_.notify_one();
 }
 
 // Further attempts go through the log.
-void Batcher::Member::end_read_scripts(Part& part) {
+void Batcher::Member::end_trial_as_reads(Part& part) {
   for (Request* request : part.requests) {
     if (request->spec->is(kv::kScript) && request->outcome == Outcome::kDone)
       batcher_.script_hints_.note(*request, !request->is_deferred());
@@ -272,7 +273,7 @@ Batcher::Member::Summary Batcher::Member::wait(Instant deadline) {
   }
   CHECK(unsettled_ == 0);
   for (Part& part : parts_) {
-    if (part.has_read_scripts) end_read_scripts(part);
+    if (part.is_tried_as_reads) end_trial_as_reads(part);
     if (!part.batch) continue;
     const replica::Call& call = part.batch->call;
     const bool is_last = part.batch->last_executed - part.position < part.requests.size();
@@ -283,7 +284,7 @@ Batcher::Member::Summary Batcher::Member::wait(Instant deadline) {
     for (Request* request : std::ranges::subrange(deferred, part.requests.end()))
       request->settle(Outcome::kNotDone, "the read cannot be answered at once");
     summary.has_reads_left |= part.requests.back()->outcome == Outcome::kNotDone;
-    if (deferred == part.requests.end() || part.has_read_scripts) continue;
+    if (deferred == part.requests.end() || part.is_tried_as_reads) continue;
     env.trace.reached(Probe::joined_read_deferred);
     size_t& lone_reads = batcher_.shards_[part.group].lone_reads;
     lone_reads += kLoneReadsForDeferred * static_cast<size_t>(part.requests.end() - deferred);

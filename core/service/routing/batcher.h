@@ -11,9 +11,9 @@
 //   cheap writes   Each command is cheap and has a short reply, so no client waits for the work of another.
 //   units          Other writes, transactions, scripts and steps of two-phase commit. After a client with much work
 //                  or long replies, the entry defers the others (core/kv/machine/entry_budget.h).
-//   reads          Commands that name keys, and scripts that have not written lately. The replica answers what it can
-//                  at once (Call::answers_at_once). The rest, such as a read from files, is kNotDone, and the caller
-//                  sends it again by itself.
+//   reads          Commands that name keys, scripts that have not written lately, and writes that seem idle. The
+//                  replica answers what it can at once (Call::answers_at_once). The rest, such as a read from files, is
+//                  kNotDone, and the caller sends it again by itself.
 //
 // A log makes one sync at a time, so two groups of writers that take turns each wait for two. Therefore a few writes
 // wait for many that are under way, at most for two syncs. They then wait up to a quarter of a sync for the next writes
@@ -65,12 +65,12 @@ class Batcher {
       GroupId group;
       boost::container::small_vector<replica::Request*, 4> requests = {};
       std::shared_ptr<Batch> batch = nullptr;  // null: the part was not joined, or has left
-      bool has_read_scripts = false;           // with kv::kAsRead
+      bool is_tried_as_reads = false;          // with kv::kAsRead
       size_t position = 0;                     // of its first request in the batch
     };
 
     void join(Part& part, bool joins_reads);
-    void end_read_scripts(Part& part);
+    void end_trial_as_reads(Part& part);
     void give_up(bool only_here);
     void leave(Part& part);
 
@@ -105,7 +105,7 @@ class Batcher {
 
   bool fits(size_t commands, size_t bytes) const;
   std::shared_ptr<Batch> open(GroupId group, Kind kind, std::span<replica::Request* const> requests);
-  bool tries_as_reads(std::span<replica::Request* const> requests);
+  bool tries_as_reads(GroupId group, std::span<replica::Request* const> requests);
   Duration sync_time() const;
   void gather_writes();
   void send_all(bool writes_too);

@@ -177,6 +177,10 @@ void Router::run(Work& work) {
     const Requests requests = Requests(unfinished).first(wave.size);
     const Next next = attempt(work, wave.way, requests);
     if (wave.size == unfinished.size() && std::ranges::all_of(requests, is_finished)) return;
+    if (const auto pop = std::ranges::find_if(requests, &Request::must_block); pop != requests.end()) {
+      CHECK(std::all_of(requests.begin(), pop, is_finished));
+      break;
+    }
 
     if (std::ranges::any_of(requests, is_done)) work.budget.note_progress();
     if (is_finished(requests.front())) {
@@ -238,6 +242,7 @@ bool Router::do_shards_serve(Requests requests, GroupId silent) const {
 // they have waited only for the sake of the order. False: no unit goes on.
 bool Router::give_up_silent_shards(Work& work, Requests wave) {
   if (work.tries_once || std::exchange(work.has_given_up, true)) return false;
+  if (std::ranges::any_of(work.unfinished, &Request::may_block)) return false;
   const Request& stuck = *wave.front();
   const GroupId silent =
       stuck.may_cross_shards || is_for_all_shards(*stuck.spec) ? GroupId() : group_of(stuck, map_.map());

@@ -106,6 +106,7 @@ Wave piece_of(Requests requests, const shard::Map& map, const WaveRules& rules) 
     for (const Request* request : unit) bytes += request->encoded_bytes();
     if (!only_reads && bytes > rules.piece_bytes) break;
     piece = {only_reads ? Way::kValidatedRead : Way::kCommit, piece.size + unit.size()};
+    if (unit.front()->may_block) break;
   }
   return piece;
 }

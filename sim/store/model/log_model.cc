@@ -149,6 +149,9 @@ void KvModel::apply_unit(const std::vector<Command>& commands, const std::vector
     replies.push_back(execute(commands[i], databases[i], answers_.size(), times));
     answers_.push_back({replies.back(), true});
   }
+  const kv::CommandSpec* spec = session || (meta.flags & kv::kInTransaction) ? nullptr : store_row_of(commands[0]);
+  defers_client_ = has_lock_escalation_ && spec != nullptr && spec->is(kv::kBlocking) && !spec->is(kv::kBlockOption) &&
+                   replies[0].difference({.kind = protocol::Reply::Kind::kNull}).empty();
   if (session) session->replies[meta.sequence] = std::move(replies);
 }
 

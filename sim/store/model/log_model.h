@@ -13,7 +13,8 @@
 // parent's data of its slots. A transaction is executed whole or not at all. A transaction with keys of
 // another shard is refused, and before cluster version 4 any over several slots unless the group has all slots; but if
 // its session has a reply from an earlier time, the reply is repeated. A barrier may refuse writes, and a shard lock
-// all. After a refusal for another shard or a barrier, the client's later commands in the entry are not executed.
+// all. After a refusal for another shard or a barrier, and after a blocking pop that finds nothing, the client's later
+// commands in the entry are not executed.
 //
 // Reshard: a sealed group executes nothing for clients. A staged group begins with the last values that the old groups
 // have of its keys, whatever was copied. Only their deadlines are taken from its log, because it has its own log time.

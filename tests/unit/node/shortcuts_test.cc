@@ -56,12 +56,69 @@ TEST_CASE("a script that has only read so far writes once when it has to", "[nod
 TEST_CASE("a blocking pop takes an element at once, unless another client waits for it", "[node][shortcuts]") {
   with_cluster(one_data_shard, [](Cluster& cluster) {
     Talker early(cluster, leader_of_data(cluster)), late(cluster, leader_of_data(cluster));
-    CHECK(late.ask("RPUSH q a; BLPOP q 1") == "1; [q a]");
+    CHECK(late.ask("RPUSH q a") == "1");
+    CHECK(late.ask("BLPOP q 1") == "[q a]");
     CHECK(count_of(cluster, Probe::pop_served_at_once) == 1);
     early.send("BLPOP q 0");
     cluster.sleep(100ms);
     CHECK(late.ask("RPUSH q b; BLPOP q 0.1") == "1; nil");
     CHECK(early.read() == "[q b]");
+  });
+}
+
+TEST_CASE("blocking pops that find elements share one entry with their pipeline", "[node][shortcuts]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    const uint64_t leader = leader_of_data(cluster);
+    Talker worker(cluster, leader);
+    const auto entries = [&] { return cluster.replica(leader, 2)["log_last"].get<uint64_t>(); };
+    const uint64_t before = entries();
+    CHECK(worker.ask("RPUSH q a b; BLMOVE q active LEFT LEFT 0; LREM active 1 a; BRPOP q 0") == "2; a; 1; [q b]");
+    CHECK(entries() == before + 1);
+  });
+}
+
+TEST_CASE("the commands behind a pop that finds nothing wait for it, and run once", "[node][shortcuts]") {
+  const bool has_one_shard = GENERATE(true, false);
+  const std::string behind = GENERATE("INCR a", "MULTI; INCR a; EXEC", "PING; INCR a", "NOSUCH a; INCR a");
+  with_cluster(has_one_shard ? one_data_shard : without_balance, [&](Cluster& cluster) {
+    for (const uint64_t node : {1, 2, 3}) {
+      Talker worker(cluster, node), other(cluster, 4);
+      REQUIRE(other.ask("SET a 0") == "OK");
+      worker.send("RPUSH b 1; BLPOP b 0; INCR a; BLPOP b 0; " + behind);
+      CHECK(worker.read(3) == "1; [b 1]; 1");
+      cluster.sleep(500ms);
+      CHECK(other.ask("GET a; RPUSH b 2") == "1; 1");
+      CHECK(worker.read() == "[b 2]");
+      worker.read(std::ranges::count(behind, ';') + 1);
+      CHECK(worker.ask("GET a; BLPOP b 0.1; INCR a") == "2; nil; 3");
+    }
+    CHECK(count_of(cluster, Probe::pop_taken_back) > 0);
+  });
+}
+
+TEST_CASE("writes that change nothing need no entry", "[node][shortcuts]") {
+  with_cluster(one_data_shard, [](Cluster& cluster) {
+    REQUIRE(Talker(cluster, 1).ask("SET lock mine") == "OK");
+    const auto entries = [&] {
+      cluster.sleep(500ms);
+      return cluster.replica(1, 2)["log_last"].get<uint64_t>();
+    };
+    for (const uint64_t node : {1, 2, 3}) {
+      Talker client(cluster, node);
+      const std::string script = "EVAL \"return redis.call('LPOP', KEYS[1])\" 1 q";
+      REQUIRE(client.ask(script) == "nil");  // stores it
+      const uint64_t before = entries();
+      CHECK(client.ask("DEL a b; EXPIRE a 9; GET lock; RPOP q; LMOVE q lock LEFT LEFT") == "0; 0; mine; nil; nil");
+      CHECK(client.ask("SET lock yours NX EX 9; SETNX lock yours; SET a 1 XX") == "nil; 0; nil");
+      CHECK(client.ask(script) == "nil");
+      CHECK(entries() == before);
+    }
+    // A replica that has not applied the push yet finds the pop idle at first.
+    for (int round = 0; round < 20; ++round) {
+      Talker pusher(cluster, round % 3 + 1), popper(cluster, round / 3 % 3 + 1);
+      CHECK(pusher.ask("RPUSH q job") == "1");
+      CHECK(popper.ask("RPOP q; RPOP q") == "job; nil");
+    }
   });
 }
 

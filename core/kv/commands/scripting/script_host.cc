@@ -4,6 +4,7 @@
 #include "core/kv/audience.h"
 #include "core/kv/commands/databases.h"
 #include "core/kv/commands/object.h"
+#include "core/kv/executor/idle_write.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/work.h"
 #include "core/shard/users.h"
@@ -183,7 +184,8 @@ bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
 // Without a reply the script is abandoned, which pcall cannot catch.
 void ScriptHost::read_outside_log(const CommandSpec& spec, Args args, std::string& reply) {
   const size_t begin = reply.size();
-  if (reads_named_keys(spec) && !spec.is(kNoScript) && !shows_use(spec) && !denial_of(spec, args) &&
+  const bool may_only_read = reads_named_keys(spec) || (may_write_ && may_add_ && may_be_idle(spec, args));
+  if (may_only_read && !spec.is(kNoScript) && !shows_use(spec) && !denial_of(spec, args) &&
       unit_.reader->read(spec, args, unit_.table.database, reply))
     return unit_.effects.script_calls.add(spec, args, unit_.table.database, unit_.shows_script_calls);
   reply.resize(begin);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/base/error.h"
+#include "core/kv/commands/blocking.h"
 #include "core/store/ids.h"
 
 namespace mneme::node {
@@ -65,7 +66,6 @@ struct WaitNotice {
 // The words of a read whose reply tells how many elements `awaited` has for a waiter. They refer to `awaited`.
 [[nodiscard]] std::vector<std::string_view> counting_read(WaitSource source, const AwaitedKey& awaited);
 
-// Whether a canonical reply is a null, with which a blocking command says that there was nothing.
-[[nodiscard]] inline bool is_null_reply(std::string_view reply) { return reply == "_\r\n" || reply == "*-1\r\n"; }
+using kv::is_null_reply;
 
 }  // namespace mneme::node

@@ -145,6 +145,15 @@ void WaitQueues::changed(uint64_t key_hash) {
   for (; queue != queues_.end() && queue->first.key_hash == key_hash; ++queue) note_change(queue);
 }
 
+bool WaitQueues::has_blocked(std::string_view key) const {
+  const uint64_t key_hash = kv::hash_of_key(key);
+  const auto is_blocked = [](const auto& place) { return place.second->is_blocked; };
+  auto queue = queues_.lower_bound({.key_hash = key_hash});
+  for (; queue != queues_.end() && queue->first.key_hash == key_hash; ++queue)
+    if (std::ranges::any_of(queue->second.by_arrival, is_blocked)) return true;
+  return false;
+}
+
 void WaitQueues::changed_all() {
   for (auto queue = queues_.begin(); queue != queues_.end(); ++queue) note_change(queue);
 }

@@ -44,6 +44,7 @@ class WaitQueues final : public replica::KeyListener {
   // is known to act as soon as it runs, so it does not expire.
   void review(const std::function<bool(NodeId node, uint64_t waiter)>& is_ready);
   size_t size() const { return tickets_.size(); }
+  bool has_blocked(std::string_view key) const;  // in any database; may be true by a collision of hashes
 
   bool has_waiters() const override { return !queues_.empty(); }
   void changed(uint64_t key_hash) override;

@@ -105,7 +105,12 @@ bool Waiters::reads_claimed_key(std::span<replica::Request* const> requests) con
 }
 
 void Waiters::let_turns_finish(std::span<replica::Request* const> requests) {
-  if (claimed_keys_.empty() || replica::writes(requests)) return;  // a write follows the attempts in the log
+  if (claimed_keys_.empty()) return;
+  if (replica::writes(requests)) {
+    // A write follows the attempts in the log.
+    for (replica::Request* const& request : requests) request->follows_pops = reads_claimed_key({&request, 1});
+    return;
+  }
   const uint64_t last = releases_ + kMaxAwaitedTurns;
   released_.wait_until(env_.clock.timers(), env_.clock.now() + config_.heartbeat_interval,
                        [&] { return releases_ >= last || !reads_claimed_key(requests); });

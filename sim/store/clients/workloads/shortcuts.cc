@@ -53,6 +53,26 @@ Result<void> check_late_pop(const Turn& turn, Workload::Machines machines, Calle
   return demand(!is_blocked || popped == Words{"line", "1"}, "a later pop has taken the element of a blocked client");
 }
 
+// At the leader, the pops share an entry with their neighbours. The counter must wait for the second one.
+Result<void> check_pops_in_pipeline(Turn& turn, uint32_t machine) {
+  Caller worker = TRY(turn.connect(machine));
+  Caller pusher = TRY(turn.connect(machine));
+  for (Caller* caller : {&worker, &pusher}) TRY(caller->call({"SELECT", kRivalsDatabase}));
+  const std::string jobs = fmt::format("{{{}:{}}}jobs", turn.name(), machine), done = jobs + ":done";
+  TRY(worker.call({"DEL", jobs, done}));
+  TRY(worker.send({Words{"RPUSH", jobs, "1"}, Words{"BLPOP", jobs, "0"}, Words{"INCR", done}, Words{"BLPOP", jobs, "0"},
+                   Words{"INCR", done}, Words{"DEL", done}}));
+  for (const char* command : {"RPUSH", "BLPOP", "INCR"}) TRY(worker.receive(command, {}));
+  sleep_for(turn.env, 50ms);
+  const std::string meanwhile = TRY(pusher.call({"GET", done})).text;
+  TRY(pusher.call({"RPUSH", jobs, "2"}));
+  const std::vector<std::string> popped = texts_of(TRY(worker.receive("BLPOP", {})));
+  const int64_t count = TRY(worker.receive("INCR", {})).integer;
+  TRY(worker.receive("DEL", {}));
+  return demand(meanwhile == "1" && count == 2 && popped == Words{jobs, "2"},
+                "a counter behind a blocking pop is '{}' during the wait and {} after it", meanwhile, count);
+}
+
 // Only clients of one node share an entry, and only if they happen to send at once.
 Result<void> check_shared_entries(Turn& turn, uint32_t machine) {
   Caller greedy = TRY(turn.connect(machine));
@@ -97,9 +117,10 @@ Result<void> race_of_reader(Turn& turn, Caller& writer, Caller& reader) {
 
 Result<void> race_for_entry(const Turn& turn, Caller& greedy, Caller& modest) {
   const std::string key = "shared:" + turn.name();
-  const std::string source = fmt::format("redis.call('DEL', KEYS[1]) {}", kGreedyLua);
+  const std::string write = "redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1])";
+  const std::string source = fmt::format("{} {}", write, kGreedyLua);
   TRY(greedy.send(std::vector(limits::kMaxScriptOverruns, Words{"EVAL", source, "1", key})));
-  TRY(modest.call({"EVAL", "return redis.call('DEL', KEYS[1])", "1", key}));
+  TRY(modest.call({"EVAL", write, "1", key}));
   for (size_t left = limits::kMaxScriptOverruns; left > 0; --left) TRY(greedy.receive("EVAL", {.error = ""}));
   return {};
 }
@@ -109,6 +130,8 @@ Result<void> check_shortcuts(Turn& turn, Workload::Machines machines, Caller& fi
   const auto before = elections();
   Result<void> verdict = check_expired_key(turn, first);
   if (verdict) verdict = check_late_pop(turn, machines, first, second);
+  for (const uint32_t machine : machines)
+    if (verdict) verdict = check_pops_in_pipeline(turn, machine);
   if (verdict) verdict = check_shared_entries(turn, machines.front());
   return is_corrupt(verdict) && elections() != before ? not_yet("a leader has changed") : verdict;
 }

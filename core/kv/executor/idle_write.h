@@ -1,0 +1,19 @@
+// A write is *idle* if it changes nothing, as RPOP of an empty list or SET NX of a lock that is taken. It then needs no
+// log entry and no sync: a replica answers it like a read, by calling its function on the applied state.
+//
+// Only the existence of keys decides that. A write that adds no data is idle if none of its keys exists; the row of any
+// other may name a condition (CommandTraits::find_idleness).
+#pragma once
+
+#include "core/kv/command.h"
+
+namespace mneme::kv {
+
+struct Reading;
+
+// False for all commands but writes that are idle in some state.
+[[nodiscard]] bool may_be_idle(const CommandSpec& spec, Args args);
+// Appends the reply, which counts only if no key was missed. False, and no reply: the write is not idle.
+[[nodiscard]] bool answer_if_idle(const CommandSpec& spec, Args args, Reading& reading, std::string& out);
+
+}  // namespace mneme::kv
