@@ -29,7 +29,7 @@ struct Prepared {
     return entry(2, {"mneme.lend", kv::encode_word(kv::Claim{transaction, 1}), "a"});
   }
   std::string run() {
-    primary.add_record(transaction, kv::encode_word(changed));
+    primary.add_record(transaction, kv::encode_word(kv::CommitRecord{.releases = changed}));
     return entry(1, {"mneme.run", kv::encode_word(kv::Commit{transaction, changed})});
   }
   std::string unlock(const kv::KeyReleases& keys) {
