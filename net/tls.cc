@@ -71,6 +71,13 @@ class TlsSession final : public Cipher {
       failure_ = fmt::format("its certificate is not accepted ({})", X509_verify_cert_error_string(verdict));
   }
 
+  // True: it is complete.
+  bool continue_handshake() {
+    if (SSL_do_handshake(ssl()) == 1) return true;
+    if (!SSL_want_read(ssl())) note_failure();
+    return false;
+  }
+
   Opened open(std::string_view received, std::string& plain) override {
     std::array<char, kRecordBytes> record;
     for (wire.received = received; !wire.received.empty() || SSL_pending(ssl()) > 0;) {
@@ -195,12 +202,9 @@ class TlsStream final : public env::Stream {
     Wire& wire = session_->wire;
     for (bool is_done = false; !is_done;) {
       wire.received = received_;
-      is_done = SSL_do_handshake(session_->ssl()) == 1;
+      is_done = network_.policy().workers->run([this] { return session_->continue_handshake(); });
       received_ = std::string(std::exchange(wire.received, {}));
-      if (!is_done && !SSL_want_read(session_->ssl())) {
-        session_->note_failure();
-        return refuse(session_->failure(), wire.unsent);
-      }
+      if (!is_done && !SSL_want_read(session_->ssl())) return refuse(session_->failure(), wire.unsent);
       TRY(below_->write(as_bytes(std::exchange(wire.unsent, {}))));
       if (!is_done && !TRY(receive()))
         return refuse("it closed the connection during the handshake, and may have no TLS", {});

@@ -18,6 +18,7 @@
 #include <string>
 
 #include "core/env/network.h"
+#include "core/env/workers.h"
 #include "net/tcp.h"
 #include "net/tls_context.h"
 
@@ -29,6 +30,7 @@ struct TlsPolicy {
   bool connects_plain = false;  // while some servers have no TLS yet
   std::string plain_refusal;    // the last words to a plain connection that is not accepted
   std::function<void(const env::Address& client, std::string_view why)> on_refusal;  // may be empty
+  const env::Workers* workers = &env::kNoWorkers;  // compute the handshakes, which take up to milliseconds
 };
 
 class TlsNetwork final : public env::Network {

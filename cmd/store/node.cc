@@ -409,7 +409,7 @@ int run_node(NodeFlags flags, bool listen_given) {
     trace.announce(*probe);
   }
   NodeTls tls(flags, loop, trace, network);
-  if (auto opened = tls.open(config); !opened) return complain(kConfiguration, opened.error().message);
+  if (auto opened = tls.open(config, workers); !opened) return complain(kConfiguration, opened.error().message);
   net::TurnWatch watch(scheduler, loop, trace, flags.slow_turns);
   const bool watched = flags.slow_turns > 0s;
   int exit = kOk;

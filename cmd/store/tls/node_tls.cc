@@ -26,7 +26,7 @@ Result<void> check_tls_flags(const node::NodeFlags& flags) {
   return {};
 }
 
-Result<void> NodeTls::open(node::Config& config) {
+Result<void> NodeTls::open(node::Config& config, const env::Workers& workers) {
   if (!flags_.uses_tls()) return {};
   if (!config.secrets.empty()) {
     host_for_peers_ = config.join.empty() || node::is_unspecified(config.listen) ? "" : config.listen.host;
@@ -40,7 +40,8 @@ Result<void> NodeTls::open(node::Config& config) {
                                   .accepts_plain = flags_.tls_mode != "require",
                                   .connects_plain = flags_.tls_mode == "allow",
                                   .plain_refusal = std::string(protocol::kTlsNeeded),
-                                  .on_refusal = std::bind_front(&NodeTls::log_refusal, this)});
+                                  .on_refusal = std::bind_front(&NodeTls::log_refusal, this),
+                                  .workers = &workers});
   config.certificate_expiry = [this] { return network_->context().expiry(); };
   return {};
 }

@@ -1,7 +1,7 @@
 // TLS of `mneme node`: the checks of its options, and the renewal of its certificates while it runs.
 //
 //   NodeTls tls(flags, loop, trace, tcp);
-//   TRY(tls.open(config));                 // then give network() to the node
+//   TRY(tls.open(config, workers));        // then give network() to the node
 //   scope.spawn_daemon("tls", [&] { tls.watch(); });
 #pragma once
 
@@ -29,7 +29,7 @@ class NodeTls {
       : flags_(flags), loop_(loop), trace_(trace), tcp_(tcp), asked_(loop.scheduler()) {}
 
   // kInvalid: the files are unusable, or the node's peers would refuse them.
-  Result<void> open(node::Config& config);
+  Result<void> open(node::Config& config, const env::Workers& workers);
   env::Network& network() { return network_ ? static_cast<env::Network&>(*network_) : tcp_; }
 
   // Loads the files again when they change, or after ask_to_reload(). Keeps the old certificates if the new ones are
