@@ -95,7 +95,9 @@ Result<void> Followers::retain(LogIndex forgotten, LogIndex covered, uint64_t sn
     if (is_for_repair) give_up(is_worth_it ? "the disk has too little room" : "they are much longer than a snapshot");
     return {};
   }
+  const Term term = term_;
   Result<void> written = retained_.append(stretch, storage_.files, config_.group, storage_.pace());
+  if (term_ != term) retained_.clear();  // review() did so before this file existed
   if (written) return written;
   give_up(written.error().message);
   return written.error().code != ErrorCode::kNoSpace ? written : Result<void>();
