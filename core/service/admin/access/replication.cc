@@ -110,13 +110,15 @@ Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUs
     const shard::ChangeUsers change{revision, TRY(edit(changed.users()))};
     const shard::Command command =
         passwords == Passwords::kReplaced ? shard::Command(shard::TakePasswords{change}) : shard::Command(change);
-    TRY(changed.apply(command));  // so the meta group refuses only if this node's users are old
+    TRY(changed.apply(command));  // so the meta group refuses only if these users are old, or it has no map yet
     const Result<shard::Answer> answer = TRY(reconciler.tell({command}, deadline)).front();
     if (answer) {
       wait_for_all_nodes(clients, changed.users().revision);
       return {};
     }
-    clients.access.updated.wait_until(clients.local.env.clock.timers(), deadline,
+    const Instant next_try =
+        std::min(deadline, clients.local.env.clock.now() + clients.local.config.heartbeat_interval);
+    clients.access.updated.wait_until(clients.local.env.clock.timers(), next_try,
                                       [&] { return clients.access.users.revision() > revision; });
     // This node has not heard of the other change in time. That passes, so the error is one that clients retry.
     if (clients.local.env.clock.now() >= deadline) return fail(ErrorCode::kUnavailable, answer.error().message);
