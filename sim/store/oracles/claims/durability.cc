@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/storage/file_store.h"
 #include "core/wal/segment_file.h"
 #include "sim/store/oracles/raft_spec_state.h"
 
@@ -139,7 +140,9 @@ Violation Durability::after_effect(DiskState::Effect effect, std::string_view pa
     case DiskState::Effect::kRenamed: {
       const std::string name(path);
       const std::shared_ptr<Inode> file = tree_.find(name);
-      if (!is_synced(file->content) && !is_damaged(path))
+      // A sorted file keeps the last part of its name when it is set aside.
+      const std::string sorted = fmt::format("{}/{}", storage::kSortedDirectory, path.substr(path.rfind('/') + 1));
+      if (!is_synced(file->content) && !is_damaged(path) && !is_damaged(sorted))
         return fmt::format("gives a file the name {}, but a power loss can take its content", path);
       return path.contains("/checkpoint-") ? check_manifest(name, file) : std::nullopt;
     }

@@ -68,17 +68,30 @@ class AppendObserver final : public replica::RaftObserver {
 
   void receiving(const raft::Message& m, Instant /*now*/) override {
     if (m.type != raft::MessageType::kAppendReply && m.type != raft::MessageType::kRestore) return;
+    if (m.term == term_) acknowledged_[m.from] = m.reject ? LogIndex() : std::max(acknowledged_[m.from], m.log.index);
     std::deque<LogIndex>& ends = unanswered_[m.from];
     while (!ends.empty() && (m.reject || ends.front() <= m.log.index)) ends.pop_front();
   }
 
   void sending(const raft::Message& m) override {
     if (m.entries.empty()) return;
-    if (std::exchange(term_, m.term) != m.term) unanswered_.clear();
+    if (std::exchange(term_, m.term) != m.term) {
+      unanswered_.clear();
+      acknowledged_.clear();
+    }
     std::deque<LogIndex>& ends = unanswered_[m.to];
-    if (m.type == raft::MessageType::kSnapshot) return ends.clear();
+    if (m.type == raft::MessageType::kSnapshot) {
+      snapshots_[m.to] = m.log.index;
+      return ends.clear();
+    }
+    // Raft goes on at its snapshot's position, whatever a transfer of the log has sent in place of that snapshot.
+    if (LogIndex& snapshot = snapshots_[m.to]; snapshot && snapshot == m.log.index) {
+      snapshot = {};
+      ends.clear();
+    }
     if (!ends.empty() && ends.back() != m.log.index) ends.clear();  // the leader counts the others as lost
-    ends.push_back(m.entries.back().index);
+    // A transfer of the log may repeat entries whose answer has arrived while it connected.
+    if (m.entries.back().index > acknowledged_[m.to]) ends.push_back(m.entries.back().index);
     if (ends.size() > max_inflight_)
       violated_(
           fmt::format("has {} unanswered appends to n{}; the bound is {}", ends.size(), m.to.node(), max_inflight_));
@@ -94,6 +107,8 @@ class AppendObserver final : public replica::RaftObserver {
   std::function<void(std::string)> violated_;
   Term term_;
   std::map<ReplicaId, std::deque<LogIndex>> unanswered_;  // by follower: the last index of each append of term_
+  std::map<ReplicaId, LogIndex> acknowledged_;
+  std::map<ReplicaId, LogIndex> snapshots_;  // the last one that was sent, until an append follows it
 };
 
 // `frames`: the queue to a peer. Returns a violation if a message was added while the queue had more than
