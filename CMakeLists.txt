@@ -59,7 +59,7 @@ if(MNEME_ASAN)
   add_link_options(-fsanitize=address,undefined)
 endif()
 
-# Profile-guided optimisation of core and sim with GCC. `script/build profiled` goes through both stages.
+# Profile-guided optimisation of core, sim, net and disk with GCC. `script/build profiled` goes through both stages.
 set(MNEME_PROFILE "" CACHE STRING "generate: count what runs do; use: optimise by those counts")
 if(MNEME_PROFILE STREQUAL "generate")
   set(profile_options -fprofile-generate)
@@ -120,7 +120,7 @@ function(mneme_library name folder)
     list(FILTER sources INCLUDE REGEX "/(${named})$")
     set_property(SOURCE ${sources} PROPERTY SKIP_UNITY_BUILD_INCLUSION ON)
   endif()
-  if(folder MATCHES "^(core|sim)" AND NOT folder STREQUAL "sim/guest")
+  if(folder MATCHES "^(core|sim|net|disk|cmd/heap)" AND NOT folder STREQUAL "sim/guest")
     target_compile_options(${name} PRIVATE ${profile_options})
   endif()
   if(MNEME_COVERAGE)
