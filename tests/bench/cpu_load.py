@@ -34,8 +34,8 @@ def read_replies(reader: BinaryIO, count: int) -> bytes:
         count -= 1
         if line[:1] in b"-":
             raise Problem(f"the server answers {line.decode(errors='replace').strip() or 'nothing'}")
-        if line[:1] == b"*":
-            count += max(int(line[1:]), 0)
+        if line[:1] in b"*~%":
+            count += max(int(line[1:]), 0) * (2 if line[:1] == b"%" else 1)
         elif line[:1] == b"$" and line[1:2] != b"-":
             line = reader.read(int(line[1:]) + 2)
     return line[:-2]

@@ -2,8 +2,7 @@
 
 One node has 50 connections. Lists and sets begin with 100,000 members, and the stream is trimmed to that length.
 *Churned* follows a million insertions and removals. The script is a rate limiter. Without pipelines, `redis-benchmark`
-needs most of a core, which limits Mneme and Valkey alike. The three nodes of BullMQ have one shard, and stand beside a
-single Valkey.
+needs most of a core, which limits Mneme and Valkey alike.
 
 Kvrocks gets one short turn. One shared collection is its worst case: it syncs the writes of a key one by one, and walks
 to a rank.
@@ -14,7 +13,7 @@ import socket
 import statistics
 import time
 
-from common import ROOT, Cluster, Figure, Load, Workspace, ask, compare, free_ports, run, start_node, wait_for
+from common import ROOT, Figure, Load, Workspace, ask, compare, free_ports, run, start_node, wait_for
 from storage import MIB, benchmark, field_of, longest_wait, pipe, settle, start_kvrocks, start_valkey
 
 MEMBERS = 100_000
@@ -131,10 +130,6 @@ def queues(report, flags):
         _, (alone, valkey) = start_both(space)
         waking(report, alone)
         compare(report, "types", "BullMQ jobs", 0.8, jobs_at(alone), jobs_at(valkey), flags.turns, "valkey")
-        ports = Cluster(space, 1, balance=True).ports
-        wait_for(space, ports[0])
-        compare(report, "types", "BullMQ jobs, three nodes", None, jobs_at(ports[0]), jobs_at(valkey), flags.turns,
-                "valkey")
 
 
 def measure(report, flags):

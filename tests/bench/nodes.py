@@ -50,7 +50,7 @@ ROWS = [
     Row(3, 16, False, {"set": 0.8, "get": 1.8}),
     Row(3, 16, True, {}),
     Row(9, 18, False, {"set": 1.8, "get": 2.5}),
-    Row(9, 18, True, {"set": 2.5, "get": 6}),
+    Row(9, 18, True, {"set": 3, "get": 8}),
 ]
 
 

@@ -20,12 +20,14 @@ import growth
 import flaky
 import guests
 import hashmap
+import interfaces
 import leftovers
 import loans
 import long_requests
 import moving
 import nodes
 import operations
+import queues
 import real_disks
 import repairs
 import resharding
@@ -37,6 +39,7 @@ import single
 import storage
 import threads
 import three_nodes
+import tools
 import values
 
 
@@ -48,6 +51,7 @@ class Part(NamedTuple):
 PARTS = {
     "real": Part("Three nodes beside Valkey, on slow disks", real_disks),
     "three": Part("Three nodes beside Valkey, on a fast disk", three_nodes),
+    "queues": Part("BullMQ on three nodes", queues),
     "counts": Part("The steps of a request", counts),
     "cluster": Part("Three nodes against etcd", cluster),
     "sharding": Part("Changing shards", sharding),
@@ -60,6 +64,8 @@ PARTS = {
     "leftovers": Part("After loads and deletions", leftovers),
     "values": Part("Large values", values),
     "growth": Part("Commands that cost more than in Valkey", growth),
+    "interfaces": Part("Each interface of a node", interfaces),
+    "tools": Part("Each tool", tools),
     "cold": Part("Large values on disk", cold),
     "long": Part("The longest requests", long_requests),
     "costly": Part("Costly requests", costly),
