@@ -39,7 +39,7 @@ uint8_t is_special(char c) { return needs_escape(c) | is_one_of<' ', '(', ')', '
 // Returns the size of the text if no byte matches.
 template <uint8_t (*matches)(char)>
 size_t find_first(std::string_view text, size_t from) {
-  constexpr size_t kBlock = 16;
+  constexpr size_t kBlock = 32;  // GCC unrolls a shorter loop, and then leaves it scalar
   for (; from + kBlock <= text.size(); from += kBlock) {
     uint8_t found = 0;
     for (size_t i = 0; i < kBlock; ++i) found |= matches(text[from + i]);
