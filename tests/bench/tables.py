@@ -16,7 +16,7 @@ from parts import PARTS
 
 # Prefixes of their names.
 SHOWN_DETAILS = ("interval", "longest", "ours", "theirs", "peak MiB", "MiB/s", "seeds", "without /livez",
-                 "busiest", "its ", "one node")
+                 "busiest", "its ", "one node", "usual s", "ten times s")
 NOT_CODE = (":!*.md", ":!*.md.in", ":!docs/*.svg", ":!docs/reference/figures.json")
 
 Row = dict[str, str]  # the cells by the names of their columns; the first two are "figure" and "result"
