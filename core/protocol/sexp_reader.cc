@@ -3,6 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
+#include <bit>
+#include <cstring>
 
 #include "core/base/text.h"
 
@@ -26,31 +29,27 @@ char escape_letter(char c) {
   }
 }
 
-// These have no branches, so that find_first() becomes vector instructions.
-template <char... kSet>
-uint8_t is_one_of(char c) {
-  return (uint8_t{c == kSet} | ...);
-}
-uint8_t is_unprintable(char c) { return static_cast<uint8_t>(c - ' ') > '~' - ' '; }
-uint8_t is_quote_or_backslash(char c) { return is_one_of<'"', '\\'>(c); }
-uint8_t needs_escape(char c) { return is_unprintable(c) | is_quote_or_backslash(c); }
-uint8_t is_special(char c) { return needs_escape(c) | is_one_of<' ', '(', ')', ';', '#', '|'>(c); }
+// Each of these tests a signed byte, or a vector of them. Bytes above 127 are negative.
+constexpr auto kIsQuoteOrBackslash = [](auto c) { return (c == '"') | (c == '\\'); };
+constexpr auto kNeedsEscape = [](auto c) { return (c < ' ') | (c > '~') | kIsQuoteOrBackslash(c); };
+constexpr auto kIsSpecial = [](auto c) {
+  return kNeedsEscape(c) | (c == ' ') | (c == '(') | (c == ')') | (c == ';') | (c == '#') | (c == '|');
+};
 
 // Returns the size of the text if no byte matches.
-template <uint8_t (*matches)(char)>
-size_t find_first(std::string_view text, size_t from) {
-  constexpr size_t kBlock = 32;  // GCC unrolls a shorter loop, and then leaves it scalar
-  for (; from + kBlock <= text.size(); from += kBlock) {
-    uint8_t found = 0;
-    for (size_t i = 0; i < kBlock; ++i) found |= matches(text[from + i]);
-    if (found != 0) break;
+size_t find_first(std::string_view text, size_t from, auto matches) {
+  using Block [[gnu::vector_size(16)]] = signed char;
+  for (Block block; from + sizeof block <= text.size(); from += sizeof block) {
+    std::memcpy(&block, &text[from], sizeof block);
+    const auto halves = std::bit_cast<std::array<uint64_t, 2>>(matches(block));
+    if ((halves[0] | halves[1]) != 0) break;
   }
-  while (from < text.size() && matches(text[from]) == 0) ++from;
+  while (from < text.size() && matches(static_cast<signed char>(text[from])) == 0) ++from;
   return from;
 }
 
 bool needs_quotes(std::string_view text) {
-  for (size_t at = 0; (at = find_first<is_special>(text, at)) < text.size(); ++at) {
+  for (size_t at = 0; (at = find_first(text, at, kIsSpecial)) < text.size(); ++at) {
     const std::string_view pair = text.substr(at, 2);
     if ((text[at] != '#' && text[at] != '|') || pair == "#|" || pair == "|#") return true;
   }
@@ -66,7 +65,7 @@ void put_sexp_atom(std::string& out, std::string_view text) {
   }
   out += '"';
   for (size_t from = 0;; ++from) {
-    const size_t stop = find_first<needs_escape>(text, from);
+    const size_t stop = find_first(text, from, kNeedsEscape);
     out += text.substr(from, stop - from);
     if ((from = stop) == text.size()) break;
     out += '\\';
@@ -85,7 +84,7 @@ void put_sexp_atom(std::string& out, std::string_view text) {
 size_t sexp_atom_size(std::string_view text) {
   if (!needs_quotes(text)) return text.size();
   size_t size = text.size() + 2;
-  for (size_t at = 0; (at = find_first<needs_escape>(text, at)) < text.size(); ++at)
+  for (size_t at = 0; (at = find_first(text, at, kNeedsEscape)) < text.size(); ++at)
     size += escape_letter(text[at]) != 0 ? 1 : 3;
   return size;
 }
@@ -182,7 +181,7 @@ bool SexpReader::read_escape() {
 // Reads a quoted atom; at_ is at the opening quote. An atom without escapes stays a view into the text.
 bool SexpReader::read_quoted() {
   size_t begin = at_++;
-  size_t stop = find_first<is_quote_or_backslash>(text_, at_);
+  size_t stop = find_first(text_, at_, kIsQuoteOrBackslash);
   if (at(stop) == '"') {
     atom_ = text_.substr(at_, stop - at_);
     at_ = stop + 1;
@@ -197,7 +196,7 @@ bool SexpReader::read_quoted() {
       return true;
     }
     if (!read_escape()) return false;
-    stop = find_first<is_quote_or_backslash>(text_, at_);
+    stop = find_first(text_, at_, kIsQuoteOrBackslash);
   }
   failed(begin, "a quoted atom without its closing quote");
   return false;
@@ -205,7 +204,7 @@ bool SexpReader::read_quoted() {
 
 bool SexpReader::read_unquoted() {
   size_t begin = at_;
-  while ((at_ = find_first<is_special>(text_, at_)) < text_.size() && !ends_atom(text_[at_])) {
+  while ((at_ = find_first(text_, at_, kIsSpecial)) < text_.size() && !ends_atom(text_[at_])) {
     char c = text_[at_];
     char following = at(at_ + 1);
     if ((c == '#' && following == '|') || (c == '|' && following == '#')) {
