@@ -65,8 +65,9 @@ if(MNEME_PROFILE STREQUAL "generate")
   set(profile_options -fprofile-generate)
   add_link_options(-fprofile-generate -Wl,--undefined=__gcov_dump)
 elseif(MNEME_PROFILE STREQUAL "use")
-  # Fibers leave functions without returning, so the counts need correction.
-  set(profile_options -fprofile-use -fprofile-correction -Wno-missing-profile -flto -fno-plt)
+  # Fibers leave functions without returning, so the counts need correction. Where the options of this stage
+  # change a function's control flow, it is compiled without counts.
+  set(profile_options -fprofile-use -fprofile-correction -Wno-missing-profile -Wno-coverage-mismatch -flto -fno-plt)
   add_link_options(-flto=auto -fuse-ld=bfd -w)
 endif()
 
