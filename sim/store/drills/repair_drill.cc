@@ -4,6 +4,7 @@
 //   - A follower catches up although its link or --snapshot-rate is slower than the writes. The client keeps half of
 //     its rate, or nearly all of it if the link has room.
 //   - A follower returns on a disk without room for two states, and its vote elects a leader during the transfer.
+//     With five nodes, it refuses a candidate whose log is older than the one that it has dropped.
 //   - A reshard beside large, busy collections succeeds with a short pause, and keeps their elements.
 //   - A full cache takes new keys at least half as fast beside a distant follower as beside a dead one.
 //   - Disks that another program fills for some seconds cost a cache no keys.
@@ -20,6 +21,7 @@
 #include "sim/store/drills/drills.h"
 #include "sim/store/drills/slow_network.h"
 #include "sim/store/model/history.h"
+#include "sim/store/oracles/raft_spec.h"
 #include "sim/store/plan/limits.h"
 
 namespace mneme::sim {
@@ -73,11 +75,39 @@ class BusyCollections {
   uint64_t values_ = 0;
 };
 
+// Holds the replicas of a node that have dropped their logs to the specification of Raft.
+class DroppedLogWatch final : public replica::Observer {
+ public:
+  explicit DroppedLogWatch(Env*& env) : env_(env) {}
+
+  std::unique_ptr<replica::RaftObserver> observe_raft(const replica::Replica& replica,
+                                                      const raft::Config& config) override {
+    if (!replica.raft().status().dropped.index) return nullptr;
+    return raft_specification(config, RaftState::of(replica.raft()), obligations_.emplace_back(), env_->clock.now(),
+                              [this](std::string rule) { broken_rule = std::move(rule); });
+  }
+
+  std::string broken_rule;  // empty: none
+
+ private:
+  Env*& env_;
+  std::deque<RaftObligations> obligations_;
+};
+
 class RepairDrill {
  public:
-  enum class Exercise : uint8_t { kNarrowLink, kLowSnapshotRate, kSmallDisk, kReshard, kDistantFollower, kFilledDisks };
+  enum class Exercise : uint8_t {
+    kNarrowLink,
+    kLowSnapshotRate,
+    kSmallDisk,
+    kStaleCandidate,
+    kReshard,
+    kDistantFollower,
+    kFilledDisks
+  };
 
-  RepairDrill(ToolMachine& machine, Exercise exercise) : machine_(machine), exercise_(exercise) {
+  RepairDrill(ToolMachine& machine, Exercise exercise)
+      : machine_(machine), exercise_(exercise), configs_(exercise == Exercise::kStaleCandidate ? kMostNodes : 3) {
     tuning_.file_bytes = 32 * limits::kKiB << machine.draw(0, 2);
     tuning_.caught_up_entries = 20;
     tuning_.copied_bytes = limits::kKiB;
@@ -89,6 +119,8 @@ class RepairDrill {
           .id = NodeId(at + 1), .listen = {machine.name(), static_cast<uint16_t>(7201 + at)}, .secrets = {"drill"}};
       config.server = &servers_[at];
       config.shards = 1;
+      config.replication_factor = static_cast<uint32_t>(configs_.size());
+      if (at == 2) config.observer = &watch_;
       config.balance = false;  // so the third node leads nothing after its restart
       config.election_timeout = exercise == Exercise::kNarrowLink ? 400ms : 1s;
       config.heartbeat_interval = config.election_timeout / 5;
@@ -98,21 +130,25 @@ class RepairDrill {
       config.max_append_bytes = 4 * limits::kKiB;
       config.snapshot_chunk_bytes = 2 * limits::kKiB;
       if (exercise == Exercise::kLowSnapshotRate) config.snapshot_bytes_per_second = 40 * limits::kKiB;
-      if (exercise == Exercise::kSmallDisk) config.snapshot_bytes_per_second = 400 * limits::kKiB;
+      if (exercise == Exercise::kSmallDisk || has_five_nodes()) config.snapshot_bytes_per_second = 400 * limits::kKiB;
     }
     for (node::Config& config : configs_)
       for (const node::Config& member : configs_) config.cluster.push_back({member.id, member.listen});
   }
 
   Result<void> run() {
-    install(machine_.disk(), {{"0", std::nullopt}, {"1", std::nullopt}, {"2", std::nullopt}});
+    install(machine_.disk(),
+            {{"0", std::nullopt}, {"1", std::nullopt}, {"2", std::nullopt}, {"3", std::nullopt}, {"4", std::nullopt}});
     machine_.disk().failures.space = kDiskBytes;
     const Result<void> ended = machine_.run([this](Env& env) {
       env_ = &env;
-      return with_node(0, env.network, [&] { return with_node(1, env.network, [&] { return exercise(); }); });
+      return with_node(0, env.network, [&] {
+        return with_node(1, env.network, [&] { return with_node(3, env.network, [&] { return exercise(); }); });
+      });
     });
     machine_.crash(CrashKind::kKill);
     machine_.disk().failures.space = UINT64_MAX;
+    TRY(demand(watch_.broken_rule.empty(), "{}", watch_.broken_rule));
     return ended;
   }
 
@@ -124,7 +160,13 @@ class RepairDrill {
   static constexpr size_t kValueBytes = 1000;
   static constexpr GroupId kShard{2};
 
+  static constexpr size_t kMostNodes = 5;
+
+  bool has_five_nodes() const { return configs_.size() == kMostNodes; }
+
+  // Runs the node during the step, if the cluster has it.
   Result<void> with_node(size_t at, env::Network& network, const Step& step) {
+    if (at >= configs_.size()) return step();
     GuardedDisk directory(
         *env_, [](const DiskCall&) { return Result<void>(); }, std::to_string(at));
     if (at == 2) directory.quota_left = [this] { return has_stale_state() ? room_beside_stale_state_ : kDiskBytes; };
@@ -145,13 +187,16 @@ class RepairDrill {
   void kill(size_t at) { std::exchange(processes_[at], nullptr)->cancel(); }
 
   Result<void> exercise() {
-    TRY(with_node(2, env_->network, [&] { return await({"SET", "0", ""}, "+OK", 2); }));
+    TRY(with_node(2, env_->network, [&] {
+      return with_node(4, env_->network, [&] { return await({"SET", "0", ""}, "+OK", configs_.size() - 1); });
+    }));
     sleep_for(*env_, 3 * configs_[0].election_timeout);
     TRY(await({"SET", "0", ""}, "+OK"));
     switch (exercise_) {
       case Exercise::kNarrowLink: return catch_up(/*is_narrow=*/true);
       case Exercise::kLowSnapshotRate: return catch_up(/*is_narrow=*/false);
-      case Exercise::kSmallDisk: return return_on_small_disk();
+      case Exercise::kSmallDisk:
+      case Exercise::kStaleCandidate: return return_on_small_disk();
       case Exercise::kReshard: return with_node(2, env_->network, [this] { return reshard(); });
       case Exercise::kDistantFollower: return evict_beside_distant_follower();
       case Exercise::kFilledDisks: return fill_disks();
@@ -170,6 +215,7 @@ class RepairDrill {
   const replica::Replica* replica_on(size_t at) const {
     return servers_[at] != nullptr ? servers_[at]->local.replicas.find(kShard) : nullptr;
   }
+  size_t leader() const { return replica_on(0)->leads() ? 0 : replica_on(1)->leads() || !has_five_nodes() ? 1 : 3; }
   LogIndex applied_on(size_t at) const { return replica_on(at) ? replica_on(at)->machine().applied() : LogIndex(); }
   bool has_stale_state() const { return applied_on(2) && applied_on(2) <= stale_index_; }
   Result<Caller> connect() { return Caller::open(*env_, machine_.world(), configs_[0].listen, kPatience); }
@@ -235,24 +281,41 @@ class RepairDrill {
     }));
     stale_index_ = applied_on(0).next();
     sleep_for(*env_, 65s);  // until the leader keeps no log for the follower
-    for (const size_t at : {0, 1}) {
+    for (const size_t at : {0, 1, 3}) {
+      if (at >= configs_.size()) break;
       TRY(load(keys_ / 2));
       TRY(await({"SAVE"}, "+OK", at));
     }
     // The disk holds the leader's files, which may still have the overwritten values, but not beside the stale state.
     sleep_for(*env_, configs_[0].election_timeout);
-    const uint64_t snapshot_bytes = replica_on(replica_on(0)->leads() ? 0 : 1)->machine().table().files()->file_bytes();
+    const uint64_t snapshot_bytes = replica_on(leader())->machine().table().files()->file_bytes();
     machine_.tell(fmt::format("a follower with {} keys needs a snapshot of {} bytes", keys_, snapshot_bytes));
     room_beside_stale_state_ = snapshot_bytes - keys_ * kValueBytes / 3;
     return with_node(2, env_->network, [&]() -> Result<void> {
       const auto has_dropped = [this] { return replica_on(2) && replica_on(2)->receiving_snapshot && !applied_on(2); };
       for (const Instant end = now() + kPatience; !has_dropped(); sleep_for(*env_, 50ms))
         TRY(demand(now() < end, "a follower without room for two states does not give up its stale one"));
-      const size_t leader = replica_on(0)->leads() ? 0 : 1;
+      if (has_five_nodes()) return meet_stale_candidate();
+      const size_t leader = this->leader();
       machine_.tell("the leader dies while a follower that has dropped its state gets a snapshot");
       kill(leader);
       TRY(await({"SET", "0", ""}, "+OK", 1 - leader));
       return await({"DBSIZE"}, fmt::format(":{}\r", keys_), 2);
+    });
+  }
+
+  // A majority has the snapshot, so the candidate could not win even with this vote. Only `watch_` sees a wrong one.
+  Result<void> meet_stale_candidate() {
+    machine_.tell("three nodes die, and one returns whose log is older than the dropped one");
+    for (const size_t at : {0, 1, 3}) kill(at);
+    return with_node(4, env_->network, [&]() -> Result<void> {
+      const auto campaigns = [this] {
+        return replica_on(4) && replica_on(4)->raft().status().role == raft::Role::kPreCandidate;
+      };
+      for (const Instant end = now() + kPatience; !campaigns(); sleep_for(*env_, 50ms))
+        TRY(demand(now() < end, "a replica without a leader does not campaign"));
+      sleep_for(*env_, 3 * configs_[0].election_timeout);
+      return with_node(0, env_->network, [&] { return await({"DBSIZE"}, fmt::format(":{}\r", keys_), 2); });
     });
   }
 
@@ -305,12 +368,13 @@ class RepairDrill {
   ToolMachine& machine_;
   const Exercise exercise_;
   Tuning tuning_;
-  std::array<node::Config, 3> configs_;
-  std::array<node::Server*, 3> servers_{};
-  std::array<fiber::Scope*, 3> processes_{};  // null: killed
-  LogIndex stale_index_;                      // until the third node is beyond it, its disk has little room
+  std::vector<node::Config> configs_;
+  std::array<node::Server*, kMostNodes> servers_{};
+  std::array<fiber::Scope*, kMostNodes> processes_{};  // null: killed
+  LogIndex stale_index_;                               // until the third node is beyond it, its disk has little room
   uint64_t room_beside_stale_state_ = 0;
   Env* env_ = nullptr;  // of the process
+  DroppedLogWatch watch_{env_};
   uint64_t keys_ = UINT64_MAX;
   uint64_t writes_ = 0;
 };
@@ -323,7 +387,8 @@ Result<void> drill_repairs(ToolMachine& machine, uint64_t rounds) {
   machine.world().calm_down();
   if (machine.disk().options().read_ns > 100'000) machine.disk().speed_up(100);
   for (; rounds > 0; --rounds)
-    for (const auto exercise : {kNarrowLink, kLowSnapshotRate, kSmallDisk, kReshard, kDistantFollower, kFilledDisks})
+    for (const auto exercise :
+         {kNarrowLink, kLowSnapshotRate, kSmallDisk, kStaleCandidate, kReshard, kDistantFollower, kFilledDisks})
       TRY(RepairDrill(machine, exercise).run());
   return {};
 }
