@@ -82,12 +82,14 @@ void AccessTimes::add(uint64_t hash, KeyUse use) {
   if (most_buckets_ == 0) return;
   Part& part = parts_[part_of(hash)];
   const size_t size = part.buckets.size();
-  if (size < most_buckets_ && part.used_cells >= size * kCells * 2 / 3) resize(part, std::max<size_t>(2 * size, 1));
+  // 1, 2, 3, 4, 6, 8, 12: doubling would leave two thirds of the cells empty.
+  if (size < most_buckets_ && part.used_cells >= size * kCells * 2 / 3)
+    resize(part, size + std::max<size_t>(std::bit_floor(size) / 2, 1));
   insert(part, tag_of(hash), tick_ - use.idle_ticks, use.count);
 }
 
 void AccessTimes::insert(Part& part, uint32_t tag, uint32_t tick, uint16_t count) {
-  Bucket& bucket = part.buckets[tag & (part.buckets.size() - 1)];
+  Bucket& bucket = part.buckets[part.place_of(tag)];
   size_t cell = bucket.cell_of(0);
   if (cell != kCells) {
     ++part.used_cells;
@@ -107,9 +109,11 @@ void AccessTimes::resize(Part& part, size_t buckets) {
   const Part old = std::exchange(part, {std::vector(buckets, Bucket{.displaced_tick = complete_since_})});
   buckets_ = buckets_ + buckets - old.buckets.size();
   if (old.buckets.empty()) return;
-  for (size_t place = 0; place < std::max(buckets, old.buckets.size()); ++place) {
-    uint32_t& displaced = part.buckets[place & (buckets - 1)].displaced_tick;
-    displaced = later_of(displaced, old.buckets[place & (old.buckets.size() - 1)].displaced_tick);
+  for (size_t place = 0; place < buckets; ++place) {
+    // The old buckets whose ranges of tags overlap with that of the new one.
+    uint32_t& displaced = part.buckets[place].displaced_tick;
+    for (size_t from = place * old.buckets.size() / buckets; from * buckets < (place + 1) * old.buckets.size(); ++from)
+      displaced = later_of(displaced, old.buckets[from].displaced_tick);
   }
   for (const Bucket& bucket : old.buckets)
     for (size_t cell = 0; cell < kCells; ++cell)

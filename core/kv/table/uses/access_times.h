@@ -66,17 +66,19 @@ class AccessTimes {
 
     size_t cell_of(uint32_t tag) const;  // kCells: none
   };
-  // Each part doubles by itself, so no step copies much.
+  // Each part grows by itself, so no step copies much.
   struct Part {
-    std::vector<Bucket> buckets;  // none, or a power of two; the low bits of a tag select one
+    std::vector<Bucket> buckets;
     size_t used_cells = 0;
+
+    size_t place_of(uint32_t tag) const { return (tag << 2) * buckets.size() >> 32; }  // by its low 30 bits
   };
 
   static size_t part_of(uint64_t hash) { return (hash >> 16) % kParts; }
   static uint32_t tag_of(uint64_t hash) { return static_cast<uint32_t>(hash >> 22) | 1U << 31; }
   const Bucket* bucket_of(uint64_t hash) const {  // null: its part is empty
-    const std::vector<Bucket>& buckets = parts_[part_of(hash)].buckets;
-    return buckets.empty() ? nullptr : &buckets[tag_of(hash) & (buckets.size() - 1)];
+    const Part& part = parts_[part_of(hash)];
+    return part.buckets.empty() ? nullptr : &part.buckets[part.place_of(tag_of(hash))];
   }
   Bucket* bucket_of(uint64_t hash) { return const_cast<Bucket*>(std::as_const(*this).bucket_of(hash)); }
   KeyUse use_of(const Bucket& bucket, size_t cell) const;
