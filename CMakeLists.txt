@@ -267,6 +267,8 @@ find_package(OpenSSL 3.0 REQUIRED)                    # TLS, and the proofs and 
 find_library(URING uring REQUIRED)                    # see above
 find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
 find_library(LZF lzf REQUIRED)                        # decompresses the strings in payloads of RESTORE
+find_library(RE2 re2 REQUIRED)                        # regular expressions in JSONPath
+find_path(RAPIDJSON_INCLUDE rapidjson/reader.h REQUIRED)  # parses JSON documents
 find_library(SYSTEMD systemd REQUIRED)                # sd_notify
 find_library(ZLIB z REQUIRED)                         # gzipped files of an import, and images
 find_path(CURL_INCLUDE curl/curl.h REQUIRED)          # S3; the tools load the library when they need it
@@ -280,9 +282,10 @@ if(CMAKE_CXX_FLAGS MATCHES "-Og")
 endif()
 mneme_library(mneme_script core/script OPTIMISE -O2 DEPENDS mneme_fiber mneme_protocol)
 include(core/script/lua.cmake)
-mneme_library(mneme_kv core/kv DEPENDS mneme_script mneme_shard mneme_storage ${LZF})
+mneme_library(mneme_kv core/kv DEPENDS mneme_script mneme_shard mneme_storage ${LZF} ${RE2})
 mneme_group(mneme_kv machine .)
 mneme_group(mneme_kv commands "/(acl|commands|transactions)/")
+mneme_group(mneme_kv json /json/ -O2)
 mneme_group(mneme_kv upkeep /upkeep/ -O2)
 # A fused multiply-add rounds once, so replicas on different processors would compute different distances.
 set_source_files_properties(core/kv/commands/geo/sphere.cc PROPERTIES

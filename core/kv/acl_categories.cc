@@ -25,6 +25,8 @@ constexpr std::pair<std::string_view, Categories> kCategoryOfGroup[] = {
     {"pubsub", bit_of("pubsub")},
     {"scripting", bit_of("scripting")},
     {"transactions", bit_of("transaction")},
+    {"json", bit_of("json")},
+    {"search", bit_of("search")},
 };
 
 Categories subject_of(const kv::CommandSpec& spec) {

@@ -19,9 +19,9 @@ struct CommandSpec;
 namespace mneme::acl {
 
 inline constexpr auto kCategoryNames = std::to_array<std::string_view>(
-    {"keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
-     "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
-     "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"});
+    {"keyspace", "read",        "write",      "set",         "sortedset", "list",  "hash",  "string",
+     "bitmap",   "hyperloglog", "geo",        "stream",      "pubsub",    "admin", "fast",  "slow",
+     "blocking", "dangerous",   "connection", "transaction", "scripting", "json",  "search"});
 
 using Categories = uint32_t;  // one bit for each of kCategoryNames
 

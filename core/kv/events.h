@@ -29,6 +29,7 @@ enum class EventClass : char {
   kExpired = 'x',
   kEvicted = 'e',
   kStream = 't',
+  kModule = 'd',  // JSON
   kNew = 'n',
 };
 

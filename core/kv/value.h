@@ -9,7 +9,7 @@
 namespace mneme::kv {
 
 // The numbers of both enumerations are part of the formats of files.
-enum class Type : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream };
+enum class Type : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream, kDocument };
 
 // A type and its form. The fields of a packed collection are in the value's bytes. Those of a large one are entries of
 // their own, and the value's bytes are a CollectionHead. A large string is a collection of chunks.
@@ -29,27 +29,32 @@ enum class Kind : uint8_t {
   kLargeString,
   kPackedTimedHash,  // a timed hash has fields with a deadline, at which they expire (table/deadlines.h)
   kLargeTimedHash,
+  kPackedDocument,  // JSON, as a collection of pieces (json/document.h)
+  kLargeDocument,
 };
-inline constexpr Kind kLastKind = Kind::kLargeTimedHash;
+inline constexpr Kind kLastKind = Kind::kLargeDocument;
 
-constexpr bool is_timed(Kind kind) { return kind >= Kind::kPackedTimedHash; }
+constexpr bool is_timed(Kind kind) { return kind == Kind::kPackedTimedHash || kind == Kind::kLargeTimedHash; }
 constexpr Type type_of(Kind kind) {
   if (kind < Kind::kLargeString) return static_cast<Type>(static_cast<int>(kind) / 2);
+  if (kind >= Kind::kPackedDocument) return Type::kDocument;
   return is_timed(kind) ? Type::kHash : Type::kString;
 }
-constexpr Kind packed_kind(Type type) { return static_cast<Kind>(2 * static_cast<int>(type)); }
+constexpr Kind packed_kind(Type type) {
+  return type == Type::kDocument ? Kind::kPackedDocument : static_cast<Kind>(2 * static_cast<int>(type));
+}
 constexpr Kind large_kind(Type type) {
-  return type == Type::kString ? Kind::kLargeString : static_cast<Kind>(2 * static_cast<int>(type) + 1);
+  return type == Type::kString ? Kind::kLargeString : static_cast<Kind>(static_cast<int>(packed_kind(type)) + 1);
 }
 constexpr bool is_string(Kind kind) { return type_of(kind) == Type::kString; }
 constexpr bool is_large(Kind kind) {
-  if (kind >= Kind::kLargeString) return kind != Kind::kPackedTimedHash;
+  if (kind >= Kind::kLargeString) return static_cast<int>(kind) % 2 == 0;
   return kind > Kind::kNum && static_cast<int>(kind) % 2 == 1;
 }
 constexpr bool is_whole_string(Kind kind) { return kind <= Kind::kNum; }
 // As TYPE replies.
 constexpr std::string_view type_name(Kind kind) {
-  constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream"};
+  constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream", "ReJSON-RL"};
   return kNames[static_cast<size_t>(type_of(kind))];
 }
 

@@ -26,6 +26,9 @@ inline constexpr uint64_t kWorkOfStep = 256;          // that is committed or un
 inline constexpr uint64_t kWorkOfComputedKey = 1536;  // whose name is built and looked up
 inline constexpr uint64_t kWorkOfDrawnRank = 1024;    // that is drawn among the unused ones
 inline constexpr uint64_t kWorkOfGap = 8192;          // that an attempt meets outside a lane
+inline constexpr uint64_t kWorkOfJsonMember = 16;     // that a scan passes, beside 1 for each byte
+inline constexpr uint64_t kWorkOfParsedByte = 8;      // of JSON
+inline constexpr uint64_t kWorkOfPathByte = 32;
 // Beyond so many items, each access misses the CPU's caches.
 inline constexpr size_t kCachedItems = 32'768;
 constexpr uint64_t work_of_merging(size_t items) { return items * (items > kCachedItems ? 160 : 40); }  // in a sort

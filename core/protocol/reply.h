@@ -1,4 +1,4 @@
-// Encodes replies in the canonical form, which is RESP3 with three additions, into a string that the caller owns.
+// Encodes replies in the canonical form, which is RESP3 with four additions, into a string that the caller owns.
 //
 // The state machine, the session table and the frames between nodes use only this form. Each client connection
 // translates it to the protocol of the client (core/protocol/resp.h, sexp.h).
@@ -7,7 +7,7 @@
 // RESP2, which Redis sends for an aborted EXEC and for COMMAND INFO of an unknown command. RESP3 has only one null, so
 // without the addition a RESP2 client would receive `$-1\r\n` instead. A null array may be nested like any reply.
 // The second is the list of pairs of scalars, which Redis sends flat in RESP2 and nested in RESP3. The third is the
-// map of XREAD, whose pairs are nested in RESP2.
+// map of XREAD, whose pairs are nested in RESP2. The fourth has two unrelated replies, one for each version.
 //
 //   type         canonical        in RESP2                        in RESP3
 //   simple       +text            same                            same
@@ -23,6 +23,7 @@
 //   map          %n pairs         *2n                             same
 //   pairs        &n pairs         *2n                             *n, and *2 before each pair
 //   nested map   @n pairs         *n, and *2 before each pair     %n
+//   versions     ^2 two replies   the first                       the second
 //   set, push    ~n >n elements   *n                              same
 //   verbatim     =n txt:bytes     bulk, without "txt:"            same
 //   blob error   !n bytes         error, CR and LF become blanks  same
@@ -83,6 +84,8 @@ inline void put_set(std::string& out, size_t size) { put_header(out, '~', static
 inline void put_push(std::string& out, size_t size) { put_header(out, '>', static_cast<int64_t>(size)); }
 // The caller then appends `pairs` keys, each followed by its value.
 inline void put_map(std::string& out, size_t pairs) { put_header(out, '%', static_cast<int64_t>(pairs)); }
+// The caller then appends the reply for RESP2, and the one for RESP3.
+inline void put_versions(std::string& out) { out += "^2\r\n"; }
 inline void put_nested_map(std::string& out, size_t pairs) { put_header(out, '@', static_cast<int64_t>(pairs)); }
 inline void put_pairs(std::string& out, size_t pairs) { put_header(out, '&', static_cast<int64_t>(pairs)); }
 

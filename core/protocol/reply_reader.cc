@@ -123,10 +123,11 @@ ReplyParser::Step ReplyParser::read_piece(std::string_view bytes) {
     case '%':
     case '&':
     case '@':
+    case '^':
     case '~':
     case '>': {
       good = type == '*' && number == -1;
-      if (good || !number) break;
+      if (good || !number || (type == '^' && number != 2)) break;
       if (in_pairs_) return bad("a list of pairs has an element that is no scalar");
       in_pairs_ = type == '&';
       // In RESP3 each pair is an aggregate of its own.
@@ -226,6 +227,7 @@ class TreeBuilder {
       case '=': return scalar(reply, Kind::kVerbatim, take(size).substr(4));
       case '*': return aggregate(reply, Kind::kArray, size);
       case '&': return pairs(reply, size);
+      case '^': TRY(fill(reply)); return fill(reply = {});  // as in RESP3
       case '@':
       case '%': return aggregate(reply, Kind::kMap, size * 2);
       case '~': return aggregate(reply, Kind::kSet, size);

@@ -41,6 +41,7 @@ Piece read_piece(const char* p, const char* end) {
     case '%':
     case '&':
     case '@':
+    case '^':
     case '~':
     case '>': {
       auto count = parse_integer(piece.text);
@@ -71,17 +72,23 @@ void put_error_line(std::string& out, std::string_view text) {
       from, out.end() - 2, [](char c) { return c == '\r' || c == '\n'; }, ' ');
 }
 
+// The end of so many replies.
+const char* after_replies(int64_t count, const char* p, const char* end) {
+  for (; count > 0; --count) {
+    const Piece piece = read_piece(p, end);
+    if (*p == '*' || *p == '~' || *p == '>' || *p == '^') count += std::max<int64_t>(piece.number, 0);
+    if (*p == '%' || *p == '&' || *p == '@') count += 2 * piece.number;
+    p = piece.after;
+  }
+  return p;
+}
+
 // Translates the content of a nested map, which begins at `p`, and returns its end.
 const char* downgrade_nested_map(int64_t pairs, const char* p, const char* end, std::string& out) {
   put_header(out, '*', pairs);
   for (; pairs > 0; --pairs) {
     const char* const pair = p;
-    for (int64_t missing = 2; missing > 0; --missing) {
-      const Piece piece = read_piece(p, end);
-      if (*p == '*' || *p == '~' || *p == '>') missing += std::max<int64_t>(piece.number, 0);
-      if (*p == '%' || *p == '&' || *p == '@') missing += 2 * piece.number;
-      p = piece.after;
-    }
+    p = after_replies(2, p, end);
     put_array(out, 2);
     downgrade({pair, p}, out);
   }
@@ -120,6 +127,11 @@ void downgrade(std::string_view canonical, std::string& out) {
       case '&':
       case '%': put_header(out, '*', piece.number * 2); break;
       case '@': copied = p = downgrade_nested_map(piece.number, p, end, out); break;
+      case '^':
+        p = after_replies(1, p, end);
+        downgrade({piece.after, p}, out);
+        copied = p = after_replies(1, p, end);
+        break;
       case '~':
       case '>': put_header(out, '*', piece.number); break;
       case '=': put_bulk(out, piece.text.substr(std::min<size_t>(4, piece.text.size()))); break;
@@ -131,9 +143,10 @@ void downgrade(std::string_view canonical, std::string& out) {
 }
 
 void to_resp3(std::string_view canonical, std::string& out) {
-  // Without these bytes there is no null array, list of pairs or nested map. If they occur, they may also be part of a
-  // bulk string, so parse.
-  if (canonical.find("*-1\r\n") == std::string_view::npos && !canonical.contains('&') && !canonical.contains('@')) {
+  // Without these bytes there is no null array, list of pairs, nested map or pair of versions. If they occur, they may
+  // also be part of a bulk string, so parse.
+  if (canonical.find("*-1\r\n") == std::string_view::npos && !canonical.contains('&') && !canonical.contains('@') &&
+      !canonical.contains('^')) {
     out += canonical;
     return;
   }
@@ -156,6 +169,9 @@ void to_resp3(std::string_view canonical, std::string& out) {
     } else if (type == '@') {
       out.append(copied, p) += '%';
       copied = p + 1;
+    } else if (type == '^') {
+      out.append(copied, p);
+      copied = piece.after = after_replies(1, piece.after, end);
     } else if (type == '*' && piece.number < 0) {
       out.append(copied, p);
       out += "_\r\n";

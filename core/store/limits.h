@@ -113,7 +113,10 @@ inline constexpr size_t kWritebackBytes = 1 * kMiB;
 inline constexpr int64_t kMaxTimeMs = int64_t{1} << 48;  // latest time of any clock, since the Unix epoch: year 10889
 
 // State machine.
-inline constexpr size_t kMaxPackedBytes = 2 * kKiB;        // of a collection that lies in its key's record
+inline constexpr size_t kMaxPackedBytes = 2 * kKiB;  // of a collection that lies in its key's record
+inline constexpr size_t kMaxDocumentBytes = kMaxArgumentBytes;
+inline constexpr size_t kMaxDocumentDepth = 128;  // levels of arrays and objects, as in RedisJSON
+inline constexpr size_t kMaxPathBytes = 64 * kKiB;
 inline constexpr size_t kDatabases = 16;                   // of a cluster, unless its operator raises the number
 inline constexpr size_t kMaxDatabases = 256;               // log entries and manifests name a database in one byte
 inline constexpr size_t kRememberedCreations = 4096;       // of keys in a shard, for WATCH of a key that does not exist

@@ -76,6 +76,7 @@ struct Rules {
   bool idle_writes = version >= 6;            // are answered outside the log (core/kv/executor/idle_write.h)
   // After a blocking pop that finds nothing, an entry leaves out the client's later commands.
   bool pops_in_batches = version >= 6;
+  bool documents = version >= 6;  // RESTORE and backups may have JSON documents
 
   // `needed`: as a row of the command table names it.
   constexpr bool has_commands_of(uint32_t needed) const { return version >= needed; }

@@ -178,6 +178,8 @@ struct Tuning {
   Replicated<size_t> whole_string_bytes = 512 * limits::kKiB;  // a longer string is set in chunks
   Replicated<size_t> patched_string_bytes = 4 * limits::kKiB;  // a longer one gets chunks when a part of it is written
   Format<size_t> chunk_bytes = limits::kKiB;                   // of a large string
+  Replicated<size_t> document_piece_bytes = 2000;              // a document of one such piece is still packed
+  Replicated<size_t> document_bytes = limits::kMaxDocumentBytes;
   Replicated<size_t> remembered_creations = limits::kRememberedCreations;
   Replicated<size_t> loaded_script_bytes = limits::kMaxLoadedScriptBytes;
   Replicated<size_t> eval_script_bytes = limits::kMaxEvalScriptBytes;

@@ -12,6 +12,7 @@
 #include "cmd/store/import/replayer.h"
 #include "core/backup/rdb/format.h"
 #include "core/base/printable.h"
+#include "core/kv/commands/dump/document_format.h"
 #include "core/kv/commands/dump/primitives.h"
 #include "core/storage/format.h"
 
@@ -170,7 +171,9 @@ class Comparer {
   }
 
   Result<void> compare_value(uint32_t database, const DumpedKey& theirs, Reply dump, std::unique_ptr<Spool> spool) {
-    const Result<bool> is_equal = is_error(dump) ? has_value_in_parts(job_.target, job_.clock, database, theirs)
+    // Equal documents may write their numbers differently.
+    const bool needs_commands = is_error(dump) || kv::dump::is_document(theirs.payload());
+    const Result<bool> is_equal = needs_commands ? has_value_in_parts(job_.target, job_.clock, database, theirs)
                                                  : has_value(theirs, {{}, std::move(dump.text), std::move(spool)});
     if (!is_equal && is_equal.error().code != ErrorCode::kRefused) return std::unexpected(is_equal.error());
     if (!is_equal)

@@ -9,6 +9,7 @@
 #include "core/base/text.h"
 #include "core/kv/commands/score.h"
 #include "core/kv/held_time.h"
+#include "core/kv/json/document.h"
 #include "core/kv/text.h"
 
 namespace mneme::cmd::importing {
@@ -103,6 +104,11 @@ Result<void> PartComparer::compare_part(const kv::dump::Contents& part) {
     case kv::Type::kSortedSet: return compare_scores(part);
     case kv::Type::kHash: return compare_fields(part);
     case kv::Type::kStream: return compare_entries(part);
+    case kv::Type::kDocument: {
+      const Texts ours = TRY(ask("JSON.GET"));
+      kv::Meter unlimited;
+      return expect(ours.size() == 1 && kv::json::Document(unlimited).equal(ours[0], words[0]));
+    }
   }
   return {};
 }
@@ -164,6 +170,7 @@ Result<void> PartComparer::compare_pending(const Group& group) {
 }
 
 Result<void> PartComparer::compare_rest(const kv::dump::Contents& outline) {
+  if (outline.type == kv::Type::kDocument) return {};
   constexpr std::string_view kLengthOfType[] = {"STRLEN", "HLEN", "LLEN", "SCARD", "ZCARD", "XLEN"};
   TRY(expect(TRY(ask(kLengthOfType[static_cast<size_t>(outline.type)])) == Texts{std::to_string(seen_)}));
   if (outline.type != kv::Type::kStream) return {};

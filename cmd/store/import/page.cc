@@ -5,6 +5,7 @@
 #include "cmd/store/import/pieces.h"
 #include "core/base/bytes.h"
 #include "core/kv/commands/dump/checksum.h"
+#include "core/kv/commands/dump/document_format.h"
 
 namespace mneme::cmd::importing {
 
@@ -18,6 +19,7 @@ Result<void> DumpedKey::append(std::string_view piece) {
 
 // Not any unknown encoding, because a later release may give a new one to hashes or streams.
 bool DumpedKey::has_unknown_type() const {
+  if (kv::dump::is_document(payload())) return false;
   return payload().starts_with(static_cast<char>(kv::dump::Encoding::kModule)) ||
          payload().starts_with(static_cast<char>(backup::rdb::kArrayOfRedis));
 }

@@ -105,6 +105,7 @@ class PieceWriter {
   }
 
   Result<void> add_elements(const Contents& part) {
+    if (part.type == Type::kDocument) return add("JSON.SET", {"$", part.words[0]});
     if (!part.deadlines.empty()) return add_timed_fields(part);
     constexpr std::string_view kOfType[] = {"APPEND", "HSET", "RPUSH", "SADD", "ZADD"};
     const std::string_view command = kOfType[static_cast<size_t>(part.type)];

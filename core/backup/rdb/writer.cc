@@ -3,16 +3,19 @@
 #include <fmt/format.h>
 
 #include <bit>
+#include <map>
+#include <set>
 
 #include "core/backup/rdb/format.h"
 #include "core/backup/rdb/saved_stream.h"
 #include "core/backup/reader.h"
 #include "core/base/printable.h"
 #include "core/kv/commands/dump/checksum.h"
-#include "core/kv/commands/dump/primitives.h"
+#include "core/kv/commands/dump/document_format.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/scripting/libraries.h"
+#include "core/kv/json/document.h"
 #include "core/kv/pages/field.h"
 
 namespace mneme::backup::rdb {
@@ -58,7 +61,7 @@ class KeyWriter {
 
   Result<void> write() {
     using enum kv::dump::Encoding;
-    constexpr kv::dump::Encoding kOfType[] = {kString, kHash, kList, kSet, kSortedSet, kStream2};
+    constexpr kv::dump::Encoding kOfType[] = {kString, kHash, kList, kSet, kSortedSet, kStream2, kModule};
     const bool is_timed = kv::is_timed(key_.value.kind);
     if (is_timed && out_.target && !(out_.target->is_valkey && out_.target->is_from(9, 0)))
       return fail(ErrorCode::kInvalid, fmt::format("fields of the hash '{}' have a time to live, which only Valkey 9 "
@@ -79,6 +82,8 @@ class KeyWriter {
     put_string(out_.bytes, key_.name);
     if (kv::is_whole_string(key_.value.kind))
       put_string(out_.bytes, key_.value.bytes);
+    else if (type_ == Type::kDocument)
+      TRY(put_document());
     else
       TRY(type_ == Type::kString ? put_large_string() : type_ == Type::kStream ? put_stream() : put_collection());
     return out_.pass_on();
@@ -138,6 +143,22 @@ class KeyWriter {
       if (kv::is_timed(key_.value.kind)) put_time(timed.deadline_ms);
       return out_.pass_on();
     });
+  }
+
+  Result<void> put_document() {
+    std::map<uint64_t, std::string> pieces;
+    TRY(reader_.visit_fields(key_, [&](FieldView piece) -> Result<void> {
+      pieces.emplace(kv::leading_number(piece.name), piece.value);
+      return {};
+    }));
+    // Each piece is printed once, so references that form a cycle end.
+    std::set<uint64_t> printed;
+    kv::Meter unlimited;
+    const kv::json::Document document(
+        [&](uint64_t number) { return printed.insert(number).second ? std::string_view(pieces[number]) : ""; },
+        unlimited);
+    kv::dump::put_document(out_.bytes, document.printed(document.root()));
+    return {};
   }
 
   // Returns the number of nodes.

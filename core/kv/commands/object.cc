@@ -30,6 +30,7 @@ std::string_view encoding_of(Reading& reading, std::string_view key, const Head&
     case Type::kList: return "quicklist";
     case Type::kSet: return packed && has_only_integers(*reading.collection(key, Type::kSet)) ? "intset" : "hashtable";
     case Type::kSortedSet: return packed ? "listpack" : "skiplist";
+    case Type::kDocument: return "raw";
     case Type::kStream: break;
   }
   return "stream";

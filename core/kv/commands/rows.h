@@ -14,6 +14,9 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> geo_commands();
 [[nodiscard]] std::span<const CommandSpec> hash_commands();
 [[nodiscard]] std::span<const CommandSpec> hyperloglog_commands();
+[[nodiscard]] std::span<const CommandSpec> json_array_commands();
+[[nodiscard]] std::span<const CommandSpec> json_read_commands();
+[[nodiscard]] std::span<const CommandSpec> json_write_commands();
 [[nodiscard]] std::span<const CommandSpec> key_commands();
 [[nodiscard]] std::span<const CommandSpec> keyspace_commands();
 [[nodiscard]] std::span<const CommandSpec> lcs_commands();

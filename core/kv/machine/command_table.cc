@@ -24,6 +24,8 @@ std::span<const CommandSpec> data_commands() {
              stream_read_commands(),  string_commands(),
              watch_commands(),        geo_commands(),
              function_commands(),     position_commands(),
+             json_array_commands(),   json_read_commands(),
+             json_write_commands(),
          })
       rows.insert(rows.end(), some.begin(), some.end());
     return rows;

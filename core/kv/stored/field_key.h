@@ -54,7 +54,7 @@ inline uint64_t leading_number(std::string_view bytes) {
 
 // The other types are sorted by a hash of the name, which lets a scan continue on any replica.
 constexpr bool is_sorted_by_name(Type type) {
-  return type == Type::kList || type == Type::kStream || type == Type::kString;
+  return type == Type::kList || type == Type::kStream || type == Type::kString || type == Type::kDocument;
 }
 
 inline FieldKey key_of(Type type, Order order, FieldView field) {

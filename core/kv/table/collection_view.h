@@ -8,6 +8,7 @@
 //   sorted set   member     8 bytes    by value, then by name
 //   list         8 bytes    element    by name
 //   stream       see commands/streams  by name
+//   document     number     piece      by name; see json/document.h
 //   string       offset     chunk      by name; see string_value.h
 //
 // A field of a hash whose deadline has passed keeps its rank until it is removed. Only nth() returns such a field.

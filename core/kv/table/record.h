@@ -83,7 +83,7 @@ class Record {
     return value;
   }
 
-  Kind kind_ : 4 = Kind::kString;
+  Kind kind_ : 5 = Kind::kString;
   bool absent_ : 1 = false;
   bool partial_ : 1 = false;  // the value's place has a Content
   bool expires_ : 1 = false;

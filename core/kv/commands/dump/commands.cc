@@ -14,7 +14,7 @@ constexpr uint64_t kOldRestoredBytes = 16 * limits::kMiB;  // Tuning::restored_b
 // The size in the head counts more for each element than a payload takes.
 bool is_too_long_to_dump(Reading& reading, std::string_view key, const Head& head) {
   if (head.size <= reading.store.tuning->reply_bytes) return false;
-  if (is_string(head.kind) || !reading.store.rules->long_values) return true;
+  if (is_string(head.kind) || type_of(head.kind) == Type::kDocument || !reading.store.rules->long_values) return true;
   return exceeds_reply(reading.store, reading.collection(key, type_of(head.kind)).value_or(CollectionView()));
 }
 
@@ -81,7 +81,8 @@ Budget budget_of(Store& store) {
           .element_bytes = store.max_element_bytes(),
           .entry_bytes = store.max_entry_bytes(),
           .meter = &store.meter,
-          .allows_deadlines = !is_old};
+          .allows_deadlines = !is_old,
+          .allows_documents = store.rules->documents};
 }
 
 // RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ frequency]

@@ -49,7 +49,7 @@ class Contents {
   Contents(Contents&&) = default;  // no copies: their views would refer to the original
 
   Type type;
-  // The string; the elements or members; of a hash or stream, fields and values in turn.
+  // The string or document; the elements or members; of a hash or stream, fields and values in turn.
   std::vector<std::string_view> words;
   std::vector<double> scores;      // of a sorted set, one for each word
   std::vector<int64_t> deadlines;  // of a hash, one for each field, or none. Unix times; 0: never

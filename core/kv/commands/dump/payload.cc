@@ -8,6 +8,7 @@
 
 #include "core/base/bytes.h"
 #include "core/kv/commands/dump/checksum.h"
+#include "core/kv/commands/dump/document_format.h"
 #include "core/kv/commands/dump/packed.h"
 #include "core/kv/commands/dump/stream_format.h"
 #include "core/kv/commands/score.h"
@@ -97,14 +98,6 @@ Result<void> read_list_nodes(Input& in, Packing packing) {
   return {};
 }
 
-// The highest 54 bits of the id are nine characters.
-std::string name_of_module_type(uint64_t id) {
-  constexpr std::string_view kAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  std::string name;
-  for (; name.size() < 9; id <<= 6) name += kAlphabet[id >> 58];
-  return name;
-}
-
 Result<void> read_value(Input& in, uint16_t version) {
   using enum Encoding;
   const uint8_t number = TRY(in.byte());
@@ -142,7 +135,7 @@ Result<void> read_value(Input& in, uint16_t version) {
     case kStream3:
     case kStream4:
     case kStream5: return read_stream(in, encoding);
-    case kModule: return not_supported("values of the module type " + name_of_module_type(TRY(in.length())));
+    case kModule: return read_module_value(in);
   }
   return unknown();
 }
@@ -210,12 +203,14 @@ Result<Contents> decode(std::string_view payload, Budget& budget) {
 
 std::string encode(const Contents& contents) {
   using enum Encoding;
-  constexpr Encoding kOfType[] = {kString, kHash, kList, kSet, kSortedSet, kStream2};
+  constexpr Encoding kOfType[] = {kString, kHash, kList, kSet, kSortedSet, kStream2, kModule};
   const bool has_deadlines = !contents.deadlines.empty();
   const Encoding encoding = has_deadlines ? kExpiringHashOfValkey : kOfType[static_cast<size_t>(contents.type)];
   std::string out(1, static_cast<char>(encoding));
   if (encoding == kStream2) {
     put_stream(out, contents);
+  } else if (encoding == kModule) {
+    put_document(out, contents.words[0]);
   } else {
     size_t bytes = kFooterBytes + (1 + contents.words.size()) * (encoding == kSortedSet ? 16 : 8);
     for (const std::string_view word : contents.words) bytes += word.size();

@@ -25,7 +25,7 @@ enum class Encoding : uint8_t {
   kSortedSetText = 3,  // n times a string, and a score as text behind one byte of length
   kHash = 4,           // n times two strings
   kSortedSet = 5,      // n times a string, and a score in the 8 bytes of IEEE 754
-  kModule = 7,         // a length that names the type, then the module's own bytes
+  kModule = 7,         // a length that names the type, then the module's own bytes; see document_format.h
   kListZiplist = 10,
   kSetIntset = 11,
   kSortedSetZiplist = 12,  // members and scores in turn
@@ -61,6 +61,7 @@ struct Budget {
   size_t entry_bytes = limits::kMaxStreamEntryBytes;
   Meter* meter = nullptr;        // if not null, decode() may throw or suspend
   bool allows_deadlines = true;  // of fields
+  bool allows_documents = true;
 
   // Tells the meter that so many bytes were handled, and that `new_bytes` of memory were taken.
   void step(uint64_t bytes, uint64_t new_bytes = 0) const {

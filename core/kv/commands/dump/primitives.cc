@@ -179,6 +179,11 @@ Result<void> Input::spend(size_t bytes) {
   return {};
 }
 
+Result<void> Input::spend_on_bytes(size_t bytes) {
+  budget_.step(bytes, bytes);
+  return charge(budget_.decompressed, bytes);
+}
+
 Result<void> Input::read_whole_string() { return add_word(TRY(string()), budget_.string_bytes); }
 
 Result<void> Input::add_word(std::string_view word, size_t most_bytes) {

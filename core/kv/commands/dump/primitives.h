@@ -49,8 +49,10 @@ class Input : public ByteCursor {
 
   Result<std::string_view> string();
   bool allows_deadlines() const { return budget_.allows_deadlines; }
+  bool allows_documents() const { return budget_.allows_documents; }
   // Call for each item that takes memory.
   Result<void> spend(size_t bytes);
+  Result<void> spend_on_bytes(size_t bytes);  // that are no item of their own
   Result<void> add_word(std::string_view word) { return add_word(word, budget_.element_bytes); }
   Result<void> add_word(std::string_view word, size_t most_bytes);
   size_t max_entry_bytes() const { return budget_.entry_bytes; }  // of a stream

@@ -9,6 +9,7 @@
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/streams/layout.h"
+#include "core/kv/json/editor.h"
 
 namespace mneme::kv::dump {
 
@@ -119,6 +120,10 @@ Result<Contents> contents_of(Reading& reading, std::string_view key, Type type) 
   Contents contents(type);
   if (type == Type::kString) {
     contents.words.push_back(reading.find(key).value_or(Value()).bytes);
+  } else if (type == Type::kDocument) {
+    const CollectionView pieces = reading.collection(key, type).value_or(CollectionView());
+    const json::Document document(pieces, reading.store.meter);
+    contents.words.push_back(contents.keep(document.printed(document.root())));
   } else if (type == Type::kStream) {
     TRY(collect_stream(contents, TRY(streams::Stream::open(reading, key)), reading.store));
   } else {
@@ -140,6 +145,15 @@ Result<void> store_contents(Store& store, std::string_view key, const Contents& 
   if (contents.type == Type::kString) {
     store.erase(key);  // for the event `new`, as in Redis
     store.put(key, {.bytes = contents.words[0], .expire_at_ms = expire_at_ms});
+    return {};
+  }
+  if (contents.type == Type::kDocument) {
+    json::Editor editor(store, key, {});
+    editor.replace(contents.words[0]);
+    TRY(editor.check_size());
+    store.erase(key);
+    editor.commit();
+    store.set_expiry(key, expire_at_ms);
     return {};
   }
   CollectionView whole(contents.type, {});

@@ -52,8 +52,10 @@ void put_restored_chunks(Table& table, std::string_view key, Args chunks) {
 Result<RestoredPart> parse_restored_part(const Table& table, Args args, int64_t to_log_ms) {
   const int64_t kind_number = parse_integer(args[4]).value_or(-1);
   const int64_t unix_ms = parse_integer(args[5]).value_or(-1);
-  if (kind_number < 0 ||
-      kind_number > static_cast<int64_t>(table.rules->paged_values ? kLastKind : Kind::kLargeStream) || unix_ms < 0)
+  const Kind last = table.rules->documents      ? kLastKind
+                    : table.rules->paged_values ? Kind::kLargeTimedHash
+                                                : Kind::kLargeStream;
+  if (kind_number < 0 || kind_number > static_cast<int64_t>(last) || unix_ms < 0)
     return fail(ErrorCode::kInvalid, std::string(kNotAnInteger));
   const auto kind = static_cast<Kind>(kind_number);
   if (!is_stored_content(table, kind, args.subspan(6)))

@@ -62,6 +62,7 @@ bool is_well_formed(Kind kind, FieldView field) {
     case Type::kHash:
       return is_short && (!is_timed(kind) ||
                           (field.value.size() >= sizeof(int64_t) && TimedValue::decode(field.value).deadline_ms >= 0));
+    case Type::kDocument:
     case Type::kList: return field.name.size() == sizeof(uint64_t);
     case Type::kSet: return is_short && field.value.empty();
     case Type::kSortedSet:

@@ -1,0 +1,221 @@
+// The commands that read any value of a document.
+#include <set>
+
+#include "core/kv/commands/collections.h"
+#include "core/kv/commands/json/targets.h"
+#include "core/kv/commands/rows.h"
+#include "core/kv/work.h"
+#include "core/protocol/reply_reader.h"
+
+namespace mneme::kv::json {
+
+using namespace protocol;
+
+namespace {
+
+// Appends the first match, or with `is_list` an array of all. False: the first is wanted, and there is none.
+bool print_matches(const Document& document, const Path& path, bool is_list, std::string& text) {
+  const Matches matches = select(path, document);
+  if (!is_list) {
+    if (!matches.empty()) document.print(matches[0].value, text);
+    return !matches.empty();
+  }
+  text += '[';
+  for (const Match& match : matches) {
+    if (&match != matches.data()) text += ',';
+    document.print(match.value, text);
+  }
+  text += ']';
+  return true;
+}
+
+// JSON.GET key [INDENT text] [NEWLINE text] [SPACE text] [path ...]
+Result<void> get_values(Args args, Reading& reading, std::string& out) {
+  Meter& meter = reading.store.meter;
+  Spacing spacing;
+  std::vector<std::pair<std::string_view, Path>> paths;
+  std::set<std::string_view> named;
+  for (size_t at = 2; at < args.size(); ++at) {
+    std::string_view* const option = has_option(args, at, "indent")    ? &spacing.indent
+                                     : has_option(args, at, "newline") ? &spacing.newline
+                                     : has_option(args, at, "space")   ? &spacing.space
+                                                                       : nullptr;
+    if (has_option(args, at, "format", 1)) return rejected("ERR the option FORMAT is not supported");
+    if (option != nullptr && ++at == args.size()) return rejected(kSyntaxError);
+    if (option != nullptr)
+      *option = args[at];
+    else if (!has_option(args, at, "noescape"))
+      paths.emplace_back(args[at], TRY(path_at(args, at, meter)));
+  }
+  if (paths.empty()) paths.emplace_back(".", Path{.is_old = true});
+  const CollectionView pieces = TRY(pieces_of(reading, args[1]));
+  if (pieces.bytes == 0) {
+    put_null(out);
+    return {};
+  }
+  const Document document(pieces, meter);
+  const bool are_lists = std::ranges::any_of(paths, [](const auto& path) { return !path.second.is_old; });
+  std::string text;
+  for (const auto& [name, path] : paths) {
+    if (paths.size() > 1 && !named.insert(name).second) continue;
+    if (paths.size() > 1) text.append(text.empty() ? "{" : ",").append(quoted(name)) += ':';
+    if (!print_matches(document, path, are_lists, text)) return rejected(kNoPath);
+  }
+  if (paths.size() > 1) text += '}';
+  if (!spacing.is_compact()) {
+    text = spaced(text, spacing, reading.store.max_reply_bytes());
+    meter.spend(4 * text.size());
+  }
+  put_bulk(out, text);
+  return {};
+}
+
+// JSON.MGET key [key ...] path
+Result<void> get_of_keys(Args args, Reading& reading, std::string& out) {
+  const Path path = TRY(path_at(args, args.size() - 1, reading.store.meter));
+  const ReplyBound bound(reading, out);
+  put_array(out, args.size() - 2);
+  for (const std::string_view key : args.subspan(1, args.size() - 2)) {
+    const CollectionView pieces = reading.collection(key, Type::kDocument).value_or(CollectionView());
+    std::string text;
+    const bool exists = pieces.bytes > 0 && print_matches({pieces, reading.store.meter}, path, !path.is_old, text);
+    exists ? put_bulk(out, text) : put_null(out);
+    TRY(check_reply_size(out, bound));
+  }
+  return {};
+}
+
+std::string_view type_of_value(Text value) {
+  constexpr std::string_view kNames[] = {"null", "boolean", "number", "string", "array", "object"};
+  const bool is_integer = form_of(value) == Form::kNumber && Number::of(value).integer;
+  return is_integer ? "integer" : kNames[static_cast<size_t>(form_of(value))];
+}
+
+using PutValue = Result<void> (*)(const Document& document, Text value, std::string& out);
+
+// COMMAND key [path]: a list, or for an old path the first value. False, and no reply: that or the key does not exist.
+Result<bool> put_any(Args args, Reading& reading, PutValue put, std::string& out) {
+  const Path path = TRY(path_at(args, 2, reading.store.meter));
+  const CollectionView pieces = TRY(pieces_of(reading, args[1]));
+  if (pieces.bytes == 0) return false;
+  const Document document(pieces, reading.store.meter);
+  Matches matches = select(path, document);
+  if (path.is_old && matches.empty()) return false;
+  path.is_old ? matches.resize(1) : put_array(out, matches.size());
+  const ReplyBound bound(reading, out);
+  for (const Match& match : matches) {
+    TRY(put(document, match.value, out));
+    TRY(check_reply_size(out, bound));
+  }
+  return true;
+}
+
+Result<void> get_types(Args args, Reading& reading, std::string& out) {
+  const PutValue put = [](const Document&, Text value, std::string& reply) -> Result<void> {
+    put_bulk(reply, type_of_value(value));
+    return {};
+  };
+  std::string reply;
+  if (!TRY(put_any(args, reading, put, reply))) put_null(reply);
+  put_versions(out);
+  out += reply;
+  put_array(out, 1);
+  out += reply;
+  return {};
+}
+
+Result<void> put_as_resp(const Document& document, Text value, std::string& out, size_t depth) {
+  constexpr size_t kMostDepth = kMaxReplyDepth - 4;  // a transaction and a list of matches surround it
+  const Form form = form_of(value);
+  document.meter().reserve(kBytesOfMember + (form == Form::kString ? bytes_of_replying(value.size()) : 0));
+  if (form == Form::kNull) put_null(out);
+  if (form == Form::kBoolean) put_simple(out, value == "true" ? "true" : "false");
+  if (form == Form::kString) put_bulk(out, unquoted(value));
+  if (form == Form::kNumber) put_json_number(out, Number::of(value));
+  if (form < Form::kArray) return {};
+  if (depth == kMostDepth) return rejected(fmt::format("ERR JSON.RESP shows at most {} levels; use JSON.GET", depth));
+  const size_t begin = out.size();
+  size_t count = 1;
+  put_simple(out, form == Form::kObject ? "{" : "[");
+  Result<void> outcome;
+  document.for_each(value, [&](const Child& child) {
+    if (form == Form::kObject) put_bulk(out, unquoted(child.name));
+    if (outcome) outcome = put_as_resp(document, child.value, out, depth + 1);
+    count += form == Form::kObject ? 2 : 1;
+  });
+  insert_header(out, begin, put_array, count);
+  return outcome;
+}
+
+Result<void> get_as_resp(Args args, Reading& reading, std::string& out) {
+  const PutValue put = [](const Document& document, Text value, std::string& reply) {
+    return put_as_resp(document, value, reply, 0);
+  };
+  if (TRY(put_any(args, reading, put, out))) return {};
+  if (reading.head(args[1])) return rejected(kNoPath);
+  put_null(out);
+  return {};
+}
+
+// JSON.DEBUG MEMORY key [path]
+Result<void> get_sizes(Args args, Reading& reading, std::string& out) {
+  const PutValue put = [](const Document& document, Text value, std::string& reply) -> Result<void> {
+    put_number(reply, document.printed(value).size());
+    return {};
+  };
+  if (TRY(put_any(args.subspan(1), reading, put, out))) return {};
+  if (reading.head(args[2])) return rejected(kNoPath);
+  TRY(path_at(args, 3, reading.store.meter)).is_old ? put_integer(out, 0) : put_array(out, 0);
+  return {};
+}
+
+void put_size(const Document& document, Text container, std::string& out) { put_number(out, document.size(container)); }
+
+Result<void> get_string_lengths(Args args, Reading& reading, std::string& out) {
+  const auto put = [](const Document&, Text string, std::string& reply) { put_number(reply, unquoted(string).size()); };
+  return inspect(args, reading, {Form::kString, put, kNoPath, wrong_form("string").error().message}, out);
+}
+
+Result<void> get_array_lengths(Args args, Reading& reading, std::string& out) {
+  return inspect(args, reading, {Form::kArray, put_size, kNoPath, no_path_or("not an array").error().message}, out);
+}
+
+Result<void> get_object_lengths(Args args, Reading& reading, std::string& out) {
+  return inspect(args, reading, {Form::kObject, put_size, "", wrong_form("object").error().message}, out);
+}
+
+Result<void> get_names(Args args, Reading& reading, std::string& out) {
+  const auto put = [](const Document& document, Text object, std::string& reply) {
+    const size_t begin = reply.size();
+    size_t count = 0;
+    document.for_each(object, [&](const Child& member) {
+      put_bulk(reply, unquoted(member.name));
+      ++count;
+    });
+    insert_header(reply, begin, put_array, count);
+  };
+  return inspect(args, reading, {Form::kObject, put, "", no_path_or("not an object").error().message}, out);
+}
+
+constexpr uint64_t kShows = kReadsDocument | kLongReply;
+// clang-format off
+constexpr CommandSpec kReadRows[] = {
+  {"json.arrlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the lengths of arrays in a document", replying<get_array_lengths>, {.most_values = all_values}},
+  {"json.debug", -2, kLocal | kContainer | kVersion6, 0, 0, 0, "json", "1.0.0", "Commands that describe how a document is kept"},
+  {"json.debug|help", 2, kAnywhere | kVersion6, 0, 0, 0, "json", "1.0.0", "Lists the sub-commands", list_subcommands},
+  {"json.debug|memory", -3, kShows, 2, 2, 1, "json", "1.0.0", "Returns the bytes of values in a document", replying<get_sizes>, {.most_values = all_values}},
+  {"json.get", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns values of a document as JSON", replying<get_values>, {.most_values = all_values}},
+  {"json.mget", -3, kShows, 1, -2, 1, "json", "1.0.0", "Returns the values at one path of several documents", replying<get_of_keys>, {.most_values = all_values}},
+  {"json.objkeys", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the names in objects of a document", replying<get_names>, {.most_values = all_values}},
+  {"json.objlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Counts the members of objects in a document", replying<get_object_lengths>, {.most_values = all_values}},
+  {"json.resp", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns values of a document as nested arrays", replying<get_as_resp>, {.most_values = all_values}},
+  {"json.strlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the bytes of strings in a document", replying<get_string_lengths>, {.most_values = all_values}},
+  {"json.type", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the types of values in a document", replying<get_types>, {.most_values = all_values}},
+};
+// clang-format on
+
+}  // namespace
+
+}  // namespace mneme::kv::json
+
+std::span<const mneme::kv::CommandSpec> mneme::kv::json_read_commands() { return json::kReadRows; }

@@ -1,0 +1,58 @@
+// What the commands on JSON documents share. Their replies and errors are those of RedisJSON 8.
+#pragma once
+
+#include "core/kv/commands/replying.h"
+#include "core/kv/json/editor.h"
+#include "core/kv/json/path.h"
+
+namespace mneme::kv::json {
+
+inline constexpr uint64_t kReadsDocument = kRead | kVersion6;
+inline constexpr uint64_t kGrowsDocument = kGrow | kVersion6;
+inline constexpr uint64_t kShrinksDocument = kWrite | kVersion6;
+
+inline constexpr std::string_view kNoDocument = "ERR could not perform this operation on a key that doesn't exist";
+inline constexpr std::string_view kNoPath = "ERR Path does not exist";
+[[nodiscard]] std::unexpected<Error> no_path_or(std::string_view flaw);  // such as "not an array"
+[[nodiscard]] std::unexpected<Error> wrong_form(std::string_view expected);
+
+void put_json_number(std::string& out, const Number& number);  // as an integer or a double
+
+// args[at], or else the old path of the root.
+Result<Path> path_at(Args args, size_t at, Meter& meter);
+Result<Parsed> parse_argument(std::string_view source, Meter& meter);
+
+// The pieces have no bytes if the key does not exist.
+template <class Source>
+Result<CollectionView> pieces_of(Source& source, std::string_view key) {
+  if (const std::optional<CollectionView> pieces = source.collection(key, Type::kDocument)) return *pieces;
+  return rejected(kWrongType);
+}
+
+// How a command reads the values of one form: COMMAND key [path]
+struct Inspection {
+  Form form;
+  std::function<void(const Document& document, Text value, std::string& out)> put;
+  // For an old path: the errors if it selects nothing, or another form. Empty: a null.
+  std::string_view if_absent;
+  std::string_view if_other;
+};
+// Replies with a list that has a null for each value of another form, or for an old path with its first value.
+Result<void> inspect(Args args, Reading& reading, const Inspection& how, std::string& out);
+
+// How a command changes the values of one form: COMMAND key path ...
+struct Update {
+  Form form;
+  std::string_view event;
+  std::string_view flaw;  // for no_path_or()
+  // Returns the new value, and appends one reply. `depth`: of the containers around the value.
+  std::function<Result<Text>(Editor& editor, Text value, size_t depth, std::string& reply)> change;
+};
+// Returns a reply for each match; empty: the value has another form. Fails if an old path has no value of the form.
+Result<std::vector<std::string>> update(Store& store, std::string_view key, const Path& path, const Update& how);
+// The usual reply: their list, or for an old path the last one.
+void put_updates(std::span<const std::string> replies, const Path& path, std::string& out);
+
+Result<void> finish(Editor& editor, Store& store, std::string_view key, std::string_view event);
+
+}  // namespace mneme::kv::json

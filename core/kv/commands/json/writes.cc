@@ -1,0 +1,287 @@
+// The commands that set, merge and remove values of a document, and those on its scalars.
+#include <cmath>
+#include <map>
+
+#include "core/kv/commands/collections.h"
+#include "core/kv/commands/json/targets.h"
+#include "core/kv/commands/rows.h"
+
+namespace mneme::kv::json {
+
+using namespace protocol;
+
+namespace {
+
+enum class Condition : uint8_t { kNone, kIfAbsent, kIfPresent };
+// Returns what replaces an old value. That is empty if the member is new.
+using Combine = Text (*)(Editor& editor, Text old, Text given);
+
+Text replaced(Editor& editor, Text /*old*/, Text given) { return editor.stored(given); }
+
+// JSON Merge Patch (RFC 7396).
+Text merged(Editor& editor, Text old, Text patch) {
+  if (form_of(patch) != Form::kObject) return editor.stored(patch);
+  if (form_of(old) != Form::kObject) old = "{}";
+  const Document& document = editor.document();
+  const size_t size = document.size(old);
+  std::vector<Splice> splices;
+  document.for_each(patch, [&](const Child& change) {
+    const std::optional<Child> member = document.member(old, change.name);
+    Splice splice{member ? member->ordinal : size, member ? member->ordinal + 1 : size};
+    if (form_of(change.value) != Form::kNull)
+      splice.members = editor.named(change.name, merged(editor, member ? member->value : Text(), change.value));
+    splices.push_back(splice);
+  });
+  std::ranges::stable_sort(splices, {}, &Splice::begin);
+  return editor.splice(old, splices);
+}
+
+// The documents of one command. They are written together, or not at all.
+class Writes {
+ public:
+  explicit Writes(Store& store) : store_(store) {}
+
+  // COMMAND ... key path json. False: nothing has changed.
+  Result<bool> put(Args words, Condition condition, Combine combine) {
+    const Path path = TRY(path_at(words, 1, store_.meter));
+    const std::optional<Head> head = store_.head(words[0]);
+    if (head && type_of(head->kind) != Type::kDocument) return rejected(kWrongType);
+    const Parsed& given = values_.emplace_front(TRY(parse_argument(words[2], store_.meter)));
+    const bool exists = head || editors_.contains(words[0]);
+    if (condition == (exists ? Condition::kIfAbsent : Condition::kIfPresent) && (path.is_root() || !exists))
+      return false;
+    if (!exists && !path.is_root()) return rejected("ERR new objects must be created at the root");
+    const bool replaces = path.is_root() && (!exists || combine == replaced);
+    // A document that is replaced need not be loaded.
+    const CollectionView pieces = replaces ? CollectionView() : TRY(pieces_of(store_, words[0]));
+    Editor& editor = editors_.try_emplace(words[0], store_, words[0], pieces).first->second;
+    if (replaces) editor.replace(given.text);
+    const bool has_changed = replaces || TRY(put_inside(editor, path, given, condition, combine));
+    if (has_changed) changed_.push_back(words[0]);
+    return has_changed;
+  }
+
+  Result<void> finish(std::string_view event) {
+    for (auto& [key, editor] : editors_) TRY(editor.check_size());
+    for (const std::string_view key : changed_) {
+      if (auto editor = editors_.extract(key)) editor.mapped().commit();
+      store_.notify(EventClass::kModule, event, key);
+    }
+    return {};
+  }
+
+ private:
+  static Result<bool> put_inside(Editor& editor, const Path& path, const Parsed& given, Condition condition,
+                                 Combine combine) {
+    const Document& document = editor.document();
+    if (const Matches matches = select(path, document); !matches.empty()) {
+      if (condition == Condition::kIfAbsent) return false;
+      for (const Match& match : matches)
+        if (match.location.size() + given.depth > limits::kMaxDocumentDepth) return too_deep();
+      editor.change({matches.data(), matches.size()},
+                    [&](size_t, Text old) { return combine(editor, old, given.text); });
+      return true;
+    }
+    if (condition == Condition::kIfPresent) return false;
+    if (!path.is_singular()) return rejected("ERR wrong static path");
+    const Selector& last = path.segments.back().selectors[0];
+    if (last.sort == Selector::Sort::kIndex) return rejected("ERR array index out of range");
+    const Matches parents = select(std::span(path.segments).first(path.segments.size() - 1), document, document.root());
+    if (parents.empty() || form_of(parents[0].value) != Form::kObject) return false;
+    if (path.segments.size() + given.depth > limits::kMaxDocumentDepth) return too_deep();
+    editor.change({parents.data(), 1}, [&](size_t, Text object) {
+      const size_t size = document.size(object);
+      return editor.splice(object, {size, size, editor.named(last.name, editor.stored(given.text))});
+    });
+    return true;
+  }
+
+  Store& store_;
+  std::forward_list<Parsed> values_;
+  std::map<std::string_view, Editor> editors_;
+  std::vector<std::string_view> changed_;
+};
+
+std::unexpected<Error> unknown_option(std::string_view word) {
+  if (!equals_ignoring_case(word, "format") && !equals_ignoring_case(word, "fpha")) return rejected(kSyntaxError);
+  return rejected(fmt::format("ERR the option {} is not supported", quoted_word(word)));
+}
+
+Result<void> put_one(Args args, Store& store, Condition condition, Combine combine, std::string_view event,
+                     std::string& out) {
+  Writes writes(store);
+  const bool has_changed = TRY(writes.put(args.subspan(1), condition, combine));
+  TRY(writes.finish(event));
+  has_changed ? put_ok(out) : put_null(out);
+  return {};
+}
+
+// JSON.SET key path json [NX | XX]
+Result<void> set_value(Args args, Store& store, std::string& out) {
+  Condition condition = Condition::kNone;
+  for (size_t at = 4; at < args.size(); ++at) {
+    if (condition != Condition::kNone || !(has_option(args, at, "nx") || has_option(args, at, "xx")))
+      return unknown_option(args[at]);
+    condition = has_option(args, at, "nx") ? Condition::kIfAbsent : Condition::kIfPresent;
+  }
+  return put_one(args, store, condition, replaced, "json.set", out);
+}
+
+Result<void> merge_value(Args args, Store& store, std::string& out) {
+  if (args.size() > 4) return unknown_option(args[4]);
+  return put_one(args, store, Condition::kNone, merged, "json.merge", out);
+}
+
+// JSON.MSET key path json [key path json ...]
+Result<void> set_values(Args args, Store& store, std::string& out) {
+  if (args.size() % 3 != 1) return rejected("ERR wrong number of arguments for 'json.mset' command");
+  Writes writes(store);
+  bool are_all_set = true;
+  for (size_t at = 1; at < args.size(); at += 3)
+    are_all_set &= TRY(writes.put(args.subspan(at), Condition::kNone, replaced));
+  TRY(writes.finish("json.mset"));
+  are_all_set ? put_ok(out) : put_null(out);
+  return {};
+}
+
+// Of nested matches, only the outermost counts.
+size_t count_outermost(Matches matches) {
+  std::ranges::sort(matches, [](const Match& a, const Match& b) { return a.location < b.location; });
+  size_t count = 0;
+  const Location* outer = nullptr;
+  for (const Match& match : matches) {
+    if (outer != nullptr && match.location.starts_with(*outer)) continue;
+    outer = &match.location;
+    ++count;
+  }
+  return count;
+}
+
+// JSON.DEL key [path]. The key goes with the last member of its root.
+Result<void> erase_values(Args args, Store& store, std::string& out) {
+  if (args.size() > 3) return rejected(kSyntaxError);
+  const Path path = TRY(path_at(args, 2, store.meter));
+  const CollectionView pieces = TRY(pieces_of(store, args[1]));
+  size_t count = pieces.bytes > 0 ? 1 : 0;
+  if (count > 0 && !path.is_root()) {
+    Editor editor(store, args[1], pieces);
+    const Matches matches = select(path, editor.document());
+    editor.change({matches.data(), matches.size()}, [](size_t, Text) { return Text(); });
+    count = count_outermost(matches);
+    if (count > 0 && editor.document().size(editor.document().root()) > 0) {
+      put_number(out, count);
+      return finish(editor, store, args[1], "json.del");
+    }
+  }
+  if (count > 0 && store.erase(args[1])) store.notify(EventClass::kModule, "json.del", args[1]);
+  put_number(out, count);
+  return {};
+}
+
+// JSON.CLEAR key [path]
+Result<void> clear_values(Args args, Store& store, std::string& out) {
+  if (args.size() > 3) return rejected(kSyntaxError);
+  const Path path = TRY(path_at(args, 2, store.meter));
+  const CollectionView pieces = TRY(pieces_of(store, args[1]));
+  if (pieces.bytes == 0) return rejected(kNoDocument);
+  Editor editor(store, args[1], pieces);
+  const auto cleared = [](Text value) -> Text {
+    if (form_of(value) == Form::kNumber) return Number::of(value).real != 0 ? "0" : value;
+    return form_of(value) == Form::kArray ? "[]" : form_of(value) == Form::kObject ? "{}" : value;
+  };
+  Matches matches = select(path, editor.document());
+  const auto unchanged =
+      std::ranges::remove_if(matches, [&](const Match& one) { return cleared(one.value) == one.value; });
+  matches.erase(unchanged.begin(), unchanged.end());
+  editor.change({matches.data(), matches.size()}, [&](size_t, Text value) { return cleared(value); });
+  put_number(out, count_outermost(matches));
+  return matches.empty() ? Result<void>() : finish(editor, store, args[1], "json.clear");
+}
+
+Result<std::string> computed(Number a, Number b, bool multiplies) {
+  if (__int128 result = 0; a.integer && b.integer) {
+    const bool overflows = multiplies ? __builtin_mul_overflow(*a.integer, *b.integer, &result)
+                                      : __builtin_add_overflow(*a.integer, *b.integer, &result);
+    if (overflows || result < INT64_MIN || result > UINT64_MAX) return rejected("ERR numeric overflow");
+    return fmt::to_string(result);
+  }
+  const double result = multiplies ? a.real * b.real : a.real + b.real;
+  if (!std::isfinite(result)) return rejected("ERR result is not a number");
+  return text_of(result);
+}
+
+// JSON.NUMINCRBY key path number. The reply is JSON in RESP2, and a list of numbers in RESP3.
+template <bool kMultiplies>
+Result<void> compute(Args args, Store& store, std::string& out) {
+  const Path path = TRY(path_at(args, 2, store.meter));
+  const std::string operand = TRY(parse_argument(args[3], store.meter)).text;
+  const auto change = [&](Editor& editor, Text value, size_t, std::string& reply) -> Result<Text> {
+    if (form_of(operand) != Form::kNumber) return rejected("ERR bad input number");
+    reply = TRY(computed(Number::of(value), Number::of(operand), kMultiplies));
+    return editor.keep(reply);
+  };
+  const std::vector<std::string> numbers = TRY(
+      update(store, args[1], path,
+             {Form::kNumber, kMultiplies ? "json.nummultby" : "json.numincrby", "does not contains a number", change}));
+  std::string text;
+  for (const std::string& number : numbers) {
+    if (!path.is_old)
+      text.append(text.empty() ? "" : ",").append(number.empty() ? "null" : number);
+    else if (!number.empty())
+      text = number;
+  }
+  put_versions(out);
+  put_bulk(out, path.is_old ? text : "[" + text + "]");
+  put_array(out, numbers.size());
+  for (const std::string& number : numbers) number.empty() ? put_null(out) : put_json_number(out, Number::of(number));
+  return {};
+}
+
+Result<void> toggle(Args args, Store& store, std::string& out) {
+  const Path path = TRY(path_at(args, 2, store.meter));
+  const auto change = [&](Editor&, Text value, size_t, std::string& reply) -> Result<Text> {
+    const Text other = value == "true" ? "false" : "true";
+    path.is_old ? put_bulk(reply, other) : put_integer(reply, other == "true" ? 1 : 0);
+    return other;
+  };
+  put_updates(TRY(update(store, args[1], path, {Form::kBoolean, "json.toggle", "not a bool", change})), path, out);
+  return {};
+}
+
+// JSON.STRAPPEND key [path] json
+Result<void> append_to_strings(Args args, Store& store, std::string& out) {
+  if (args.size() > 4) return rejected(kSyntaxError);
+  const Path path = TRY(path_at(args.first(args.size() - 1), 2, store.meter));
+  const std::string suffix = TRY(parse_argument(args.back(), store.meter)).text;
+  const auto change = [&](Editor& editor, Text value, size_t, std::string& reply) -> Result<Text> {
+    if (form_of(suffix) != Form::kString) return wrong_form("string");
+    const Text longer = editor.keep(std::string(value.substr(0, value.size() - 1)).append(suffix, 1));
+    put_number(reply, unquoted(longer).size());
+    return longer;
+  };
+  put_updates(TRY(update(store, args[1], path, {Form::kString, "json.strappend", "not a string", change})), path, out);
+  return {};
+}
+
+// A path may select any number of values, and each has a reply.
+constexpr CommandTraits kRepliesForMatches{.most_values = all_values};
+// clang-format off
+constexpr CommandSpec kWriteRows[] = {
+  {"json.clear", -2, kShrinksDocument, 1, 1, 1, "json", "2.0.0", "Empties arrays and objects of a document, and sets numbers to 0", replying<clear_values>},
+  {"json.del", -2, kShrinksDocument, 1, 1, 1, "json", "1.0.0", "Removes values from a document", replying<erase_values>},
+  {"json.forget", -2, kShrinksDocument, 1, 1, 1, "json", "1.0.0", "The same as JSON.DEL", replying<erase_values>},
+  {"json.merge", -4, kGrowsDocument, 1, 1, 1, "json", "2.6.0", "Applies a JSON Merge Patch to values of a document", replying<merge_value>},
+  {"json.mset", -4, kGrowsDocument, 1, -3, 3, "json", "2.6.0", "Sets values of several documents at once", replying<set_values>},
+  {"json.numincrby", 4, kShrinksDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Adds to numbers in a document", replying<compute<false>>, kRepliesForMatches},
+  {"json.nummultby", 4, kShrinksDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Multiplies numbers in a document", replying<compute<true>>, kRepliesForMatches},
+  {"json.set", -4, kGrowsDocument, 1, 1, 1, "json", "1.0.0", "Sets a document, or values in it", replying<set_value>},
+  {"json.strappend", -3, kGrowsDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Appends to strings in a document", replying<append_to_strings>, kRepliesForMatches},
+  {"json.toggle", 3, kShrinksDocument | kLongReply, 1, 1, 1, "json", "2.0.0", "Negates booleans in a document", replying<toggle>, kRepliesForMatches},
+};
+// clang-format on
+
+}  // namespace
+
+}  // namespace mneme::kv::json
+
+std::span<const mneme::kv::CommandSpec> mneme::kv::json_write_commands() { return json::kWriteRows; }

@@ -1,0 +1,174 @@
+#include "core/kv/json/document.h"
+
+#include <cstring>
+#include <map>
+
+#include "core/base/hash.h"
+#include "core/base/text.h"
+#include "core/kv/table/string_value.h"
+#include "core/kv/work.h"
+#include "core/storage/entry.h"
+#include "core/store/limits.h"
+
+namespace mneme::kv::json {
+
+namespace {
+
+// Directories are stored, so this never changes.
+uint16_t hash_of_name(std::string_view quoted_name) { return static_cast<uint16_t>(xxh3(quoted_name)); }
+
+bool has_hash(std::string_view hashes, uint16_t wanted) {
+  bool is_there = false;  // without a branch, the loop uses vector instructions
+  for (size_t at = 0; at < hashes.size(); at += sizeof wanted)
+    is_there |= load_le<uint16_t>(as_bytes(hashes).data() + at) == wanted;
+  return is_there;
+}
+
+}  // namespace
+
+uint64_t directory_of(Text reference) {
+  reference.remove_prefix(std::min<size_t>(2, reference.size()));
+  return take_whole_number<uint64_t>(reference).value_or(UINT64_MAX);
+}
+
+bool Run::take(std::string_view& directory, bool is_object) {
+  const std::string_view before = directory;
+  if (!storage::take_varint(directory, piece) || !storage::take_varint(directory, count)) return false;
+  if (count > limits::kMaxDocumentBytes || (is_object && count > directory.size() / sizeof(uint16_t))) return false;
+  hashes = directory.substr(0, is_object ? count * sizeof(uint16_t) : 0);
+  directory.remove_prefix(hashes.size());
+  entry = before.substr(0, before.size() - directory.size());
+  return true;
+}
+
+void Run::append(std::string& directory, uint64_t piece, std::span<const Member> members) {
+  storage::append_varint(directory, piece);
+  storage::append_varint(directory, members.size());
+  for (const Member& member : members)
+    if (!member.name.empty()) Writer(directory).u16(hash_of_name(member.name));
+}
+
+Document::Document(const CollectionView& pieces, Meter& meter)
+    : Document([&pieces](uint64_t number) { return pieces.find(ChunkName(number)).value_or(""); }, meter) {}
+
+Document::Document(Meter& meter) : Document([](uint64_t) { return std::string_view(); }, meter) {}
+
+std::string_view Document::piece(uint64_t number) const {
+  const std::string_view bytes = find_(number);
+  meter_.spend(kWorkOfVisit + work_of_copying(bytes.size()));
+  meter_.check();
+  return bytes;
+}
+
+Member Document::take(std::string_view& members, bool have_names) const {
+  const size_t before = members.size();
+  const Member member = take_member(members, have_names);
+  meter_.spend(kWorkOfJsonMember + before - members.size());
+  meter_.check();
+  return member;
+}
+
+size_t Document::size(Text container) const {
+  size_t count = 0;
+  if (!is_reference(container)) {
+    for_each(container, [&](const Child&) { ++count; });
+    return count;
+  }
+  Run run;
+  for (std::string_view rest = piece(directory_of(container)); run.take(rest, form_of(container) == Form::kObject);)
+    count += run.count;
+  return count;
+}
+
+void Document::visit(Text container, size_t first, const std::function<size_t(const Child&)>& visitor) const {
+  if (!is_container(container)) return;
+  const bool is_object = form_of(container) == Form::kObject;
+  size_t wanted = first;
+  const auto visit_run = [&](std::string_view members, size_t ordinal, size_t end) {
+    for (; !members.empty() && wanted < end; ++ordinal)
+      if (const Member member = take(members, is_object); ordinal == wanted) wanted = visitor({member, ordinal});
+  };
+  if (!is_reference(container)) return visit_run(members_of(container), 0, kNoMore);
+  Run run;
+  size_t ordinal = 0;
+  for (std::string_view rest = piece(directory_of(container)); wanted != kNoMore && run.take(rest, is_object);
+       ordinal += run.count)
+    if (wanted < ordinal + run.count) visit_run(piece(run.piece), ordinal, ordinal + run.count);
+}
+
+std::optional<Child> Document::child(Text container, size_t ordinal) const {
+  std::optional<Child> found;
+  visit(container, ordinal, [&](const Child& child) {
+    found = child;
+    return kNoMore;
+  });
+  return found;
+}
+
+std::optional<Child> Document::member(Text object, std::string_view quoted_name) const {
+  if (form_of(object) != Form::kObject) return std::nullopt;
+  const auto find_in = [&](std::string_view members, size_t ordinal) -> std::optional<Child> {
+    for (; !members.empty(); ++ordinal)
+      if (const Member member = take(members, true); member.name == quoted_name) return Child{member, ordinal};
+    return std::nullopt;
+  };
+  if (!is_reference(object)) return find_in(members_of(object), 0);
+  const uint16_t hash = hash_of_name(quoted_name);
+  Run run;
+  size_t ordinal = 0;
+  for (std::string_view rest = piece(directory_of(object)); run.take(rest, true); ordinal += run.count)
+    if (has_hash(run.hashes, hash))
+      if (const std::optional<Child> found = find_in(piece(run.piece), ordinal)) return found;
+  return std::nullopt;
+}
+
+void Document::print(Text value, std::string& out, size_t depth) const {
+  // Only the references of a forged backup can form a cycle.
+  while (!value.empty() && depth <= limits::kMaxDocumentDepth) {
+    const std::string_view plain = value.substr(0, value.find(kReferenceMark));
+    meter_.reserve(bytes_of_replying(plain.size()));
+    meter_.spend(kWorkOfJsonMember + work_of_copying(plain.size()));
+    meter_.check();
+    out += plain;
+    value.remove_prefix(plain.size());
+    if (value.empty()) return;
+    const bool is_object = form_of(value) == Form::kObject;
+    out += is_object ? '{' : '[';
+    Run run;
+    for (std::string_view rest = piece(directory_of(value)); run.take(rest, is_object);) {
+      print(piece(run.piece), out, depth + 1);
+      if (!rest.empty()) out += ',';
+    }
+    out += is_object ? '}' : ']';
+    value.remove_prefix(std::min(value.find_first_not_of("0123456789", 2), value.size()));
+  }
+}
+
+std::string Document::printed(Text value) const {
+  std::string text;
+  print(value, text);
+  return text;
+}
+
+bool Document::equal(Text a, Text b, size_t depth) const {
+  meter_.spend(kWorkOfJsonMember + work_of_copying(std::min(a.size(), b.size())));
+  const Form form = form_of(a);
+  if (a == b) return true;
+  if (form != form_of(b) || depth > limits::kMaxDocumentDepth) return false;
+  if (form == Form::kNumber) return std::is_eq(Number::of(a) <=> Number::of(b));
+  if (form < Form::kArray || size(a) != size(b)) return false;
+  std::vector<Member> others;
+  for_each(b, [&](const Child& child) { others.push_back(child); });
+  meter_.borrow(others.size() * sizeof(Member));
+  std::ranges::stable_sort(others, {}, &Member::name);
+  bool is_equal = true;
+  visit(a, 0, [&](const Child& child) {
+    const auto other = form == Form::kArray ? others.begin() + std::min<ptrdiff_t>(child.ordinal, std::ssize(others))
+                                            : std::ranges::lower_bound(others, child.name, {}, &Member::name);
+    is_equal = other != others.end() && other->name == child.name && equal(child.value, other->value, depth + 1);
+    return is_equal ? child.ordinal + 1 : kNoMore;
+  });
+  return is_equal;
+}
+
+}  // namespace mneme::kv::json

@@ -1,0 +1,78 @@
+// JSON as text. Documents are kept as *compact text*: no white space, strings with the fewest escapes, and no name
+// twice in an object. Numbers stay as they were written, so none loses a digit.
+//
+//   parse(R"({ "a": [1.50, "\u0041"] })")->text == R"({"a":[1.50,"A"]})"
+//
+// A *stored text* is compact text in which a reference may stand for an array or an object (document.h). The functions
+// that take a Text accept any bytes, because those of a backup are input. Malformed ones give nonsense, but no crash.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "core/base/error.h"
+
+namespace mneme::kv::json {
+
+using Text = std::string_view;  // the stored text of one value
+
+// A reference is this byte, 'a' or 'o', and a decimal number. Compact text has control characters only as escapes.
+inline constexpr char kReferenceMark = '\x01';
+constexpr bool is_reference(Text value) { return value.starts_with(kReferenceMark); }
+
+enum class Form : uint8_t { kNull, kBoolean, kNumber, kString, kArray, kObject };
+[[nodiscard]] Form form_of(Text value);
+inline bool is_container(Text value) { return form_of(value) >= Form::kArray; }
+
+struct Parsed {
+  std::string text;
+  size_t depth = 0;  // of arrays and objects; 0 for a scalar
+};
+// Errors are replies. Of several members with one name, the first gives the place and the last the value.
+[[nodiscard]] Result<Parsed> parse(std::string_view source);
+[[nodiscard]] std::unexpected<Error> too_deep();
+
+[[nodiscard]] std::string quoted(std::string_view string);
+[[nodiscard]] std::string unquoted(Text string);
+
+// An element of an array, or a member of an object.
+struct Member {
+  std::string_view name;  // with its quotes; empty in an array
+  Text value;
+
+  std::string_view text() const { return name.empty() ? value : std::string_view(name.data(), value.end()); }
+};
+// Removes the first of the members, which commas separate. `members` is not empty, and gets shorter.
+Member take_member(std::string_view& members, bool have_names);
+// Of an array or object that is no reference.
+constexpr std::string_view members_of(Text container) {
+  return container.size() < 2 ? std::string_view() : container.substr(1, container.size() - 2);
+}
+
+struct Number {
+  double real = 0;
+  std::optional<__int128> integer;  // if it is written as one, and fits into 64 bits with or without a sign
+
+  static Number of(Text number);
+  std::partial_ordering operator<=>(const Number& other) const {
+    return integer && other.integer ? *integer <=> *other.integer : real <=> other.real;
+  }
+};
+// The shortest text that gives the number again, with a point or an exponent. `real` is finite.
+[[nodiscard]] std::string text_of(double real);
+
+// What JSON.GET puts between the tokens.
+struct Spacing {
+  std::string_view indent;   // once for each level
+  std::string_view newline;  // before each member, and behind the last
+  std::string_view space;    // behind a colon
+
+  bool is_compact() const { return indent.empty() && newline.empty() && space.empty(); }
+};
+// Stops soon after `most_bytes`.
+[[nodiscard]] std::string spaced(std::string_view compact, const Spacing& spacing, size_t most_bytes);
+
+}  // namespace mneme::kv::json
