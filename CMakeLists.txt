@@ -269,6 +269,11 @@ find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of
 find_library(LZF lzf REQUIRED)                        # decompresses the strings in payloads of RESTORE
 find_library(RE2 re2 REQUIRED)                        # regular expressions in JSONPath
 find_path(RAPIDJSON_INCLUDE rapidjson/reader.h REQUIRED)  # parses JSON documents
+find_library(ROARING roaring REQUIRED)                # search: sets of keys,
+find_library(STEMMER stemmer REQUIRED)                # stems,
+find_library(UTF8PROC utf8proc REQUIRED)              # lower case,
+find_library(HIGHWAY hwy REQUIRED)                    # distances,
+find_path(HNSWLIB_INCLUDE hnswlib/hnswlib.h REQUIRED)  # and graphs of vectors
 find_library(SYSTEMD systemd REQUIRED)                # sd_notify
 find_library(ZLIB z REQUIRED)                         # gzipped files of an import, and images
 find_path(CURL_INCLUDE curl/curl.h REQUIRED)          # S3; the tools load the library when they need it
@@ -290,12 +295,16 @@ mneme_group(mneme_kv upkeep /upkeep/ -O2)
 # A fused multiply-add rounds once, so replicas on different processors would compute different distances.
 set_source_files_properties(core/kv/commands/geo/sphere.cc PROPERTIES
   COMPILE_OPTIONS -ffp-contract=off SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
+mneme_library(mneme_search core/search OPTIMISE -O2 DEPENDS mneme_kv mneme_env ${ROARING} ${STEMMER} ${UTF8PROC} ${HIGHWAY})
+# The headers of these libraries define macros and functions that other files must not meet.
+set_source_files_properties(core/search/index/distance.cc core/search/index/graph.cc core/search/index/ids.cc PROPERTIES
+  SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 mneme_library(mneme_wal core/wal DEPENDS mneme_env mneme_raft)
 mneme_library(mneme_replica core/replica DEPENDS mneme_wal mneme_raft mneme_kv mneme_protocol)
 mneme_library(mneme_cluster core/cluster OPTIMISE -O2 DEPENDS mneme_env mneme_shard)
 mneme_library(mneme_transport core/transport DEPENDS mneme_cluster mneme_replica)
 mneme_library(mneme_control core/control OPTIMISE -O1 DEPENDS mneme_transport)
-mneme_library(mneme_service core/service DEPENDS mneme_control nlohmann_json::nlohmann_json)
+mneme_library(mneme_service core/service DEPENDS mneme_control mneme_search nlohmann_json::nlohmann_json)
 mneme_group(mneme_service admin . -O1)
 mneme_group(mneme_service requests
             "/(transactions|routing|clients|notify)/|/frontend/[^/]+$|/(local_commands|logins|batch_meter|elements)[.]")

@@ -11,6 +11,7 @@
 #include "cmd/store/cluster_init.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/directory_tools.h"
+#include "cmd/store/index_status.h"
 #include "cmd/store/loan_status.h"
 #include "cmd/store/password_status.h"
 #include "cmd/store/recover/command.h"
@@ -34,7 +35,8 @@ int show_status(Context& context) {
     print(*all, context.flags.all);
   if (!all->is_served()) return kUnavailable;
   const bool is_healthy = sicknesses(*all).empty() && !lacks_replicas(*all) && !is_above_max_data(*all) &&
-                          repeated_refusals(*all).empty() && password_troubles(*all).empty();
+                          repeated_refusals(*all).empty() && password_troubles(*all).empty() &&
+                          index_troubles(*all).empty();
   return is_healthy ? kOk : kViolated;
 }
 

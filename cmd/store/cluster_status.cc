@@ -7,6 +7,7 @@
 #include "cmd/common/common.h"
 #include "cmd/store/cluster/replica_health.h"
 #include "cmd/store/cluster_asker.h"
+#include "cmd/store/index_status.h"
 #include "cmd/store/loan_status.h"
 #include "cmd/store/password_status.h"
 #include "cmd/store/restore_status.h"
@@ -262,6 +263,7 @@ std::vector<std::string> troubles(const Survey& all) {
   add_recovery_trouble(all.map, out);
   add_restore_trouble(all, out);
   add_import_trouble(all, out);
+  out.append_range(index_troubles(all));
   for (const Json& shard : all.map["shards"]) add_shard_troubles(all, shard, out);
   std::ranges::move(stuck_locks(all), std::back_inserter(out));
   if (std::string refusals = repeated_refusals(all); !refusals.empty()) out.push_back(std::move(refusals));
@@ -317,6 +319,7 @@ void print(const Survey& all, bool every_shard) {
     const std::string rules = all.map.value("together", "");
     if (!rules.empty()) fmt::print("placement rules: {}\n", printable(rules));
     if (const std::string loans = loans_text(loans_of(all), rules); !loans.empty()) fmt::print("\n{}\n", loans);
+    if (const std::string builds = index_builds_text(all); !builds.empty()) fmt::print("\n{}", builds);
     if (const std::string advice = reshard_advice(all); !advice.empty()) fmt::print("\n{}\n", wrapped(advice, 3));
     const auto changes = std::count_if(all.plan.begin(), all.plan.end(), is_plan_of_change);
     if (changes > 0 && !all.map["balance"])

@@ -9,6 +9,7 @@
 #include "core/backup/restore_users.h"
 #include "core/backup/value_parts.h"
 #include "core/base/printable.h"
+#include "core/kv/commands/indexes/schema.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/store/probes.h"
@@ -34,6 +35,7 @@ class Sender {
  private:
   Result<void> send_shard(const SavedShard& saved);
   Result<void> send_key(ShardReader& reader, const SavedKey& key, int64_t to_unix_ms);
+  Result<void> send_index(const kv::indexes::Definition& index);
   Result<void> send_library(const kv::StoredLibrary& library);
   Result<void> add_put(const SavedKey& key, int64_t expiry_ms, ValuePart& part);
   Result<void> send_window();
@@ -75,9 +77,22 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
     if (kv::ScriptTable::is_script(sha) && script.order == 0 && scripts_.insert(sha).second)
       TRY(cluster_.call({"SCRIPT", "LOAD", *script.source}));
   // Shards are saved one after the other, so their libraries may differ. Those of one shard fit together.
-  if (!std::exchange(has_sent_libraries_, true))
+  if (!std::exchange(has_sent_libraries_, true)) {
     for (const kv::StoredLibrary& library : kv::all_libraries(reader.scripts())) TRY(send_library(library));
+    for (const kv::indexes::Definition& index : kv::indexes::all_definitions(reader.scripts())) TRY(send_index(index));
+  }
   return send_window();
+}
+
+// Like a library, an index that exists is not replaced. It may also be from an earlier attempt.
+Result<void> Sender::send_index(const kv::indexes::Definition& index) {
+  std::vector<std::string_view> words{"FT.CREATE", index.name};
+  words.append_range(index.words());
+  const Result<protocol::Reply> created = cluster_.execute(client::Commands().add({"SELECT", "0"}).add(words));
+  if (created) return {};
+  const protocol::Reply listed = TRY(cluster_.execute(client::Commands().add({"SELECT", "0"}).add({"FT._LIST"})));
+  if (std::ranges::contains(listed.elements, index.name, &protocol::Reply::text)) return {};
+  return std::unexpected(created.error());
 }
 
 // Clients may load libraries at any time, so one that exists is not replaced.

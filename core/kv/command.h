@@ -90,6 +90,7 @@ enum CommandFlag : uint64_t {
   kOrdered = uint64_t{1} << 53,        // with kAllKeys: all shards execute such commands in one order (command_order.h)
   kPassesSeal = uint64_t{1} << 54,     // with kInternal: a sealed shard executes it (upkeep/reshard.h)
   kAddsRecord = uint64_t{1} << 55,     // with kCommitStep: may leave a commit record
+  kSearches = uint64_t{1} << 56,       // with a ListFunction: asks the index that its second word names (core/search)
   kDuringRestore = uint64_t{1} << 60,  // uses keys, but a shard that is loading a backup executes it
 
   // For eviction and OBJECT, other commands of clients use their keys (table/uses/use_recorder.h).

@@ -7,6 +7,7 @@ namespace mneme::kv {
 
 ScriptTable::Script ScriptTable::exchange(const std::string& sha, Script script) {
   changed_.insert(sha);
+  if (!is_script(sha)) ++library_changes_;
   Script old;
   if (auto node = scripts_.extract(sha)) {
     old = std::move(node.mapped());

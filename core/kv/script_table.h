@@ -2,8 +2,8 @@
 //
 // A script of SCRIPT LOAD stays until SCRIPT FLUSH. A script of EVAL stays until later ones need its room; clients then
 // get NOSCRIPT and send it again. Tuning has both bounds. The libraries of FUNCTION LOAD (scripting/libraries.h) have
-// entries here, too, which count as loaded scripts. Their names have a colon. Like a Table, this one is changed by
-// units, each of which ends with commit() or undo().
+// entries here, too, which count as loaded scripts, and so have search indexes (indexes/schema.h). Their names have a
+// colon. Like a Table, this one is changed by units, each of which ends with commit() or undo().
 #pragma once
 
 #include <cstdint>
@@ -44,7 +44,8 @@ class ScriptTable {
   void set(std::string name, std::string_view value) { replace(std::move(name), {kept(value)}); }
   void erase(std::string name) { replace(std::move(name), {}); }
   size_t loaded_bytes() const { return loaded_bytes_; }
-  size_t library_bytes() const { return library_bytes_; }  // of those
+  size_t library_bytes() const { return library_bytes_; }        // of those
+  uint64_t library_changes() const { return library_changes_; }  // so far, of this object
   static size_t bytes_of_script(std::string_view source) {
     return 512 + source.size();
   }  // with the containers around it
@@ -70,6 +71,7 @@ class ScriptTable {
   uint64_t digest_ = 0;
   size_t loaded_bytes_ = 0;
   size_t library_bytes_ = 0;
+  uint64_t library_changes_ = 0;
   size_t evaluated_bytes_ = 0;
   std::vector<std::pair<std::string, Script>> replaced_;  // by the running unit
   std::set<std::string> changed_;

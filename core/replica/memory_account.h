@@ -29,15 +29,16 @@ enum class Consumer : uint8_t {
   kTracking,
   kTransactions,
   kPeers,
-  kUpkeep
+  kUpkeep,
+  kIndexes
 };
 
 class MemoryAccount {
  public:
   // As INFO and the metrics show the consumers.
-  static constexpr std::array<std::string_view, 11> kNames{"cache",        "logs",    "sessions",      "scripts",
+  static constexpr std::array<std::string_view, 12> kNames{"cache",        "logs",    "sessions",      "scripts",
                                                            "requests",     "replies", "subscriptions", "tracking",
-                                                           "transactions", "peers",   "upkeep"};
+                                                           "transactions", "peers",   "upkeep",        "indexes"};
 
   size_t budget = 0;  // 0: none
 

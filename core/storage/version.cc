@@ -191,6 +191,15 @@ const Error* Version::damage() const {
   return nullptr;
 }
 
+Result<std::optional<std::string_view>> Layers::find(std::string_view key, ReadBuffers& buffers) const {
+  for (auto run = recent.rbegin(); run != recent.rend(); ++run) {
+    Entry entry;
+    for (std::string_view rest = (*run)->from(key); take_entry(rest, entry) && entry.key <= key;)
+      if (entry.key == key) return entry.kind == EntryKind::kValue ? std::optional(entry.value) : std::nullopt;
+  }
+  return files->find(key, buffers);
+}
+
 MergeCursor Layers::cursor() const {
   std::vector<std::unique_ptr<Cursor>> cursors;
   cursors.reserve(recent.size() + files->runs.size());

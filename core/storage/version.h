@@ -63,6 +63,8 @@ struct Layers {
   std::shared_ptr<const Version> files = std::make_shared<const Version>();
 
   MergeCursor cursor() const;
+  // As Version::find(). The result may also be a view into these layers.
+  Result<std::optional<std::string_view>> find(std::string_view key, ReadBuffers& buffers) const;
 };
 
 }  // namespace mneme::storage

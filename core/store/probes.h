@@ -171,6 +171,8 @@ namespace mneme {
   X(retained_log_read)               \
   X(retained_log_given_up)           \
   X(writer_paused_for_repair)        \
+  X(index_built)                     \
+  X(search_judged)                   \
   X(stale_state_dropped)             \
   X(eviction_hurried)                \
   X(changed_fields_copied)           \

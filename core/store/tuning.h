@@ -111,6 +111,12 @@ struct Tuning {
   Local<size_t> compiled_script_bytes = 8 * limits::kMiB;  // that are cached; the newest script always is
   Local<size_t> least_collection_bytes = limits::kMiB;     // that a collection may have, however small the budget is
 
+  // Search indexes.
+  Local<size_t> index_bytes = size_t{1} << 50;  // of all indexes of a node, whatever the budget allows
+  Local<size_t> built_keys = 4096;              // that a new index reads from one snapshot
+  Local<size_t> bucket_numbers = 2048;          // in one bitmap of a NUMERIC attribute
+  Local<size_t> linked_vectors = 4096;          // fewer are compared one by one as fast as a graph finds them
+
   // Checkpoints and the log.
   Local<size_t> checkpoint_fibers = 2;  // more would only compete for the same disk
   // Of runs, and of covered entries, that a replica may always have.

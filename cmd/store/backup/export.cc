@@ -123,6 +123,9 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
         fmt::format("Redis cannot load this file, only Valkey 9: hash fields have a time to live in {}, such as '{}'; "
                     "HPERSIST removes it",
                     number_of(written.timed_hashes, "key"), printable(written.first_timed_hash, 200)));
+  for (const std::string& index : written.indexes)
+    tool.progress.warn(
+        fmt::format("the index '{}' is not exported; create it again with FT.CREATE", printable(index, 200)));
   if (flags.file == "-") return "";
   if (flags.json)
     return nlohmann::ordered_json{

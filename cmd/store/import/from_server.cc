@@ -40,6 +40,16 @@ void warn_of_omissions(const Master& master) {
                     name, printable(master.eviction_policy, 64)));
 }
 
+// A server without search refuses the question.
+Result<void> warn_of_indexes(const Source& source, const Master& master) {
+  Connection server = TRY(source.log_in(master.address));
+  const std::vector<protocol::Reply> replies = TRY(server.exchange(Commands().add({"FT._LIST"})));
+  for (const protocol::Reply& index : replies[0].elements)
+    warn(fmt::format("the import does not copy the index '{}' of the source; afterwards create it with FT.CREATE",
+                     printable(index.text, 200)));
+  return {};
+}
+
 // The keys are worth copying without them, so the import goes on after a failure.
 void copy_libraries(const Source& source, const Master& master, Target& target, Account& account) {
   if (master.function_libraries == 0) return;
@@ -73,6 +83,7 @@ Result<SourceState> survey_source(const Source& source) {
       TRY(with_advice(source.survey(), "check the source, its password and its URL (rediss:// for TLS)"));
   TRY(choose_databases(state, source.url().database));
   for (const Master& master : state.masters) warn_of_omissions(master);
+  if (!state.masters.empty()) TRY(warn_of_indexes(source, state.masters.front()));
   return state;
 }
 

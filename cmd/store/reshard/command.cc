@@ -8,6 +8,7 @@
 #include "cmd/common/flags.h"
 #include "cmd/store/cluster/replica_health.h"
 #include "cmd/store/cluster_asker.h"
+#include "cmd/store/directory_tools.h"
 #include "cmd/store/reshard/forecast.h"
 #include "core/base/printable.h"
 #include "core/shard/layout.h"

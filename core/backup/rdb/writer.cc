@@ -12,6 +12,7 @@
 #include "core/base/printable.h"
 #include "core/kv/commands/dump/checksum.h"
 #include "core/kv/commands/dump/document_format.h"
+#include "core/kv/commands/indexes/schema.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/scripting/libraries.h"
@@ -198,6 +199,8 @@ void put_libraries(FileOutput& out, const ShardReader& reader) {
     put_string(out.bytes, library.code);
     ++out.written.libraries;
   }
+  for (const kv::indexes::Definition& index : kv::indexes::all_definitions(reader.scripts()))
+    out.written.indexes.emplace_back(index.name);
 }
 
 }  // namespace

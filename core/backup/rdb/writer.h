@@ -24,6 +24,7 @@ struct Written {
   uint16_t version = 0;
   uint64_t keys = 0;
   uint64_t libraries = 0;
+  std::vector<std::string> indexes;  // which the file cannot hold
   uint64_t bytes = 0;
   uint64_t timed_hashes = 0;  // which decide the version
   std::string first_timed_hash;

@@ -1,11 +1,14 @@
 // The commands on all keys of a shard or of a slot: counting, listing, scanning and deleting them.
 #include "core/base/hash.h"
+#include "core/kv/commands/indexes/schema.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/errors.h"
+#include "core/kv/executor/running_unit.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/stored/listing.h"
 #include "core/kv/stored/scan_cursor.h"
 #include "core/kv/table/reading.h"
+#include "core/kv/table/table.h"
 
 namespace mneme::kv {
 
@@ -259,12 +262,13 @@ void list_keys_in_slot(Args args, Listing& listing, std::string& out) {
   reply.write(out);
 }
 
-template <void (Store::*clear)()>
-void flush(Args args, Store& store, std::string& out) {
+template <bool kOfAll>
+void flush(Args args, RunningUnit& unit, std::string& out) {
   bool right = args.size() == 1 ||
                (args.size() == 2 && (equals_ignoring_case(args[1], "async") || equals_ignoring_case(args[1], "sync")));
   if (!right) return put_error(out, kSyntaxError);
-  (store.*clear)();
+  kOfAll ? unit.table.clear() : unit.table.clear_database();
+  if (kOfAll || unit.table.database == 0) indexes::erase_definitions(unit.scripts);
   put_ok(out);
 }
 
@@ -276,8 +280,8 @@ std::span<const CommandSpec> keyspace_commands() {
     {"cluster|countkeysinslot", 3, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Counts the keys in a slot", count_keys_in_slot},
     {"cluster|getkeysinslot", 4, kRead | kStale | kNamesSlot, 0, 0, 0, "cluster", "3.0.0", "Lists keys in a slot", list_keys_in_slot},
     {"dbsize", 1, kReadFast | kAllKeys | kPerMaster | kDuringRestore, 0, 0, 0, "server", "1.0.0", "Counts the keys", count_keys, {.gather = Gather::kSum}},
-    {"flushall", -1, kWrite | kDangerous | kAllKeys | kOrdered | kDuringRestore, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<&Store::clear>, {.gather = Gather::kAllOk, .find_databases = acl::all_databases}},
-    {"flushdb", -1, kWrite | kDangerous | kAllKeys | kOrdered, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<&Store::clear_database>, {.gather = Gather::kAllOk}},
+    {"flushall", -1, kWrite | kDangerous | kAllKeys | kOrdered | kDuringRestore, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<true>, {.gather = Gather::kAllOk, .find_databases = acl::all_databases}},
+    {"flushdb", -1, kWrite | kDangerous | kAllKeys | kOrdered, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<false>, {.gather = Gather::kAllOk}},
     {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, {.gather = Gather::kConcatenated}},
     {"mneme.databases", 1, kRead | kInternal | kNoMulti | kAllKeys | kPerMaster | kVersion4, 0, 0, 0, "mneme", "0.3.0", "Counts the keys of each database", count_databases, {.gather = Gather::kConcatenated, .find_version = [](Args) { return first_version_with(&Rules::database_counts); }}},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},

@@ -14,6 +14,7 @@ namespace mneme::kv {
 [[nodiscard]] std::span<const CommandSpec> geo_commands();
 [[nodiscard]] std::span<const CommandSpec> hash_commands();
 [[nodiscard]] std::span<const CommandSpec> hyperloglog_commands();
+[[nodiscard]] std::span<const CommandSpec> index_commands();
 [[nodiscard]] std::span<const CommandSpec> json_array_commands();
 [[nodiscard]] std::span<const CommandSpec> json_read_commands();
 [[nodiscard]] std::span<const CommandSpec> json_write_commands();

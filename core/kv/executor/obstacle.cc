@@ -33,7 +33,7 @@ Refusal lock_before(const Store& store, const CommandSpec& spec, Args args, uint
   const bool sees_all_keys = concerns_all_keys(spec) || (spec.is(kAllKeys) && spec.is(kRead));
   if (const Lock* lock = locks.of_shard()) {
     // The holder may have committed, so whatever looks at keys or scripts waits.
-    const bool stops = spec.first_key != 0 || spec.group == "scripting" ||
+    const bool stops = spec.first_key != 0 || spec.group == "scripting" || spec.group == "search" ||
                        (sees_all_keys ? lock->lock_id <= last_lock_id : spec.is(kAllKeys));
     return stops ? Refusal{Refusal::kLocked, lock->lock_id, 1} : Refusal();
   }

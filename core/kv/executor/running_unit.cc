@@ -108,11 +108,11 @@ void RunningUnit::undo_to(Savepoint savepoint) {
   table.journal.undo(savepoint.steps);
   effects.messages.resize(savepoint.publications);
   effects.events.undo(savepoint.events);
+  scripts.undo(savepoint.definitions);
 }
 
 void RunningUnit::undo() {
   undo_to({});
-  scripts.undo();
   effects.script_calls.clear();
   effects.exceeded_limit.clear();
   script_time_us_ = 0;

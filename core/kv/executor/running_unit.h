@@ -49,8 +49,11 @@ class RunningUnit {
     size_t steps;
     size_t publications;
     size_t events;
+    size_t definitions;  // FLUSHALL removes those of indexes
   };
-  Savepoint savepoint() { return {table.journal.savepoint(), effects.messages.size(), effects.events.size()}; }
+  Savepoint savepoint() {
+    return {table.journal.savepoint(), effects.messages.size(), effects.events.size(), scripts.savepoint()};
+  }
   void undo_to(Savepoint savepoint);
 
   Table& table;

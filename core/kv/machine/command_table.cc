@@ -25,7 +25,7 @@ std::span<const CommandSpec> data_commands() {
              watch_commands(),        geo_commands(),
              function_commands(),     position_commands(),
              json_array_commands(),   json_read_commands(),
-             json_write_commands(),
+             json_write_commands(),   index_commands(),
          })
       rows.insert(rows.end(), some.begin(), some.end());
     return rows;

@@ -74,12 +74,22 @@ Result<void> ValueReader::visit(const storage::Layers& layers, storage::Pace& pa
   return walk(state, directory.roots[0]);
 }
 
+Result<std::optional<std::string_view>> ValueReader::find(const storage::Layers& layers, std::string_view name) {
+  return find_item(layers, Order::kByName, key_of(type_, Order::kByName, {name}));
+}
+
 Result<int64_t> ValueReader::find_deadline(const storage::Layers& layers, std::string_view name) {
   const FieldKey key = DeadlineItems::key_of_item(DeadlineItems(name, 0).by_name());
+  return TRY(find_item(layers, Order::kByValue, key)).transform(DeadlineItems::time_of).value_or(0);
+}
+
+Result<std::optional<std::string_view>> ValueReader::find_item(const storage::Layers& layers, Order order,
+                                                               FieldKey key) {
   if (!keys_of_page_ || key < keys_of_page_->first.view() || key >= keys_of_page_->second.view()) {
     keys_of_page_.reset();
     std::pair<OwnedFieldKey, OwnedFieldKey> keys{{}, {UINT64_MAX}};
-    for (PageLink link = TRY(read_directory(layers)).roots.back();
+    const PageDirectory directory = TRY(read_directory(layers));
+    for (PageLink link = order == Order::kByName ? directory.roots.front() : directory.roots.back();
          TRY(read_page(layers, link)) != nullptr && link.height > 0;) {
       const auto bound_at = [&](size_t at) { return FieldKey::decode(page_.elements[at].name); };
       size_t next = 1;
@@ -90,9 +100,9 @@ Result<int64_t> ValueReader::find_deadline(const storage::Layers& layers, std::s
     }
     keys_of_page_ = std::move(keys);
   }
-  const auto item = std::ranges::lower_bound(page_.elements, key, {}, DeadlineItems::key_of_item);
-  return item != page_.elements.end() && DeadlineItems::key_of_item(*item) == key ? DeadlineItems::time_of(item->value)
-                                                                                  : 0;
+  const auto key_in_order = [&](FieldView item) { return key_of(type_, order, item); };
+  const auto item = std::ranges::lower_bound(page_.elements, key, {}, key_in_order);
+  return item != page_.elements.end() && key_in_order(*item) == key ? std::optional(item->value) : std::nullopt;
 }
 
 Result<std::string> ValueReader::read_string(const storage::Layers& layers, storage::Pace& pace) {

@@ -23,6 +23,8 @@ class ValueReader {
   // Visits each field once, until the visitor fails. Lists, streams and chunks come in their order.
   using Visitor = std::function<Result<void>(FieldView)>;
   Result<void> visit(const storage::Layers& layers, storage::Pace& pace, const Visitor& visitor);
+  // For a paged value. Valid until the next call.
+  Result<std::optional<std::string_view>> find(const storage::Layers& layers, std::string_view name);
   // For a timed hash, 0 if the field has none. Fast for names in the order of visit(); use another reader than that.
   Result<int64_t> find_deadline(const storage::Layers& layers, std::string_view name);
   Result<std::string> read_string(const storage::Layers& layers, storage::Pace& pace);
@@ -36,6 +38,8 @@ class ValueReader {
  private:
   struct Walk;
   Result<void> walk(Walk& state, const PageLink& link);
+  // A reader searches only one order.
+  Result<std::optional<std::string_view>> find_item(const storage::Layers& layers, Order order, FieldKey key);
 
   Space space_;
   uint16_t slot_;
@@ -43,7 +47,7 @@ class ValueReader {
   CollectionHead head_;
   storage::PartReader parts_;
   StoredPage page_;
-  std::optional<std::pair<OwnedFieldKey, OwnedFieldKey>> keys_of_page_;  // [from, to), if find_deadline() has read it
+  std::optional<std::pair<OwnedFieldKey, OwnedFieldKey>> keys_of_page_;  // [from, to), if find_item() has read it
 };
 
 }  // namespace mneme::kv

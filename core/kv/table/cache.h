@@ -21,6 +21,7 @@
 #include "core/kv/spaces.h"
 #include "core/kv/stored/totals.h"
 #include "core/kv/table/uses/access_times.h"
+#include "core/kv/text.h"
 #include "core/storage/file_store.h"
 #include "core/storage/memory_run.h"
 #include "core/store/recount.h"
@@ -29,6 +30,8 @@
 namespace mneme::kv {
 
 class Evictor;
+class Table;
+struct Listing;
 
 class Cache {
  public:
@@ -72,6 +75,10 @@ class Cache {
   void unpin(Pin pin);
   size_t pinned_keys() const { return pins_.size(); }
   bool is_pinned(Pin pin) const;
+
+  // Is called between two entries for a command with kSearches, and returns its function. May be empty.
+  using Search = std::function<void(Args args, Listing& listing, std::string& out)>;
+  std::function<Search(Table& table, Args args)> begin_search;
 
   SharedSources script_sources;
   AccessTimes access_times;  // not in bytes()

@@ -112,7 +112,9 @@ Demand::ListCommand Demand::ListCommand::of(Table& table, const CommandSpec& spe
                   .layout = table.shard != nullptr ? shard::layout_of(table.shard->slots_epoch) : 0};
   for (const Keyspace& keyspace : table.contents.keys.all())
     if (keyspace.totals.keys > 0) listing.used_spaces.push_back(keyspace.space);
-  return {position, std::get<ListFunction>(spec.execute), {args.begin(), args.end()}, std::move(listing)};
+  const bool searches = spec.is(kSearches) && !table.clock.in_entry() && table.cache()->begin_search;
+  Cache::Search function = searches ? table.cache()->begin_search(table, args) : std::get<ListFunction>(spec.execute);
+  return {position, std::move(function), {args.begin(), args.end()}, std::move(listing)};
 }
 
 Demand::~Demand() { release(); }

@@ -29,8 +29,8 @@ class Demand {
   struct Expiries {};
   // A command about all keys.
   struct ListCommand {
-    size_t position;  // names the command; ascends in the order of execution
-    ListFunction function;
+    size_t position;         // names the command; ascends in the order of execution
+    Cache::Search function;  // a ListFunction, unless the command has kSearches
     std::vector<std::string> words;
     Listing listing;
 

@@ -17,6 +17,7 @@
 namespace mneme::kv {
 
 class ChangedKeys;
+class IndexFeed;
 
 struct UnitContext {
   EntryClock clock;                    // commands only read it
@@ -26,6 +27,7 @@ struct UnitContext {
   UnitEvents* events = nullptr;  // null: nobody wants the events of this entry
   RecentChanges recent_changes;
   std::weak_ptr<ChangedKeys> changed_keys;  // gets the committed writes while it exists
+  std::shared_ptr<IndexFeed> index_feed;    // the same; null: the shard has no search index
   // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
   uint64_t collection_limit = 0;
   // The table has only a coordinator's copies of keys, so any other key is a miss (transactions/private_run.h).

@@ -25,6 +25,7 @@ namespace mneme::node {
 [[nodiscard]] std::span<const kv::CommandSpec> sentinel_commands();    // sentinel/sentinel.cc
 [[nodiscard]] std::span<const kv::CommandSpec> tracking_commands();    // frontend/commands/tracking_commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> waiting_commands();     // frontend/commands/replica_count.cc
+[[nodiscard]] std::span<const kv::CommandSpec> search_commands();      // frontend/commands/search_commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> saving_commands();      // observe/saves.cc
 
 // Appends the reply for a change of the cluster that has failed. operator.cc explains the prefixes.

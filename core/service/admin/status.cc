@@ -95,6 +95,19 @@ Json members(const replica::Replica& replica, Instant now) {
   return list;
 }
 
+// Those that cannot answer.
+Json unready_indexes(const search::TableIndexes& indexes, uint64_t keys) {
+  Json list = Json::array();
+  for (const auto& [name, slot] : indexes.slots()) {
+    if (slot.index && slot.index->state() == search::FedIndex::State::kReady) continue;
+    list.push_back(json_object({{"name", json_bytes(name)},
+                                {"is_too_large", !slot.index},
+                                {"read_keys", slot.index ? slot.index->built_keys() : 0},
+                                {"keys", keys}}));
+  }
+  return list;
+}
+
 Json group_json(const replica::Replica& replica, Instant now) {
   const raft::Raft& raft = replica.raft();
   const kv::StateMachine& machine = replica.machine();
@@ -118,6 +131,8 @@ Json group_json(const replica::Replica& replica, Instant now) {
     out["locks"] = json_object({{"keys", machine.store().commits.locks.count()},
                                 {"oldest_ms", oldest_lock_ms(replica, now)},
                                 {"home", oldest->transaction.primary.value}});
+  if (const search::TableIndexes* indexes = search::TableIndexes::of(machine.table()))
+    out["unready_indexes"] = unready_indexes(*indexes, machine.table().totals().keys);
   out["checkpoint"] = replica.checkpointer().index().value;
   out["bytes"] = machine.bytes_used();
   out["members"] = members(replica, now);

@@ -49,6 +49,7 @@ Way way_over_shards(const Request& request, const shard::Map& map) {
   if (!request.covers_all_shards) return Way::kScatter;
   if (map.data_shards() == 1) return Way::kBatches;
   if (!map.rules().lock_escalation) return spec.is(kv::kOrdered) ? Way::kWithoutLocks : Way::kScatter;
+  if (spec.is(kv::kSearches)) return Way::kScatter;
   if (spec.is(kv::kOrdered)) return request.meta.session ? Way::kBatches : Way::kCommit;
   return spec.lists() && !request.meta.has_shard_lock ? Way::kValidatedRead : Way::kScatter;
 }

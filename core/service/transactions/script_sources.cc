@@ -20,6 +20,8 @@ UnitScripts::UnitScripts(std::span<replica::Request* const> unit, kv::ScriptTabl
       const std::string sha = script::sha1_hex(last_source);
       evaluated_[sha] = last_source;
       want({.name = sha});
+    } else if (spec.group == "search") {
+      want({.is_function = true});  // definitions of indexes come with the libraries
     } else if (spec.group == "scripting") {
       // A subcommand of SCRIPT or FUNCTION may need all libraries, and the scripts that it names.
       want({.is_function = true});

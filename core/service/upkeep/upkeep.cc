@@ -9,6 +9,7 @@ namespace mneme::node {
 Upkeep::Upkeep(Clients& clients, Router& router, Reconciler& reconciler)
     : eviction(clients, router.calls()),
       resharding(clients, router, reconciler, eviction.census),
+      indexing(clients.local),
       local_(clients.local) {
   local_.storage.account.watch(replica::Consumer::kUpkeep,
                                [this] { return local_.storage.cache->access_times.bytes() + resharding.bytes(); });
@@ -20,6 +21,7 @@ Result<void> Upkeep::run() {
   return fiber::with_scope(local_.env.scheduler, [&](fiber::Scope& scope) {
     resharding.set_scope(&scope);
     const fiber::Finally end(local_.env.scheduler, [this] { resharding.set_scope(nullptr); });
+    scope.spawn("indexing", [this] { return indexing.run(); });
     // `job` must not suspend after it has found that the map no longer needs it.
     const auto start = [&](const char* name, bool& is_running, std::function<void()> job) {
       if (std::exchange(is_running, true)) return;

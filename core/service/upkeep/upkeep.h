@@ -4,6 +4,7 @@
 #include "core/fiber/scope.h"
 #include "core/service/routing/router.h"
 #include "core/service/upkeep/eviction/key_eviction.h"
+#include "core/service/upkeep/indexing.h"
 #include "core/service/upkeep/reshard/resharding.h"
 
 namespace mneme::node {
@@ -18,6 +19,7 @@ class Upkeep {
 
   KeyEviction eviction;
   Resharding resharding;
+  Indexing indexing;
 
  private:
   const LocalNode& local_;

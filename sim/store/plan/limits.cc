@@ -125,6 +125,8 @@ namespace {
   X(patched_string_bytes, "bytes", 2, 256, "longest string that is copied when a part of it is written")               \
   X(chunk_bytes, "bytes", 4, 512, "piece of a longer string")                                                          \
   X(document_piece_bytes, "bytes", 4, 128, "piece of a JSON document")                                                  \
+  X(built_keys, "", 1, 8, "keys that a new index reads from one snapshot")                                             \
+  X(bucket_numbers, "", 2, 8, "numbers in one bitmap of an index")                                                     \
   X(packed_bytes, "bytes", 64, 1024, "size of a collection that lies in its key's record")                             \
   X(packed_fields, "", 1, 16, "fields of a hash that lies in its key's record")
 // clang-format on

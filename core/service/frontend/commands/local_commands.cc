@@ -328,7 +328,7 @@ const kv::CommandTable& commands() {
        command_commands(),      operator_commands(),     resharding_commands(),    client_commands(),
        pubsub_commands(),       latency_commands(),      backup_commands(),        acl_commands(),
        sentinel_commands(),     tracking_commands(),     waiting_commands(),       saving_commands(),
-       RespSession::commands(), import_commands()});
+       RespSession::commands(), import_commands(),       search_commands()});
   return table;
 }
 

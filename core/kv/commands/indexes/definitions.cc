@@ -1,0 +1,73 @@
+// The commands that change and list the definitions of search indexes. Every shard has all of them.
+#include "core/kv/commands/indexes/schema.h"
+#include "core/kv/commands/replying.h"
+#include "core/kv/commands/rows.h"
+#include "core/kv/executor/running_unit.h"
+#include "core/kv/stored/listing.h"
+#include "core/kv/table/table.h"
+#include "core/storage/entry.h"
+
+namespace mneme::kv::indexes {
+
+using namespace protocol;
+
+namespace {
+
+Result<void> add_definition(Args args, RunningUnit& unit) {
+  if (unit.table.database != 0) return rejected("ERR Cannot create index on db != 0");
+  std::string encoded;
+  for (const std::string_view word : args.subspan(2)) storage::append_entry(encoded, {"", word});
+  if (args[1].size() + encoded.size() > limits::kMaxDefinitionBytes)
+    return rejected(fmt::format("ERR the definition of an index has at most {} bytes", limits::kMaxDefinitionBytes));
+  unit.table.meter.spend(kWorkOfPathByte * encoded.size() + kWorkOfMember * unit.scripts.all().size());
+  TRY(parse_schema(args.subspan(2)));
+  std::string entry = std::string(kEntryPrefix).append(args[1]);
+  if (unit.scripts.all().contains(entry)) return rejected("Index already exists");
+  if (all_definitions(unit.scripts.all()).size() >= limits::kMaxIndexes ||
+      unit.scripts.library_bytes() + ScriptTable::bytes_of_script(encoded) > unit.table.tuning->loaded_script_bytes)
+    return rejected(
+        fmt::format("ERR there are at most {} indexes, and with the libraries of functions their "
+                    "definitions have at most {} bytes; remove some with FT.DROPINDEX",
+                    limits::kMaxIndexes, unit.table.tuning->loaded_script_bytes));
+  unit.scripts.set(std::move(entry), encoded);
+  return {};
+}
+
+void create_index(Args args, RunningUnit& unit, std::string& out) {
+  const Result<void> added = add_definition(args, unit);
+  added ? put_ok(out) : put_error(out, added.error().message);
+}
+
+void erase_index(Args args, RunningUnit& unit, std::string& out) {
+  std::string entry = std::string(kEntryPrefix).append(args[1]);
+  if (!unit.scripts.all().contains(entry)) return put_error(out, "Unknown Index name");  // Redis OM compares all of it
+  unit.scripts.erase(std::move(entry));
+  put_ok(out);
+}
+
+void list_indexes(Args /*args*/, RunningUnit& unit, std::string& out) {
+  const std::vector<Definition> all = all_definitions(unit.scripts.all());
+  put_set(out, all.size());
+  for (const Definition& definition : all) put_bulk(out, definition.name);
+}
+
+// A node puts its indexes in the place of this function (Cache::begin_search).
+void lack_indexes(Args /*args*/, Listing& /*listing*/, std::string& out) {
+  put_error(out, "ERR indexes are searched only outside the log");
+}
+
+constexpr uint64_t kDefines = kWrite | kNoScript | kNoMulti | kAllKeys | kOrdered | kVersion6;
+// clang-format off
+constexpr CommandSpec kDefinitionRows[] = {
+  {"ft._list", 1, kNoScript | kLongReply | kVersion6, 0, 0, 0, "search", "2.0.0", "Lists the indexes", list_indexes},
+  {"ft.create", -2, kDefines | kDenyOom, 0, 0, 0, "search", "1.0.0", "Defines an index on hashes or documents", create_index, {.gather = Gather::kAllOk}},
+  {"mneme.dropindex", 2, kDefines | kDangerous, 0, 0, 0, "search", "0.4.0", "FT.DROPINDEX without options", erase_index, {.gather = Gather::kAllOk}},
+  {"mneme.search", -3, kRead | kInternal | kNoMulti | kAllKeys | kSearches | kLongReply | kVersion6, 0, 0, 0, "mneme", "0.4.0", "Asks the index of each shard", lack_indexes, {.gather = Gather::kConcatenated}},
+};
+// clang-format on
+
+}  // namespace
+
+}  // namespace mneme::kv::indexes
+
+std::span<const mneme::kv::CommandSpec> mneme::kv::index_commands() { return indexes::kDefinitionRows; }

@@ -1,0 +1,36 @@
+// Counts the memory of an index while one of its parts changes, and lets other fibers run meanwhile. The sizes are
+// formulas, so that the simulator does not depend on the allocator.
+#pragma once
+
+#include <cstddef>
+
+#include "core/storage/pace.h"
+
+namespace mneme::search {
+
+struct Footprint {
+  size_t& of_index;
+  size_t& of_node;  // all its indexes
+  size_t limit;     // for `of_node`
+  storage::Pace& pace;
+
+  // Both may suspend.
+  void grow(size_t bytes) {
+    of_index += bytes;
+    of_node += bytes;
+    pace.spend(kEffortOfEntry);
+  }
+  void shrink(size_t bytes) {
+    of_index -= bytes;
+    of_node -= bytes;
+    pace.spend(kEffortOfEntry);
+  }
+  bool is_exceeded() const { return of_node > limit; }
+
+  static constexpr size_t kEffortOfEntry = 256;  // in the bytes of a Pace
+};
+
+// What a string takes outside of itself.
+constexpr size_t heap_bytes_of(size_t length) { return length < 16 ? 0 : length + 16; }
+
+}  // namespace mneme::search

@@ -1,0 +1,32 @@
+// A hierarchical navigable small world (Malkov and Yashunin, 2016), from hnswlib. It finds near vectors without
+// looking at all, and misses a few.
+//
+// The graph has only pointers to the vectors. A removed node stays as a signpost until its id is put again, so its
+// vector must stay, too. No two calls may overlap, but a job (core/env/workers.h) may make them.
+#pragma once
+
+#include <memory>
+
+#include "core/search/index/ids.h"
+#include "core/search/index/metric.h"
+
+namespace mneme::search {
+
+class Graph {
+ public:
+  static constexpr size_t kEmptyBytes = 3 << 20;  // the library's locks
+  static size_t bytes_of_node(const kv::indexes::VectorOptions& options) { return 160 + 12 * options.neighbours; }
+
+  explicit Graph(const Metric& metric);  // which outlives this object
+  ~Graph();
+
+  void put(Id id, const double* vector);  // an id that had a node gives the same pointer again
+  void remove(Id id);                     // it is in the graph
+  std::vector<Id> nearest(const double* vector, size_t count);
+
+ private:
+  struct Library;
+  const std::unique_ptr<Library> library_;
+};
+
+}  // namespace mneme::search

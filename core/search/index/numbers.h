@@ -1,0 +1,56 @@
+// The index of one NUMERIC attribute. The sorted values are cut into buckets, each with a bitmap of its keys. So a
+// range is the union of whole buckets, and of parts of the two at its ends.
+#pragma once
+
+#include <deque>
+#include <limits>
+#include <map>
+
+#include "core/search/index/footprint.h"
+#include "core/search/index/ids.h"
+
+namespace mneme::search {
+
+struct NumberRange {
+  static constexpr double kInfinity = std::numeric_limits<double>::infinity();
+
+  double least = -kInfinity;
+  double most = kInfinity;
+  bool excludes_least = false;
+  bool excludes_most = false;
+
+  bool is_above(double value) const { return value < least || (excludes_least && value == least); }
+  bool is_below(double value) const { return value > most || (excludes_most && value == most); }
+  bool contains(double value) const { return !is_above(value) && !is_below(value); }
+};
+
+class Numbers {
+ public:
+  explicit Numbers(size_t bucket_entries);
+
+  void append(Id id, double value, Footprint& footprint);  // no NaN
+  void remove(Id id, Footprint& footprint);
+
+  // Both are for ids of a View (index.h).
+  Ids find(const NumberRange& range, const Ids& within, storage::Pace& pace) const;  // may suspend
+  std::span<const double> values_of(Id id) const;
+
+ private:
+  using Entry = std::pair<double, Id>;
+  struct Bucket {
+    std::vector<Entry> entries;  // sorted; equal ones are in one bucket, and stored once
+    Ids ids;
+
+    void rebuild_ids();
+  };
+  using Buckets = std::map<Entry, Bucket>;  // by their lower bounds; the first is below all entries
+
+  size_t estimate(const NumberRange& range, size_t enough) const;
+  void split(Bucket& bucket);
+
+  const size_t bucket_entries_;
+  Buckets buckets_;
+  std::deque<std::vector<double>> by_id_;
+};
+
+}  // namespace mneme::search

@@ -1,0 +1,55 @@
+// The inverted index of one TAG or TEXT attribute: the keys of each term, and the terms of each key in their order.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <optional>
+
+#include "core/search/index/footprint.h"
+#include "core/search/index/ids.h"
+#include "core/search/index/words.h"
+
+namespace mneme::search {
+
+// Selects terms.
+struct TermPattern {
+  std::string text;
+  bool is_prefix = false;
+  std::optional<std::string> stem;  // also selects the other words with it
+};
+
+class Terms {
+ public:
+  struct Posting {
+    Id first = 0;               // the only key, unless there are `many`
+    std::unique_ptr<Ids> many;  // most terms have one key, for which a bitmap would be too large
+    std::string stem;           // empty: the attribute has no stems
+  };
+  using Term = std::pair<const std::string, Posting>;
+
+  // `stems` may be null, and otherwise outlives this object.
+  explicit Terms(const Language* stems) : language_(stems) {}
+
+  // The id has no terms, or these are its latest.
+  void append(Id id, std::string term, Footprint& footprint);
+  void append_gap(Id id, Footprint& footprint);  // which no phrase spans
+  void remove(Id id, Footprint& footprint);
+
+  // The rest is for ids of a View (index.h), whose terms stay although the index changes.
+  Ids find(const TermPattern& pattern, const Ids& within, storage::Pace& pace) const;  // may suspend
+  std::span<Term* const> terms_of(Id id) const;                                        // a gap is null
+  static bool matches(const Term* term, const TermPattern& pattern);
+
+ private:
+  using Dictionary = std::map<std::string, Posting, std::less<>>;
+
+  std::vector<Term*>& own_terms(Id id);
+  static size_t bytes_of(const Term& term);
+
+  const Language* language_;
+  Dictionary dictionary_;
+  std::set<std::pair<std::string_view, std::string_view>> by_stem_;  // with the term
+  std::deque<std::vector<Term*>> by_id_;
+};
+
+}  // namespace mneme::search

@@ -1,0 +1,109 @@
+// Parses the options of FT.SEARCH.
+#include "core/kv/commands/indexes/word_reader.h"
+#include "core/search/query/query.h"
+
+namespace mneme::search {
+
+namespace {
+
+using kv::rejected;
+using kv::indexes::Attribute;
+using kv::indexes::WordReader;
+
+Result<std::vector<Returned>> parse_returned(WordReader in) {
+  std::vector<Returned> all;
+  while (!in.is_at_end()) {
+    const std::string_view source = TRY(in.word("RETURN"));
+    all.push_back({source, in.take("as") ? TRY(in.word("AS")) : source});
+  }
+  return all;
+}
+
+Result<void> parse_parameters(kv::Args words, QuerySyntax& syntax) {
+  if (words.size() % 2 != 0) return rejected("ERR Parameters must be specified in PARAM VALUE pairs");
+  for (size_t at = 0; at < words.size(); at += 2)
+    if (!syntax.parameters.emplace(words[at], words[at + 1]).second)
+      return rejected("ERR Duplicate parameter " + kv::quoted_word(words[at]));
+  return {};
+}
+
+// FILTER attribute least most
+Result<Condition> parse_filter(WordReader& in, const kv::indexes::Schema& schema) {
+  const std::string_view name = TRY(in.word("FILTER"));
+  const std::optional<size_t> attribute = schema.find(name);
+  if (!attribute || schema.attributes[*attribute].type != Attribute::Type::kNumeric)
+    return rejected(fmt::format("ERR FILTER needs a NUMERIC field, which {} is not", kv::quoted_word(name)));
+  const std::string_view least = TRY(in.word("FILTER"));
+  const NumberRange range = TRY(parse_range(least, TRY(in.word("FILTER"))));
+  return Condition{.sort = Condition::Sort::kRange, .attributes = {*attribute}, .range = range};
+}
+
+Result<void> check_order(const Query& query, const kv::indexes::Schema& schema) {
+  if (query.sorted_by.empty() || (query.nearest && query.sorted_by == query.nearest->name)) return {};
+  const std::optional<size_t> attribute = schema.find(query.sorted_by);
+  if (attribute && schema.attributes[*attribute].type != Attribute::Type::kVector) return {};
+  return rejected(fmt::format("ERR Property {} not loaded nor in schema", kv::quoted_word(query.sorted_by)));
+}
+
+}  // namespace
+
+Result<NumberRange> parse_range(std::string_view least, std::string_view most) {
+  const auto number_of = [](std::string_view bound) -> Result<double> {
+    if (const std::optional<double> number = kv::parse_score(bound.substr(bound.starts_with('(') ? 1 : 0)))
+      return *number;
+    return rejected(fmt::format("ERR Syntax error: the bound {} is not a number", kv::quoted_word(bound)));
+  };
+  const double first = TRY(number_of(least));
+  return NumberRange{first, TRY(number_of(most)), least.starts_with('('), most.starts_with('(')};
+}
+
+Result<Query> parse_search(kv::Args words, const kv::indexes::Schema& schema, const Language& language) {
+  Query query;
+  QuerySyntax syntax;
+  Condition filtered{Condition::Sort::kAnd};
+  bool lacks_content = false;
+  for (WordReader in(words.subspan(1)); !in.is_at_end();) {
+    if (in.take("nocontent")) {
+      lacks_content = true;
+    } else if (in.take("verbatim")) {
+      syntax.is_verbatim = true;
+    } else if (in.take("nostopwords")) {
+      syntax.keeps_stop_words = true;
+    } else if (in.take("withscores")) {
+      query.shows_scores = true;
+    } else if (in.take("filter")) {
+      filtered.operands.push_back(TRY(parse_filter(in, schema)));
+    } else if (in.take("inkeys")) {
+      query.keys = TRY(in.counted("INKEYS"));
+    } else if (in.take("infields")) {
+      syntax.text_attributes = TRY(in.counted("INFIELDS"));
+    } else if (in.take("return")) {
+      query.returned = TRY(parse_returned(WordReader(TRY(in.counted("RETURN")))));
+    } else if (in.take("sortby")) {
+      query.sorted_by = TRY(in.word("SORTBY"));
+      query.is_descending = !in.take("asc") && in.take("desc");
+    } else if (in.take("limit")) {
+      query.offset = TRY(in.integer("the offset of LIMIT", 0, limits::kMaxSearchResults));
+      query.count = TRY(in.integer("the count of LIMIT", 0, limits::kMaxSearchResults));
+    } else if (in.take("params")) {
+      TRY(parse_parameters(TRY(in.counted("PARAMS")), syntax));
+    } else if (in.take("dialect")) {
+      syntax.dialect = 1 + TRY(in.choice("DIALECT", {"1", "2"}));
+    } else if (in.take("language")) {
+      if (!in.take(schema.language))
+        return rejected("ERR a LANGUAGE other than that of the index is not supported: " + schema.language);
+    } else if (!in.take("withcount")) {  // the count is always exact
+      return kv::indexes::unsupported_option(in.next());
+    }
+  }
+  if (lacks_content) query.returned.emplace();
+  TRY(parse_query_text(words[0], syntax, schema, language, query));
+  if (!filtered.operands.empty()) {
+    filtered.operands.push_back(std::move(query.condition));
+    query.condition = std::move(filtered);
+  }
+  TRY(check_order(query, schema));
+  return query;
+}
+
+}  // namespace mneme::search

@@ -1,0 +1,65 @@
+// The arguments of FT.SEARCH, and its query as a tree. docs/store/DOCUMENTS.md has the syntax.
+#pragma once
+
+#include <map>
+
+#include "core/search/index/index.h"
+
+namespace mneme::search {
+
+struct Condition {
+  enum class Sort : uint8_t { kAll, kTerm, kPhrase, kRange, kAnd, kOr, kNot };  // kAnd tests them in this order
+
+  Sort sort = Sort::kAll;
+  std::vector<Condition> operands;
+  std::vector<size_t> attributes;     // of a term, phrase or range; one of them must match
+  std::vector<TermPattern> patterns;  // one, or the words of a phrase
+  NumberRange range;
+};
+
+struct Nearest {
+  size_t count = 0;
+  size_t attribute = 0;
+  Vector vector;
+  size_t breadth = 0;
+  std::string name;  // of the distance in the reply
+};
+
+struct Returned {
+  std::string_view source;
+  std::string_view name;
+};
+
+// The views are into the arguments.
+struct Query {
+  Condition condition;
+  std::optional<Nearest> nearest;
+  std::optional<kv::Args> keys;                   // INKEYS
+  std::optional<std::vector<Returned>> returned;  // nothing: the whole value
+  std::string_view sorted_by;                     // empty: by distance or score
+  bool is_descending = false;
+  bool shows_scores = false;
+  size_t offset = 0;
+  size_t count = 10;
+
+  bool shows_content() const { return !returned || !returned->empty(); }
+};
+
+// What the options say about the text of a query.
+struct QuerySyntax {
+  size_t dialect = 1;
+  bool is_verbatim = false;
+  bool keeps_stop_words = false;
+  std::optional<kv::Args> text_attributes;  // INFIELDS
+  std::map<std::string_view, std::string_view> parameters;
+};
+
+// Errors of all three are replies. `words` begin with the query.
+[[nodiscard]] Result<Query> parse_search(kv::Args words, const kv::indexes::Schema& schema, const Language& language);
+// Fills in the condition and `nearest`.
+[[nodiscard]] Result<void> parse_query_text(std::string_view text, const QuerySyntax& syntax,
+                                            const kv::indexes::Schema& schema, const Language& language, Query& query);
+// Each may be infinite, and begins with '(' if it is excluded.
+[[nodiscard]] Result<NumberRange> parse_range(std::string_view least, std::string_view most);
+
+}  // namespace mneme::search
