@@ -40,7 +40,7 @@ class KvRun {
                          options[KvOption::split_writes] < kBusyShardWrites;
     factory_.may_swap = std::ranges::all_of(plan_.clients, [](const PlannedClient& client) {
       const auto watches = [](ClientStyle style) {
-        return style > ClientStyle::kHashes && style != ClientStyle::kOneRedis;
+        return style > ClientStyle::kHashes && style != ClientStyle::kOneRedis && style != ClientStyle::kSearch;
       };
       return client.style == ClientStyle::kGenerated ? std::ranges::none_of(client.features, watches)
                                                      : !watches(client.style);

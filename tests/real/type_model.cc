@@ -143,6 +143,7 @@ int main(int count, char** arguments) try {
     ++failures;
   }
   for (const auto& [name, row] : rows_by_name()) {
+    if (name.starts_with("JSON.")) continue;  // the peers have no module for it
     if (compared_names.contains(name) || row->weight == 0 || row->since > release || (name[0] == 'X' && !with_streams))
       continue;
     std::printf("never drawn: %s\n", name.c_str());

@@ -58,6 +58,7 @@ class KvClientFactory {
       case ClientStyle::kListAppend: return make_list_append();
       case ClientStyle::kRivals: return make_rivals(run_options, may_cross);
       case ClientStyle::kOneRedis: return make_one_redis(may_cross, may_swap);
+      case ClientStyle::kSearch: return make_searches(may_cross);
       case ClientStyle::kCostly: return make_costly(*run_options);
       default: return make_own_keys(feature, *run_options, may_cross);
     }

@@ -16,7 +16,8 @@ class KvNodes {
   KvNodes(const Options& options, const KvReplicas& replicas)
       : replicas_(replicas),
         founders_(static_cast<uint32_t>(options[KvOption::nodes])),
-        may_refuse_writes_(sim::may_refuse_writes(options)) {
+        may_refuse_writes_(sim::may_refuse_writes(options)),
+        may_evict_(options[KvOption::max_data] != 0) {
     const uint32_t size = founders_ + static_cast<uint32_t>(options["joins"]);
     for (uint32_t n = 1; n <= size; ++n)
       places_.push_back({.address = {fmt::format("n{}", n), kPort}, .off = n > founders_});
@@ -25,6 +26,7 @@ class KvNodes {
   uint32_t founders() const { return founders_; }
   uint32_t size() const { return static_cast<uint32_t>(places_.size()); }
   bool may_refuse_writes() const { return may_refuse_writes_; }  // see plan/options.h
+  bool may_evict() const { return may_evict_; }
   const std::vector<EvictedKey>& evicted_keys() const { return replicas_.logs().evicted; }
   // Where the machine's node listens.
   env::Address address(uint32_t machine) const { return places_[machine - 1].address; }
@@ -103,6 +105,7 @@ class KvNodes {
   const KvReplicas& replicas_;
   uint32_t founders_;
   bool may_refuse_writes_;
+  bool may_evict_;
   std::vector<Place> places_;  // by machine
 };
 

@@ -276,7 +276,7 @@ class CommitDrill {
   Env& env_;
   const uint64_t one_fault_in_ = uint64_t{8} << draw(0, 2);
   const std::string tag_ = fmt::format("d{}}}", draw(0, 99));
-  types::Generator generator_{tag_, draw(0, UINT32_MAX), {.release = types::kCurrent}};
+  types::Generator generator_{tag_, draw(0, UINT32_MAX), {.has_documents = true, .release = types::kCurrent}};
   ReplyJudge judge_{
       machine_.world(), env_.tuning, tag_, {.is_private = true, .is_sharded = true, .release = types::kCurrent}};
   const kv::Resources resources_{std::make_shared<kv::Cache>(env_.tuning)};  // of the coordinators

@@ -230,7 +230,10 @@ class LoneNode {
             library_,
             tag,
             machine_.draw(0, UINT32_MAX),
-            {.is_private = true, .is_sharded = is_sharded, .has_memory_limit = config_.max_memory_bytes != 0}};
+            {.is_private = true,
+             .is_sharded = is_sharded,
+             .has_memory_limit = config_.max_memory_bytes != 0,
+             .has_documents = !has_previous_version()}};
   }
 
   ToolMachine& machine_;

@@ -32,9 +32,10 @@ constexpr Family kStreams{"stream", stream_rows, "XREAD BLOCK 0 STREAMS <key> 0"
                           stream_group_rows};
 constexpr Family kStrings{"string", string_rows}, kBits{"bits", bit_rows},
     kHashes{"hash", hash_rows, "", "", field_expiry_rows}, kSets{"set", set_rows};
-// Families with much code occur twice.
-constexpr Family kFamilies[] = {kStrings, kBits,       kHashes,     kHashes,  kSets,   kLists,
-                                kLists,   kSortedSets, kSortedSets, kStreams, kStreams};
+constexpr Family kDocuments{"document", document_rows};
+// Families with much code occur twice. Not every server has the last one.
+constexpr Family kFamilies[] = {kStrings, kBits,       kHashes,     kHashes,  kSets,    kLists,
+                                kLists,   kSortedSets, kSortedSets, kStreams, kStreams, kDocuments};
 
 // A rule gives its second form once in kRarely times. Generator::expand_rule() has the rules that need state.
 constexpr uint64_t kRarely = 12;
@@ -90,6 +91,14 @@ constexpr GrammarRule kGrammar[] = {
     {"group", "g|g|g|g2", "''"},
     {"consumer", "c|c2|d", "''"},
     {"least idle", "0|0|[1]50000000000"},
+    {"scalar", R"(<-9..9>|<-9..9>|<0..9>.5|"m<n>"|true|null)", R"("<long>")"},
+    {"json", R"(<scalar>|<scalar>|\[<scalar>,<scalar>\]|\{"m<n>":<scalar>,"list":\[<scalar>\]\})", "<document>"},
+    {"document", R"(\{"n":0,"list":\[<scalar>\],"map":\{"m<n>":<scalar>\},"flag":true,"text":"a"\})", "<scalar>"},
+    {"inner path", R"($.map.m<n>|$.map.m<recent>|$.list\[<signed count>\]|$.map.m<n>.list)"},
+    {"path", "<inner path>", R"($.(n|list|map|text)|$.list\[*\]|$.map.*)"},
+    {"list path", "$.list", "<path>|$.map.*.list"},
+    {"filter", R"($.(list|map)\[?@><-9..9>\])"},
+    {"any path", "<path>|<filter>|$.*|$..(list|m<n>)"},
 };
 
 // The position of the first `sign` outside of all brackets, or the end of the form.
@@ -144,7 +153,9 @@ Generator::Generator(std::string tag, uint64_t seed, Server server)
   constexpr uint64_t kSizes[] = {2, 4, 4, 8, 8, 20, 50, 200};
   // Ids soon need another byte.
   constexpr uint64_t kFirstIds[] = {220, 65'520, 4'294'967'280};
-  families_ = {below(std::size(kFamilies)), below(std::size(kFamilies))};
+  constexpr size_t kLastFamily = std::size(kFamilies) - 1;
+  families_ = {below(kLastFamily), below(kLastFamily)};
+  if (server.has_documents && mix(~seed) % 4 == 0) families_[1] = kLastFamily;
   size_ = kSizes[below(std::size(kSizes))];
   counter_ = kFirstIds[below(std::size(kFirstIds))];
   // Other clients have the missing ones to themselves.

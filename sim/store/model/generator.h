@@ -23,6 +23,7 @@ class Generator {
     bool is_sharded = false;        // refuses these commands in transactions and scripts
     bool is_redis = false;          // does not undo scripts
     bool has_memory_limit = false;  // so it may refuse any command
+    bool has_documents = false;     // from the first command on
     Release release = kVersion3;
   };
   // Which times to live are drawn besides those of years.

@@ -10,8 +10,9 @@ namespace mneme::sim::types {
 namespace {
 
 // In the order of Stored::Value.
-constexpr Rows (*kRowsOfType[])() = {string_rows, hash_rows, list_rows, set_rows, sorted_set_rows, stream_rows};
-constexpr std::string_view kScanOfType[] = {"", "HSCAN", "", "SSCAN", "ZSCAN", ""};
+constexpr Rows (*kRowsOfType[])() = {string_rows,     hash_rows,   list_rows,    set_rows,
+                                     sorted_set_rows, stream_rows, document_rows};
+constexpr std::string_view kScanOfType[] = {"", "HSCAN", "", "SSCAN", "ZSCAN", "", ""};
 
 template <class... Collection>
 bool is_empty_one_of(const Stored::Value& value) {
@@ -59,9 +60,10 @@ std::string shown_words(const Words& command) {
 const std::map<std::string, const Row*, std::less<>>& rows_by_name() {
   static const auto kByName = [] {
     std::map<std::string, const Row*, std::less<>> all;
-    for (const Rows rows : {string_rows(), bit_rows(), hash_rows(), field_expiry_rows(), list_rows(), set_rows(),
-                            sorted_set_rows(), geo_rows(), stream_rows(), stream_group_rows(), key_rows(),
-                            database_rows(), server_rows(), script_rows(), sketch_rows(), message_rows()})
+    for (const Rows rows :
+         {string_rows(), bit_rows(), hash_rows(), field_expiry_rows(), list_rows(), set_rows(), sorted_set_rows(),
+          geo_rows(), stream_rows(), stream_group_rows(), key_rows(), database_rows(), server_rows(), script_rows(),
+          sketch_rows(), message_rows(), document_rows()})
       for (const Row& row : rows)
         for (const std::string& name : names_in(row.form))
           CHECK(all.emplace(name, &row).first->second->execute == row.execute);

@@ -97,10 +97,11 @@ void judge(const ClientHistory& log, KvOracle& oracle, const KvNodes& nodes, std
     return;
   }
   constexpr std::string_view kSeenFromOutside[] = {
-      "liveness", "node ended",     "leak",        "backup",    "service",    "resources",   "descriptors",
-      "keyspace", "hashes",         "storage",     "replies",   "operations", "collections", "work queue",
-      "bank",     "consumer group", "subscribers", "caches",    "functions",  "connections", "data types",
-      "costly",   "memory",         "long turn",   "long wait", "drill",      "rivals",      "eviction"};
+      "liveness",    "node ended",  "leak",       "backup",         "service",     "resources",
+      "descriptors", "keyspace",    "hashes",     "storage",        "replies",     "operations",
+      "collections", "work queue",  "bank",       "consumer group", "subscribers", "caches",
+      "functions",   "connections", "data types", "costly",         "memory",      "long turn",
+      "long wait",   "drill",       "rivals",     "eviction",       "search"};
   if (finding && std::ranges::count(kSeenFromOutside, finding->property) == 0) finding.reset();
   if (!hooks.black_box) return;
   std::vector<check::OpId> ids;

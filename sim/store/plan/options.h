@@ -71,7 +71,7 @@ namespace mneme::sim {
   X(workload, keyspace, "percent", 0, 100, 0, 0, "clients with only its `keyspace`: MSET, MGET, SCAN and the like")    \
   X(workload, applications, "percent", 0, 100, 30, 100, "clients of the generated workload", kEven, 0)                 \
   X(workload, application, "any|collections|work_queue|bank|consumer_group|subscribers|caches|"  \
-    "functions|connections|list_append|rivals|one_redis", 0, 11, 0, 0, "its only feature; any: each is drawn") \
+    "functions|connections|list_append|rivals|one_redis|search", 0, 12, 0, 0, "its only feature; any: each is drawn") \
   X(workload, data_types, "percent", 0, 100, 0, 0, "clients that only send generated commands of all data types")      \
   X(workload, costly, "", 0, 8, 0, 0, "clients whose commands need much time and much of the memory")                  \
   X(workload, max_data, "KiB", 0, 1024, 16, 64, "room for keys that may be evicted; 0: no eviction", kEven, 0)         \

@@ -81,10 +81,10 @@ std::vector<PlannedOp> draw_operations(const Fate& fate, const Options& options,
 std::vector<ClientStyle> draw_features(const Fate& fate) {
   using enum ClientStyle;
   // In percent of the other seeds. kCaches and kFunctions are also features of the mixer that kDataTypes has.
-  constexpr std::pair<ClientStyle, uint64_t> kShares[] = {{kKeyspace, 30},    {kHashes, 20},      {kCollections, 35},
-                                                          {kWorkQueue, 35},   {kBank, 35},        {kConsumerGroup, 20},
-                                                          {kSubscribers, 25}, {kConnections, 10}, {kListAppend, 45},
-                                                          {kRivals, 45},      {kOneRedis, 30},    {kDataTypes, 75}};
+  constexpr std::pair<ClientStyle, uint64_t> kShares[] = {
+      {kKeyspace, 30},      {kHashes, 20},      {kCollections, 35}, {kWorkQueue, 35},  {kBank, 35},
+      {kConsumerGroup, 20}, {kSubscribers, 25}, {kConnections, 10}, {kListAppend, 45}, {kRivals, 45},
+      {kOneRedis, 30},      {kSearch, 30},      {kDataTypes, 75}};
   std::vector<ClientStyle> features;
   for (const auto& [feature, percent] : kShares)
     if (fate.between(0, 99, Choice::kClient, 0, 23, std::to_underlying(feature)) < percent) features.push_back(feature);
@@ -186,7 +186,8 @@ WorldTime Plan::last_operation_at() const {
 bool Plan::tolerates_eviction() const {
   using enum ClientStyle;
   const auto tolerates = [](ClientStyle style) {
-    constexpr ClientStyle kWithModel[] = {kCollections, kCaches, kFunctions, kConnections, kDataTypes, kGenerated};
+    constexpr ClientStyle kWithModel[] = {kCollections, kCaches,    kFunctions, kConnections,
+                                          kSearch,      kDataTypes, kGenerated};
     return style < kKeyspace || std::ranges::count(kWithModel, style) > 0;
   };
   return std::ranges::all_of(clients, [&](const PlannedClient& client) {

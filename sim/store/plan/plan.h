@@ -59,6 +59,7 @@ enum class ClientStyle : uint8_t {
   kListAppend,
   kRivals,
   kOneRedis,
+  kSearch,
   kDataTypes,
   kCostly,
   kGenerated

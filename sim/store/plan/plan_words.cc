@@ -12,10 +12,11 @@ namespace {
 
 constexpr std::string_view kCommands[] = {"GET",    "SET",   "DEL",     "CAS",    "INCRBY",
                                           "APPEND", "SETPX", "PEXPIRE", "GETSET", "SETNX"};
-constexpr std::string_view kStyles[] = {
-    "plain",       "retrying",    "session", "library",        "library_session", "keyspace", "hashes",
-    "collections", "work_queue",  "bank",    "consumer_group", "subscribers",     "caches",   "functions",
-    "connections", "list_append", "rivals",  "one_redis",      "data_types",      "costly",   "generated"};
+constexpr std::string_view kStyles[] = {"plain",          "retrying",    "session",     "library",    "library_session",
+                                        "keyspace",       "hashes",      "collections", "work_queue", "bank",
+                                        "consumer_group", "subscribers", "caches",      "functions",  "connections",
+                                        "list_append",    "rivals",      "one_redis",   "search",     "data_types",
+                                        "costly",         "generated"};
 
 bool has_value(OpKind kind) {
   return kind != OpKind::kGet && kind != OpKind::kDel && kind != OpKind::kPexpire && kind != OpKind::kIncr;

@@ -50,7 +50,8 @@ TEST_CASE("events that are missing, swapped, repeated or in another database are
 TEST_CASE("a replay in memory blames no command of a correct store", "[model]") {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     const types::Release release = seed % 4 == 0 ? types::kVersion3 : types::kCurrent;
-    types::Generator generator("{t}", mix(seed), {.is_private = true, .release = release});
+    types::Generator generator("{t}", mix(seed),
+                               {.is_private = true, .has_documents = release == types::kCurrent, .release = release});
     generator.lifetimes.has_brief = true;
     SentCommands commands;
     for (int64_t turn = 0; turn < 20; ++turn) {

@@ -14,7 +14,10 @@ namespace {
 class OwnKeys final : public Workload {
  public:
   OwnKeys(ClientStyle style, const Options& options, bool may_cross)
-      : style_(style), may_cross_(may_cross), has_memory_limit_(options[KvOption::memory] != 0) {}
+      : style_(style),
+        may_cross_(may_cross),
+        has_memory_limit_(options[KvOption::memory] != 0),
+        has_documents_(options[KvOption::previous_release] == 0 && options[KvOption::old_entries] == 0) {}
 
   const char* property() const override {
     return style_ == ClientStyle::kCaches ? "caches" : style_ == ClientStyle::kFunctions ? "functions" : "data types";
@@ -63,9 +66,11 @@ class OwnKeys final : public Workload {
   void take_new_keys(const Turn& turn, Owner& owner) {
     const uint64_t seed = fold(mix(turn.key), owner.mixer ? turn.nth : 0);
     const bool is_spread = may_cross_ && mix(seed + 1) % 3 == 0;
-    Mixer& mixer = owner.mixer.emplace(
-        turn.world, turn.env.tuning, owner.library, (is_spread ? "" : "{") + turn.name() + "}", seed,
-        types::Generator::Server{.is_sharded = is_spread, .has_memory_limit = turn.nodes.may_refuse_writes()});
+    Mixer& mixer = owner.mixer.emplace(turn.world, turn.env.tuning, owner.library,
+                                       (is_spread ? "" : "{") + turn.name() + "}", seed,
+                                       types::Generator::Server{.is_sharded = is_spread,
+                                                                .has_memory_limit = turn.nodes.may_refuse_writes(),
+                                                                .has_documents = has_documents_});
     mixer.follow_evictions(turn.nodes.evicted_keys());
     if (style_ == ClientStyle::kCaches) mixer.preferred = Mixer::Feature::kCache;
     if (style_ == ClientStyle::kFunctions) mixer.preferred = Mixer::Feature::kFunctions;
@@ -83,6 +88,7 @@ class OwnKeys final : public Workload {
   const ClientStyle style_;
   const bool may_cross_;
   const bool has_memory_limit_;
+  const bool has_documents_;
   bool has_gone_on_ = false;
   std::map<uint32_t, Owner> owners_;  // by client
 };

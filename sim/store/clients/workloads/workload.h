@@ -88,6 +88,7 @@ std::unique_ptr<Workload> make_list_append();
 std::unique_ptr<Workload> make_hashes();
 std::unique_ptr<Workload> make_keyspace();
 std::unique_ptr<Workload> make_rivals(const Options* options, bool may_cross);  // null: real nodes of any release
+std::unique_ptr<Workload> make_searches(bool may_cross);
 std::unique_ptr<Workload> make_costly(const Options& options);
 // `swaps`: no other workload runs, whose WATCH a SWAPDB would abort.
 std::unique_ptr<Workload> make_one_redis(bool may_cross, bool swaps);

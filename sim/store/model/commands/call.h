@@ -108,6 +108,7 @@ Rows set_rows();
 Rows sorted_set_rows();
 Rows geo_rows();
 Rows stream_rows();
+Rows document_rows();
 
 Rows stream_group_rows();
 Rows key_rows();  // for every type; the first row reads the time to live, and the second sets it

@@ -42,15 +42,22 @@ struct Stream {
   bool operator==(const Stream&) const = default;
 };
 
+struct Document {
+  std::string text;  // JSON without blanks
+  bool operator==(const Document&) const = default;
+};
+
 struct Stored {
-  using Value = std::variant<std::string, Hash, List, Set, SortedSet, Stream>;
+  using Value = std::variant<std::string, Hash, List, Set, SortedSet, Stream, Document>;
 
   Value value;
   Deadline deadline;
   std::map<std::string, Moment> field_deadlines;  // of the fields of a hash that expire
 
   bool operator==(const Stored&) const = default;
-  const char* type() const { return std::array{"string", "hash", "list", "set", "zset", "stream"}[value.index()]; }
+  const char* type() const {
+    return std::array{"string", "hash", "list", "set", "zset", "stream", "ReJSON-RL"}[value.index()];
+  }
 
   // Removes the fields that have certainly expired at `ms`. False: the key is gone.
   bool expire(int64_t ms) {
