@@ -4,6 +4,8 @@ Each file in programs/ uses one application as its manual says. A program has mo
 
     check     uses the application's features, and exits with 0 if all results are right
     enqueue   only queues: for each line of the input, adds a job and prints the line when the job is acknowledged
+    write     only stores: the same with a record for each line
+    find      only stores: prints the line of each record that a search finds
 
 The job appends its line to the file "done" in the working directory. The server's port is in the variable PORT. A check
 that needs a second client connects that client to OTHER_PORT, which is another node if there are several.
@@ -30,6 +32,7 @@ class Application:
     program: str
     worker: tuple = ()  # only queues: the command that executes jobs
     for_many_jobs: tuple = ()  # further flags of that command
+    searches: bool = False  # a store, which needs JSON and search
 
     def command(self, mode):
         path = PROGRAMS / self.program
@@ -47,6 +50,9 @@ APPLICATIONS = [
     Application("redlock", "use_redlock.js"),
     Application("django-redis", "use_django_redis.py"),
     Application("socket.io", "use_socket_io.js"),
+    Application("redis-om", "use_redis_om.js", searches=True),
+    Application("langgraph", "use_langgraph.js", searches=True),
+    Application("langchain", "use_langchain.js", searches=True),
 ]
 
 

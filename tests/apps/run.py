@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs unchanged Redis applications on one node and on three, and kills a leader under each job queue.
+"""Runs unchanged Redis applications on one node and on three, and kills a leader under each job queue and store.
 
     script/bootstrap apps
     tests/apps/run.py build/release/mneme                    all applications
@@ -19,6 +19,7 @@ from applications import APPLICATIONS, Deployment  # noqa: E402
 from harness import require, wait_until  # noqa: E402
 
 JOBS = 1000
+RECORDS = 1000
 WAIT_SECONDS = 120  # reached only by a test that fails
 
 
@@ -52,7 +53,7 @@ def check(applications, port, other_port):
 
 def on_redis(_, applications):
     _, port = harness.start_redis(harness.temporary_directory())
-    yield from check(applications, port, port)
+    yield from check([one for one in applications if not one.searches], port, port)  # it has no modules
 
 
 def on_one_node(binary, applications):
@@ -106,11 +107,41 @@ def pass_jobs_and_kill_leader(queue, deployment, leader, follower, other_followe
     return f"{queue.name} has executed all {JOBS} jobs, {done_before} of them before the leader was killed"
 
 
+def write_records_and_kill_leader(store, deployment, leader, follower, other_follower):
+    """One writer uses the leader up to its last moment. The other one uses a follower, and must get no error."""
+    at_leader = deployment.start(store.command("write"), leader.port, output="acknowledged")
+
+    def wait_for(records):
+        wait_until(lambda: set(records) <= set(deployment.numbers_in("acknowledged")), WAIT_SECONDS,
+                   f"{store.name} has written the records up to {records[-1]}")
+
+    feed(at_leader, [0])
+    wait_for([0])  # so the index exists
+    at_follower = deployment.start(store.command("write"), follower.port, output="acknowledged")
+    feed(at_follower, [1])
+    wait_for([1])
+    feed(at_leader, range(2, RECORDS // 2))
+    feed(at_follower, range(RECORDS // 2, RECORDS))
+    wait_for([RECORDS // 8])
+    leader.kill()
+    at_leader.kill()
+    before = len(deployment.numbers_in("acknowledged"))
+    wait_for(range(RECORDS // 2, RECORDS))
+    finder = deployment.start(store.command("find"), other_follower.port, output="found")
+    require(finder.wait(WAIT_SECONDS) == 0, f"the search of {store.name} has failed")
+    acknowledged, found = deployment.numbers_in("acknowledged"), deployment.numbers_in("found")
+    lost = sorted(set(acknowledged) - set(found))
+    require(not lost, f"{store.name} does not find these records: {lost}")
+    require(len(found) == len(set(found)), f"{store.name} finds a record twice")
+    return f"{store.name} finds all {len(acknowledged)} records, {before} of them from before the leader was killed"
+
+
 def in_failover(binary, applications):
-    for queue in applications:
-        if queue.worker:
+    for application in applications:
+        if application.worker or application.searches:
+            use = pass_jobs_and_kill_leader if application.worker else write_records_and_kill_leader
             with running_cluster(binary, 3) as nodes, Deployment() as deployment:
-                yield pass_jobs_and_kill_leader(queue, deployment, *nodes)
+                yield use(application, deployment, *nodes)
 
 
 SETUPS = {"redis": on_redis, "one": on_one_node, "three": on_three_nodes, "failover": in_failover}

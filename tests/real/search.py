@@ -1,0 +1,120 @@
+"""Tests search on real nodes: the recall of a graph under changes, indexes across restarts and a reshard, documents in
+an exported file, and an index that does not fit.
+
+usage: search.py MNEME
+"""
+
+import json
+import math
+import os
+import random
+import struct
+
+import harness
+from harness import Cluster, Node, bulk, require, wait_until
+
+PATIENCE = 120
+DIMENSIONS = 16
+POINTS = 6000  # enough for a graph
+
+
+def found(connection, *words):
+    """Returns the total and the keys of a search, or None while the index is being built."""
+    connection.send(harness.request("FT.SEARCH", *words, "NOCONTENT", "DIALECT", 2))
+    raw, parts = connection.reply()
+    if raw.startswith((b"-TRYAGAIN", b"-CLUSTERDOWN")):
+        return None
+    require(parts, f"the search gets {raw!r}")
+    return int(parts[0][0][1:]), [bulk(key).decode() for key, _ in parts[1:]]
+
+
+def write_points(connection, chance, points, numbers):
+    new = {f"p:{number}": [chance.gauss(0, 1) for _ in range(DIMENSIONS)] for number in numbers}
+    replies = connection.ask_all([("JSON.SET", key, "$", json.dumps({"at": at, "kind": key[-1]})) for key, at in new.items()])
+    require(set(replies) == {b"+OK\r\n"}, f"the writes get {set(replies)}")
+    points.update(new)
+
+
+def recall(connection, chance, points, kind=""):
+    hits = 0
+    for _ in range(10):
+        centre = [chance.gauss(0, 1) for _ in range(DIMENSIONS)]
+        query = (f"@kind:{{{kind}}}" if kind else "*") + "=>[KNN 10 @at $centre]"
+        _, keys = found(connection, "points", query, "PARAMS", 2, "centre", struct.pack(f"{DIMENSIONS}f", *centre))
+        allowed = {key: math.dist(at, centre) for key, at in points.items() if key.endswith(kind)}
+        require(len(set(keys)) == 10 and set(keys) <= set(allowed), f"the search finds {keys}")
+        hits += len(set(keys) & set(sorted(allowed, key=allowed.get)[:10]))
+    return hits / 100
+
+
+def check_points(nodes, chance, points):
+    for node in nodes:
+        connection = node.connect(PATIENCE)
+        wait_until(lambda: found(connection, "points", "*"), PATIENCE, "the index is built")  # noqa: B023
+        require(found(connection, "points", "*")[0] == len(points), "the index has all keys")
+        wait_until(lambda: b"unlinked_vectors\r\n:0" in connection.ask("FT.INFO", "points"), PATIENCE, "the graph is whole")  # noqa: B023
+        require(min(recall(connection, chance, points, kind) for kind in ("", "7")) >= 0.95, "the nearest are found")
+
+
+def indexes_follow_their_keys(binary):
+    cluster = Cluster(binary).start()
+    connection, chance, points = cluster.nodes[0].connect(PATIENCE), random.Random(1), {}
+    write_points(connection, chance, points, range(POINTS))
+    schema = f"$.kind AS kind TAG $.at AS at VECTOR HNSW 6 TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC L2"
+    require(connection.ask("FT.CREATE", "points", "ON", "JSON", "SCHEMA", *schema.split()) == b"+OK\r\n", "FT.CREATE")
+    check_points(cluster.nodes, chance, points)
+
+    gone = chance.sample(sorted(points), POINTS // 4)
+    connection.ask("DEL", *gone)
+    points = {key: points[key] for key in sorted(set(points) - set(gone))}
+    write_points(connection, chance, points, chance.sample(range(2 * POINTS), POINTS // 3))
+    require(recall(connection, chance, points) >= 0.95, "new vectors are found at once")
+    check_points(cluster.nodes[:1], chance, points)
+
+    cluster.kill()
+    cluster.start()
+    check_points(cluster.nodes[:1], chance, points)
+    done = harness.run([binary, "cluster", "reshard", "--shards", "3", "--node", cluster.nodes[0].address], PATIENCE)
+    require(done.returncode == 0, done.stderr)
+    check_points(cluster.nodes[1:2], chance, points)
+    export_carries_documents(binary, cluster.nodes[0])
+    cluster.kill()
+
+
+def export_carries_documents(binary, source):
+    directory = harness.temporary_directory()
+    backup, file = os.path.join(directory, "backup"), os.path.join(directory, "dump.rdb")
+    target = Node(binary, directory).started()
+    for words, said in ((["backup", backup, "--node", source.address], ""),
+                        (["export", file, "--from", backup], "the index 'points' is not exported"),
+                        (["import", file, "--node", target.address], "")):
+        done = harness.run([binary, *words], PATIENCE)
+        require(done.returncode == 0 and said in done.stderr, f"{words[0]} says {done.stderr}")
+    read = ("JSON.MGET", *(f"p:{number}" for number in range(2 * POINTS)), "$")
+    require(target.connect(PATIENCE).ask(*read) == source.connect(PATIENCE).ask(*read), "the documents are the same")
+    target.kill()
+
+
+def large_index_is_reported(binary):
+    node = Node(binary, harness.temporary_directory(), flags=["--max-memory", "230mb"]).started()
+    connection = node.connect(PATIENCE)
+    wait_until(lambda: connection.ask("FT.CREATE", "words", "SCHEMA", "text", "TEXT") == b"+OK\r\n", PATIENCE, "FT.CREATE")
+    for key in range(1500):
+        connection.ask("HSET", key, "text", " ".join(f"w{key}x{word}" for word in range(1000)))
+    wait_until(lambda: connection.ask("FT.SEARCH", "words", "w1x1").startswith(b"-OOM the index does not fit"), PATIENCE,
+               "the search is refused")
+    status = harness.run([binary, "cluster", "status", "--node", node.address])
+    require(status.returncode == 1 and "'words' does not fit" in status.stdout + status.stderr, status.stdout)
+    connection.ask("DEL", *range(10, 1500))
+    wait_until(lambda: connection.ask("FT.SEARCH", "words", "w1x1", "NOCONTENT") == b"*2\r\n:1\r\n$1\r\n1\r\n", PATIENCE,
+               "the index returns when it fits")
+    node.kill()
+
+
+def test(binary, _):
+    indexes_follow_their_keys(binary)
+    large_index_is_reported(binary)
+
+
+if __name__ == "__main__":
+    harness.main(test, 300)
