@@ -13,12 +13,17 @@ using namespace protocol;
 
 namespace {
 
+std::unexpected<Error> too_long() {
+  return rejected(fmt::format("ERR the definition of an index has at most {} bytes", limits::kMaxDefinitionBytes));
+}
+
 Result<void> add_definition(Args args, RunningUnit& unit) {
   if (unit.table.database != 0) return rejected("ERR Cannot create index on db != 0");
+  if (args[1].size() > limits::kMaxDefinitionBytes) return too_long();
   std::string encoded;
-  for (const std::string_view word : args.subspan(2)) storage::append_entry(encoded, {"", word});
-  if (args[1].size() + encoded.size() > limits::kMaxDefinitionBytes)
-    return rejected(fmt::format("ERR the definition of an index has at most {} bytes", limits::kMaxDefinitionBytes));
+  for (const std::string_view word : args.subspan(2))
+    storage::append_entry(encoded, {encoded.empty() ? args[1] : "", word});
+  if (encoded.size() > limits::kMaxDefinitionBytes) return too_long();
   unit.table.meter.spend(kWorkOfPathByte * encoded.size() + kWorkOfMember * unit.scripts.all().size());
   TRY(parse_schema(args.subspan(2)));
   std::string entry = std::string(kEntryPrefix).append(args[1]);

@@ -2,7 +2,8 @@
 //
 // Only definitions are replicated; each replica derives the indexes from its keys (core/search). A definition lies in
 // the ScriptTable of each shard, under "index:NAME", as one entry (core/storage/entry.h) for each word behind the name.
-// So all later releases must accept what parse_schema() accepts.
+// The first has the name as its key, because the digest of the table covers only these bytes. All later releases must
+// accept what parse_schema() accepts.
 #pragma once
 
 #include <optional>
