@@ -2,7 +2,7 @@
 // goes. The clients of a cluster write too little, and its faults are too short, to show any of this:
 //
 //   - A follower catches up although its link or --snapshot-rate is slower than the writes. The client keeps half of
-//     its rate, or nearly all of it if the link has room.
+//     its rate, or nearly all of it if the link has room. Afterwards the follower's search index has the new keys.
 //   - A follower returns on a disk without room for two states, and its vote elects a leader during the transfer.
 //     With five nodes, it refuses a candidate whose log is older than the one that it has dropped.
 //   - A reshard beside large, busy collections succeeds with a short pause, and keeps their elements.
@@ -248,7 +248,25 @@ class RepairDrill {
     return (writes_ - before) * 1000 / static_cast<uint64_t>((now() - begun) / 1ms);
   }
 
+  // The third node keeps an index with a key that is gone when it returns.
+  Result<void> leave_stale_index() {
+    TRY(with_node(2, env_->network, [&]() -> Result<void> {
+      TRY(await({"FT.CREATE", "index", "PREFIX", "1", "hash", "SCHEMA", "tag", "TAG"}, "+OK", 2));
+      TRY(await({"HSET", "hash1", "tag", "a"}, ":", 2));
+      return await({"SAVE"}, "+OK", 2);
+    }));
+    return await({"RENAME", "hash1", "hash2"}, "+OK");
+  }
+
+  Result<void> search_at_follower() {
+    Caller caller = TRY(Caller::open(*env_, machine_.world(), configs_[2].listen, kPatience));
+    TRY(caller.call({"READONLY"}));
+    const Words found = texts_of(TRY(caller.call({"FT.SEARCH", "index", "@tag:{a}", "NOCONTENT"})));
+    return demand(found == Words{"hash2"}, "a follower that has caught up still has its old search index");
+  }
+
   Result<void> catch_up(bool is_narrow) {
+    if (!is_narrow) TRY(leave_stale_index());
     const uint64_t usual = TRY(write_for(1s));
     keys_ = is_narrow ? usual * machine_.draw(2, 3) : machine_.draw(500, 800);
     TRY(load(keys_ + keys_ * machine_.draw(0, 1)));
@@ -266,6 +284,7 @@ class RepairDrill {
       const uint64_t rate = (writes_ - before) * 1000 / static_cast<uint64_t>((now() - begun) / 1ms);
       machine_.tell(fmt::format("a follower has caught up in {} ms, beside {} of {} writes a second",
                                 (now() - begun) / 1ms, rate, usual));
+      if (!is_narrow) TRY(search_at_follower());
       return demand(100 * rate >= (is_narrow ? 50 : 80) * usual,
                     "a client writes {} times a second in place of {} while a follower catches up over a {} link", rate,
                     usual, is_narrow ? "narrow" : "wide");
