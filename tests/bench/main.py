@@ -18,7 +18,7 @@ def commit_to_write(flags: argparse.Namespace) -> str:
     """Returns the commit that --write measures. Raises Problem if the run could not renew whole tables."""
     if flags.scale != 1 or flags.quick or flags.only or os.environ.get("MNEME_BENCH_BINARY"):
         raise Problem("--write measures whole parts in this build: no --quick, --scale, --only or MNEME_BENCH_BINARY")
-    needs_kvrocks = not flags.parts or {"storage", "types", "values"} & set(flags.parts)
+    needs_kvrocks = not flags.parts or {"storage", "types", "values", "documents", "vectors"} & set(flags.parts)
     for peer in ("valkey-server", "kvrocks") if needs_kvrocks else ("valkey-server",):
         if not shutil.which(peer):
             raise Problem(f"--write needs {peer} on PATH")

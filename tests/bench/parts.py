@@ -13,6 +13,7 @@ import compose_stack
 import costly
 import counts
 import data_types
+import documents
 import echo
 import eviction
 import frequent_backups
@@ -41,6 +42,7 @@ import threads
 import three_nodes
 import tools
 import values
+import vectors
 
 
 class Part(NamedTuple):
@@ -63,6 +65,8 @@ PARTS = {
     "types": Part("Data types, scripts and BullMQ", data_types),
     "leftovers": Part("After loads and deletions", leftovers),
     "values": Part("Large values", values),
+    "documents": Part("Documents and queries beside Kvrocks", documents),
+    "vectors": Part("Nearest vectors", vectors),
     "growth": Part("Commands that cost more than in Valkey", growth),
     "interfaces": Part("Each interface of a node", interfaces),
     "tools": Part("Each tool", tools),
