@@ -136,7 +136,7 @@ endif()
 
 # The object files of core may import only the symbols in core_imports.txt. The list names source files, so the test
 # needs a build that compiles these on their own: build/clang, which script/test makes.
-set(core_libraries base fiber env raft protocol script storage kv shard wal replica cluster transport control service
+set(core_libraries base fiber env raft protocol script storage kv search shard wal replica cluster transport control service
                    node client backup message)
 list(TRANSFORM core_libraries REPLACE "(.+)" "${CMAKE_SOURCE_DIR}/build/clang/libmneme_\\1.a")
 add_test(NAME core_imports

@@ -40,10 +40,11 @@ class Points:
         return sum(len(want & set(got)) for want, got in zip(self.nearest, found, strict=True)) / NEAREST / QUERIES
 
 
-def create(server: Server, points: Points, breadth: int, name: str = "v") -> None:
+def create(server: Server, points: Points, breadth: int) -> None:
     options = (f"TYPE {points.vectors.dtype.name.upper()} DIM {DIMENSIONS} DISTANCE_METRIC L2 M 16 EF_CONSTRUCTION 200 "
                f"EF_RUNTIME {breadth}").split()
-    server.call("FT.CREATE", name, "ON", "HASH", "PREFIX", 1, "v:", "SCHEMA", "at", "VECTOR", "HNSW", len(options), *options)
+    server.call("FT.CREATE", "v", "ON", "HASH", "PREFIX", 1, "v:", "SCHEMA", "at", "VECTOR", "HNSW",
+                len(options), *options)
 
 
 def load(server: Server, points: Points) -> None:
@@ -51,8 +52,8 @@ def load(server: Server, points: Points) -> None:
 
 
 def searches(points: Points, option: str, *more: object) -> list[Command]:
-    return [("FT.SEARCH", "v", f"*=>[KNN {NEAREST} @at $q{option}]", *more, "PARAMS", 2, "q", query.tobytes(), "DIALECT", 2)
-            for query in points.queries]
+    text = f"*=>[KNN {NEAREST} @at $q{option}]"
+    return [("FT.SEARCH", "v", text, *more, "PARAMS", 2, "q", one.tobytes(), "DIALECT", 2) for one in points.queries]
 
 
 def found_by(port: int, commands: list[Command]) -> list[list[int]]:
@@ -135,7 +136,8 @@ def beside_kvrocks(report: Report, flags: argparse.Namespace) -> None:
         recall = points.recall(found_by(ports[1], commands))
         theirs = rates_of(servers[1], commands, 1)[0]
     report.add(Figure("vectors", f"KNN, {len(points.vectors):,} vectors", "x kvrocks", ours / theirs, 2, details={
-        "ours/s": ours, "theirs/s": theirs, "their recall": recall, "ours load s": seconds[0], "theirs load s": seconds[1]}))
+        "ours/s": ours, "theirs/s": theirs, "their recall": recall,
+        "ours load s": seconds[0], "theirs load s": seconds[1]}))
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:

@@ -30,7 +30,8 @@ def found(connection, *words):
 
 def write_points(connection, chance, points, numbers):
     new = {f"p:{number}": [chance.gauss(0, 1) for _ in range(DIMENSIONS)] for number in numbers}
-    replies = connection.ask_all([("JSON.SET", key, "$", json.dumps({"at": at, "kind": key[-1]})) for key, at in new.items()])
+    writes = [("JSON.SET", key, "$", json.dumps({"at": at, "kind": key[-1]})) for key, at in new.items()]
+    replies = connection.ask_all(writes)
     require(set(replies) == {b"+OK\r\n"}, f"the writes get {set(replies)}")
     points.update(new)
 
@@ -47,13 +48,12 @@ def recall(connection, chance, points, kind=""):
     return hits / 100
 
 
-def check_points(nodes, chance, points):
-    for node in nodes:
-        connection = node.connect(PATIENCE)
-        wait_until(lambda: found(connection, "points", "*"), PATIENCE, "the index is built")  # noqa: B023
-        require(found(connection, "points", "*")[0] == len(points), "the index has all keys")
-        wait_until(lambda: b"unlinked_vectors\r\n:0" in connection.ask("FT.INFO", "points"), PATIENCE, "the graph is whole")  # noqa: B023
-        require(min(recall(connection, chance, points, kind) for kind in ("", "7")) >= 0.95, "the nearest are found")
+def check_points(node, chance, points):
+    connection = node.connect(PATIENCE)
+    wait_until(lambda: found(connection, "points", "*"), PATIENCE, "the index is built")
+    require(found(connection, "points", "*")[0] == len(points), "the index has all keys")
+    wait_until(lambda: b"unlinked_vectors\r\n:0" in connection.ask("FT.INFO", "points"), PATIENCE, "a whole graph")
+    require(min(recall(connection, chance, points, kind) for kind in ("", "7")) >= 0.95, "the nearest are found")
 
 
 def indexes_follow_their_keys(binary):
@@ -62,21 +62,22 @@ def indexes_follow_their_keys(binary):
     write_points(connection, chance, points, range(POINTS))
     schema = f"$.kind AS kind TAG $.at AS at VECTOR HNSW 6 TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC L2"
     require(connection.ask("FT.CREATE", "points", "ON", "JSON", "SCHEMA", *schema.split()) == b"+OK\r\n", "FT.CREATE")
-    check_points(cluster.nodes, chance, points)
+    for node in cluster.nodes:
+        check_points(node, chance, points)
 
     gone = chance.sample(sorted(points), POINTS // 4)
     connection.ask("DEL", *gone)
     points = {key: points[key] for key in sorted(set(points) - set(gone))}
     write_points(connection, chance, points, chance.sample(range(2 * POINTS), POINTS // 3))
     require(recall(connection, chance, points) >= 0.95, "new vectors are found at once")
-    check_points(cluster.nodes[:1], chance, points)
+    check_points(cluster.nodes[0], chance, points)
 
     cluster.kill()
     cluster.start()
-    check_points(cluster.nodes[:1], chance, points)
+    check_points(cluster.nodes[0], chance, points)
     done = harness.run([binary, "cluster", "reshard", "--shards", "3", "--node", cluster.nodes[0].address], PATIENCE)
     require(done.returncode == 0, done.stderr)
-    check_points(cluster.nodes[1:2], chance, points)
+    check_points(cluster.nodes[1], chance, points)
     export_carries_documents(binary, cluster.nodes[0])
     cluster.kill()
 
@@ -98,16 +99,17 @@ def export_carries_documents(binary, source):
 def large_index_is_reported(binary):
     node = Node(binary, harness.temporary_directory(), flags=["--max-memory", "230mb"]).started()
     connection = node.connect(PATIENCE)
-    wait_until(lambda: connection.ask("FT.CREATE", "words", "SCHEMA", "text", "TEXT") == b"+OK\r\n", PATIENCE, "FT.CREATE")
+    wait_until(lambda: connection.ask("FT.CREATE", "words", "SCHEMA", "text", "TEXT") == b"+OK\r\n", PATIENCE,
+               "the index is created")
     for key in range(1500):
         connection.ask("HSET", key, "text", " ".join(f"w{key}x{word}" for word in range(1000)))
-    wait_until(lambda: connection.ask("FT.SEARCH", "words", "w1x1").startswith(b"-OOM the index does not fit"), PATIENCE,
-               "the search is refused")
+    wait_until(lambda: connection.ask("FT.SEARCH", "words", "w1x1").startswith(b"-OOM the index does not fit"),
+               PATIENCE, "the search is refused")
     status = harness.run([binary, "cluster", "status", "--node", node.address])
     require(status.returncode == 1 and "'words' does not fit" in status.stdout + status.stderr, status.stdout)
     connection.ask("DEL", *range(10, 1500))
-    wait_until(lambda: connection.ask("FT.SEARCH", "words", "w1x1", "NOCONTENT") == b"*2\r\n:1\r\n$1\r\n1\r\n", PATIENCE,
-               "the index returns when it fits")
+    wait_until(lambda: connection.ask("FT.SEARCH", "words", "w1x1", "NOCONTENT") == b"*2\r\n:1\r\n$1\r\n1\r\n",
+               PATIENCE, "the index returns when it fits")
     node.kill()
 
 

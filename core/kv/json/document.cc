@@ -163,8 +163,9 @@ bool Document::equal(Text a, Text b, size_t depth) const {
   std::ranges::stable_sort(others, {}, &Member::name);
   bool is_equal = true;
   visit(a, 0, [&](const Child& child) {
-    const auto other = form == Form::kArray ? others.begin() + std::min<ptrdiff_t>(child.ordinal, std::ssize(others))
-                                            : std::ranges::lower_bound(others, child.name, {}, &Member::name);
+    const auto other = form == Form::kArray
+                           ? others.begin() + static_cast<ptrdiff_t>(std::min(child.ordinal, others.size()))
+                           : std::ranges::lower_bound(others, child.name, {}, &Member::name);
     is_equal = other != others.end() && other->name == child.name && equal(child.value, other->value, depth + 1);
     return is_equal ? child.ordinal + 1 : kNoMore;
   });

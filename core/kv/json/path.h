@@ -57,6 +57,7 @@ struct Selector {
   std::vector<Expression> filter;  // one
 };
 
+// NOLINTNEXTLINE(bugprone-exception-escape): a small_vector allocates nothing when it is moved
 struct Segment {
   boost::container::small_vector<Selector, 1> selectors;
   bool descends = false;  // ..

@@ -21,7 +21,7 @@ namespace mneme::kv::json {
 namespace {
 
 // The names of the methods are those of RapidJSON's concepts.
-// NOLINTBEGIN(readability-identifier-naming)
+// NOLINTBEGIN(readability-identifier-naming,bugprone-derived-method-shadowing-base-method)
 struct StringOutput {
   using Ch = char;
   void Put(char c) { text += c; }
@@ -132,7 +132,7 @@ struct StringCatcher : rapidjson::BaseReaderHandler<rapidjson::UTF8<>, StringCat
 
   std::string string;
 };
-// NOLINTEND(readability-identifier-naming)
+// NOLINTEND(readability-identifier-naming,bugprone-derived-method-shadowing-base-method)
 
 std::unexpected<Error> malformed_at(std::string_view source, size_t offset, std::string_view why) {
   const std::string_view before = source.substr(0, offset);

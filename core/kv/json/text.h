@@ -43,7 +43,7 @@ struct Member {
   std::string_view name;  // with its quotes; empty in an array
   Text value;
 
-  std::string_view text() const { return name.empty() ? value : std::string_view(name.data(), value.end()); }
+  std::string_view text() const { return name.empty() ? value : std::string_view(name.begin(), value.end()); }
 };
 // Removes the first of the members, which commas separate. `members` is not empty, and gets shorter.
 Member take_member(std::string_view& members, bool have_names);

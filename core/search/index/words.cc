@@ -3,6 +3,7 @@
 #include <libstemmer.h>
 #include <utf8proc.h>
 
+#include "core/base/bytes.h"
 #include "core/base/check.h"
 
 namespace mneme::search {

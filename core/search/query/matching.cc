@@ -35,6 +35,7 @@ Ids with_phrase(const Condition& phrase, const Index& index, const Ids& within, 
 // Each operand looks only among the matches of the cheaper ones.
 Ids with_all(const Condition& all, const Index& index, const Ids& within, storage::Pace& pace) {
   std::vector<const Condition*> operands;
+  operands.reserve(all.operands.size());
   for (const Condition& operand : all.operands) operands.push_back(&operand);
   std::ranges::stable_sort(operands, {}, &Condition::sort);
   std::optional<Ids> found;

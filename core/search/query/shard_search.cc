@@ -54,7 +54,7 @@ class ShardSearch {
       // Only if this is the only shard does it know which hits the offset skips.
       if (snapshot_.ownership.slots.size() == kSlots)
         best.erase(best.begin(),
-                   best.begin() + std::min<ptrdiff_t>(std::exchange(results.offset, 0), std::ssize(best)));
+                   best.begin() + static_cast<ptrdiff_t>(std::min(std::exchange(results.offset, 0), best.size())));
     }
     size_t bytes = 0;
     for (Ranked& ranked : best) {
@@ -64,7 +64,7 @@ class ShardSearch {
       if (query_.shows_scores) hit.score = scorer_.score_of(ranked.id);
       if (query_.shows_content()) TRY(read_content(ranked.id, hit));
       bytes += sizeof hit + hit.key.size() + hit.rank.size();
-      for (const std::string& word : hit.fields) bytes += sizeof word + word.size();
+      for (const std::string& word : hit.fields) bytes += sizeof(std::string) + word.size();
       if (bytes > snapshot_.tuning->reply_bytes) return kv::rejected(kv::kReplyTooLong);
       pace_.spend(Footprint::kEffortOfEntry);
     }
@@ -99,8 +99,7 @@ class ShardSearch {
     if (sorted_by_ || !scorer_.is_constant())
       return first_by_rank(matches, count, [this](Id id) { return rank_of(id); });
     if (std::optional<std::vector<Ranked>> first = first_by_key(matches, count)) return std::move(*first);
-    const std::string rank = rank_of(0);  // of any id
-    return first_by_rank(matches, count, [&](Id) { return rank; });
+    return first_by_rank(matches, count, [of_any_id = rank_of(0)](Id) { return of_any_id; });
   }
 
   // If many keys match, the first ones are soon found among all keys. Nothing: that would take too long.

@@ -75,7 +75,7 @@ Words Record::write(const Schema& schema, const std::string& key) const {
           "point",   bytes_of(point)};
 }
 
-Search::Condition Search::drawn_leaf(const Draw& draw) {
+SearchCase::Condition SearchCase::drawn_leaf(const Draw& draw) {
   const uint64_t type = draw(6);
   if (type < 2) {
     const Words tags{drawn_tag(draw), drawn_tag(draw)};
@@ -99,7 +99,7 @@ Search::Condition Search::drawn_leaf(const Draw& draw) {
           }};
 }
 
-Search::Condition Search::drawn_condition(const Draw& draw, int depth) {
+SearchCase::Condition SearchCase::drawn_condition(const Draw& draw, int depth) {
   const uint64_t way = depth == 0 ? 0 : draw(5);
   if (way < 2) return drawn_leaf(draw);
   const Condition a = drawn_condition(draw, depth - 1);
@@ -110,8 +110,8 @@ Search::Condition Search::drawn_condition(const Draw& draw, int depth) {
           }};
 }
 
-Search Search::drawn(const Draw& draw) {
-  Search search;
+SearchCase SearchCase::drawn(const Draw& draw) {
+  SearchCase search;
   if (draw(4) != 0) search.condition_ = drawn_condition(draw, 2);
   if (draw(2) == 0) return search;
   search.order_ = std::array{Order::kRising, Order::kFalling, Order::kNearest, Order::kNearest}[draw(4)];
@@ -120,7 +120,7 @@ Search Search::drawn(const Draw& draw) {
   return search;
 }
 
-Words Search::command(const std::string& index) const {
+Words SearchCase::command(const std::string& index) const {
   Words command{"FT.SEARCH", index, condition_.text, "RETURN", "1", "version", "LIMIT", "0", std::to_string(limit_)};
   if (order_ == Order::kNearest) {
     command[2] = fmt::format("({})=>[KNN {} @point $centre AS distance]", condition_.text, limit_);
@@ -132,7 +132,7 @@ Words Search::command(const std::string& index) const {
   return command;
 }
 
-int Search::rank_of(const Record& record) const {
+int SearchCase::rank_of(const Record& record) const {
   const int across = record.point[0] - centre_[0];
   const int up = record.point[1] - centre_[1];
   if (order_ == Order::kAny) return 0;
@@ -140,14 +140,14 @@ int Search::rank_of(const Record& record) const {
   return !record.number ? INT_MAX : order_ == Order::kRising ? *record.number : -*record.number;
 }
 
-std::vector<std::optional<int>> Search::ranks_of(const Candidates& candidates) const {
+std::vector<std::optional<int>> SearchCase::ranks_of(const Candidates& candidates) const {
   std::vector<std::optional<int>> ranks;
   for (const std::optional<Record>& record : candidates)
     ranks.push_back(record && condition_.holds(*record) ? std::optional(rank_of(*record)) : std::nullopt);
   return ranks;
 }
 
-Result<void> Search::judge(const protocol::Reply& reply, const Schema& schema, const Records& records) const {
+Result<void> SearchCase::judge(const protocol::Reply& reply, const Schema& schema, const Records& records) const {
   const auto wrong = [&](const std::string& how) {
     return corrupt("the reply to {} on {}* {}", shown_command(command("...")), schema.prefix, how);
   };

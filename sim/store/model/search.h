@@ -1,7 +1,7 @@
 // The model of searches: records with a field of each type, queries over them, and a verdict by brute force. It shares
 // no code with core/search.
 //
-//   const Search search = Search::drawn(draw);
+//   const SearchCase search = SearchCase::drawn(draw);
 //   TRY(search.judge(TRY(ask(search.command(index))), records));
 #pragma once
 
@@ -43,10 +43,10 @@ struct Record {
 using Candidates = std::vector<std::optional<Record>>;
 using Records = std::map<std::string, Candidates>;
 
-class Search {
+class SearchCase {
  public:
-  static Search of_all() { return {}; }
-  static Search drawn(const Draw& draw);
+  static SearchCase of_all() { return {}; }
+  static SearchCase drawn(const Draw& draw);
 
   Words command(const std::string& index) const;
   // kCorrupt: no choice among the candidates explains the reply.

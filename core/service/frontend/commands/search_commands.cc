@@ -47,6 +47,7 @@ Result<protocol::Reply> ask_indexes(Server& server, const Client& client, std::s
 
 std::vector<std::string_view> texts_in(const protocol::Reply& array) {
   std::vector<std::string_view> texts;
+  texts.reserve(array.elements.size());
   for (const protocol::Reply& element : array.elements) texts.emplace_back(element.text);
   return texts;
 }

@@ -10,6 +10,7 @@
 
 #include "core/base/hash.h"
 #include "core/fiber/scope.h"
+#include "core/store/probes.h"
 #include "sim/store/clients/workloads/same_results.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/model/sequential.h"

@@ -15,7 +15,7 @@ namespace {
 
 using searches::Candidates;
 using searches::Record;
-using searches::Search;
+using searches::SearchCase;
 
 class RecordsOfClient {
  public:
@@ -38,7 +38,8 @@ class RecordsOfClient {
     TRY(provide_index(caller));
     Caller searcher = TRY(connect(turn, 1 + turn.draw(turn.nodes.founders())));
     if (turn.draw(2) == 0) TRY(searcher.call({"READONLY"}));
-    for (uint64_t left = 1 + turn.draw(3); left > 0; --left) TRY(search(turn, searcher, Search::drawn(draws_of(turn))));
+    for (uint64_t left = 1 + turn.draw(3); left > 0; --left)
+      TRY(search(turn, searcher, SearchCase::drawn(draws_of(turn))));
     return {};
   }
 
@@ -48,7 +49,8 @@ class RecordsOfClient {
     for (const uint32_t machine : machines) {
       Caller caller = TRY(connect(turn, machine));
       TRY(caller.call({"READONLY"}));
-      for (const Search& one : {Search::of_all(), Search::drawn(draws_of(turn)), Search::drawn(draws_of(turn))})
+      for (const SearchCase& one :
+           {SearchCase::of_all(), SearchCase::drawn(draws_of(turn)), SearchCase::drawn(draws_of(turn))})
         if (Result<void> done = search(turn, caller, one); !done && !fails_with(done, ErrorCode::kNoSpace)) return done;
     }
     return {};
@@ -160,7 +162,7 @@ class RecordsOfClient {
     }
   }
 
-  Result<void> search(Turn& turn, Caller& caller, const Search& search) {
+  Result<void> search(Turn& turn, Caller& caller, const SearchCase& search) {
     // The clocks of a cluster may stand still, so only the store can tell when a time to live is over.
     for (auto& [name, key] : keys_)
       if (key.expires && TRY(caller.call({"EXISTS", name})).integer == 0) key = {.is_retired = true};
