@@ -5,9 +5,9 @@
 #include <algorithm>
 
 #include "cmd/common/common.h"
+#include "cmd/store/cluster/index_status.h"
 #include "cmd/store/cluster/replica_health.h"
 #include "cmd/store/cluster_asker.h"
-#include "cmd/store/index_status.h"
 #include "cmd/store/loan_status.h"
 #include "cmd/store/password_status.h"
 #include "cmd/store/restore_status.h"

@@ -54,8 +54,11 @@ TEST_CASE("every command is a read, a write or local, and its other flags fit") 
     const bool is_logged_read = spec.name == "eval_ro" || spec.name == "evalsha_ro" || spec.name == "script|exists" ||
                                 spec.name == "mneme.restore|state" || spec.name == "script|show" ||
                                 spec.name == "fcall_ro" || spec.name == "function|dump" ||
-                                spec.name == "function|list" || spec.name == "function|stats";
-    CHECK(int(spec.is(kRead)) + int(spec.is(kWrite)) + int(spec.is(kLocal)) + int(is_logged_read) == 1);
+                                spec.name == "function|list" || spec.name == "function|stats" ||
+                                spec.name == "ft._list";
+    // The node asks the shards for these, so they read or write, too.
+    const bool is_local = spec.is(kLocal) && spec.group != "search";
+    CHECK(int(spec.is(kRead)) + int(spec.is(kWrite)) + int(is_local) + int(is_logged_read) == 1);
     CHECK((!spec.is(kInternal) || (!spec.is(kLocal) && spec.is(kNoMulti) == (spec.first_key == 0))));
     CHECK((spec.first_key == 0) == (spec.key_step == 0));
     CHECK((!spec.is(kDenyOom) || spec.is(kWrite)));

@@ -113,7 +113,8 @@ std::vector<std::string> sorted_texts(const std::string& reply) {
 }  // namespace
 
 TEST_CASE("every command for the state machine has a route") {
-  const std::set<std::string_view> kOfAnyShard = {"function|dump", "function|list", "function|stats", "script|show"};
+  const std::set<std::string_view> kOfAnyShard = {"function|dump", "function|list", "function|stats", "script|show",
+                                                  "ft._list"};
   size_t routed = 0;
   for (const kv::CommandSpec* row : kv::store_commands().all()) {
     const kv::CommandSpec& spec = *row;

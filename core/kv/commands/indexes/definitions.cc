@@ -67,7 +67,7 @@ constexpr CommandSpec kDefinitionRows[] = {
   {"ft._list", 1, kNoScript | kLongReply | kVersion6, 0, 0, 0, "search", "2.0.0", "Lists the indexes", list_indexes},
   {"ft.create", -2, kDefines | kDenyOom, 0, 0, 0, "search", "1.0.0", "Defines an index on hashes or documents", create_index, {.gather = Gather::kAllOk}},
   {"mneme.dropindex", 2, kDefines | kDangerous, 0, 0, 0, "search", "0.4.0", "FT.DROPINDEX without options", erase_index, {.gather = Gather::kAllOk}},
-  {"mneme.search", -3, kRead | kInternal | kNoMulti | kAllKeys | kSearches | kLongReply | kVersion6, 0, 0, 0, "mneme", "0.4.0", "Asks the index of each shard", lack_indexes, {.gather = Gather::kConcatenated}},
+  {"mneme.search", -3, kRead | kInternal | kNoMulti | kAllKeys | kSearches | kReturnsAnyValue | kLongReply | kVersion6, 0, 0, 0, "mneme", "0.4.0", "Asks the index of each shard", lack_indexes, {.gather = Gather::kConcatenated}},
 };
 // clang-format on
 

@@ -1,4 +1,4 @@
-#include "cmd/store/index_status.h"
+#include "cmd/store/cluster/index_status.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
