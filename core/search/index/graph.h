@@ -22,6 +22,7 @@ class Graph {
 
   void put(Id id, const double* vector);  // an id that had a node gives the same pointer again
   void remove(Id id);                     // it is in the graph
+  // From the farthest to the nearest. The graph is not empty, and `count` is not 0.
   std::vector<Id> nearest(const double* vector, size_t count);
 
  private:

@@ -32,6 +32,12 @@ class Metric {
     return std::isfinite(vector[0]) ? vector : Vector();
   }
 
+  // Asks for both ends, which often lie in different pages. The processor finds the rest by itself.
+  void prefetch(const double* vector) const {
+    __builtin_prefetch(vector);
+    __builtin_prefetch(vector + options_.bytes() / sizeof(double));
+  }
+
   // Takes the data() of two vectors.
   double distance(const double* a, const double* b) const {
     const double sum = sum_(a + 1, b + 1, options_.dimensions);

@@ -75,7 +75,7 @@ Ids Vectors::candidates(const Vector& query, size_t count, size_t breadth, const
   const Ids linked = linked_ & within;
   // The graph knows nothing of the filter, so it must return more in proportion.
   const size_t wanted = std::max(count, breadth) * linked_.size() / std::max<size_t>(linked.size(), 1);
-  if (wanted <= limits::kMaxGraphBreadth && wanted * metric.options().neighbours < linked.size()) {
+  if (wanted > 0 && wanted <= limits::kMaxGraphBreadth && wanted * metric.options().neighbours < linked.size()) {
     std::vector<Id> near = graph_->nearest(query.data(), wanted);
     std::erase_if(near, [&](Id id) { return !linked.contains(id); });
     // They come from the farthest to the nearest. Too few: the filter prefers distant vectors.

@@ -83,6 +83,7 @@ namespace {
   X(commit_record_bytes, "bytes", 256, 8192, "commit records on a node, above which long commits wait")                \
   X(job_bytes, "bytes", 256, 8192, "frames that another core encrypts")                                                \
   X(wanted_bytes, "bytes", 256, 2048, "names of the fields that such a transaction fetches in one round")              \
+  X(linked_vectors, "", 1, 4, "vectors from which an index builds a graph")                                            \
   X(turn_work, "", 100, 100000, "work of units before other fibers run")                                               \
   X(turn_bytes, "bytes", 1, 1024, "entries that are applied in one turn")
 
