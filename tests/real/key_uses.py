@@ -96,6 +96,8 @@ def frequencies(cluster):
     require(seen("written") <= {8, 9, 10, 11} and seen("read") <= set(range(15, 20)),
             f"uses on all nodes add up: {seen('written')}, {seen('read')}")
     clients[1].call("RESTORE", "restored", 0, clients[1].call("DUMP", "new"), "FREQ", 100)
+    # The leader notes the count, and a follower may reply before the leader has applied the command.
+    wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have the key")
     require(70 < min(seen("restored")), f"RESTORE sets the frequency: {seen('restored')}")
 
 
