@@ -1,24 +1,26 @@
 """Measures JSON commands and searches on one node beside Kvrocks. Both sync every write, and have 2 GiB of memory.
 
-JSON commands come from redis-benchmark with 32 connections, and use 1,000 documents. Queries come from 4 connections of
-a slower client, and return the first 10 keys with their documents. A tag has 100 documents, and so has a range; the
+All loads have 32 connections. JSON commands come from redis-benchmark, and use 1,000 documents. Queries come from
+bench_requests, and return the first 10 keys with their documents. A tag has 100 documents, and so has a range; the
 rates count after the index is built. `unindexed` compares a node that has this index with one that has none. Growth
 compares the whole load with its first tenth, for each document.
 """
 import argparse
 import json
+import os
 import random
 import shutil
-import time
 from collections.abc import Callable, Iterator
 
 from common import Figure, Load, Report, Workspace, compare, free_ports, redis_benchmark, run, start_node, wait_for
 from cpu_load import Command, Server, encoded
 from storage import MIB, field_of, start_kvrocks
+from three_nodes import GENERATOR
 
 DOCUMENTS = 1_000_000
 MATCHES = 100
 KEYS = 1000
+QUERY_SECONDS = 1.5
 SCHEMA = "ON JSON PREFIX 1 item: SCHEMA $.group AS group TAG $.rank AS rank NUMERIC"
 
 
@@ -83,14 +85,11 @@ def items(numbers: range, total: int) -> Iterator[Command]:
         yield "JSON.SET", f"item:{number}", "$", json.dumps(item)
 
 
-def querying(server: Server, count: int, query: Callable[[], Command]) -> Callable[[float], Load]:
+def querying(port: int, path: str) -> Callable[[float], Load]:
     def load(share: float) -> Load:
-        commands = [encoded(query()) for _ in range(max(int(count * share), 4))]
-        began, cpu = time.monotonic(), time.process_time()
-        server.send(commands, connections=4, pipeline=1)
-        wall = time.monotonic() - began
-        mean_us = 4e6 * wall / len(commands)
-        return Load(len(commands) / wall, mean_us, mean_us, (time.process_time() - cpu) / wall)
+        out, wall, cpu, _ = run([GENERATOR, str(port), path, str(QUERY_SECONDS * share)])
+        result = json.loads(out)
+        return Load(result["rate"], result["p50_ms"] * 1000, result["p99_ms"] * 1000, cpu / wall)
 
     return load
 
@@ -125,8 +124,11 @@ def measure_queries(report: Report, flags: argparse.Namespace) -> None:
                               True, {f"tenth {unit}": part, f"all {unit}": everything}))
         fill(servers[1], range(total), total)
         for name, query in (("tag", by_tag), ("range", by_range)):
-            compare(report, "documents", f"{name} query, {total:,} documents", 2, querying(servers[0], 4000, query),
-                    querying(servers[1], 4000, query), flags.turns, "kvrocks")
+            path = os.path.join(space.path, name)
+            with open(path, "w") as file:
+                file.writelines("\t".join(map(str, query())) + "\n" for _ in range(100_000))
+            compare(report, "documents", f"{name} query, {total:,} documents", 2, querying(ports[0], path),
+                    querying(ports[1], path), flags.turns, "kvrocks")
 
 
 def measure_unindexed(report: Report, flags: argparse.Namespace) -> None:

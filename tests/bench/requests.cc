@@ -5,7 +5,7 @@
 //          bench_requests PORT LOAD SECONDS [waitaof]     prints one line of JSON for each load
 //
 // Loads that are joined by + share the connections. With `waitaof`, each write is followed by WAITAOF 1 1 0 in the same
-// packet.
+// packet. A LOAD that begins with a slash is a file with a command in each line, whose words are separated by tabs.
 #include <arpa/inet.h>
 #include <fmt/format.h>
 #include <netinet/tcp.h>
@@ -15,6 +15,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <fstream>
 #include <ranges>
 #include <stdexcept>
 
@@ -125,6 +126,17 @@ void measure(uint16_t port, const std::vector<ApplicationLoad>& loads, Seconds l
   }
 }
 
+ApplicationLoad load_in_file(const std::string& path) {
+  static std::vector<RoundTrip> trips;
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line);)
+    trips.push_back(RoundTrip().add(std::views::split(line, '\t') |
+                                    std::views::transform([](auto word) { return std::string_view(word); }) |
+                                    std::ranges::to<std::vector>()));
+  require(!trips.empty(), "the file has no commands");
+  return {path, 0, 1, [](RequestDraw draw, size_t) { return trips[draw.number % trips.size()]; }};
+}
+
 void run(const std::vector<std::string>& words) {
   std::vector<ApplicationLoad> known(std::from_range, kApplicationLoads);
   known.append_range(kFurtherLoads);
@@ -133,13 +145,14 @@ void run(const std::vector<std::string>& words) {
     return;
   }
   require(words.size() >= 3, "see tests/bench/requests.cc for the arguments");
+  const auto port = static_cast<uint16_t>(std::stoi(words[0]));
+  if (words[1].starts_with('/')) return measure(port, {load_in_file(words[1])}, Seconds(std::stod(words[2])), false);
   std::vector<ApplicationLoad> loads;
   for (const auto name : std::views::split(words[1], '+')) {
     const auto load = std::ranges::find(known, std::string_view(name), &ApplicationLoad::name);
     require(load != known.end(), "unknown load; run without arguments for a list");
     loads.push_back(*load);
   }
-  const auto port = static_cast<uint16_t>(std::stoi(words[0]));
   if (words[2] == "prepare") return prepare(port, loads.at(0));
   measure(port, loads, Seconds(std::stod(words[2])), words.back() == "waitaof");
 }
