@@ -67,7 +67,7 @@ void put_attribute(std::string& out, const Attribute& attribute, bool is_resp3) 
 }  // namespace
 
 // Version 4 of node-redis finds the values by their places, so the names of RediSearch 2.4 come first, in its order.
-// Those about its own structures have a null.
+// Those about its own structures have no value. Later versions throw if a null stands for a real number.
 Result<void> Statistics::put_reply(std::string& out, std::string_view name, bool is_resp3) const {
   const kv::indexes::Definition stored{name, std::make_shared<const std::string>(definition)};
   const kv::indexes::Schema schema = TRY(kv::indexes::parse_schema(stored.words()));
@@ -79,7 +79,7 @@ Result<void> Statistics::put_reply(std::string& out, std::string_view name, bool
     return out;
   };
   const auto put_unknown = [&](std::initializer_list<std::string_view> fields) {
-    for (const std::string_view field : fields) put_null(named(field));
+    for (const std::string_view field : fields) put_double(named(field), "nan");
   };
   put_bulk(named("index_name"), name);
   put_array(named("index_options"), 0);
@@ -95,11 +95,13 @@ Result<void> Statistics::put_reply(std::string& out, std::string_view name, bool
   put_array(named("attributes"), schema.attributes.size());
   for (const Attribute& attribute : schema.attributes) put_attribute(out, attribute, is_resp3);
   kv::put_number(named("num_docs"), keys);
-  put_unknown({"max_doc_id", "num_terms"});
+  put_null(named("max_doc_id"));
+  put_null(named("num_terms"));
   kv::put_number(named("num_records"), words);
-  put_unknown({"inverted_sz_mb", "vector_index_sz_mb", "total_inverted_index_blocks", "offset_vectors_sz_mb",
-               "doc_table_size_mb", "sortable_values_size_mb", "key_table_size_mb", "records_per_doc_avg",
-               "bytes_per_record_avg", "offsets_per_term_avg", "offset_bits_per_record_avg"});
+  put_unknown({"inverted_sz_mb", "vector_index_sz_mb"});
+  put_null(named("total_inverted_index_blocks"));
+  put_unknown({"offset_vectors_sz_mb", "doc_table_size_mb", "sortable_values_size_mb", "key_table_size_mb",
+               "records_per_doc_avg", "bytes_per_record_avg", "offsets_per_term_avg", "offset_bits_per_record_avg"});
   kv::put_number(named("hash_indexing_failures"), flawed_keys);
   put_integer(named("indexing"), 0);  // an incomplete index gives an error
   put_double(named("percent_indexed"), "1");
