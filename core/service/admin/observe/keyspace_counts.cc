@@ -16,7 +16,8 @@ Result<KeyspaceCounts> read_keyspace_counts(Server& server, Duration timeout) {
   KeyspaceCounts sum;
   for (Elements elements = TRY(Elements::open(request.text)); elements.left() > 0;) {
     const auto counts = kv::DatabaseCounts::decode(TRY(elements.next()).text.value_or(""));
-    if (!counts || counts->database >= sum.size()) return fail(ErrorCode::kCorrupt, "a shard's counts are malformed");
+    if (!counts) return fail(ErrorCode::kCorrupt, "a shard's counts are malformed");
+    static_assert(sum.size() > std::numeric_limits<decltype(counts->database)>::max());
     sum[counts->database].add(*counts);
   }
   return sum;
