@@ -260,8 +260,8 @@ Result<void> ReshardCommand::run() {
   }
   std::vector<std::string> check = begin_command();
   check.emplace_back("DRYRUN");
-  // An operation on a shard ends by itself, so only that is worth waiting for.
-  if (const auto checked = asker().ask(check); !checked && (flags_.dry_run || checked.error().code != ErrorCode::kBusy))
+  // An operation on a shard ends by itself, so it stops neither the forecast nor the reshard, which waits for it.
+  if (const auto checked = asker().ask(check); !checked && checked.error().code != ErrorCode::kBusy)
     return std::unexpected(checked.error());
   const Json nodes = TRY(status())["nodes"];
   if (flags_.dry_run) return forecast(nodes);
