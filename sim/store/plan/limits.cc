@@ -244,6 +244,8 @@ Tuning with_reply_limits(Tuning tuning) {
   tuning.locked_keys = 5;
   tuning.shared_work = 5'000'000;
   tuning.backup_pin = 2s;
+  tuning.document_bytes = 1000;
+  tuning.index_bytes = 20'000;
   return tuning;
 }
 
