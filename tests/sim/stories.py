@@ -68,7 +68,7 @@ def test_clients_of_the_store_appear_with_what_they_sent():
                 faults=[f"14.9s power_losses id={n} on=n{n} for=1s" for n in (1, 2, 3)])
     told, done = explain(path, program=MNEME)
     calls = [f"{step['machine']} {step['text']}" for step in told["steps"] if step["kind"] == "context"]
-    sent = ["c1 calls MSET c1:a1", "c1 calls SCAN 0", "c2 calls HGETALL", "c3 calls MULTI; INCRBY", "c4 calls ",
+    sent = ["c1 calls DBSIZE; SCAN 0", "c1 calls RANGE c1:", "c2 calls HSETNX", "c3 calls WATCH", "c4 calls WATCH",
             "c5 calls CAS k0 c0.0 c5.1"]
     require(len(calls) == len(sent) and all(map(str.startswith, sorted(calls), sent)), "each call is told once", done)
     require("k45" not in done.stdout, "the words of the plan are not told", done)

@@ -32,6 +32,8 @@ struct Watched {
                                {"max_inflight", "4"},
                                {"max_append", "1024"},
                                {"rarely", "0"},
+                               {"clients", "4"},
+                               {"max_data", "0"},
                                {"nodes", "3"}})
       REQUIRE(options.set(name, value).has_value());
     return *options.expand(Fate(1));

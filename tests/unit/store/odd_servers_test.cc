@@ -17,7 +17,7 @@ constexpr uint16_t kOddPort = 7;
 
 // One call of INCR k, whose slot is 7629. In replies, `|` ends a line and `@` is the server's host.
 struct OddDialogue {
-  std::vector<std::string_view> replies = {":1|"};  // to all commands but CLUSTER SLOTS; empty: closes the connection
+  std::vector<std::string_view> replies = {":1|"};  // to all but CLUSTER and CLIENT; empty: closes the connection
   std::string_view heard = "INCR";                  // the names of those commands
   client::Outcome outcome = client::Outcome::kDone;
   std::string_view slots = "-ERR cluster support is disabled|";
@@ -147,7 +147,9 @@ class OddServer {
 
   std::string reply_to(std::string_view command) {
     std::string_view script = dialogue_.slots;
-    if (command != "CLUSTER") {
+    if (command == "CLIENT") {
+      script = "-ERR unknown subcommand 'NO-ORDER'|";
+    } else if (command != "CLUSTER") {
       script = heard_.size() < dialogue_.replies.size() ? dialogue_.replies[heard_.size()] : "";
       heard_.emplace_back(command);
     }

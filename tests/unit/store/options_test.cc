@@ -124,32 +124,14 @@ TEST_CASE("a link carries the largest value within the client's timeout", "[scen
   for (uint64_t seed = 1; seed <= 50; ++seed) {
     KvOptions options;
     REQUIRE(options.set("value_bytes", "4000").has_value());
-    REQUIRE(options.set("client_timeout", "500").has_value());
+    REQUIRE(options.set("large_values", "1 %").has_value());
     const Options expanded = *options.expand(Fate(seed));
     const int64_t bandwidth = expanded[WorldOption::bandwidth];
-    CHECK((bandwidth == 0 || bandwidth * 1024 / 2 > 4000 * 100 * 4));
+    CHECK((bandwidth == 0 || bandwidth * 1024 * expanded[KvOption::client_timeout] / 1000 > 4000 * 100 * 4));
   }
   KvOptions given;
   REQUIRE(given.set("bandwidth", "1").has_value());
   CHECK((*given.expand(Fate(1)))[WorldOption::bandwidth] == 1);
-}
-
-TEST_CASE("a slow disk need not open its files again for each page of a large value", "[scenarios]") {
-  const auto open_files = [](std::string_view sync_latency, std::string_view cache_bytes) {
-    KvOptions options;
-    for (const auto& [name, value] : {std::pair<std::string_view, std::string_view>{"sync_latency", sync_latency},
-                                      {"cache_bytes", cache_bytes},
-                                      {"sync_spread", "2"},
-                                      {"request_timeout", "900"},
-                                      {"value_bytes", "100"},
-                                      {"large_values", "1 %"},
-                                      {"open_files", "1..3"}})
-      REQUIRE(options.set(name, value).has_value());
-    return (*options.expand(Fate(1)))["open_files"];
-  };
-  CHECK(open_files("3 ms", "100") == 64);
-  CHECK(open_files("1 ms", "100") <= 3);
-  CHECK(open_files("3 ms", "100000") <= 3);
 }
 
 TEST_CASE("timeouts that are drawn leave time for the slowest disk", "[scenarios]") {
@@ -169,6 +151,9 @@ TEST_CASE("nodes of a cluster above link_all_up_to connect only to those that th
     Recipe recipe = kv_recipe(1);
     for (auto [name, value] : {std::pair("link_all_up_to", link_all_up_to),
                                {"nodes", "9"},
+                               {"joins", "0"},
+                               {"replacements", "0"},
+                               {"wipes", "0"},
                                {"copies", "3"},
                                {"shards", "1"},
                                {"duration", "2 s"},

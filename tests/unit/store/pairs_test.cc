@@ -34,6 +34,7 @@ std::map<std::string_view, std::bitset<kSeeds>> seeds_by_feature(uint64_t first_
     for (const FaultPtr& fault : plan.faults) seeds[fault->kind->count.name][nth] = true;
   }
   seeds.erase("old_copies");  // not scheduled: the limit of silent rollback excludes operations and wiped disks
+  for (const char* dimension : {"upgrades", "reshards"}) seeds.erase(dimension);  // each has a fixed share of the seeds
   return seeds;
 }
 
@@ -46,9 +47,12 @@ TEST_CASE("within 200 seeds, each two limits, kinds of fault and operations meet
     const auto seeds = seeds_by_feature(first_seed);
     for (const std::string_view name : {"forwards", "slice_bytes", "wipes", "drains"}) CHECK(seeds.contains(name));
     std::string apart;
+    // With two copies no disk may be damaged, so such a meeting has no fault.
+    const auto least = [](auto one, auto other) -> size_t { return one == "copies" || other == "copies" ? 1 : 3; };
     for (const auto& [one, with_one] : seeds)
       for (const auto& [other, with_other] : seeds)
-        if (one < other && (with_one & with_other).count() < 3) apart += fmt::format("{} and {}; ", one, other);
+        if (one < other && (with_one & with_other).count() < least(one, other))
+          apart += fmt::format("{} and {}; ", one, other);
     CHECK(apart == "");
   }
 }

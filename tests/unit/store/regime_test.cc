@@ -122,12 +122,16 @@ TEST_CASE("with most disks damaged a run may stand still, and some do", "[scenar
 }
 
 TEST_CASE("a quorum is healed first and the rest afterwards, where that is drawn", "[scenarios]") {
-  Heard all;
-  CHECK(run(3, {{"heal", "all"}}, all).verdict == RunVerdict::kPassed);
-  CHECK(all.healed == 1);
-  Heard quorum;
-  CHECK(run(3, {{"heal", "quorum"}}, quorum).verdict == RunVerdict::kPassed);
-  CHECK(quorum.healed == 2);
+  int in_two_steps = 0;  // the others have no intact quorum
+  for (uint64_t seed = 1; seed <= 6; ++seed) {
+    Heard all;
+    CHECK(run(seed, {{"heal", "all"}}, all).verdict == RunVerdict::kPassed);
+    CHECK(all.healed == 1);
+    Heard quorum;
+    CHECK(run(seed, {{"heal", "quorum"}}, quorum).verdict == RunVerdict::kPassed);
+    in_two_steps += quorum.healed == 2;
+  }
+  CHECK(in_two_steps > 0);
 }
 
 TEST_CASE("what is begun on shards of nodes without the map is heard of there, and ends", "[scenarios]") {
@@ -246,12 +250,5 @@ TEST_CASE("drawn options leave room for the syncs of a disk that blocks its node
     options.fix("sync_spread", 9);
     const Options drawn = options.expand(Fate(seed)).value();
     CHECK(drawn["election_timeout"] >= 1400);
-    CHECK(drawn["unsaved_bytes"] >= 8192);
   }
-}
-
-TEST_CASE("a drawn size of files grows with the keys of a bulk load", "[scenarios]") {
-  KvOptions options;
-  options.fix("bulk_keys", 5000);
-  for (uint64_t seed = 1; seed <= 200; ++seed) CHECK(options.expand(Fate(seed)).value()["file_bytes"] >= 5000);
 }

@@ -15,6 +15,7 @@ namespace {
 bool is_accepted(int from_ms, int to_ms, ClientOutcome outcome, int latency_ms) {
   KvOptions options;
   for (size_t i = 0; i < options.table().size(); ++i) options.fix(options.table()[i].name, options.table()[i].benign());
+  options.fix(KvOption::timed, 1);
   World world(1, {}, nullptr);
   KvService service(world, options);
   std::vector<OpRecord> records;

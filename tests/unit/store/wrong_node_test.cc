@@ -1,6 +1,7 @@
 // The checks that workloads make themselves, against a simulated node that gives one fixed reply to each command.
 #include <fmt/format.h>
 
+#include "core/client/client.h"
 #include "core/fiber/scope.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/faults/swarm.h"
@@ -42,13 +43,15 @@ std::string first_error(const Replies& replies, const Operation& operation) {
   World world(1, {}, nullptr);
   auto node_and_client = [&](Env& env) {
     const auto listener = env.network.listen(nodes.address(1)).value();
+    client::Client library(env, {.seeds = {nodes.address(1)}});
     return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
       scope.spawn_daemon("node", [&] {
         while (auto accepted = listener->accept())
           scope.spawn_daemon("connection", [&, stream = std::move(*accepted)] { answer(*stream, replies); });
       });
+      library.start(scope);
       for (uint32_t nth = 0; nth < 300; ++nth) {
-        Turn turn{env, world, nodes, 10s, 1, nth, nth};
+        Turn turn{env, world, nodes, 10s, 1, nth, nth, 0, &library};
         Caller caller = TRY(turn.connect(1));
         TRY(operation(turn, caller));
       }
@@ -95,7 +98,8 @@ TEST_CASE("a worker that stays blocked beside a job is found", "[workloads]") {
 
 TEST_CASE("a message that does not arrive in a cluster at rest is found", "[workloads]") {
   auto audit = [](Turn& turn, Caller&) { return make_subscribers()->audit(turn, kMachines); };
-  CHECK(first_error({}, audit).starts_with("a subscriber at n1 waits for message"));
+  const Replies counted{{"PUBSUB", "*2\r\n+news\r\n:1\r\n"}, {"PUBLISH", ":1\r\n"}, {"SPUBLISH", ":1\r\n"}};
+  CHECK(first_error(counted, audit).starts_with("a subscriber at n1 waits for message"));
 }
 
 TEST_CASE("a key that FLUSHDB leaves is found", "[workloads]") {
