@@ -267,6 +267,8 @@ class Backlog:
         return {}
 
     def _leader_of_queue(self):
+        if self.case.shards == 1:  # such a cluster shows itself as a single server
+            return self.cluster.leader()
         slot = int(self._ask("CLUSTER", "KEYSLOT", self.library.lists[0])[0][1:])
         for _, ((first, _), (last, _), (_, leader), *_) in self._ask("CLUSTER", "SLOTS")[1]:
             if int(first[1:]) <= slot <= int(last[1:]):

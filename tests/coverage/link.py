@@ -19,7 +19,7 @@ def inputs_of_release():
 
 
 def main():
-    core = sorted(f"libmneme_{folder.name}.a" for folder in (ROOT / "core").iterdir() if folder.is_dir())
+    core = sorted(f"libmneme_{folder.name}.a" for folder in (ROOT / "core").iterdir() if any(folder.rglob("*.cc")))
     if subprocess.run([ROOT / "script/ninja", *core], cwd=COVERAGE).returncode != 0:
         return 1
     # Of an inline function, the linker keeps the first copy, which must be one that counts.

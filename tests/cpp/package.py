@@ -68,7 +68,7 @@ def configure(folder, way, compiler, full):
         shutil.copy(SOURCE / "sim/examples/replicated_log.cc", project)
     origin = f"MNEME_URL=file://{folder}/repository" if way == "FetchContent" else f"CMAKE_PREFIX_PATH={folder}/package"
     run("cmake", "-S", project, "-B", project / "build", "-G", "Ninja", f"-DCMAKE_CXX_COMPILER={compiler}",
-        f"-D{origin}")
+        f"-D{origin}", "-DCMAKE_CXX_SCAN_FOR_MODULES=OFF")  # or CMake adds flags of its own
     return project / "build"
 
 

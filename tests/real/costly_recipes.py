@@ -68,6 +68,33 @@ PFADD @new% [%.#]
 PFCOUNT [@counter]
 PFMERGE @new% [@counter]
 
+JSON.ARRAPPEND @document $all [#]
+JSON.ARRINDEX @document $root 0.5
+JSON.ARRINSERT @document $root 0 [#]
+JSON.ARRLEN @document $descendants
+JSON.ARRPOP @document $descendants 0
+JSON.ARRTRIM @document $descendants 1 -1
+JSON.CLEAR @document $descendants
+JSON.DEBUG MEMORY @document $descendants
+JSON.DEL @document $filter
+JSON.FORGET @document $descendants
+JSON.GET @document [$descendants]
+JSON.GET @nested $squared
+JSON.MERGE @document $all $object
+JSON.MGET [@document] $root
+JSON.MSET [@new%.# $root $object]
+JSON.NUMINCRBY @document $descendants %
+JSON.NUMMULTBY @document $descendants 1.0
+JSON.OBJKEYS @document $descendants
+JSON.OBJLEN @nested $squared
+JSON.RESP @document $descendants
+JSON.SET @new% $root $array
+JSON.SET @document $all $array
+JSON.STRAPPEND @document $descendants $text
+JSON.STRLEN @document $descendants
+JSON.TOGGLE @document $descendants
+JSON.TYPE @nested $squared
+
 HDEL @hash [#]
 HEXISTS @hash 1
 HEXPIRE @hash 100000% FIELDS N [#]

@@ -49,7 +49,7 @@ class BareRoot:
         manifest = json.loads((copy / "manifest.json").read_text())
         self.settings = json.loads((copy / manifest["config"]["digest"].split(":")[1]).read_text())["config"]
         output("tar", "-xf", copy / manifest["layers"][0]["digest"].split(":")[1], "-C", self.path)
-        for folder in "dev", "proc":
+        for folder in "dev", "proc", "sys":
             (self.path / folder).mkdir()
         (self.path / "etc/hosts").write_text("127.0.0.1 localhost\n")  # as an engine does; guests need the file
 
