@@ -119,14 +119,12 @@ void FedIndex::build(Step& step, Footprint& footprint) {
 
 bool FedIndex::work_a_little(storage::Pace& pace) {
   const Turn turn(*this);
+  // There may always be a step, as under constant writes, so the graphs get their share, too.
+  bool has_worked = !steps_.empty();
+  if (has_worked) run_first_step(pace);
+  if (state_ != State::kReady) return has_worked;
   Footprint own = footprint(pace);
-  if (!steps_.empty()) {
-    run_first_step(pace);
-    return true;
-  }
-  if (state_ != State::kReady) return false;
   index.purge_unseen(own);
-  bool has_worked = false;
   for (size_t attribute = 0; attribute < index.schema.attributes.size(); ++attribute) {
     Vectors* const vectors = index.vectors(attribute);
     if (vectors == nullptr || !vectors->has_work()) continue;
