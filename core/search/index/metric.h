@@ -35,7 +35,8 @@ class Metric {
   // Asks for both ends, which often lie in different pages. The processor finds the rest by itself.
   void prefetch(const double* vector) const {
     __builtin_prefetch(vector);
-    __builtin_prefetch(vector + options_.bytes() / sizeof(double));
+    const size_t last = options_.dimensions / (options_.has_doubles ? 1 : 2);
+    __builtin_prefetch(vector + last);
   }
 
   // Takes the data() of two vectors.
