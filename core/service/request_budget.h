@@ -1,11 +1,13 @@
 // The time that a client's request may take, and the pauses between its attempts.
 //
-//   RequestBudget budget(env, timeout, longest);
+//   RequestBudget budget(env, timeout, longest, client);
 //   while (!attempt(budget.deadline()) && budget.retry()) {}
 //   budget.note_progress();   // whenever the request visibly gets on
+//   budget.note_wait();       // whenever it has waited for others that do
 //
 // The deadline lies one timeout after the last progress, but never beyond a hard cap. So a client of an overloaded
-// cluster gets a late reply, and one of a broken cluster gets an error in time.
+// cluster gets a late reply, and one of a broken cluster gets an error in time. Waiting earns no time after the
+// client has hung up: otherwise the retries of impatient clients would keep a queue full for ever.
 #pragma once
 
 #include <algorithm>
@@ -19,12 +21,17 @@ class RequestBudget {
  public:
   static constexpr int kMostTimeouts = 24;  // the usual cap
 
-  RequestBudget(Env& env, Duration timeout, Duration longest)
-      : env_(env), timeout_(timeout), deadline_(env.clock.now() + timeout), cap_(env.clock.now() + longest) {}
+  RequestBudget(Env& env, Duration timeout, Duration longest, const env::Stream* client = nullptr)
+      : env_(env),
+        client_(client),
+        timeout_(timeout),
+        deadline_(env.clock.now() + timeout),
+        cap_(env.clock.now() + longest) {}
   // For one way of a request that has another. Its progress is also that of `whole`, which outlives it.
   RequestBudget(RequestBudget& whole, Duration timeout)
       : env_(whole.env_),
         whole_(&whole),
+        client_(whole.client_),
         timeout_(std::min(timeout, whole.timeout_)),
         deadline_(std::min(whole.deadline_, env_.clock.now() + timeout)),
         cap_(whole.cap_) {}
@@ -43,6 +50,10 @@ class RequestBudget {
     }
   }
 
+  void note_wait() {
+    if (client_ == nullptr || !client_->has_ended()) note_progress();
+  }
+
   void note_answer() { backoff_ = {}; }  // to a part of the request; the next pause is short again
 
   // Sleeps before the next attempt. Returns false at once if too little time is left, or too little until `latest`.
@@ -51,6 +62,7 @@ class RequestBudget {
  private:
   Env& env_;
   RequestBudget* const whole_ = nullptr;
+  const env::Stream* const client_;  // null: the node itself asks
   const Duration timeout_;
   Instant deadline_;
   const Instant cap_;

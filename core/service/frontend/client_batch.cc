@@ -238,7 +238,8 @@ uint64_t ClientBatch::execute() {
   if (!pending.empty())
     server_.router.execute(pending, {.reads = client_.readonly ? Router::Reads::kHere : Router::Reads::kJoined,
                                      .keeps_order = !client_.gives_up_order,
-                                     .ask_node = [this](Args args, std::string& out) { answer_script(args, out); }});
+                                     .ask_node = [this](Args args, std::string& out) { answer_script(args, out); },
+                                     .client = client_.stream});
   uses.complete_replies();
   const uint64_t unanswered = drop_from_blocked_pop(pending);
   if (take_last_) std::exchange(take_last_, nullptr)(requests_.back());

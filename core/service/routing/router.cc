@@ -99,14 +99,14 @@ Router::Router(Env& env, const Config& config, const Identity& identity, replica
 
 // --- What callers see
 
-RequestBudget Router::budget_for(Requests requests) const {
+RequestBudget Router::budget_for(Requests requests, const env::Stream* client) const {
   const Duration timeout = replica::timeouts_for(requests) * config_.request_timeout;
-  return {env_, timeout, timeout + (RequestBudget::kMostTimeouts - 1) * config_.request_timeout};
+  return {env_, timeout, timeout + (RequestBudget::kMostTimeouts - 1) * config_.request_timeout, client};
 }
 
 void Router::execute(Requests requests, const Options& options) {
   batcher_.send_pops();
-  RequestBudget budget = budget_for(requests);
+  RequestBudget budget = budget_for(requests, options.client);
   if (budget.deadline() > env_.clock.now() + config_.request_timeout)
     env_.scheduler.yield();  // parsing took long, and so will encoding
   Work work{{requests.begin(), requests.end()}, options, budget};

@@ -53,6 +53,7 @@ class Router {
     Reads reads = Reads::kLeader;
     bool keeps_order = false;             // otherwise only that of the commands on each key
     Coordinator::NodeCall ask_node = {};  // needed if a request is a script
+    const env::Stream* client = nullptr;  // that waits for the replies
   };
 
   // Spawns the fibers without which execute() gets no answers.
@@ -94,7 +95,7 @@ class Router {
   struct Work;
   enum class Next : uint8_t { kPause, kGoOn };  // what an attempt calls for
 
-  RequestBudget budget_for(Requests requests) const;
+  RequestBudget budget_for(Requests requests, const env::Stream* client = nullptr) const;
   ShardFilter shards_covered_by(const replica::Request& request) const;
   Wave choose_wave(Work& work);
   Requests crossing_scripts_of(Requests wave) const;

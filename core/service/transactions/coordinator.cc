@@ -159,7 +159,7 @@ Coordinator::Coordinator(Env& env, const Config& config, const Identity& identit
       storage_(storage),
       reply_memory_(reply_memory),
       list_(std::move(list)),
-      queues_(env, 2 * config.heartbeat_interval),
+      queues_(env),
       memory_(env, storage),
       last_number_(env.random.draw(Site::kRequestNumbers, identity.node.value, 2)) {}
 
@@ -178,7 +178,8 @@ bool Coordinator::execute(std::span<Request* const> requests, RequestBudget& bud
   if (!escalates && is_wide(parts, map_.map()) && may_share_commit(requests)) queues.push_back(kQueueOfWideUnits);
   KeyQueues::Place place(queues_, std::move(queues), budget);
   if (!escalates && may_share_commit(requests)) place.shared_requests = requests;
-  if (!place.wait()) return true;
+  // Escalations need the same shards, so one that overtakes only adds its refusals to the log of each.
+  if (!place.wait(escalates ? config_.election_timeout : 2 * config_.heartbeat_interval)) return true;
 
   const kv::Age ticks = (news_.newest_age >> kNodeBitsOfAge) + 1;
   news_.newest_age = ticks << kNodeBitsOfAge | identity_.node.value % (1U << kNodeBitsOfAge);

@@ -40,7 +40,7 @@ bool KeyQueues::Place::is_first() const {
   return std::ranges::all_of(keys_, [this](uint64_t key) { return queues_.by_key_.at(key).first() == this; });
 }
 
-bool KeyQueues::Place::wait() {
+bool KeyQueues::Place::wait(Duration longest_stall) {
   CHECK(state_ == State::kWaiting);
   env::Clock& clock = queues_.env_.clock;
   for (Instant moved_at = clock.now();;) {
@@ -49,7 +49,7 @@ bool KeyQueues::Place::wait() {
     for (const uint64_t key : keys_)
       if (const Queue& queue = queues_.by_key_.at(key); queue.first() != this)
         moved_at = std::max(moved_at, queue.moved_at);
-    const Instant until = std::min(budget_.deadline(), moved_at + queues_.longest_stall_);
+    const Instant until = std::min(budget_.deadline(), moved_at + longest_stall);
     if (!is_first() && clock.now() < until) {
       moved_.wait_until(clock.timers(), until, [this] { return state_ != State::kWaiting || is_first(); });
       continue;
@@ -71,7 +71,7 @@ void KeyQueues::Place::pass_time() const {
   if (queues_.by_ticket_.size() == 1) return;
   for (const uint64_t key : keys_) {
     const auto& places = queues_.by_key_.at(key).places;
-    for (auto next = places.upper_bound(ticket_); next != places.end(); ++next) next->second->budget_.note_progress();
+    for (auto next = places.upper_bound(ticket_); next != places.end(); ++next) next->second->budget_.note_wait();
   }
 }
 

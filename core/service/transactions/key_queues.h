@@ -2,7 +2,7 @@
 // others along (commit_group.h).
 //
 //   KeyQueues::Place place(queues, key_hashes, budget);
-//   place.wait();        // until it is first, or another unit has served it
+//   place.wait(stall);   // until it is first, or another unit has served it
 //   place.touch();       // whenever its attempt gets on
 //   place.pass_time();   // after its commit; the next unit goes on when `place` is destroyed
 //
@@ -23,7 +23,7 @@ namespace mneme::node {
 
 class KeyQueues {
  public:
-  KeyQueues(Env& env, Duration longest_stall) : env_(env), longest_stall_(longest_stall) {}
+  explicit KeyQueues(Env& env) : env_(env) {}
 
   class Place {
    public:
@@ -34,7 +34,7 @@ class KeyQueues {
     Place& operator=(const Place&) = delete;
 
     // Suspends. True: the caller runs its unit, unless the deadline has passed. False: the requests are settled.
-    bool wait();
+    bool wait(Duration longest_stall);
     bool is_first() const;
     void touch() const;
     void pass_time() const;  // this unit has got on, which is progress for those behind it
@@ -76,7 +76,6 @@ class KeyQueues {
   };
 
   Env& env_;
-  const Duration longest_stall_;
   std::map<uint64_t, Queue> by_key_;
   std::map<uint64_t, Place*> by_ticket_;
   uint64_t last_ticket_ = 0;

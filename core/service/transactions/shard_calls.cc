@@ -89,7 +89,7 @@ bool ShardCalls::unlock(Unlocking& unlocking, Duration timeout) {
 bool ShardCalls::excuse_wait(RequestBudget& budget) const {
   if (!budget.has_aged() || !dispatcher_.do_all_shards_serve()) return false;
   env_.trace.reached(Probe::lock_wait_excused);
-  budget.note_progress();
+  budget.note_wait();
   return true;
 }
 

@@ -10,14 +10,15 @@ namespace {
 
 constexpr uint64_t kLargeQueue = 0;
 constexpr uint64_t kSmallQueue = 1;
-constexpr size_t kCopiesOfChanges = 4;  // in the result, the commit record, its entry and the UNLOCK
+constexpr Duration kEndlessStall = 24h;  // nobody overtakes in these queues
+constexpr size_t kCopiesOfChanges = 4;   // in the result, the commit record, its entry and the UNLOCK
 // That a transaction may write on all but the smallest nodes.
 constexpr size_t kUsualChangedBytes = 32 * limits::kMiB;
 
 }  // namespace
 
 TransactionMemory::TransactionMemory(Env& env, replica::Storage& storage)
-    : env_(env), storage_(storage), queues_(env, 24h), freed_(env.scheduler) {
+    : env_(env), storage_(storage), queues_(env), freed_(env.scheduler) {
   storage.account.watch(replica::Consumer::kTransactions,
                         [this] { return large_bytes_ + storage_.pressure.recorded_bytes(); });
 }
@@ -55,7 +56,7 @@ bool TransactionMemory::Share::wait(bool is_large, RequestBudget& budget) {
   CHECK(!turn_);
   CHECK(reserved_.bytes() == 0);
   if (is_large) {
-    turn_.emplace(all_.queues_, std::vector{kLargeQueue}, budget).wait();
+    turn_.emplace(all_.queues_, std::vector{kLargeQueue}, budget).wait(kEndlessStall);
     if (!turn_->is_first()) turn_.reset();
     CHECK(!turn_ || all_.large_bytes_ == 0);
     // The primary would refuse the COMMIT, while the transaction holds its locks and its copies.
@@ -66,7 +67,7 @@ bool TransactionMemory::Share::wait(bool is_large, RequestBudget& budget) {
   const size_t bytes = std::min(all_.small_bytes() / 32, all_.storage_.account.budget / 512);
   if (all_.queues_.length(kSmallQueue) == 0 && reserved_.try_resize(bytes)) return true;
   KeyQueues::Place place(all_.queues_, {kSmallQueue}, budget);
-  place.wait();
+  place.wait(kEndlessStall);
   if (!all_.freed_.wait_until(all_.env_.clock.timers(), budget.deadline(), [&] { return reserved_.try_resize(bytes); }))
     return false;
   place.pass_time();

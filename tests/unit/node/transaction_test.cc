@@ -135,3 +135,15 @@ TEST_CASE("a transaction over two shards fetches long elements of a list only if
     CHECK(client.ask({"LMOVE", "bar", "foo", "LEFT", "RIGHT"})->text == job);
   });
 }
+
+TEST_CASE("requests whose clients have hung up do not keep the queue for shard locks full", "[node]") {
+  Cluster cluster;
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    cluster.in_world([&] { cluster.machine(4).forced_sites().push_back(Site::kSlowCommit); });
+    for (int nth = 0; nth < 100; ++nth) REQUIRE(cluster.connect(4).send({"SWAPDB", "0", "1"}));
+    cluster.sleep(1s);
+    CHECK(cluster.ask(4, {"SWAPDB", "2", "3"}).text == "OK");
+    CHECK(cluster.status(4)["loans"]["commits"] < 50);
+  });
+}
