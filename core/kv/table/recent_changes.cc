@@ -37,12 +37,11 @@ std::optional<ChangeList> ChangeList::decode(std::string_view bytes) {
 }
 
 void RecentChanges::add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes,
-                        std::optional<uint8_t> database) {
+                        std::optional<uint8_t> database, bool has_expired) {
   if (!is_on()) return;
   std::deque<Kept>& kept = *kept_;
-  bytes_ +=
-      kept.emplace_back(Kept{{clock.index(), writer, std::optional<std::string>(key), database}, clock.log_time_ms()})
-          .bytes();
+  ChangeList::Change change{clock.index(), has_expired ? 0 : writer, std::optional<std::string>(key), database};
+  bytes_ += kept.emplace_back(Kept{std::move(change), clock.log_time_ms()}).bytes();
   // The newest change stays whatever its age, because log time leaps when an idle shard gets an entry.
   while (bytes_ > max_bytes || (kept.size() > 1 && kept.front().at_ms + kKeptMs < clock.log_time_ms())) {
     if (kept.front().change.index > asked_up_to_) {

@@ -41,9 +41,10 @@ class RecentChanges {
   static constexpr int64_t kKeptMs = 5000;  // of log time
 
   bool is_on() const { return complete_after_.has_value(); }
-  // For a committed write of the current entry. Does nothing unless is_on(), which it may end.
+  // For a committed write of the current entry. Does nothing unless is_on(), which it may end. `has_expired`: time
+  // has changed the key first, so the change is news even to the writer.
   void add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes,
-           std::optional<uint8_t> database = {});
+           std::optional<uint8_t> database = {}, bool has_expired = false);
   // The changes of the entries after `index`, up to the last one that has ended. Leaves `slots` to the caller.
   ChangeList after(LogIndex index, const EntryClock& clock);
   size_t bytes() const { return bytes_; }

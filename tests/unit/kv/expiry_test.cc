@@ -200,3 +200,21 @@ TEST_CASE("the conditions of EXPIRE treat a missing expiry as infinitely late") 
   CHECK(d.run({"EXPIRE", "k", "1", "GT", "LT"}) == error("ERR GT and LT options at the same time are not compatible"));
   CHECK(d.run({"EXPIRE", "k", "1", "F\r\n"}) == error("ERR Unsupported option F  "));
 }
+
+TEST_CASE("a write that meets an expired key or field is news to its own writer") {
+  Driver d;
+  d.cluster_version = kClusterVersion;
+  const auto writer_of = [&](const Words& write, int64_t later_ms) {
+    RecentChanges& changes = d.machine().table().recent_changes;
+    const LogIndex before = changes.after(LogIndex(), d.machine().table().clock).last;
+    d.now += later_ms;
+    d.run(write, {.sequence = 7});
+    return changes.after(before, d.machine().table().clock).changes.at(0).writer;
+  };
+  CHECK(writer_of({"SET", "k", "1", "PX", "100"}, 0) == 7);
+  CHECK(writer_of({"INCR", "k"}, 99) == 7);
+  CHECK(writer_of({"INCR", "k"}, 1) == 0);
+  CHECK(writer_of({"HSET", "h", "a", "1", "b", "1"}, 0) == 7);
+  CHECK(writer_of({"HPEXPIRE", "h", "100", "FIELDS", "1", "a"}, 0) == 7);
+  CHECK(writer_of({"HINCRBY", "h", "a", "1"}, 100) == 0);
+}
