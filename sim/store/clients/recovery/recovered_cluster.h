@@ -104,6 +104,9 @@ class RecoveredCluster final : replica::Observer, ClusterView {
     backup::RemoteCluster cluster(env, access);
     TRY(cluster.retry([&] { return cluster.open(); }));
     if (cluster.map().cluster() == report_.old_cluster) return corrupt("the cluster has its old id");
+    // The recovered cluster keeps the bound, and may be full.
+    if (writes && cluster.map().eviction().is_on())
+      TRY(cluster.call({"CONFIG", "SET", "maxmemory-policy", "noeviction", "max-data", "0"}));
     for (const node::recover::ShardReport& shard : report_.shards) {
       const std::string key = key_in(shard::SlotSet(shard.slots), "recovered", INT32_MAX);
       if (shard.verdict != node::recover::Verdict::kUnavailable) {
