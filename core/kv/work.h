@@ -27,6 +27,7 @@ inline constexpr uint64_t kWorkOfComputedKey = 1536;  // whose name is built and
 inline constexpr uint64_t kWorkOfDrawnRank = 1024;    // that is drawn among the unused ones
 inline constexpr uint64_t kWorkOfGap = 8192;          // that an attempt meets outside a lane
 inline constexpr uint64_t kWorkOfJsonMember = 16;     // that a scan passes, beside 1 for each byte
+inline constexpr uint64_t kWorkOfJsonRun = 8;         // that a walk through a directory passes
 inline constexpr uint64_t kWorkOfParsedByte = 8;      // of JSON
 inline constexpr uint64_t kWorkOfPathByte = 32;
 // Beyond so many items, each access misses the CPU's caches.

@@ -68,6 +68,11 @@ Member Document::take(std::string_view& members, bool have_names) const {
   return member;
 }
 
+bool Document::take_run(std::string_view& directory, bool is_object, Run& run) const {
+  meter_.spend(kWorkOfJsonRun);
+  return run.take(directory, is_object);
+}
+
 size_t Document::size(Text container) const {
   size_t count = 0;
   if (!is_reference(container)) {
@@ -75,7 +80,8 @@ size_t Document::size(Text container) const {
     return count;
   }
   Run run;
-  for (std::string_view rest = piece(directory_of(container)); run.take(rest, form_of(container) == Form::kObject);)
+  for (std::string_view rest = piece(directory_of(container));
+       take_run(rest, form_of(container) == Form::kObject, run);)
     count += run.count;
   return count;
 }
@@ -91,7 +97,7 @@ void Document::visit(Text container, size_t first, const std::function<size_t(co
   if (!is_reference(container)) return visit_run(members_of(container), 0, kNoMore);
   Run run;
   size_t ordinal = 0;
-  for (std::string_view rest = piece(directory_of(container)); wanted != kNoMore && run.take(rest, is_object);
+  for (std::string_view rest = piece(directory_of(container)); wanted != kNoMore && take_run(rest, is_object, run);
        ordinal += run.count)
     if (wanted < ordinal + run.count) visit_run(piece(run.piece), ordinal, ordinal + run.count);
 }
@@ -116,7 +122,7 @@ std::optional<Child> Document::member(Text object, std::string_view quoted_name)
   const uint16_t hash = hash_of_name(quoted_name);
   Run run;
   size_t ordinal = 0;
-  for (std::string_view rest = piece(directory_of(object)); run.take(rest, true); ordinal += run.count)
+  for (std::string_view rest = piece(directory_of(object)); take_run(rest, true, run); ordinal += run.count)
     if (has_hash(run.hashes, hash))
       if (const std::optional<Child> found = find_in(piece(run.piece), ordinal)) return found;
   return std::nullopt;
@@ -135,7 +141,7 @@ void Document::print(Text value, std::string& out, size_t depth) const {
     const bool is_object = form_of(value) == Form::kObject;
     out += is_object ? '{' : '[';
     Run run;
-    for (std::string_view rest = piece(directory_of(value)); run.take(rest, is_object);) {
+    for (std::string_view rest = piece(directory_of(value)); take_run(rest, is_object, run);) {
       print(piece(run.piece), out, depth + 1);
       if (!rest.empty()) out += ',';
     }

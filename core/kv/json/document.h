@@ -88,6 +88,7 @@ class Document {
 
  private:
   Member take(std::string_view& members, bool have_names) const;
+  bool take_run(std::string_view& directory, bool is_object, Run& run) const;
 
   FindPiece find_;
   Meter& meter_;

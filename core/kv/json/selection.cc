@@ -118,8 +118,21 @@ class Selection {
     if (slice.step < 0) std::reverse(matches.begin() + before, matches.end());
   }
 
-  Matches query(const Expression& query, Text current) {
-    return run(query.segments, query.is_relative ? current : root_);
+  // What a filter needs of a query's matches.
+  struct Found {
+    size_t count = 0;
+    Text only;  // empty unless there is exactly one
+  };
+
+  // A query from the root finds the same for each element that its filter tests.
+  Found query(const Expression& query, Text current) {
+    const auto find = [&](Text from) {
+      const Matches matches = run(query.segments, from);
+      return Found{matches.size(), matches.size() == 1 ? matches[0].value : Text()};
+    };
+    if (query.is_relative) return find(current);
+    if (const auto known = from_root_.find(&query); known != from_root_.end()) return known->second;
+    return from_root_.emplace(&query, find(root_)).first->second;
   }
 
   bool holds(const Expression& test, Text current) {
@@ -128,7 +141,7 @@ class Selection {
     if (test.operation == Operation::kOr) return std::ranges::any_of(test.operands, holds_here);
     if (test.operation == Operation::kAnd) return std::ranges::all_of(test.operands, holds_here);
     if (test.operation == Operation::kNot) return !holds(test.operands[0], current);
-    if (test.operation == Operation::kQuery) return !query(test, current).empty();
+    if (test.operation == Operation::kQuery) return query(test, current).count > 0;
     std::string computed[2];
     const Text a = value_of(test.operands[0], current, computed[0]);
     const Text b = value_of(test.operands[1], current, computed[1]);
@@ -153,9 +166,9 @@ class Selection {
       const auto begins_character = [](char c) { return (c & 0xc0) != 0x80; };
       return computed = std::to_string(std::ranges::count_if(unquoted(value), begins_character));
     }
-    const Matches matches = query(term.operation == Operation::kQuery ? term : term.operands[0], current);
-    if (term.operation == Operation::kCount) return computed = std::to_string(matches.size());
-    return matches.size() == 1 ? matches[0].value : Text();
+    const Found found = query(term.operation == Operation::kQuery ? term : term.operands[0], current);
+    if (term.operation == Operation::kCount) return computed = std::to_string(found.count);
+    return found.only;
   }
 
   static bool is_less(Text a, Text b) {
@@ -190,6 +203,7 @@ class Selection {
   const Text root_;
   size_t filters_ = 0;  // that are being evaluated
   std::map<std::string, RE2, std::less<>> patterns_;
+  std::map<const Expression*, Found> from_root_;  // never iterated
 };
 
 }  // namespace

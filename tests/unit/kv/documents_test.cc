@@ -94,3 +94,16 @@ TEST_CASE("text with one wrong byte is JSON exactly if another library says so",
     REQUIRE((reply == "+OK\r\n") == OtherJson::accept(text));
   }
 }
+
+TEST_CASE("a filter follows a path from the root once, not for each element", "[documents]") {
+  const auto work_for = [](size_t elements) {
+    Driver d;
+    std::vector<int> numbers(elements);
+    numbers.back() = 1;
+    REQUIRE(d.run({"JSON.SET", "k", "$", OtherJson(numbers).dump()}) == "+OK\r\n");
+    const uint64_t before = d.machine().work();
+    REQUIRE(d.run({"JSON.DEL", "k", "$[?(@ == $[-1] && count($[*]) > 1)]"}) == ":1\r\n");
+    return d.machine().work() - before;
+  };
+  CHECK(work_for(20'000) < 12 * work_for(2000));
+}
