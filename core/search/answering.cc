@@ -6,6 +6,7 @@
 #include "core/kv/commands/replying.h"
 #include "core/search/query/matching.h"
 #include "core/search/query/shard_search.h"
+#include "core/search/query/time_limit.h"
 
 namespace mneme::search {
 
@@ -41,6 +42,18 @@ Result<std::string> search(kv::Args args, FedIndex& fed, const IndexAt& at) {
   return TRY(rank_and_read(query, at, matches)).encoded();
 }
 
+Result<std::string> search_in_time(kv::Args args, FedIndex& fed, const IndexAt& at) {
+  const IndexHost& host = fed.host();
+  const TimeLimit limit(at.snapshot.pace, host.env.clock, host.longest_search);
+  try {
+    return search(args, fed, at);
+  } catch (const TimeLimit::Stop&) {
+    return kv::rejected(
+        fmt::format("ERR the search exceeded the limit of {} ms; ask for less, or raise --request-timeout",
+                    host.longest_search / 1ms));
+  }
+}
+
 Result<std::string> describe(kv::Args args, FedIndex& fed, const IndexAt& at) {
   return Statistics{.definition = *fed.definition,
                     .keys = TRY(permitted(at.view.ids->copy(), args[2], at.index, at.snapshot.pace)).size(),
@@ -71,7 +84,7 @@ void answer(kv::Args args, FedIndex& index, const FedIndex::Step& step, kv::List
   listing.expiry_due = step.view->first_due_ms != 0 && step.view->first_due_ms <= listing.now_ms;
   if (listing.expiry_due) return;
   const IndexAt at{index.index, *step.view, listing};
-  const Result<std::string> part = args.size() > 3 ? search(args, index, at) : describe(args, index, at);
+  const Result<std::string> part = args.size() > 3 ? search_in_time(args, index, at) : describe(args, index, at);
   if (!part) return protocol::put_error(out, part.error().message);
   protocol::put_array(out, 1);
   protocol::put_bulk(out, *part);

@@ -21,6 +21,7 @@ namespace mneme::search {
 // What the indexes of a node share.
 struct IndexHost {
   Env& env;
+  Duration longest_search;
   size_t limit = SIZE_MAX;  // for `bytes`
   size_t bytes = 0;
   bool has_work = false;  // for the background
@@ -67,6 +68,7 @@ class FedIndex {
   Ids candidates(size_t attribute, const Vector& query, size_t count, size_t breadth, const Ids& within);
   void free_memory(storage::Pace& pace);  // when no search uses the index any more
 
+  const IndexHost& host() const { return host_; }
   State state() const { return state_; }
   bool has_failed() const { return state_ > State::kReady; }
   const std::optional<Error>& error() const { return error_; }  // with kUnreadable

@@ -1,5 +1,5 @@
 """Tests search on real nodes: the recall of a graph under changes, indexes across restarts and a reshard, documents in
-an exported file, and an index that does not fit.
+an exported file, an index that does not fit, and the costliest queries.
 
 usage: search.py MNEME
 """
@@ -11,6 +11,7 @@ import random
 import struct
 
 import harness
+from costly_commands import NAMES_A_LIMIT
 from harness import Cluster, Node, bulk, require, wait_until
 
 PATIENCE = 120
@@ -113,9 +114,30 @@ def large_index_is_reported(binary):
     node.kill()
 
 
+def costly_queries_end(binary):
+    node = Node(binary, harness.temporary_directory(), flags=["--max-memory", "230mb", "--request-timeout", "2s"]).started()
+    connection = node.connect(PATIENCE)
+    schema = "text TEXT tag TAG number NUMERIC at VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2"
+    wait_until(lambda: connection.ask("FT.CREATE", "all", "SCHEMA", *schema.split()) == b"+OK\r\n", PATIENCE,
+               "the index is created")
+    for first in range(0, 50_000, 1000):
+        connection.ask_all([("HSET", key, "text", f"same word{key}", "tag", f"same,tag{key}", "number", key, "at",
+                             struct.pack("f", key)) for key in range(first, first + 1000)])
+    parts = ("same", "wo*", "-nothing", "@tag:{same}", "@tag:{ta*}", "@number:[-inf +inf]", '"same word1"')
+    queries = [joint.join([part] * 30_000) for part in parts for joint in " |"]
+    for query in (*queries, "* " * 500_000, "$q " * 300_000, "(" * 400_000 + "same" + ")" * 400_000, "-" * 900_000 + "same", "*=>[KNN 1000000 @at $q]"):
+        reply = connection.ask("FT.SEARCH", "all", query, "NOCONTENT", "LIMIT", 0, 1_000_000, "PARAMS", 2, "q",
+                               struct.pack("f", 0), "DIALECT", 2)
+        require(reply.startswith(b"*") or NAMES_A_LIMIT.search(reply), f"{query[:40]} gets {reply[:200]!r}")
+    require(found(connection, "all", "@tag:{%s}" % "|".join(f"tag{n}" for n in range(0, 150_000, 2)))[0] == 25_000,
+            "a long list of tags is answered")
+    node.kill()
+
+
 def test(binary, _):
     indexes_follow_their_keys(binary)
     large_index_is_reported(binary)
+    costly_queries_end(binary)
 
 
 if __name__ == "__main__":

@@ -13,6 +13,9 @@ using Clause = std::optional<Condition>;
 // The attributes that a clause is about: one of any type, or several of the type TEXT.
 using Scope = std::vector<size_t>;
 
+constexpr size_t kBytesOfCondition = 256;
+constexpr size_t kMostTreeBytes = 32 * limits::kMiB;
+
 Clause joined(Sort sort, std::vector<Condition> operands) {
   if (operands.size() > 1) return Condition{sort, std::move(operands)};
   return operands.empty() ? std::nullopt : Clause(std::move(operands[0]));
@@ -33,8 +36,12 @@ class QueryParser {
 
   Result<void> parse(Query& query) {
     Scope texts;
-    for (size_t at = 0; at < schema_.attributes.size(); ++at)
-      if (schema_.attributes[at].type == Attribute::Type::kText && is_in_fields(at)) texts.push_back(at);
+    for (size_t at = 0; const Attribute& attribute : schema_.attributes) {
+      is_in_fields_.push_back(!syntax_.text_attributes ||
+                              std::ranges::contains(*syntax_.text_attributes, attribute.name));
+      if (attribute.type == Attribute::Type::kText && is_in_fields_.back()) texts.push_back(at);
+      ++at;
+    }
     query.condition = TRY(alternatives(texts)).value_or(Condition{Sort::kOr});
     if (take("=>")) query.nearest = TRY(nearest());
     skip_blanks();
@@ -50,9 +57,11 @@ class QueryParser {
     return error(fmt::format("{} not supported", what));
   }
 
-  bool is_in_fields(size_t attribute) const {
-    return !syntax_.text_attributes ||
-           std::ranges::contains(*syntax_.text_attributes, schema_.attributes[attribute].name);
+  // A short text can stand for a large tree: a word is about all fields of its scope, and a parameter may be repeated.
+  Result<void> grow(size_t bytes) {
+    tree_bytes_ += bytes;
+    if (tree_bytes_ <= kMostTreeBytes) return {};
+    return kv::rejected("ERR the query has too many conditions, or repeats long parameters too often");
   }
   void skip_blanks() { rest_.remove_prefix(std::min(rest_.find_first_not_of(" \t\r\n"), rest_.size())); }
   // Punctuation without a meaning separates words, as in the indexed text.
@@ -90,6 +99,7 @@ class QueryParser {
     const std::string name = take_until(separates_words);
     const auto found = syntax_.parameters.find(name);
     if (found == syntax_.parameters.end()) return kv::rejected("ERR No such parameter " + kv::quoted_word(name));
+    TRY(grow(found->second.size()));
     return found->second;
   }
   // A number or a name, as it stands or from a parameter.
@@ -128,6 +138,7 @@ class QueryParser {
   Result<Clause> clause(const Scope& scope, bool takes_later_words) {
     constexpr size_t kMostNesting = 48;  // bounds the stack
     if (++nesting_ > kMostNesting) return error(fmt::format("a query has at most {} levels", kMostNesting));
+    TRY(grow(kBytesOfCondition));
     Clause result = TRY(nested_clause(scope, takes_later_words && syntax_.dialect == 1));
     --nesting_;
     return result;
@@ -228,6 +239,7 @@ class QueryParser {
     TRY(demand_type(scope, Attribute::Type::kTag));
     std::vector<Condition> operands;
     do {
+      TRY(grow(kBytesOfCondition));
       TermPattern pattern;
       if (syntax_.dialect > 1 && take("$")) {
         pattern.text = TRY(parameter());
@@ -250,16 +262,18 @@ class QueryParser {
   // One word, or a phrase in quotes.
   Result<Clause> words(const Scope& scope) {
     TRY(demand_type(scope, Attribute::Type::kText));
+    TRY(grow(kBytesOfCondition + sizeof(size_t) * scope.size()));
     Condition term{Sort::kTerm};
-    std::ranges::copy_if(scope, std::back_inserter(term.attributes), [this](size_t at) { return is_in_fields(at); });
+    std::ranges::copy_if(scope, std::back_inserter(term.attributes), [this](size_t at) { return is_in_fields_[at]; });
     const auto is_left_out = [&](std::string_view word) {
       return !syntax_.keeps_stop_words && language_.is_stop_word(word);
     };
     if (rest_.starts_with('"') || rest_.starts_with('\'')) {
       for_each_word(TRY(quoted_text()), [&](std::string word) {
         if (!is_left_out(word)) term.patterns.push_back({std::move(word)});
-        return true;
+        return grow(kBytesOfCondition).has_value();
       });
+      TRY(grow(0));
       if (term.patterns.size() > 1) term.sort = Sort::kPhrase;
       return term.patterns.empty() ? std::nullopt : Clause(std::move(term));
     }
@@ -329,7 +343,9 @@ class QueryParser {
   const QuerySyntax& syntax_;
   const kv::indexes::Schema& schema_;
   const Language& language_;
+  std::vector<bool> is_in_fields_;  // by attribute: INFIELDS has it, or is not given
   size_t nesting_ = 0;
+  size_t tree_bytes_ = 0;
 };
 
 }  // namespace

@@ -26,7 +26,7 @@ class Indexing {
   Result<bool> work(storage::Pace& pace);
 
   const LocalNode& local_;
-  search::IndexHost host_{local_.env};
+  search::IndexHost host_{local_.env, local_.config.request_timeout * 4 / 5};
   search::AllIndexes all_;
 };
 
