@@ -26,8 +26,10 @@ namespace {
 class Returns final : public Recorder {
  public:
   void line(WorldTime at, uint32_t actor, env::Level, std::string_view area, std::string_view text) override {
-    if (area == "client" && text.find(" -> ") != text.npos)
-      all[fmt::format("{} {}", actor, text.substr(0, text.find(", from ")))].push_back(at);
+    if (area != "client" || !text.contains(" -> ")) return;
+    // The trace numbers the connections of all clients in turn, so one connection less renames all later ones.
+    if (text.starts_with('#')) text.remove_prefix(text.find(' '));
+    all[fmt::format("{} {}", actor, text.substr(0, text.find(", from ")))].push_back(at);
   }
   std::map<std::string, std::vector<WorldTime>> all;
 };
