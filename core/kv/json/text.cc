@@ -1,6 +1,13 @@
 #include "core/kv/json/text.h"
 
 #include <fmt/format.h>
+
+// RapidJSON 1.1 adds a size to the null pointer of an empty stack, only to compare the sum.
+#ifdef __clang__
+#pragma clang attribute push(__attribute__((no_sanitize("pointer-overflow"))), apply_to = function)
+#include <rapidjson/internal/stack.h>
+#pragma clang attribute pop
+#endif
 #include <rapidjson/error/en.h>
 #include <rapidjson/memorystream.h>
 #include <rapidjson/reader.h>

@@ -68,7 +68,7 @@ Result<void> StagedWriter::read_clock(GroupId group) {
       return fail(ErrorCode::kUnavailable, fmt::format("the new shard {} does not answer in time", group.value));
     if (in.ok()) continue;
     // The shard refuses before it has begun, and after the attempt has ended.
-    if (!local_.map.map().layout().is_under_way(std::stoull(attempt_))) return staged_failure(group, read);
+    if (!local_.map.map().layout().is_under_way(*whole_number<uint64_t>(attempt_))) return staged_failure(group, read);
     local_.env.clock.sleep_for(local_.env.scheduler, local_.config.heartbeat_interval);
   }
 }
