@@ -1,6 +1,7 @@
 #include "core/service/transactions/commit_attempt.h"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 #include <tuple>
 
@@ -236,12 +237,15 @@ CommitAttempt::Answer CommitAttempt::take_shard(GroupId group, const Request& re
   return group == id_.primary && reply->prepared.round != id_.round ? Answer::kGiveWay : Answer::kTaken;
 }
 
-CommitAttempt::Answer CommitAttempt::take_shards(const ShardBatches& answered, ShardClocks::RoundTrip trip) {
+CommitAttempt::Answer CommitAttempt::take_shards(const ShardBatches& answered, ShardClocks::RoundTrip trip,
+                                                 GroupId timekeeper) {
   CHECK(is_escalated_);
   Answer worst = Answer::kTaken;
   bool has_silent_shard = false;
-  for (const auto& [group, requests] : answered) {
-    const Answer answer = take_shard(group, requests.front(), trip);
+  auto groups = std::ranges::to<std::vector>(std::views::keys(answered));
+  std::ranges::stable_partition(groups, [&](GroupId group) { return group == timekeeper; });
+  for (const GroupId group : groups) {
+    const Answer answer = take_shard(group, answered.at(group).front(), trip);
     has_silent_shard |= answer == Answer::kAskAgain;
     worst = std::max(worst, answer);
   }

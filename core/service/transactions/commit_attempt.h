@@ -70,7 +70,8 @@ class CommitAttempt {
   Answer take(ShardBatches& answered, ShardClocks::RoundTrip trip = {});
   // The first step of an escalated transaction, which then only fetches. Any answer but kTaken ends the attempt.
   ShardBatches ask_for_shards(const shard::Map& map, bool passes_restore);
-  Answer take_shards(const ShardBatches& answered, ShardClocks::RoundTrip trip = {});
+  // The unit counts in the time of `timekeeper`, or else of the first shard.
+  Answer take_shards(const ShardBatches& answered, ShardClocks::RoundTrip trip, GroupId timekeeper);
   // Makes the transaction large. After kTooLong, the attempt may then go on.
   void allow(size_t most_bytes) {
     context_.most_bytes = most_bytes;

@@ -309,7 +309,10 @@ Coordinator::Answer Coordinator::lock_shards(Try& one) {
       one.attempt.ask_for_shards(map_.map(), std::ranges::none_of(one.unit.requests, waits_for_restore));
   const Instant sent = env_.clock.now();
   calls_.send(batches, one.unit.end_of_step(sent));
-  const Answer answer = one.attempt.take_shards(batches, {sent, env_.clock.now()});
+  // As without escalation, the clock of a shard that has none of the unit's keys must not give it its time.
+  const std::optional<std::string_view> key = one.group.primary_key();
+  const Answer answer =
+      one.attempt.take_shards(batches, {sent, env_.clock.now()}, key ? map_.map().owner_of_key(*key) : GroupId());
   env_.trace.reached(answer == Answer::kTaken ? Probe::shards_locked : Probe::shard_lock_refused);
   one.unit.place.touch();
   if (answer != Answer::kTaken) return answer;
