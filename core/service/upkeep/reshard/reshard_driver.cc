@@ -123,7 +123,9 @@ Result<bool> ReshardDriver::can_pause(const Statuses& statuses) const {
 
 // The barrier only makes success likely: it may expire at any time, and a shard with locks refuses its seal.
 Result<void> ReshardDriver::finish_copy(ClusterBarrier& barrier, Instant deadline) {
-  if (!local_.env.random.rarely(Site::kNoReshardBarrier, attempt_) && !barrier.raise(deadline))
+  // Not in each attempt: beside steady transactions, none would succeed.
+  const bool skips_barrier = attempt_ % 2 == 1 && local_.env.random.rarely(Site::kNoReshardBarrier, attempt_);
+  if (!skips_barrier && !barrier.raise(deadline))
     return interrupt_reshard("a shard has not answered, or a transaction has not ended");
   TRY(seal(deadline));
   return settle(TRY(await_last_passes(deadline)), deadline);
