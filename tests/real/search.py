@@ -115,7 +115,8 @@ def large_index_is_reported(binary):
 
 
 def costly_queries_end(binary):
-    node = Node(binary, harness.temporary_directory(), flags=["--max-memory", "230mb", "--request-timeout", "2s"]).started()
+    flags = ["--max-memory", "230mb", "--request-timeout", "2s"]
+    node = Node(binary, harness.temporary_directory(), flags=flags).started()
     connection = node.connect(PATIENCE)
     schema = "text TEXT tag TAG number NUMERIC at VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2"
     wait_until(lambda: connection.ask("FT.CREATE", "all", "SCHEMA", *schema.split()) == b"+OK\r\n", PATIENCE,
@@ -125,7 +126,8 @@ def costly_queries_end(binary):
                              struct.pack("f", key)) for key in range(first, first + 1000)])
     parts = ("same", "wo*", "-nothing", "@tag:{same}", "@tag:{ta*}", "@number:[-inf +inf]", '"same word1"')
     queries = [joint.join([part] * 30_000) for part in parts for joint in " |"]
-    for query in (*queries, "* " * 500_000, "$q " * 300_000, "(" * 400_000 + "same" + ")" * 400_000, "-" * 900_000 + "same", "*=>[KNN 1000000 @at $q]"):
+    queries += ["* " * 500_000, "$q " * 300_000, "(" * 400_000 + "same" + ")" * 400_000, "-" * 900_000 + "same"]
+    for query in (*queries, "*=>[KNN 1000000 @at $q]"):
         reply = connection.ask("FT.SEARCH", "all", query, "NOCONTENT", "LIMIT", 0, 1_000_000, "PARAMS", 2, "q",
                                struct.pack("f", 0), "DIALECT", 2)
         require(reply.startswith(b"*") or NAMES_A_LIMIT.search(reply), f"{query[:40]} gets {reply[:200]!r}")
