@@ -115,8 +115,7 @@ def large_index_is_reported(binary):
 
 
 def costly_queries_end(binary):
-    flags = ["--max-memory", "230mb", "--request-timeout", "2s"]
-    node = Node(binary, harness.temporary_directory(), flags=flags).started()
+    node = Node(binary, harness.temporary_directory(), flags=["--max-memory", "230mb"]).started()
     connection = node.connect(PATIENCE)
     schema = "text TEXT tag TAG number NUMERIC at VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2"
     wait_until(lambda: connection.ask("FT.CREATE", "all", "SCHEMA", *schema.split()) == b"+OK\r\n", PATIENCE,
