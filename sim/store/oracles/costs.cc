@@ -27,8 +27,8 @@ class KvCosts final : public RunPart {
     MemoryLedger::measure_mappings();
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
       if (ledger_ && ledger_->peak(n) > most_bytes)
-        report("memory", "n{} had allocated {} bytes; with a budget of {} KiB, its limit is {} bytes", n,
-               ledger_->peak(n), budget_kib_, most_bytes);
+        report("memory", "n{} had allocated {} bytes; with a budget of {} KiB, its limit is {} bytes{}", n,
+               ledger_->peak(n), budget_kib_, most_bytes, account_of(n));
       if (const int64_t ms = world_.machine(n).cpu().longest_work() / kMillisecond; most_ms != 0 && ms > most_ms)
         report("long turn", "n{} computed for {} ms without a heartbeat; the limit is {} ms", n, ms, most_ms);
       if (options_[KvOption::old_entries] != 0) continue;
@@ -49,6 +49,15 @@ class KvCosts final : public RunPart {
     LogIndex applied;
     uint64_t work = 0;  // of its state machine, when it was first seen at that index
   };
+
+  // A further line for a report, which tells where to look.
+  std::string account_of(uint32_t n) {
+    if (node_on(n) == nullptr) return {};
+    std::string line = fmt::format("\nit has {} bytes now, and its account shows", ledger_->bytes(n));
+    for (const auto& [consumer, bytes] : node_on(n)->local.storage.account.statement())
+      if (bytes != 0) line += fmt::format(" {}={}", consumer, bytes);
+    return line;
+  }
 
   // A single unit may write as much as the budget, so this does not judge changes that are mostly in one shard.
   void check_unflushed(uint32_t n) {
