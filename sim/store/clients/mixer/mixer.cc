@@ -201,7 +201,7 @@ Scene Mixer::scene_of(const Client& client) {
   auto is_undisturbed = [=, this, is_at_rest = client.is_at_rest, before = elections()] {
     return is_alone() || (is_at_rest && elections() == before);
   };
-  return {client.env, world_->trace(), client.connect, generator_, judge_, is_undisturbed};
+  return {client.env, world_->trace(), client.connect, generator_, judge_, is_undisturbed, event_delay};
 }
 
 Result<std::vector<WitnessPtr>> Mixer::call_witnesses(const Scene& scene, Caller* tracking_writer) {

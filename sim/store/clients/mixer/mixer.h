@@ -70,6 +70,7 @@ class Mixer {
 
   std::optional<Feature> preferred;  // is used in every turn
   bool may_delay_waiters = false;    // a split, barrier or abandoned lock may hold any waiter up
+  Duration event_delay = 1s;         // see Scene
 
  private:
   using BesideExec = std::function<Result<void>()>;  // is called shortly before or after EXEC is sent

@@ -253,7 +253,7 @@ class EventSubscriber final : public Witness {
     TRY(listener_.call({"CONFIG", "SET", "notify-keyspace-events", scene_.generator.below(2) == 0 ? "KAn" : "EAn"}));
     TRY(listener_.call({"DBSIZE"}));  // waits for the UNLOCKs of earlier transactions, which bring their events
     // Events may follow their reply, also on a lone node. Meanwhile all nodes get the setting.
-    sleep_for(scene_.env, 1s);
+    sleep_for(scene_.env, scene_.event_delay);
     return error_of(listener_.call({"PSUBSCRIBE", "__key*__:*"}));
   }
 

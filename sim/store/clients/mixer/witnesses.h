@@ -27,6 +27,7 @@ struct Scene {
   ReplyJudge& judge;
   // True if the turn has had no fault and no change of a leader, so nothing may be late.
   std::function<bool()> is_undisturbed;
+  Duration event_delay;  // the longest time by which a keyspace event of an earlier turn may follow its reply
 };
 
 class Witness {

@@ -16,6 +16,7 @@ class OwnKeys final : public Workload {
   OwnKeys(ClientStyle style, const Options& options, bool may_cross)
       : style_(style),
         may_cross_(may_cross),
+        election_timeout_(options[KvOption::election_timeout] * 1ms),
         has_memory_limit_(options[KvOption::memory] != 0),
         has_documents_(options[KvOption::previous_release] == 0 && options[KvOption::old_entries] == 0) {}
 
@@ -72,6 +73,8 @@ class OwnKeys final : public Workload {
                                                                 .has_memory_limit = turn.nodes.may_refuse_writes(),
                                                                 .has_documents = has_documents_});
     mixer.follow_evictions(turn.nodes.evicted_keys());
+    // After a restart of all replicas, the leader holds events back for one that may have older ones (PendingEvents).
+    mixer.event_delay = std::max(mixer.event_delay, 2 * election_timeout_);
     if (style_ == ClientStyle::kCaches) mixer.preferred = Mixer::Feature::kCache;
     if (style_ == ClientStyle::kFunctions) mixer.preferred = Mixer::Feature::kFunctions;
   }
@@ -87,6 +90,7 @@ class OwnKeys final : public Workload {
 
   const ClientStyle style_;
   const bool may_cross_;
+  const Duration election_timeout_;
   const bool has_memory_limit_;
   const bool has_documents_;
   bool has_gone_on_ = false;
