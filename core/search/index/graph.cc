@@ -36,6 +36,15 @@ class SpaceOfPointers final : public hnswlib::SpaceInterface<double> {
 using Nodes = hnswlib::HierarchicalNSW<double>;
 using Node = hnswlib::tableint;
 
+// The library of Debian 12 makes 65,536 locks, 2.5 MiB, but picks one by the number of a node. A simulated cluster has
+// dozens of tiny graphs.
+template <class AnyNodes>
+void fit_locks(AnyNodes& nodes) {
+  if constexpr (requires { nodes.link_list_update_locks_; })
+    nodes.link_list_update_locks_ =
+        std::vector<std::mutex>(std::min(nodes.max_elements_, size_t{AnyNodes::max_update_element_locks}));
+}
+
 // One search. It waits mostly for memory. The library's own asks for one vector after the other, and cannot see
 // through our pointers. This one asks for all neighbours of a node at once, which takes two thirds of the time.
 class Walk {
@@ -108,7 +117,9 @@ struct Graph::Library {
   explicit Library(const Metric& of_vectors)
       : metric(of_vectors),
         space(metric),
-        nodes(&space, kFirstCapacity, metric.options().neighbours, metric.options().building_breadth) {}
+        nodes(&space, kFirstCapacity, metric.options().neighbours, metric.options().building_breadth) {
+    fit_locks(nodes);
+  }
 
   const Metric& metric;
   SpaceOfPointers space;
@@ -121,7 +132,10 @@ Graph::~Graph() = default;
 
 void Graph::put(Id id, const double* vector) {
   auto& nodes = library_->nodes;
-  if (nodes.cur_element_count == nodes.max_elements_) nodes.resizeIndex(nodes.max_elements_ * 3 / 2);
+  if (nodes.cur_element_count == nodes.max_elements_) {
+    nodes.resizeIndex(nodes.max_elements_ * 3 / 2);
+    fit_locks(nodes);
+  }
   nodes.addPoint(static_cast<const void*>(&vector), id);
 }
 
