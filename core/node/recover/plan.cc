@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 #include <tuple>
 
 #include "core/base/check.h"
@@ -110,6 +111,22 @@ void note_torn_transactions(Plan& plan) {
         "some shards");
 }
 
+// Only its primary could tell whether a transaction has committed. If that shard is missing, the lock would stay.
+void end_locks_without_primary(Plan& plan) {
+  std::set<GroupId> primaries{shard::kMetaGroup};
+  for (const auto& [shard, machine] : std::views::zip(plan.report.shards, plan.machines))
+    if (machine) primaries.insert(shard.group);
+  const auto is_orphan = [&](const kv::Lock& lock) { return !primaries.contains(lock.transaction.primary); };
+  for (const auto& machine : plan.machines) {
+    if (!machine) continue;
+    kv::Locks& locks = machine->table().commits.locks;
+    const int64_t now_ms = machine->store().log_time_ms();
+    if (locks.of_shard() != nullptr && is_orphan(*locks.of_shard())) locks.unlock_shard(/*keeps_claim=*/false, now_ms);
+    for (const auto& [key, lock] : auto(locks.all()))
+      if (is_orphan(lock)) locks.unlock(key, now_ms);
+  }
+}
+
 void note_skipping(const SurvivingReplica& replica, ShardReport& shard, Report& report) {
   if (replica.passed > 0)
     report.warnings.push_back(fmt::format("shard {} continues from n{}, which has applied the entry of --skip",
@@ -212,6 +229,7 @@ Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::
   }
   for (const GroupId group : accepted_losses) TRY(accept_loss(plan, group, survivors.begin()->second, map));
   note_torn_transactions(plan);
+  end_locks_without_primary(plan);
   return plan;
 }
 

@@ -154,6 +154,22 @@ TEST_CASE("a shard without a survivor is unavailable until its loss is accepted"
   });
 }
 
+TEST_CASE("a lock ends although the primary of its transaction has no survivor", "[recover]") {
+  with_cluster([](LostCluster& cluster) {
+    cluster.reshape(1, {"MNEME.SPLIT", "2"});
+    cluster.reshape(1, {"MNEME.MOVE", "3", "FROM", "1", "TO", "4"});
+    cluster.power_off({1, 2});
+    CHECK(cluster.answer(4, {"APPEND", "a", "er"}).integer == 5);
+    ClientConnection client = cluster.connect(4);
+    REQUIRE(client.send({"MSET", "b", "new", "a", "new"}));
+    cluster.sleep(100ms);  // shard 3 has locked "a", and shard 2 does not answer
+    const Report report = cluster.recover_and_start(cluster.lose_all_but({4}));
+    CHECK(shard_of(report, "b").verdict == Verdict::kUnavailable);
+    CHECK(std::ranges::any_of(report.warnings, [](const std::string& one) { return one.contains("torn"); }));
+    CHECK(cluster.answer(4, {"APPEND", "a", "!"}).integer == 6);
+  });
+}
+
 TEST_CASE("damaged survivors give what is intact, and do not count as a majority", "[recover]") {
   with_cluster([](LostCluster& cluster) {
     cluster.answer(1, {"SET", "b", "new"});
