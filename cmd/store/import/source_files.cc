@@ -40,10 +40,9 @@ Result<std::vector<std::string>> files_of_manifest(const fs::path& manifest) {
 
 Result<size_t> read_unzipped(gzFile file, std::span<char> into) {
   const int count = ::gzread(file, into.data(), static_cast<unsigned>(into.size()));
-  if (count > 0) return count;
   int code = Z_OK;
-  ::gzerror(file, &code);
-  if (code == Z_OK) return 0;
+  ::gzerror(file, &code);  // also after data: zlib 1.3.2 forgets an early end at the next call
+  if (code == Z_OK) return count;
   return fail(ErrorCode::kCorrupt, code == Z_ERRNO       ? std::generic_category().message(errno)
                                    : code == Z_BUF_ERROR ? "the gzipped data ends too early"
                                                          : "the gzipped data is damaged");
