@@ -35,6 +35,7 @@ install_tool() {
     cmake) ln -sf "$home"/bin/{cmake,cpack,ctest} "$toolchain/bin" ;;
     node) ln -sf "$home"/bin/{node,npm} "$toolchain/bin" ;;
     g++)
+      rm -f "$home"/lib/lib{z,zstd}.so*  # programs would load these in place of Debian's, which serve the compiler, too
       # With Debian's C library and headers, in place of those that come with the compiler.
       for name in gcc cc g++ c++; do add_command "$name" "$home/bin/$HOSTTYPE-conda-linux-gnu-$name" --sysroot=/; done
       add_command clang++-22 /usr/bin/clang++-22 --start-no-unused-arguments "-Wl,-rpath,$home/lib" \
