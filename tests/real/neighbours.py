@@ -67,8 +67,11 @@ def volume_of_another_user(binary):
         return print("  volume_of_another_user needs root and setpriv")
     directory = harness.temporary_directory()
     os.chmod(directory, 0o755)
-    node = Node(shutil.copy(binary, directory), directory,
-                wrapper=["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"])
+    as_nobody = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
+    binary = shutil.copy(binary, directory)
+    if "error while loading shared libraries" in harness.run([*as_nobody, binary, "--version"]).stderr:
+        return print("  volume_of_another_user needs libraries that other users may read")
+    node = Node(binary, directory, wrapper=as_nobody)
     os.mkdir(node.data)
     os.chown(node.data, 0, NOBODY)
     for _ in "new", "mounted again":
