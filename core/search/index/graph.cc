@@ -40,9 +40,10 @@ using Node = hnswlib::tableint;
 // dozens of tiny graphs.
 template <class AnyNodes>
 void fit_locks(AnyNodes& nodes) {
-  if constexpr (requires { nodes.link_list_update_locks_; })
-    nodes.link_list_update_locks_ =
-        std::vector<std::mutex>(std::min(nodes.max_elements_, size_t{AnyNodes::max_update_element_locks}));
+  if constexpr (requires { nodes.link_list_update_locks_; }) {
+    using Locks = decltype(nodes.link_list_update_locks_);
+    nodes.link_list_update_locks_ = Locks(std::min(nodes.max_elements_, size_t{AnyNodes::max_update_element_locks}));
+  }
 }
 
 // One search. It waits mostly for memory. The library's own asks for one vector after the other, and cannot see
