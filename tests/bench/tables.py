@@ -48,9 +48,11 @@ def measured_commit(root: str = ROOT) -> str:
 
 
 def processors() -> str:
-    """Returns a text such as "2 cores of Intel Xeon @ 2.00GHz"."""
-    model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
-    name = re.sub(r"\((R|TM)\)| Processor", "", model[1]) if model else os.uname().machine
+    """Returns a text such as "2 cores of AMD EPYC, family 25, model 1". Virtual machines give generations one name."""
+    facts = dict(re.findall(r"^(.+?)\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE))
+    name = re.sub(r"\((R|TM)\)| Processor", "", facts.get("model name", os.uname().machine))
+    if "cpu family" in facts:
+        name += f", family {facts['cpu family']}, model {facts['model']}"
     return f"{len(os.sched_getaffinity(0))} cores of {name}"
 
 
