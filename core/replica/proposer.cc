@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/kv/internal.h"
 #include "core/kv/table/table.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/unit_budget.h"
@@ -55,9 +56,10 @@ void Proposer::propose(Call& call) {
   std::string payload = call.payload.empty() ? call.encoded() : std::string(call.payload);
   if (payload.size() > env_.tuning.long_request_bytes && !has_room_for_long(call))
     return refuse_call(call, raft_, kTooManyLongWrites);
-  // The shard map is read from entries that are not applied yet, so those of the meta group stay whole.
+  // The shard map is read from entries that are not applied yet, so its changes stay whole.
+  const auto changes_map = [](const Request* request) { return kv::map_command_of(request->args()).has_value(); };
   const bool is_staged =
-      kv::needs_staging(payload.size(), call.rules(), env_.tuning) && config_.group != shard::kMetaGroup;
+      kv::needs_staging(payload.size(), call.rules(), env_.tuning) && std::ranges::none_of(call.requests, changes_map);
   const int timeouts = timeouts_to_apply(call.requests, payload.size());
   const Result<raft::LogPosition> position = append_batch(std::move(payload), is_staged);
   if (!position) return refuse_call(call, raft_, position.error().message);

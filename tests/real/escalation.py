@@ -57,6 +57,24 @@ def an_escalation_keeps_within_the_memory(binary):
     require(max(peaks) <= 256, "each node stays within --max-memory")
 
 
+def a_commit_may_exceed_a_log_entry(binary):
+    """The meta group keeps the changes of an escalated transaction, however it has come to lock all shards."""
+    cluster = harness.Cluster(binary, shards=SHARDS, flags=[*FLAGS, "--max-memory", "2gb"]).start()
+    client = Client(cluster.ports[0])
+    keys, value = [f"key:{number}" for number in range(140_000)], "v" * 120
+    for node, megabytes in zip(cluster.nodes, (14, 20, 40)):  # more than an entry, and more than a frame
+        script = "redis.call('FLUSHALL') return redis.call('SET', KEYS[1], ARGV[1])"
+        require_equal(Client(node.port).call("EVAL", script, 1, A, "x" * megabytes * 2**20), "OK", "the long script")
+        require_equal(client.call("STRLEN", A), megabytes * 2**20, "the length of its value")
+    require_equal(client.call(*mset(keys, value)), "OK", "the long MSET")
+    cluster.kill()
+    cluster.start(seconds=60)
+    client = Client(cluster.ports[1])
+    eventually(lambda: client.attempt("DBSIZE"), lambda size: size == len(keys) + 1, "all keys after a restart")
+    require_equal(set(client.call("MGET", *keys[::100])), {value}, "their values")
+    require_equal(client.call("DEL", *keys, *keys[:10], "absent"), len(keys), "the deleted keys")
+
+
 def the_locks_end_with_their_node(binary):
     cluster = harness.Cluster(binary, shards=SHARDS).start()
     script = "redis.call('DBSIZE') for _, key in ipairs(KEYS) do redis.call('INCR', key) end for i = 1, 1e7 do end"
@@ -94,8 +112,8 @@ def a_silent_shard_holds_up_only_its_own_keys(binary):
     require(sum(is_written) >= SHARDS // 2, f"only the commands for one shard of three fail: {is_written}")
 
 
-CASES = [a_queue_and_escalations_take_turns, an_escalation_keeps_within_the_memory, the_locks_end_with_their_node,
-         a_silent_shard_holds_up_only_its_own_keys]
+CASES = [a_queue_and_escalations_take_turns, an_escalation_keeps_within_the_memory, a_commit_may_exceed_a_log_entry,
+         the_locks_end_with_their_node, a_silent_shard_holds_up_only_its_own_keys]
 
 
 def test(binary, names):

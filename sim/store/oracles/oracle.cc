@@ -4,11 +4,26 @@
 
 #include <algorithm>
 
+#include "core/kv/staging.h"
 #include "core/replica/replica.h"
 #include "sim/store/cluster/difference.h"
 #include "sim/world/memory_ledger.h"
 
 namespace mneme::sim {
+
+namespace {
+
+// With real sizes, such an entry would fit into neither a frame nor a record of the log. Changes of the map stay whole.
+bool is_undivided_request(const raft::Entry& entry, const Tuning& tuning) {
+  if (entry.kind != raft::EntryKind::kData) return false;
+  const auto batch = kv::BatchReader::open(*entry.payload);
+  const auto changes_map = [](const std::vector<std::string_view>& command) { return command[0] == "mneme.alter"; };
+  return batch && batch->header().origin.node && batch->part().empty() &&
+         kv::needs_staging(entry.payload_bytes(), batch->header().rules(), tuning) &&
+         std::ranges::none_of(commands_of(entry), changes_map);
+}
+
+}  // namespace
 
 void KvOracle::violate(GroupId group, std::string property, std::string summary) {
   if (found_ || !violated_) return;
@@ -231,6 +246,10 @@ void KvOracle::applied(NodeId node, GroupId group, const raft::Entry& logged, ui
     slot.deferred = deferred;
     if (const auto replica = replicas_[{node, group}].lock()) {
       const kv::Table& table = replica->machine().table();
+      if (is_undivided_request(logged, *table.tuning))
+        violate(group, "resources",
+                fmt::format("entry {} has a request of {} bytes that is not divided into parts", logged.index,
+                            logged.payload_bytes()));
       slot.has_locks = !table.commits.locks.all().empty();
       if (const kv::Lock* lock = table.commits.locks.of_shard()) slot.shard_lock = *lock;
       for (const auto& observe : after_first_apply) observe(node, group, entry, table);
