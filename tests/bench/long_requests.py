@@ -23,7 +23,8 @@ def requests(server: Server) -> Iterator[tuple[str, list[bytes]]]:
     yield "SADD of a million", [encoded(["SADD", "set", *(f"{i:048d}" for i in range(WORDS))])]
     yield "RESTORE of that", [encoded(("RESTORE", "copy", 0, server.call("DUMP", "set")))]
     yield "ZADD of 500,000", [encoded(["ZADD", "zset", *(w for i in range(WORDS // 2) for w in (i, digits()))])]
-    yield "MSET of 500,000", [encoded(["MSET", *(w for i in range(WORDS // 2) for w in (f"key:{i}", digits()))])]
+    # With values of 100 bytes, it would exceed the limit of writes across shards.
+    yield "MSET of 500,000", [encoded(["MSET", *(w for i in range(WORDS // 2) for w in (f"key:{i}", digits(80)))])]
     yield "DEL of a million", [encoded(["DEL", *(f"key:{i}" for i in range(WORDS))])]
     yield "MULTI of 300,000 SET", [*map(encoded, [
         ["MULTI"], *(("SET", f"{{tag}}{i}", digits(170)) for i in range(WORDS * 3 // 10)), ["EXEC"]])]

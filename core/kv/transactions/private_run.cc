@@ -65,13 +65,16 @@ class PrivateTable final : private Lane, private KeyCopies {
       value.install(table_, key);
       has_watched_key_changed_ |= value.has_changed();
       installed_.push_back(table_.contents.keys.record_of(key));
-      spend_outside_unit(kWorkOfVisit * value.fields());
+      spend_outside_unit(work_of_key() + kWorkOfVisit * value.fields());
       result_.is_slow = pauses_ == nullptr && table_.meter.total() > table_.tuning->slow_work;
       if (result_.is_slow) return;
     }
     for (const auto& [name, value] : fetched_.scripts) scripts_.set(name, value);
     before_unit_ = table_.journal.savepoint();
   }
+
+  // Of each pass over the fetched keys. It counts only if they are so many that the pass needs pauses.
+  uint64_t work_of_key() const { return fetched_.values.size() > limits::kMaxCommandArgs ? kWorkOfStep : 0; }
 
   void spend_outside_unit(uint64_t work) {
     table_.meter.spend_aside(work);
@@ -230,10 +233,11 @@ class PrivateTable final : private Lane, private KeyCopies {
   }
 
   // Before the changes are computed, which takes several times their size.
-  size_t least_changed_bytes() const {
+  size_t least_changed_bytes() {
     constexpr size_t kEncodedFieldBytes = 17;
     size_t bytes = 0;
     for (size_t at = 0; const auto& [name, value] : fetched_.values) {
+      spend_outside_unit(work_of_key());
       const Record* before = installed_[at++];
       const Record* after = table_.contents.keys.record_of(hashed(name));
       if (after == before || !is_key(after) || after->fields() == nullptr) continue;

@@ -51,6 +51,8 @@ class CommitAttempt {
 
   // Begins to lock the keys of the parts, and to fetch these. Only the first call may ask the primary for scripts.
   void want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts = {});
+  // Further parts for the last want(), which differ from all earlier ones.
+  void want_also(std::span<const kv::WantedPart> parts) { wanted_.insert(wanted_.end(), parts.begin(), parts.end()); }
   // Before want(): asks only for this key, so a refusal leaves no lock behind.
   void want_first(kv::WantedPart part) { wanted_.push_back(std::move(part)); }
   bool wants_more() const { return !wanted_.empty(); }

@@ -49,17 +49,23 @@ size_t count_units(std::span<Request* const> requests) {
 }
 
 std::vector<kv::WantedPart> named_parts(std::span<Request* const> requests) {
-  std::map<std::pair<std::string_view, uint8_t>, std::string_view> tokens;
-  for (const Request* request : requests) {
+  struct Mention {
+    std::pair<std::string_view, uint8_t> name;
+    const Request* request;
+  };
+  std::vector<Mention> mentions;
+  for (const Request* request : requests)
     kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
-      std::string_view& token = tokens[{key, request->meta.database}];
-      if (request->spec->is(kv::kInternal)) token = request->words.back();
+      mentions.push_back({{key, request->meta.database}, request});
     });
-  }
+  std::ranges::stable_sort(mentions, {}, &Mention::name);
   std::vector<kv::WantedPart> parts;
-  parts.reserve(tokens.size());
-  for (const auto& [name, token] : tokens)
-    parts.push_back({.database = name.second, .key = std::string(name.first), .token = std::string(token)});
+  parts.reserve(mentions.size());
+  for (const auto& [name, request] : mentions) {
+    if (parts.empty() || parts.back().key != name.first || parts.back().database != name.second)
+      parts.push_back({.database = name.second, .key = std::string(name.first)});
+    if (request->spec->is(kv::kInternal)) parts.back().token = request->words.back();
+  }
   return parts;
 }
 

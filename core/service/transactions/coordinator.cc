@@ -388,8 +388,9 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
   runnable.most_changed_bytes = memory_.most_changed_bytes();
 
   UnitScripts scripts(one.group.requests(), script_cache_, env_.tuning.eval_script_bytes);
-  one.attempt.want(one.unit.had_group() ? named_parts(one.group.requests()) : one.unit.parts, scripts.wanted());
-  if (const Answer gathered = gather(one); gathered != Answer::kTaken) return stop(one, gathered);
+  const auto of_group = one.unit.had_group() ? named_parts(one.group.requests()) : std::vector<kv::WantedPart>();
+  const Answer named = gather_named(one, one.unit.had_group() ? of_group : one.unit.parts, scripts.wanted());
+  if (named != Answer::kTaken) return stop(one, named);
   auto learnt =
       scripts.complete(one.attempt.fetched().scripts, calls_, map_.map(), one.unit.end_of_step(env_.clock.now()));
   if (!learnt) return stop(one, Answer::kBroken);
@@ -463,6 +464,21 @@ bool Coordinator::hold(Try& one, size_t result_bytes) {
   if (!one.open->share.hold(bytes, one.unit.budget)) return false;
   if (one.open->share.is_large()) give_room(one);
   return true;
+}
+
+// An escalated unit asks in portions. If it kept its node silent for an election timeout, the shards would end its
+// locks.
+Coordinator::Answer Coordinator::gather_named(Try& one, std::span<const kv::WantedPart> parts,
+                                              std::vector<kv::WantedScript> scripts) {
+  const auto next_portion = [&] {
+    const auto portion = parts.first(std::min(parts.size(), one.unit.escalates ? limits::kMaxCommandArgs : SIZE_MAX));
+    parts = parts.subspan(portion.size());
+    return portion;
+  };
+  one.attempt.want(std::ranges::to<std::vector>(next_portion()), std::move(scripts));
+  Answer answer = gather(one);
+  for (; answer == Answer::kTaken && !parts.empty(); answer = gather(one)) one.attempt.want_also(next_portion());
+  return answer;
 }
 
 // kWait, kAskAgain: the time for this step is over.

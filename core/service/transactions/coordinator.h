@@ -91,6 +91,7 @@ class Coordinator {
   Ending list_under_locks(Try& one);
   Ending make_attempt(Try& one);
   Answer ask(Try& one, Instant deadline);
+  Answer gather_named(Try& one, std::span<const kv::WantedPart> parts, std::vector<kv::WantedScript> scripts);
   Answer gather(Try& one);
   kv::PrivateResult run(Try& one);
   std::optional<Ending> add_answer(Try& one, kv::OutsideCall call);
