@@ -61,7 +61,7 @@ def a_commit_may_exceed_a_log_entry(binary):
     """The meta group keeps the changes of an escalated transaction, however it has come to lock all shards."""
     cluster = harness.Cluster(binary, shards=SHARDS, flags=[*FLAGS, "--max-memory", "2gb"]).start()
     client = Client(cluster.ports[0])
-    keys, value = [f"key:{number}" for number in range(140_000)], "v" * 120
+    keys, value = [f"many:{number}" for number in range(140_000)], "v" * 120
     for node, megabytes in zip(cluster.nodes, (14, 20, 40)):  # more than an entry, and more than a frame
         script = "redis.call('FLUSHALL') return redis.call('SET', KEYS[1], ARGV[1])"
         require_equal(Client(node.port).call("EVAL", script, 1, A, "x" * megabytes * 2**20), "OK", "the long script")
