@@ -40,6 +40,8 @@ def one_survivor_of_three(binary):
     third.kill()  # so the survivor takes part in every commit
     wait_until(lambda: set(Connection(survivor.port).ask_all([("SET", key, key, "EX", 1000) for key in KEYS]))
                == {b"+OK\r\n"}, 30, "all keys are written")
+    # The pipeline is a commit over both shards. One counts its keys only after the UNLOCK, for which reads wait.
+    require(has_all_keys(survivor), "all keys can be read")
     second.kill()
     operator = Operator(binary, survivor.port)
     wait_until(lambda: "mneme cluster recover" in str(operator.status()["wrong"]), 30, "status names the command")
