@@ -146,7 +146,7 @@ def run(command, seconds=300, accept=(0,), **options):
     process.returncode = os.waitstatus_to_exitcode(status)
     wall = time.monotonic() - begin
     if timer_fired:
-        raise Problem(f"{command[0]} took longer than {seconds} s")
+        raise Problem(f"{os.path.basename(command[0])} took longer than {seconds} s")
     if process.returncode not in accept:
         raise Problem(f"{' '.join(command[:6])} ended with {process.returncode}: {(errors[0] or out)[-500:]}")
     return out, wall, usage.ru_utime + usage.ru_stime, usage.ru_maxrss
