@@ -1,9 +1,9 @@
-"""Runs every command that has a key on cached values of two sizes, and finds those that cost much more than in Valkey.
+"""Runs every command that has a key on cached values of two sizes, and finds those that cost much more than in a peer.
 
-The values have 5,000 and 50,000 elements, or 200 KB and 2 MB. A case gets a row if it takes over three times Valkey's
-CPU time, or if its time grows over twice as fast with the size; `--only` also shows the others. A key's letter gives
-its type (`v` is a string, `p` a HyperLogLog, `x` a stream), and words in braces vary. The times are those of both
-sizes.
+The peer is Valkey, or Kvrocks for JSON. The values have 5,000 and 50,000 elements, or 200 KB and 2 MB. A case gets a
+row if it takes over three times the peer's CPU time, or if its time grows over twice as fast with the size; `--only`
+also shows the others. A key's letter gives its type (`v` is a string, `p` a HyperLogLog, `x` a stream, `j` a document),
+and words in braces vary. The times are those of both sizes.
 """
 import argparse
 import functools
@@ -13,6 +13,7 @@ import shutil
 import statistics
 from collections.abc import Iterator
 
+import documents
 from common import Figure, Problem, Report, Workspace, run
 from cpu_load import CONNECTIONS, Command, Server, compare_cpu, encoded
 from values import CHANCE, below, digits, filling, start_pair
@@ -21,6 +22,7 @@ SIZES = (5_000, 50_000)  # elements; a string has 40 bytes for each
 MOST_RATIO = 3
 MOST_GROWTH = 2
 TURNS = 5  # more would use up the smaller values
+MOST_KVROCKS_COMMANDS = 4  # in a turn; it parses the whole document for each
 
 # By the key that they use, which is made anew for each case that writes. Commands after "&" restore the value, and are
 # measured too. {r}: random, below the size; {i}: counts the calls; {n}: the size; {m}: the size less 200 a call.
@@ -65,6 +67,12 @@ CASES = {
         XREADGROUP GROUP g c COUNT 1 STREAMS x >; XACK x g {i}; XPENDING x g; XPENDING x g {r} + 10;
         XCLAIM x g c2 0 {i}; XAUTOCLAIM x g c2 0 {i} COUNT 10; XINFO STREAM x; XINFO GROUPS x; XINFO CONSUMERS x g;
         XGROUP CREATE x g2 0 & XGROUP DESTROY x g2""",
+    "j": """JSON.GET j $.o.m{r}; JSON.GET j $.a[{r}]; JSON.GET j; JSON.MGET j j2 $.o.m{r}; JSON.TYPE j $.o.m{r};
+        JSON.RESP j $.o.m{r}; JSON.OBJLEN j $.o; JSON.OBJKEYS j $.o; JSON.ARRLEN j $.a; JSON.ARRINDEX j $.a {r};
+        JSON.STRLEN j $.s; JSON.SET j $.o.m{r} {i}; JSON.SET j $.o.n{i} 1; JSON.MSET j $.o.m{r} 1 j2 $.o.m{r} 2;
+        JSON.MERGE j $.o.m{r} {i}; JSON.DEL j $.o.m{i}; JSON.FORGET j $.a[{i}]; JSON.CLEAR j $.o.m{r};
+        JSON.NUMINCRBY j $.a[{r}] 1; JSON.NUMMULTBY j $.a[{r}] 2; JSON.TOGGLE j $.b; JSON.STRAPPEND j $.s "{i}";
+        JSON.ARRAPPEND j $.a {i}; JSON.ARRINSERT j $.a {r} 1; JSON.ARRPOP j $.a; JSON.ARRTRIM j $.a 0 {m}""",
 }
 # Valkey lacks these, they only run other commands, or their cost does not depend on a value.
 WITHOUT_CASE = {"cas", "eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro", "restore-asking", "spublish",
@@ -81,6 +89,9 @@ def data(key: str, size: int) -> Iterator[Command]:
         yield from (("HSETEX", "t", "EX", 9000 + i, "FIELDS", 1, f"m{i}", i) for i in range(size))
     elif key == "g":
         yield from filling("GEOADD", "g", size, lambda i: [i % 250 / 50, i // 250 / 50, f"m{i}"])
+    elif key == "j":
+        text = json.dumps({"o": {f"m{i}": i for i in range(size)}, "a": list(range(size)), "s": "x" * size, "b": True})
+        yield from (("JSON.SET", name, "$", text) for name in ("j", "j2"))
     elif key == "x":
         yield from (("EVAL", FILL_STREAM, 1, "x", first) for first in range(0, size, 1000))
         yield "XGROUP", "CREATE", "x", "g", 0
@@ -123,27 +134,30 @@ def microseconds(servers: list[Server], key: str, case: str, size: int) -> tuple
     CHANCE.seed(case)
     connections = 1 if len(forms) > 1 or "XSETID" in case else CONNECTIONS
     for count in (4,) if "{m}" in case else (4, 32, 256):
+        counts = count, MOST_KVROCKS_COMMANDS if key == "j" else count
         commands = [encoded(command(i)) for i in range(count)]
         before = servers[0].cpu_seconds()
-        for server in servers:
-            server.send(commands, connections)
+        for server, own_count in zip(servers, counts, strict=True):
+            server.send(commands[:own_count], connections)
         if servers[0].cpu_seconds() > before + 0.004:
             break
-    times = compare_cpu(servers, command, (count, count), TURNS, connections=connections)
+    times = compare_cpu(servers, command, counts, TURNS, connections=connections)
     return statistics.mean(times.ours), statistics.mean(times.theirs)
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
-    if not shutil.which("valkey-server"):
-        return report.skip("growth", "valkey-server is not on PATH")
+    for program in ("valkey-server", "kvrocks"):
+        if not shutil.which(program):
+            return report.skip("growth", f"{program} is not on PATH")
     cases = [(key, " ".join(case.split())) for key, text in CASES.items() for case in text.split(";")]
     times: dict[str, list[float]] = {case: [] for _, case in cases if flags.only in case}
-    with Workspace() as space:
-        servers = start_pair(space, is_cached=True)
-        writes = check_commands(servers[0], [case for _, case in cases])
+    with Workspace() as space, Workspace() as json_space:
+        with_valkey, with_kvrocks = start_pair(space, is_cached=True), documents.start_pair(json_space)[0]
+        writes = check_commands(with_valkey[0], [case for _, case in cases])
         for size in SIZES:
             loaded = ""
             for key, case in (pair for pair in cases if pair[1] in times):
+                servers = with_kvrocks if key == "j" else with_valkey
                 for server in servers if loaded != key else []:
                     server.load(stored_data(key, size))
                 times[case] += microseconds(servers, key, case, size)
@@ -154,6 +168,7 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
         is_within = max(ratios) <= MOST_RATIO and ratios[1] <= max(MOST_GROWTH * ratios[0], 1)
         within += is_within
         if flags.only or not is_within:
-            report.add(Figure("growth", case, "x Valkey", max(ratios), MOST_RATIO, at_most=True, details={
+            unit = "x Kvrocks" if case.startswith("JSON.") else "x Valkey"
+            report.add(Figure("growth", case, unit, max(ratios), MOST_RATIO, at_most=True, details={
                 "ours us": f"{small:.1f}, {large:.1f}", "theirs us": f"{peer_small:.1f}, {peer_large:.1f}"}))
     report.add(Figure("growth", "cases within both bounds", "cases", within, len(times)))

@@ -67,7 +67,7 @@ PARTS = {
     "values": Part("Large values", values),
     "documents": Part("Documents and queries beside Kvrocks", documents),
     "vectors": Part("Nearest vectors", vectors),
-    "growth": Part("Commands that cost more than in Valkey", growth),
+    "growth": Part("Commands that cost more than in a peer", growth),
     "interfaces": Part("Each interface of a node", interfaces),
     "tools": Part("Each tool", tools),
     "cold": Part("Large values on disk", cold),
