@@ -18,7 +18,8 @@ def commit_to_write(flags: argparse.Namespace) -> str:
     """Returns the commit that --write measures. Raises Problem if the run could not renew whole tables."""
     if flags.scale != 1 or flags.quick or flags.only or os.environ.get("MNEME_BENCH_BINARY"):
         raise Problem("--write measures whole parts in this build: no --quick, --scale, --only or MNEME_BENCH_BINARY")
-    needs_kvrocks = not flags.parts or {"storage", "types", "values", "documents", "vectors"} & set(flags.parts)
+    with_kvrocks = {"storage", "types", "values", "documents", "vectors", "growth"}
+    needs_kvrocks = not flags.parts or with_kvrocks & set(flags.parts)
     for peer in ("valkey-server", "kvrocks") if needs_kvrocks else ("valkey-server",):
         if not shutil.which(peer):
             raise Problem(f"--write needs {peer} on PATH")
