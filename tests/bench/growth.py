@@ -3,7 +3,8 @@
 The peer is Valkey, or Kvrocks for JSON. The values have 5,000 and 50,000 elements, or 200 KB and 2 MB. A case gets a
 row if it takes over three times the peer's CPU time, or if its time grows over twice as fast with the size; `--only`
 also shows the others. A key's letter gives its type (`v` is a string, `p` a HyperLogLog, `x` a stream, `j` a document),
-and words in braces vary. The times are those of both sizes.
+and words in braces vary. The times are those of both sizes. Kvrocks takes milliseconds for each command, and so gets
+only four in a turn.
 """
 import argparse
 import functools
