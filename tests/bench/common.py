@@ -260,6 +260,15 @@ def wait_for(space, port):
     space.wait_until(f"a server on port {port}", lambda: ask(port, "SET", "ready", "1").startswith("+OK"))
 
 
+def make_leader(space: Workspace, node: Node, shard: int) -> None:
+    def leads() -> bool:
+        run([MNEME, "cluster", "transfer", str(shard), f"n{node.id}", "--node", node.address], accept=(0, 69))
+        status = json.loads(run([MNEME, "cluster", "status", "--json", "--node", node.address], accept=(0, 1))[0])
+        return any(one["group"] == shard and one["leader"] == node.id for one in status["shards"])
+
+    space.wait_until(f"n{node.id} as the leader of shard {shard}", leads)
+
+
 def start_node(space, name, *flags, binary=MNEME, **options):
     """Returns a single node that has taken a write. A later node with the same name has the same data."""
     node = Node(binary, name, space=space, flags=flags, **options)

@@ -17,7 +17,7 @@ import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from common import BUILD, MNEME, Figure, Node, Report, Workspace, ask, free_ports, run, wait_for
+from common import BUILD, MNEME, Figure, Node, Report, Workspace, ask, free_ports, make_leader, run, wait_for
 from three_nodes import GENERATOR, Servers, start_valkey
 
 TOOLS = os.path.join(BUILD, "tests", "bench")
@@ -65,7 +65,7 @@ def start_nodes(space: Workspace, place: Place) -> Servers:
         node.start()
     wait_for(space, ports[0])
     run([MNEME, "cluster", "init", "--node", nodes[0].address])
-    run([MNEME, "cluster", "transfer", "2", "--to", "n1", "--node", nodes[0].address], accept=(0, 2, 69))
+    make_leader(space, nodes[0], 2)
     return Servers(ports[0], [node.pid for node in nodes])
 
 

@@ -20,7 +20,7 @@ import time
 import urllib.request
 
 from common import MNEME, Cluster, Figure, Node, Report, Workspace, ask, free_ports, harness, redis_benchmark, run
-from common import wait_for
+from common import make_leader, wait_for
 
 VALUE_BYTES = 10_000
 CLIENTS = 8
@@ -179,8 +179,8 @@ def distant_follower(report, flags):
         for node in nodes:
             node.start()
         wait_for(space, ports[0])
-        for shard in "12":
-            run([MNEME, "cluster", "transfer", shard, "--to", "n1", "--node", nodes[0].address], accept=(0, 2, 69))
+        for shard in 1, 2:
+            make_leader(space, nodes[0], shard)
         ask(ports[0], "CONFIG", "SET", "max-data", "20mb", "maxmemory-policy", "allkeys-lru")
 
         def rate():
