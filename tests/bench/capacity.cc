@@ -4,10 +4,12 @@
 //
 // Each node has 16 connections with pipelines of 16. The costs are the nanoseconds that a node is busy for one unit of
 // each Count. Prints one line of JSON: for SET and GET, the counts of the busiest node for one command of the cluster.
+// With `slots`, a pipeline stays in one shard that its node leads, as those of `redis-benchmark --cluster` do.
 #include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <deque>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <numeric>
 #include <vector>
@@ -30,6 +32,7 @@ constexpr sim::WorldTime kUntilBalanced = 20 * kSecond;
 
 enum Count : uint8_t { kCalls, kClientBytes, kPeerBytes, kAppliedBytes, kCounts };  // calls: reads, writes and syncs
 using Counts = std::array<double, kCounts>;
+using KeysByShard = std::map<uint64_t, std::vector<std::string>>;
 
 // The network of one node. Counts what the node does, and keeps its machine busy for that when its ready
 // fibers have run. Paying after each fiber would make the world search among thousands of waiting ones.
@@ -161,8 +164,9 @@ class Trial {
     keys_.resize(static_cast<size_t>(nodes_) + 1);
     for (uint64_t number = 0; number < std::min<uint64_t>(kKeys, 500 * static_cast<uint64_t>(nodes_)); ++number) {
       std::string key = fmt::format("key:{:012}", number);
-      keys_[knows_slots_ ? map.shard(map.owner_of(slot_of(key)))->last_report.leader.value : 0].push_back(
-          std::move(key));
+      const auto shard = map.owner_of(slot_of(key));
+      auto& keys = knows_slots_ ? keys_[map.shard(shard)->last_report.leader.value][shard.value] : keys_[0][0];
+      keys.push_back(std::move(key));
     }
   }
 
@@ -192,11 +196,12 @@ class Trial {
   }
 
   Result<void> send_pipelines(Env& env, int64_t node, bool writes, int64_t rounds) {
-    const std::vector<std::string>& keys = keys_[knows_slots_ ? static_cast<size_t>(node) : 0];
-    if (keys.empty()) return {};
+    const KeysByShard& shards = keys_[knows_slots_ ? static_cast<size_t>(node) : 0];
+    if (shards.empty()) return {};
     const auto stream = TRY(env.network.connect({host(node), kPort}));
     const std::string value = writes ? fmt::format("${}\r\n{:v<{}}\r\n", kValueBytes, "", kValueBytes) : "";
     for (int64_t round = 0; round < rounds; ++round) {
+      const auto& keys = std::next(shards.begin(), static_cast<int64_t>(mix(++draws_) % shards.size()))->second;
       std::string text;
       for (int64_t i = 0; i < kPipeline; ++i)
         text += fmt::format("{}\r\n$16\r\n{}\r\n{}", writes ? "*3\r\n$3\r\nSET" : "*2\r\n$3\r\nGET",
@@ -229,7 +234,7 @@ class Trial {
   const Counts costs_;
   sim::World world_{1, {.latency_base_ns = 50'000, .latency_tail_ppm = 0}, nullptr};
   std::deque<Meter> meters_;
-  std::vector<std::vector<std::string>> keys_;  // by the node that leads their shard; for plain clients all at 0
+  std::vector<KeysByShard> keys_;  // by the node that leads their shard; for plain clients all at [0][0]
   uint64_t draws_ = 0;
   int64_t commands_ = 0;
   int64_t errors_ = 0;

@@ -1,7 +1,7 @@
 """Measures how much more load several nodes can carry than one.
 
 Every node has 16 connections of `redis-benchmark` with pipelines of 16, over 200,000 keys, and a shard has three
-replicas. The clients know no slots, except in the rows with *slots*.
+replicas. The clients know no slots, except in the rows with *slots*. There, each pipeline stays in one slot.
 
 All nodes share the cores of the machine, so their rates say little. Instead, a figure compares the CPU time that the
 busiest node takes for one command of the whole cluster with that of a single node. That is the most that a cluster with
