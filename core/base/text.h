@@ -24,11 +24,11 @@ namespace mneme {
   return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-// True if `text` equals `lower` when upper and lower case are treated as equal. `lower` must be in lower case.
-[[nodiscard]] constexpr bool equals_ignoring_case(std::string_view text, std::string_view lower) {
-  if (text.size() != lower.size()) return false;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (to_lower(text[i]) != lower[i]) return false;
+// True if the texts are equal when the upper and lower case of ASCII letters are treated as equal.
+[[nodiscard]] constexpr bool equals_ignoring_case(std::string_view a, std::string_view b) {
+  if (a.size() != b.size()) return false;
+  for (size_t i = 0; i < a.size(); ++i) {
+    if (to_lower(a[i]) != to_lower(b[i])) return false;
   }
   return true;
 }

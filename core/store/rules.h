@@ -17,8 +17,8 @@
 
 namespace mneme {
 
-inline constexpr uint32_t kClusterVersion = 6;  // the highest that this release supports
-// That of the last release. Nodes talk to no older ones, and serve only once their shard map has this version.
+inline constexpr uint32_t kClusterVersion = 7;  // the highest that this release supports
+// Nodes talk to no node with a lower version, and serve only once their shard map has this one.
 inline constexpr uint32_t kLeastPeerClusterVersion = 5;
 
 struct Rules {
@@ -77,6 +77,12 @@ struct Rules {
   // After a blocking pop that finds nothing, an entry leaves out the client's later commands.
   bool pops_in_batches = version >= 6;
   bool documents = version >= 6;  // RESTORE and backups may have JSON documents
+
+  bool scans_for_documents = version >= 7;  // SCAN finds them with the option TYPE
+  bool redis_8_paths = version >= 7;        // JSON paths and their filters select what Redis 8 selects
+  bool portable_patterns = version >= 7;    // regular expressions in paths are a fixed subset of RE2's
+  bool full_charges = version >= 7;         // the meter counts the memory and work that earlier versions left out
+  bool search_rounds = version >= 7;        // a search asks several shards in rounds (core/search/query/rounds.h)
 
   // `needed`: as a row of the command table names it.
   constexpr bool has_commands_of(uint32_t needed) const { return version >= needed; }

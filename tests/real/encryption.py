@@ -164,7 +164,7 @@ def old_nodes_are_accepted_until_version_6(binary):
         node.command = node.command[:-2]
         node.start()
     for node in nodes:
-        wait_until(lambda: node.info().get("cluster_version") == "6", 60, "the cluster has version 6")
+        wait_until(lambda: node.info().get("cluster_version") == "7", 60, "the cluster has version 7")
         require("upgrade it" in (answer_to_old_node(node.port) or ""), "a node that cannot encrypt is refused")
     for node in nodes:
         node.kill()

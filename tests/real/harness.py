@@ -27,7 +27,7 @@ SKIPPED = 77  # ctest: SKIP_RETURN_CODE
 SECONDS_FOR_LOAD = 300  # added to the time limit of a whole test, because other tests share the machine
 LOOPBACK = "127.0.0.1"
 FIRST_SHARD = 2  # group 1 holds the shard map
-CLUSTER_VERSION = 6  # kClusterVersion of core/store/rules.h
+CLUSTER_VERSION = 7  # kClusterVersion of core/store/rules.h
 
 # The cluster secret of all nodes that a test starts without --secret-file.
 os.environ["MNEME_SECRET"] = "what-the-nodes-of-these-tests-know"

@@ -102,6 +102,7 @@ class ScanPage {
     --options_.count;
     listing_.note(entry);
     if (options_.type && !equals_ignoring_case(*options_.type, type_name(entry.value.kind))) return;
+    if (options_.type && type_of(entry.value.kind) == Type::kDocument && !listing_.rules->scans_for_documents) return;
     if (options_.pattern == "*" || listing_.matches(options_.pattern, entry.key, glob_)) keys_.add(entry.key);
   }
 

@@ -17,6 +17,7 @@
 #include "core/shard/slot_set.h"
 #include "core/storage/pace.h"
 #include "core/storage/version.h"
+#include "core/store/rules.h"
 #include "core/store/tuning.h"
 
 namespace mneme::kv {
@@ -34,6 +35,7 @@ struct Listing {
   storage::Pace pace;
   std::optional<Error> error;
   const Tuning* tuning = &kRealTuning;
+  const Rules* rules = &kNewestRules;
   // The work (core/kv/work.h) so far, which is the same on all replicas. Beyond `most_work` the functions find no more
   // keys, and the reply must be discarded.
   uint64_t work = 0;

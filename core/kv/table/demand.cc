@@ -107,6 +107,7 @@ Demand::ListCommand Demand::ListCommand::of(Table& table, const CommandSpec& spe
                   .first_expiry_ms = table.contents.expiries.first_ms(),
                   .keys = keys,
                   .tuning = table.tuning,
+                  .rules = table.rules,
                   .index = table.last_index(),
                   .shard_bytes = table.totals().bytes,
                   .layout = table.shard != nullptr ? shard::layout_of(table.shard->slots_epoch) : 0};

@@ -13,7 +13,7 @@ namespace mneme::sim {
 
 namespace {
 
-static_assert(kClusterVersion == 6, "name the commands of the new version in this class");
+static_assert(kClusterVersion == 7, "name the commands of the new version in this class");
 
 class KvUpgrade final : public RunPart {
  public:
