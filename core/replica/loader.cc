@@ -28,19 +28,28 @@ Loader::Loader(Env& env, std::function<void()> loaded)
       loaded_(std::move(loaded)),
       keys_{.most_fibers = env.tuning.loaders},
       listings_{.most_fibers = std::max<size_t>(env.tuning.loaders / 4, 1)},
+      searches_{.most_fibers = 8 * env.tuning.loaders},
       large_(env.scheduler, 1) {}
 
 void Loader::start(fiber::Scope& scope) {
   scope_ = &scope;
   add_fiber(keys_);
   add_fiber(listings_);
+  add_fiber(searches_);
+}
+
+Loader::Queue& Loader::queue_for(const Task& task) {
+  const auto* listings = std::get_if<kv::Demand::Listings>(&task.job);
+  if (listings == nullptr) return keys_;
+  return listings->front().is_search ? searches_ : listings_;
 }
 
 void Loader::load(const std::shared_ptr<kv::Demand>& demand, const std::shared_ptr<kv::StateMachine>& machine,
                   const std::function<void()>& done) {
   for (kv::Demand::Job& job : demand->take_jobs()) {
-    Queue& queue = std::holds_alternative<kv::Demand::Listings>(job) ? listings_ : keys_;
-    queue.tasks.push_back({demand, machine, std::move(job), done});
+    Task task{demand, machine, std::move(job), done};
+    Queue& queue = queue_for(task);
+    queue.tasks.push_back(std::move(task));
     ++demand->running;
     add_fiber(queue);
   }
@@ -50,7 +59,8 @@ void Loader::load(const std::shared_ptr<kv::Demand>& demand, const std::shared_p
 void Loader::add_fiber(Queue& queue) {
   if (scope_ == nullptr || queue.tasks.empty() || queue.has_new_fiber || queue.fibers == queue.most_fibers) return;
   const kv::Cache& cache = *queue.tasks.front().machine->table().cache();
-  if (queue.fibers * 2 * cache.longest.entry > loading_bytes(cache)) return;  // a block, and the record made of it
+  // A fiber holds a block, and the record made of it. A search reserves that memory by itself.
+  if (&queue != &searches_ && queue.fibers * 2 * cache.longest.entry > loading_bytes(cache)) return;
   queue.has_new_fiber = true;
   ++queue.fibers;
   scope_->spawn("loader", [this, &queue] { return work(queue); });

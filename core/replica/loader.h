@@ -2,7 +2,8 @@
 // the commands about all keys.
 //
 // Jobs run in fibers that exist only while there is work, so that reads from the disk overlap. Commands about all keys
-// have fibers of their own, because they may take minutes and must not delay the loading of keys.
+// have fibers of their own, because they may take minutes and must not delay the loading of keys. So have
+// searches, which share the processor and the memory by rules of their own (core/search/search_queue.h).
 #pragma once
 
 #include <functional>
@@ -31,7 +32,7 @@ class Loader {
   // skipped. After a job has failed, `done` comes with a pause, and the unit will miss again. Does not suspend.
   void load(const std::shared_ptr<kv::Demand>& demand, const std::shared_ptr<kv::StateMachine>& machine,
             const std::function<void()>& done);
-  size_t fibers() const { return keys_.fibers + listings_.fibers; }
+  size_t fibers() const { return keys_.fibers + listings_.fibers + searches_.fibers; }
   bool has_large_job() const { return has_large_job_; }
 
  private:
@@ -43,6 +44,7 @@ class Loader {
     std::list<Task> tasks;
   };
 
+  Queue& queue_for(const Task& task);
   void add_fiber(Queue& queue);
   Result<void> work(Queue& queue);
   Result<void> run(Task& task, storage::Pace& pace);
@@ -53,6 +55,7 @@ class Loader {
   fiber::Scope* scope_ = nullptr;
   Queue keys_;
   Queue listings_;
+  Queue searches_;
   fiber::Semaphore large_;  // held while a large collection is loaded
   // By the hash of a key whose elements are being loaded: other tasks for it. Each would build the collection again.
   std::map<uint64_t, std::vector<Task>> followers_;

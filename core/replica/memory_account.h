@@ -30,15 +30,16 @@ enum class Consumer : uint8_t {
   kTransactions,
   kPeers,
   kUpkeep,
-  kIndexes
+  kIndexes,
+  kSearches
 };
 
 class MemoryAccount {
  public:
   // As INFO and the metrics show the consumers.
-  static constexpr std::array<std::string_view, 12> kNames{"cache",        "logs",    "sessions",      "scripts",
-                                                           "requests",     "replies", "subscriptions", "tracking",
-                                                           "transactions", "peers",   "upkeep",        "indexes"};
+  static constexpr std::array<std::string_view, 13> kNames{
+      "cache",    "logs",         "sessions", "scripts", "requests", "replies", "subscriptions",
+      "tracking", "transactions", "peers",    "upkeep",  "indexes",  "searches"};
 
   size_t budget = 0;  // 0: none
 

@@ -115,7 +115,7 @@ Demand::ListCommand Demand::ListCommand::of(Table& table, const CommandSpec& spe
     if (keyspace.totals.keys > 0) listing.used_spaces.push_back(keyspace.space);
   const bool searches = spec.is(kSearches) && !table.clock.in_entry() && table.cache()->begin_search;
   Cache::Search function = searches ? table.cache()->begin_search(table, args) : std::get<ListFunction>(spec.execute);
-  return {position, std::move(function), {args.begin(), args.end()}, std::move(listing)};
+  return {position, std::move(function), {args.begin(), args.end()}, std::move(listing), searches};
 }
 
 Demand::~Demand() { release(); }

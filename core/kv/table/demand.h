@@ -33,6 +33,7 @@ class Demand {
     Cache::Search function;  // a ListFunction, unless the command has kSearches
     std::vector<std::string> words;
     Listing listing;
+    bool is_search = false;
 
     // For the keys of table.database as they are now. `now_ms`, `pick`: see Reading (core/kv/table/reading.h).
     static ListCommand of(Table& table, const CommandSpec& spec, Args args, size_t position, int64_t now_ms,
