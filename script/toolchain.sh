@@ -5,14 +5,14 @@ toolchain=${BASH_SOURCE[0]%toolchain.sh}
 toolchain=$(cd "${toolchain:-.}/.." && pwd)/build/toolchain
 [[ :$PATH: == *":$toolchain/bin:"* ]] || PATH=$toolchain/bin:$PATH
 
-declare -A tool_versions=([g++]=16 [cmake]=4.4 [node]=26)
+declare -A tool_versions=([g++]=16 [clang]=22 [cmake]=4.4 [node]=26)
 declare -A tool_packages=([g++]=gxx_impl_linux-64 [cmake]=cmake [node]=nodejs)
 [ "$HOSTTYPE" = x86_64 ] || tool_packages[g++]=gxx_impl_linux-$HOSTTYPE
 
-# usage: is_recent PROGRAM
+# usage: is_recent TOOL [COMMAND...]    the command is the tool's name by default
 is_recent() {
-  local said major minor
-  said=$("$1" --version 2>/dev/null) && [[ ${said%%$'\n'*} =~ (\)\ |version\ |^v)([0-9]+)\.([0-9]+) ]] || return 1
+  local said major minor command=("${@:2}")
+  said=$("${command[@]:-$1}" --version 2>/dev/null) && [[ ${said%%$'\n'*} =~ (\)\ |version\ |^v)([0-9]+)\.([0-9]+) ]] || return 1
   IFS=. read -r major minor <<<"${tool_versions[$1]}"
   ((BASH_REMATCH[2] * 1000 + BASH_REMATCH[3] >= major * 1000 + ${minor:-0}))
 }
