@@ -5,7 +5,7 @@ usage: package.py BUILD_FOLDER [--full]
 
 Builds and runs the project with the installed package and GCC. With FetchContent and Clang, compiles only the project's
 headers and one of Mneme's libraries. --full builds and runs all four combinations, each with the examples of release
-bb8e799 and the server of replicated_log.cc. That compiles the library twice.
+d3d1687 and the server of replicated_log.cc. That compiles the library twice.
 """
 import json
 import os
@@ -18,7 +18,7 @@ import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCE = HERE.parent.parent
-RELEASE = "bb8e799"
+RELEASE = "d3d1687"
 RELEASED_EXAMPLES = {"quorum": "write_back=0", "lease": "fencing=0", "sqlite": "synchronous=0"}  # with their bugs
 OWN_FLAGS = {"-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wconversion", "-Werror"}
 OBJECTS = ["CMakeFiles/all_headers.dir/all_headers.cc.o", "CMakeFiles/server.dir/server.cc.o"]

@@ -104,7 +104,7 @@ def opens_whole(binary, library, archive):
 def test(binary, arguments):
     reserve_addresses()
     archives = sorted(GOLDEN.glob("*/*.tar.xz"))
-    require(len(archives) >= 10, "the golden directories exist")
+    require(len(archives) >= 12, "the golden directories exist")
     for archive in archives:
         print(archive.relative_to(GOLDEN), flush=True)
         opens_whole(binary, arguments[0], archive)

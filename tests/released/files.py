@@ -7,6 +7,7 @@ A case may pass or fail, because runs change from release to release. But each v
 `corpus add` shows that, because it writes the case that it has run.
 """
 import json
+import os
 import pathlib
 import shutil
 import subprocess
@@ -39,6 +40,9 @@ def has_all_words(lines, released):
 
 def case_opens_whole(path, folder):
     done = run("replay", path)
+    lacks_guests = "stock programs need" in done.stderr or "only on x86-64" in done.stderr
+    if lacks_guests and os.environ.get("MNEME_TEST_GUESTS") != "required":
+        return print(f"not tested: {path.name}, because this machine cannot run guests")
     require(done.returncode in (VIOLATED, NOT_REPRODUCED), "the case runs", done)
     done = run("corpus", "add", "--no-shrink", path, "--dir", folder)
     require(done.returncode == 0, "the case can be kept", done)
@@ -64,7 +68,7 @@ def history_opens_whole(path):
 
 def main():
     cases, histories = sorted(GOLDEN.glob("*/*.case")), sorted(GOLDEN.glob("*/*.jsonl"))
-    assert len(cases) >= 6 and len(histories) >= 3, "the golden files exist"
+    assert len(cases) >= 10 and len(histories) >= 3, "the golden files exist"
     for path in cases:
         with tempfile.TemporaryDirectory() as folder:
             case_opens_whole(path, pathlib.Path(folder))

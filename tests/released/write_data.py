@@ -9,10 +9,10 @@ The archive has the directories n1, n2..., a backup of them, and contents.json, 
     keys         by key in hex: the value's SHA-256, and "expires_at" (Unix time) if the key has a time to live
     sessions     the last command of each session: id, sequence number, the key that it increments, and its reply
     other_keys   in hex: the keys of database 0 that are not in `keys`
-    dialogue     commands that read all data types, scripts and users, each with the SHA-256 of its reply
+    dialogue     commands that read all data types, indexes, scripts and users, each with the SHA-256 of its reply
 
 Some of each are in checkpoints from before a reshard and a split, some in checkpoints from after them, and some only in
-the log. The last node ends by a kill.
+the log. The last node ends by a kill. A single node keeps one shard, where a replay runs every script again.
 """
 import glob
 import hashlib
@@ -34,6 +34,10 @@ HAS_DEADLINE = "return redis.call('HTTL', KEYS[1], 'FIELDS', 1, 2)[1] > 0"
 LIBRARY = """#!lua name=NAME
 redis.register_function('NAME', function(keys) for _, key in ipairs(keys) do redis.call('INCR', key) end end)"""
 RULE = "together:"
+SCAN_SCRIPT = """local documents = redis.call('SCAN', 0, 'COUNT', 100000, 'TYPE', 'ReJSON-RL')[2]
+return redis.call('RPUSH', KEYS[1], #documents, unpack(documents))"""
+LETTERS = r'$.words[?(@ =~ "^\\pL+$")]'
+NEAREST = "*=>[KNN 3 @at $v AS distance]"
 
 
 class Writer:
@@ -72,6 +76,7 @@ class Writer:
         self.write_scripts_and_users(prefix.decode())
         self.write_pages_and_timed_fields(prefix.decode())
         self.write_over_shards(prefix.decode())
+        self.write_documents_and_indexes(prefix.decode())
 
     def run(self, *commands: list[object]) -> None:
         for reply in self.connection.ask_all(commands):
@@ -129,6 +134,50 @@ class Writer:
             self.note(key.encode(), b"2")
         self.reads.append(["FUNCTION", "LIST", "LIBRARYNAME", prefix, "WITHCODE"])
 
+    def write_documents_and_indexes(self, prefix: str) -> None:
+        vector = ["6", "TYPE", "FLOAT32", "DIM", 2, "DISTANCE_METRIC", "L2"]
+        self.run(["FT.CREATE", f"{prefix}:hashes", "PREFIX", 1, f"{prefix}:hash:", "SCHEMA", "title", "TEXT", "WEIGHT",
+                  2, "tags", "TAG", "n", "NUMERIC", "SORTABLE", "at", "VECTOR", "FLAT", *vector],
+                 ["FT.CREATE", f"{prefix}:documents", "ON", "JSON", "PREFIX", 1, f"{prefix}:document:", "SCHEMA",
+                  "$.title", "AS", "title", "TEXT", "$.tags[*]", "AS", "tags", "TAG", "$.n", "AS", "n", "NUMERIC",
+                  "$.at", "AS", "at", "VECTOR", "HNSW", *vector],
+                 ["FT.CREATE", f"{prefix}:dropped", "SCHEMA", "title", "TEXT"], ["FT.DROPINDEX", f"{prefix}:dropped"])
+        for n, title in enumerate(["red foxes", "a running fox", "green tea", "the runner", "tea for foxes"]):
+            tags, key = ["all", "odd" if n % 2 else "even"], f"{prefix}:document:{n}"
+            at = "ABCDE"[n] * 8  # two floats, as bytes
+            self.run(["HSET", f"{prefix}:hash:{n}", "title", title, "tags", ",".join(tags), "n", n, "at", at],
+                     ["JSON.SET", key, "$", json.dumps({"title": title, "tags": tags, "n": 0, "at": [5 * n, 0.5]})],
+                     ["JSON.NUMINCRBY", key, "$.n", n])
+            self.read_later("HGETALL", f"{prefix}:hash:{n}")
+            self.read_later("JSON.GET", key)
+        for index in f"{prefix}:hashes", f"{prefix}:documents":
+            self.reads += [["FT.SEARCH", index, query, "SORTBY", "n", "RETURN", 1, "title"]
+                           for query in ("fox", "@tags:{odd}", "@n:[2 3]")]
+            self.reads.append(["FT.SEARCH", index, NEAREST, "PARAMS", 2, "v", "AAAAAAAA", "NOCONTENT", "DIALECT", 2])
+        large = f"{prefix}:large document"  # in several pieces
+        self.run(["JSON.SET", large, "$", json.dumps({f"list {n}": ["\u00e9" * 50] * 100 for n in range(20)})],
+                 ["JSON.ARRAPPEND", large, '$["list 7"]', "1.50", "null"], ["JSON.DEL", large, '$["list 3"]'])
+        self.read_later("JSON.GET", large)
+
+    def write_what_version_7_changes(self) -> None:
+        """These commands have other results in cluster version 7, so their entries must replay by their own version."""
+        ask = self.connection.require
+        self.run(["JSON.SET", "old:filtered", "$", '[{"tags":["keep","new"]},{"tags":["keep"]}]'],
+                 ["JSON.SET", "old:written", "$", '{"words":["\\u00e9t\\u00e9","42","a1"]}'],
+                 ["JSON.SET", "old:indexed", "$", '{"words":["\\u00e9t\\u00e9","42"]}'],
+                 ["FT.CREATE", "old", "ON", "JSON", "PREFIX", 1, "old:indexed", "SCHEMA",
+                  LETTERS, "AS", "words", "TAG"])
+        ask(b":1", "JSON.DEL", "old:filtered", '$[?(@.tags[*]!="keep")]')
+        ask(b"+OK", "JSON.SET", "old:written", LETTERS, '"letters"')
+        ask(b":1", "JSON.DEL", "old:written", '$.words[?(@ =~ "(?P<n>a)")]')
+        ask(b":1", "EVAL", SCAN_SCRIPT, 1, "old:scanned")
+        for key in "old:filtered", "old:written", "old:indexed":
+            self.read_later("JSON.GET", key)
+        self.read_later("LRANGE", "old:scanned", 0, -1)
+        for count, tag in (1, "\u00e9t\u00e9"), (0, "42"):
+            self.reads.append(["FT.SEARCH", "old", f"@words:{{{tag}}}", "NOCONTENT"])
+            ask(b"*%d\r\n:%d" % (count + 1, count), *self.reads[-1])
+
     def dialogue(self) -> list[tuple[list[object], str]]:
         self.run(*self.reads)
         return [(words, hashlib.sha256(self.connection.ask(*words)).hexdigest()) for words in self.reads]
@@ -182,7 +231,7 @@ def write(binary: str, arguments: list[str]) -> None:
     writer.force_checkpoints()
     writer.run(["CONFIG", "SET", "maxmemory-policy", "volatile-lru", "max-data", "1gb"])
     writer.reads += [["CONFIG", "GET", "maxmemory-policy"], ["CONFIG", "GET", "max-data"]]
-    nodes.cluster("reshard", "--shards", "2", "--together", RULE + "*:", "--together", "other:")
+    nodes.cluster("reshard", "--shards", str(min(count, 2)), "--together", RULE + "*:", "--together", "other:")
     writer.sessions.clear()  # a reshard ends them
     if count > 1:
         nodes.cluster("split", str(json.loads(nodes.cluster("status", "--json"))["shards"][1]["group"]))
@@ -190,10 +239,14 @@ def write(binary: str, arguments: list[str]) -> None:
     writer.force_checkpoints()
     writer.write_all_kinds(b"last")
     time.sleep(2)  # until the checkpoints are complete
+    last_checkpoints = sorted(glob.glob(f"{folder}/n{count}/group-*/checkpoint-*"))
+    writer.write_what_version_7_changes()
     shards = len(json.loads(nodes.cluster("status", "--json"))["shards"])  # with the meta group
     dialogue = writer.dialogue()
     nodes.nodes[-1].process.kill()
     nodes.terminate()
+    harness.require(sorted(glob.glob(f"{folder}/n{count}/group-*/checkpoint-*")) == last_checkpoints,
+                    "the last node has the last writes only in its log")
     for node in range(1, count + 1):
         checkpoints = {os.path.dirname(path) for path in glob.glob(f"{folder}/n{node}/group-*/checkpoint-*")}
         harness.require(len(checkpoints) >= shards - 1, f"node {node} has checkpoints of all shards: {checkpoints}")
