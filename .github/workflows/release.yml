@@ -24,7 +24,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3  # with which script/bootstrap fetches GCC, CMake and Node.js
       - run: script/release
       - name: The tag names the program's version
-        run: build/release/mneme --version | grep -F "mneme ${GITHUB_REF_NAME#v} ("
+        run: build/profiled/mneme --version | grep -F "mneme ${GITHUB_REF_NAME#v} ("
       - uses: actions/upload-artifact@v7
         with: {name: release, path: build/dist, if-no-files-found: error}
 
