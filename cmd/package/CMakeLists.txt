@@ -36,10 +36,8 @@ file(WRITE ${doc}/changelog "mneme (${CPACK_PACKAGE_VERSION}) unstable; urgency=
                             "  * NEWS.gz lists the changes.\n\n -- ${CPACK_PACKAGE_CONTACT}  ${date}\n")
 run(gzip -9n ${doc}/NEWS ${doc}/changelog)
 file(COPY_FILE ${root}/LICENSE ${doc}/copyright)
-foreach(library liblua5.1-0-dev libcli11-dev libxxhash-dev nlohmann-json3-dev)
-  file(READ /usr/share/doc/${library}/copyright notice)
-  file(APPEND ${doc}/copyright "\n\n=== The program contains code of ${library}, under these terms:\n\n${notice}")
-endforeach()
+run(python3 -B ${root}/script/notices.py ${BINARY})
+file(APPEND ${doc}/copyright "${output}")
 file(APPEND ${doc}/copyright "\n\n=== lib/mneme has libstdc++ and libgcc_s of GCC, under the GNU GPL, version 3 "
                              "(/usr/share/common-licenses/GPL-3),\nwith the GCC Runtime Library Exception 3.1.\n")
 

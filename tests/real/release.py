@@ -74,6 +74,9 @@ def make_release(binary: str) -> Path:
     require(first == second, f"the same binary gives the same files:\n{first}{second}")
     checked = output("env", "-C", folders[0], "LC_ALL=C", "sha256sum", "--check", "SHA256SUMS")
     require(checked.count(": OK") == 3, f"SHA256SUMS lists the three files: {checked}")
+    patterns = re.findall(r"mneme-\*[\w*.-]+", (SOURCE / ".github/workflows/release.yml").read_text())
+    require(patterns and all(len(list(folders[0].glob(pattern))) == 1 for pattern in patterns),
+            f"the workflow finds its files: {patterns}")
     return folders[0]
 
 
@@ -108,7 +111,7 @@ def guests_run(root: BareRoot, image: Path) -> None:
         require(report["passed"] == 1, f"{scenario} passes: {report}")
 
 
-def archive_runs_anywhere(root: BareRoot, archive: Path) -> None:
+def archive_runs_anywhere(root: BareRoot, archive: Path, binary: str) -> None:
     shutil.rmtree(root.path / "usr/local")
     folder = root.path / "opt/any folder"
     folder.mkdir(parents=True)
@@ -128,6 +131,8 @@ def archive_runs_anywhere(root: BareRoot, archive: Path) -> None:
         notices = list((folder / "share/doc/mneme/libraries").glob(f"{library.split('.')[0]}*.copyright"))
         require((folder / "lib/mneme" / library).exists() and notices, f"the archive has {library} and its licence")
     manual = folder / "share/doc/mneme"
+    notices = output("python3", "-B", SOURCE / "script/notices.py", binary)
+    require(notices in (manual / "copyright").read_text(), "the archive has the notices of the code in the program")
     for page in manual / "README.md", *manual.rglob("*.md"):
         for link in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text()):
             require((page.parent / link).exists(), f"the archive has {link}, to which {page.name} links")
@@ -147,7 +152,7 @@ def test(binary: str, arguments: list[str]) -> str | None:
     has_namespaces = subprocess.run(["setpriv", "--reuid=6399", "unshare", "--user", "true"]).returncode == 0
     if has_namespaces or os.environ.get("MNEME_TEST_GUESTS") == "required":
         guests_run(root, image)
-    archive_runs_anywhere(root, archive)
+    archive_runs_anywhere(root, archive, binary)
     return None
 
 
