@@ -92,6 +92,10 @@ Result<void> Sender::send_index(const kv::indexes::Definition& index) {
   if (created) return {};
   const protocol::Reply listed = TRY(cluster_.execute(client::Commands().add({"SELECT", "0"}).add({"FT._LIST"})));
   if (std::ranges::contains(listed.elements, index.name, &protocol::Reply::text)) return {};
+  // An earlier release may have admitted a path that FT.CREATE refuses.
+  words[0] = "INDEX";
+  words.insert(words.begin(), "MNEME.RESTORE");
+  if (cluster_.execute(client::Commands().add({"SELECT", "0"}).add(words))) return {};
   return std::unexpected(created.error());
 }
 

@@ -66,6 +66,7 @@ target_compile_definitions(fuzz_commands PRIVATE MNEME_SOURCE_DIR="${CMAKE_SOURC
 mneme_fuzz_target(fuzz_payload ${payload_runs} LIBRARIES mneme_kv mneme_protocol)
 mneme_fuzz_target(fuzz_commits ${case_runs} LIBRARIES mneme_kv mneme_protocol)
 mneme_fuzz_target(fuzz_json ${peer_runs} LIBRARIES mneme_kv mneme_protocol)
+mneme_fuzz_target(fuzz_pattern ${input_runs} LIBRARIES mneme_kv)
 mneme_fuzz_target(fuzz_query ${input_runs} LIBRARIES mneme_search)
 mneme_fuzz_target(fuzz_page ${peer_runs} LIBRARIES mneme_kv)
 mneme_fuzz_target(fuzz_sorted_file ${sorted_file_runs} LIBRARIES mneme_storage)

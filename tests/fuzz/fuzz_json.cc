@@ -15,7 +15,7 @@ void check_matches(std::string_view text, const json::Path& path, bool is_well_f
   const Meter::Attempt attempt(meter, {.budget = {.work = 10'000'000, .bytes = 10'000'000}});
   const json::Document document(meter);
   try {
-    for (const json::Match& match : json::select(path.segments, document, text)) {
+    for (const json::Match& match : json::select(path.segments, *path.rules, document, text)) {
       const std::string printed = document.printed(match.value);
       if (!is_well_formed) continue;
       json::Text value = text;
@@ -24,6 +24,8 @@ void check_matches(std::string_view text, const json::Path& path, bool is_well_f
       require(value == printed, "a match lies at its location");
       require(document.equal(value, printed), "a value equals itself");
     }
+  } catch (const json::UnsupportedSelection& stop) {
+    require(stop.error.message.contains("is not supported"), "a refusal names its cause");
   } catch (const Meter::Stop&) {
     require(meter.exceeded() != Meter::Limit::kNone, "only a limit stops a selection");
   }
@@ -37,7 +39,12 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view source = bytes.substr(0, bytes.rfind('\n'));
   const auto parsed = json::parse(source);
   if (parsed) {
-    const auto again = json::parse(json::spaced(parsed->text, {" ", "\n", " "}, SIZE_MAX));
+    constexpr json::Spacing kSpacing{" ", "\n", " "};
+    Meter unlimited;
+    const size_t spaced_size = json::spaced_size(parsed->text, kSpacing, SIZE_MAX, unlimited);
+    const std::string spaced = json::spaced(parsed->text, kSpacing, spaced_size, unlimited);
+    require(spaced.size() == spaced_size, "the size of spaced text is known in advance");
+    const auto again = json::parse(spaced);
     require(again && again->text == parsed->text && again->depth <= parsed->depth, "printed text is read back");
   }
   if (const auto path = json::parse_path(bytes.substr(std::min(source.size() + 1, size))))

@@ -48,8 +48,16 @@ void Run::append(std::string& directory, uint64_t piece, std::span<const Member>
     if (!member.name.empty()) Writer(directory).u16(hash_of_name(member.name));
 }
 
-Document::Document(const CollectionView& pieces, Meter& meter)
-    : Document([&pieces](uint64_t number) { return pieces.find(ChunkName(number)).value_or(""); }, meter) {}
+std::vector<const Match*> in_document_order(std::span<const Match> matches, Meter& meter) {
+  std::vector<const Match*> sorted;
+  sorted.reserve(matches.size());
+  for (const Match& match : matches) sorted.push_back(&match);
+  sort_with_pauses(std::span(sorted), meter, [](const Match* a, const Match* b) { return a->location < b->location; });
+  return sorted;
+}
+
+Document::Document(const CollectionView& pieces, Meter& meter, const Rules& rules)
+    : Document([&pieces](uint64_t number) { return pieces.find(ChunkName(number)).value_or(""); }, meter, rules) {}
 
 Document::Document(Meter& meter) : Document([](uint64_t) { return std::string_view(); }, meter) {}
 
@@ -119,6 +127,7 @@ std::optional<Child> Document::member(Text object, std::string_view quoted_name)
     return std::nullopt;
   };
   if (!is_reference(object)) return find_in(members_of(object), 0);
+  charges_.spend(quoted_name.size() / 8);
   const uint16_t hash = hash_of_name(quoted_name);
   Run run;
   size_t ordinal = 0;
@@ -156,23 +165,43 @@ std::string Document::printed(Text value) const {
   return text;
 }
 
-bool Document::equal(Text a, Text b, size_t depth) const {
+bool Document::equal(Text a, Text b, Integers integers, size_t depth) const {
   meter_.spend(kWorkOfJsonMember + work_of_copying(std::min(a.size(), b.size())));
   const Form form = form_of(a);
   if (a == b) return true;
   if (form != form_of(b) || depth > limits::kMaxDocumentDepth) return false;
-  if (form == Form::kNumber) return std::is_eq(Number::of(a) <=> Number::of(b));
-  if (form < Form::kArray || size(a) != size(b)) return false;
+  if (form == Form::kNumber) {
+    charges_.spend(a.size() + b.size());
+    const Number first = Number::of(a);
+    const Number second = Number::of(b);
+    const bool have_same_sort = first.integer.has_value() == second.integer.has_value();
+    return std::is_eq(first <=> second) && (have_same_sort || integers == Integers::kEqualReals);
+  }
+  if (form < Form::kArray) return false;
+  const size_t count = size(a);
+  if (count != size(b)) return false;
+  Temporary memory(charges_);
+  memory.add(count * sizeof(Member));
+  // An older entry is charged only afterwards, and then ends if the list exceeds its budget.
+  const bool may_fit = count * sizeof(Member) <= meter_.allowed().bytes;
   std::vector<Member> others;
-  for_each(b, [&](const Child& child) { others.push_back(child); });
-  meter_.borrow(others.size() * sizeof(Member));
-  std::ranges::stable_sort(others, {}, &Member::name);
+  if (may_fit) others.reserve(count);
+  for_each(b, [&](const Child& child) {
+    if (may_fit) others.push_back(child);
+  });
+  meter_.borrow((may_fit ? others.size() : count) * sizeof(Member));
+  meter_.check();
+  if (form == Form::kObject) {
+    charges_.spend(work_of_merging(count));
+    sort_with_pauses(std::span(others), meter_, [](const Member& x, const Member& y) { return x.name < y.name; });
+  }
   bool is_equal = true;
   visit(a, 0, [&](const Child& child) {
     const auto other = form == Form::kArray
                            ? others.begin() + static_cast<ptrdiff_t>(std::min(child.ordinal, others.size()))
                            : std::ranges::lower_bound(others, child.name, {}, &Member::name);
-    is_equal = other != others.end() && other->name == child.name && equal(child.value, other->value, depth + 1);
+    is_equal =
+        other != others.end() && other->name == child.name && equal(child.value, other->value, integers, depth + 1);
     return is_equal ? child.ordinal + 1 : kNoMore;
   });
   return is_equal;

@@ -16,6 +16,7 @@
 
 #include <functional>
 #include <span>
+#include <vector>
 
 #include "core/kv/json/text.h"
 #include "core/kv/meter.h"
@@ -54,15 +55,21 @@ struct Match {
   Location location;
 };
 
+// The matches, sorted by their locations: each follows those that contain it. May pause in a lane.
+[[nodiscard]] std::vector<const Match*> in_document_order(std::span<const Match> matches, Meter& meter);
+
 class Document {
  public:
   using FindPiece = std::function<std::string_view(uint64_t number)>;  // empty: there is none
 
-  Document(FindPiece find, Meter& meter) : find_(std::move(find)), meter_(meter) {}
-  Document(const CollectionView& pieces, Meter& meter);  // which outlive this object
-  explicit Document(Meter& meter);                       // for compact texts, which need no pieces
+  // `rules` say what the meter gets (charges.h). print() charges the same by all of them.
+  Document(FindPiece find, Meter& meter, const Rules& rules = kNewestRules)
+      : find_(std::move(find)), meter_(meter), charges_(meter, rules) {}
+  Document(const CollectionView& pieces, Meter& meter, const Rules& rules = kNewestRules);  // `pieces` outlive it
+  explicit Document(Meter& meter);  // for compact texts, which need no pieces
 
   Meter& meter() const { return meter_; }
+  Charges& charges() const { return charges_; }
   std::string_view piece(uint64_t number) const;
   Text root() const { return piece(kRootPiece); }
 
@@ -84,7 +91,8 @@ class Document {
   void print(Text value, std::string& out, size_t depth = 0) const;
   std::string printed(Text value) const;
   // Numbers are compared by their values, and the order of members does not count. Either may be compact text.
-  bool equal(Text a, Text b, size_t depth = 0) const;
+  enum class Integers : uint8_t { kEqualReals, kDifferFromReals };  // 1 and 1.0
+  bool equal(Text a, Text b, Integers integers = Integers::kEqualReals, size_t depth = 0) const;
 
  private:
   Member take(std::string_view& members, bool have_names) const;
@@ -92,6 +100,7 @@ class Document {
 
   FindPiece find_;
   Meter& meter_;
+  mutable Charges charges_;
 };
 
 }  // namespace mneme::kv::json

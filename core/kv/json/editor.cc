@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
 #include <set>
 
 #include "core/base/check.h"
@@ -13,10 +14,30 @@ namespace mneme::kv::json {
 
 namespace {
 
-void append_members(std::string& members, std::string_view more) {
-  if (!members.empty() && !more.empty()) members += ',';
-  members += more;
-}
+// Members with commas between them, as views. So their size is known before they take memory.
+class MemberList {
+ public:
+  void add(std::string_view members) {
+    if (members.empty()) return;
+    if (!parts_.empty()) parts_.emplace_back(",");
+    parts_.push_back(members);
+    last_of_container_ = nullptr;
+  }
+  // Successive members of one container become one view.
+  void add_from_container(std::string_view member) {
+    if (member.empty()) return;
+    if (last_of_container_ != nullptr && member.data() - last_of_container_ == 1 && *last_of_container_ == ',')
+      parts_.back() = {parts_.back().data(), member.data() + member.size()};
+    else
+      add(member);
+    last_of_container_ = member.data() + member.size();
+  }
+  std::span<const std::string_view> parts() const { return {parts_.data(), parts_.size()}; }
+
+ private:
+  boost::container::small_vector<std::string_view, 8> parts_;
+  const char* last_of_container_ = nullptr;  // the end of the last part; null: that part is from elsewhere
+};
 
 void for_each_reference(std::string_view text, const auto& visitor) {
   for (size_t at = text.find(kReferenceMark); at != std::string_view::npos; at = text.find(kReferenceMark, at + 1))
@@ -34,21 +55,20 @@ class Editor::Splicer {
   bool changes(size_t first, size_t end, bool is_last) const {
     return removed_until_ > first || (!splices_.empty() && (is_last || splices_[0].begin < end));
   }
-  std::string apply(std::string_view old, size_t ordinal, bool is_last) {
-    std::string members;
-    members.reserve(old.size());
+  MemberList apply(std::string_view old, size_t ordinal, bool is_last) {
+    MemberList members;
     for (; !old.empty(); ++ordinal) {
       while (!splices_.empty() && splices_[0].begin == ordinal) take_splice(members);
       const Member member = take_member(old, is_object_);
-      if (ordinal >= removed_until_) append_members(members, member.text());
+      if (ordinal >= removed_until_) members.add_from_container(member.text());
     }
     while (is_last && !splices_.empty()) take_splice(members);
     return members;
   }
 
  private:
-  void take_splice(std::string& members) {
-    append_members(members, splices_[0].members);
+  void take_splice(MemberList& members) {
+    members.add(splices_[0].members);
     removed_until_ = std::max(removed_until_, splices_[0].end);
     splices_ = splices_.subspan(1);
   }
@@ -67,7 +87,7 @@ Editor::Editor(Store& store, std::string_view key, const CollectionView& pieces)
             const auto found = changed_.find(number);
             return found != changed_.end() ? found->second.bytes : stored_piece(number);
           },
-          store.meter) {}
+          store.meter, *store.rules) {}
 
 std::string_view Editor::stored_piece(uint64_t number) const { return pieces_.find(ChunkName(number)).value_or(""); }
 
@@ -76,15 +96,20 @@ uint64_t Editor::new_number() {
   return ++last_number_;
 }
 
-Text Editor::keep(std::string text) {
-  store_.meter.reserve(kBytesOfMember + text.size());
-  store_.meter.spend(kWorkOfVisit + 2 * text.size());  // also for the scan that has made it
+Text Editor::keep(std::span<const std::string_view> parts) {
+  size_t size = 0;
+  for (const std::string_view part : parts) size += part.size();
+  store_.meter.reserve(kBytesOfMember + size);
+  store_.meter.spend(kWorkOfVisit + 2 * size);  // also for the scan that has found the parts
   store_.meter.check();
-  return kept_.emplace_front(std::move(text));
+  std::string& text = kept_.emplace_front();
+  text.reserve(size);
+  for (const std::string_view part : parts) text += part;
+  return text;
 }
 
 Text Editor::named(std::string_view quoted_name, Text value) {
-  return quoted_name.empty() ? value : keep(std::string(quoted_name).append(":").append(value));
+  return quoted_name.empty() ? value : keep({quoted_name, ":", value});
 }
 
 void Editor::replace(Text root) {
@@ -99,23 +124,25 @@ void Editor::replace(Text root) {
 
 Text Editor::stored(Text compact) {
   if (compact.size() <= piece_bytes_ || !is_container(compact)) return compact;
-  std::string members;
+  MemberList members;
   document_.for_each(compact, [&](const Child& child) {
     const Text value = stored(child.value);
-    append_members(members, value.data() == child.value.data() ? child.text() : named(child.name, value));
+    if (value.data() == child.value.data())
+      members.add_from_container(child.text());
+    else
+      members.add(named(child.name, value));
   });
-  return container_of(keep(std::move(members)), form_of(compact) == Form::kObject);
+  return container_of(keep(members.parts()), form_of(compact) == Form::kObject);
 }
 
 // `members` is kept.
 Text Editor::container_of(std::string_view members, bool is_object) {
-  if (members.size() <= piece_bytes_)
-    return keep(std::string(is_object ? "{" : "[").append(members).append(is_object ? "}" : "]"));
+  if (members.size() <= piece_bytes_) return keep({is_object ? "{" : "[", members, is_object ? "}" : "]"});
   const uint64_t number = new_number();
   std::string directory;
   put_runs(members, is_object, std::nullopt, directory);
-  changed_[number] = {keep(std::move(directory)), /*is_directory=*/true};
-  return new_references_.emplace_back(keep(fmt::format("{}{}{}", kReferenceMark, is_object ? 'o' : 'a', number)));
+  changed_[number] = {keep({directory}), /*is_directory=*/true};
+  return new_references_.emplace_back(keep({fmt::format("{}{}{}", kReferenceMark, is_object ? 'o' : 'a', number)}));
 }
 
 // `members` is kept. The runs get equal sizes; otherwise each insertion into a full one would leave a tiny one behind.
@@ -147,7 +174,7 @@ Text Editor::splice(Text container, std::span<const Splice> ascending) {
   const bool is_object = form_of(container) == Form::kObject;
   Splicer splicer(ascending, is_object);
   if (!is_reference(container))
-    return container_of(keep(splicer.apply(members_of(container), 0, /*is_last=*/true)), is_object);
+    return container_of(keep(splicer.apply(members_of(container), 0, /*is_last=*/true).parts()), is_object);
 
   const std::string_view old = document_.piece(directory_of(container));
   std::string directory;
@@ -158,20 +185,19 @@ Text Editor::splice(Text container, std::span<const Splice> ascending) {
       directory += run.entry;
       continue;
     }
-    const Text members = keep(splicer.apply(document_.piece(run.piece), ordinal, rest.empty()));
+    const Text members = keep(splicer.apply(document_.piece(run.piece), ordinal, rest.empty()).parts());
     changed_[run.piece] = {};
     put_runs(members, is_object, run.piece, directory);
   }
   if (directory.empty()) return is_object ? "{}" : "[]";
-  if (directory != old) changed_[directory_of(container)] = {keep(std::move(directory)), /*is_directory=*/true};
+  if (directory != old) changed_[directory_of(container)] = {keep({directory}), /*is_directory=*/true};
   return container;
 }
 
 void Editor::change(std::span<const Match> matches, const Change& change) {
-  std::vector<const Match*> sorted;
-  for (const Match& match : matches) sorted.push_back(&match);
-  store_.meter.spend(work_of_merging(sorted.size()));
-  std::ranges::stable_sort(sorted, [](const Match* a, const Match* b) { return a->location < b->location; });
+  store_.meter.spend(work_of_merging(matches.size()));
+  store_.meter.check();
+  const std::vector<const Match*> sorted = in_document_order(matches, store_.meter);
   const Text old = document_.root();
   const Text root = change_value(old, sorted, 0, matches.data(), change);
   CHECK(!root.empty() || old.empty());
@@ -237,7 +263,7 @@ void Editor::commit() {
   if (changed_.empty()) changed_[kRootPiece] = {document_.root()};  // WATCH sees a write that changes nothing
   // A text may still be a view into a piece of the store, which the first write makes invalid.
   if (!is_replaced_)
-    for (auto& [number, piece] : changed_) piece.bytes = keep(std::string(piece.bytes));
+    for (auto& [number, piece] : changed_) piece.bytes = keep({piece.bytes});
   const std::optional<Head> old = is_replaced_ ? store_.head(key_) : std::nullopt;
   if (old) store_.erase(key_);
   if (is_replaced_) {

@@ -52,7 +52,8 @@ class Editor {
   Text splice(Text container, std::span<const Splice> ascending);
   Text splice(Text container, const Splice& one) { return splice(container, {&one, 1}); }
   Text named(std::string_view quoted_name, Text value);  // a member; `value` itself if the name is empty
-  Text keep(std::string text);
+  Text keep(std::span<const std::string_view> parts);    // joins them; the meter gets their size first
+  Text keep(std::initializer_list<std::string_view> parts) { return keep(std::span(parts)); }
 
   Result<void> check_size();  // the error is a reply
   void commit();              // after check_size(). The key keeps its expiry

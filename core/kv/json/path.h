@@ -2,10 +2,14 @@
 //
 //   .a[0]  a.b  .       an *old path*, without the $. Commands reply with one value for it, instead of a list
 //   $.a-b  $.1  $.[0]   names of any letters, digits and -_`~+#%$^/: need no quotes; a dot may precede a bracket
-//   @.a =~ "^x"         true if the regular expression (RE2) matches a part of the string
-//   @.* == 1            any query may be compared; it has a value if it selects exactly one
+//   @.a =~ "^x"         true if the regular expression (pattern.h) matches a part of the string
+//   @.* == 1            any query may be compared; the comparison holds if it does for one of the selected values
 //
-// As in RedisJSON, and unlike the RFC, two queries that both select nothing are not equal.
+// As in RedisJSON, and unlike the RFC: two queries that both select nothing are not equal; false is less than true;
+// <= never holds for arrays and objects; and an index before the beginning of an array selects its first element.
+//
+// Without Rules::redis_8_paths, only a query that selects exactly one value can be compared, and the last three points
+// follow the RFC.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -27,6 +31,7 @@ struct Expression {
     kEqual,
     kLess,
     kLessOrEqual,
+    kFind,  // =~
     kMatch,
     kSearch,
     // These are a value, or nothing. A query is also true if it selects something.
@@ -44,6 +49,8 @@ struct Expression {
   bool is_relative = false;       // the query begins with @
 
   bool is_logical() const { return operation < Operation::kQuery; }
+  // The operators compare each value of a query, whereas functions need exactly one.
+  bool compares_all_values() const { return operation >= Operation::kEqual && operation <= Operation::kFind; }
 };
 
 struct Selector {
@@ -68,19 +75,34 @@ struct Segment {
 struct Path {
   std::vector<Segment> segments;
   bool is_old = false;
+  const Rules* rules = &kNewestRules;  // by which it was parsed, and selects
+  // Nodes of the last release may select other values with one of its filters, or stall on a pattern.
+  bool needs_newest_rules = false;
 
   bool is_root() const { return segments.empty(); }
   bool is_singular() const { return std::ranges::all_of(segments, &Segment::is_singular); }
+  // At least the memory that it holds, and the same on all replicas. Only select() compiles patterns, and charges them.
+  size_t bytes() const;
 };
 
-// Errors are replies.
-[[nodiscard]] Result<Path> parse_path(std::string_view text);
+// What the meter gets for each byte of a path or a pattern, before it is parsed.
+inline constexpr uint64_t kBytesOfPathByte = 160;
+
+// Errors are replies. `rules` outlive the path.
+[[nodiscard]] Result<Path> parse_path(std::string_view text, const Rules& rules = kNewestRules);
+
+// Ends a selection that cannot be answered, such as for a pattern in the document that pattern.h refuses. A caller that
+// does not catch it by its type gives up as for a selection that is too costly.
+struct UnsupportedSelection : Meter::Stop {
+  Error error;  // a reply
+};
 
 using Matches = boost::container::small_vector<Match, 1>;
-// In the order of the RFC. Tells the document's meter, which bounds the time and memory.
-[[nodiscard]] Matches select(std::span<const Segment> segments, const Document& document, Text root);
+// In the order of the RFC. Tells the document's meter, which bounds the time and memory. Throws UnsupportedSelection.
+[[nodiscard]] Matches select(std::span<const Segment> segments, const Rules& rules, const Document& document,
+                             Text root);
 inline Matches select(const Path& path, const Document& document) {
-  return select(path.segments, document, document.root());
+  return select(path.segments, *path.rules, document, document.root());
 }
 
 }  // namespace mneme::kv::json

@@ -2,6 +2,7 @@
 
 #include "core/base/text.h"
 #include "core/kv/json/path.h"
+#include "core/kv/json/pattern.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv::json {
@@ -28,11 +29,13 @@ Expression applied(Operation operation, Expression first, std::optional<Expressi
 // Recursive descent, with one method for each rule of the grammar.
 class PathParser {
  public:
-  explicit PathParser(std::string_view text) : text_(text), rest_(text) {}
+  PathParser(std::string_view text, const Rules& rules) : text_(text), rest_(text), rules_(rules) {}
 
   Result<Path> path() {
     Path path{.is_old =
                   text_ != "$" && !text_.starts_with("$.") && !text_.starts_with("$[") && !has_blank_behind_root()};
+    path.rules = &rules_;
+    TRY(check_beginning());
     if (!path.is_old || text_ == ".")
       rest_.remove_prefix(1);
     else if (!text_.starts_with('.') && !text_.starts_with('['))
@@ -40,6 +43,7 @@ class PathParser {
     TRY(segments(path.segments));
     skip_blanks();
     if (!rest_.empty()) return expected("'.' or '['");
+    path.needs_newest_rules = needs_newest_rules_;
     return path;
   }
 
@@ -47,9 +51,39 @@ class PathParser {
   bool has_blank_behind_root() const {
     return text_.size() > 1 && text_[0] == '$' && without_blanks(text_.substr(1, 1)).empty();
   }
+  // Redis takes `$ .a` for a member named $, and `-$.a` for a negation.
+  Result<void> check_beginning() const {
+    if (!rules_.redis_8_paths) return {};
+    if (has_blank_behind_root()) return unsupported("a blank behind the first '$'");
+    const std::string_view operand = text_.substr(std::min<size_t>(text_.size(), 1), 2);
+    const bool has_sign = text_.starts_with('-') || text_.starts_with('+');
+    if (has_sign && (operand == "$" || operand == "$." || operand == "$[")) return unsupported("arithmetic");
+    return {};
+  }
+  static std::unexpected<Error> unsupported(std::string_view what) {
+    return fail(ErrorCode::kUnsupported, fmt::format("ERR a JSONPath with {} is not supported", what));
+  }
+  // The feature of Redis 8 at which the parser has stopped; empty: none.
+  std::string missing_feature() const {
+    const std::string_view rest = without_blanks(rest_);
+    const std::string_view word(rest.begin(), std::ranges::find_if_not(rest, is_letter));
+    for (const std::string_view known : {"in", "nin", "subsetof", "anyof", "noneof", "size", "sizeof", "empty"})
+      if (word == known) return fmt::format("the operator '{}'", word);
+    const std::string_view before = without_blanks(text_.substr(0, text_.size() - rest_.size()));
+    if (rest.empty() || before.empty()) return "";
+    const bool follows_operator = std::string_view("=<>?(&|!").contains(before.back());
+    if (follows_operator && (rest[0] == '[' || rest[0] == '{')) return "an array or object as a literal";
+    if (follows_operator && (rest.starts_with("-@") || rest.starts_with("+@"))) return "arithmetic";
+    if (rest[0] == '(' && is_letter(before.back())) return "this function or method";
+    const bool follows_operand = is_in_name(before.back()) || std::string_view("@])").contains(before.back());
+    return follows_operand && std::string_view("+-*/%").contains(rest[0]) ? "arithmetic" : "";
+  }
   std::unexpected<Error> expected(std::string_view what) const {
-    return fail(ErrorCode::kInvalid,
-                fmt::format("ERR invalid JSONPath at position {}: expected {}", text_.size() - rest_.size() + 1, what));
+    std::string message =
+        fmt::format("ERR invalid JSONPath at position {}: expected {}", text_.size() - rest_.size() + 1, what);
+    if (const std::string feature = rules_.redis_8_paths ? missing_feature() : ""; !feature.empty())
+      message += fmt::format("; {} is not supported", feature);
+    return fail(ErrorCode::kInvalid, std::move(message));
   }
   void skip_blanks() { rest_.remove_prefix(std::min(rest_.find_first_not_of(" \t\r\n"), rest_.size())); }
   bool take(std::string_view token) {
@@ -79,7 +113,16 @@ class PathParser {
       else
         return {};
       all.back().descends = descends;
+      drop_unreachable(all);
     }
+  }
+
+  // Each segment leads at least one level down, so those beyond the deepest document meet no value. Commands only ask
+  // for the last of them, and whether all are singular. Two segments tell that.
+  static void drop_unreachable(std::vector<Segment>& all) {
+    constexpr size_t kReachable = limits::kMaxDocumentDepth + 1;
+    if (all.size() <= kReachable + 2) return;
+    all.erase(all.begin() + (all[kReachable].is_singular() ? kReachable : kReachable + 1));
   }
 
   Result<Segment> shorthand() {
@@ -91,6 +134,8 @@ class PathParser {
     }
     const std::string_view name = take_while(is_in_name);
     if (name.empty()) return expected("a name or '*'");
+    // In Redis, this operator lists the names of an object.
+    if (rules_.redis_8_paths && name.contains('~')) return unsupported("a '~' outside of quotes");
     selector.sort = Selector::Sort::kName;
     selector.name = quoted(name);
     // A name may become that of a member, so it must be UTF-8.
@@ -155,6 +200,7 @@ class PathParser {
     Result<Parsed> parsed = parse(source += '"');
     if (at >= rest_.size() || !parsed) return expected("a string with its closing quote, and with the escapes of JSON");
     rest_.remove_prefix(at + 1);
+    parsed->text.shrink_to_fit();  // escapes have made the source longer
     return std::move(parsed->text);
   }
 
@@ -183,9 +229,27 @@ class PathParser {
     } else {
       result = TRY(term());
       if (!is_negated && !result.is_logical()) result = TRY(comparison(std::move(result)));
+      TRY(check_test(result.operation == Operation::kNot ? result.operands[0] : result));
       if (!result.is_logical() && result.operation != Operation::kQuery) return expected("a comparison");
     }
     return is_negated ? applied(Operation::kNot, std::move(result)) : std::move(result);
+  }
+
+  Result<void> check_test(const Expression& test) {
+    constexpr uint32_t kQuickSteps = 256;  // RE2 then needs at most seconds for a string of some megabytes
+    const auto may_select_several = [](const Expression& term) {
+      return !std::ranges::all_of(term.segments, &Segment::is_singular);
+    };
+    if (test.compares_all_values()) needs_newest_rules_ |= std::ranges::any_of(test.operands, may_select_several);
+    if (!rules_.portable_patterns || !test.is_logical() || test.operation < Operation::kFind) return {};
+    const Text literal = test.operands[1].literal;
+    needs_newest_rules_ |= test.operands[1].operation == Operation::kQuery;
+    if (form_of(literal) != Form::kString) return {};
+    const Result<Pattern> pattern = parse_pattern(unquoted(literal));
+    if (!pattern && pattern.error().code != ErrorCode::kInvalid) return std::unexpected(pattern.error());
+    // Only some versions of RE2 know this form of a named group.
+    needs_newest_rules_ |= !pattern || pattern->root.steps > kQuickSteps || literal.contains("(?<");
+    return {};
   }
 
   // Returns `left` if no operator follows.
@@ -193,7 +257,7 @@ class PathParser {
     using enum Operation;
     if (take("==")) return applied(kEqual, std::move(left), TRY(value()));
     if (take("!=")) return applied(kNot, applied(kEqual, std::move(left), TRY(value())));
-    if (take("=~")) return applied(kSearch, std::move(left), TRY(value()));
+    if (take("=~")) return applied(kFind, std::move(left), TRY(value()));
     if (take("<=")) return applied(kLessOrEqual, std::move(left), TRY(value()));
     if (take(">=")) return applied(kLessOrEqual, TRY(value()), std::move(left));
     if (take("<")) return applied(kLess, std::move(left), TRY(value()));
@@ -212,7 +276,12 @@ class PathParser {
     result.is_relative = take("@");
     if (result.is_relative || take("$")) {
       result.operation = Operation::kQuery;
+      // There Redis takes $ for the value that the outer filter tests.
+      if (rules_.redis_8_paths && !result.is_relative && relative_queries_ > 0)
+        return unsupported("a '$' inside of a query that begins with '@'");
+      relative_queries_ += result.is_relative ? 1 : 0;
       TRY(segments(result.segments));
+      relative_queries_ -= result.is_relative ? 1 : 0;
     } else if (is_at_quote()) {
       result.literal = TRY(string());
     } else {
@@ -252,13 +321,42 @@ class PathParser {
 
   const std::string_view text_;
   std::string_view rest_;
+  const Rules& rules_;
   size_t nesting_ = 0;
+  size_t relative_queries_ = 0;  // around the present position
+  bool needs_newest_rules_ = false;
 };
+
+// Each container may have room for twice its items, and a block of the heap has a header.
+constexpr size_t kBytesOfSyntaxNode = 320;
+static_assert(2 * std::max({sizeof(Segment), sizeof(Selector), sizeof(Expression)}) + 32 <= kBytesOfSyntaxNode);
+
+size_t bytes_of(std::span<const Segment> segments);
+
+size_t bytes_of(const Expression& expression) {
+  size_t bytes = kBytesOfSyntaxNode + 2 * expression.literal.size() + bytes_of(expression.segments);
+  for (const Expression& operand : expression.operands) bytes += bytes_of(operand);
+  return bytes;
+}
+
+size_t bytes_of(std::span<const Segment> segments) {
+  size_t bytes = 0;
+  for (const Segment& segment : segments) {
+    if (segment.selectors.size() > 1) bytes += kBytesOfSyntaxNode;  // a single one lies in its segment
+    for (const Selector& selector : segment.selectors) {
+      bytes += kBytesOfSyntaxNode + 4 * selector.name.size();
+      for (const Expression& filter : selector.filter) bytes += bytes_of(filter);
+    }
+  }
+  return bytes;
+}
 
 }  // namespace
 
-Result<Path> parse_path(std::string_view text) {
-  if (text.size() <= limits::kMaxPathBytes) return PathParser(text).path();
+size_t Path::bytes() const { return kBytesOfSyntaxNode + bytes_of(segments); }
+
+Result<Path> parse_path(std::string_view text, const Rules& rules) {
+  if (text.size() <= limits::kMaxPathBytes) return PathParser(text, rules).path();
   return fail(ErrorCode::kTooLarge, fmt::format("ERR a path has at most {} bytes", limits::kMaxPathBytes));
 }
 

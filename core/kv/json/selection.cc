@@ -1,10 +1,9 @@
 // Evaluates paths.
-#include <re2/re2.h>
-
 #include <map>
 
-#include "core/base/text.h"
+#include "core/kv/json/matcher.h"
 #include "core/kv/json/path.h"
+#include "core/kv/old/old_patterns.h"
 #include "core/kv/work.h"
 #include "core/store/limits.h"
 
@@ -14,23 +13,10 @@ namespace {
 
 using Operation = Expression::Operation;
 
-// About how many states the automaton of a regular expression has. All replicas must compute the same, so this does not
-// ask the library.
-uint64_t states_of(std::string_view pattern) {
-  constexpr uint64_t kMostRepetitions = 1000;  // as in RE2
-  uint64_t repetitions = 1;
-  for (std::string_view rest = pattern; !rest.empty();) {
-    const bool may_count = rest[0] == '{' || rest[0] == ',';
-    rest.remove_prefix(1);
-    if (may_count) repetitions *= std::max<uint16_t>(take_whole_number<uint16_t>(rest).value_or(1), 1);
-    repetitions = std::min(repetitions, kMostRepetitions);
-  }
-  return (1 + pattern.size()) * repetitions;
-}
-
 class Selection {
  public:
-  Selection(const Document& document, Text root) : document_(document), meter_(document.meter()), root_(root) {}
+  Selection(const Document& document, const Rules& rules, Text root)
+      : document_(document), meter_(document.meter()), charges_(document.charges()), rules_(rules), root_(root) {}
 
   Matches run(std::span<const Segment> segments, Text from) {
     Matches matches{{from}};
@@ -57,7 +43,12 @@ class Selection {
   void add(Match match, Matches& matches) {
     const size_t bytes = 2 * (sizeof(Match) + sizeof(uint32_t) * match.location.size());
     // The matches of a filter's queries are soon gone.
-    filters_ > 0 ? meter_.borrow(bytes * matches.size()) : meter_.reserve(bytes);
+    if (query_memory_ != nullptr) {
+      meter_.borrow(bytes * matches.size());
+      query_memory_->add(bytes);
+    } else {
+      meter_.reserve(bytes);
+    }
     meter_.spend(kWorkOfVisit);
     matches.push_back(std::move(match));
   }
@@ -79,10 +70,7 @@ class Selection {
       found = document_.member(parent.value, selector.name);
     } else if (selector.sort == kWildcard || selector.sort == kFilter) {
       document_.for_each(parent.value, [&](const Child& child) {
-        ++filters_;
-        const bool is_wanted = selector.sort == kWildcard || holds(selector.filter[0], child.value);
-        --filters_;
-        if (is_wanted) add(inside(parent, child), matches);
+        if (selector.sort == kWildcard || holds(selector.filter[0], child.value)) add(inside(parent, child), matches);
       });
     } else if (form_of(parent.value) != Form::kArray) {
       return;
@@ -91,6 +79,7 @@ class Selection {
     } else {
       int64_t index = selector.start.value_or(0);
       if (index < 0) index += static_cast<int64_t>(document_.size(parent.value));
+      if (rules_.redis_8_paths) index = std::max<int64_t>(index, 0);
       if (index >= 0) found = document_.child(parent.value, static_cast<size_t>(index));
     }
     if (found) add(inside(parent, *found), matches);
@@ -118,98 +107,159 @@ class Selection {
     if (slice.step < 0) std::reverse(matches.begin() + before, matches.end());
   }
 
-  // What a filter needs of a query's matches.
-  struct Found {
-    size_t count = 0;
-    Text only;  // empty unless there is exactly one
+  // What a filter needs of a term.
+  struct Values {
+    explicit Values(Charges& charges) : memory(charges) {}
+
+    size_t count = 0;                             // of a query's matches
+    boost::container::small_vector<Text, 1> all;  // of several matches only if `wants_all`
+    std::string computed;
+    Temporary memory;
   };
 
-  // A query from the root finds the same for each element that its filter tests.
-  Found query(const Expression& query, Text current) {
-    const auto find = [&](Text from) {
-      const Matches matches = run(query.segments, from);
-      return Found{matches.size(), matches.size() == 1 ? matches[0].value : Text()};
-    };
-    if (query.is_relative) return find(current);
-    if (const auto known = from_root_.find(&query); known != from_root_.end()) return known->second;
-    return from_root_.emplace(&query, find(root_)).first->second;
+  void find(const Expression& query, Text from, bool wants_all, Values& found) {
+    Temporary memory(charges_);
+    Temporary* const outer = std::exchange(query_memory_, &memory);
+    const Matches matches = run(query.segments, from);
+    query_memory_ = outer;
+    found.count = matches.size();
+    if (matches.size() > 1 && !wants_all) return;
+    if (matches.size() > 1) found.memory.add(sizeof(Text) * matches.size());
+    found.all.reserve(matches.size());
+    for (const Match& match : matches) found.all.push_back(match.value);
+  }
+
+  // Returns `own`, or values that last: a query from the root finds the same for each element that its filter tests.
+  const Values& query(const Expression& query, Text current, bool wants_all, Values& own) {
+    if (query.is_relative) {
+      find(query, current, wants_all, own);
+      return own;
+    }
+    const auto [known, is_new] = from_root_.try_emplace(&query, charges_);
+    if (is_new) find(query, root_, wants_all, known->second);
+    return known->second;
   }
 
   bool holds(const Expression& test, Text current) {
     meter_.spend(kWorkOfVisit);
+    charges_.spend(0);  // a long chain of literals makes no other check
     const auto holds_here = [&](const Expression& operand) { return holds(operand, current); };
     if (test.operation == Operation::kOr) return std::ranges::any_of(test.operands, holds_here);
     if (test.operation == Operation::kAnd) return std::ranges::all_of(test.operands, holds_here);
     if (test.operation == Operation::kNot) return !holds(test.operands[0], current);
-    if (test.operation == Operation::kQuery) return query(test, current).count > 0;
-    std::string computed[2];
-    const Text a = value_of(test.operands[0], current, computed[0]);
-    const Text b = value_of(test.operands[1], current, computed[1]);
-    if (a.empty() || b.empty()) return false;
-    meter_.spend(a.size() + b.size());
-    switch (test.operation) {
-      case Operation::kEqual: return document_.equal(a, b);
-      case Operation::kLess: return is_less(a, b);
-      case Operation::kLessOrEqual: return is_less(a, b) || document_.equal(a, b);
-      default: return matches_pattern(a, b, /*is_whole=*/test.operation == Operation::kMatch);
+    Values own_left(charges_);
+    if (test.operation == Operation::kQuery) return query(test, current, /*wants_all=*/false, own_left).count > 0;
+    Values own_right(charges_);
+    const bool wants_all = rules_.redis_8_paths && test.compares_all_values();
+    const std::span<const Text> left = values_of(test.operands[0], current, wants_all, own_left);
+    const std::span<const Text> right = values_of(test.operands[1], current, wants_all, own_right);
+    for (const Text a : right.empty() ? right : left) {
+      for (const Text b : right) {
+        if (a.empty() || b.empty()) continue;
+        meter_.spend(a.size() + b.size());
+        if (left.size() > 1 || right.size() > 1) charges_.spend(kWorkOfVisit);
+        if (holds_for(test, a, b)) return true;
+      }
     }
+    return false;
   }
 
-  // Empty: nothing.
-  Text value_of(const Expression& term, Text current, std::string& computed) {
-    if (term.operation == Operation::kLiteral) return term.literal;
+  std::span<const Text> values_of(const Expression& term, Text current, bool wants_all, Values& own) {
+    const auto only = [&](Text value) {
+      own.all.assign(1, value);
+      return std::span<const Text>(own.all.data(), 1);
+    };
+    const auto number = [&](size_t value) { return only(own.computed = std::to_string(value)); };
+    if (term.operation == Operation::kLiteral) return only(term.literal);
     if (term.operation == Operation::kLength) {
-      const Text value = value_of(term.operands[0], current, computed);
-      if (is_container(value)) return computed = std::to_string(document_.size(value));
+      const std::span<const Text> values = values_of(term.operands[0], current, /*wants_all=*/false, own);
+      const Text value = values.empty() ? Text() : values[0];
+      if (is_container(value)) return number(document_.size(value));
       if (form_of(value) != Form::kString) return {};
       meter_.spend(value.size());
       const auto begins_character = [](char c) { return (c & 0xc0) != 0x80; };
-      return computed = std::to_string(std::ranges::count_if(unquoted(value), begins_character));
+      return number(static_cast<size_t>(std::ranges::count_if(Unquoted(value, charges_).view(), begins_character)));
     }
-    const Found found = query(term.operation == Operation::kQuery ? term : term.operands[0], current);
-    if (term.operation == Operation::kCount) return computed = std::to_string(found.count);
-    return found.only;
+    const bool is_query = term.operation == Operation::kQuery;
+    const Values& found = query(is_query ? term : term.operands[0], current, wants_all && is_query, own);
+    if (term.operation == Operation::kCount) return number(found.count);
+    return {found.all.data(), found.all.size()};
   }
 
-  static bool is_less(Text a, Text b) {
-    if (form_of(a) != form_of(b)) return false;
-    if (form_of(a) == Form::kNumber) return std::is_lt(Number::of(a) <=> Number::of(b));
-    return form_of(a) == Form::kString && unquoted(a) < unquoted(b);
+  bool holds_for(const Expression& test, Text a, Text b) {
+    if (test.operation >= Operation::kFind) return matches_pattern(a, b, test.operation == Operation::kMatch);
+    const auto is_literal = [](const Expression& term) { return term.operation == Operation::kLiteral; };
+    if (test.operation == Operation::kEqual) {
+      // Redis rounds large integers only to compare them with a literal.
+      if (rules_.redis_8_paths && form_of(a) == Form::kNumber && std::ranges::any_of(test.operands, is_literal))
+        return std::is_eq(order_of(a, b));
+      return document_.equal(a, b);
+    }
+    const std::partial_ordering order = order_of(a, b);
+    if (test.operation == Operation::kLess || std::is_lt(order)) return std::is_lt(order);
+    return rules_.redis_8_paths ? std::is_eq(order) : document_.equal(a, b);
   }
 
-  // An invalid pattern matches nothing.
+  std::partial_ordering order_of(Text a, Text b) {
+    const Form form = form_of(a);
+    if (form != form_of(b) || is_container(a)) return std::partial_ordering::unordered;
+    if (form == Form::kString) return Unquoted(a, charges_).view() <=> Unquoted(b, charges_).view();
+    if (form != Form::kNumber) return rules_.redis_8_paths ? a <=> b : std::partial_ordering::unordered;
+    const Number first = Number::of(a);
+    const Number second = Number::of(b);
+    const bool is_rounded = rules_.redis_8_paths && (first.integer > INT64_MAX || second.integer > INT64_MAX);
+    return is_rounded ? first.real <=> second.real : first <=> second;
+  }
+
   bool matches_pattern(Text string, Text pattern, bool is_whole) {
-    constexpr uint64_t kWorkOfCompiledState = 1024;
-    constexpr uint64_t kWorkOfState = 4;  // for each byte of the string
-    constexpr int64_t kPatternBytes = limits::kMiB;
     if (form_of(string) != Form::kString || form_of(pattern) != Form::kString) return false;
-    const uint64_t states = states_of(pattern);
-    const bool is_new = !patterns_.contains(pattern);
-    meter_.spend(states * (kWorkOfState * string.size() + (is_new ? kWorkOfCompiledState : 0)));
-    meter_.check();
-    if (is_new) {
-      constexpr size_t kMostKept = 8;
-      if (patterns_.size() == kMostKept) patterns_.clear();
-      RE2::Options options(RE2::Quiet);
-      options.set_max_mem(kPatternBytes);
-      patterns_.try_emplace(std::string(pattern), unquoted(pattern), options);
+    if (!rules_.portable_patterns) return old_patterns_.matches(string, pattern, is_whole, meter_);
+    Matcher* const matcher = matcher_for(pattern, is_whole);
+    if (matcher == nullptr) return false;
+    matcher_bytes_ -= matcher->bytes();
+    const Result<bool> verdict = matcher->matches(Unquoted(string, charges_).view());
+    matcher_bytes_ += matcher->bytes();
+    if (!verdict) throw UnsupportedSelection{{}, verdict.error()};
+    return *verdict;
+  }
+
+  // Null: the pattern is invalid, so it matches nothing.
+  Matcher* matcher_for(Text pattern, bool is_whole) {
+    constexpr uint64_t kMaxMatcherBytes = 4 * limits::kMiB;
+    if (matcher_bytes_ > kMaxMatcherBytes) {
+      matchers_.clear();
+      matcher_bytes_ = 0;
     }
-    const RE2& compiled = patterns_.find(pattern)->second;
-    return is_whole ? RE2::FullMatch(unquoted(string), compiled) : RE2::PartialMatch(unquoted(string), compiled);
+    if (const auto known = matchers_.find({pattern, is_whole}); known != matchers_.end()) return &known->second;
+    const Unquoted text(pattern, charges_);
+    const size_t parsed_bytes = std::min(text.view().size(), limits::kMaxPathBytes);
+    Temporary memory(charges_);
+    memory.add(kBytesOfPathByte * parsed_bytes);
+    charges_.spend(kWorkOfMember + 4 * kWorkOfPathByte * parsed_bytes);
+    Result<Pattern> parsed = parse_pattern(text.view());
+    if (!parsed && parsed.error().code == ErrorCode::kInvalid) return nullptr;
+    if (!parsed) throw UnsupportedSelection{{}, parsed.error()};
+    Matcher& matcher = matchers_.try_emplace({pattern, is_whole}, std::move(*parsed), is_whole, charges_).first->second;
+    matcher_bytes_ += matcher.bytes();
+    return &matcher;
   }
 
   const Document& document_;
   Meter& meter_;
+  Charges& charges_;
+  const Rules& rules_;
   const Text root_;
-  size_t filters_ = 0;  // that are being evaluated
-  std::map<std::string, RE2, std::less<>> patterns_;
-  std::map<const Expression*, Found> from_root_;  // never iterated
+  Temporary* query_memory_ = nullptr;              // of the innermost query of a filter; null: none is running
+  std::map<const Expression*, Values> from_root_;  // never iterated
+  std::map<std::pair<Text, bool>, Matcher> matchers_;
+  uint64_t matcher_bytes_ = 0;
+  OldPatterns old_patterns_;
 };
 
 }  // namespace
 
-Matches select(std::span<const Segment> segments, const Document& document, Text root) {
-  return Selection(document, root).run(segments, root);
+Matches select(std::span<const Segment> segments, const Rules& rules, const Document& document, Text root) {
+  return Selection(document, rules, root).run(segments, root);
 }
 
 }  // namespace mneme::kv::json

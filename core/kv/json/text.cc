@@ -21,11 +21,40 @@
 
 #include "core/base/hash.h"
 #include "core/base/text.h"
+#include "core/kv/work.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv::json {
 
 namespace {
+
+// Lets a long scan pause. Its work is set aside, because the budget gets it in one sum.
+class ScanProgress {
+ public:
+  ScanProgress(Meter& meter, uint64_t work_of_byte) : meter_(meter), work_of_byte_(work_of_byte) {}
+
+  void advance_to(size_t bytes) {
+    if (bytes >= told_bytes_ + kBytesBetweenPauses) end_at(bytes);
+  }
+  void end_at(size_t bytes) {
+    meter_.spend_aside(work_of_byte_ * (bytes - told_bytes_));
+    told_bytes_ = bytes;
+  }
+
+ private:
+  static constexpr size_t kBytesBetweenPauses = 16 * limits::kKiB;
+
+  Meter& meter_;
+  const uint64_t work_of_byte_;
+  size_t told_bytes_ = 0;
+};
+
+// What the parser of a long text tells the meter.
+struct ParserAccount {
+  Charges& charges;
+  ScanProgress progress{charges.meter(), kWorkOfParsedByte};
+  Temporary memory{charges};
+};
 
 // The names of the methods are those of RapidJSON's concepts.
 // NOLINTBEGIN(readability-identifier-naming,bugprone-derived-method-shadowing-base-method)
@@ -50,7 +79,8 @@ void append_quoted(std::string& out, std::string_view string) {
 class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compactor> {
  public:
   Parsed parsed;
-  const char* flaw = nullptr;  // why a method has returned false; null: the text is too deep
+  ParserAccount* account = nullptr;  // null: the text is short, or the caller has no meter
+  const char* flaw = nullptr;        // why a method has returned false; null: the text is too deep
 
   bool Null() { return add("null"); }
   bool Bool(bool value) { return add(value ? "true" : "false"); }
@@ -77,6 +107,10 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
     return true;
   }
   bool Key(const char* data, rapidjson::SizeType size, bool copy) {
+    if (names_.size() == charged_names_ && account != nullptr) {
+      account->memory.add(kNamesAtOnce * 2 * sizeof(uint64_t));
+      charged_names_ += kNamesAtOnce;
+    }
     names_.push_back(xxh3({data, size}));
     if (!String(data, size, copy)) return false;
     parsed.text += ':';
@@ -87,14 +121,20 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
   bool EndArray(rapidjson::SizeType /*count*/) { return close(']'); }
   bool EndObject(rapidjson::SizeType count) {
     const auto own = std::span(names_).last(count);
-    std::ranges::sort(own);
+    if (account != nullptr && count > kNamesAtOnce)
+      sort_with_pauses(own, account->charges.meter(), std::less());
+    else
+      std::ranges::sort(own);
     if (std::ranges::adjacent_find(own) != own.end()) drop_repeated_names();
     names_.resize(names_.size() - count);
     return close('}');
   }
 
  private:
+  static constexpr size_t kNamesAtOnce = 1024;
+
   void separate() {
+    if (account != nullptr) account->progress.advance_to(parsed.text.size());
     const char last = parsed.text.empty() ? ':' : parsed.text.back();
     if (last != ':' && last != '[' && last != '{') parsed.text += ',';
   }
@@ -115,20 +155,25 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
     return true;
   }
   void drop_repeated_names() {
+    std::optional<Temporary> memory;
+    if (account != nullptr) memory.emplace(account->charges).add(parsed.text.size() - opened_.back());
     const std::string all = parsed.text.substr(opened_.back());
     std::map<std::string_view, size_t> places;
     std::vector<Member> kept;
     for (std::string_view rest = all; !rest.empty();) {
       const Member member = take_member(rest, /*have_names=*/true);
       const auto [place, is_new] = places.try_emplace(member.name, kept.size());
+      if (is_new && memory) memory->add(kBytesOfMember + sizeof(Member));
+      if (account != nullptr) account->charges.spend(kWorkOfMember + member.text().size());
       (is_new ? kept.emplace_back() : kept[place->second]) = member;
     }
     parsed.text.resize(opened_.back());
     for (const Member& member : kept) add(member.text());
   }
 
-  std::vector<size_t> opened_;   // where the members of each open container begin
-  std::vector<uint64_t> names_;  // hashes of those of the open objects
+  std::vector<size_t> opened_;           // where the members of each open container begin
+  std::vector<uint64_t> names_;          // hashes of those of the open objects
+  size_t charged_names_ = kNamesAtOnce;  // the first ones are free
 };
 
 struct StringCatcher : rapidjson::BaseReaderHandler<rapidjson::UTF8<>, StringCatcher> {
@@ -176,6 +221,52 @@ size_t length_of_value(std::string_view text) {
   return text.size();
 }
 
+Result<Parsed> compacted(std::string_view source, ParserAccount* account) {
+  constexpr unsigned kFlags = rapidjson::kParseValidateEncodingFlag | rapidjson::kParseNumbersAsStringsFlag;
+  Compactor compactor;
+  compactor.account = account;
+  compactor.parsed.text.reserve(source.size());
+  rapidjson::MemoryStream input(source.data(), source.size());
+  const rapidjson::ParseResult result = rapidjson::Reader().Parse<kFlags>(input, compactor);
+  if (result.Code() == rapidjson::kParseErrorTermination)
+    return compactor.flaw != nullptr ? malformed_at(source, result.Offset(), compactor.flaw) : too_deep();
+  if (result.IsError()) return malformed_at(source, result.Offset(), rapidjson::GetParseError_En(result.Code()));
+  // The reader takes a zero byte for the end.
+  if (input.Tell() != source.size()) return malformed_at(source, input.Tell(), "trailing characters");
+  return std::move(compactor.parsed);
+}
+
+// Calls put(text, times) for each part of the spaced text, and returns its size. Stops soon after `max_bytes`.
+size_t put_spaced(std::string_view text, const Spacing& spacing, size_t max_bytes, Meter& meter, const auto& put) {
+  ScanProgress progress(meter, kWorkOfSpacedByte / 2);  // there are two passes
+  size_t size = 0;
+  size_t depth = 0;
+  const auto add = [&](std::string_view part, size_t times = 1) {
+    put(part, times);
+    size += part.size() * times;
+  };
+  const auto break_line = [&] {
+    add(spacing.newline);
+    if (!spacing.indent.empty() && size <= max_bytes && depth > 0)
+      add(spacing.indent, 1 + std::min(depth - 1, (max_bytes - size) / spacing.indent.size()));
+  };
+  for (size_t at = 0; at < text.size() && size <= max_bytes; progress.advance_to(size)) {
+    const std::string_view pair = text.substr(at, 2);
+    const size_t end = text[at] == '"' ? end_of_string(text, at) : at + (pair == "[]" || pair == "{}" ? 2 : 1);
+    const std::string_view token = text.substr(at, end - at);
+    at = end;
+    if ((token == "]" || token == "}") && depth > 0) {
+      --depth;
+      break_line();
+    }
+    add(token);
+    if (token == "[" || token == "{") ++depth;
+    if (token == "[" || token == "{" || token == ",") break_line();
+    if (token == ":") add(spacing.space);
+  }
+  return size;
+}
+
 }  // namespace
 
 Form form_of(Text value) {
@@ -196,18 +287,14 @@ std::unexpected<Error> too_deep() {
               fmt::format("ERR recursion limit exceeded: a document has at most {} levels", limits::kMaxDocumentDepth));
 }
 
-Result<Parsed> parse(std::string_view source) {
-  constexpr unsigned kFlags = rapidjson::kParseValidateEncodingFlag | rapidjson::kParseNumbersAsStringsFlag;
-  Compactor compactor;
-  compactor.parsed.text.reserve(source.size());
-  rapidjson::MemoryStream input(source.data(), source.size());
-  const rapidjson::ParseResult result = rapidjson::Reader().Parse<kFlags>(input, compactor);
-  if (result.Code() == rapidjson::kParseErrorTermination)
-    return compactor.flaw != nullptr ? malformed_at(source, result.Offset(), compactor.flaw) : too_deep();
-  if (result.IsError()) return malformed_at(source, result.Offset(), rapidjson::GetParseError_En(result.Code()));
-  // The reader takes a zero byte for the end.
-  if (input.Tell() != source.size()) return malformed_at(source, input.Tell(), "trailing characters");
-  return std::move(compactor.parsed);
+Result<Parsed> parse(std::string_view source) { return compacted(source, nullptr); }
+
+Result<Parsed> parse(std::string_view source, Charges& charges) {
+  ParserAccount account{charges};
+  account.memory.add(source.size());  // the reader gathers each string and number in a buffer
+  Result<Parsed> parsed = compacted(source, &account);
+  account.progress.end_at(source.size());
+  return parsed;
 }
 
 std::string quoted(std::string_view string) {
@@ -222,6 +309,14 @@ std::string unquoted(Text string) {
   rapidjson::MemoryStream input(string.data(), string.size());
   if (string.starts_with('"')) rapidjson::Reader().Parse(input, catcher);
   return std::move(catcher.string);
+}
+
+Unquoted::Unquoted(Text string, Charges& charges) : memory_(charges), view_(members_of(string)) {
+  if (!string.contains('\\')) return;
+  memory_.add(2 * string.size());  // with the reader's buffer
+  charges.spend(2 * string.size());
+  copy_ = unquoted(string);
+  view_ = copy_;
 }
 
 Member take_member(std::string_view& members, bool have_names) {
@@ -254,28 +349,16 @@ std::string text_of(double real) {
   return text.erase(padding, text.find_first_not_of("+0", padding) - padding);
 }
 
-std::string spaced(std::string_view compact, const Spacing& spacing, size_t most_bytes) {
+size_t spaced_size(std::string_view compact, const Spacing& spacing, size_t max_bytes, Meter& meter) {
+  return put_spaced(compact, spacing, max_bytes, meter, [](std::string_view, size_t) {});
+}
+
+std::string spaced(std::string_view compact, const Spacing& spacing, size_t size, Meter& meter) {
   std::string out;
-  size_t depth = 0;
-  const auto break_line = [&] {
-    out += spacing.newline;
-    for (size_t level = 0; level < depth && out.size() <= most_bytes && !spacing.indent.empty(); ++level)
-      out += spacing.indent;
-  };
-  for (size_t at = 0; at < compact.size() && out.size() <= most_bytes;) {
-    const std::string_view pair = compact.substr(at, 2);
-    const size_t end = compact[at] == '"' ? end_of_string(compact, at) : at + (pair == "[]" || pair == "{}" ? 2 : 1);
-    const std::string_view token = compact.substr(at, end - at);
-    at = end;
-    if ((token == "]" || token == "}") && depth > 0) {
-      --depth;
-      break_line();
-    }
-    out += token;
-    if (token == "[" || token == "{") ++depth;
-    if (token == "[" || token == "{" || token == ",") break_line();
-    if (token == ":") out += spacing.space;
-  }
+  out.reserve(size);
+  put_spaced(compact, spacing, size, meter, [&](std::string_view part, size_t times) {
+    for (; times > 0; --times) out += part;
+  });
   return out;
 }
 

@@ -14,6 +14,7 @@
 #include <string_view>
 
 #include "core/base/error.h"
+#include "core/kv/json/charges.h"
 
 namespace mneme::kv::json {
 
@@ -33,10 +34,24 @@ struct Parsed {
 };
 // Errors are replies. Of several members with one name, the first gives the place and the last the value.
 [[nodiscard]] Result<Parsed> parse(std::string_view source);
+// The same for a text of any length. It may throw or suspend. The meter gets the parser's temporaries, and its time
+// as it passes. The caller first pays for the result, and with Meter::charge() for kWorkOfParsedByte.
+[[nodiscard]] Result<Parsed> parse(std::string_view source, Charges& charges);
 [[nodiscard]] std::unexpected<Error> too_deep();
 
 [[nodiscard]] std::string quoted(std::string_view string);
 [[nodiscard]] std::string unquoted(Text string);
+// The same for a string of any length, which is copied only if it has escapes. The constructor may throw or suspend.
+class Unquoted {
+ public:
+  Unquoted(Text string, Charges& charges);
+  std::string_view view() const { return view_; }
+
+ private:
+  Temporary memory_;
+  std::string copy_;
+  std::string_view view_;
+};
 
 // An element of an array, or a member of an object.
 struct Member {
@@ -72,7 +87,10 @@ struct Spacing {
 
   bool is_compact() const { return indent.empty() && newline.empty() && space.empty(); }
 };
-// Stops soon after `most_bytes`.
-[[nodiscard]] std::string spaced(std::string_view compact, const Spacing& spacing, size_t most_bytes);
+inline constexpr uint64_t kWorkOfSpacedByte = 4;
+// Stops counting soon after `max_bytes`. Both functions may pause in a lane, but count nothing against the budget.
+[[nodiscard]] size_t spaced_size(std::string_view compact, const Spacing& spacing, size_t max_bytes, Meter& meter);
+// `size`: what spaced_size() has returned.
+[[nodiscard]] std::string spaced(std::string_view compact, const Spacing& spacing, size_t size, Meter& meter);
 
 }  // namespace mneme::kv::json

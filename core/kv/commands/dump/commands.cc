@@ -82,7 +82,8 @@ Budget budget_of(Store& store) {
           .entry_bytes = store.max_entry_bytes(),
           .meter = &store.meter,
           .allows_deadlines = !is_old,
-          .allows_documents = store.rules->documents};
+          .allows_documents = store.rules->documents,
+          .charges_parsing = store.rules->full_charges};
 }
 
 // RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ frequency]

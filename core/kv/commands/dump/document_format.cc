@@ -6,6 +6,7 @@
 #include <cmath>
 
 #include "core/kv/json/text.h"
+#include "core/kv/work.h"
 
 namespace mneme::kv::dump {
 
@@ -128,6 +129,16 @@ class CborReader {
   std::string text_;
 };
 
+Result<json::Parsed> parse_document(std::string_view source, Meter* meter) {
+  if (meter == nullptr) return json::parse(source);
+  meter->expect(kWorkOfParsedByte * source.size());
+  meter->charge(kWorkOfParsedByte * source.size());
+  json::Charges charges(*meter, kNewestRules);
+  json::Temporary result(charges);  // until it is a word of the contents
+  result.add(source.size());
+  return json::parse(source, charges);
+}
+
 }  // namespace
 
 bool is_document(std::string_view payload) {
@@ -149,7 +160,7 @@ Result<void> read_module_value(Input& in) {
     item == kStringOfModule ? void(TRY(in.string())) : void(TRY(in.length()));
   }
   if (format == 4) source = in.contents.keep(TRY(CborReader(source, in).read()));
-  Result<json::Parsed> parsed = json::parse(source);
+  Result<json::Parsed> parsed = parse_document(source, in.meter_for_parsing());
   if (!parsed) return malformed(parsed.error().message.substr(std::string_view("ERR ").size()));
   in.contents.type = Type::kDocument;
   return in.add_word(in.contents.keep(std::move(parsed->text)));

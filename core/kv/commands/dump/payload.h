@@ -62,6 +62,7 @@ struct Budget {
   Meter* meter = nullptr;        // if not null, decode() may throw or suspend
   bool allows_deadlines = true;  // of fields
   bool allows_documents = true;
+  bool charges_parsing = false;  // of documents, to `meter`
 
   // Tells the meter that so many bytes were handled, and that `new_bytes` of memory were taken.
   void step(uint64_t bytes, uint64_t new_bytes = 0) const {

@@ -50,6 +50,7 @@ class Input : public ByteCursor {
   Result<std::string_view> string();
   bool allows_deadlines() const { return budget_.allows_deadlines; }
   bool allows_documents() const { return budget_.allows_documents; }
+  Meter* meter_for_parsing() const { return budget_.charges_parsing ? budget_.meter : nullptr; }
   // Call for each item that takes memory.
   Result<void> spend(size_t bytes);
   Result<void> spend_on_bytes(size_t bytes);  // that are no item of their own

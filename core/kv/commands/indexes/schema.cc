@@ -72,10 +72,18 @@ Result<bool> parse_attribute_option(WordReader& in, Attribute& attribute) {
   return true;
 }
 
-Result<Attribute> parse_attribute(WordReader& in, bool is_on_documents) {
+Result<json::Path> parse_source(std::string_view text, const Rules* rules) {
+  if (rules != nullptr) return json::parse_path(text, *rules);
+  Result<json::Path> path = json::parse_path(text);
+  for (uint32_t version = kClusterVersion - 1; !path && rules_of(version).documents; --version)
+    path = json::parse_path(text, rules_of(version));
+  return path;
+}
+
+Result<Attribute> parse_attribute(WordReader& in, bool is_on_documents, const Rules* rules) {
   Attribute attribute{.source = std::string(TRY(in.word("SCHEMA")))};
   attribute.name = in.take("as") ? TRY(in.word("AS")) : attribute.source;
-  if (is_on_documents) attribute.path = TRY(json::parse_path(attribute.source));
+  if (is_on_documents) attribute.path = TRY(parse_source(attribute.source, rules));
   attribute.type = static_cast<Attribute::Type>(
       TRY(in.choice("the type of " + quoted_word(attribute.name), {"tag", "numeric", "text", "vector"})));
   if (attribute.type == Attribute::Type::kTag && !is_on_documents) attribute.separator = ',';
@@ -111,7 +119,7 @@ std::optional<size_t> Schema::find(std::string_view name) const {
   return found != attributes.end() ? std::optional<size_t>(found - attributes.begin()) : std::nullopt;
 }
 
-Result<Schema> parse_schema(Args words) {
+Result<Schema> parse_schema(Args words, const Rules* rules) {
   Schema schema{.prefixes = {""}};
   WordReader in(words);
   while (!in.take("schema")) {
@@ -133,7 +141,7 @@ Result<Schema> parse_schema(Args words) {
   }
   if (in.is_at_end()) return rejected("ERR Fields arguments are missing");
   while (!in.is_at_end()) {
-    Attribute attribute = TRY(parse_attribute(in, schema.is_on_documents));
+    Attribute attribute = TRY(parse_attribute(in, schema.is_on_documents, rules));
     if (schema.find(attribute.name)) return rejected("ERR Duplicate field in schema - " + quoted_word(attribute.name));
     if (schema.attributes.size() == limits::kMaxAttributes)
       return rejected(fmt::format("ERR Schema is limited to {} fields", limits::kMaxAttributes));

@@ -3,7 +3,7 @@
 // Only definitions are replicated; each replica derives the indexes from its keys (core/search). A definition lies in
 // the ScriptTable of each shard, under "index:NAME", as one entry (core/storage/entry.h) for each word behind the name.
 // The first has the name as its key, because the digest of the table covers only these bytes. All later releases must
-// accept what parse_schema() accepts.
+// accept what parse_schema() accepts without rules.
 #pragma once
 
 #include <optional>
@@ -61,7 +61,9 @@ struct Schema {
 };
 
 // `words` follow the name. Errors are replies.
-[[nodiscard]] Result<Schema> parse_schema(Args words);
+// Without `rules`, it accepts all that any release has stored: a path has the meaning of the newest rules that admit
+// it.
+[[nodiscard]] Result<Schema> parse_schema(Args words, const Rules* rules = nullptr);
 [[nodiscard]] std::unexpected<Error> unsupported_option(std::string_view word);
 [[nodiscard]] std::unexpected<Error> no_such_index(std::string_view name);
 

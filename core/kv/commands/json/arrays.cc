@@ -11,13 +11,14 @@ namespace {
 
 using ArrayChange = std::function<Result<Text>(Editor&, Text array, int64_t size, size_t depth, std::string& reply)>;
 
-Result<void> update_arrays(Args args, Store& store, std::string_view event, const ArrayChange& change,
-                           std::string& out) {
-  const Path path = TRY(path_at(args, 2, store.meter));
+Result<void> update_arrays(Args args, Store& store, std::string_view event, bool moves_elements,
+                           const ArrayChange& change, std::string& out) {
+  const Path path = TRY(path_at(args, 2, store));
   const auto with_size = [&](Editor& editor, Text array, size_t depth, std::string& reply) {
     return change(editor, array, static_cast<int64_t>(editor.document().size(array)), depth, reply);
   };
-  put_updates(TRY(update(store, args[1], path, {Form::kArray, event, "not an array", with_size})), path, out);
+  put_updates(TRY(update(store, args[1], path, {Form::kArray, event, "not an array", with_size, moves_elements})), path,
+              out);
   return {};
 }
 
@@ -34,19 +35,24 @@ int64_t nearest_index(int64_t index, int64_t size) {
 Result<void> add_elements(Args args, Store& store, std::optional<int64_t> index, std::string& out) {
   std::vector<Parsed> elements;
   for (const std::string_view source : args.subspan(index ? 4 : 3))
-    elements.push_back(TRY(parse_argument(source, store.meter)));
+    elements.push_back(TRY(parse_argument(source, store)));
   const auto change = [&](Editor& editor, Text array, int64_t size, size_t depth, std::string& reply) -> Result<Text> {
     const int64_t place = !index ? size : *index < 0 ? *index + size : *index;
     if (place < 0 || place > size) return rejected("ERR index out of bounds");
-    std::string joined;
+    Temporary memory(editor.document().charges());
+    memory.add(2 * sizeof(Splice) * elements.size());
+    editor.document().charges().spend(kWorkOfJsonMember * elements.size());
+    std::vector<Splice> insertions;
+    insertions.reserve(elements.size());
     for (const Parsed& element : elements) {
       if (depth + 1 + element.depth > limits::kMaxDocumentDepth) return too_deep();
-      joined.append(joined.empty() ? "" : ",").append(editor.stored(element.text));
+      insertions.push_back(splice_of(place, place, editor.stored(element.text)));
     }
     put_integer(reply, size + std::ssize(elements));
-    return editor.splice(array, splice_of(place, place, joined));
+    return editor.splice(array, insertions);
   };
-  return update_arrays(args, store, index ? "json.arrinsert" : "json.arrappend", change, out);
+  return update_arrays(args, store, index ? "json.arrinsert" : "json.arrappend", /*moves_elements=*/index.has_value(),
+                       change, out);
 }
 
 // JSON.ARRAPPEND key path json [json ...]
@@ -70,7 +76,7 @@ Result<void> pop_elements(Args args, Store& store, std::string& out) {
     element ? put_bulk(reply, editor.document().printed(element->value)) : put_null(reply);
     return element ? editor.splice(array, splice_of(place, place + 1)) : array;
   };
-  return update_arrays(args, store, "json.arrpop", change, out);
+  return update_arrays(args, store, "json.arrpop", /*moves_elements=*/true, change, out);
 }
 
 // JSON.ARRTRIM key path start stop
@@ -87,7 +93,7 @@ Result<void> trim_arrays(Args args, Store& store, std::string& out) {
     if (end < size) cuts.push_back(splice_of(end, size));
     return editor.splice(array, cuts);
   };
-  return update_arrays(args, store, "json.arrtrim", change, out);
+  return update_arrays(args, store, "json.arrtrim", /*moves_elements=*/true, change, out);
 }
 
 // JSON.ARRINDEX key path json [start [stop]]. `stop` is excluded, and 0 stands for the end.
@@ -95,7 +101,10 @@ Result<void> find_element(Args args, Reading& reading, std::string& out) {
   if (args.size() > 6) return rejected("ERR wrong number of arguments for 'json.arrindex' command");
   const int64_t start = args.size() > 4 ? TRY(checked_integer(args[4])) : 0;
   const int64_t stop = args.size() > 5 ? TRY(checked_integer(args[5])) : 0;
-  const std::string wanted = TRY(parse_argument(args[3], reading.store.meter)).text;
+  const std::string wanted = TRY(parse_argument(args[3], reading.store)).text;
+  const bool is_integer = Number::of(wanted).integer.has_value();
+  const auto integers =
+      reading.store.rules->redis_8_paths ? Document::Integers::kDifferFromReals : Document::Integers::kEqualReals;
   const auto put = [&](const Document& document, Text array, std::string& reply) {
     const auto size = static_cast<int64_t>(document.size(array));
     const int64_t end = stop <= 0 ? size + stop : stop;
@@ -103,9 +112,9 @@ Result<void> find_element(Args args, Reading& reading, std::string& out) {
     document.visit(array, static_cast<size_t>(nearest_index(start, size)), [&](const Child& element) {
       if (std::cmp_greater_equal(element.ordinal, end)) return Document::kNoMore;
       // RedisJSON tells 1 from 1.0 here.
-      const bool has_same_sort = form_of(wanted) != Form::kNumber || Number::of(wanted).integer.has_value() ==
-                                                                         Number::of(element.value).integer.has_value();
-      if (!has_same_sort || !document.equal(element.value, wanted)) return element.ordinal + 1;
+      const bool has_same_sort =
+          form_of(wanted) != Form::kNumber || is_integer == Number::of(element.value).integer.has_value();
+      if (!has_same_sort || !document.equal(element.value, wanted, integers)) return element.ordinal + 1;
       found = static_cast<int64_t>(element.ordinal);
       return Document::kNoMore;
     });
@@ -115,7 +124,7 @@ Result<void> find_element(Args args, Reading& reading, std::string& out) {
   return inspect(args.first(3), reading, {Form::kArray, put, kNoPath, wrong_form("array").error().message}, out);
 }
 
-constexpr CommandTraits kRepliesForArrays{.most_values = all_values};
+constexpr CommandTraits kRepliesForArrays{.most_values = all_values, .find_version = version_for_path<>};
 // clang-format off
 constexpr CommandSpec kArrayRows[] = {
   {"json.arrappend", -4, kGrowsDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Appends values to arrays in a document", replying<append_elements>, kRepliesForArrays},

@@ -14,8 +14,8 @@ using namespace protocol;
 namespace {
 
 // Appends the first match, or with `is_list` an array of all. False: the first is wanted, and there is none.
-bool print_matches(const Document& document, const Path& path, bool is_list, std::string& text) {
-  const Matches matches = select(path, document);
+Result<bool> print_matches(const Document& document, const Path& path, bool is_list, std::string& text) {
+  const Matches matches = TRY(matches_of(path, document));
   if (!is_list) {
     if (!matches.empty()) document.print(matches[0].value, text);
     return !matches.empty();
@@ -29,12 +29,46 @@ bool print_matches(const Document& document, const Path& path, bool is_list, std
   return true;
 }
 
+Result<void> put_with_spacing(std::string_view text, const Spacing& spacing, Store& store, std::string& out) {
+  Meter& meter = store.meter;
+  meter.expect(kWorkOfSpacedByte * text.size());
+  const size_t size = spaced_size(text, spacing, store.max_reply_bytes(), meter);
+  meter.spend(0, kWorkOfSpacedByte * size);
+  meter.charge(kWorkOfSpacedByte * size);
+  if (size > store.max_reply_bytes()) {
+    meter.charge(2 * store.max_reply_bytes());  // as too_long() does
+    return rejected(kReplyTooLong);
+  }
+  meter.expect(kWorkOfSpacedByte * size);
+  charges_of(store).reserve(size);
+  put_bulk(out, spaced(text, spacing, size, meter));
+  return {};
+}
+
+// An object with a member for each path. The caller has paid for parsing them, and holds none.
+Result<void> print_paths(const Document& document, Args paths, bool are_lists, const Rules& rules, std::string& text) {
+  std::set<std::string_view> named;
+  for (const std::string_view name : paths) {
+    if (!named.insert(name).second) continue;
+    document.charges().reserve(bytes_of_replying(name.size()));
+    const Path path = TRY(parse_path(name, rules));
+    document.meter().spend_aside((kWorkOfPathByte + kWorkOfPathTree) * name.size());
+    text.append(text.empty() ? "{" : ",").append(quoted(name)) += ':';
+    if (!TRY(print_matches(document, path, are_lists, text))) return rejected(kNoPath);
+  }
+  text += '}';
+  return {};
+}
+
 // JSON.GET key [INDENT text] [NEWLINE text] [SPACE text] [path ...]
 Result<void> get_values(Args args, Reading& reading, std::string& out) {
-  Meter& meter = reading.store.meter;
+  Store& store = reading.store;
+  charges_of(store).reserve(kBytesOfMember * args.size());
+  reserve_path(std::ranges::max(args.subspan(1), {}, &std::string_view::size).size(), store);
   Spacing spacing;
-  std::vector<std::pair<std::string_view, Path>> paths;
-  std::set<std::string_view> named;
+  std::vector<std::string_view> paths;
+  Path only{.is_old = true, .rules = store.rules};  // if there are not several
+  bool are_lists = false;
   for (size_t at = 2; at < args.size(); ++at) {
     std::string_view* const option = has_option(args, at, "indent")    ? &spacing.indent
                                      : has_option(args, at, "newline") ? &spacing.newline
@@ -42,44 +76,45 @@ Result<void> get_values(Args args, Reading& reading, std::string& out) {
                                                                        : nullptr;
     if (has_option(args, at, "format", 1)) return rejected("ERR the option FORMAT is not supported");
     if (option != nullptr && ++at == args.size()) return rejected(kSyntaxError);
-    if (option != nullptr)
+    if (option != nullptr) {
       *option = args[at];
-    else if (!has_option(args, at, "noescape"))
-      paths.emplace_back(args[at], TRY(path_at(args, at, meter)));
+    } else if (!has_option(args, at, "noescape")) {
+      only = Path();
+      Path path = TRY(read_path(args[at], store));
+      are_lists |= !path.is_old;
+      if (paths.empty()) only = std::move(path);
+      paths.push_back(args[at]);
+    }
   }
-  if (paths.empty()) paths.emplace_back(".", Path{.is_old = true});
   const CollectionView pieces = TRY(pieces_of(reading, args[1]));
   if (pieces.bytes == 0) {
     put_null(out);
     return {};
   }
-  const Document document(pieces, meter);
-  const bool are_lists = std::ranges::any_of(paths, [](const auto& path) { return !path.second.is_old; });
+  const Document document(pieces, store.meter, *store.rules);
   std::string text;
-  for (const auto& [name, path] : paths) {
-    if (paths.size() > 1 && !named.insert(name).second) continue;
-    if (paths.size() > 1) text.append(text.empty() ? "{" : ",").append(quoted(name)) += ':';
-    if (!print_matches(document, path, are_lists, text)) return rejected(kNoPath);
-  }
-  if (paths.size() > 1) text += '}';
-  if (!spacing.is_compact()) {
-    text = spaced(text, spacing, reading.store.max_reply_bytes());
-    meter.spend(4 * text.size());
-  }
+  if (paths.size() > 1)
+    TRY(print_paths(document, paths, are_lists, *store.rules, text));
+  else if (!TRY(print_matches(document, only, are_lists, text)))
+    return rejected(kNoPath);
+  if (!spacing.is_compact()) return put_with_spacing(text, spacing, store, out);
   put_bulk(out, text);
   return {};
 }
 
 // JSON.MGET key [key ...] path
 Result<void> get_of_keys(Args args, Reading& reading, std::string& out) {
-  const Path path = TRY(path_at(args, args.size() - 1, reading.store.meter));
+  const Path path = TRY(path_at(args, args.size() - 1, reading.store));
   const ReplyBound bound(reading, out);
   put_array(out, args.size() - 2);
   for (const std::string_view key : args.subspan(1, args.size() - 2)) {
     const CollectionView pieces = reading.collection(key, Type::kDocument).value_or(CollectionView());
     std::string text;
-    const bool exists = pieces.bytes > 0 && print_matches({pieces, reading.store.meter}, path, !path.is_old, text);
-    exists ? put_bulk(out, text) : put_null(out);
+    const Document document(pieces, reading.store.meter, *reading.store.rules);
+    if (pieces.bytes > 0 && TRY(print_matches(document, path, !path.is_old, text)))
+      put_bulk(out, text);
+    else
+      put_null(out);
     TRY(check_reply_size(out, bound));
   }
   return {};
@@ -95,15 +130,16 @@ using PutValue = Result<void> (*)(const Document& document, Text value, std::str
 
 // COMMAND key [path]: a list, or for an old path the first value. False, and no reply: that or the key does not exist.
 Result<bool> put_any(Args args, Reading& reading, PutValue put, std::string& out) {
-  const Path path = TRY(path_at(args, 2, reading.store.meter));
+  const Path path = TRY(path_at(args, 2, reading.store));
   const CollectionView pieces = TRY(pieces_of(reading, args[1]));
   if (pieces.bytes == 0) return false;
-  const Document document(pieces, reading.store.meter);
-  Matches matches = select(path, document);
+  const Document document(pieces, reading.store.meter, *reading.store.rules);
+  Matches matches = TRY(matches_of(path, document));
   if (path.is_old && matches.empty()) return false;
   path.is_old ? matches.resize(1) : put_array(out, matches.size());
   const ReplyBound bound(reading, out);
   for (const Match& match : matches) {
+    document.charges().spend(kWorkOfVisit);
     TRY(put(document, match.value, out));
     TRY(check_reply_size(out, bound));
   }
@@ -124,13 +160,20 @@ Result<void> get_types(Args args, Reading& reading, std::string& out) {
   return {};
 }
 
+void put_name(const Document& document, Text name, std::string& out) {
+  constexpr size_t kFramingBytes = 8;
+  document.charges().reserve(2 * (kFramingBytes + name.size()));
+  put_bulk(out, Unquoted(name, document.charges()).view());
+}
+
 Result<void> put_as_resp(const Document& document, Text value, std::string& out, size_t depth) {
   constexpr size_t kMostDepth = kMaxReplyDepth - 4;  // a transaction and a list of matches surround it
   const Form form = form_of(value);
   document.meter().reserve(kBytesOfMember + (form == Form::kString ? bytes_of_replying(value.size()) : 0));
+  document.charges().spend(kWorkOfVisit + (form < Form::kArray ? value.size() : 0));
   if (form == Form::kNull) put_null(out);
   if (form == Form::kBoolean) put_simple(out, value == "true" ? "true" : "false");
-  if (form == Form::kString) put_bulk(out, unquoted(value));
+  if (form == Form::kString) put_bulk(out, Unquoted(value, document.charges()).view());
   if (form == Form::kNumber) put_json_number(out, Number::of(value));
   if (form < Form::kArray) return {};
   if (depth == kMostDepth) return rejected(fmt::format("ERR JSON.RESP shows at most {} levels; use JSON.GET", depth));
@@ -139,7 +182,7 @@ Result<void> put_as_resp(const Document& document, Text value, std::string& out,
   put_simple(out, form == Form::kObject ? "{" : "[");
   Result<void> outcome;
   document.for_each(value, [&](const Child& child) {
-    if (form == Form::kObject) put_bulk(out, unquoted(child.name));
+    if (form == Form::kObject) put_name(document, child.name, out);
     if (outcome) outcome = put_as_resp(document, child.value, out, depth + 1);
     count += form == Form::kObject ? 2 : 1;
   });
@@ -165,14 +208,16 @@ Result<void> get_sizes(Args args, Reading& reading, std::string& out) {
   };
   if (TRY(put_any(args.subspan(1), reading, put, out))) return {};
   if (reading.head(args[2])) return rejected(kNoPath);
-  TRY(path_at(args, 3, reading.store.meter)).is_old ? put_integer(out, 0) : put_array(out, 0);
+  TRY(path_at(args, 3, reading.store)).is_old ? put_integer(out, 0) : put_array(out, 0);
   return {};
 }
 
 void put_size(const Document& document, Text container, std::string& out) { put_number(out, document.size(container)); }
 
 Result<void> get_string_lengths(Args args, Reading& reading, std::string& out) {
-  const auto put = [](const Document&, Text string, std::string& reply) { put_number(reply, unquoted(string).size()); };
+  const auto put = [](const Document& document, Text string, std::string& reply) {
+    put_number(reply, Unquoted(string, document.charges()).view().size());
+  };
   return inspect(args, reading, {Form::kString, put, kNoPath, wrong_form("string").error().message}, out);
 }
 
@@ -189,7 +234,7 @@ Result<void> get_names(Args args, Reading& reading, std::string& out) {
     const size_t begin = reply.size();
     size_t count = 0;
     document.for_each(object, [&](const Child& member) {
-      put_bulk(reply, unquoted(member.name));
+      put_name(document, member.name, reply);
       ++count;
     });
     insert_header(reply, begin, put_array, count);
@@ -198,19 +243,23 @@ Result<void> get_names(Args args, Reading& reading, std::string& out) {
 }
 
 constexpr uint64_t kShows = kReadsDocument | kLongReply;
+template <uint32_t (*kFindVersion)(Args) = version_for_path<>>
+constexpr CommandTraits kShowsMatches{.most_values = all_values, .find_version = kFindVersion};
+uint32_t version_of_get(Args args) { return version_for_paths(args.subspan(2)); }
+uint32_t version_of_mget(Args args) { return version_for_paths(args.last(1)); }
 // clang-format off
 constexpr CommandSpec kReadRows[] = {
-  {"json.arrlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the lengths of arrays in a document", replying<get_array_lengths>, {.most_values = all_values}},
+  {"json.arrlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the lengths of arrays in a document", replying<get_array_lengths>, kShowsMatches<>},
   {"json.debug", -2, kLocal | kContainer | kVersion6, 0, 0, 0, "json", "1.0.0", "Commands that describe how a document is kept"},
   {"json.debug|help", 2, kAnywhere | kVersion6, 0, 0, 0, "json", "1.0.0", "Lists the sub-commands", list_subcommands},
-  {"json.debug|memory", -3, kShows, 2, 2, 1, "json", "1.0.0", "Returns the bytes of values in a document", replying<get_sizes>, {.most_values = all_values}},
-  {"json.get", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns values of a document as JSON", replying<get_values>, {.most_values = all_values}},
-  {"json.mget", -3, kShows, 1, -2, 1, "json", "1.0.0", "Returns the values at one path of several documents", replying<get_of_keys>, {.most_values = all_values}},
-  {"json.objkeys", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the names in objects of a document", replying<get_names>, {.most_values = all_values}},
-  {"json.objlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Counts the members of objects in a document", replying<get_object_lengths>, {.most_values = all_values}},
-  {"json.resp", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns values of a document as nested arrays", replying<get_as_resp>, {.most_values = all_values}},
-  {"json.strlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the bytes of strings in a document", replying<get_string_lengths>, {.most_values = all_values}},
-  {"json.type", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the types of values in a document", replying<get_types>, {.most_values = all_values}},
+  {"json.debug|memory", -3, kShows, 2, 2, 1, "json", "1.0.0", "Returns the bytes of values in a document", replying<get_sizes>, kShowsMatches<version_for_path<3>>},
+  {"json.get", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns values of a document as JSON", replying<get_values>, kShowsMatches<version_of_get>},
+  {"json.mget", -3, kShows, 1, -2, 1, "json", "1.0.0", "Returns the values at one path of several documents", replying<get_of_keys>, kShowsMatches<version_of_mget>},
+  {"json.objkeys", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the names in objects of a document", replying<get_names>, kShowsMatches<>},
+  {"json.objlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Counts the members of objects in a document", replying<get_object_lengths>, kShowsMatches<>},
+  {"json.resp", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns values of a document as nested arrays", replying<get_as_resp>, kShowsMatches<>},
+  {"json.strlen", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the bytes of strings in a document", replying<get_string_lengths>, kShowsMatches<>},
+  {"json.type", -2, kShows, 1, 1, 1, "json", "1.0.0", "Returns the types of values in a document", replying<get_types>, kShowsMatches<>},
 };
 // clang-format on
 

@@ -1,5 +1,6 @@
 #include "core/kv/commands/json/targets.h"
 
+#include "core/kv/commands/json/redis_order.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv::json {
@@ -16,31 +17,53 @@ void put_json_number(std::string& out, const Number& number) {
   protocol::put_double(out, fmt::format("{}", number.real));
 }
 
-Result<Path> path_at(Args args, size_t at, Meter& meter) {
-  if (at >= args.size()) return Path{.is_old = true};
-  meter.spend(kWorkOfPathByte * args[at].size());
-  meter.check();
-  return parse_path(args[at]);
+Result<Path> path_at(Args args, size_t at, Store& store) {
+  if (at >= args.size()) return Path{.is_old = true, .rules = store.rules};
+  reserve_path(args[at].size(), store);
+  return read_path(args[at], store);
 }
 
-Result<Parsed> parse_argument(std::string_view source, Meter& meter) {
-  meter.expect(kWorkOfParsedByte * source.size());
-  meter.spend(kWorkOfParsedByte * source.size());
-  meter.reserve(source.size());
-  meter.check();
-  return parse(source);
+void reserve_path(size_t bytes, Store& store) {
+  charges_of(store).reserve(kBytesOfPathByte * std::min(bytes, limits::kMaxPathBytes));
+}
+
+Result<Path> read_path(std::string_view text, Store& store) {
+  // A path that is too long is refused unread, so it costs nothing.
+  if (store.rules->full_charges && text.size() > limits::kMaxPathBytes) return parse_path(text, *store.rules);
+  store.meter.spend(kWorkOfPathByte * text.size());
+  store.meter.check();
+  charges_of(store).spend(kWorkOfPathTree * text.size());
+  return parse_path(text, *store.rules);
+}
+
+Result<Matches> matches_of(const Path& path, const Document& document) try {
+  return select(path, document);
+} catch (const UnsupportedSelection& stop) {
+  return std::unexpected(stop.error);
+}
+
+Result<Parsed> parse_argument(std::string_view source, Store& store) {
+  Charges charges = charges_of(store);
+  charges.reserve(kBytesOfMember);
+  const uint64_t work = kWorkOfParsedByte * source.size();
+  store.meter.expect(work);
+  store.meter.spend(0, work);
+  store.meter.charge(work);
+  store.meter.reserve(source.size());
+  store.meter.check();
+  return parse(source, charges);
 }
 
 Result<void> inspect(Args args, Reading& reading, const Inspection& how, std::string& out) {
-  const Path path = TRY(path_at(args, 2, reading.store.meter));
+  const Path path = TRY(path_at(args, 2, reading.store));
   const CollectionView pieces = TRY(pieces_of(reading, args[1]));
   if (pieces.bytes == 0) {
     if (!path.is_old) return rejected(kNoDocument);
     protocol::put_null(out);
     return {};
   }
-  const Document document(pieces, reading.store.meter);
-  Matches matches = select(path, document);
+  const Document document(pieces, reading.store.meter, *reading.store.rules);
+  Matches matches = TRY(matches_of(path, document));
   if (path.is_old) {
     if (matches.empty() && !how.if_absent.empty()) return rejected(how.if_absent);
     if (!matches.empty() && form_of(matches[0].value) != how.form) return rejected(how.if_other);
@@ -50,7 +73,11 @@ Result<void> inspect(Args args, Reading& reading, const Inspection& how, std::st
   }
   const ReplyBound bound(reading, out);
   for (const Match& match : matches) {
-    form_of(match.value) == how.form ? how.put(document, match.value, out) : protocol::put_null(out);
+    document.charges().spend(kWorkOfVisit);
+    if (form_of(match.value) == how.form)
+      how.put(document, match.value, out);
+    else
+      protocol::put_null(out);
     TRY(check_reply_size(out, bound));
   }
   return {};
@@ -60,7 +87,13 @@ Result<std::vector<std::string>> update(Store& store, std::string_view key, cons
   const CollectionView pieces = TRY(pieces_of(store, key));
   if (pieces.bytes == 0) return rejected(kNoDocument);
   Editor editor(store, key, pieces);
-  const Matches matches = select(path, editor.document());
+  const Matches matches = TRY(matches_of(path, editor.document()));
+  const bool is_as_in_redis = store.rules->redis_8_paths;
+  const std::optional<size_t> answered = is_as_in_redis && path.is_old && how.moves_elements
+                                             ? last_changed_array(editor.document(), matches)
+                                             : std::nullopt;
+  constexpr size_t kBytesOfUpdate = 16;  // the price of a match covers the rest of its reply
+  editor.document().charges().reserve(kBytesOfUpdate * matches.size());
   std::vector<std::string> replies(matches.size());
   size_t reply_bytes = 0;
   Result<void> outcome;
@@ -74,10 +107,12 @@ Result<std::vector<std::string>> update(Store& store, std::string_view key, cons
   TRY(outcome);
   // The reply has each number twice at most, and a null for each other match.
   if (2 * reply_bytes + kBytesOfMember + 8 * matches.size() > store.max_reply_bytes()) return rejected(kReplyTooLong);
-  if (reply_bytes > 0)
+  if (reply_bytes == 0 && path.is_old) return no_path_or(how.flaw);
+  // JSON.ARRPOP replies with a null for an empty array.
+  const auto shows_change = [](const std::string& reply) { return !reply.empty() && !reply.starts_with('_'); };
+  if (is_as_in_redis && !path.is_old ? std::ranges::any_of(replies, shows_change) : reply_bytes > 0)
     TRY(finish(editor, store, key, how.event));
-  else if (path.is_old)
-    return no_path_or(how.flaw);
+  if (answered) replies.resize(*answered + 1);
   return replies;
 }
 

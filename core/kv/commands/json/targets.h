@@ -1,6 +1,7 @@
 // What the commands on JSON documents share. Their replies and errors are those of RedisJSON 8.
 #pragma once
 
+#include "core/kv/commands/json/versions.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/json/editor.h"
 #include "core/kv/json/path.h"
@@ -18,9 +19,19 @@ inline constexpr std::string_view kNoPath = "ERR Path does not exist";
 
 void put_json_number(std::string& out, const Number& number);  // as an integer or a double
 
+inline constexpr uint64_t kWorkOfPathTree = 3 * kWorkOfPathByte;  // for each byte of a path, beside its scan
+
+inline Charges charges_of(Store& store) { return {store.meter, *store.rules}; }
+
 // args[at], or else the old path of the root.
-Result<Path> path_at(Args args, size_t at, Meter& meter);
-Result<Parsed> parse_argument(std::string_view source, Meter& meter);
+Result<Path> path_at(Args args, size_t at, Store& store);
+// For a command with many paths, which holds one at a time: it reserves room for the longest, and then reads each.
+void reserve_path(size_t bytes, Store& store);
+Result<Path> read_path(std::string_view text, Store& store);
+// select(), with an error in the place of its exception.
+Result<Matches> matches_of(const Path& path, const Document& document);
+
+Result<Parsed> parse_argument(std::string_view source, Store& store);
 
 // The pieces have no bytes if the key does not exist.
 template <class Source>
@@ -47,6 +58,7 @@ struct Update {
   std::string_view flaw;  // for no_path_or()
   // Returns the new value, and appends one reply. `depth`: of the containers around the value.
   std::function<Result<Text>(Editor& editor, Text value, size_t depth, std::string& reply)> change;
+  bool moves_elements = false;  // so Redis sorts the matches first (redis_order.h)
 };
 // Returns a reply for each match; empty: the value has another form. Fails if an old path has no value of the form.
 Result<std::vector<std::string>> update(Store& store, std::string_view key, const Path& path, const Update& how);

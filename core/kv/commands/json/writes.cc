@@ -3,6 +3,7 @@
 #include <map>
 
 #include "core/kv/commands/collections.h"
+#include "core/kv/commands/json/redis_order.h"
 #include "core/kv/commands/json/targets.h"
 #include "core/kv/commands/rows.h"
 
@@ -24,15 +25,19 @@ Text merged(Editor& editor, Text old, Text patch) {
   if (form_of(old) != Form::kObject) old = "{}";
   const Document& document = editor.document();
   const size_t size = document.size(old);
+  Temporary memory(document.charges());
   std::vector<Splice> splices;
   document.for_each(patch, [&](const Child& change) {
+    memory.add(2 * sizeof(Splice));
     const std::optional<Child> member = document.member(old, change.name);
     Splice splice{member ? member->ordinal : size, member ? member->ordinal + 1 : size};
     if (form_of(change.value) != Form::kNull)
       splice.members = editor.named(change.name, merged(editor, member ? member->value : Text(), change.value));
     splices.push_back(splice);
   });
-  std::ranges::stable_sort(splices, {}, &Splice::begin);
+  document.charges().spend(work_of_merging(splices.size()));
+  sort_with_pauses(std::span(splices), document.meter(),
+                   [](const Splice& a, const Splice& b) { return a.begin < b.begin; });
   return editor.splice(old, splices);
 }
 
@@ -43,10 +48,14 @@ class Writes {
 
   // COMMAND ... key path json. False: nothing has changed.
   Result<bool> put(Args words, Condition condition, Combine combine) {
-    const Path path = TRY(path_at(words, 1, store_.meter));
+    constexpr uint64_t kBytesOfEditor = 512;
+    charges_of(store_).reserve(kBytesOfEditor);
+    if (words[1].size() > longest_path_) reserve_path(words[1].size() - longest_path_, store_);
+    longest_path_ = std::max(longest_path_, words[1].size());
+    const Path path = TRY(read_path(words[1], store_));
     const std::optional<Head> head = store_.head(words[0]);
     if (head && type_of(head->kind) != Type::kDocument) return rejected(kWrongType);
-    const Parsed& given = values_.emplace_front(TRY(parse_argument(words[2], store_.meter)));
+    const Parsed& given = values_.emplace_front(TRY(parse_argument(words[2], store_)));
     const bool exists = head || editors_.contains(words[0]);
     if (condition == (exists ? Condition::kIfAbsent : Condition::kIfPresent) && (path.is_root() || !exists))
       return false;
@@ -54,7 +63,10 @@ class Writes {
     const bool replaces = path.is_root() && (!exists || combine == replaced);
     // A document that is replaced need not be loaded.
     const CollectionView pieces = replaces ? CollectionView() : TRY(pieces_of(store_, words[0]));
-    Editor& editor = editors_.try_emplace(words[0], store_, words[0], pieces).first->second;
+    const auto [entry, is_first] = editors_.try_emplace(words[0], store_, words[0], pieces);
+    Editor& editor = entry->second;
+    if (store_.rules->redis_8_paths && !is_first && pieces.bytes > 0)
+      TRY(check_repeated_key(path, Document(pieces, store_.meter, *store_.rules), editor.document()));
     if (replaces) editor.replace(given.text);
     const bool has_changed = replaces || TRY(put_inside(editor, path, given, condition, combine));
     if (has_changed) changed_.push_back(words[0]);
@@ -74,10 +86,11 @@ class Writes {
   static Result<bool> put_inside(Editor& editor, const Path& path, const Parsed& given, Condition condition,
                                  Combine combine) {
     const Document& document = editor.document();
-    if (const Matches matches = select(path, document); !matches.empty()) {
+    if (const Matches matches = TRY(matches_of(path, document)); !matches.empty()) {
       if (condition == Condition::kIfAbsent) return false;
       for (const Match& match : matches)
         if (match.location.size() + given.depth > limits::kMaxDocumentDepth) return too_deep();
+      if (path.rules->redis_8_paths && combine == merged) TRY(check_merge(document, matches, given.text));
       editor.change({matches.data(), matches.size()},
                     [&](size_t, Text old) { return combine(editor, old, given.text); });
       return true;
@@ -86,7 +99,8 @@ class Writes {
     if (!path.is_singular()) return rejected("ERR wrong static path");
     const Selector& last = path.segments.back().selectors[0];
     if (last.sort == Selector::Sort::kIndex) return rejected("ERR array index out of range");
-    const Matches parents = select(std::span(path.segments).first(path.segments.size() - 1), document, document.root());
+    const Matches parents =
+        select(std::span(path.segments).first(path.segments.size() - 1), *path.rules, document, document.root());
     if (parents.empty() || form_of(parents[0].value) != Form::kObject) return false;
     if (path.segments.size() + given.depth > limits::kMaxDocumentDepth) return too_deep();
     editor.change({parents.data(), 1}, [&](size_t, Text object) {
@@ -100,6 +114,7 @@ class Writes {
   std::forward_list<Parsed> values_;
   std::map<std::string_view, Editor> editors_;
   std::vector<std::string_view> changed_;
+  size_t longest_path_ = 0;
 };
 
 std::unexpected<Error> unknown_option(std::string_view word) {
@@ -145,14 +160,13 @@ Result<void> set_values(Args args, Store& store, std::string& out) {
 }
 
 // Of nested matches, only the outermost counts.
-size_t count_outermost(Matches matches) {
-  std::ranges::sort(matches, [](const Match& a, const Match& b) { return a.location < b.location; });
+size_t count_outermost(const Matches& matches, bool counts_repeats, Meter& meter) {
   size_t count = 0;
   const Location* outer = nullptr;
-  for (const Match& match : matches) {
-    if (outer != nullptr && match.location.starts_with(*outer)) continue;
-    outer = &match.location;
-    ++count;
+  for (const Match* match : in_document_order({matches.data(), matches.size()}, meter)) {
+    const bool is_inside = outer != nullptr && match->location.starts_with(*outer);
+    if (!is_inside) outer = &match->location;
+    if (!is_inside || (counts_repeats && match->location == *outer)) ++count;
   }
   return count;
 }
@@ -160,14 +174,15 @@ size_t count_outermost(Matches matches) {
 // JSON.DEL key [path]. The key goes with the last member of its root.
 Result<void> erase_values(Args args, Store& store, std::string& out) {
   if (args.size() > 3) return rejected(kSyntaxError);
-  const Path path = TRY(path_at(args, 2, store.meter));
+  const Path path = TRY(path_at(args, 2, store));
   const CollectionView pieces = TRY(pieces_of(store, args[1]));
   size_t count = pieces.bytes > 0 ? 1 : 0;
   if (count > 0 && !path.is_root()) {
     Editor editor(store, args[1], pieces);
-    const Matches matches = select(path, editor.document());
+    const Matches matches = TRY(matches_of(path, editor.document()));
+    if (store.rules->redis_8_paths) TRY(check_removal(editor.document(), matches));
     editor.change({matches.data(), matches.size()}, [](size_t, Text) { return Text(); });
-    count = count_outermost(matches);
+    count = count_outermost(matches, /*counts_repeats=*/false, store.meter);
     if (count > 0 && editor.document().size(editor.document().root()) > 0) {
       put_number(out, count);
       return finish(editor, store, args[1], "json.del");
@@ -181,7 +196,7 @@ Result<void> erase_values(Args args, Store& store, std::string& out) {
 // JSON.CLEAR key [path]
 Result<void> clear_values(Args args, Store& store, std::string& out) {
   if (args.size() > 3) return rejected(kSyntaxError);
-  const Path path = TRY(path_at(args, 2, store.meter));
+  const Path path = TRY(path_at(args, 2, store));
   const CollectionView pieces = TRY(pieces_of(store, args[1]));
   if (pieces.bytes == 0) return rejected(kNoDocument);
   Editor editor(store, args[1], pieces);
@@ -189,20 +204,23 @@ Result<void> clear_values(Args args, Store& store, std::string& out) {
     if (form_of(value) == Form::kNumber) return Number::of(value).real != 0 ? "0" : value;
     return form_of(value) == Form::kArray ? "[]" : form_of(value) == Form::kObject ? "{}" : value;
   };
-  Matches matches = select(path, editor.document());
+  Matches matches = TRY(matches_of(path, editor.document()));
   const auto unchanged =
       std::ranges::remove_if(matches, [&](const Match& one) { return cleared(one.value) == one.value; });
   matches.erase(unchanged.begin(), unchanged.end());
   editor.change({matches.data(), matches.size()}, [&](size_t, Text value) { return cleared(value); });
-  put_number(out, count_outermost(matches));
+  put_number(out, count_outermost(matches, /*counts_repeats=*/store.rules->redis_8_paths, store.meter));
   return matches.empty() ? Result<void>() : finish(editor, store, args[1], "json.clear");
 }
 
-Result<std::string> computed(Number a, Number b, bool multiplies) {
+Result<std::string> computed(Number a, Number b, bool multiplies, const Rules& rules) {
   if (__int128 result = 0; a.integer && b.integer) {
     const bool overflows = multiplies ? __builtin_mul_overflow(*a.integer, *b.integer, &result)
                                       : __builtin_add_overflow(*a.integer, *b.integer, &result);
-    if (overflows || result < INT64_MIN || result > UINT64_MAX) return rejected("ERR numeric overflow");
+    // Beyond the signed integers, Redis refuses or rounds.
+    const bool is_too_large =
+        rules.redis_8_paths ? std::max({*a.integer, *b.integer, result}) > INT64_MAX : result > UINT64_MAX;
+    if (overflows || result < INT64_MIN || is_too_large) return rejected("ERR numeric overflow");
     return fmt::to_string(result);
   }
   const double result = multiplies ? a.real * b.real : a.real + b.real;
@@ -213,12 +231,13 @@ Result<std::string> computed(Number a, Number b, bool multiplies) {
 // JSON.NUMINCRBY key path number. The reply is JSON in RESP2, and a list of numbers in RESP3.
 template <bool kMultiplies>
 Result<void> compute(Args args, Store& store, std::string& out) {
-  const Path path = TRY(path_at(args, 2, store.meter));
-  const std::string operand = TRY(parse_argument(args[3], store.meter)).text;
+  const Path path = TRY(path_at(args, 2, store));
+  const std::string operand = TRY(parse_argument(args[3], store)).text;
+  const Number given = Number::of(operand);
   const auto change = [&](Editor& editor, Text value, size_t, std::string& reply) -> Result<Text> {
     if (form_of(operand) != Form::kNumber) return rejected("ERR bad input number");
-    reply = TRY(computed(Number::of(value), Number::of(operand), kMultiplies));
-    return editor.keep(reply);
+    reply = TRY(computed(Number::of(value), given, kMultiplies, *store.rules));
+    return editor.keep({reply});
   };
   const std::vector<std::string> numbers = TRY(
       update(store, args[1], path,
@@ -238,7 +257,7 @@ Result<void> compute(Args args, Store& store, std::string& out) {
 }
 
 Result<void> toggle(Args args, Store& store, std::string& out) {
-  const Path path = TRY(path_at(args, 2, store.meter));
+  const Path path = TRY(path_at(args, 2, store));
   const auto change = [&](Editor&, Text value, size_t, std::string& reply) -> Result<Text> {
     const Text other = value == "true" ? "false" : "true";
     path.is_old ? put_bulk(reply, other) : put_integer(reply, other == "true" ? 1 : 0);
@@ -251,12 +270,12 @@ Result<void> toggle(Args args, Store& store, std::string& out) {
 // JSON.STRAPPEND key [path] json
 Result<void> append_to_strings(Args args, Store& store, std::string& out) {
   if (args.size() > 4) return rejected(kSyntaxError);
-  const Path path = TRY(path_at(args.first(args.size() - 1), 2, store.meter));
-  const std::string suffix = TRY(parse_argument(args.back(), store.meter)).text;
+  const Path path = TRY(path_at(args.first(args.size() - 1), 2, store));
+  const std::string suffix = TRY(parse_argument(args.back(), store)).text;
   const auto change = [&](Editor& editor, Text value, size_t, std::string& reply) -> Result<Text> {
     if (form_of(suffix) != Form::kString) return wrong_form("string");
-    const Text longer = editor.keep(std::string(value.substr(0, value.size() - 1)).append(suffix, 1));
-    put_number(reply, unquoted(longer).size());
+    const Text longer = editor.keep({value.substr(0, value.size() - 1), Text(suffix).substr(1)});
+    put_number(reply, Unquoted(longer, editor.document().charges()).view().size());
     return longer;
   };
   put_updates(TRY(update(store, args[1], path, {Form::kString, "json.strappend", "not a string", change})), path, out);
@@ -264,18 +283,21 @@ Result<void> append_to_strings(Args args, Store& store, std::string& out) {
 }
 
 // A path may select any number of values, and each has a reply.
-constexpr CommandTraits kRepliesForMatches{.most_values = all_values};
+constexpr CommandTraits kRepliesForMatches{.most_values = all_values, .find_version = version_for_path<>};
+constexpr CommandTraits kHasPath{.find_version = version_for_path<>};
+uint32_t version_of_mset(Args args) { return version_for_paths(args.subspan(2), 3); }
+uint32_t version_of_strappend(Args args) { return version_for_path(args.first(args.size() - 1)); }
 // clang-format off
 constexpr CommandSpec kWriteRows[] = {
-  {"json.clear", -2, kShrinksDocument, 1, 1, 1, "json", "2.0.0", "Empties arrays and objects of a document, and sets numbers to 0", replying<clear_values>},
-  {"json.del", -2, kShrinksDocument, 1, 1, 1, "json", "1.0.0", "Removes values from a document", replying<erase_values>},
-  {"json.forget", -2, kShrinksDocument, 1, 1, 1, "json", "1.0.0", "The same as JSON.DEL", replying<erase_values>},
-  {"json.merge", -4, kGrowsDocument, 1, 1, 1, "json", "2.6.0", "Applies a JSON Merge Patch to values of a document", replying<merge_value>},
-  {"json.mset", -4, kGrowsDocument, 1, -3, 3, "json", "2.6.0", "Sets values of several documents at once", replying<set_values>},
+  {"json.clear", -2, kShrinksDocument, 1, 1, 1, "json", "2.0.0", "Empties arrays and objects of a document, and sets numbers to 0", replying<clear_values>, kHasPath},
+  {"json.del", -2, kShrinksDocument, 1, 1, 1, "json", "1.0.0", "Removes values from a document", replying<erase_values>, kHasPath},
+  {"json.forget", -2, kShrinksDocument, 1, 1, 1, "json", "1.0.0", "The same as JSON.DEL", replying<erase_values>, kHasPath},
+  {"json.merge", -4, kGrowsDocument, 1, 1, 1, "json", "2.6.0", "Applies a JSON Merge Patch to values of a document", replying<merge_value>, kHasPath},
+  {"json.mset", -4, kGrowsDocument, 1, -3, 3, "json", "2.6.0", "Sets values of several documents at once", replying<set_values>, {.find_version = version_of_mset}},
   {"json.numincrby", 4, kShrinksDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Adds to numbers in a document", replying<compute<false>>, kRepliesForMatches},
   {"json.nummultby", 4, kShrinksDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Multiplies numbers in a document", replying<compute<true>>, kRepliesForMatches},
-  {"json.set", -4, kGrowsDocument, 1, 1, 1, "json", "1.0.0", "Sets a document, or values in it", replying<set_value>},
-  {"json.strappend", -3, kGrowsDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Appends to strings in a document", replying<append_to_strings>, kRepliesForMatches},
+  {"json.set", -4, kGrowsDocument, 1, 1, 1, "json", "1.0.0", "Sets a document, or values in it", replying<set_value>, kHasPath},
+  {"json.strappend", -3, kGrowsDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Appends to strings in a document", replying<append_to_strings>, {.most_values = all_values, .find_version = version_of_strappend}},
   {"json.toggle", 3, kShrinksDocument | kLongReply, 1, 1, 1, "json", "2.0.0", "Negates booleans in a document", replying<toggle>, kRepliesForMatches},
 };
 // clang-format on

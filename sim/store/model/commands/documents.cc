@@ -13,18 +13,21 @@ using Json = nlohmann::ordered_json;
 using Place = Json::json_pointer;
 using Places = std::vector<Place>;
 
+// An index before the beginning of an array stands for its first element.
+int64_t position_at(int64_t index, size_t size) {
+  return index >= 0 ? index : std::max<int64_t>(index + static_cast<int64_t>(size), 0);
+}
+
 // One step of a path: a name, "*", an index, or a filter "?@>N".
 void add_children(const Json& root, const Place& parent, const std::string& step, bool is_name, Places& found) {
   const Json& value = root[parent];
   if (!value.is_structured()) return;
   int64_t position = 0;
   for (const auto& child : value.items()) {
-    const int64_t from_end = position - static_cast<int64_t>(value.size());
-    const bool matches = step == "*" ? true
-                         : is_name   ? value.is_object() && child.key() == step
-                         : step[0] == '?'
-                             ? child.value().is_number() && child.value() > std::stoll(step.substr(3))
-                             : value.is_array() && (std::stoll(step) == position || std::stoll(step) == from_end);
+    const bool matches = step == "*"      ? true
+                         : is_name        ? value.is_object() && child.key() == step
+                         : step[0] == '?' ? child.value().is_number() && child.value() > std::stoll(step.substr(3))
+                                          : value.is_array() && position_at(std::stoll(step), value.size()) == position;
     if (matches) found.push_back(parent / child.key());
     ++position;
   }
@@ -120,8 +123,9 @@ Expected for_matches(Call& c, bool (Json::*has_type)() const noexcept, bool writ
   bool has_found = false;
   for (const Place& place : places_at(root, c[2])) {
     const bool fits = (root[place].*has_type)();
+    const bool pops_nothing = c.name_has("POP") && root[place].empty();  // which is no write
     replies.push_back(fits ? change(root[place]) : Expected());
-    has_found |= fits;
+    has_found |= fits && !pops_nothing;
   }
   if (writes && has_found) save(c, root);
   return replies;

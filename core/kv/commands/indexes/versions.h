@@ -1,0 +1,16 @@
+// Recognises the definitions and searches that could end a node of the last release, which does not count their
+// memory. They need the next cluster version (core/service/routing/version_gate.h).
+#pragma once
+
+#include "core/kv/script_table.h"
+#include "core/kv/text.h"
+
+namespace mneme::kv::indexes {
+
+// For CommandTraits::find_version of FT.CREATE and FT.SEARCH.
+[[nodiscard]] uint32_t version_of_definition(Args args);
+[[nodiscard]] uint32_t version_of_search(Args args);
+// About what such a node takes for the indexes of one shard while they are empty, after this FT.CREATE.
+[[nodiscard]] size_t old_bytes_of_empty_indexes(const ScriptTable& scripts, Args args);
+
+}  // namespace mneme::kv::indexes
