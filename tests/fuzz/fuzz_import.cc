@@ -64,6 +64,7 @@ std::vector<std::string> mneme::fuzz::corpus() {
                 {"XADD s KEEPREF NOMKSTREAM MAXLEN = 1 LIMIT 50 1-0 f v", "SET k v IFNE x PXAT 5", "BITOP DIFF d a b",
                  "HSETEX h FIELDS 1 f v PXAT 5", "HPEXPIREAT h 5 FIELDS 1 f XX", "MSETEX 1 k v PX 5", "COPY a b DB 1",
                  "SORT a BY w* ALPHA STORE b", "SETRANGE k 400000000 x", "MOVE k 1", "SWAPDB 0 1",
+                 "JSON.MSET a $ 1 b .c[0] 2", "JSON.MERGE k $['a'] null", "JSON.ARRINSERT k $ -1 0", "JSON.DEL k a",
                  "role:slave\r\nmaster_port:1\r\nslave0:ip=a,port=1,state=online,lag=0\r\nslave1:ip=a,port=-1\r\n",
                  "id a:1@2 myself,master - 0 0 1 connected 0-1 5 [5->-id]\n",
                  Marker{1, {"abc", 2, 3}, 4, true, {"app"}, {{"a", 1}}, {{1, "k"}}}.encode()});

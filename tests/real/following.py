@@ -86,6 +86,80 @@ def writes_that_mneme_cannot_repeat(binary):
     require_contents(mneme, contents(redis))
 
 
+def documents_in_a_log(binary):
+    """The keys from `last` on get other results from RedisJSON than from valkey-json."""
+    later = int(time.time() * 1000) + YEAR_MS
+    writes = lines(f"""
+        JSON.SET k $ {{"a":1,"b":[1],"c":"x","d":0}}
+        JSON.SET k $.a 2
+        JSON.ARRAPPEND k .b 2 3
+        JSON.ARRPOP k $.b
+        JSON.NUMINCRBY k $.a 3
+        JSON.STRAPPEND k $['c'] "y"
+        JSON.DEL k $.d
+        JSON.MERGE k $ {{"e":[0],"none":null}}
+        JSON.CLEAR k $.e
+        JSON.SET renewed $ 1
+        PEXPIREAT renewed {later}
+        JSON.SET renewed $ 2
+        PEXPIREAT renewed {later}""")
+    disputed = lines(f"""
+        JSON.SET last $ {{"a":1}}
+        JSON.DEL last $.a
+        JSON.SET secret $ {{"a":"secret"}}
+        JSON.CLEAR secret $.a
+        JSON.MERGE patch $ {{"a":null}}
+        JSON.SET timed $ 1
+        PEXPIREAT timed {later}
+        JSON.SET timed $ 2""")
+    unknown = lines("""
+        JSON.MSET all $ [{}] deep $ {} large $ {"n":9007199254740992} trimmed $ [1,2]
+        JSON.ARRTRIM trimmed $ 1 -1
+        JSON.SET all $[*].a 1
+        JSON.SET deep $.a.b 1
+        JSON.NUMINCRBY large $.n 1""")
+    file = Path(harness.temporary_directory(), "appendonly.aof")
+    node, mneme = start_node(binary)
+
+    def refused(commands, base=b"", code=1):
+        mneme.call("FLUSHALL")
+        file.write_bytes(base + b"".join(harness.request(*words) for words in commands))
+        return {one["key"] for one in run_import(node, file, "--json", code=code)["refused"]}
+    require(refused(writes, code=0) == set(), "all modules agree on these writes")
+    require(mneme.call("JSON.GET", "k") == b'{"a":5,"b":[1,2],"c":"xy","e":[]}', "the writes are applied")
+    run_import(node, file, "--dry-run", says="lacks no command")
+    keys = refused(writes + disputed + unknown)
+    require(keys == {"last", "secret", "patch", "timed", "all", "deep", "large", "trimmed"}, f"the report has {keys}")
+    of_redis_8 = b"REDIS0012\xfa\x09redis-ver\x058.2.0\xfa\x08aof-base\xc0\x01\xff" + bytes(8)
+    require(refused(disputed, of_redis_8, code=0) == set(), "the module of Redis 8 is known")
+    for flags, says in ((["--for", "valkey-9.1"], "Valkey needs the module valkey-json"), ([], "RedisJSON")):
+        done = harness.run([binary, "export", file, "--node", f"127.0.0.1:{node.port}", *flags])
+        require(done.returncode == 0 and "3 JSON documents" in done.stderr and says in done.stderr, str(done))
+
+
+def documents_of_another_module(binary):
+    """The source's JSON commands are those of hashes under other names. So a key that the import fetches is a hash."""
+    redis, mneme, following = followed(binary, "--rename-command", "HSET", "JSON.SET",
+                                       "--rename-command", "HDEL", "JSON.DEL")
+    for key in ("plain", "last", "timed", "renewed", "filtered"):
+        redis.call_all([["JSON.SET", key, "$", "{}"], ["JSON.SET", key, "$.a", 1]])
+    redis.call_all(lines("""
+        JSON.DEL last $.a
+        EXPIRE timed 100000
+        JSON.SET timed $ 2
+        JSON.SET filtered $[?(@>0)] 2
+        MULTI
+        EXPIRE renewed 100000
+        JSON.SET renewed $ 2
+        EXPIRE renewed 100000
+        EXEC"""))
+    following.catches_up(redis)
+    following.finish()
+    fetched = {key for key in mneme.call("KEYS", "*") if mneme.call("TYPE", key) == b"+hash\r\n"}
+    require(fetched == {b"last", b"timed", b"filtered"}, f"the import has fetched {fetched}")
+    require(mneme.call("JSON.MGET", "plain", "renewed", ".") == [b'{"a":1}', b"2"], "and has repeated the other writes")
+
+
 def a_source_that_refuses_dump(binary):
     redis, _, following = followed(binary)
     redis.call_all(lines("ACL SETUSER default -dump\nSADD set a b\nSORT set BY none* ALPHA STORE ties"))
@@ -272,10 +346,10 @@ def slots_that_move(binary):
         mneme.call("FLUSHALL")
 
 
-TESTS = (forms_in_a_log, writes_that_mneme_cannot_repeat, a_source_that_refuses_dump, fields_that_are_renewed,
-         expiries_are_no_writers, unknown_types, users_that_change, a_source_that_evicts,
-         failover_picks_the_real_replica, the_import_is_no_good_replica, under_sentinel, two_masters,
-         a_source_that_restarts_with_less, slots_that_move)
+TESTS = (forms_in_a_log, writes_that_mneme_cannot_repeat, documents_in_a_log, documents_of_another_module,
+         a_source_that_refuses_dump, fields_that_are_renewed, expiries_are_no_writers, unknown_types, users_that_change,
+         a_source_that_evicts, failover_picks_the_real_replica, the_import_is_no_good_replica, under_sentinel,
+         two_masters, a_source_that_restarts_with_less, slots_that_move)
 
 if __name__ == "__main__":
     harness.main(lambda binary, arguments: run_tests(TESTS, binary, arguments), 300)

@@ -31,6 +31,17 @@ Result<bool> begins_with_keys(ByteStream& in, bool may_be_empty) {
                             : "this is neither an RDB file nor an append-only file; unpack any format but gzip first");
 }
 
+// Redis names its release in the first field of an RDB file, and has its own JSON module from release 8 on.
+Result<bool> is_of_redis_8(ByteStream& in) {
+  constexpr size_t kHeaderBytes = 9;
+  constexpr std::string_view kField = "\xfa\x09redis-ver";
+  std::string_view first = TRY(in.peek(kHeaderBytes + kField.size() + 4));
+  first.remove_prefix(std::min(first.size(), kHeaderBytes));
+  if (!first.starts_with(kField) || first.size() == kField.size()) return false;
+  first.remove_prefix(kField.size() + 1);  // and the length of the value
+  return take_whole_number<uint32_t>(first) == 8U;
+}
+
 // `redis-cli --rdb -` leaves the mark with which the server has ended the file.
 Result<void> check_end_of_keys(ByteStream& in) {
   constexpr size_t kMarkBytes = 40;
@@ -77,6 +88,7 @@ class FileImport {
   FileImport(const Job& job, bool is_log) : job_(job), is_log_(is_log) {}
 
   Result<void> add(ByteStream& in) {
+    if (TRY(is_of_redis_8(in))) replayer_.trust_documents();
     if (TRY(begins_with_keys(in, is_log_)))
       TRY(add_keys(in));
     else
@@ -92,7 +104,11 @@ class FileImport {
     return {};
   }
 
-  Result<void> finish() { return is_log_ && !job_.is_dry_run ? finish_import(job_) : Result<void>(); }
+  Result<void> finish() {
+    if (!is_log_ || job_.is_dry_run) return {};
+    replayer_.settle_expiries();
+    return finish_import(job_);
+  }
 
   std::string outcome() const {
     if (!is_prepared_) return "nothing was written";

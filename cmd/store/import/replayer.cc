@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <random>
+#include <ranges>
 
 #include "cmd/store/import/page.h"
 #include "core/base/printable.h"
@@ -71,10 +72,16 @@ Result<void> Replayer::take_over() {
   }
 }
 
-std::string Replayer::marker_at(const Position& position) const {
-  return Marker{serial_,        position, account_.gaps(), account_.has_held_fields,
-                account_.users, peers_,   stale_.names(),  account_.lacks_default_rules}
-      .encode();
+// If the import dies before it has judged the replies to the `unjudged` writes, the next one fetches their documents.
+std::string Replayer::marker_at(const Position& position, std::span<const Write> unjudged) const {
+  Marker marker{serial_,        position, account_.gaps(), account_.has_held_fields,
+                account_.users, peers_,   stale_.names(),  account_.lacks_default_rules};
+  if (live_ == nullptr) return marker.encode();
+  marker.stale.append_range(doubted_expiries_);
+  for (const Write& write : unjudged)
+    if (write.document.has_checks())
+      for (const Write::Key& written : write.keys()) marker.stale.push_back(written.key);
+  return marker.encode();
 }
 
 Result<void> Replayer::save() { return marker_at(position_) == marked_ ? Result<void>() : mark(position_); }
@@ -114,6 +121,7 @@ Result<bool> Replayer::replay_batch(backup::rdb::ByteStream& in, const LiveSourc
   if (stale_.is_full()) give_up_stale("too many keys wait to be fetched from the source");
   TRY(apply(batch_, end));
   account_.writes += writes;
+  if (live != nullptr) settle_expiries();
   // Later writes may have read the keys of a refused one.
   for (const Write& write : batch_)
     if (first_refused_ != nullptr && &write > first_refused_) (void)stale_.admit(write);
@@ -132,6 +140,7 @@ Result<void> Replayer::add(std::vector<std::string> words, const Position& after
   Write write = parser_.parse(std::move(words));
   write.database = after.database;
   write.offset = after.offset;
+  if (!needs_probes_) write.document.probes.clear();
   account_.has_held_fields |= write.holds_fields;
   if (live_ != nullptr && write.spec == nullptr) write.foreign_keys = TRY(live_->find_keys(write));
   if (live_ == nullptr || (!write.refusal.empty() && write.keys().empty())) note_flaws(write, account_);
@@ -161,11 +170,14 @@ Result<void> Replayer::apply_alone(const Write& write, const Position& end) {
     TRY(target_.exchange(database, command));
     return mark(end);
   }
+  settle_expiries();
   TRY(commit({}, nullptr));
   const auto refusals = target_.execute(database, 1, [&](size_t /*unit*/, Commands& out) { out.add(write.views()); });
   if (!refusals && refusals.error().code != ErrorCode::kRefused) return std::unexpected(refusals.error());
   if (const std::string& reason = refusals ? refusals->front() : refusals.error().message; !reason.empty())
     note_refusal(write, reason);
+  else if (write.document.has_checks())
+    note_refusal(write, kDependsOnModule);
   return mark(end);
 }
 
@@ -176,10 +188,51 @@ void Replayer::note_refusal(const Write& write, std::string_view reason) {
   if (first_refused_ == nullptr) first_refused_ = &write;
 }
 
+// `results`: of the write's probes, and then of the write.
+void Replayer::note_results(const Write& write, std::span<const Reply> results) {
+  const Reply& result = results.back();
+  follow_expiries(write);
+  if (is_error(result) && result.text != kv::kReplyDropped) return note_refusal(write, result.text);
+  if (live_ != nullptr && write.spec->name == "copy" && result.integer == 0)
+    return note_refusal(write, "the cluster lacks the original");  // as with --skip-unknown
+  bool may_differ = write.document.shows_difference(result);
+  for (const auto& [probe, reply] : std::views::zip(write.document.probes, results)) {
+    if (!probe.shows_difference(reply)) continue;
+    if (probe.sort == DocumentWrite::Probe::Sort::kExpiry)
+      doubted_expiries_.insert({write.database, probe.words[1]});
+    else
+      may_differ = true;
+  }
+  if (may_differ) note_refusal(write, kDependsOnModule);
+}
+
+void Replayer::follow_expiries(const Write& write) {
+  if (doubted_expiries_.empty() || write.spec->group == "json") return;
+  const bool ends_doubt = is_one_of(write.words[0], {"persist", "del", "unlink"}) ||
+                          (is_one_of(write.words[0], {"pexpireat"}) && write.words.size() == 3);
+  // Any other command may carry the time to another key.
+  for (const Write::Key& used : write.keys())
+    if (doubted_expiries_.erase(used.key) > 0 && !ends_doubt) settle_expiry(used.key);
+}
+
+void Replayer::settle_expiries() {
+  for (const KeyName& key : std::exchange(doubted_expiries_, {})) settle_expiry(key);
+}
+
+void Replayer::settle_expiry(const KeyName& key) {
+  if (live_ == nullptr) {
+    account_.refused_writes.add(
+        {key.database, key.name, fmt::format("JSON.SET of a key that expires: {}", kDependsOnModule)});
+    return;
+  }
+  stale_.add(key);
+  first_refused_ = batch_.data();
+}
+
 // Without `end`, removes the marker. kRefused: no effect.
 Result<void> Replayer::commit(std::span<const Write> writes, const Position* end) {
   ++serial_;
-  const std::string marked = end == nullptr ? "" : marker_at(*end);
+  const std::string marked = end == nullptr ? "" : marker_at(*end, writes);
   TRY(target_.with_node(kMarkerDatabase, [&](Connection& node) { return attempt(node, writes, marked); }));
   marked_ = marked;
   position_ = end != nullptr ? *end : Position();
@@ -190,11 +243,16 @@ Result<void> Replayer::attempt(Connection& node, std::span<const Write> writes, 
   TRY(node.call({"WATCH", marker_}));
   if (const std::string found = TRY(node.call({"GET", marker_})).text; found != marked_) {
     TRY(node.call({"UNWATCH"}));
-    if (found == marked) return {};
-    return fail(ErrorCode::kBusy, "another import writes to this cluster, or the cluster was flushed");
+    if (found != marked)
+      return fail(ErrorCode::kBusy, "another import writes to this cluster, or the cluster was flushed");
+    // The batch was applied, but its replies are lost.
+    settle_expiries();
+    for (const Write& write : writes)
+      if (write.document.has_checks()) note_refusal(write, kDependsOnModule);
+    return {};
   }
   Commands commands;
-  std::vector<size_t> places;  // of the writes, in the reply to EXEC
+  std::vector<size_t> places;  // of the writes with their probes, in the reply to EXEC
   auto select = [&, selected = kMarkerDatabase](uint32_t database) mutable {
     if (std::exchange(selected, database) != database) commands.add({"SELECT", std::to_string(database)});
   };
@@ -202,6 +260,8 @@ Result<void> Replayer::attempt(Connection& node, std::span<const Write> writes, 
   for (const Write& write : writes) {
     select(write.database);
     places.push_back(commands.count - 1);
+    for (const DocumentWrite::Probe& probe : write.document.probes)
+      commands.add(std::vector<std::string_view>(probe.words.begin(), probe.words.end()));
     commands.add(write.views());
   }
   select(kMarkerDatabase);
@@ -215,13 +275,8 @@ Result<void> Replayer::attempt(Connection& node, std::span<const Write> writes, 
   if (results.size() != commands.count - 2)
     return fail(ErrorCode::kUnavailable, "the position of the import keeps changing");
   if (is_error(results.back())) return node.refusal(results.back().text);
-  for (size_t at = 0; const Write& write : writes) {
-    const Reply& result = results[places[at++]];
-    if (is_error(result) && result.text != kv::kReplyDropped)
-      note_refusal(write, result.text);
-    else if (live_ != nullptr && write.spec->name == "copy" && result.integer == 0)
-      note_refusal(write, "the cluster lacks the original");  // as with --skip-unknown
-  }
+  for (const auto& [write, place] : std::views::zip(writes, places))
+    note_results(write, std::span(results).subspan(place, write.document.probes.size() + 1));
   return {};
 }
 

@@ -37,6 +37,11 @@ class Replayer {
   StaleKeys& stale() { return stale_; }
   const StaleKeys& stale() const { return stale_; }
   void give_up_stale(const std::string& reason);
+  // The source is known to have the JSON module of Redis 8, so writes need no probes (replica/document_write.h).
+  void trust_documents() { needs_probes_ = false; }
+  // A time to live is in doubt from a JSON.SET of the root until the source sets it anew. This makes the keys that are
+  // still in doubt stale, or names them as flaws. replay_batch() calls it for a live source.
+  void settle_expiries();
 
   // A server, from which the caller fetches the stale keys. A write of a file that fails is lost.
   struct LiveSource {
@@ -52,7 +57,10 @@ class Replayer {
   Result<void> apply(std::span<const Write> writes, const Position& end);
   Result<void> apply_alone(const Write& write, const Position& end);
   void note_refusal(const Write& write, std::string_view reason);
-  std::string marker_at(const Position& position) const;
+  void note_results(const Write& write, std::span<const protocol::Reply> results);
+  void follow_expiries(const Write& write);
+  void settle_expiry(const KeyName& key);
+  std::string marker_at(const Position& position, std::span<const Write> unjudged = {}) const;
   Result<void> commit(std::span<const Write> writes, const Position* end);
   Result<void> attempt(Connection& node, std::span<const Write> writes, const std::string& marked);
 
@@ -66,6 +74,8 @@ class Replayer {
   std::vector<env::Address> peers_;
   WriteParser parser_;
   StaleKeys stale_;
+  bool needs_probes_ = true;
+  std::set<KeyName> doubted_expiries_;
   // Of the running replay_batch():
   const LiveSource* live_ = nullptr;
   std::vector<Write> batch_;

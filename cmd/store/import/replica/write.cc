@@ -134,6 +134,8 @@ Write WriteParser::parse(std::vector<std::string> words) const {
     write.refusal = text_of_error(error);
   else
     write.refusal = "Mneme lacks the command";
+  if (write.spec != nullptr) write.document = DocumentWrite::of(write.words);
+  if (write.refusal.empty() && !write.document.is_simple) write.refusal = kDependsOnModule;
   return write;
 }
 
@@ -149,7 +151,8 @@ std::string WriteParser::rehearse(const Write& write) const {
   while (resources_.cache->tidy()) continue;
   if (result.is_slow || result.over_budget || !result.members.front().replies.text(0).starts_with('-')) return {};
   // These errors only say that the table is empty, or that the command ran in database 0.
-  for (const std::string_view cause : {"no such key", "NOGROUP", "requires the key to exist", "objects are the same"})
+  for (const std::string_view cause : {"no such key", "NOGROUP", "requires the key to exist", "objects are the same",
+                                       "must be created at the root", "a key that doesn't exist"})
     if (result.members.front().replies.text(0).contains(cause)) return {};
   return text_of_error(std::string(result.members.front().replies.text(0)));
 }

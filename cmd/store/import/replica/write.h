@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "cmd/store/import/replica/document_write.h"
 #include "core/base/text.h"
 #include "core/kv/command.h"
 #include "core/kv/executor/resources.h"
@@ -30,9 +31,10 @@ struct Write {
   uint32_t database = 0;
   int64_t offset = 0;                     // of its end, in the source's stream
   const kv::CommandSpec* spec = nullptr;  // null: the cluster would not even queue it
-  std::string refusal;                    // why the cluster cannot execute it; empty: no reason is known
+  std::string refusal;                    // why the cluster cannot repeat it; empty: no reason is known
   bool holds_fields = false;
   std::vector<std::string> foreign_keys;  // without `spec`: its keys, if the source has told them
+  DocumentWrite document;
 
   std::vector<std::string_view> views() const { return {words.begin(), words.end()}; }
   struct Key {
