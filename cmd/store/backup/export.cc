@@ -104,6 +104,14 @@ const char* readers_of(const backup::rdb::Written& written) {
   return written.timed_hashes > 0 ? "Valkey 9 or later" : "Valkey, and Redis 7.0 or later";
 }
 
+// Without a module for documents, a server refuses the whole file and exits.
+std::string_view needed_module(const std::optional<backup::rdb::TargetServer>& target) {
+  if (!target) return "Valkey needs the module valkey-json, and Redis the module RedisJSON, which comes with Redis 8";
+  if (target->is_valkey) return "Valkey needs the module valkey-json (--loadmodule)";
+  return target->is_from(8, 0) ? "Redis needs the module RedisJSON, which most builds of Redis 8 load"
+                               : "Redis needs the module RedisJSON (--loadmodule)";
+}
+
 Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool) {
   Env& env = tool.env;
   const Instant began = env.clock.now();
@@ -123,6 +131,10 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
         fmt::format("Redis cannot load this file, only Valkey 9: hash fields have a time to live in {}, such as '{}'; "
                     "HPERSIST removes it",
                     number_of(written.timed_hashes, "key"), printable(written.first_timed_hash, 200)));
+  if (written.documents > 0)
+    tool.progress.warn(fmt::format("the file has {}; to start with it, {}",
+                                   number_of(written.documents, "JSON document"),
+                                   needed_module(parse_target_server(flags.target))));
   for (const std::string& index : written.indexes)
     tool.progress.warn(
         fmt::format("the index '{}' is not exported; create it again with FT.CREATE", printable(index, 200)));
@@ -130,7 +142,8 @@ Result<std::string> export_keys(const ExportFlags& flags, const BackupTool& tool
   if (flags.json)
     return nlohmann::ordered_json{
         {"keys", written.keys},           {"libraries", written.libraries},  {"bytes", written.bytes},
-        {"rdb_version", written.version}, {"began_ms", generation.began.ms}, {"took_ms", took / 1ms}}
+        {"rdb_version", written.version}, {"began_ms", generation.began.ms}, {"took_ms", took / 1ms},
+        {"documents", written.documents}}
         .dump();
   return fmt::format("exported {} as of {} to {} in {}: {}, for {}", number_of(written.keys, "key"),
                      utc_text(generation.began.ms), safe_line(flags.file), format_seconds(took.count()),

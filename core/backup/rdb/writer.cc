@@ -159,6 +159,7 @@ class KeyWriter {
         [&](uint64_t number) { return printed.insert(number).second ? std::string_view(pieces[number]) : ""; },
         unlimited);
     kv::dump::put_document(out_.bytes, document.printed(document.root()));
+    ++out_.written.documents;
     return {};
   }
 

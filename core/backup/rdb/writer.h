@@ -23,6 +23,7 @@ struct TargetServer {
 struct Written {
   uint16_t version = 0;
   uint64_t keys = 0;
+  uint64_t documents = 0;  // among the keys; a server needs a module for them
   uint64_t libraries = 0;
   std::vector<std::string> indexes;  // which the file cannot hold
   uint64_t bytes = 0;
