@@ -19,6 +19,7 @@ struct NumberRange {
   bool excludes_least = false;
   bool excludes_most = false;
 
+  auto operator<=>(const NumberRange&) const = default;
   bool is_above(double value) const { return value < least || (excludes_least && value == least); }
   bool is_below(double value) const { return value > most || (excludes_most && value == most); }
   bool contains(double value) const { return !is_above(value) && !is_below(value); }

@@ -6,6 +6,31 @@ namespace {
 
 constexpr size_t kBytesOfOccurrence = 20;  // in the key's list, which doubles, and in a bitmap
 constexpr size_t kBytesOfBitmap = 160;
+constexpr size_t kMinStemmedBytes = 4;  // MINSTEMLEN of RediSearch
+
+// Returns the effort, in the bytes of a Pace.
+size_t add_ids(const Terms::Posting& posting, const Ids& within, Ids& found) {
+  constexpr size_t kIdsForByte = 4;
+  if (!posting.many) {
+    if (within.contains(posting.first)) found.add(posting.first);
+    return Footprint::kEffortOfEntry;
+  }
+  if (found.is_empty())
+    found = *posting.many & within;
+  else
+    found |= *posting.many & within;
+  return Footprint::kEffortOfEntry + posting.many->size() / kIdsForByte;
+}
+
+// The C library's pow() differs between its versions.
+double power(double base, size_t exponent) {
+  double product = 1;
+  for (; exponent > 0; exponent /= 2) {
+    if (exponent % 2 == 1) product *= base;
+    base *= base;
+  }
+  return product;
+}
 
 }  // namespace
 
@@ -26,7 +51,9 @@ void Terms::append(Id id, std::string text, Footprint& footprint) {
   const auto [term, is_new] = dictionary_.try_emplace(std::move(text), id);
   Posting& posting = term->second;
   const size_t before = is_new ? 0 : bytes_of(*term);
-  if (is_new && language_ != nullptr) posting.stem = language_->stem_of(term->first);
+  if (is_new && language_ != nullptr && term->first.size() >= kMinStemmedBytes) {
+    if (std::string stem = language_->stem_of(term->first); stem != term->first) posting.stem = std::move(stem);
+  }
   if (is_new && !posting.stem.empty()) by_stem_.emplace(posting.stem, term->first);
   if (!posting.many && posting.first != id) (posting.many = std::make_unique<Ids>())->add(posting.first);
   if (posting.many) posting.many->add(id);
@@ -35,7 +62,6 @@ void Terms::append(Id id, std::string text, Footprint& footprint) {
 }
 
 void Terms::append_gap(Id id, Footprint& footprint) {
-  if (own_terms(id).empty()) return;
   own_terms(id).push_back(nullptr);
   footprint.grow(kBytesOfOccurrence);
 }
@@ -63,32 +89,55 @@ void Terms::remove(Id id, Footprint& footprint) {
   }
 }
 
-Ids Terms::find(const TermPattern& pattern, const Ids& within, storage::Pace& pace) const {
-  constexpr size_t kTermsAtOnce = 256;
-  Ids found;
-  const auto add = [&](const Posting& posting) {
-    if (posting.many && found.is_empty())
-      found = *posting.many & within;
-    else if (posting.many)
-      found |= *posting.many & within;
-    else if (within.contains(posting.first))
-      found.add(posting.first);
-  };
-  if (!pattern.is_prefix) {
-    if (const auto term = dictionary_.find(pattern.text); term != dictionary_.end()) add(term->second);
-    for (auto other = pattern.stem ? by_stem_.lower_bound({*pattern.stem, ""}) : by_stem_.end();
-         other != by_stem_.end() && other->first == pattern.stem; ++other)
-      if (other->second != pattern.text) add(dictionary_.find(other->second)->second);
-    return found;
+void Terms::find(const TermPattern& pattern, const Ids& within, Ids& found, storage::Pace& pace) const {
+  constexpr size_t kEffortAtOnce = 65'536;
+  if (pattern.kind == TermPattern::Kind::kExact) {
+    const auto term = dictionary_.find(pattern.text);
+    pace.spend(term == dictionary_.end() ? Footprint::kEffortOfEntry : add_ids(term->second, within, found));
+    return;
   }
   // Terms may go during a pause, so each round seeks again.
-  for (std::string from = pattern.text;;) {
+  for (std::optional<std::string> from = pattern.kind == TermPattern::Kind::kPrefix ? pattern.text : ""; from;) {
+    size_t effort = Footprint::kEffortOfEntry;
+    const std::string first = *std::exchange(from, std::nullopt);
+    const auto visit = [&](const Term& term) {
+      if (effort < kEffortAtOnce)
+        effort += add_ids(term.second, within, found);
+      else
+        from = term.first;
+    };
+    if (pattern.kind == TermPattern::Kind::kPrefix) {
+      for (auto term = dictionary_.lower_bound(first);
+           !from && term != dictionary_.end() && term->first.starts_with(pattern.text); ++term)
+        visit(*term);
+    } else {
+      for (auto pair = by_stem_.lower_bound({pattern.text, first});
+           !from && pair != by_stem_.end() && pair->first == pattern.text; ++pair)
+        visit(*dictionary_.find(pair->second));
+    }
+    pace.spend(effort);
+  }
+}
+
+// Each index that gets a key with a term needs that term in its dictionary.
+size_t Terms::bytes_of_dividing(size_t indexes, storage::Pace& pace) const {
+  constexpr size_t kTermsAtOnce = 256;
+  const auto count = static_cast<double>(indexes);
+  double bytes = 0;
+  // Terms may go during a pause, so each round seeks again.
+  for (std::string from;; pace.spend(kTermsAtOnce * Footprint::kEffortOfEntry)) {
     auto term = dictionary_.lower_bound(from);
-    for (size_t left = kTermsAtOnce; left > 0 && term != dictionary_.end() && matches(&*term, pattern); --left)
-      add(term++->second);
-    if (term == dictionary_.end() || !matches(&*term, pattern)) return found;
+    for (size_t left = kTermsAtOnce; left > 0 && term != dictionary_.end(); --left, ++term) {
+      if (!term->second.many) continue;
+      const size_t keys = term->second.many->size();
+      // The expected numbers of indexes with none of these keys, and with exactly one, which needs no bitmap.
+      const double misses_all_but_one = power(1 - 1 / count, keys - 1);
+      const double with_none = (count - 1) * misses_all_but_one;
+      const double with_one = static_cast<double>(keys) * misses_all_but_one;
+      bytes += (count - with_none - 1) * static_cast<double>(bytes_of(*term)) - with_one * kBytesOfBitmap;
+    }
+    if (term == dictionary_.end()) return static_cast<size_t>(std::max(bytes, 0.0));
     from = term->first;
-    pace.spend(kTermsAtOnce * Footprint::kEffortOfEntry);
   }
 }
 
@@ -96,10 +145,9 @@ std::span<Terms::Term* const> Terms::terms_of(Id id) const {
   return id < by_id_.size() ? by_id_[id] : std::span<Term* const>();
 }
 
-bool Terms::matches(const Term* term, const TermPattern& pattern) {
-  if (term == nullptr) return false;
-  if (pattern.is_prefix) return term->first.starts_with(pattern.text);
-  return term->first == pattern.text || (!term->second.stem.empty() && term->second.stem == pattern.stem);
+const std::string* Terms::term_from(std::string_view text) const {
+  const auto term = dictionary_.lower_bound(text);
+  return term == dictionary_.end() ? nullptr : &term->first;
 }
 
 }  // namespace mneme::search

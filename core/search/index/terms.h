@@ -13,9 +13,16 @@ namespace mneme::search {
 
 // Selects terms.
 struct TermPattern {
+  enum class Kind : uint8_t {
+    kExact,   // the term `text`
+    kStem,    // the terms whose Posting has the stem `text`
+    kPrefix,  // the terms that begin with `text`
+  };
+
+  Kind kind = Kind::kExact;
   std::string text;
-  bool is_prefix = false;
-  std::optional<std::string> stem;  // also selects the other words with it
+
+  auto operator<=>(const TermPattern&) const = default;
 };
 
 class Terms {
@@ -23,7 +30,7 @@ class Terms {
   struct Posting {
     Id first = 0;               // the only key, unless there are `many`
     std::unique_ptr<Ids> many;  // most terms have one key, for which a bitmap would be too large
-    std::string stem;           // empty: the attribute has no stems
+    std::string stem;           // empty: the term is its own stem, or is short, or the attribute has no stems
   };
   using Term = std::pair<const std::string, Posting>;
 
@@ -36,9 +43,12 @@ class Terms {
   void remove(Id id, Footprint& footprint);
 
   // The rest is for ids of a View (index.h), whose terms stay although the index changes.
-  Ids find(const TermPattern& pattern, const Ids& within, storage::Pace& pace) const;  // may suspend
-  std::span<Term* const> terms_of(Id id) const;                                        // a gap is null
-  static bool matches(const Term* term, const TermPattern& pattern);
+  // Adds the ids among `within` that have such a term to `found`. May suspend.
+  void find(const TermPattern& pattern, const Ids& within, Ids& found, storage::Pace& pace) const;
+  std::span<Term* const> terms_of(Id id) const;  // a gap is null
+  // The first term that is not before `text`, or null. It may belong to no id of the view, and go at the next pause.
+  const std::string* term_from(std::string_view text) const;
+  size_t bytes_of_dividing(size_t indexes, storage::Pace& pace) const;  // see Index
 
  private:
   using Dictionary = std::map<std::string, Posting, std::less<>>;

@@ -3,6 +3,8 @@
 #include <libstemmer.h>
 #include <utf8proc.h>
 
+#include <algorithm>
+
 #include "core/base/bytes.h"
 #include "core/base/check.h"
 
@@ -17,9 +19,17 @@ constexpr std::string_view kDefaultStopWords[] = {
 
 }  // namespace
 
-bool separates_words(char c) {
+bool is_punctuation(char c) {
   const bool is_letter = to_lower(c) >= 'a' && to_lower(c) <= 'z';
-  return !is_letter && !is_digit(c) && c != '_' && static_cast<uint8_t>(c) < 0x80;
+  return c > ' ' && c <= '~' && !is_letter && !is_digit(c);
+}
+
+bool separates_words(char c) { return c == ' ' || c == '\t' || (is_punctuation(c) && c != '_' && c != '\\'); }
+
+std::string_view without_spaces(std::string_view text) {
+  while (!text.empty() && is_space(text.front())) text.remove_prefix(1);
+  while (!text.empty() && is_space(text.back())) text.remove_suffix(1);
+  return text;
 }
 
 std::string in_lower_case(std::string_view text) {
@@ -37,6 +47,7 @@ std::string in_lower_case(std::string_view text) {
     }
     utf8proc_uint8_t bytes[4];
     lower += as_text(ByteView(bytes, static_cast<size_t>(utf8proc_encode_char(utf8proc_tolower(character), bytes))));
+    if (character == U'\u0130') lower += "\u0307";  // only the dotted I becomes two characters
     text.remove_prefix(static_cast<size_t>(length));
   }
   return lower;
@@ -44,17 +55,27 @@ std::string in_lower_case(std::string_view text) {
 
 void for_each_word(std::string_view text, const std::function<bool(std::string word)>& visitor) {
   std::string word;
-  for (size_t at = 0; at <= text.size(); ++at) {
-    if (at + 1 < text.size() && text[at] == '\\') {
-      word += text[++at];
-    } else if (at < text.size() && !separates_words(text[at])) {
-      word += text[at];
-    } else if (!word.empty()) {
-      if (!visitor(in_lower_case(word))) return;
+  bool is_escaped = false;
+  for (const char c : before_null(text)) {
+    const bool begins_escape = c == '\\' && !is_escaped;
+    if (!is_escaped && separates_words(c)) {
+      if (!word.empty() && !visitor(in_lower_case(word))) return;
       word.clear();
+    } else if (!begins_escape && !is_control(c)) {
+      word += c;
     }
+    is_escaped = begins_escape;
   }
+  if (!word.empty()) visitor(in_lower_case(word));
 }
+
+// RediSearch keeps a weight as a float, and a frequency as an integer.
+uint32_t frequency_of(double weight) {
+  constexpr double kMaxFrequency = 16'777'216;  // so that no sum overflows
+  return static_cast<uint32_t>(static_cast<float>(std::clamp(weight, 1.0, kMaxFrequency)));
+}
+
+uint32_t stem_frequency_of(double weight) { return frequency_of(weight * 0.2); }
 
 Language::Language(const kv::indexes::Schema& schema)
     : stemmer_(sb_stemmer_new(schema.language.c_str(), "UTF_8"), sb_stemmer_delete) {

@@ -1,5 +1,5 @@
-// Cuts text into words as RediSearch does: at white space and at ASCII punctuation other than '_', unless a backslash
-// precedes it. Words are in lower case.
+// Cuts text into words as RediSearch does: at blanks, tabs and ASCII punctuation other than '_', unless a backslash
+// precedes them. Control characters are dropped, so a line break joins two words. Words are in lower case.
 #pragma once
 
 #include <functional>
@@ -14,11 +14,23 @@ struct sb_stemmer;
 
 namespace mneme::search {
 
+// These three are about ASCII, as in the C locale.
+[[nodiscard]] bool is_punctuation(char c);
+[[nodiscard]] constexpr bool is_space(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
+[[nodiscard]] constexpr bool is_control(char c) { return static_cast<uint8_t>(c) < ' ' || c == '\x7f'; }
 [[nodiscard]] bool separates_words(char c);
+
+[[nodiscard]] std::string_view without_spaces(std::string_view text);  // at both ends
+// Texts and tags end at their first zero byte.
+[[nodiscard]] constexpr std::string_view before_null(std::string_view text) { return text.substr(0, text.find('\0')); }
 // Of Unicode. Bytes that are no UTF-8 stay.
 [[nodiscard]] std::string in_lower_case(std::string_view text);
 // Until the visitor returns false.
 void for_each_word(std::string_view text, const std::function<bool(std::string word)>& visitor);
+
+// How often one word counts in a score, if its attribute has this WEIGHT; and how often its stem counts.
+[[nodiscard]] uint32_t frequency_of(double weight);
+[[nodiscard]] uint32_t stem_frequency_of(double weight);
 
 class Language {
  public:

@@ -1,6 +1,6 @@
 #include "core/search/query/matching.h"
 
-#include <numbers>
+#include <ranges>
 
 namespace mneme::search {
 
@@ -8,60 +8,81 @@ namespace {
 
 using Sort = Condition::Sort;
 
-Ids with_term(const TermPattern& pattern, std::span<const size_t> attributes, const Index& index, const Ids& within,
-              storage::Pace& pace) {
-  Ids found = attributes.empty() ? Ids() : index.terms(attributes[0])->find(pattern, within, pace);
-  for (size_t at = 1; at < attributes.size(); ++at) found |= index.terms(attributes[at])->find(pattern, within, pace);
-  return found;
-}
-
-Ids with_phrase(const Condition& phrase, const Index& index, const Ids& within, storage::Pace& pace) {
+Ids with_any_term(const Condition& term, const Index& index, const Ids& within, storage::Pace& pace) {
   Ids found;
-  for (const size_t attribute : phrase.attributes) {
-    const Terms& terms = *index.terms(attribute);
-    Ids candidates = within.copy();
-    for (const TermPattern& word : phrase.patterns) {
-      candidates = terms.find(word, candidates, pace);
-      pace.spend(candidates.size());
-    }
-    for (const Id id : candidates.list()) {
-      if (!std::ranges::search(terms.terms_of(id), phrase.patterns, Terms::matches).empty()) found.add(id);
-      pace.spend(sizeof(void*) * terms.terms_of(id).size());
-    }
+  for (size_t at = 0; at < term.patterns.size(); ++at) {
+    pace.spend(term.patterns[at].text.size());
+    if (at > 0 && term.patterns[at] == term.patterns[at - 1]) continue;
+    for (const size_t attribute : term.attributes) index.terms(attribute)->find(term.patterns[at], within, found, pace);
   }
   return found;
 }
 
-// Each operand looks only among the matches of the cheaper ones.
+Ids with_phrase(const Condition& phrase, const Index& index, const Ids& within, storage::Pace& pace) {
+  Ids candidates = with_term(phrase.patterns[0], phrase.attributes, index, within, pace);
+  for (size_t at = 1; at < phrase.patterns.size() && !candidates.is_empty(); ++at)
+    candidates = with_term(phrase.patterns[at], phrase.attributes, index, candidates, pace);
+  const std::vector<size_t> text_attributes = text_attributes_of(index.schema);
+  pace.spend(sizeof(size_t) * index.schema.attributes.size() + candidates.size());
+  for (const Id id : candidates.list())
+    if (!has_in_a_row(id, phrase.patterns, text_attributes, index, pace)) candidates.remove(id);
+  return candidates;
+}
+
+// Each operand looks only among the matches of the earlier ones, which are cheaper.
 Ids with_all(const Condition& all, const Index& index, const Ids& within, storage::Pace& pace) {
-  std::vector<const Condition*> operands;
-  operands.reserve(all.operands.size());
-  for (const Condition& operand : all.operands) operands.push_back(&operand);
-  std::ranges::stable_sort(operands, {}, &Condition::sort);
   std::optional<Ids> found;
-  for (const Condition* operand : operands) found = matches_of(*operand, index, found ? *found : within, pace);
+  for (const Condition& operand : all.operands) {
+    found = matches_of(operand, index, found ? *found : within, pace);
+    if (found->is_empty()) break;
+  }
   return found ? std::move(*found) : within.copy();
 }
 
-// The C library's logarithm differs between its versions. This one uses only operations that IEEE 754 defines.
-double logarithm(double number) {
-  constexpr int kLastPower = 31;
-  int exponent = 0;
-  const double fraction = std::frexp(number, &exponent);
-  const double ratio = (fraction - 1) / (fraction + 1);
-  double series = 0;
-  for (int power = kLastPower; power > 0; power -= 2) series = series * ratio * ratio + 1.0 / power;
-  return 2 * ratio * series + exponent * std::numbers::ln2;
+}  // namespace
+
+std::vector<size_t> text_attributes_of(const kv::indexes::Schema& schema) {
+  std::vector<size_t> all;
+  for (size_t at = 0; at < schema.attributes.size(); ++at)
+    if (schema.attributes[at].type == kv::indexes::Attribute::Type::kText && schema.attributes[at].is_searchable)
+      all.push_back(at);
+  return all;
 }
 
-}  // namespace
+Ids with_term(const TermPattern& pattern, std::span<const size_t> attributes, const Index& index, const Ids& within,
+              storage::Pace& pace) {
+  Ids found;
+  for (const size_t attribute : attributes) index.terms(attribute)->find(pattern, within, found, pace);
+  return found;
+}
+
+bool has_in_a_row(Id id, std::span<const TermPattern> words, std::span<const size_t> text_attributes,
+                  const Index& index, storage::Pace& pace) {
+  std::vector<std::span<Terms::Term* const>> parts;
+  parts.reserve(text_attributes.size());
+  for (const size_t attribute : text_attributes) parts.push_back(index.terms(attribute)->terms_of(id));
+  pace.spend(sizeof parts[0] * parts.size());
+  const auto text = std::views::join(parts);
+  for (auto first = text.begin(); first != text.end(); ++first) {
+    size_t matched = 0;
+    // The word number n of the phrase is at most n places behind the first.
+    auto next = first;
+    for (size_t place = 0; place <= matched && next != text.end() && *next != nullptr; ++place, ++next) {
+      const std::string& term = (*next)->first;
+      for (; matched < words.size() && term == words[matched].text; ++matched) pace.spend(term.size());
+      if (matched == words.size()) return true;
+    }
+    pace.spend(0);
+  }
+  return false;
+}
 
 Ids matches_of(const Condition& condition, const Index& index, const Ids& within, storage::Pace& pace) {
   constexpr size_t kIdsForByte = 8;
   pace.spend(within.size() / kIdsForByte);
   switch (condition.sort) {
     case Sort::kAll: return within.copy();
-    case Sort::kTerm: return with_term(condition.patterns[0], condition.attributes, index, within, pace);
+    case Sort::kTerm: return with_any_term(condition, index, within, pace);
     case Sort::kPhrase: return with_phrase(condition, index, within, pace);
     case Sort::kRange: return index.numbers(condition.attributes[0])->find(condition.range, within, pace);
     case Sort::kAnd: return with_all(condition, index, within, pace);
@@ -71,46 +92,6 @@ Ids matches_of(const Condition& condition, const Index& index, const Ids& within
   Ids found;
   for (const Condition& operand : condition.operands) found |= matches_of(operand, index, within, pace);
   return found;
-}
-
-Scorer::Scorer(const Condition& condition, const Index& index, const Index::View& view, storage::Pace& pace)
-    : index_(index), view_(view), pace_(pace) {
-  add_words(condition);
-}
-
-void Scorer::add_words(const Condition& condition) {
-  if (condition.sort == Sort::kNot) return;
-  for (const Condition& operand : condition.operands) add_words(operand);
-  if (condition.attributes.empty() ||
-      index_.schema.attributes[condition.attributes[0]].type != kv::indexes::Attribute::Type::kText)
-    return;
-  for (const TermPattern& pattern : condition.patterns) {
-    const size_t count = with_term(pattern, condition.attributes, index_, *view_.ids, pace_).size();
-    const auto having = static_cast<double>(count);
-    words_.push_back({&pattern, condition.attributes, logarithm(1 + (keys_ - having + 0.5) / (having + 0.5))});
-    pace_.spend(count);
-  }
-}
-
-double Scorer::score_of(Id id) const {
-  constexpr double kSaturation = 1.2;     // k1
-  constexpr double kLengthWeight = 0.75;  // b
-  if (is_constant()) return index_.schema.score;
-  const double length = index_.words_of(id) * keys_ / static_cast<double>(std::max<uint64_t>(view_.words, 1));
-  double score = 0;
-  for (const Word& word : words_) {
-    double frequency = 0;
-    for (const size_t attribute : word.attributes) {
-      const std::span terms = index_.terms(attribute)->terms_of(id);
-      const auto count =
-          std::ranges::count_if(terms, [&](const Terms::Term* term) { return Terms::matches(term, *word.pattern); });
-      frequency += index_.schema.attributes[attribute].weight * static_cast<double>(count);
-      pace_.spend(sizeof(void*) * terms.size());
-    }
-    score +=
-        word.rarity * (kSaturation + 1) / (1 + kSaturation * (1 - kLengthWeight + kLengthWeight * length) / frequency);
-  }
-  return score * index_.schema.score;
 }
 
 }  // namespace mneme::search

@@ -1,36 +1,22 @@
-// Finds the keys that meet a condition, and scores them. All functions may suspend.
+// Finds the keys that meet a condition. All functions with a Pace may suspend.
 #pragma once
 
 #include "core/search/query/query.h"
 
 namespace mneme::search {
 
-// `within` has only ids of a view.
+// `within` has only ids of a view. Besides the result, it holds at most two such sets for each level of the condition.
 [[nodiscard]] Ids matches_of(const Condition& condition, const Index& index, const Ids& within, storage::Pace& pace);
 
-// Okapi BM25 over the words that the condition asks for, with the statistics of this shard.
-class Scorer {
- public:
-  // All arguments outlive this object.
-  Scorer(const Condition& condition, const Index& index, const Index::View& view, storage::Pace& pace);
+// The ids among `within` that have such a term in one of the attributes.
+[[nodiscard]] Ids with_term(const TermPattern& pattern, std::span<const size_t> attributes, const Index& index,
+                            const Ids& within, storage::Pace& pace);
 
-  bool is_constant() const { return words_.empty(); }
-  double score_of(Id id) const;
+[[nodiscard]] std::vector<size_t> text_attributes_of(const kv::indexes::Schema& schema);
 
- private:
-  struct Word {
-    const TermPattern* pattern;
-    std::span<const size_t> attributes;
-    double rarity;  // the inverse document frequency
-  };
-
-  void add_words(const Condition& condition);
-
-  const Index& index_;
-  const Index::View& view_;
-  storage::Pace& pace_;
-  const double keys_ = static_cast<double>(view_.ids->size());
-  std::vector<Word> words_;
-};
+// True if the key has the words in a row. As in Redis, all its `text_attributes` are one text for this, and one word of
+// the key may stand for equal neighbours in the phrase.
+[[nodiscard]] bool has_in_a_row(Id id, std::span<const TermPattern> words, std::span<const size_t> text_attributes,
+                                const Index& index, storage::Pace& pace);
 
 }  // namespace mneme::search

@@ -10,6 +10,8 @@ using kv::rejected;
 using kv::indexes::Attribute;
 using kv::indexes::WordReader;
 
+constexpr size_t kBytesOfFilter = 4 * sizeof(Condition);
+
 Result<std::vector<Returned>> parse_returned(WordReader in) {
   std::vector<Returned> all;
   while (!in.is_at_end()) {
@@ -34,7 +36,10 @@ Result<Condition> parse_filter(WordReader& in, const kv::indexes::Schema& schema
   if (!attribute || schema.attributes[*attribute].type != Attribute::Type::kNumeric)
     return rejected(fmt::format("ERR FILTER needs a NUMERIC field, which {} is not", kv::quoted_word(name)));
   const std::string_view least = TRY(in.word("FILTER"));
-  const NumberRange range = TRY(parse_range(least, TRY(in.word("FILTER"))));
+  const std::string_view most = TRY(in.word("FILTER"));
+  NumberRange range{.excludes_least = least.starts_with('('), .excludes_most = most.starts_with('(')};
+  range.least = TRY(parse_bound(least.substr(range.excludes_least ? 1 : 0)));
+  range.most = TRY(parse_bound(most.substr(range.excludes_most ? 1 : 0)));
   return Condition{.sort = Condition::Sort::kRange, .attributes = {*attribute}, .range = range};
 }
 
@@ -47,20 +52,15 @@ Result<void> check_order(const Query& query, const kv::indexes::Schema& schema) 
 
 }  // namespace
 
-Result<NumberRange> parse_range(std::string_view least, std::string_view most) {
-  const auto number_of = [](std::string_view bound) -> Result<double> {
-    if (const std::optional<double> number = kv::parse_score(bound.substr(bound.starts_with('(') ? 1 : 0)))
-      return *number;
-    return rejected(fmt::format("ERR Syntax error: the bound {} is not a number", kv::quoted_word(bound)));
-  };
-  const double first = TRY(number_of(least));
-  return NumberRange{first, TRY(number_of(most)), least.starts_with('('), most.starts_with('(')};
+Result<double> parse_bound(std::string_view text) {
+  if (const std::optional<double> number = kv::parse_score(text)) return *number;
+  return rejected(fmt::format("ERR Syntax error: the bound {} is not a number", kv::quoted_word(text)));
 }
 
 Result<Query> parse_search(kv::Args words, const kv::indexes::Schema& schema, const Language& language) {
   Query query;
   QuerySyntax syntax;
-  Condition filtered{Condition::Sort::kAnd};
+  std::vector<Condition> filters;
   bool lacks_content = false;
   for (WordReader in(words.subspan(1)); !in.is_at_end();) {
     if (in.take("nocontent")) {
@@ -72,11 +72,13 @@ Result<Query> parse_search(kv::Args words, const kv::indexes::Schema& schema, co
     } else if (in.take("withscores")) {
       query.shows_scores = true;
     } else if (in.take("filter")) {
-      filtered.operands.push_back(TRY(parse_filter(in, schema)));
+      filters.push_back(TRY(parse_filter(in, schema)));
     } else if (in.take("inkeys")) {
       query.keys = TRY(in.counted("INKEYS"));
     } else if (in.take("infields")) {
       syntax.text_attributes = TRY(in.counted("INFIELDS"));
+    } else if (in.take("scorer")) {
+      TRY(in.choice("SCORER", {"bm25std"}));
     } else if (in.take("return")) {
       query.returned = TRY(parse_returned(WordReader(TRY(in.counted("RETURN")))));
     } else if (in.take("sortby")) {
@@ -98,9 +100,13 @@ Result<Query> parse_search(kv::Args words, const kv::indexes::Schema& schema, co
   }
   if (lacks_content) query.returned.emplace();
   TRY(parse_query_text(words[0], syntax, schema, language, query));
-  if (!filtered.operands.empty()) {
-    filtered.operands.push_back(std::move(query.condition));
-    query.condition = std::move(filtered);
+  query.bytes += sizeof query + filters.size() * kBytesOfFilter;
+  if (query.returned) query.bytes += query.returned->capacity() * sizeof(Returned);
+  // As in Redis, `*` adds nothing to a score beside another condition.
+  if (query.keys && query.condition.sort == Condition::Sort::kAll) query.condition.weight = 0;
+  if (!filters.empty()) {
+    if (query.condition.sort != Condition::Sort::kAll) filters.push_back(std::move(query.condition));
+    query.condition = joined(Condition::Sort::kAnd, std::move(filters));
   }
   TRY(check_order(query, schema));
   return query;

@@ -8,14 +8,20 @@
 namespace mneme::search {
 
 struct Condition {
-  enum class Sort : uint8_t { kAll, kTerm, kPhrase, kRange, kAnd, kOr, kNot };  // kAnd tests them in this order
+  enum class Sort : uint8_t { kAll, kTerm, kPhrase, kRange, kAnd, kOr, kNot };  // the cheapest first
 
   Sort sort = Sort::kAll;
   std::vector<Condition> operands;
-  std::vector<size_t> attributes;     // of a term, phrase or range; one of them must match
-  std::vector<TermPattern> patterns;  // one, or the words of a phrase
+  std::vector<size_t> attributes;     // of a term, phrase or range, ascending; one of them must match
+  std::vector<TermPattern> patterns;  // of a term: sorted, and one must match; of a phrase: its words
   NumberRange range;
+  size_t weight = 1;  // how often it counts in a score
 };
+
+// Makes a kAnd or kOr, or returns the only operand. The operands come in the order of Sort, and equal ones become one
+// with the sum of their weights.
+[[nodiscard]] Condition joined(Condition::Sort sort, std::vector<Condition> operands);
+[[nodiscard]] Condition negated(Condition condition);
 
 struct Nearest {
   size_t count = 0;
@@ -41,6 +47,7 @@ struct Query {
   bool shows_scores = false;
   size_t offset = 0;
   size_t count = 10;
+  size_t bytes = 0;  // at least the memory that this object holds
 
   bool shows_content() const { return !returned || !returned->empty(); }
 };
@@ -50,16 +57,15 @@ struct QuerySyntax {
   size_t dialect = 1;
   bool is_verbatim = false;
   bool keeps_stop_words = false;
-  std::optional<kv::Args> text_attributes;  // INFIELDS
+  kv::Args text_attributes;  // INFIELDS; empty: all
   std::map<std::string_view, std::string_view> parameters;
 };
 
 // Errors of all three are replies. `words` begin with the query.
 [[nodiscard]] Result<Query> parse_search(kv::Args words, const kv::indexes::Schema& schema, const Language& language);
-// Fills in the condition and `nearest`.
+// Fills in the condition and `nearest`, and adds their memory to `bytes`.
 [[nodiscard]] Result<void> parse_query_text(std::string_view text, const QuerySyntax& syntax,
                                             const kv::indexes::Schema& schema, const Language& language, Query& query);
-// Each may be infinite, and begins with '(' if it is excluded.
-[[nodiscard]] Result<NumberRange> parse_range(std::string_view least, std::string_view most);
+[[nodiscard]] Result<double> parse_bound(std::string_view text);  // of a range; it may be infinite
 
 }  // namespace mneme::search

@@ -1,349 +1,477 @@
-// Parses the text of a query.
+// Parses the text of a query, with the precedence of RediSearch. The two dialects differ in how far an operand reaches:
+//
+//   query                  dialect 1                dialect 2
+//   a b | c d              (a b) | (c d)            (a b) | (c d)
+//   a b* | c               a (b* | c)               (a b*) | c
+//   @t:a b "c"             @t:(a b) "c"             (@t:a) b "c"
+//   @t:a | b               @t:(a | b)               (@t:a) | b
+//   @t:a b*                (@t:a) b*                @t:(a b*)
+//   -a @n:[1 2] -b         -(a @n:[1 2]) -b         (-a) @n:[1 2] -b
+//   a | b | c @n:[1 2]     (a | b | c) @n:[1 2]     (a | b | c) @n:[1 2]
+//   a | b @n:[1 2]         (a | b) @n:[1 2]         a | (b @n:[1 2])
+//
+// QueryParser::continues() has these rules. Some queries are accepted that Redis refuses, such as `a b=>[KNN ...]`.
+#include <algorithm>
+
 #include "core/kv/commands/indexes/word_reader.h"
 #include "core/search/query/query.h"
+#include "core/search/query/query_lexer.h"
 
 namespace mneme::search {
 
 namespace {
 
 using kv::indexes::Attribute;
+using Kind = TermPattern::Kind;
 using Sort = Condition::Sort;
+using Type = QueryToken::Type;
 // Nothing: it had only stop words, so it drops out of the condition around it.
 using Clause = std::optional<Condition>;
-// The attributes that a clause is about: one of any type, or several of the type TEXT.
-using Scope = std::vector<size_t>;
 
-constexpr size_t kBytesOfCondition = 256;
-constexpr size_t kMostTreeBytes = 32 * limits::kMiB;
+constexpr size_t kBytesOfCondition = 256;  // also of a pattern
+constexpr size_t kMaxTreeBytes = 32 * limits::kMiB;
+constexpr size_t kMaxNesting = 48;  // bounds the stack
 
-Clause joined(Sort sort, std::vector<Condition> operands) {
-  if (operands.size() > 1) return Condition{sort, std::move(operands)};
-  return operands.empty() ? std::nullopt : Clause(std::move(operands[0]));
+// The TEXT attributes that words are about.
+struct Scope {
+  std::vector<size_t> attributes;  // ascending
+  bool is_named = false;           // by '@', and not only by INFIELDS
+};
+
+// What a clause is the operand of.
+enum class Within : uint8_t {
+  kParentheses,  // or the whole query
+  kNegation,
+  kField,
+  kIntersection,
+  kUnion,
+  kUnionOfWords,  // dialect 2: the third or a later operand, if the earlier ones name no field
+};
+
+// The operands of a kAnd or a kOr, while they are read.
+struct Operands {
+  Sort sort = Sort::kAnd;
+  std::vector<Condition> all;
+
+  void add(Clause clause) {
+    if (clause) all.push_back(std::move(*clause));
+  }
+  Clause finish() { return all.empty() ? Clause() : joined(sort, std::exchange(all, {})); }
+  // What was read so far becomes the first operand of `next`.
+  void continue_as(Sort next) {
+    if (next == sort) return;
+    add(finish());
+    sort = next;
+  }
+};
+
+// Drops each backslash before punctuation or a space. In a word of a text, Redis also drops an escaped backslash there.
+std::string unescaped(std::string_view text, bool is_word = false) {
+  std::string plain;
+  for (size_t at = 0; at < text.size(); ++at) {
+    const bool escapes =
+        text[at] == '\\' && at + 1 < text.size() && (is_punctuation(text[at + 1]) || is_space(text[at + 1]));
+    if (!escapes)
+      plain += text[at];
+    else if (!is_word)
+      plain += text[++at];
+  }
+  return plain;
 }
 
-Condition negated(Condition condition) {
-  Condition result{Sort::kNot};
-  result.operands.push_back(std::move(condition));
-  return result;
-}
+std::string word_of(std::string_view text) { return in_lower_case(unescaped(before_null(text), /*is_word=*/true)); }
 
-// Recursive descent, with one method for each rule of the grammar.
+// Precedence climbing. Each method begins at `next_`.
 class QueryParser {
  public:
   QueryParser(std::string_view text, const QuerySyntax& syntax, const kv::indexes::Schema& schema,
               const Language& language)
-      : text_(text), rest_(text), syntax_(syntax), schema_(schema), language_(language) {}
+      : lexer_(text, syntax.dialect), syntax_(syntax), schema_(schema), language_(language) {}
 
   Result<void> parse(Query& query) {
-    Scope texts;
-    for (size_t at = 0; const Attribute& attribute : schema_.attributes) {
-      is_in_fields_.push_back(!syntax_.text_attributes ||
-                              std::ranges::contains(*syntax_.text_attributes, attribute.name));
-      if (attribute.type == Attribute::Type::kText && is_in_fields_.back()) texts.push_back(at);
-      ++at;
+    Clause whole = next_.type == Type::kEnd ? Clause() : TRY(clause(whole_scope(), Within::kParentheses));
+    if (take("=>")) {
+      query.nearest = TRY(nearest());
+      // Without a filter, or with only stop words, all keys are candidates and have the score 0.
+      if (!whole || whole->sort == Sort::kAll) whole = Condition{.weight = 0};
     }
-    query.condition = TRY(alternatives(texts)).value_or(Condition{Sort::kOr});
-    if (take("=>")) query.nearest = TRY(nearest());
-    skip_blanks();
-    return rest_.empty() ? Result<void>() : expected("the end");
+    if (next_.type != Type::kEnd) return expected("the end");
+    query.condition = std::move(whole).value_or(Condition{Sort::kOr});
+    query.bytes += tree_bytes_;
+    return {};
   }
 
  private:
-  std::unexpected<Error> error(std::string_view why) const {
-    return kv::rejected(fmt::format("ERR Syntax error at offset {}: {}", text_.size() - rest_.size(), why));
+  Scope whole_scope() const {
+    std::vector<std::string_view> names(std::from_range, syntax_.text_attributes);
+    std::ranges::sort(names);
+    Scope scope;
+    for (size_t at = 0; const Attribute& attribute : schema_.attributes) {
+      if (attribute.type == Attribute::Type::kText &&
+          (names.empty() || std::ranges::binary_search(names, std::string_view(attribute.name))))
+        scope.attributes.push_back(at);
+      ++at;
+    }
+    return scope;
   }
-  std::unexpected<Error> expected(std::string_view what) const { return error(fmt::format("expected {}", what)); }
+
+  std::unexpected<Error> error(std::string_view why) const {
+    return kv::rejected(fmt::format("ERR Syntax error at offset {}: {}", next_.offset, why));
+  }
   std::unexpected<Error> unsupported(std::string_view what) const {
     return error(fmt::format("{} not supported", what));
+  }
+  std::unexpected<Error> expected(std::string_view what) const {
+    if (next_.type == Type::kUnsupported) return unsupported(next_.text);
+    if (next_.is("=>") && QueryLexer(lexer_).next().is("{")) return unsupported("attributes in braces are");
+    return error(fmt::format("expected {}", what));
   }
 
   // A short text can stand for a large tree: a word is about all fields of its scope, and a parameter may be repeated.
   Result<void> grow(size_t bytes) {
     tree_bytes_ += bytes;
-    if (tree_bytes_ <= kMostTreeBytes) return {};
+    if (tree_bytes_ <= kMaxTreeBytes) return {};
     return kv::rejected("ERR the query has too many conditions, or repeats long parameters too often");
   }
-  void skip_blanks() { rest_.remove_prefix(std::min(rest_.find_first_not_of(" \t\r\n"), rest_.size())); }
-  // Punctuation without a meaning separates words, as in the indexed text.
-  void skip_separators() {
-    const std::string_view meaningful = syntax_.dialect == 1 ? "()[]{}|-@\"*$%~=\\" : "()[]{}|-@\"*$%~=\\'";
-    while (!rest_.empty() && separates_words(rest_[0]) && !meaningful.contains(rest_[0])) rest_.remove_prefix(1);
-  }
-  bool take_here(std::string_view token) {
-    if (!rest_.starts_with(token)) return false;
-    rest_.remove_prefix(token.size());
+
+  bool is_first_dialect() const { return syntax_.dialect == 1; }
+  QueryToken take() { return std::exchange(next_, lexer_.next()); }
+  bool take(std::string_view sign) {
+    if (!next_.is(sign)) return false;
+    take();
     return true;
   }
-  bool take(std::string_view token) {
-    skip_blanks();
-    return take_here(token);
+  Result<void> demand(std::string_view sign) {
+    if (take(sign)) return {};
+    return expected(fmt::format("'{}'", sign));
   }
-  Result<void> demand(std::string_view token) {
-    if (take(token)) return {};
-    return expected(fmt::format("'{}'", token));
+  bool is_at_term() const {
+    return next_.type == Type::kWord || next_.type == Type::kNumber || next_.type == Type::kQuoted ||
+           next_.type == Type::kParameter;
   }
-  // Up to the first character for which `ends` is true, unless a backslash precedes that.
-  std::string take_until(const auto& ends) {
-    std::string text;
-    for (; !rest_.empty() && (rest_[0] == '\\' || !ends(rest_[0])); rest_.remove_prefix(1)) {
-      if (rest_[0] == '\\' && rest_.size() > 1) rest_.remove_prefix(1);
-      text += rest_[0];
-    }
-    return text;
+  bool is_at(Type type) const { return next_.type == type && !next_.is_prefix; }
+  bool is_at_stop_word() const {
+    return is_at(Type::kWord) && !syntax_.keeps_stop_words && language_.is_stop_word(in_lower_case(next_.text));
   }
-  std::string take_name() {
-    return take_until([](char c) { return separates_words(c) && c != '.'; });
-  }
-  Result<std::string_view> parameter() {
-    if (syntax_.dialect == 1) return error("parameters need DIALECT 2");
-    const std::string name = take_until(separates_words);
-    const auto found = syntax_.parameters.find(name);
-    if (found == syntax_.parameters.end()) return kv::rejected("ERR No such parameter " + kv::quoted_word(name));
+  // The text of a term as it stands, or the value of a parameter.
+  Result<std::string_view> take_text(std::string_view what) {
+    if (!is_at_term()) return expected(what);
+    if (next_.type != Type::kParameter) return take().text;
+    if (is_first_dialect()) return error("parameters need DIALECT 2");
+    const auto found = syntax_.parameters.find(next_.text);
+    if (found == syntax_.parameters.end()) return kv::rejected("ERR No such parameter " + kv::quoted_word(next_.text));
     TRY(grow(found->second.size()));
+    take();
     return found->second;
   }
-  // A number or a name, as it stands or from a parameter.
-  Result<std::string> token() {
-    if (take("$")) return std::string(TRY(parameter()));
-    return take_until([](char c) { return std::string_view(" \t\r\n,])|").contains(c); });
-  }
-  bool is_at_end_of_sequence() {
-    skip_separators();
-    return rest_.empty() || rest_[0] == ')' || rest_[0] == '|' || rest_.starts_with("=>");
-  }
-  bool is_at_word() {
-    skip_separators();
-    return !rest_.empty() && (!separates_words(rest_[0]) || rest_[0] == '\\' || rest_[0] == '"');
+
+  // True if the next token belongs to the clause that is being read, and not to one around it.
+  bool continues(Within within) const {
+    if (next_.is("|")) return is_first_dialect() ? within != Within::kUnion : within == Within::kParentheses;
+    const bool ends_negation = next_.is("-") || next_.is("\"");
+    if (!ends_negation && !is_at_term() && next_.type != Type::kField && !next_.is("(") && !next_.is("*")) return false;
+    if (within == Within::kParentheses) return true;
+    if (is_first_dialect()) return within == Within::kNegation && !ends_negation;
+    if (within == Within::kNegation || within == Within::kField)
+      return next_.is_prefix || next_.type == Type::kNumber || next_.type == Type::kParameter;
+    return within == Within::kUnion || (within == Within::kUnionOfWords && next_.type != Type::kField);
   }
 
-  // a | b
-  Result<Clause> alternatives(const Scope& scope) {
-    std::vector<Condition> operands;
-    size_t sequences = 0;
-    size_t clauses = 0;
-    do {
-      ++sequences;
-      std::vector<Condition> sequence;
-      if (is_at_end_of_sequence()) return expected("a word, '@', '(', '-' or '*'");
-      for (; !is_at_end_of_sequence(); ++clauses)
-        if (Clause next = TRY(clause(scope, /*takes_later_words=*/false))) sequence.push_back(std::move(*next));
-      if (Clause all = joined(Sort::kAnd, std::move(sequence))) operands.push_back(std::move(*all));
-    } while (take("|"));
-    // RediSearch's first dialect has a precedence of its own there.
-    if (syntax_.dialect == 1 && sequences > 1 && clauses > sequences)
-      return error("beside '|', a list of conditions needs parentheses or DIALECT 2");
-    return joined(Sort::kOr, std::move(operands));
+  Result<Clause> clause(const Scope& scope, Within within) {
+    const size_t fields_before = named_fields_;
+    Operands operands;
+    operands.add(TRY(operand(scope)));
+    while (continues(within)) {
+      const bool is_of_words = !is_first_dialect() && operands.sort == Sort::kOr && named_fields_ == fields_before;
+      const bool is_union = take("|");
+      operands.continue_as(is_union ? Sort::kOr : Sort::kAnd);
+      const Within of_union = is_of_words ? Within::kUnionOfWords : Within::kUnion;
+      operands.add(TRY(clause(scope, is_union ? of_union : Within::kIntersection)));
+    }
+    if (operands.all.size() > 1) TRY(grow(kBytesOfCondition));
+    return operands.finish();
   }
 
-  Result<Clause> clause(const Scope& scope, bool takes_later_words) {
-    constexpr size_t kMostNesting = 48;  // bounds the stack
-    if (++nesting_ > kMostNesting) return error(fmt::format("a query has at most {} levels", kMostNesting));
-    TRY(grow(kBytesOfCondition));
-    Clause result = TRY(nested_clause(scope, takes_later_words && syntax_.dialect == 1));
+  Result<Clause> nested(const Scope& scope, Within within) {
+    if (++nesting_ > kMaxNesting) return error(fmt::format("a query has at most {} levels", kMaxNesting));
+    Result<Clause> result = clause(scope, within);
     --nesting_;
     return result;
   }
 
-  // In the first dialect, '-' and "@name:" hold for all words that follow.
-  Result<Clause> nested_clause(const Scope& scope, bool takes_later_words) {
-    skip_separators();
-    const bool is_negative_number = rest_.size() > 1 && rest_[0] == '-' && is_digit(rest_[1]);
-    if (!is_negative_number && take_here("-")) return TRY(clause(scope, true)).transform(negated);
-    if (take_here("@")) return field();
-    if (take_here("(")) {
-      Clause inner = TRY(alternatives(scope));
+  Result<Clause> operand(const Scope& scope) {
+    TRY(grow(kBytesOfCondition));
+    if (next_.type == Type::kField) return field(scope);
+    if (take("-")) return TRY(nested(scope, Within::kNegation)).transform(negated);
+    if (take("*")) return Condition{Sort::kAll};
+    if (take("(")) {
+      Clause inner = TRY(nested(scope, Within::kParentheses));
       TRY(demand(")"));
       return inner;
     }
-    if (take_here("{")) return tags(scope);
-    if (take_here("[")) return range(scope);
-    if (rest_.starts_with('%')) return unsupported("fuzzy matching is");
-    if (rest_.starts_with('~')) return unsupported("optional terms are");
-    if (take_here("*")) {
-      if (!rest_.empty() && !separates_words(rest_[0])) return unsupported("matching of suffixes and infixes is");
-      return Condition{Sort::kAll};
+    if (is_first_dialect() && take("\"")) return phrase_of_first_dialect(scope);
+    if (is_at(Type::kQuoted)) return phrase(scope);
+    if (is_at_stop_word()) {
+      take();
+      return std::nullopt;
     }
-    return takes_later_words ? run_of_words(scope) : words(scope);
+    return is_first_dialect() && !next_.is_prefix ? run_of_words(scope) : term(scope);
   }
 
-  // Words with spaces or with '|' between them.
+  // In dialect 1, words in a row are one operand. A stop word ends the row, and so does a number behind two words.
   Result<Clause> run_of_words(const Scope& scope) {
-    std::vector<Condition> operands;
-    for (std::optional<Sort> sort;;) {
-      if (Clause next = TRY(words(scope))) operands.push_back(std::move(*next));
-      const std::string_view before = rest_;
-      const Sort link = take("|") ? Sort::kOr : Sort::kAnd;
-      if (!is_at_word()) {
-        rest_ = before;
-        return joined(sort.value_or(link), std::move(operands));
-      }
-      if (std::exchange(sort, link).value_or(link) != link)
-        return error("beside '|', a list of words needs parentheses or DIALECT 2");
+    Operands words;
+    words.add(TRY(term(scope)));
+    while ((is_at(Type::kWord) && !is_at_stop_word()) || (is_at(Type::kNumber) && words.all.size() == 1)) {
+      TRY(grow(kBytesOfCondition));
+      words.add(TRY(term(scope)));
     }
+    return words.finish();
   }
 
-  // Behind '@'.
-  Result<Clause> field() {
-    Scope scope;
-    do {
-      const std::string name = take_name();
-      const std::optional<size_t> attribute = schema_.find(name);
-      if (!attribute) return error("Unknown field " + kv::quoted_word(name));
-      if (!schema_.attributes[*attribute].is_searchable) return error(kv::quoted_word(name) + " has NOINDEX");
-      scope.push_back(*attribute);
-    } while (take_here("|"));
-    return take(":") ? clause(scope, true) : comparison(scope);
+  Result<Condition> leaf(Sort sort, std::vector<size_t> attributes, std::vector<TermPattern> patterns) {
+    size_t bytes = kBytesOfCondition + sizeof(size_t) * attributes.capacity();
+    for (const TermPattern& pattern : patterns) bytes += heap_bytes_of(pattern.text.capacity());
+    TRY(grow(bytes));
+    if (sort == Sort::kTerm) std::ranges::sort(patterns);
+    return Condition{.sort = sort, .attributes = std::move(attributes), .patterns = std::move(patterns)};
   }
 
-  bool has_type(const Scope& scope, Attribute::Type type) const {
-    return std::ranges::all_of(scope, [&](size_t at) { return schema_.attributes[at].type == type; });
+  // Redis finds nothing for a shorter one.
+  Result<void> check_prefix(std::string_view prefix) const {
+    return prefix.size() >= 2 ? Result<void>() : unsupported("prefixes of fewer than two letters are");
   }
-  Result<void> demand_type(const Scope& scope, Attribute::Type type) const {
-    if (has_type(scope, type) && (type == Attribute::Type::kText || scope.size() == 1)) return {};
+
+  // A word, number, prefix or parameter in a text.
+  Result<Clause> term(const Scope& scope) {
+    const QueryToken token = next_;
+    const std::string_view text = TRY(take_text("a word, '@', '(', '-' or '*'"));
+    if (token.type == Type::kWord && !is_first_dialect() && equals_ignoring_case(text, "ismissing") && next_.is("("))
+      return unsupported("ismissing() is");
+    std::string word = word_of(text);
+    if (token.is_prefix) {
+      TRY(check_prefix(word));
+      return leaf(Sort::kTerm, scope.attributes, {{Kind::kPrefix, std::move(word)}});
+    }
+    // Dialect 2 leaves a number as it stands, so 1E5 finds nothing.
+    if (token.type == Type::kNumber && !is_first_dialect())
+      return leaf(Sort::kTerm, scope.attributes, {{Kind::kExact, std::string(text)}});
+    if (syntax_.is_verbatim) return leaf(Sort::kTerm, scope.attributes, {{Kind::kExact, std::move(word)}});
+    return with_stem(scope, std::move(word));
+  }
+
+  // A word stands for itself, for the words with its stem, and for the stem as a word. Each of the three has a score.
+  Result<Clause> with_stem(const Scope& scope, std::string word) {
+    std::string stem = language_.stem_of(word);
+    std::vector<TermPattern> patterns;
+    patterns.reserve(3);
+    if (stem != word) patterns.emplace_back(Kind::kExact, stem);
+    patterns.emplace_back(Kind::kStem, std::move(stem));
+    const auto has_stems = [this](size_t at) { return schema_.attributes[at].stems; };
+    if (!scope.is_named || std::ranges::all_of(scope.attributes, has_stems)) {
+      patterns.emplace_back(Kind::kExact, std::move(word));
+      return leaf(Sort::kTerm, scope.attributes, std::move(patterns));
+    }
+    // A field with NOSTEM that is named has only the word itself.
+    std::vector<size_t> stemmed;
+    std::ranges::copy_if(scope.attributes, std::back_inserter(stemmed), has_stems);
+    Operands both{Sort::kOr};
+    if (!stemmed.empty()) {
+      TRY(grow(kBytesOfCondition));
+      both.add(TRY(leaf(Sort::kTerm, std::move(stemmed), std::move(patterns))));
+    }
+    both.add(TRY(leaf(Sort::kTerm, scope.attributes, {{Kind::kExact, std::move(word)}})));
+    return both.finish();
+  }
+
+  Result<Clause> phrase_of(const Scope& scope, std::vector<TermPattern> words) {
+    const Sort sort = words.size() > 1 ? Sort::kPhrase : Sort::kTerm;
+    return leaf(sort, scope.attributes, std::move(words));
+  }
+
+  // Behind the first quote.
+  Result<Clause> phrase_of_first_dialect(const Scope& scope) {
+    std::vector<TermPattern> words;
+    while (!take("\"")) {
+      if (!is_at(Type::kWord) && !is_at(Type::kNumber)) return expected("a word or '\"'");
+      TRY(grow(kBytesOfCondition));
+      if (!is_at_stop_word()) words.emplace_back(Kind::kExact, word_of(next_.text));
+      take();
+    }
+    if (words.empty()) return std::nullopt;
+    return phrase_of(scope, std::move(words));
+  }
+
+  // As in Redis, '$' separates no words here, and stop words stay although no key has them.
+  Result<Clause> phrase(const Scope& scope) {
+    const std::string_view text = before_null(take().text);
+    std::vector<TermPattern> words;
+    for (size_t begin = 0, end = 0; begin < text.size(); begin = ++end) {
+      while (end < text.size() && (!separates_words(text[end]) || text[end] == '$')) end += text[end] == '\\' ? 2 : 1;
+      if (end == begin) continue;
+      TRY(grow(kBytesOfCondition));
+      words.emplace_back(Kind::kExact, word_of(text.substr(begin, end - begin)));
+    }
+    return phrase_of(scope, std::move(words));
+  }
+
+  Result<size_t> take_attribute() {
+    const std::string name = unescaped(next_.text, /*is_word=*/true);
+    const std::optional<size_t> attribute = schema_.find(name);
+    if (!attribute) return error("Unknown field " + kv::quoted_word(name));
+    if (!schema_.attributes[*attribute].is_searchable) return error(kv::quoted_word(name) + " has NOINDEX");
+    take();
+    return *attribute;
+  }
+
+  Result<void> demand_type(size_t attribute, Attribute::Type type) const {
+    if (schema_.attributes[attribute].type == type) return {};
     return expected(fmt::format("a {} field before this", Attribute::kTypeNames[std::to_underlying(type)]));
   }
 
+  // At '@'.
+  Result<Clause> field(const Scope& outer) {
+    ++named_fields_;
+    std::vector<size_t> named{TRY(take_attribute())};
+    while (take("|")) {
+      if (!is_at_term()) return expected("the name of a field");
+      TRY(grow(kBytesOfCondition));
+      named.push_back(TRY(take_attribute()));
+    }
+    if (named.size() == 1 && !next_.is(":")) return comparison(named[0]);
+    TRY(demand(":"));
+    if (named.size() == 1 && next_.is("{")) return tags(named[0]);
+    if (named.size() == 1 && next_.is("[")) return range(named[0]);
+    for (const size_t attribute : named) TRY(demand_type(attribute, Attribute::Type::kText));
+    std::ranges::sort(named);
+    Scope inner{.is_named = true};
+    std::ranges::set_intersection(outer.attributes, named, std::back_inserter(inner.attributes));
+    return nested(inner, Within::kField);
+  }
+
+  Result<double> number() {
+    bool is_negative = false;
+    while (take("-")) is_negative = !is_negative;
+    const double value = TRY(parse_bound(TRY(take_text("a number"))));
+    return is_negative ? -value : value;
+  }
+
   // @name >= 5
-  Result<Clause> comparison(const Scope& scope) {
+  Result<Clause> comparison(size_t attribute) {
     for (const std::string_view sign : {"==", "!=", "<=", ">=", "<", ">"}) {
       if (!take(sign)) continue;
-      TRY(demand_type(scope, Attribute::Type::kNumeric));
-      const std::string bound = (sign.size() == 1 ? "(" : "") + TRY(token());
-      Condition range{.sort = Sort::kRange, .attributes = scope};
-      range.range = TRY(parse_range(sign[0] == '<' ? "-inf" : bound, sign[0] == '>' ? "+inf" : bound));
-      return sign == "!=" ? negated(std::move(range)) : std::move(range);
+      TRY(demand_type(attribute, Attribute::Type::kNumeric));
+      const double bound = TRY(number());
+      Condition range{.sort = Sort::kRange, .attributes = {attribute}};
+      if (sign[0] != '<') range.range.least = bound;
+      if (sign[0] != '>') range.range.most = bound;
+      range.range.excludes_least = sign == ">";
+      range.range.excludes_most = sign == "<";
+      if (sign != "!=") return range;
+      TRY(grow(kBytesOfCondition));
+      return negated(std::move(range));
     }
     return expected("':' or a comparison");
   }
 
-  Result<std::string> bound() {
-    const std::string exclusion = take("(") ? "(" : "";
-    std::string text = exclusion + TRY(token());
-    take(",");
-    return text;
+  // At '['.
+  Result<Clause> range(size_t attribute) {
+    if (schema_.attributes[attribute].type == Attribute::Type::kVector) return unsupported("VECTOR_RANGE is");
+    TRY(demand_type(attribute, Attribute::Type::kNumeric));
+    take();
+    NumberRange range;
+    range.excludes_least = take("(");
+    range.least = TRY(number());
+    range.excludes_most = take("(");
+    range.most = next_.is("]") && !range.excludes_least && !range.excludes_most ? range.least : TRY(number());
+    TRY(demand("]"));
+    return Condition{.sort = Sort::kRange, .attributes = {attribute}, .range = range};
   }
 
-  // Behind '['.
-  Result<Clause> range(const Scope& scope) {
-    if (has_type(scope, Attribute::Type::kVector)) return unsupported("VECTOR_RANGE is");
-    TRY(demand_type(scope, Attribute::Type::kNumeric));
-    const std::string least = TRY(bound());
-    const bool is_single = take("]");
-    const std::string most = is_single ? least : TRY(bound());
-    if (!is_single) TRY(demand("]"));
-    return Condition{.sort = Sort::kRange, .attributes = scope, .range = TRY(parse_range(least, most))};
-  }
-
-  // Behind '{'.
-  Result<Clause> tags(const Scope& scope) {
-    TRY(demand_type(scope, Attribute::Type::kTag));
-    std::vector<Condition> operands;
-    do {
-      TRY(grow(kBytesOfCondition));
-      TermPattern pattern;
-      if (syntax_.dialect > 1 && take("$")) {
-        pattern.text = TRY(parameter());
-      } else if (syntax_.dialect > 1 && take("\"")) {
-        pattern.text = take_until([](char c) { return c == '"'; });
-        TRY(demand("\""));
-      } else {
-        pattern.text = take_until([](char c) { return c == '|' || c == '}' || c == '*'; });
-      }
-      pattern.is_prefix = take("*");
-      pattern.text = std::string(without_blanks(pattern.text));
-      if (pattern.text.empty()) return pattern.is_prefix ? unsupported("matching of suffixes is") : expected("a tag");
-      if (!schema_.attributes[scope[0]].is_case_sensitive) pattern.text = in_lower_case(pattern.text);
-      operands.push_back({.sort = Sort::kTerm, .attributes = scope, .patterns = {std::move(pattern)}});
-    } while (take("|"));
-    TRY(demand("}"));
-    return joined(Sort::kOr, std::move(operands));
-  }
-
-  // One word, or a phrase in quotes.
-  Result<Clause> words(const Scope& scope) {
-    TRY(demand_type(scope, Attribute::Type::kText));
-    TRY(grow(kBytesOfCondition + sizeof(size_t) * scope.size()));
-    Condition term{Sort::kTerm};
-    std::ranges::copy_if(scope, std::back_inserter(term.attributes), [this](size_t at) { return is_in_fields_[at]; });
-    const auto is_left_out = [&](std::string_view word) {
-      return !syntax_.keeps_stop_words && language_.is_stop_word(word);
-    };
-    if (rest_.starts_with('"') || rest_.starts_with('\'')) {
-      for_each_word(TRY(quoted_text()), [&](std::string word) {
-        if (!is_left_out(word)) term.patterns.push_back({std::move(word)});
-        return grow(kBytesOfCondition).has_value();
-      });
-      TRY(grow(0));
-      if (term.patterns.size() > 1) term.sort = Sort::kPhrase;
-      return term.patterns.empty() ? std::nullopt : Clause(std::move(term));
+  // A prefix, or terms that stand for the tag with one blank between each two.
+  Result<TermPattern> tag() {
+    TRY(grow(kBytesOfCondition));
+    if (next_.is_prefix) {
+      const TermPattern prefix{Kind::kPrefix, unescaped(before_null(TRY(take_text("a tag"))))};
+      TRY(check_prefix(prefix.text));
+      return prefix;
     }
-    const bool is_parameter = take_here("$");
-    take_here("-");  // of a number, which the indexed text has lost, too
-    TermPattern pattern{in_lower_case(is_parameter ? TRY(parameter()) : take_until(separates_words))};
-    if (pattern.text.empty() && !is_parameter) return expected("a word");
-    if (pattern.text == "w" && rest_.starts_with('\'') && syntax_.dialect > 1) return unsupported("wildcards are");
-    if (pattern.text == "ismissing" && rest_.starts_with('(')) return unsupported("ismissing() is");
-    pattern.is_prefix = take_here("*");
-    if (!pattern.is_prefix && is_left_out(pattern.text)) return std::nullopt;
-    if (!pattern.is_prefix && !syntax_.is_verbatim) pattern.stem = language_.stem_of(pattern.text);
-    term.patterns.push_back(std::move(pattern));
-    return term;
+    TermPattern pattern;
+    size_t terms = 0;
+    bool has_stop_word = false;
+    do {
+      has_stop_word = has_stop_word || (is_first_dialect() && is_at_stop_word());
+      if (++terms > 1) pattern.text += ' ';
+      pattern.text += unescaped(before_null(TRY(take_text("a tag"))));
+    } while (is_at_term() && !next_.is_prefix);
+    // Redis refuses such a tag, or looks for it without the stop word.
+    if (has_stop_word && terms > 1)
+      return error("a tag with a stop word needs backslashes before its blanks, or DIALECT 2");
+    if (pattern.text.empty()) return unsupported("empty tags are");
+    return pattern;
   }
 
-  // With its backslashes.
-  Result<std::string_view> quoted_text() {
-    const std::string_view whole = rest_;
-    rest_.remove_prefix(1);
-    take_until([&](char c) { return c == whole[0]; });
-    const std::string_view inner(whole.begin() + 1, rest_.begin());
-    TRY(demand(whole.substr(0, 1)));
-    return inner;
+  // At '{'.
+  Result<Clause> tags(size_t attribute) {
+    TRY(demand_type(attribute, Attribute::Type::kTag));
+    take();
+    std::vector<TermPattern> patterns;
+    do {
+      TermPattern& pattern = patterns.emplace_back(TRY(tag()));
+      if (!schema_.attributes[attribute].is_case_sensitive) pattern.text = in_lower_case(pattern.text);
+    } while (take("|"));
+    if (!take("}")) return expected("'}', or a backslash before punctuation in a tag");
+    if (is_first_dialect() && next_.is("|")) {
+      // Redis would take the word for another tag of the list.
+      const Type behind = QueryLexer(lexer_).next().type;
+      if (behind == Type::kWord || behind == Type::kNumber)
+        return error("a word behind '}|' needs parentheses or DIALECT 2");
+    }
+    return leaf(Sort::kTerm, {attribute}, std::move(patterns));
   }
 
   // Behind "=>": [KNN count @name $vector [EF_RUNTIME n] [AS name]]
   Result<Nearest> nearest() {
-    if (take("{")) return unsupported("attributes in braces are");
+    if (next_.is("{")) return unsupported("attributes in braces are");
     TRY(demand("["));
-    if (!equals_ignoring_case(TRY(token()), "knn")) return expected("KNN");
-    const std::string count = TRY(token());
-    TRY(demand("@"));
-    const std::string name = take_name();
-    const std::optional<size_t> attribute = schema_.find(name);
-    if (!attribute) return error("Unknown field " + kv::quoted_word(name));
-    TRY(demand_type({*attribute}, Attribute::Type::kVector));
-    const kv::indexes::VectorOptions& options = schema_.attributes[*attribute].vector;
-    TRY(demand("$"));
-    Nearest result{.count = TRY(number_in(count, "the count of KNN")),
-                   .attribute = *attribute,
-                   .vector = Metric(options).vector_of(TRY(parameter())),
-                   .breadth = options.search_breadth,
-                   .name = fmt::format("__{}_score", name)};
+    if (!equals_ignoring_case(TRY(take_text("KNN")), "knn")) return expected("KNN");
+    Nearest result{.count = TRY(take_count("the count of KNN"))};
+    if (next_.type != Type::kField) return expected("'@'");
+    result.attribute = TRY(take_attribute());
+    TRY(demand_type(result.attribute, Attribute::Type::kVector));
+    const Attribute& attribute = schema_.attributes[result.attribute];
+    const kv::indexes::VectorOptions& options = attribute.vector;
+    if (next_.type != Type::kParameter) return expected("'$'");
+    result.vector = Metric(options).vector_of(TRY(take_text("'$'")));
+    result.breadth = options.search_breadth;
+    result.name = fmt::format("__{}_score", attribute.name);
     if (result.vector.empty())
       return kv::rejected(fmt::format("ERR the query vector must have {} bytes: {} finite numbers of the type FLOAT{}",
                                       options.bytes(), options.dimensions, options.has_doubles ? 64 : 32));
     while (!take("]")) {
-      const std::string option = TRY(token());
+      const std::string_view option = TRY(take_text("']'"));
       if (equals_ignoring_case(option, "as"))
-        result.name = TRY(token());
+        result.name = TRY(take_text("a name"));
       else if (equals_ignoring_case(option, "ef_runtime"))
-        result.breadth = TRY(number_in(TRY(token()), "EF_RUNTIME"));
+        result.breadth = TRY(take_count("EF_RUNTIME"));
       else
-        return option.empty() ? expected("']'") : kv::indexes::unsupported_option(option);
+        return kv::indexes::unsupported_option(option);
     }
-    if (take("=>")) return unsupported("attributes in braces are");
+    TRY(grow(kBytesOfCondition + result.vector.capacity() * sizeof(double) + result.name.capacity()));
     return result;
   }
 
-  static Result<size_t> number_in(std::string_view word, std::string_view what) {
+  Result<size_t> take_count(std::string_view what) {
+    const std::string_view word = TRY(take_text(what));
     return kv::indexes::WordReader({&word, 1}).integer(what, 0, limits::kMaxSearchResults);
   }
 
-  const std::string_view text_;
-  std::string_view rest_;
+  QueryLexer lexer_;
+  QueryToken next_ = lexer_.next();
   const QuerySyntax& syntax_;
   const kv::indexes::Schema& schema_;
   const Language& language_;
-  std::vector<bool> is_in_fields_;  // by attribute: INFIELDS has it, or is not given
+  size_t named_fields_ = 0;  // so far
   size_t nesting_ = 0;
   size_t tree_bytes_ = 0;
 };

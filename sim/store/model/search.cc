@@ -16,12 +16,17 @@ namespace {
 
 // Each word with its stem.
 constexpr std::pair<std::string_view, std::string_view> kVocabulary[] = {
-    {"run", "run"}, {"running", "run"}, {"rung", "rung"}, {"cats", "cat"}, {"cat", "cat"}, {"fox", "fox"}};
+    {"run", "run"}, {"running", "run"}, {"rung", "rung"}, {"cats", "cat"}, {"cat", "cat"}, {"ups", "up"}, {"up", "up"}};
 constexpr uint64_t kTags = 4;
 constexpr uint64_t kNumbers = 20;  // also of a coordinate
 
 std::string_view stem_of(std::string_view word) {
   return std::ranges::find(kVocabulary, word, &std::pair<std::string_view, std::string_view>::first)->second;
+}
+
+// A word of fewer than four letters is found only as it stands.
+bool finds(std::string_view asked, std::string_view word) {
+  return word == asked || word == stem_of(asked) || (word.size() >= 4 && stem_of(word) == stem_of(asked));
 }
 
 std::string drawn_word(const Draw& draw) { return std::string(kVocabulary[draw(std::size(kVocabulary))].first); }
@@ -76,7 +81,7 @@ Words Record::write(const Schema& schema, const std::string& key) const {
 }
 
 SearchCase::Condition SearchCase::drawn_leaf(const Draw& draw) {
-  const uint64_t type = draw(6);
+  const uint64_t type = draw(7);
   if (type < 2) {
     const Words tags{drawn_tag(draw), drawn_tag(draw)};
     return {fmt::format("@tags:{{{}}}", fmt::join(tags, "|")),
@@ -90,31 +95,50 @@ SearchCase::Condition SearchCase::drawn_leaf(const Draw& draw) {
               return record.number && *record.number >= low + (is_open ? 1 : 0) && *record.number <= high;
             }};
   }
+  if (type == 6) {
+    Words phrase{drawn_word(draw), drawn_word(draw)};
+    const std::string text = fmt::format("\"{}\"", fmt::join(phrase, " "));
+    if (phrase[0] == phrase[1]) phrase.pop_back();  // as in Redis, one word of a key stands for both
+    return {text, [=](const Record& record) { return std::ranges::contains_subrange(record.text, phrase); }};
+  }
   const bool is_prefix = type == 4;
   const std::string word = is_prefix ? drawn_word(draw).substr(0, 2) : drawn_word(draw);
   return {fmt::format("{}{}{}", draw(2) == 0 ? "@text:" : "", word, is_prefix ? "*" : ""), [=](const Record& record) {
             return std::ranges::any_of(record.text, [&](const std::string& one) {
-              return is_prefix ? one.starts_with(word) : stem_of(one) == stem_of(word);
+              return is_prefix ? one.starts_with(word) : finds(word, one);
             });
           }};
 }
 
-SearchCase::Condition SearchCase::drawn_condition(const Draw& draw, int depth) {
-  const uint64_t way = depth == 0 ? 0 : draw(5);
+SearchCase::Condition SearchCase::drawn_condition(const Draw& draw, int depth, int dialect) {
+  const uint64_t way = depth == 0 ? 0 : draw(7);
   if (way < 2) return drawn_leaf(draw);
-  const Condition a = drawn_condition(draw, depth - 1);
+  const Condition a = drawn_condition(draw, depth - 1, dialect);
   if (way == 2) return {"-(" + a.text + ")", [=](const Record& record) { return !a.holds(record); }};
-  const Condition b = drawn_condition(draw, depth - 1);
-  return {fmt::format("({}){}({})", a.text, way == 3 ? " " : "|", b.text), [=](const Record& record) {
-            return way == 3 ? a.holds(record) && b.holds(record) : a.holds(record) || b.holds(record);
+  const Condition b = drawn_condition(draw, depth - 1, dialect);
+  if (way < 5)
+    return {fmt::format("({}){}({})", a.text, way == 3 ? " " : "|", b.text), [=](const Record& record) {
+              return way == 3 ? a.holds(record) && b.holds(record) : a.holds(record) || b.holds(record);
+            }};
+  // The dialects read the last two forms differently.
+  if (way == 5)
+    return {fmt::format("-({}) ({})", a.text, b.text), [=](const Record& record) {
+              return dialect == 1 ? !(a.holds(record) && b.holds(record)) : !a.holds(record) && b.holds(record);
+            }};
+  const Condition c = drawn_leaf(draw);
+  return {fmt::format("({}) ({})|({})", a.text, b.text, c.text), [=](const Record& record) {
+            return dialect == 1 ? a.holds(record) && (b.holds(record) || c.holds(record))
+                                : (a.holds(record) && b.holds(record)) || c.holds(record);
           }};
 }
 
 SearchCase SearchCase::drawn(const Draw& draw) {
   SearchCase search;
-  if (draw(4) != 0) search.condition_ = drawn_condition(draw, 2);
-  if (draw(2) == 0) return search;
-  search.order_ = std::array{Order::kRising, Order::kFalling, Order::kNearest, Order::kNearest}[draw(4)];
+  if (draw(2) != 0)
+    search.order_ = std::array{Order::kRising, Order::kFalling, Order::kNearest, Order::kNearest}[draw(4)];
+  if (search.order_ != Order::kNearest && draw(2) == 0) search.dialect_ = 1;
+  if (draw(4) != 0) search.condition_ = drawn_condition(draw, 2, search.dialect_);
+  if (search.order_ == Order::kAny) return search;
   search.limit_ = 1 + draw(8);
   search.centre_ = drawn_point(draw);
   return search;
@@ -128,7 +152,7 @@ Words SearchCase::command(const std::string& index) const {
   } else if (order_ != Order::kAny) {
     command.append_range(Words{"SORTBY", "number", order_ == Order::kRising ? "ASC" : "DESC"});
   }
-  command.append_range(Words{"DIALECT", "2"});
+  command.append_range(Words{"DIALECT", std::to_string(dialect_)});
   return command;
 }
 

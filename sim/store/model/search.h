@@ -59,7 +59,7 @@ class SearchCase {
     std::function<bool(const Record&)> holds = [](const Record&) { return true; };
   };
 
-  static Condition drawn_condition(const Draw& draw, int depth);
+  static Condition drawn_condition(const Draw& draw, int depth, int dialect);
   static Condition drawn_leaf(const Draw& draw);
   int rank_of(const Record& record) const;  // the lowest comes first
   // Nothing: the candidate does not match.
@@ -67,6 +67,7 @@ class SearchCase {
 
   Condition condition_;
   Order order_ = Order::kAny;
+  int dialect_ = 2;
   size_t limit_ = 1000;
   Record::Point centre_{};
 };

@@ -1,0 +1,104 @@
+// Scores the hits of a query as BM25STD does, the default scorer of Redis 8.
+//
+//   ScoreStatistics sum;
+//   for (each shard) for (auto& [name, number] : score_statistics(condition, index, view, pace)) sum[name] += number;
+//   const Scorer scorer(condition, index, sum, pace);   // on each shard
+//   scorer.score_of(id);
+//
+// A score is the index's SCORE times the sum over the terms of all parts of the query that the key meets:
+//
+//   rarity * frequency * 2.2 / (frequency + 1.2 * (0.25 + 0.75 * length / mean length))
+//
+// The rarity of a term that n of N keys have is ln(1 + (N - n + 0.5) / (n + 0.5)).
+//
+//   word or stem   n and the frequency are over all TEXT attributes, the frequency by their WEIGHT
+//   tag            n is over its own attribute, and the frequency is 1
+//   prefix         counts as the key's first term that begins so, in the order of bytes
+//   *              the rarity and the frequency are 1
+//
+// Ranges and negations add nothing. An index without words has no mean length, and all its scores are 0.
+// Everything with a Pace may suspend.
+#pragma once
+
+#include <map>
+
+#include "core/search/query/query.h"
+
+namespace mneme::search {
+
+// Numbers that the scores of one query depend on, with names. Those of several shards are added name by name.
+using ScoreStatistics = std::map<std::string, uint64_t>;
+
+// False: all hits have the same score on any shard, so no statistics are needed.
+[[nodiscard]] bool needs_statistics(const Condition& condition, const kv::indexes::Schema& schema);
+// Those of this shard. Names are binary. There is one of 8 bytes for each term of the query that a key has, and there
+// are at most 8,192 of up to 264 bytes for all its prefixes.
+[[nodiscard]] ScoreStatistics score_statistics(const Condition& condition, const Index& index, const Index::View& view,
+                                               storage::Pace& pace);
+
+class Scorer {
+ public:
+  // All arguments but the statistics outlive this object. With empty statistics it does no work, and all scores are 0.
+  Scorer(const Condition& condition, const Index& index, const ScoreStatistics& of_all_shards, storage::Pace& pace);
+
+  bool is_constant() const { return mean_length_ == 0; }
+  // `id` is of a view, and meets the condition. The result is finite.
+  double score_of(Id id) const;
+
+ private:
+  // A word, stem or tag is known by a hash of 64 bits, which is the same on all shards.
+  struct Wanted {
+    uint64_t hash;
+    double rarity;
+  };
+  struct Prefix {
+    std::string_view text;
+    uint64_t hash;
+  };
+  // A condition with what its score needs.
+  struct Node {
+    const Condition* condition;
+    std::vector<Node> operands;
+    std::vector<Wanted> terms;  // sorted
+    std::vector<Prefix> prefixes;
+  };
+  // A wanted term in one attribute of the key that is being scored.
+  struct Found {
+    uint64_t hash;
+    size_t attribute;
+    uint64_t frequency;
+
+    auto operator<=>(const Found&) const = default;
+  };
+  using Score = std::optional<double>;  // nothing: the key does not meet the condition
+
+  void add_certain(const Condition& condition, double weight, const ScoreStatistics& statistics);
+  Node node_of(const Condition& condition, const ScoreStatistics& statistics);
+  void add_expansions(uint64_t prefix_hash, const ScoreStatistics& statistics);
+
+  void find_terms(Id id) const;
+  Score score_of(const Node& node, Id id) const;
+  Score score_of_terms(const Node& node, Id id) const;
+  Score score_of_prefix(const Prefix& prefix, const Condition& condition, Id id) const;
+  double saturated(uint64_t frequency) const;
+
+  const Index& index_;
+  storage::Pace& pace_;
+  uint64_t keys_ = 0;
+  double mean_length_ = 0;
+  size_t max_expansions_ = 0;  // of each prefix
+  std::vector<size_t> text_attributes_;
+
+  double certain_rarity_ = 0;                   // the sum for `*` and the tags that every hit has
+  std::vector<std::pair<Node, double>> nodes_;  // the other parts that every hit meets, with their weights
+  std::set<uint64_t> wanted_;                   // the terms of these
+  std::set<size_t> attributes_;                 // where those are looked for
+  // For the hash of each prefix, the rarity of its first terms.
+  std::map<uint64_t, std::map<std::string, double, std::less<>>> expansions_;
+
+  // About the key that is being scored.
+  mutable std::vector<Found> found_;  // sorted
+  mutable double damping_ = 0;        // grows with its length
+};
+
+}  // namespace mneme::search
