@@ -2,7 +2,7 @@
 // looking at all, and misses a few.
 //
 // The graph has only pointers to the vectors. A removed node stays as a signpost until its id is put again, so its
-// vector must stay, too. No two calls may overlap, but a job (core/env/workers.h) may make them.
+// vector must stay until then. No two calls may overlap, but a job (core/env/workers.h) may make them.
 #pragma once
 
 #include <memory>
@@ -20,7 +20,7 @@ class Graph {
   explicit Graph(const Metric& metric);  // which outlives this object
   ~Graph();
 
-  void put(Id id, const double* vector);  // an id that had a node gives the same pointer again
+  void put(Id id, const double* vector);  // the id is new, or was removed
   void remove(Id id);                     // it is in the graph
   // From the farthest to the nearest. The graph is not empty, and `count` is not 0.
   std::vector<Id> nearest(const double* vector, size_t count);

@@ -2,10 +2,12 @@
 // product or the cosine.
 #pragma once
 
+#include <bit>
 #include <cmath>
 #include <cstring>
 #include <vector>
 
+#include "core/base/hash.h"
 #include "core/kv/commands/indexes/schema.h"
 #include "core/search/index/distance.h"
 
@@ -26,10 +28,29 @@ class Metric {
   // Empty: the bytes have another size, or a number or the length is not finite.
   Vector vector_of(std::string_view bytes) const {
     if (bytes.size() != options_.bytes()) return {};
-    Vector vector(1 + (bytes.size() + sizeof(double) - 1) / sizeof(double));
+    Vector vector(size());
     std::memcpy(&vector[1], bytes.data(), bytes.size());
     vector[0] = std::sqrt(sum_(&vector[1], &vector[1], options_.dimensions));  // 0 for L2, which needs no length
     return std::isfinite(vector[0]) ? vector : Vector();
+  }
+
+  // The doubles of a Vector.
+  size_t size() const { return 1 + (options_.bytes() + sizeof(double) - 1) / sizeof(double); }
+
+  // Equal for two vectors that have the same distance from any other. 0: all numbers are 0. Takes data().
+  uint64_t identity_of(const double* vector) const {
+    // A cosine ignores the length. The rounding hides the errors of dividing by that length.
+    constexpr double kSteps = 65'536;
+    const bool ignores_length = options_.metric == kv::indexes::Metric::kCosine;
+    uint64_t identity = 1;
+    bool is_zero = true;
+    for (size_t at = 0; at < options_.dimensions; ++at) {
+      double number = number_at(vector, at);
+      if (ignores_length) number = vector[0] > 0 ? std::round(number / vector[0] * kSteps) : 0;
+      is_zero &= number == 0;
+      identity = fold(identity, number == 0 ? 0 : std::bit_cast<uint64_t>(number));
+    }
+    return is_zero ? 0 : identity | 1;
   }
 
   // Asks for both ends, which often lie in different pages. The processor finds the rest by itself.
@@ -49,6 +70,13 @@ class Metric {
   }
 
  private:
+  double number_at(const double* vector, size_t at) const {
+    if (options_.has_doubles) return vector[1 + at];
+    float number = 0;
+    std::memcpy(&number, reinterpret_cast<const char*>(vector + 1) + at * sizeof number, sizeof number);
+    return number;
+  }
+
   const kv::indexes::VectorOptions options_;
   const VectorSum sum_;
 };

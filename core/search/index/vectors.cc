@@ -1,37 +1,113 @@
 #include "core/search/index/vectors.h"
 
 #include <algorithm>
+#include <ranges>
 
+#include "core/base/check.h"
 #include "core/store/limits.h"
 
 namespace mneme::search {
 
 namespace {
 
-size_t bytes_of(const Vector& vector) { return 48 + vector.size() * sizeof(double); }
+constexpr size_t kBytesOfOwners = 160;
 
 }  // namespace
 
-void Vectors::put(Id id, Vector vector, Footprint& footprint) {
-  if (id >= by_id_.size()) by_id_.resize(id + 1);
-  unlinked_.add(id);
-  if (!by_id_[id].empty()) {
-    std::ranges::copy(vector, by_id_[id].begin());  // the graph has its address
-    return;
-  }
-  by_id_[id] = std::move(vector);
-  footprint.grow(bytes_of(by_id_[id]));
+size_t Vectors::bytes_of_vector() const {
+  constexpr size_t kBytesBesideNumbers = 64;  // its count of references, and its places in a list and in a bitmap
+  return kBytesBesideNumbers + metric.size() * sizeof(double);
 }
 
-void Vectors::release(Id id, Footprint& footprint) {
-  if (id < by_id_.size() && !by_id_[id].empty()) footprint.shrink(bytes_of(std::exchange(by_id_[id], {})));
+size_t Vectors::bytes_of_node() const {
+  constexpr size_t kBytesOfIdentity = 48;
+  return Graph::bytes_of_node(metric.options()) + sizeof(Node) + kBytesOfIdentity;
+}
+
+size_t Vectors::bytes_of_dividing(size_t indexes) const {
+  const bool have_graphs = metric.options().uses_graph && count_ / indexes >= least_linked_ - least_linked_ / 8;
+  return have_graphs ? (indexes - 1) * Graph::kEmptyBytes : 0;
+}
+
+void Vectors::append(Id id, Vector vector, Footprint& footprint) {
+  CHECK(vector.size() == metric.size());
+  CHECK(!linked_.contains(id));
+  if (id >= by_id_.size()) by_id_.resize(id + 1);
+  const auto copy = std::make_shared_for_overwrite<double[]>(vector.size());
+  std::ranges::copy(vector, copy.get());
+  OfKey& own = by_id_[id];
+  if (!own.first) {
+    own.first = copy;
+  } else {
+    if (!own.others) own.others = std::make_unique<std::vector<Stored>>();
+    own.others->push_back(copy);
+  }
+  unlinked_.add(id);
+  ++count_;
+  footprint.grow(bytes_of_vector());
+}
+
+void Vectors::release(Stored& vector, Footprint& footprint) const {
+  const bool is_last = vector.use_count() == 1;
+  vector = nullptr;
+  if (is_last) footprint.shrink(bytes_of_vector());
 }
 
 void Vectors::remove(Id id, Footprint& footprint) {
-  if (linked_.contains(id)) graph_->remove(id);
-  linked_.remove(id);
-  unlinked_.remove(id);
-  if (!nodes_.contains(id)) release(id, footprint);
+  if (id >= by_id_.size() || !by_id_[id].first) return;
+  OfKey own = std::move(by_id_[id]);
+  size_t linked = linked_.contains(id) ? own.size() : 0;
+  if (!to_link_.empty() && to_link_.back() == id) {
+    linked = std::max(linked, linked_of_last_);
+    linked_of_last_ = 0;
+  }
+  for (Ids* ids : {&linked_, &unlinked_, &with_zeros_}) ids->remove(id);
+  count_ -= own.size();
+  for (size_t at = 0; at < linked; ++at) unlink(id, own[at], footprint);
+  release(own.first, footprint);
+  if (!own.others) return;
+  for (Stored& vector : *own.others) release(vector, footprint);
+}
+
+void Vectors::link(Id id, const Stored& vector, const env::Workers& workers, Footprint& footprint) {
+  const uint64_t identity = metric.identity_of(vector.get());
+  if (identity == 0) return with_zeros_.add(id);
+  if (const auto twin = by_identity_.find(identity); twin != by_identity_.end()) {
+    Node& node = nodes_[twin->second];
+    if (node.owners) return node.owners->add(id);
+    node.owners = std::make_unique<Ids>();
+    node.owners->add(std::array{node.owner, id});
+    return footprint.grow(kBytesOfOwners);
+  }
+  const bool is_new = removed_nodes_.empty();
+  if (is_new) {
+    removed_nodes_.push_back(static_cast<Id>(nodes_.size()));
+    nodes_.emplace_back();
+  }
+  const Id node = removed_nodes_.back();
+  removed_nodes_.pop_back();
+  workers.run([&] { graph_->put(node, vector.get()); });
+  Stored earlier = std::move(nodes_[node].vector);
+  nodes_[node] = {vector, id};
+  by_identity_.emplace(identity, node);
+  release(earlier, footprint);
+  if (is_new) footprint.grow(bytes_of_node());
+}
+
+// A key may have the same vector twice, so the node may have lost this owner already.
+void Vectors::unlink(Id id, const Stored& vector, Footprint& footprint) {
+  footprint.pace.spend(metric.options().bytes());
+  const auto found = by_identity_.find(metric.identity_of(vector.get()));
+  if (found == by_identity_.end()) return;
+  Node& node = nodes_[found->second];
+  if (node.owners) node.owners->remove(id);
+  if (node.owners ? !node.owners->is_empty() : node.owner != id) return;
+  graph_->remove(found->second);
+  removed_nodes_.push_back(found->second);
+  by_identity_.erase(found);
+  if (!node.owners) return;
+  node.owners = nullptr;
+  footprint.shrink(kBytesOfOwners);
 }
 
 bool Vectors::has_work() const { return is_hollow() || unlinked() > 0; }
@@ -40,34 +116,61 @@ bool Vectors::has_work() const { return is_hollow() || unlinked() > 0; }
 void Vectors::drop_graph(Footprint& footprint) {
   graph_.reset();
   unlinked_ |= std::exchange(linked_, {});
-  const Ids nodes = std::exchange(nodes_, {});
-  footprint.shrink(Graph::kEmptyBytes + nodes.size() * Graph::bytes_of_node(metric.options()));
-  for (const Id id : (nodes - unlinked_).list()) release(id, footprint);
+  with_zeros_ = {};
+  to_link_ = std::vector<Id>();
+  removed_nodes_ = std::vector<Id>();
+  linked_of_last_ = 0;
+  footprint.shrink(Graph::kEmptyBytes);
+  for (; !nodes_.empty(); nodes_.pop_back()) {
+    if (!by_identity_.empty()) by_identity_.erase(by_identity_.begin());
+    release(nodes_.back().vector, footprint);
+    footprint.shrink(bytes_of_node() + (nodes_.back().owners ? kBytesOfOwners : 0));
+  }
+  CHECK(by_identity_.empty());
 }
 
 void Vectors::link_some(const env::Workers& workers, Footprint& footprint) {
-  constexpr size_t kDimensionsOfJob = 2048;
-  constexpr size_t kMostVectorsOfJob = 8;
+  constexpr size_t kDimensionsAtOnce = 2048;
+  constexpr size_t kMaxVectorsAtOnce = 8;
   if (is_hollow()) return drop_graph(footprint);
   if (!graph_) {
-    graph_ = std::make_unique<Graph>(metric);
     footprint.grow(Graph::kEmptyBytes);
+    graph_ = std::make_unique<Graph>(metric);
   }
   if (to_link_.empty()) to_link_ = unlinked_.list();
-  const size_t most = std::clamp<size_t>(kDimensionsOfJob / metric.options().dimensions, 1, kMostVectorsOfJob);
-  std::vector<std::pair<Id, const double*>> some;
-  for (; !to_link_.empty() && some.size() < most; to_link_.pop_back())
-    if (const Id id = to_link_.back(); unlinked_.contains(id)) some.emplace_back(id, by_id_[id].data());
-  workers.run([&] {
-    for (const auto& [id, vector] : some) graph_->put(id, vector);
-  });
-  const size_t before = nodes_.size();
-  for (const auto& [id, vector] : some) {
-    unlinked_.remove(id);
-    linked_.add(id);
-    nodes_.add(id);
+  size_t left = std::clamp<size_t>(kDimensionsAtOnce / metric.options().dimensions, 1, kMaxVectorsAtOnce);
+  while (left > 0 && !to_link_.empty()) {
+    const Id id = to_link_.back();
+    if (unlinked_.contains(id)) {
+      --left;
+      link(id, by_id_[id][linked_of_last_], workers, footprint);
+      if (++linked_of_last_ < by_id_[id].size()) continue;
+      unlinked_.remove(id);
+      linked_.add(id);
+    }
+    to_link_.pop_back();
+    linked_of_last_ = 0;
   }
-  footprint.grow((nodes_.size() - before) * Graph::bytes_of_node(metric.options()));
+}
+
+// The keys of `within` on the nearest nodes. Nothing: so many nodes have too few, because the filter prefers distant
+// vectors.
+std::optional<Ids> Vectors::nearest_in_graph(const Vector& query, size_t count, size_t nodes, const Ids& within) {
+  Ids chosen;
+  for (const Id near : graph_->nearest(query.data(), nodes) | std::views::reverse) {
+    const Node& node = nodes_[near];
+    if (node.owners)
+      chosen |= *node.owners & within;
+    else if (within.contains(node.owner))
+      chosen.add(node.owner);
+    if (chosen.size() < count) continue;
+    if (with_zeros_.is_empty()) return chosen;
+    const Vector zeros(metric.size());
+    if (metric.distance(zeros.data(), query.data()) <= metric.distance(node.vector.get(), query.data()))
+      chosen |= with_zeros_ & within;
+    return chosen;
+  }
+  return std::nullopt;
 }
 
 Ids Vectors::candidates(const Vector& query, size_t count, size_t breadth, const Ids& within) {
@@ -75,16 +178,22 @@ Ids Vectors::candidates(const Vector& query, size_t count, size_t breadth, const
   const Ids linked = linked_ & within;
   // The graph knows nothing of the filter, so it must return more in proportion.
   const size_t wanted = std::max(count, breadth) * linked_.size() / std::max<size_t>(linked.size(), 1);
-  if (wanted > 0 && wanted <= limits::kMaxGraphBreadth && wanted * metric.options().neighbours < linked.size()) {
-    std::vector<Id> near = graph_->nearest(query.data(), wanted);
-    std::erase_if(near, [&](Id id) { return !linked.contains(id); });
-    // They come from the farthest to the nearest. Too few: the filter prefers distant vectors.
-    if (near.size() >= count) {
-      chosen.add(std::span(near).last(count));
-      return chosen;
-    }
-  }
+  const size_t vectors = linked.size() * count_ / std::max<size_t>(linked_.size() + unlinked_.size(), 1);
+  const bool is_graph_faster = wanted <= limits::kMaxGraphBreadth && wanted * metric.options().neighbours < vectors;
+  if (count > 0 && is_graph_faster && !by_identity_.empty())
+    if (const std::optional<Ids> near = nearest_in_graph(query, count, wanted, linked))
+      return std::move(chosen |= *near);
   return std::move(chosen |= linked);
+}
+
+double Vectors::distance(Id id, const Vector& query, storage::Pace& pace) const {
+  const OfKey& own = by_id_[id];
+  double least = std::numeric_limits<double>::infinity();
+  for (size_t at = 0; at < own.size(); ++at) {
+    least = std::min(least, metric.distance(own[at].get(), query.data()));
+    pace.spend(metric.options().dimensions / 4);
+  }
+  return least;
 }
 
 }  // namespace mneme::search
