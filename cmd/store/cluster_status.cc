@@ -136,6 +136,7 @@ void add_replication_warning(const Json& map, std::vector<std::string>& out) {
 std::vector<std::string> warnings(const Survey& all) {
   std::vector<std::string> out;
   if (!all.map.is_null()) add_replication_warning(all.map, out);
+  out.append_range(index_warnings(all));
   for (const auto& [id, why] : all.unreachable)
     out.push_back(fmt::format("n{} is shown as n{} sees it, because this program cannot ask it: {}", id,
                               all.asked["node"].get<uint64_t>(), why));

@@ -229,6 +229,7 @@ void Node::note_ends() {
   (void)fiber::with_deadline(env_.scheduler, env_.clock.timers(), env_.clock.now() + config_.election_timeout,
                              [this]() -> Result<void> {
                                manager_.replay_guard().close();
+                               server_.upkeep.indexing.close();
                                manager_.log_writer().wait_until_anchored();
                                peers_.rollback_watch.wait_until_saved();
                                return {};

@@ -21,6 +21,7 @@
 #include "core/replica/checkpoint_store.h"
 #include "core/replica/disk/disk_reserve.h"
 #include "core/replica/set_aside.h"
+#include "core/search/build_guard.h"
 #include "core/wal/anchor.h"
 #include "core/wal/segment_file.h"
 
@@ -46,7 +47,7 @@ bool is_written_by_node(std::string_view name) {
   if (name.ends_with(".tmp")) name.remove_suffix(4);
   return std::ranges::find(kSmallFiles, name) != kSmallFiles.end() || name == kLogDirectory ||
          name == replica::kReserveFile || name == replica::kReplayFile || name == storage::kSortedDirectory ||
-         name == replica::kSetAsideDirectory || group_of_directory(name);
+         name == replica::kSetAsideDirectory || name == search::kBuildsFile || group_of_directory(name);
 }
 
 class DirectoryVerifier {

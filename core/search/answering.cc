@@ -2,92 +2,207 @@
 
 #include <fmt/format.h>
 
-#include "core/kv/acl/permissions.h"
 #include "core/kv/commands/replying.h"
-#include "core/search/query/matching.h"
-#include "core/search/query/shard_search.h"
-#include "core/search/query/time_limit.h"
+#include "core/search/query/description.h"
+#include "core/search/shard_search.h"
 
 namespace mneme::search {
 
 namespace {
 
-Result<Ids> permitted(Ids ids, std::string_view rules, const Index& index, storage::Pace& pace) {
-  if (rules.empty()) return ids;
-  const acl::Permissions permissions = TRY(acl::Permissions::parse(rules));
-  for (const Id id : ids.list()) {
-    if (!permissions.allows_reading(index.key_of(id), 0)) ids.remove(id);
-    pace.spend(rules.size());
+// The places of the words of a request.
+constexpr size_t kIndexAt = 1;
+constexpr size_t kPermissionsAt = 2;
+constexpr size_t kRestAt = 3;
+
+kv::Cache::Search replying(std::string reply) {
+  return [reply = std::move(reply)](kv::Args, kv::Listing&, std::string& out) { out += reply; };
+}
+
+kv::Cache::Search refusing(std::string_view error) {
+  std::string reply;
+  protocol::put_error(reply, error);
+  return replying(std::move(reply));
+}
+
+void put_part(std::string& out, std::string_view head, const ResultsWriter* results = nullptr) {
+  constexpr size_t kFraming = 32;
+  const size_t bytes = head.size() + (results != nullptr ? results->size() : 0);
+  out.reserve(out.size() + kFraming + bytes);
+  protocol::put_array(out, 1);
+  protocol::put_header(out, '$', static_cast<int64_t>(bytes));
+  out += head;
+  if (results != nullptr) results->append_to(out);
+  out += "\r\n";
+}
+
+void put_lost(std::string& out) { put_part(out, Part().encoded_head()); }
+
+// Why an index that is not ready cannot answer. `read_keys`: by its build.
+std::string absence_of(const IndexRoom::Claim& claim, const IndexHost& host, uint64_t read_keys, uint64_t keys) {
+  if (claim.lacks_room())
+    return fmt::format(
+        "OOM the index does not fit into the {} MiB that a node has for all indexes; raise --max-memory, or drop an "
+        "index",
+        host.room->limit / limits::kMiB);
+  if (const std::optional<BuildGuard::Pause> pause = host.guard.pause_of(claim.name))
+    return fmt::format("{} again in {} s, because the node has died {} times while it built it", kStillBuilding,
+                       std::max<int64_t>((pause->until - host.env.clock.now()) / 1s, 0), pause->deaths);
+  return fmt::format("{}; one shard has read {} of its {} keys so far", kStillBuilding, read_keys, keys);
+}
+
+// One request of one shard, from its read index on.
+struct Answer {
+  void operator()(kv::Args args, kv::Listing& listing, std::string& out) const;
+  Result<void> answer_in_time(kv::Args args, kv::Listing& snapshot, std::string& out) const;
+  Result<void> answer(kv::Args args, const IndexAt& at, std::string& out) const;
+  std::unexpected<Error> absence() const {
+    return kv::rejected(absence_of(*index->share.claim, host, index->built_keys(), keys));
   }
-  return ids;
-}
 
-Ids named_in(kv::Args keys, const Index& index, storage::Pace& pace) {
-  Ids ids;
-  for (const std::string_view key : keys) {
-    for (auto [next, end] = index.keys().equal_range(key); next != end; ++next) ids.add(next->second);
-    pace.spend(Footprint::kEffortOfEntry);
+  IndexHost& host;
+  std::shared_ptr<TableIndexes> indexes;
+  std::shared_ptr<FedIndex> index;
+  std::shared_ptr<const FedIndex::Step> step;
+  std::shared_ptr<SearchQueue::Standing> standing;
+  std::optional<uint64_t> search;      // its id, if it has rounds
+  std::optional<kv::Listing> earlier;  // the snapshot, unless this is the first round
+  uint64_t keys = 0;                   // of the shard
+  Instant arrived = host.env.clock.now();
+};
+
+Result<void> Answer::answer(kv::Args args, const IndexAt& at, std::string& out) const {
+  if (args.size() == kRestAt) {
+    const WorkingMemory::Block of_ids(at.source.memory, at.view.ids->size() * sizeof(Id));
+    const Ids readable = TRY(permitted(at.view.ids->copy(), args[kPermissionsAt], at.index, at.source.snapshot.pace));
+    put_part(out, Description{.definition = *index->share.claim->definition,
+                              .keys = readable.size(),
+                              .flawed_keys = at.view.flawed_keys,
+                              .words = at.view.words,
+                              .bytes = index->share.bytes(),
+                              .unlinked_vectors = index->unlinked_vectors()}
+                      .encoded());
+    return {};
   }
-  return ids;
+  ShardSearch own(*index, at);
+  TRY(own.parse(args.subspan(search ? kRestAt + 1 : kRestAt), args[kPermissionsAt]));
+  if (!search) {
+    TRY(own.answer_without_rounds());
+    put_part(out, {}, &own.results());
+    return {};
+  }
+  constexpr size_t kMemoryOfRoundByte = 5;  // once it is decoded
+  const WorkingMemory::Block of_round(at.source.memory, kMemoryOfRoundByte * args[kRestAt].size());
+  const Round round = Round::decode(args[kRestAt]).value();
+  Part part = TRY(own.answer(round));
+  OpenSearches& open = indexes->open_searches;
+  const OpenSearch* kept = open.use(*search, host.env.clock.now());
+  if (part.kind != Part::Kind::kPage && (kept == nullptr || kept->step != step)) {
+    put_lost(out);
+    return {};
+  }
+  if (part.kind != Part::Kind::kPage) {
+    OpenSearches::Transactions transactions = open.transactions_of(*search);
+    part.snapshot = {at.source.snapshot.layout, at.source.snapshot.index};
+    part.watched_from = transactions.watched_from;
+    part.transactions = std::move(earlier ? transactions.late : transactions.included);
+  }
+  // If the page turns out to be torn, the next attempt needs the transactions since the first snapshot.
+  if (part.kind == Part::Kind::kPage || round.closes) open.close(*search, /*may_open_again=*/round.is_checked);
+  put_part(out, part.encoded_head(), &own.results());
+  return {};
 }
 
-Result<std::string> search(kv::Args args, FedIndex& fed, const IndexAt& at) {
-  storage::Pace& pace = at.snapshot.pace;
-  const Query query = TRY(parse_search(args.subspan(3), at.index.schema, at.index.language));
-  Ids matches = matches_of(query.condition, at.index, *at.view.ids, pace);
-  if (query.keys) matches = matches & named_in(*query.keys, at.index, pace);
-  matches = TRY(permitted(std::move(matches), args[2], at.index, pace));
-  if (const std::optional<Nearest>& nearest = query.nearest)
-    matches = fed.candidates(nearest->attribute, nearest->vector, nearest->count, nearest->breadth, matches);
-  return TRY(rank_and_read(query, at, matches)).encoded();
-}
-
-Result<std::string> search_in_time(kv::Args args, FedIndex& fed, const IndexAt& at) {
-  const IndexHost& host = fed.host();
-  const TimeLimit limit(at.snapshot.pace, host.env.clock, host.longest_search);
+Result<void> Answer::answer_in_time(kv::Args args, kv::Listing& snapshot, std::string& out) const {
+  constexpr size_t kBytesOfRun = 32 * limits::kKiB;  // the used part of its stack, and small objects
+  SearchQueue::Run run(host.searches, *standing, arrived, snapshot.pace,
+                       [this] { return !index->share.is_discarded(); });
+  SearchQueue::Stop stop = SearchQueue::Stop::kLate;
   try {
-    return search(args, fed, at);
-  } catch (const TimeLimit::Stop&) {
-    return kv::rejected(
-        fmt::format("ERR the search exceeded the limit of {} ms; ask for less, or raise --request-timeout",
-                    host.longest_search / 1ms));
+    size_t bytes = kBytesOfRun;
+    for (const std::string_view word : args) bytes += sizeof(std::string) + sizeof word + word.size();
+    const WorkingMemory::Block of_request(run.memory, bytes);
+    return answer(args, {index->index, *step->view, {snapshot, run.memory, host.longest.entry}}, out);
+  } catch (const SearchQueue::Stop& reason) {
+    stop = reason;
+  } catch (const WorkingMemory::Lack& lack) {
+    if (lack.is_final)
+      return kv::rejected(
+          fmt::format("ERR the search exceeded the limit of {} MiB of memory; ask for less, or raise --max-memory",
+                      host.searches.memory.large_bytes / limits::kMiB));
   }
+  if (stop == SearchQueue::Stop::kUnwanted) return absence();
+  if (stop == SearchQueue::Stop::kCrowded)
+    return kv::rejected("TRYAGAIN the node has reached its limit of long searches at once");
+  return kv::rejected(
+      fmt::format("ERR the search exceeded the limit of {} ms; ask for less, or raise --request-timeout",
+                  host.searches.longest_search / 1ms));
 }
 
-Result<std::string> describe(kv::Args args, FedIndex& fed, const IndexAt& at) {
-  return Statistics{.definition = *fed.definition,
-                    .keys = TRY(permitted(at.view.ids->copy(), args[2], at.index, at.snapshot.pace)).size(),
-                    .flawed_keys = at.view.flawed_keys,
-                    .words = at.view.words,
-                    .bytes = fed.bytes(),
-                    .unlinked_vectors = fed.unlinked_vectors()}
-      .encoded();
+void Answer::operator()(kv::Args args, kv::Listing& listing, std::string& out) const {
+  if (search && !earlier) indexes->open_searches.keep_snapshot(*search, *step, listing);
+  index->run_until(*step, listing.pace, arrived + host.searches.longest_search);
+  std::optional<kv::Listing> again = earlier;
+  if (again) again->pace = listing.pace;
+  kv::Listing& snapshot = again ? *again : listing;
+  // The reader repeats the request when log time has passed that.
+  snapshot.expiry_due = step->view && step->view->first_due_ms != 0 && step->view->first_due_ms <= snapshot.now_ms;
+  Result<void> answered;
+  if (!step->view) {
+    snapshot.error = index->error();  // so the request is repeated, with a new index
+    answered = absence();
+  } else if (!snapshot.expiry_due) {
+    answered = answer_in_time(args, snapshot, out);
+  }
+  if (!answered) protocol::put_error(out, answered.error().message);
+  listing.error = snapshot.error;
+  listing.expiry_due = snapshot.expiry_due;
+  // The repetition of a later round finds no snapshot, so the search begins again.
+  if (search && (!answered || listing.error || (earlier && listing.expiry_due)))
+    indexes->open_searches.close(*search, /*may_open_again=*/false);
+}
+
+kv::Cache::Search begin_later_round(const Round& round, const std::shared_ptr<TableIndexes>& indexes, IndexHost& host) {
+  const OpenSearch* open = indexes ? indexes->open_searches.use(round.search, host.env.clock.now()) : nullptr;
+  const std::shared_ptr<FedIndex> index = open != nullptr && open->snapshot ? open->index.lock() : nullptr;
+  if (index && !index->share.is_discarded())
+    return Answer{host, indexes, index, open->step, open->standing, round.search, open->snapshot};
+  std::string reply;
+  put_lost(reply);
+  return replying(std::move(reply));
 }
 
 }  // namespace
 
-std::string lack_of_room(size_t limit) {
-  return fmt::format(
-      "OOM the index does not fit into the {} MiB that a node has for all indexes; raise --max-memory, or drop an "
-      "index",
-      limit / limits::kMiB);
-}
-
-void answer(kv::Args args, FedIndex& index, const FedIndex::Step& step, kv::Listing& listing, std::string& out) {
-  index.run_until(step, listing.pace);
-  if (!step.view) {
-    listing.error = index.error();  // so the search is repeated, with a new index
-    return protocol::put_error(out, fmt::format("{}; one shard has read {} of its {} keys so far", kStillBuilding,
-                                                index.built_keys(), listing.keys));
+kv::Cache::Search begin_answer(kv::Table& table, kv::Args args, IndexHost& host) {
+  const std::shared_ptr<TableIndexes> indexes = TableIndexes::update(table, host);
+  std::optional<Round> round;
+  if (args[0] == kRoundCommand) {
+    round = Round::decode(args[kRestAt]);
+    if (!round) return refusing("ERR the round of a search is malformed");
+    if (round->kind != Round::Kind::kOpen) return begin_later_round(*round, indexes, host);
   }
-  // The reader repeats the search when log time has passed that.
-  listing.expiry_due = step.view->first_due_ms != 0 && step.view->first_due_ms <= listing.now_ms;
-  if (listing.expiry_due) return;
-  const IndexAt at{index.index, *step.view, listing};
-  const Result<std::string> part = args.size() > 3 ? search_in_time(args, index, at) : describe(args, index, at);
-  if (!part) return protocol::put_error(out, part.error().message);
-  protocol::put_array(out, 1);
-  protocol::put_bulk(out, *part);
+  const std::string_view name = args[kIndexAt];
+  if (!indexes || !indexes->slots().contains(name)) return refusing(kv::indexes::no_such_index(name).error().message);
+  const IndexRoom::Claim& claim = *indexes->slots().at(name).claim;
+  const std::shared_ptr<FedIndex> index = indexes->provide(name, table);
+  if (!index || (claim.lacks_room() && !index->share.is_ready())) {
+    host.is_awaited = true;
+    host.wake();
+    return refusing(absence_of(claim, host, 0, table.totals().keys));
+  }
+  const std::optional<uint64_t> search = round.transform([](const Round& first) { return first.search; });
+  Answer answer{host,
+                indexes,
+                index,
+                indexes->add_step(*index, table),
+                host.searches.standing_of(search),
+                search,
+                {},
+                table.totals().keys};
+  if (search)
+    indexes->open_searches.open(*search, {index, answer.step, answer.standing}, table.last_index(), answer.arrived);
+  return answer;
 }
 
 }  // namespace mneme::search

@@ -1,13 +1,11 @@
-// Answers `mneme.search` (query/results.h) for one shard.
+// Answers `mneme.searchround` and `mneme.search` (query/rounds.h, query/description.h) for one shard.
 #pragma once
 
-#include "core/search/fed_index.h"
+#include "core/search/table_indexes.h"
 
 namespace mneme::search {
 
-// `step` was added at the same entry as the listing was made. Suspends.
-void answer(kv::Args args, FedIndex& index, const FedIndex::Step& step, kv::Listing& listing, std::string& out);
-// The error for an index with State::kTooLarge.
-[[nodiscard]] std::string lack_of_room(size_t limit);
+// For kv::Cache::begin_search: is called between two entries, and does not suspend. The result does.
+[[nodiscard]] kv::Cache::Search begin_answer(kv::Table& table, kv::Args args, IndexHost& host);
 
 }  // namespace mneme::search

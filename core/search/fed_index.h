@@ -12,92 +12,69 @@
 
 #include <deque>
 
-#include "core/fiber/sync.h"
 #include "core/kv/table/table.h"
-#include "core/search/index/index.h"
+#include "core/search/change_log.h"
+#include "core/search/index_host.h"
 
 namespace mneme::search {
 
-// What the indexes of a node share.
-struct IndexHost {
-  Env& env;
-  Duration longest_search;
-  size_t limit = SIZE_MAX;  // for `bytes`
-  size_t bytes = 0;
-  bool has_work = false;  // for the background
-  fiber::Condition woken{env.scheduler};
-
-  void wake() {
-    has_work = true;
-    woken.notify_one();
-  }
-};
-
 class FedIndex {
  public:
-  enum class State : uint8_t {
-    kBuilding,
-    kReady,
-    kTooLarge,    // both are final, and the index holds no memory for long
-    kUnreadable,  // a file could not be read
-  };
-
   struct Step {
     kv::Listing snapshot;
-    std::set<std::string, std::less<>> changed;
+    ChangeLog::Batches changes;
     bool has_run = false;
     std::optional<Index::View> view;  // nothing: the index was not ready
   };
 
-  // `host` outlives this object.
-  FedIndex(IndexHost& host, const kv::indexes::Definition& definition, kv::indexes::Schema schema);
-  ~FedIndex() { host_.bytes -= bytes_; }
+  // `host` outlives each call but that of the destructor. `log_position`: the end of the table's ChangeLog.
+  FedIndex(IndexHost& host, const std::shared_ptr<IndexRoom::Claim>& claim, uint64_t log_position);
 
-  const std::string name;
-  const std::shared_ptr<const std::string> definition;
+  const std::shared_ptr<const Blueprint> blueprint;
+  IndexRoom::Share share;
   Index index;
 
-  void note_change(std::string_view key);
-  // Between two entries.
-  std::shared_ptr<const Step> add_step(kv::Table& table);
-  bool needs_step(const kv::Table& table) const;
+  // These three are called between two entries.
+  void take_changes(ChangeLog& log) { log.take(log_position_, index.schema.prefixes, changes_); }
+  bool needs_step(const kv::Table& table) const;  // for the changes that it has taken
+  std::shared_ptr<const Step> add_step(kv::Table& table, ChangeLog& log);
 
-  // These suspend.
-  void run_until(const Step& step, storage::Pace& pace);
+  // These suspend. run_until() gives up at the deadline if another fiber is still changing the index.
+  void run_until(const Step& step, storage::Pace& pace, Instant deadline);
   bool work_a_little(storage::Pace& pace);  // on steps, retired ids or graphs. False: there was nothing to do
   Ids candidates(size_t attribute, const Vector& query, size_t count, size_t breadth, const Ids& within);
-  void free_memory(storage::Pace& pace);  // when no search uses the index any more
+  size_t bytes_of_dividing(size_t indexes, storage::Pace& pace) const;  // see Index
+  void free_memory(storage::Pace& pace);  // when the share is discarded, and no search uses the index any more
 
-  const IndexHost& host() const { return host_; }
-  State state() const { return state_; }
-  bool has_failed() const { return state_ > State::kReady; }
-  const std::optional<Error>& error() const { return error_; }  // with kUnreadable
-  size_t bytes() const { return bytes_; }
+  const std::optional<Error>& error() const { return error_; }  // of a file; the share is discarded
   uint64_t built_keys() const { return built_keys_; }
   uint64_t unlinked_vectors();
 
  private:
   class Turn;
+  // What a running step works with.
+  struct Reading {
+    Step& step;
+    Footprint& footprint;
+    KeySource source;
+  };
 
-  // A build gives up earlier, so that it does not take the room of an index that is in use.
-  Footprint footprint(storage::Pace& pace) {
-    return {bytes_, host_.bytes, host_.limit - (state_ == State::kBuilding ? host_.limit / 8 : 0), pace};
-  }
   void run_first_step(storage::Pace& pace);
-  void read_again(Step& step, std::string_view key, Footprint& footprint);
-  void build(Step& step, Footprint& footprint);
-  bool goes_on(const Step& step, const Footprint& footprint);
+  void read_changes(Reading& reading);
+  void build(Reading& reading);
+  void read(Reading& reading, std::string_view key, const kv::Value* value);
+  bool goes_on(const Reading& reading);
 
   IndexHost& host_;
-  State state_ = State::kBuilding;
   std::optional<Error> error_;
-  std::set<std::string, std::less<>> changed_;     // since the last step was added
-  std::deque<std::shared_ptr<Step>> steps_;        // that have not ended
-  fiber::Semaphore turn_{host_.env.scheduler, 1};  // for each change of the index, and each use of its graphs
-  size_t next_prefix_ = 0;                         // the build goes on there,
-  std::string next_key_;                           // and with this key or a later one
+  uint64_t log_position_;
+  ChangeLog::Batches changes_;               // since the last step was added
+  std::deque<std::shared_ptr<Step>> steps_;  // that have not ended
+  bool is_in_turn_ = false;                  // a fiber changes the index, or uses its graphs
+  fiber::Condition turn_ended_{host_.env.scheduler};
+  size_t next_prefix_ = 0;  // the build goes on there,
+  std::string next_key_;    // and with this key or a later one
   uint64_t built_keys_ = 0;
-  size_t bytes_ = 0;
 };
 
 }  // namespace mneme::search

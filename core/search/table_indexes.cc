@@ -2,83 +2,129 @@
 
 #include "core/base/check.h"
 #include "core/kv/script_table.h"
+#include "core/shard/layout.h"
 
 namespace mneme::search {
 
-TableIndexes* TableIndexes::update(kv::Table& table, IndexHost& host, AllIndexes& all) {
+std::shared_ptr<FedIndex> TableIndexes::Slot::index() const {
+  std::shared_ptr<FedIndex> index = last.lock();
+  return index && !index->share.is_discarded() ? index : nullptr;
+}
+
+std::shared_ptr<TableIndexes> TableIndexes::update(kv::Table& table, IndexHost& host) {
   if (!table.index_feed) {
     if (kv::indexes::all_definitions(table.scripts->all()).empty()) return nullptr;
-    table.index_feed = std::make_shared<TableIndexes>();
+    table.index_feed = std::make_shared<TableIndexes>(host);
   }
-  auto& own = static_cast<TableIndexes&>(*table.index_feed);
-  bool has_changed = own.update_definitions(table);
-  for (Slots::value_type& slot : own.slots_) has_changed |= own.update_slot(slot, table, host, all);
-  if (!has_changed) return &own;
-  host.wake();
-  own.by_prefix_.clear();
-  own.prefix_lengths_.clear();
-  for (const auto& [name, slot] : own.slots_) {
-    if (!slot.index) continue;
-    for (const std::string& prefix : slot.index->index.schema.prefixes) {
-      own.by_prefix_.emplace(prefix, slot.index.get());
-      own.prefix_lengths_.insert(prefix.size());
-    }
-  }
-  if (!own.slots_.empty()) return &own;
+  auto own = std::static_pointer_cast<TableIndexes>(table.index_feed);
+  own->update_definitions(table);
+  if (!own->slots_.empty()) return own;
   table.index_feed = nullptr;
   return nullptr;
 }
 
-// True: the slots may have changed.
-bool TableIndexes::update_definitions(const kv::Table& table) {
-  const Origin now{table.contents.runs.lineage(), table.contents.keys.spaces[0], table.shard->slots.size()};
-  const bool has_other_keys = std::exchange(origin_, now) != now;
-  if (std::exchange(library_changes_, table.scripts->library_changes()) == table.scripts->library_changes() &&
-      !has_other_keys)
-    return false;
-  Slots old = std::exchange(slots_, {});
-  if (has_other_keys) old.clear();
-  for (const kv::indexes::Definition& definition : kv::indexes::all_definitions(table.scripts->all())) {
-    const auto same = old.find(definition.name);
-    // One that did not fit gets another attempt.
-    if (same != old.end() && same->second.index && *same->second.definition == *definition.encoded)
-      slots_.insert(old.extract(same));
-    else
-      slots_.emplace(definition.name, Slot{definition.encoded});
-  }
-  return true;
+void TableIndexes::discard_all() {
+  for (const auto& [name, slot] : slots_)
+    if (const std::shared_ptr<FedIndex> index = slot.index()) index->share.discard();
+  renew_prefixes();
+  changes_.forget_taken();
 }
 
-// True: the slot has another index than before, or none.
-bool TableIndexes::update_slot(Slots::value_type& named, const kv::Table& table, IndexHost& host, AllIndexes& all) {
-  Slot& slot = named.second;
-  if (slot.index && slot.index->state() == FedIndex::State::kReady) slot.room = 0;
-  if (slot.index && !slot.index->has_failed()) return false;
-  const size_t others = host.bytes - (slot.index ? slot.index->bytes() : 0);
-  const size_t room = host.limit - std::min(host.limit, others);
-  if (slot.index && slot.index->state() == FedIndex::State::kTooLarge) {
-    slot = {slot.definition, nullptr, std::max({room, slot.room, size_t{1}}), table.totals().bytes};
-    return true;
+void TableIndexes::update_definitions(const kv::Table& table) {
+  const Origin now{table.contents.runs.lineage(), table.contents.keys.spaces[0], table.shard->slots.size(),
+                   shard::layout_of(table.shard->slots_epoch)};
+  const bool has_other_keys = origin_ != now;
+  if (!has_other_keys && library_changes_ == table.scripts->library_changes()) return;
+  origin_ = now;
+  library_changes_ = table.scripts->library_changes();
+  if (has_other_keys) discard_all();
+
+  Slots old = std::exchange(slots_, {});
+  for (const kv::indexes::Definition& definition : kv::indexes::all_definitions(table.scripts->all())) {
+    const auto same = old.find(definition.name);
+    if (same != old.end() && same->second.claim->layout == now.layout &&
+        *same->second.claim->definition == *definition.encoded) {
+      slots_.insert(slots_.end(), old.extract(same));
+      continue;
+    }
+    const std::shared_ptr<IndexRoom::Claim> claim = host_.room->claim_of(definition, now.layout);
+    slots_.emplace_hint(slots_.end(), claim->name, Slot{claim});
   }
-  // Another attempt needs a tenth less data, or a tenth more room than the last one had at any time. So indexes that
-  // fail together do not revive each other for ever.
-  const bool has_failed = !slot.index && slot.room != 0;
-  if (has_failed && room / 11 <= slot.room / 10 && table.totals().bytes >= slot.table_bytes / 10 * 9) return false;
-  const kv::indexes::Definition definition{named.first, slot.definition};
-  Result<kv::indexes::Schema> schema = kv::indexes::parse_schema(definition.words());
-  CHECK(schema.has_value());  // FT.CREATE has accepted it
-  slot = {slot.definition, all.emplace_back(std::make_shared<FedIndex>(host, definition, std::move(*schema))),
-          has_failed ? room : 0};
-  return true;
+  for (const auto& [name, slot] : old)
+    if (const std::shared_ptr<FedIndex> index = slot.index()) index->share.discard();
+  host_.wake();
+}
+
+std::shared_ptr<FedIndex> TableIndexes::provide(std::string_view name, const kv::Table& table) {
+  Slot& slot = slots_.at(name);
+  if (std::shared_ptr<FedIndex> index = slot.index()) return index;
+  if (slot.claim->is_given_up || !host_.guard.allows(name, table.totals().keys > 0)) return nullptr;
+  auto index = std::make_shared<FedIndex>(host_, slot.claim, changes_.end());
+  host_.indexes.push_back(index);
+  slot.last = index;
+  add_prefixes(*index);
+  return index;
+}
+
+bool TableIndexes::add_steps(kv::Table& table, int64_t& effort) {
+  constexpr int64_t kEffortOfIndex = 256;  // in bytes of definitions that are parsed
+  bool has_done_all = true;
+  size_t indexes = 0;
+  for (const auto& [name, slot] : slots_) {
+    std::shared_ptr<FedIndex> index = slot.index();
+    if (!index && effort > 0) {
+      const bool is_parsed = !slot.claim->blueprint.expired();
+      index = provide(name, table);
+      if (index) effort -= kEffortOfIndex + (is_parsed ? 0 : std::ssize(*slot.claim->definition));
+    } else if (!index) {
+      has_done_all = false;
+    }
+    if (!index) continue;
+    ++indexes;
+    index->take_changes(changes_);
+    if (index->needs_step(table)) index->add_step(table, changes_);
+  }
+  changes_.forget_taken();
+  if (indexes != indexes_in_prefixes_) renew_prefixes();
+  return has_done_all;
+}
+
+void TableIndexes::add_prefixes(const FedIndex& index) {
+  ++indexes_in_prefixes_;
+  for (const std::string& prefix : index.index.schema.prefixes) {
+    if (is_indexed(prefix)) continue;
+    auto longer = std::next(prefixes_.insert(prefix).first);
+    while (longer != prefixes_.end() && longer->starts_with(prefix)) longer = prefixes_.erase(longer);
+  }
+}
+
+void TableIndexes::renew_prefixes() {
+  prefixes_.clear();
+  indexes_in_prefixes_ = 0;
+  for (const auto& [name, slot] : slots_)
+    if (const std::shared_ptr<FedIndex> index = slot.index()) add_prefixes(*index);
+}
+
+bool TableIndexes::is_indexed(std::string_view key) const {
+  const auto later = prefixes_.upper_bound(key);
+  return later != prefixes_.begin() && key.starts_with(*std::prev(later));
 }
 
 void TableIndexes::note_change(kv::Space space, std::string_view key) {
   if (space != origin_.space) return;
-  for (const size_t length : prefix_lengths_) {
-    if (length > key.size()) return;
-    for (auto [next, end] = by_prefix_.equal_range(key.substr(0, length)); next != end; ++next)
-      next->second->note_change(key);
-  }
+  if (host_.room->note_change(key)) host_.wake();
+  if (!is_indexed(key)) return;
+  if (changes_.add(key)) host_.wake();
+  // Writes cannot wait for the indexes. If they outrun these so far, new builds need less memory than the names.
+  if (*host_.change_bytes <= host_.room->limit / 4) return;
+  discard_all();
+  host_.wake();
+}
+
+void TableIndexes::note_transaction(uint64_t transaction, std::string_view key) {
+  if (open_searches.is_empty() || transaction == last_transaction_ || !is_indexed(key)) return;
+  last_transaction_ = transaction;
+  open_searches.note_transaction(transaction);
 }
 
 }  // namespace mneme::search

@@ -35,6 +35,12 @@ struct ReshardFlags {
   bool json = false;
 };
 
+// The memory of search indexes after the reshard.
+struct IndexForecast {
+  uint64_t bytes = 0;                 // on a node with the most replicas
+  uint64_t limit_bytes = UINT64_MAX;  // on the node with the least memory
+};
+
 std::string describe_layout(uint64_t shards, std::string_view rules) {
   return fmt::format("{} {}", number_of(shards, "shard"),
                      rules.empty() ? "without placement rules" : fmt::format("with --together '{}'", printable(rules)));
@@ -53,7 +59,8 @@ class ReshardCommand {
   std::vector<std::string> begin_command() const;
   Result<void> choose_layout(const Json& map);
   Result<Json> status();
-  Result<void> check_room(const Json& nodes) const;
+  Result<void> check_room(const Json& nodes, const IndexForecast& indexes) const;
+  IndexForecast forecast_indexes() const;
   uint64_t needed_bytes(const Json& nodes) const;
   Result<void> forecast(const Json& nodes);
   Result<uint64_t> begin();
@@ -112,7 +119,31 @@ uint64_t ReshardCommand::needed_bytes(const Json& nodes) const {
   return all / std::max<uint64_t>(std::min<uint64_t>(nodes.size(), copies_ * shards_), 1);
 }
 
-Result<void> ReshardCommand::check_room(const Json& nodes) const {
+// A node that does not answer is left out, as is one of an earlier release.
+IndexForecast ReshardCommand::forecast_indexes() const {
+  IndexForecast forecast;
+  uint64_t bytes = 0;
+  uint64_t slots = 0;
+  for (const std::string& address : nodes_.size() == 1 ? std::span(addresses_).first(1) : std::span(nodes_)) {
+    const Result<protocol::Reply> reply =
+        asker_of(address).change({"MNEME.RESHARD", "INDEXES", std::to_string(shards_)});
+    if (!reply || reply->elements.size() != 3) continue;
+    bytes += static_cast<uint64_t>(reply->elements[0].integer);
+    slots += static_cast<uint64_t>(reply->elements[1].integer);
+    forecast.limit_bytes = std::min(forecast.limit_bytes, static_cast<uint64_t>(reply->elements[2].integer));
+  }
+  if (slots == 0) return forecast;
+  const uint64_t replicas = std::min<uint64_t>((copies_ * shards_ + nodes_.size() - 1) / nodes_.size(), shards_);
+  forecast.bytes = bytes * kSlots / slots * replicas / shards_;
+  return forecast;
+}
+
+Result<void> ReshardCommand::check_room(const Json& nodes, const IndexForecast& indexes) const {
+  if (indexes.bytes > indexes.limit_bytes)
+    return fail(ErrorCode::kNoSpace,
+                fmt::format("with {}, the search indexes need about {} on a node, which has {} for them; raise "
+                            "--max-memory, take fewer shards, or drop an index; nothing was changed",
+                            number_of(shards_, "shard"), format_size(indexes.bytes), format_size(indexes.limit_bytes)));
   for (const Json& node : nodes)
     if (node["free_bytes"] < needed_bytes(nodes))
       return fail(
@@ -142,6 +173,7 @@ Result<void> ReshardCommand::forecast(const Json& nodes) {
   show_progress("");
   uint64_t least_free = UINT64_MAX;
   for (const Json& node : nodes) least_free = std::min(least_free, node["free_bytes"].get<uint64_t>());
+  const IndexForecast indexes = forecast_indexes();
   const size_t crossing = count_crossing(units, shards_, rules_);
   const std::vector<RuleAdvice> advice = advise_rules(units, shards_, rules_);
   if (flags_.json) {
@@ -152,16 +184,20 @@ Result<void> ReshardCommand::forecast(const Json& nodes) {
                             {"together", printable(rules_.text())},
                             {"needed_bytes", needed_bytes(nodes)},
                             {"free_bytes", least_free},
+                            {"index_bytes", indexes.bytes},
                             {"sampled", units.size()},
                             {"crossing", crossing},
                             {"rules", rules}}
                            .dump());
-    return check_room(nodes);
+    return check_room(nodes, indexes);
   }
   const auto share = [&](size_t count) { return (100 * count + units.size() - 1) / units.size(); };
   fmt::print("would: reshard from {} to {}\n", before_, describe_layout(shards_, rules_.text()));
   fmt::print("disk space: about {} more on each node meanwhile; the fullest has {} free\n",
              format_size(needed_bytes(nodes)), format_size(least_free));
+  if (indexes.bytes > 0)
+    fmt::print("search indexes: about {} on each node afterwards; the smallest has {} for them\n",
+               format_size(indexes.bytes), format_size(indexes.limit_bytes));
   if (units.empty())
     fmt::print(
         "no request has arrived meanwhile; repeat this while the application works to see how many would cross "
@@ -171,7 +207,7 @@ Result<void> ReshardCommand::forecast(const Json& nodes) {
   for (const RuleAdvice& one : advice)
     fmt::print("  {} % with --together '{}'{}\n", share(one.crossing), printable(one.rule),
                &one == advice.data() ? "" : ", too");
-  return check_room(nodes);
+  return check_room(nodes, indexes);
 }
 
 // The cluster refuses while a replica moves, or the attempt of an unanswered command lasts.
@@ -265,7 +301,7 @@ Result<void> ReshardCommand::run() {
     return std::unexpected(checked.error());
   const Json nodes = TRY(status())["nodes"];
   if (flags_.dry_run) return forecast(nodes);
-  TRY(check_room(nodes));
+  TRY(check_room(nodes, forecast_indexes()));
   return reshard();
 }
 

@@ -1,6 +1,7 @@
 // All that a table knows of search indexes (core/search): somebody wants the names of the keys that have changed.
 #pragma once
 
+#include <cstdint>
 #include <string_view>
 
 #include "core/kv/spaces.h"
@@ -12,6 +13,8 @@ class IndexFeed {
   virtual ~IndexFeed() = default;
   // For each committed write of a key. Does not suspend, and has no effect on the table.
   virtual void note_change(Space space, std::string_view key) = 0;
+  // The same, for each key that a cross-shard transaction changes in any database. `transaction`: a hash of its id.
+  virtual void note_transaction(uint64_t transaction, std::string_view key) = 0;
 };
 
 }  // namespace mneme::kv

@@ -4,10 +4,12 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/base/hash.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/executor/running_unit.h"
 #include "core/kv/table/changed_keys.h"
+#include "core/kv/table/index_feed.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/transactions/changes.h"
 #include "core/kv/transactions/excerpts.h"
@@ -120,6 +122,13 @@ bool is_still_locked(const Table& table, const TransactionId& transaction, const
   return lock->lock_id == release.lock_id || (release.lock_id == 0 && release.changes.empty());
 }
 
+// A search over several shards must see all changes of a transaction or none (core/search/query/rounds.h).
+void tell_indexes(const Table& table, const TransactionId& transaction, const KeyRelease& release) {
+  if (table.index_feed && !release.changes.empty())
+    table.index_feed->note_transaction(fold(fold(transaction.coordinator.value, transaction.number), transaction.round),
+                                       release.key);
+}
+
 // Applies the changes and unlocks the keys. False, and no change of the locks: the unit must be repeated.
 bool release_keys(RunningUnit& unit, const TransactionId& transaction, const KeyReleases& releases) {
   Table& table = unit.table;
@@ -129,8 +138,11 @@ bool release_keys(RunningUnit& unit, const TransactionId& transaction, const Key
     if (is_still_locked(table, transaction, release)) changes.apply(release.key, release.changes);
   changes.add_events();
   if (unit.must_wait()) return false;
-  for (const KeyRelease& release : releases)
-    if (is_still_locked(table, transaction, release)) table.commits.locks.unlock(release.key, table.log_time_ms());
+  for (const KeyRelease& release : releases) {
+    if (!is_still_locked(table, transaction, release)) continue;
+    tell_indexes(table, transaction, release);
+    table.commits.locks.unlock(release.key, table.log_time_ms());
+  }
   return true;
 }
 
@@ -161,6 +173,7 @@ bool release_shard(RunningUnit& unit, const Unlock& unlock) {
   for (const KeyRelease& release : unlock.releases) changes.apply(release.key, release.changes);
   changes.add_events();
   if (unit.must_wait()) return false;
+  for (const KeyRelease& release : unlock.releases) tell_indexes(table, unlock.transaction, release);
   table.commits.locks.unlock_shard(/*keeps_claim=*/unlock.reserving != 0, table.log_time_ms());
   return true;
 }

@@ -10,6 +10,7 @@
 #include "core/kv/stored/scan_cursor.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/work.h"
+#include "core/protocol/bulk_strings.h"
 #include "core/protocol/reply.h"
 
 namespace mneme::kv {
@@ -19,20 +20,6 @@ namespace {
 constexpr std::string_view kNoKeys = "*0\r\n";
 
 std::vector<std::string> words_of(Args args) { return {args.begin(), args.end()}; }
-
-// The contents of the bulk strings in a canonical reply, or in a part of one.
-std::vector<std::string_view> strings_in(std::string_view reply) {
-  std::vector<std::string_view> strings;
-  for (size_t end = 0; (end = reply.find("\r\n")) != std::string_view::npos;) {
-    const std::optional<int64_t> length =
-        reply.starts_with('$') ? parse_integer(reply.substr(1, end - 1)) : std::nullopt;
-    reply.remove_prefix(end + 2);
-    if (length.value_or(-1) < 0) continue;
-    strings.push_back(reply.substr(0, static_cast<size_t>(*length)));
-    reply.remove_prefix(std::min(strings.back().size() + 2, reply.size()));
-  }
-  return strings;
-}
 
 void put_names(const std::vector<std::string_view>& names, std::string& out) {
   protocol::put_array(out, names.size());
@@ -128,7 +115,7 @@ void PrivateListings::list_matching(Args args, std::string& out) {
   if (!reply) return;
   GlobBudget glob = glob_budget(*table_.tuning);
   const auto matches = [&](std::string_view name, Kind /*kind*/) { return glob_matches(args[1], name, &glob); };
-  const std::vector<std::string_view> names = corrected(strings_in(*reply), matches, /*adds_new=*/true);
+  const std::vector<std::string_view> names = corrected(protocol::bulk_strings_in(*reply), matches, /*adds_new=*/true);
   table_.meter.spend(glob.steps);
   glob.is_spent() ? protocol::put_error(out, kPatternTooSlow) : put_names(names, out);
 }
@@ -148,7 +135,7 @@ void PrivateListings::list_slot(Args args, std::string& out) {
   words.back() = raised_limit(*most, own_keys().size());
   const std::optional<std::string_view> reply = ask_shards(std::move(words), kNoKeys, out);
   if (!reply) return;
-  std::vector<std::string_view> names = corrected(strings_in(*reply), is_in_slot, /*adds_new=*/true);
+  std::vector<std::string_view> names = corrected(protocol::bulk_strings_in(*reply), is_in_slot, /*adds_new=*/true);
   std::ranges::sort(names);
   names.resize(std::min(names.size(), static_cast<size_t>(*most)));
   put_names(names, out);
@@ -168,7 +155,8 @@ void PrivateListings::scan(Args args, std::string& out) {
     return (!options.type || equals_ignoring_case(*options.type, type_name(kind))) &&
            glob_matches(options.pattern, name, &glob);
   };
-  const std::vector<std::string_view> names = corrected(strings_in(page.keys), matches, *cursor == ScanCursor());
+  const std::vector<std::string_view> names =
+      corrected(protocol::bulk_strings_in(page.keys), matches, *cursor == ScanCursor());
   table_.meter.spend(glob.steps);
   if (glob.is_spent()) return protocol::put_error(out, kPatternTooSlow);
   protocol::put_array(out, 2);
@@ -182,7 +170,7 @@ void PrivateListings::pick(Args args, std::string& out) {
   for (size_t tries = 0; tries < kMostTries; ++tries) {
     const std::optional<std::string_view> reply = ask_shards(words_of(args), "_\r\n", out, picks_++);
     if (!reply) return;
-    const std::vector<std::string_view> listed = strings_in(*reply);
+    const std::vector<std::string_view> listed = protocol::bulk_strings_in(*reply);
     if (listed.empty()) break;
     if (const std::optional<OwnKey> key = own_key(listed.front()); !key || key->now)
       return protocol::put_bulk(out, listed.front());
@@ -190,7 +178,8 @@ void PrivateListings::pick(Args args, std::string& out) {
   // The shards have no keys, or the unit has deleted most of them.
   const std::optional<std::string_view> reply = ask_shards({"keys", "*"}, kNoKeys, out);
   if (!reply) return;
-  const std::vector<std::string_view> names = corrected(strings_in(*reply), passes_always, /*adds_new=*/true);
+  const std::vector<std::string_view> names =
+      corrected(protocol::bulk_strings_in(*reply), passes_always, /*adds_new=*/true);
   names.empty() ? protocol::put_null(out) : protocol::put_bulk(out, names[table_.pick % names.size()]);
 }
 
@@ -205,7 +194,7 @@ void PrivateListings::range(Args args, std::string& out) {
   if (!reply) return;
 
   std::map<std::string_view, std::optional<std::string_view>> values;  // nothing: the table has it
-  const std::vector<std::string_view> listed = strings_in(*reply);
+  const std::vector<std::string_view> listed = protocol::bulk_strings_in(*reply);
   for (size_t at = 0; at + 1 < listed.size(); at += 2)
     if (!own_key(listed[at])) values[listed[at]] = listed[at + 1];
   for (const OwnKey& key : own)

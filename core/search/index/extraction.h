@@ -1,4 +1,5 @@
-// What an index takes from one key.
+// What an index takes from one key. The values come one at a time, because a schema may name one long field a thousand
+// times.
 #pragma once
 
 #include "core/kv/commands/indexes/schema.h"
@@ -6,17 +7,12 @@
 
 namespace mneme::search {
 
-struct Extraction {
-  // For each attribute: strings, the texts of numbers, or the bytes of one vector.
-  std::vector<std::vector<std::string>> values;
-  // As in RediSearch, a key with a value of the wrong type is left out as a whole.
-  bool is_flawed = false;
+// Gets a string, the text of a number, or the bytes of one vector. False: the value does not fit its attribute.
+using ValueVisitor = std::function<bool(std::string_view value)>;
 
-  uint64_t hash() const;
-};
-
-// Nothing: the key is not of the index's type. Suspends.
-[[nodiscard]] std::optional<Extraction> extract(StoredKey& key, const kv::indexes::Schema& schema);
+// Visits the values of an attribute in a hash or a document. False: one has the wrong type, or the visitor has refused
+// it. Suspends, and may throw WorkingMemory::Lack.
+bool visit_values(StoredKey& key, const kv::indexes::Attribute& attribute, const ValueVisitor& visitor);
 // Bytes in the order of SORTBY, for a TAG or TEXT.
 [[nodiscard]] std::string sorting_text(std::string_view value, const kv::indexes::Attribute& attribute);
 

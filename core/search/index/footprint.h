@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 
 #include "core/storage/pace.h"
 
@@ -13,11 +14,14 @@ struct Footprint {
   size_t& of_node;  // all its indexes
   size_t limit;     // for `of_node`
   storage::Pace& pace;
+  // Called above the limit; may suspend. Returns the limit from now on, or 0 if this index must stop growing.
+  std::function<size_t()> make_room = [] { return 0; };
 
   // Both may suspend.
   void grow(size_t bytes) {
     of_index += bytes;
     of_node += bytes;
+    if (of_node > limit && !is_exceeded()) limit = make_room();
     pace.spend(kEffortOfEntry);
   }
   void shrink(size_t bytes) {
@@ -25,7 +29,7 @@ struct Footprint {
     of_node -= bytes;
     pace.spend(kEffortOfEntry);
   }
-  bool is_exceeded() const { return of_node > limit; }
+  bool is_exceeded() const { return limit == 0; }
 
   static constexpr size_t kEffortOfEntry = 256;  // in the bytes of a Pace
 };

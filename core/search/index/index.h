@@ -4,8 +4,8 @@
 // the ids of that moment, and may then pause as often as it likes: a retired id keeps its terms, numbers and vector
 // until no view has it any more. Only then is it purged and used again.
 //
-//   index.put(key, extraction, due_ms, footprint);   // one fiber at a time; may suspend
-//   const Index::View view = index.view();           // between two changes
+//   index.put(key, values, footprint);       // one fiber at a time; may suspend
+//   const Index::View view = index.view();   // between two changes
 #pragma once
 
 #include <variant>
@@ -17,15 +17,35 @@
 
 namespace mneme::search {
 
-class Index {
- public:
-  Index(kv::indexes::Schema schema, const Tuning& tuning);
+// What the indexes of all shards with one definition share.
+struct Blueprint {
+  Blueprint(kv::indexes::Schema definition, const Tuning& tuning) : schema(std::move(definition)), tuning(tuning) {}
+  size_t bytes() const;
 
   const kv::indexes::Schema schema;
+  const Tuning& tuning;
   const Language language{schema};
+  // These stand for the attributes of which an index has no value yet.
+  const Terms no_terms{nullptr};
+  const Numbers no_numbers{tuning.bucket_numbers};
+};
 
-  // Nothing: the key is gone. `due_ms`: when it must be read again; 0: only after a write.
-  void put(std::string_view key, std::optional<Extraction> extraction, int64_t due_ms, Footprint& footprint);
+class Index {
+ public:
+  explicit Index(const Blueprint& blueprint);  // which outlives this object
+  // Of an index without keys, which no Footprint has counted.
+  static size_t empty_bytes(const kv::indexes::Schema& schema);
+
+  const kv::indexes::Schema& schema;
+  const Language& language;
+
+  // Like visit_values(). May be called twice for an attribute. After an exception, only purge_all() may follow.
+  using Values = std::function<bool(size_t attribute, const ValueVisitor& visitor)>;
+  // As in RediSearch, a key with a value that does not fit its attribute is *flawed*, and in no view.
+  Id put(std::string_view key, const Values& values, Footprint& footprint);
+  void erase(std::string_view key, Footprint& footprint);
+  // When the key with this id must be read again; 0: only after a write.
+  void set_due(Id id, int64_t due_ms, Footprint& footprint);
   std::optional<std::string> key_due_by(int64_t log_time_ms) const;
   void purge_unseen(Footprint& footprint);
   bool has_unseen() const { return !frozen_.empty() && frozen_.front().ids.expired(); }
@@ -34,19 +54,25 @@ class Index {
   struct View {
     std::shared_ptr<const Ids> ids;
     uint64_t words = 0;        // in the TEXT attributes of these
+    uint64_t length = 0;       // the sum of their length_of()
     uint64_t flawed_keys = 0;  // that are left out
     int64_t first_due_ms = 0;  // 0: none
   };
   View view() const;
 
   // The parts for each attribute; null if it has another type.
-  const Terms* terms(size_t attribute) const { return std::get_if<Terms>(&parts_[attribute].content); }
-  const Numbers* numbers(size_t attribute) const { return std::get_if<Numbers>(&parts_[attribute].content); }
-  Vectors* vectors(size_t attribute) { return std::get_if<Vectors>(&parts_[attribute].content); }
+  const Terms* terms(size_t attribute) const;
+  const Numbers* numbers(size_t attribute) const;
+  Vectors* vectors(size_t attribute);  // also null until a key has had a vector
+
+  // Memory that stays reserved for the ids of keys that are gone. A new index with the same keys would not need it.
+  size_t unused_bytes() const { return free_ids_.size() * bytes_of_id(); }
+  // About how many bytes more the content would take if its keys were divided among so many indexes. Suspends.
+  size_t bytes_of_dividing(size_t indexes, storage::Pace& pace) const;
 
   // The rest is for ids of a view.
   const std::string& key_of(Id id) const { return entries_[id].place->first; }
-  uint32_t words_of(Id id) const { return entries_[id].words; }
+  uint64_t length_of(Id id) const { return entries_[id].length; }  // the sum of frequency_of() over its words
   // For a TAG or TEXT that is SORTABLE. Empty: the key lacks it.
   std::string_view sorting_text_of(Id id, size_t attribute) const;
   using Keys = std::multimap<std::string, Id, std::less<>>;
@@ -55,8 +81,9 @@ class Index {
  private:
   struct Entry {
     Keys::iterator place;
-    uint64_t hash = 0;  // of its Extraction
+    uint64_t hash = 0;  // of its values
     int64_t due_ms = 0;
+    uint64_t length = 0;
     uint32_t words = 0;
     bool is_current = false;
   };
@@ -75,15 +102,18 @@ class Index {
 
   std::optional<Id> current_id(std::string_view key) const;
   Ids& own_ids();
-  void set_due(Id id, int64_t due_ms, Footprint& footprint);
-  void add(std::string_view key, const Extraction& extraction, int64_t due_ms, Footprint& footprint);
+  Part& own_part(size_t attribute, Footprint& footprint);
+  bool has_same_values(Id id, const Values& values) const;
+  Id add(std::string_view key, const Values& values, Footprint& footprint);
+  void add_sorting_text(Id id, size_t attribute, std::string_view value, Footprint& footprint);
   bool add_value(Id id, size_t attribute, std::string_view value, Footprint& footprint);
   void add_tags(Id id, size_t attribute, std::string_view value, Footprint& footprint);
   void retire(Id id, Footprint& footprint);
   void purge(Id id, Footprint& footprint);
-  size_t bytes_of_entry(std::string_view key) const;
+  size_t bytes_of_id() const;
 
-  std::deque<Part> parts_;
+  const Blueprint& blueprint_;
+  std::vector<std::unique_ptr<Part>> parts_;  // by attribute; null until a key has a value for it
   Keys keys_;
   std::deque<Entry> entries_;  // by id
   std::vector<Id> free_ids_;
@@ -91,6 +121,7 @@ class Index {
   std::deque<Frozen> frozen_;                           // the oldest first
   std::set<std::pair<int64_t, Id>> by_due_;
   uint64_t words_ = 0;
+  uint64_t length_ = 0;
   uint64_t flawed_keys_ = 0;
 };
 

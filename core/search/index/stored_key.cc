@@ -11,13 +11,17 @@ T StoredKey::noting_error(Result<T> result) {
   if constexpr (!std::is_void_v<T>) return std::move(result).value_or(T());
 }
 
-StoredKey::StoredKey(kv::Listing& snapshot, std::string_view key, const kv::Value& value) : snapshot_(snapshot) {
+StoredKey::StoredKey(const KeySource& source, std::string_view key, const kv::Value& value)
+    : snapshot_(source.snapshot),
+      holder_(source.memory),
+      held_(holder_, is_large(value.kind) ? source.bytes_of_reading() : 0) {
   open(key, value);
 }
 
-StoredKey::StoredKey(kv::Listing& snapshot, std::string_view key) : snapshot_(snapshot) {
-  const kv::HeadKey head_key(snapshot.space, key);
-  const std::optional<std::string_view> bytes = noting_error(snapshot.layers.find(head_key.view(), buffers_));
+StoredKey::StoredKey(const KeySource& source, std::string_view key)
+    : snapshot_(source.snapshot), holder_(source.memory), held_(holder_, source.bytes_of_reading()) {
+  const kv::HeadKey head_key(snapshot_.space, key);
+  const std::optional<std::string_view> bytes = noting_error(snapshot_.layers.find(head_key.view(), buffers_));
   if (!bytes) return;
   const std::optional<kv::KeyEntry> head = kv::decode_key_entry({head_key.view(), *bytes});
   if (head)
@@ -41,21 +45,20 @@ void StoredKey::open(std::string_view key, const kv::Value& value) {
     pages_ = std::move(reader);
     return;
   }
-  std::string& fields = kept_.emplace_front();
   noting_error(reader.visit(snapshot_.layers, snapshot_.pace, [&](kv::FieldView one) -> Result<void> {
-    storage::append_entry(fields, {one.name, one.value});
+    constexpr size_t kMaxFraming = 10;
+    held_.grow(2 * (kMaxFraming + one.name.size() + one.value.size()));  // a string grows by doubling
+    storage::append_entry(flat_, {one.name, one.value});
     return {};
   }));
-  packed_ = fields;
+  packed_ = flat_;
 }
 
 std::optional<std::string_view> StoredKey::stored_field(std::string_view name) {
-  if (!pages_) return kv::CollectionView(kv::Type::kHash, packed_).find(name);
-  const std::optional<std::string_view> value = noting_error(pages_->find(snapshot_.layers, name));
-  if (!value) return std::nullopt;
-  const std::string& kept = kept_.emplace_front(*value);
-  snapshot_.pace.spend(kept.size());
-  return kept;
+  const std::optional<std::string_view> value = pages_ ? noting_error(pages_->find(snapshot_.layers, name))
+                                                       : kv::CollectionView(kv::Type::kHash, packed_).find(name);
+  snapshot_.pace.spend(pages_ ? snapshot_.tuning->block_bytes + value.value_or("").size() : packed_.size() / 8);
+  return value;
 }
 
 bool StoredKey::is_live(std::string_view name) {
@@ -82,26 +85,42 @@ void StoredKey::visit_fields(const std::function<void(kv::FieldView)>& visitor) 
   for (std::string_view rest = packed_; take_entry(rest, entry);) noting_error(visit({entry.key, entry.value}));
 }
 
-bool StoredKey::read_document(const std::function<void(const kv::json::Document&)>& use) {
+std::string_view StoredKey::piece(uint64_t number) {
+  constexpr size_t kBytesOfPiece = 112;
+  if (!pages_) return stored_field(kv::ChunkName(number)).value_or("");
+  if (const auto known = pieces_.find(number); known != pieces_.end()) return known->second;
+  const std::string_view text = stored_field(kv::ChunkName(number)).value_or("");
+  held_.grow(kBytesOfPiece + text.size());
+  return pieces_.emplace(number, text).first->second;
+}
+
+bool StoredKey::select(const kv::json::Path& path, const UseMatches& use) {
   // All replicas must give up at the same documents, so the bounds do not follow the node's memory.
   constexpr uint64_t kWorkForByte = 1024;
   constexpr uint64_t kLeastBytes = 16 * limits::kMiB;
+  constexpr uint64_t kFirstBytes = 16 * limits::kKiB;
   const uint64_t size = is_large(value_->kind) ? kv::CollectionHead::decode(value_->bytes).size() : packed_.size();
-  const kv::Meter::Budget budget{.work = kWorkForByte * (kLeastBytes + size), .bytes = kLeastBytes + 4 * size};
+  const uint64_t max_work = kWorkForByte * (kLeastBytes + size);
+  const uint64_t max_bytes = kLeastBytes + 4 * size;
   kv::Meter meter;
-  const kv::Meter::Attempt attempt(meter, {.budget = budget, .lane = this, .pause_work = snapshot_.tuning->turn_work});
-  std::map<uint64_t, std::string_view> pieces;  // each path would load them again
-  const auto find_piece = [&](uint64_t number) {
-    if (!pages_) return stored_field(kv::ChunkName(number)).value_or("");
-    const auto [piece, is_new] = pieces.try_emplace(number);
-    if (is_new) piece->second = stored_field(kv::ChunkName(number)).value_or("");
-    return piece->second;
-  };
-  try {
-    use({find_piece, meter});
+  // Most paths need little, and a meter cannot wait for memory. So a path that needs more begins again.
+  for (uint64_t bytes = kFirstBytes;; bytes = std::min(4 * bytes, max_bytes)) {
+    const WorkingMemory::Block block(holder_, bytes);
+    const kv::Meter::Attempt attempt(meter,
+                                     {.budget = {.work = max_work - std::min(path_work_, max_work), .bytes = bytes},
+                                      .lane = this,
+                                      .pause_work = snapshot_.tuning->turn_work});
+    const kv::json::Document document([this](uint64_t number) { return piece(number); }, meter);
+    try {
+      use(document, kv::json::select(path, document));
+    } catch (const kv::Meter::Stop&) {
+      if (meter.exceeded() == kv::Meter::Limit::kBytes && bytes < max_bytes) continue;
+      path_work_ = max_work;
+      return false;
+    }
+    path_work_ += meter.work();
+    snapshot_.pace.spend(std::min<uint64_t>(meter.work(), snapshot_.tuning->slice_bytes));
     return true;
-  } catch (const kv::Meter::Stop&) {
-    return false;
   }
 }
 

@@ -1,37 +1,54 @@
 // Reads a hash or a document from a snapshot of its shard. An index never uses the cache: it must see the keys as of
 // one log entry while later ones are applied.
 //
-// All functions suspend. After an error of a file they find nothing, and the listing has the error.
+// All functions suspend, and may throw WorkingMemory::Lack. After an error of a file they find nothing, and the listing
+// has the error.
 #pragma once
 
-#include <forward_list>
+#include <map>
 
 #include "core/kv/json/path.h"
 #include "core/kv/lane.h"
 #include "core/kv/stored/listing.h"
 #include "core/kv/stored/value_reader.h"
+#include "core/search/index/working_memory.h"
 
 namespace mneme::search {
 
+// Where keys are read from, and who pays for the memory.
+struct KeySource {
+  kv::Listing& snapshot;
+  WorkingMemory::Holder& memory;
+  size_t longest_entry = 0;  // in any file of the node (kv::Longest)
+
+  // What reading the files takes: any block may have the longest entry, compressed and not.
+  size_t bytes_of_reading() const { return std::min(2 * longest_entry, memory.memory().large_bytes / 2); }
+};
+
 class StoredKey final : private kv::Lane {
  public:
-  // `snapshot` outlives this object, and so does the value.
-  StoredKey(kv::Listing& snapshot, std::string_view key, const kv::Value& value);
-  StoredKey(kv::Listing& snapshot, std::string_view key);
+  // The parts of `source` outlive this object, and so does the value.
+  StoredKey(const KeySource& source, std::string_view key, const kv::Value& value);
+  StoredKey(const KeySource& source, std::string_view key);
 
   // False: it does not exist, has expired, or has another type.
   bool is(kv::Type type) const { return value_ && type_of(value_->kind) == type; }
   // The earliest log time at which the key expires, or a field that was read. 0: never.
   int64_t due_ms() const { return due_ms_; }
+  WorkingMemory::Holder& memory() const { return holder_; }
 
-  std::optional<std::string_view> field(std::string_view name);  // valid as long as this object
+  std::optional<std::string_view> field(std::string_view name);  // valid until the next call
   void visit_fields(const std::function<void(kv::FieldView)>& visitor);
-  // Calls `use` with the document. False: the work or memory of its paths has exceeded their bound.
-  bool read_document(const std::function<void(const kv::json::Document&)>& use);
+  // Calls `use` with what the path selects. False: the path, or all paths of this object together, have exceeded the
+  // bounds of work or memory, which depend only on the document. If the document's meter stops `use` for its memory,
+  // `use` is called again with more.
+  using UseMatches = std::function<void(const kv::json::Document&, const kv::json::Matches&)>;
+  bool select(const kv::json::Path& path, const UseMatches& use);
 
  private:
   void open(std::string_view key, const kv::Value& value);
   std::optional<std::string_view> stored_field(std::string_view name);
+  std::string_view piece(uint64_t number);
   bool is_live(std::string_view name);
   template <class T>
   T noting_error(Result<T> result);
@@ -41,13 +58,17 @@ class StoredKey final : private kv::Lane {
   void wait_for(const std::shared_ptr<kv::Demand>& /*demand*/) override {}
 
   kv::Listing& snapshot_;
+  WorkingMemory::Holder& holder_;
+  WorkingMemory::Block held_;  // for the buffers and the copies below
   std::optional<kv::Value> value_;
   int64_t due_ms_ = 0;
   std::string_view packed_;  // the fields, unless there are `pages_`
   std::optional<kv::ValueReader> pages_;
   std::optional<kv::ValueReader> deadlines_;
   storage::ReadBuffers buffers_;
-  std::forward_list<std::string> kept_;
+  std::string flat_;                        // the fields of a large value without pages
+  std::map<uint64_t, std::string> pieces_;  // of a paged document; each path would load them again
+  uint64_t path_work_ = 0;
 };
 
 }  // namespace mneme::search

@@ -1,4 +1,5 @@
-// The reply of FT.INFO.
+#include "core/search/query/description.h"
+
 #include <fmt/format.h>
 
 #include "core/kv/commands/indexes/schema.h"
@@ -66,9 +67,28 @@ void put_attribute(std::string& out, const Attribute& attribute, bool is_resp3) 
 
 }  // namespace
 
+std::string Description::encoded() const {
+  std::string encoding;
+  Writer out(encoding);
+  out.blob(definition);
+  for (const uint64_t number : {keys, flawed_keys, words, bytes, unlinked_vectors}) out.u64(number);
+  return encoding;
+}
+
+Result<Description> Description::merged(kv::Args parts) {
+  Description all;
+  for (const std::string_view part : parts) {
+    Reader in(part);
+    all.definition = in.blob();
+    for (uint64_t* sum : {&all.keys, &all.flawed_keys, &all.words, &all.bytes, &all.unlinked_vectors}) *sum += in.u64();
+    if (!in.ok() || !in.at_end()) return malformed_part();
+  }
+  return all;
+}
+
 // Version 4 of node-redis finds the values by their places, so the names of RediSearch 2.4 come first, in its order.
 // Those about its own structures have no value. Later versions throw if a null stands for a real number.
-Result<void> Statistics::put_reply(std::string& out, std::string_view name, bool is_resp3) const {
+Result<void> Description::put_reply(std::string& out, std::string_view name, bool is_resp3) const {
   const kv::indexes::Definition stored{name, std::make_shared<const std::string>(definition)};
   const kv::indexes::Schema schema = TRY(kv::indexes::parse_schema(stored.words()));
   const size_t begin = out.size();

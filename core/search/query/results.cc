@@ -4,9 +4,7 @@
 
 #include <algorithm>
 #include <bit>
-#include <tuple>
 
-#include "core/base/bytes.h"
 #include "core/protocol/reply.h"
 
 namespace mneme::search {
@@ -15,65 +13,84 @@ using namespace protocol;
 
 namespace {
 
-Result<void> check_end(const Reader& in) {
-  if (in.ok() && in.at_end()) return {};
-  return fail(ErrorCode::kCorrupt, "ERR the reply of a shard's index is malformed");
-}
+constexpr size_t kBytesOfHead = 42;
 
 void put_fields(std::string& out, const Hit& hit) {
-  put_map(out, hit.fields.size() / 2);
-  for (const std::string& word : hit.fields) put_bulk(out, word);
+  put_map(out, hit.field_count);
+  for (Reader in(hit.fields); !in.at_end();) put_bulk(out, in.blob());
 }
 
 }  // namespace
 
-std::string Results::encoded() const {
-  std::string bytes;
-  Writer out(bytes);
-  for (const uint64_t number : {total, nearest, offset, count, uint64_t{hits.size()}}) out.u64(number);
-  out.u8(shows_scores ? 1 : 0);
-  out.u8(shows_content ? 1 : 0);
-  for (const Hit& hit : hits) {
-    for (const std::string* text : {&hit.key, &hit.nearness, &hit.rank}) out.blob(*text);
-    out.u64(std::bit_cast<uint64_t>(hit.score));
-    out.u32(static_cast<uint32_t>(hit.fields.size() / 2));
-    for (const std::string& word : hit.fields) out.blob(word);
-  }
-  return bytes;
+std::unexpected<Error> malformed_part() {
+  return fail(ErrorCode::kCorrupt, "ERR the reply of a shard's index is malformed");
 }
 
-Result<Results> Results::merged(kv::Args parts) {
-  Results all;
-  for (const std::string_view part : parts) {
-    Reader in(part);
-    all.total += in.u64();
-    for (uint64_t* number : {&all.nearest, &all.offset, &all.count}) *number = in.u64();
-    uint64_t left = in.u64();
-    all.shows_scores = in.u8() != 0;
-    all.shows_content = in.u8() != 0;
-    for (; left > 0 && in.ok(); --left) {
-      Hit& hit = all.hits.emplace_back();
-      for (std::string* text : {&hit.key, &hit.nearness, &hit.rank}) *text = in.blob();
-      hit.score = std::bit_cast<double>(in.u64());
-      for (uint64_t words = uint64_t{2} * in.u32(); words > 0 && in.ok(); --words) hit.fields.emplace_back(in.blob());
-    }
-    TRY(check_end(in));
-  }
-  std::vector<Hit>& hits = all.hits;
-  if (hits.size() > all.nearest) {
-    std::ranges::sort(hits, {}, [](const Hit& hit) { return std::tie(hit.nearness, hit.key); });
-    hits.resize(all.nearest);
-  }
-  all.total = std::min(all.total, all.nearest);
-  const auto order = [](const Hit& hit) { return std::tie(hit.rank, hit.key); };
-  if (!std::ranges::is_sorted(hits, {}, order)) std::ranges::sort(hits, {}, order);
-  hits.erase(hits.begin(), hits.begin() + static_cast<ptrdiff_t>(std::min<uint64_t>(all.offset, hits.size())));
-  hits.resize(std::min<uint64_t>(all.count, hits.size()));
-  return all;
+void ResultsWriter::add_hit(std::string_view key, std::string_view nearness, std::string_view rank, double score) {
+  Writer out(hits_);
+  for (const std::string_view text : {key, nearness, rank}) out.blob(text);
+  out.u64(std::bit_cast<uint64_t>(score));
+  field_count_at_ = hits_.size();
+  field_count_ = 0;
+  out.u32(field_count_);
+  ++count_;
 }
 
-void Results::put_reply(std::string& out, bool is_resp3) const {
-  const size_t parts = 1 + (shows_scores ? 1 : 0) + (shows_content ? 1 : 0);
+void ResultsWriter::add_field(std::string_view name, std::string_view value) {
+  Writer out(hits_);
+  out.blob(name);
+  out.blob(value);
+  ++field_count_;
+  std::ranges::copy(std::bit_cast<std::array<char, sizeof field_count_>>(field_count_),
+                    hits_.begin() + static_cast<ptrdiff_t>(field_count_at_));
+}
+
+size_t ResultsWriter::size() const { return kBytesOfHead + hits_.size(); }
+
+void ResultsWriter::append_to(std::string& out) const {
+  Writer writer(out);
+  for (const uint64_t number : {head.total, head.nearest, head.offset, head.count, count_}) writer.u64(number);
+  writer.u8(head.shows_scores ? 1 : 0);
+  writer.u8(head.shows_content ? 1 : 0);
+  const size_t begin = out.size();
+  out.resize_and_overwrite(begin + hits_.size(), [&](char* bytes, size_t) {
+    std::copy(hits_.begin(), hits_.end(), bytes + begin);  // NOLINT(modernize-use-ranges): this one copies whole blocks
+    return begin + hits_.size();
+  });
+}
+
+ResultsReader::ResultsReader(std::string_view bytes) : bytes_(bytes) {
+  for (uint64_t* number : {&head.total, &head.nearest, &head.offset, &head.count, &left_}) *number = in_.u64();
+  head.shows_scores = in_.u8() != 0;
+  head.shows_content = in_.u8() != 0;
+}
+
+std::optional<HitView> ResultsReader::next() {
+  if (left_ == 0) return std::nullopt;
+  --left_;
+  HitView hit;
+  for (std::string_view* text : {&hit.key, &hit.nearness, &hit.rank}) *text = in_.blob();
+  hit.score = std::bit_cast<double>(in_.u64());
+  hit.field_count = in_.u32();
+  const std::string_view rest = bytes_.substr(bytes_.size() - in_.remaining());
+  for (uint64_t words = uint64_t{2} * hit.field_count; words > 0 && in_.ok(); --words) in_.blob();
+  hit.fields = rest.substr(0, rest.size() - in_.remaining());
+  return in_.ok() ? std::optional(hit) : std::nullopt;
+}
+
+Result<void> ResultsReader::check() const {
+  if (in_.ok() && (left_ > 0 || in_.at_end())) return {};
+  return malformed_part();
+}
+
+void Page::put_reply(std::string& out, bool is_resp3) const {
+  const size_t parts = 1 + (head.shows_scores ? 1 : 0) + (head.shows_content ? 1 : 0);
+  constexpr size_t kFramingOfHit = 128;
+  size_t bytes = kFramingOfHit;
+  for (const Hit& hit : hits)
+    bytes += hit.key.size() + hit.fields.size() * 9 / 8 + 4 * hit.field_count +
+             (is_resp3 || parts > 1 ? kFramingOfHit : kFramingOfHit / 8);
+  if (bytes > out.size()) out.reserve(out.size() + bytes);  // growing by doubling would take three times the memory
   if (is_resp3) {
     put_map(out, 5);
     put_simple(out, "attributes");
@@ -84,7 +101,7 @@ void Results::put_reply(std::string& out, bool is_resp3) const {
     put_array(out, hits.size());
   } else {
     put_array(out, 1 + parts * hits.size());
-    put_integer(out, static_cast<int64_t>(total));
+    put_integer(out, static_cast<int64_t>(head.total));
   }
   const auto name = [&](std::string_view text) {
     if (is_resp3) put_simple(out, text);
@@ -93,37 +110,18 @@ void Results::put_reply(std::string& out, bool is_resp3) const {
     if (is_resp3) put_map(out, parts + 1);
     name("id");
     put_bulk(out, hit.key);
-    if (shows_scores) name("score");
-    if (shows_scores) put_double(out, fmt::format("{}", hit.score));
-    if (shows_content) name("extra_attributes");
-    if (shows_content) put_fields(out, hit);
+    if (head.shows_scores) name("score");
+    if (head.shows_scores) put_double(out, fmt::format("{}", hit.score));
+    if (head.shows_content) name("extra_attributes");
+    if (head.shows_content) put_fields(out, hit);
     name("values");
     if (is_resp3) put_array(out, 0);
   }
   if (!is_resp3) return;
   name("total_results");
-  put_integer(out, static_cast<int64_t>(total));
+  put_integer(out, static_cast<int64_t>(head.total));
   name("warning");
   put_array(out, 0);
-}
-
-std::string Statistics::encoded() const {
-  std::string encoding;
-  Writer out(encoding);
-  out.blob(definition);
-  for (const uint64_t number : {keys, flawed_keys, words, bytes, unlinked_vectors}) out.u64(number);
-  return encoding;
-}
-
-Result<Statistics> Statistics::merged(kv::Args parts) {
-  Statistics all;
-  for (const std::string_view part : parts) {
-    Reader in(part);
-    all.definition = in.blob();
-    for (uint64_t* sum : {&all.keys, &all.flawed_keys, &all.words, &all.bytes, &all.unlinked_vectors}) *sum += in.u64();
-    TRY(check_end(in));
-  }
-  return all;
 }
 
 }  // namespace mneme::search

@@ -1,56 +1,94 @@
-// What each shard answers to the client's node, and how that node makes one reply of it.
+// The hits of a search, as a shard sends them and as the client gets them.
 //
-// The request is `mneme.search INDEX PERMISSIONS [QUERY OPTIONS...]`. PERMISSIONS are those of the user, or empty if
-// everything is allowed. Without a query it asks for FT.INFO. A shard replies with an array of one bulk string, which
-// has the members of Results or Statistics in their order.
+// Format; integers are little-endian, and a blob is a length u32 and so many bytes:
+//
+//   head   total u64, nearest u64, offset u64, count u64, number of hits u64, shows scores u8, shows content u8
+//   hit    key blob, nearness blob, rank blob, score f64, number of fields u32; for each field: name blob, value blob
 #pragma once
 
+#include <deque>
 #include <string>
 #include <vector>
 
+#include "core/base/bytes.h"
 #include "core/base/error.h"
-#include "core/kv/text.h"
 
 namespace mneme::search {
 
-// The beginning of the error of a shard whose index is not complete yet.
-inline constexpr std::string_view kStillBuilding = "TRYAGAIN the index is being built";
+struct ResultsHead {
+  static constexpr uint64_t kAll = UINT64_MAX;
 
-struct Hit {
-  std::string key;
-  std::string nearness;  // sorts as the distance of KNN does
-  std::string rank;      // sorts as the reply does; then the key decides
-  double score = 0;
-  std::vector<std::string> fields;  // names and values in turn
-};
-
-struct Results {
   uint64_t total = 0;
-  uint64_t nearest = UINT64_MAX;  // only so many of the nearest hits of all shards count
-  uint64_t offset = 0;            // among the hits
+  uint64_t nearest = kAll;  // only so many of the nearest hits of all shards count
+  uint64_t offset = 0;      // among the hits
   uint64_t count = 0;
   bool shows_scores = false;
   bool shows_content = false;
+
+  bool is_knn() const { return nearest != kAll; }
+};
+
+// A shard sends its hits in the order of their nearness if the search has KNN, and otherwise of their rank. Of equal
+// ones, the lower key comes first.
+template <class Text>
+struct BasicHit {
+  Text key;
+  Text nearness;  // sorts as the distance of KNN does
+  Text rank;      // sorts as the reply does
+  double score = 0;
+  uint32_t field_count = 0;
+  Text fields;  // encoded
+};
+using HitView = BasicHit<std::string_view>;
+using Hit = BasicHit<std::string>;
+
+// Collects hits in small blocks, so it never has more than their bytes.
+class ResultsWriter {
+ public:
+  static constexpr size_t kBytesOfHit = 24;   // beside its texts
+  static constexpr size_t kBytesOfField = 8;  // the same
+
+  void add_hit(std::string_view key, std::string_view nearness, std::string_view rank, double score);
+  void add_field(std::string_view name, std::string_view value);  // to the last hit
+
+  size_t size() const;  // of the encoding
+  void append_to(std::string& out) const;
+
+  ResultsHead head;
+
+ private:
+  std::deque<char> hits_;
+  uint64_t count_ = 0;
+  size_t field_count_at_ = 0;  // of the last hit
+  uint32_t field_count_ = 0;
+};
+
+class ResultsReader {
+ public:
+  explicit ResultsReader(std::string_view bytes);  // which outlive this object
+
+  // Nothing: at the end, or at malformed bytes.
+  std::optional<HitView> next();
+  // kCorrupt: the bytes that were read so far are malformed.
+  Result<void> check() const;
+
+  ResultsHead head;
+
+ private:
+  std::string_view bytes_;
+  Reader in_{bytes_};
+  uint64_t left_ = 0;
+};
+
+// What a client gets.
+struct Page {
+  ResultsHead head;
   std::vector<Hit> hits;
 
-  std::string encoded() const;
-  // The hits of the reply, in their order. kCorrupt: a part is malformed.
-  static Result<Results> merged(kv::Args parts);
   // In the canonical form (core/protocol/reply.h), but for one version.
   void put_reply(std::string& out, bool is_resp3) const;
 };
 
-struct Statistics {
-  std::string definition;  // as it is stored (core/kv/commands/indexes/schema.h)
-  uint64_t keys = 0;
-  uint64_t flawed_keys = 0;
-  uint64_t words = 0;
-  uint64_t bytes = 0;
-  uint64_t unlinked_vectors = 0;
-
-  std::string encoded() const;
-  static Result<Statistics> merged(kv::Args parts);
-  Result<void> put_reply(std::string& out, std::string_view name, bool is_resp3) const;
-};
+[[nodiscard]] std::unexpected<Error> malformed_part();
 
 }  // namespace mneme::search

@@ -6,6 +6,9 @@
 //   MNEME.RESHARD STATUS                           JSON: "attempts", "layout" (the attempt that has made the live
 //                                                  shards), "under_way", and of the last attempt that has ended
 //                                                  "outcome", "reason" and "pause_ms"; "nodes" has a CopyStatus of each
+//   MNEME.RESHARD INDEXES shards                   three integers: about how many bytes this node's search indexes
+//   would
+//                                                  take with so many shards, for how many slots, and its limit for them
 //   MNEME.RESHARD SAMPLE ms                        watches this node for so long, and lists the keys of each unit
 //
 // operator.cc explains the errors.
@@ -15,6 +18,7 @@
 
 #include "core/base/text.h"
 #include "core/protocol/reply.h"
+#include "core/search/index_host.h"
 #include "core/service/admin/commands.h"
 
 namespace mneme::node {
@@ -79,6 +83,18 @@ Result<void> show_reshard(Server& server, kv::Args /*args*/, std::string& out) {
   return {};
 }
 
+Result<void> forecast_indexes(Server& server, kv::Args args, std::string& out) {
+  const uint64_t shards = TRY(reshard_argument(args[2], "the number of shards", kSlots));
+  size_t slots = 0;
+  for (const auto& [group, shard] : server.local.map.map().shards())
+    if (server.local.replicas.find(group) != nullptr) slots += shard.slots.size();
+  const size_t bytes = server.upkeep.indexing.bytes_with_shards(shards);
+  protocol::put_array(out, 3);
+  for (const size_t number : {bytes, slots, server.upkeep.indexing.host().room->limit})
+    protocol::put_integer(out, static_cast<int64_t>(number));
+  return {};
+}
+
 Result<void> sample_traffic(Server& server, kv::Args args, std::string& out) {
   const uint64_t ms = TRY(reshard_argument(args[2], "the time in ms", 10'000));
   std::weak_ptr<TrafficSample>& open = server.monitoring.monitors.sample;
@@ -109,6 +125,7 @@ std::span<const kv::CommandSpec> resharding_commands() {
     {"mneme.reshard", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.3.0", "Commands that `mneme cluster reshard` sends"},
     {"mneme.reshard|abort", 2, kOfOperator, 0, 0, 0, "mneme", "0.3.0", "Ends a reshard, and keeps the old shards", answer_reshard_command<abort_reshard>},
     {"mneme.reshard|begin", -5, kOfOperator, 0, 0, 0, "mneme", "0.3.0", "Begins to copy all keys into new shards", answer_reshard_command<begin_reshard>},
+    {"mneme.reshard|indexes", 3, kOfOperator, 0, 0, 0, "mneme", "0.5.0", "Estimates the memory of search indexes after a reshard", answer_reshard_command<forecast_indexes>},
     {"mneme.reshard|sample", 3, kOfOperator | kLongReply | kReturnsAnyValue, 0, 0, 0, "mneme", "0.3.0", "Lists the keys of the next requests", answer_reshard_command<sample_traffic>},
     {"mneme.reshard|status", 2, kOfOperator, 0, 0, 0, "mneme", "0.3.0", "Describes the latest reshard, as JSON", answer_reshard_command<show_reshard>},
   };

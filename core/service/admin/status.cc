@@ -9,6 +9,7 @@
 #include "core/control/reconciler.h"
 #include "core/kv/table/table.h"
 #include "core/raft/text.h"
+#include "core/search/table_indexes.h"
 #include "core/service/admin/commands.h"
 #include "core/service/admin/observe/readings.h"
 #include "core/service/clients/open_import.h"
@@ -95,20 +96,29 @@ Json members(const replica::Replica& replica, Instant now) {
   return list;
 }
 
-// Those that cannot answer.
-Json unready_indexes(const search::TableIndexes& indexes, uint64_t keys) {
+// The first of those that cannot answer.
+Json unready_indexes(const search::TableIndexes& indexes, uint64_t keys, const search::IndexHost& host) {
+  constexpr size_t kMaxListed = 16;  // the status of a node must fit into a message, also with many shards
   Json list = Json::array();
   for (const auto& [name, slot] : indexes.slots()) {
-    if (slot.index && slot.index->state() == search::FedIndex::State::kReady) continue;
-    list.push_back(json_object({{"name", json_bytes(name)},
-                                {"is_too_large", !slot.index},
-                                {"read_keys", slot.index ? slot.index->built_keys() : 0},
-                                {"keys", keys}}));
+    const std::shared_ptr<search::FedIndex> index = slot.index();
+    if ((index && index->share.is_ready()) || slot.claim->layout != host.room->live_layout) continue;
+    Json one = json_object({{"name", json_bytes(name)},
+                            {"is_too_large", slot.claim->lacks_room()},
+                            {"read_keys", index ? index->built_keys() : 0},
+                            {"keys", keys}});
+    if (slot.claim->lacks_room() && slot.claim->shortage->key)
+      one["large_key"] = json_bytes(slot.claim->shortage->key->substr(0, limits::kMaxReasonBytes));
+    const std::optional<search::BuildGuard::Pause> pause = host.guard.pause_of(name);
+    if (pause) one["deaths"] = pause->deaths;
+    // Those that need an operator come first.
+    list.insert(pause || slot.claim->lacks_room() ? list.begin() : list.end(), std::move(one));
+    if (list.size() > kMaxListed) list.erase(kMaxListed);
   }
   return list;
 }
 
-Json group_json(const replica::Replica& replica, Instant now) {
+Json group_json(const replica::Replica& replica, const search::IndexHost& index_host, Instant now) {
   const raft::Raft& raft = replica.raft();
   const kv::StateMachine& machine = replica.machine();
   Json out = json_object({{"group", replica.group().value},
@@ -132,7 +142,7 @@ Json group_json(const replica::Replica& replica, Instant now) {
                                 {"oldest_ms", oldest_lock_ms(replica, now)},
                                 {"home", oldest->transaction.primary.value}});
   if (const search::TableIndexes* indexes = search::TableIndexes::of(machine.table()))
-    out["unready_indexes"] = unready_indexes(*indexes, machine.table().totals().keys);
+    out["unready_indexes"] = unready_indexes(*indexes, machine.table().totals().keys, index_host);
   out["checkpoint"] = replica.checkpointer().index().value;
   out["bytes"] = machine.bytes_used();
   out["members"] = members(replica, now);
@@ -278,9 +288,12 @@ Json own_status(const Server& server) {
   const replica::LimitLog& limits = server.local.storage.announcer.limits;
   if (const uint64_t count = limits.count(server.local.env.clock.now()))
     out["over_limit"] = json_object({{"count", count}, {"error", json_bytes(limits.last_error())}});
+  const search::IndexHost& index_host = server.upkeep.indexing.host();
+  if (const size_t bytes = index_host.room->bytes() - index_host.room->garbage_bytes(); bytes > 0)
+    out["indexes"] = json_object({{"bytes", bytes}, {"limit_bytes", index_host.room->limit}});
   Json& groups = out["groups"] = Json::array();
   for (const auto& [group, replica] : server.local.replicas.all())
-    groups.push_back(group_json(*replica, server.local.env.clock.now()));
+    groups.push_back(group_json(*replica, index_host, server.local.env.clock.now()));
   return out;
 }
 

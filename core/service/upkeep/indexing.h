@@ -1,11 +1,19 @@
 // Keeps the search indexes (core/search/fed_index.h) of all replicas of a node up to date, so that a search finds
 // little left to do, also on a follower that has just been elected.
 //
-// All indexes together may take half of the node's budget, which the cache gives up.
+// The cache gives up the memory of indexes and searches. Their bounds follow the node's budget:
+//
+//   all indexes                                    1/2
+//   the names of changed keys that they must read  1/8
+//   keys that they are reading                     1/32, and 1/2 for one of them
+//   all searches                                   1/8, and 1/2 for one of them
 #pragma once
 
-#include "core/search/table_indexes.h"
 #include "core/service/local_node.h"
+
+namespace mneme::search {
+struct IndexHost;
+}  // namespace mneme::search
 
 namespace mneme::node {
 
@@ -18,16 +26,26 @@ class Indexing {
 
   // Runs until cancelled.
   Result<void> run();
+  // For an orderly end of the node. Suspends.
+  void close();
+
+  const search::IndexHost& host() const { return host_; }
+  // About how much the indexes of this node's keys would take if all slots had so many shards. Suspends.
+  size_t bytes_with_shards(size_t shards) const;
 
  private:
-  search::TableIndexes* update(kv::Table& table);
-  kv::Cache::Search begin_search(kv::Table& table, kv::Args args);
+  void follow_budget();
   bool add_steps();
-  Result<bool> work(storage::Pace& pace);
+  bool work(storage::Pace& pace);
+  bool has_replayed();
+  bool review(bool has_read_all);
+  void keep_working();
+  Result<void> free_garbage();
 
   const LocalNode& local_;
-  search::IndexHost host_{local_.env, local_.config.request_timeout * 4 / 5};
-  search::AllIndexes all_;
+  const std::unique_ptr<search::IndexHost> owned_host_;  // so that most of the node need not compile its headers
+  search::IndexHost& host_ = *owned_host_;
+  std::map<GroupId, LogIndex> replay_ends_;  // of the logs at the start, for replicas that have not got there yet
 };
 
 }  // namespace mneme::node

@@ -148,7 +148,7 @@ class KvGrowth {
 };
 
 inline constexpr size_t kOwnFiles = 4;    // the current segment of the log, the next one, and the two anchors
-inline constexpr size_t kOwnFibers = 42;  // that Node::run() starts, and a few to spare
+inline constexpr size_t kOwnFibers = 43;  // that Node::run() starts, and a few to spare
 
 // With --founders, one more fiber retires replaced nodes.
 inline size_t own_fibers(const node::Config& config) { return kOwnFibers + (config.founders.empty() ? 0 : 1); }

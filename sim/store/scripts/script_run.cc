@@ -4,7 +4,9 @@
 #include <algorithm>
 #include <deque>
 
+#include "core/base/hash.h"
 #include "core/base/text.h"
+#include "core/search/build_guard.h"
 #include "core/service/admin/observe/metrics.h"
 #include "sim/store/clients/transcript.h"
 #include "sim/store/cluster/disks/image.h"
@@ -133,6 +135,7 @@ class ScriptRun {
     if (verb == "lead") return lead(node, rest);
     if (verb == "create") return create(node, rest);
     if (verb == "died") return died(node, rest);
+    if (verb == "died-building") return died_building(node, rest);
     if (verb == "remove")
       return edit_files(node, [&](auto& all) { std::erase_if(all, std::bind_front(is_path, rest)); });
     if (verb == "clone") return edit_files(node, [&](auto& all) { all = image_of(nodes_in(rest)[0]->disk().tree()); });
@@ -297,6 +300,11 @@ class ScriptRun {
     const std::string bytes =
         replica::encode_fatal_entries({{group, {index, static_cast<uint32_t>(leading_number(rest))}}});
     return edit_files(node, [&](DiskImage& files) { files[replica::kReplayFile] = file_with(as_bytes(bytes)); });
+  }
+  Result<void> died_building(ScriptNode& node, Text rest) {
+    const uint64_t index = xxh3(take_until(rest, " "));
+    const std::string bytes = search::encode_deaths({{index, static_cast<uint32_t>(leading_number(rest))}});
+    return edit_files(node, [&](DiskImage& files) { files[search::kBuildsFile] = file_with(as_bytes(bytes)); });
   }
 
   // --- Network

@@ -4,6 +4,7 @@
 #include <bitset>
 
 #include "core/search/query/matching.h"
+#include "tests/unit/search/values.h"
 
 namespace mneme::search::testing {
 
@@ -16,12 +17,12 @@ struct SmallIndex {
 
   SmallIndex() {
     for (size_t key = 0; key < KeySet().size(); ++key) {
-      Extraction found{.values = {{}, {""}, {std::to_string(key)}, {}}};
+      ValuesByAttribute values{{}, {""}, {std::to_string(key)}, {}};
       for (size_t bit = 0; bit < 3; ++bit) {
-        if ((key >> bit & 1) != 0) found.values[0].push_back("t" + std::to_string(bit));
-        if ((key >> (bit + 3) & 1) != 0) found.values[1][0] += " w" + std::to_string(bit);
+        if ((key >> bit & 1) != 0) values[0].push_back("t" + std::to_string(bit));
+        if ((key >> (bit + 3) & 1) != 0) values[1][0] += " w" + std::to_string(bit);
       }
-      index.put(std::to_string(key), found, 0, footprint);
+      put_values(index, std::to_string(key), values, footprint);
     }
   }
 
@@ -37,7 +38,8 @@ struct SmallIndex {
   size_t bytes = 0;
   size_t all_bytes = 0;
   Footprint footprint{bytes, all_bytes, SIZE_MAX, pace};
-  Index index{kv::indexes::parse_schema(kSchema).value(), tuning};
+  Blueprint blueprint{kv::indexes::parse_schema(kSchema).value(), tuning};
+  Index index{blueprint};
 };
 
 }  // namespace mneme::search::testing

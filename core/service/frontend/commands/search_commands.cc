@@ -1,9 +1,12 @@
 // FT.SEARCH, FT.INFO and FT.DROPINDEX. The client's node asks all shards, and merges their answers
-// (core/search/query/results.h).
+// (core/search/query/rounds.h).
+#include "core/base/hash.h"
 #include "core/kv/commands/indexes/schema.h"
+#include "core/kv/commands/indexes/versions.h"
 #include "core/kv/commands/replying.h"
-#include "core/protocol/reply_reader.h"
-#include "core/search/query/results.h"
+#include "core/protocol/bulk_strings.h"
+#include "core/search/query/description.h"
+#include "core/search/query/whole_search.h"
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"
 #include "core/service/clients/open_import.h"
@@ -12,75 +15,156 @@ namespace mneme::node {
 
 namespace {
 
-Result<protocol::Reply> reply_of_shards(Server& server, std::span<const std::string_view> words, Router::Reads reads) {
-  replica::Request request(*kv::store_commands().find(words[0]), words);
-  server.router.execute(std::array{&request}, {.reads = reads});
+// Errors are replies.
+Result<void> check_outcome(const replica::Request& request) {
   if (request.outcome == replica::Outcome::kNotDone) return kv::rejected("CLUSTERDOWN Hash slot not served");
   if (request.outcome == replica::Outcome::kUnknown)
     return kv::rejected(fmt::format("UNCERTAIN {}; it may or may not have been executed", request.text));
   if (request.text.starts_with('-')) return kv::rejected_as(request.text);
-  return protocol::parse_reply(request.text);
-}
-
-// The parts of all shards. Waits for an index that is being built, as long as for any other request.
-Result<protocol::Reply> ask_indexes(Server& server, const Client& client, std::string_view index, kv::Args query) {
-  constexpr Duration kLongestPause = 100ms;
-  const LocalNode& local = server.local;
-  if (!local.ready) return kv::rejected(kStarting);
-  if (client.database != 0) return kv::rejected("ERR indexes exist only in database 0");
-  if (open_import(local.map.map()) != 0)
-    return kv::rejected("LOADING an import is not finished, so there is no search");
-  const std::string permissions = client.login.user->restrictions;
-  std::vector<std::string_view> words{"mneme.search", index, permissions};
-  words.append_range(query);
-  const Instant deadline = local.env.clock.now() + local.config.request_timeout;
-  bool reads_here = client.readonly;
-  for (Duration pause = 1ms;; pause = std::min(2 * pause, kLongestPause)) {
-    Result<protocol::Reply> parts =
-        reply_of_shards(server, words, reads_here ? Router::Reads::kHere : Router::Reads::kLeader);
-    if (parts || !parts.error().message.starts_with(search::kStillBuilding) || local.env.clock.now() >= deadline)
-      return parts;
-    reads_here = !reads_here;  // the other replica may be ready
-    local.env.clock.sleep_for(local.env.scheduler, pause);
-  }
-}
-
-std::vector<std::string_view> texts_in(const protocol::Reply& array) {
-  std::vector<std::string_view> texts;
-  texts.reserve(array.elements.size());
-  for (const protocol::Reply& element : array.elements) texts.emplace_back(element.text);
-  return texts;
-}
-
-Result<search::Results> results_of(Server& server, const Client& client, std::string_view index, kv::Args query) {
-  const protocol::Reply parts = TRY(ask_indexes(server, client, index, query));
-  return search::Results::merged(texts_in(parts));
-}
-
-Result<void> search_index(Server& server, Client& client, kv::Args args, std::string& out) {
-  TRY(results_of(server, client, args[1], args.subspan(2))).put_reply(out, client.protocol == 3);
   return {};
 }
 
+Result<void> write_to_shards(Server& server, kv::Args words) {
+  replica::Request request(*kv::store_commands().find(words[0]), words);
+  server.router.execute(std::array{&request}, {});
+  return check_outcome(request);
+}
+
+// The indexes with one name on all shards, as one client sees them.
+class ClientsIndex final : public search::SearchedShards {
+ public:
+  // All arguments outlive this object. `query` is empty for FT.INFO.
+  ClientsIndex(Server& server, const Client& client, std::string_view name, kv::Args query)
+      : server_(server), client_(client), name_(name), query_(query), reads_here_(client.readonly) {}
+
+  Result<std::vector<std::string_view>> ask(const search::Round* round, bool locks) override {
+    const std::string encoded = round != nullptr ? round->encoded() : std::string();
+    std::vector<std::string_view> words{round != nullptr ? search::kRoundCommand : "mneme.search", name_, permissions_};
+    if (round != nullptr) words.emplace_back(encoded);
+    words.append_range(query_);
+    replica::Request& request = request_.emplace(*kv::store_commands().find(words[0]), words);
+    // Each shard gets a copy of the words.
+    size_t bytes = 0;
+    for (const std::string_view word : words) bytes += sizeof(std::string) + 2 * sizeof word + word.size();
+    const replica::ReplyMemory::Share copies = TRY(reserve(bytes * local_.data_shards(), 0));
+    if (locks) {
+      reads_here_ = false;  // the leaders have the snapshots
+      RequestBudget budget(local_.env, local_.config.request_timeout, 2 * local_.config.request_timeout);
+      server_.router.coordinator().execute(std::array{&request}, budget, Coordinator::Need::kLocks, {});
+    } else {
+      server_.router.execute(std::array{&request},
+                             {.reads = reads_here_ ? Router::Reads::kHere : Router::Reads::kLeader});
+    }
+    TRY(check_outcome(request));
+    return protocol::bulk_strings_in(request.text);
+  }
+
+  Result<void> hold(size_t bytes) override {
+    if (bytes > local_.env.tuning.reply_bytes) return kv::rejected(kv::kReplyTooLong);
+    // Short amounts would not be counted.
+    if (bytes <= held_bytes_ + replica::ReplyMemory::kShortBytes) return {};
+    held_.add(TRY(reserve(bytes - held_bytes_, held_bytes_)));
+    held_bytes_ = bytes;
+    return {};
+  }
+
+  uint64_t new_search_id() override { return fold(local_.identity.node.value, server_.router.calls().new_id()); }
+
+  void forget_parts() { request_.reset(); }
+
+  // Calls `attempt` until it returns true. Waits for an index that is being built as long as for any other request.
+  Result<void> keep_trying(const std::function<Result<bool>()>& attempt) {
+    constexpr Duration kLongestPause = 100ms;
+    if (!local_.ready) return kv::rejected(kStarting);
+    if (client_.database != 0) return kv::rejected("ERR indexes exist only in database 0");
+    if (open_import(local_.map.map()) != 0)
+      return kv::rejected("LOADING an import is not finished, so there is no search");
+    const Instant deadline = local_.env.clock.now() + local_.config.request_timeout;
+    for (Duration pause = 1ms;; pause = std::min(2 * pause, kLongestPause)) {
+      const Result<bool> done = attempt();
+      if (done.value_or(false)) return {};
+      if (!done && !done.error().message.starts_with(search::kStillBuilding)) return std::unexpected(done.error());
+      if (local_.env.clock.now() >= deadline)
+        return done ? kv::rejected("TRYAGAIN the shards have changed during the search")
+                    : std::unexpected(done.error());
+      // The other replica may be ready; and a follower cannot answer each round, as when a key must expire first.
+      reads_here_ = !done && !reads_here_;
+      local_.env.clock.sleep_for(local_.env.scheduler, pause);
+    }
+  }
+
+ private:
+  Result<replica::ReplyMemory::Share> reserve(size_t bytes, size_t earlier) const {
+    replica::ReplyMemory& memory = server_.clients.memory.replies;
+    if (memory.has_room(*request_->spec, bytes, earlier)) return memory.hold(bytes);
+    std::string error;
+    memory.refuse(*request_->spec, error);
+    return kv::rejected_as(error);
+  }
+
+  Server& server_;
+  const LocalNode& local_ = server_.local;
+  const Client& client_;
+  const std::string permissions_ = client_.login.user->restrictions;
+  const std::string_view name_;
+  const kv::Args query_;
+  bool reads_here_;
+  std::optional<replica::Request> request_;  // the last one, which has the parts
+  replica::ReplyMemory::Share held_;
+  size_t held_bytes_ = 0;
+};
+
+// Calls `use` while the memory of the page is counted.
+Result<void> with_page(Server& server, const Client& client, std::string_view name, kv::Args query,
+                       const std::function<Result<void>(const search::Page&)>& use) {
+  constexpr size_t kBatchesInRound = 16;
+  const Tuning& tuning = server.local.env.tuning;
+  const size_t round_bytes = std::min(kBatchesInRound * tuning.batch_reply_bytes, tuning.reply_bytes / 4);
+  ClientsIndex index(server, client, name, query);
+  storage::Pace pace(server.local.env);
+  search::WholeSearch whole(index,
+                            {.has_rounds = server.local.map.map().rules().search_rounds,
+                             .bytes_of_part = round_bytes / std::max<size_t>(server.local.data_shards(), 1),
+                             .bytes_of_keys = tuning.batch_bytes},
+                            pace);
+  TRY(index.keep_trying([&] { return whole.run(); }));
+  index.forget_parts();
+  return use(whole.page);
+}
+
+Result<void> search_index(Server& server, Client& client, kv::Args args, std::string& out) {
+  return with_page(server, client, args[1], args.subspan(2), [&](const search::Page& page) -> Result<void> {
+    page.put_reply(out, client.protocol == 3);
+    return {};
+  });
+}
+
 Result<void> describe_index(Server& server, Client& client, kv::Args args, std::string& out) {
-  const protocol::Reply parts = TRY(ask_indexes(server, client, args[1], {}));
-  return TRY(search::Statistics::merged(texts_in(parts))).put_reply(out, args[1], client.protocol == 3);
+  ClientsIndex index(server, client, args[1], {});
+  search::Description description;
+  TRY(index.keep_trying([&]() -> Result<bool> {
+    description = TRY(search::Description::merged(TRY(index.ask(nullptr, /*locks=*/false))));
+    return true;
+  }));
+  return description.put_reply(out, args[1], client.protocol == 3);
 }
 
 // Deletes about as many keys as the index has now, so it ends although other clients add more.
 Result<void> erase_indexed_keys(Server& server, Client& client, std::string_view index) {
-  constexpr std::string_view kSomeKeys[] = {"*", "NOCONTENT", "LIMIT", "0", "1000"};
-  for (uint64_t left = UINT64_MAX; left > 0;) {
-    const search::Results found = TRY(results_of(server, client, index, kSomeKeys));
-    if (found.hits.empty()) break;
-    left = std::min(left, found.total);
+  // Finds all keys. Unlike `*`, a negation has no score, so a page does not rank them all.
+  constexpr std::string_view kSomeKeys[] = {"-((*)(-(*)))", "NOCONTENT", "LIMIT", "0", "1000", "DIALECT", "2"};
+  uint64_t left = UINT64_MAX;
+  const auto erase_page = [&](const search::Page& found) -> Result<void> {
+    left = found.hits.empty() ? 0 : std::min(left, found.head.total);
+    if (left == 0) return {};
     left -= std::min<uint64_t>(left, found.hits.size());
     std::vector<std::string_view> words{"del"};
     for (const search::Hit& hit : found.hits) words.emplace_back(hit.key);
     if (const auto refusal = refusal_for_user(server.clients, client, *kv::store_commands().find(words[0]), words))
       return kv::rejected(*refusal);
-    TRY(reply_of_shards(server, words, Router::Reads::kLeader));
-  }
+    return write_to_shards(server, words);
+  };
+  while (left > 0) TRY(with_page(server, client, index, kSomeKeys, erase_page));
   return {};
 }
 
@@ -95,7 +179,7 @@ Result<void> drop_index(Server& server, Client& client, kv::Args args, std::stri
   for (const std::string_view option : args.subspan(2))
     if (!option.empty() && !equals_ignoring_case(option, "dd")) return kv::indexes::unsupported_option(option);
   if (kv::has_word(args.subspan(2), "dd")) TRY(erase_indexed_keys(server, client, args[1]));
-  TRY(reply_of_shards(server, words, Router::Reads::kLeader));
+  TRY(write_to_shards(server, words));
   protocol::put_ok(out);
   return {};
 }
@@ -115,7 +199,7 @@ std::span<const kv::CommandSpec> search_commands() {
   static constexpr CommandSpec kRows[] = {
     {"ft.dropindex", -2, kAsksShards | kWrite | kDangerous, 0, 0, 0, "search", "2.0.0", "Removes an index, and with DD its keys", replying_locally<drop_index>},
     {"ft.info", 2, kAsksShards | kRead, 0, 0, 0, "search", "1.0.0", "Describes an index", replying_locally<describe_index>},
-    {"ft.search", -3, kAsksShards | kRead | kLongReply | kLongArgument, 0, 0, 0, "search", "1.0.0", "Finds the keys of an index that match a query", replying_locally<search_index>},
+    {"ft.search", -3, kAsksShards | kRead | kLongReply | kLongArgument, 0, 0, 0, "search", "1.0.0", "Finds the keys of an index that match a query", replying_locally<search_index>, {.find_version = indexes::version_of_search}},
   };
   // clang-format on
   return kRows;

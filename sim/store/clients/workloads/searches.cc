@@ -1,11 +1,13 @@
 // Each client has an index over hashes or documents of its own, which lie in all shards (property "search"). It writes,
 // changes, deletes and renames them, lets them expire, and builds the index anew. Between these writes it searches
-// through any node, also at followers, and model/search.h judges each reply.
+// through any node, also at followers, and model/search.h judges each reply. Some operations move a token
+// instead (moving_token.h).
 //
 // A key whose write had an unknown outcome is never written again, and may have either value from then on.
 #include <fmt/format.h>
 
 #include "core/store/probes.h"
+#include "sim/store/clients/workloads/moving_token.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/model/search.h"
 
@@ -194,6 +196,7 @@ class Searches final : public Workload {
   bool attends() const override { return false; }
 
   Result<void> act(Turn& turn, Caller& /*caller*/) override {
+    if (may_cross_ && !turn.nodes.may_evict() && turn.draw(3) == 0) return tokens_[turn.client].act(turn);
     return records_.try_emplace(turn.client, turn, may_cross_).first->second.act(turn);
   }
 
@@ -205,6 +208,7 @@ class Searches final : public Workload {
  private:
   const bool may_cross_;
   std::map<uint32_t, RecordsOfClient> records_;  // by client
+  std::map<uint32_t, MovingToken> tokens_;       // the same
 };
 
 }  // namespace

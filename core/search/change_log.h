@@ -1,0 +1,65 @@
+// The names of the changed keys of one shard, which all its indexes share. So a write costs the same however many
+// indexes cover its key.
+//
+//   log.add(key);                     // in apply
+//   log.take(position, prefixes, batches);   // between two entries, for each index
+//   log.forget_taken();               // when all indexes have done so
+//
+// No function suspends.
+#pragma once
+
+#include <memory>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "core/storage/memory_run.h"
+
+namespace mneme::search {
+
+// Sorted, and none begins with another.
+using Prefixes = std::span<const std::string>;
+
+class ChangeLog {
+ public:
+  // The keys that have changed between two calls of take().
+  class Batch {
+   public:
+    explicit Batch(storage::Gauge gauge) : gauge_(std::move(gauge)) {}
+    ~Batch() { *gauge_ -= bytes_; }
+    Batch(const Batch&) = delete;
+    Batch& operator=(const Batch&) = delete;
+
+    using Keys = std::set<std::string, std::less<>>;
+    const Keys& keys() const { return keys_; }
+    // The first key from `from` on that has one of the prefixes, or the end.
+    Keys::const_iterator find(Keys::const_iterator from, Prefixes prefixes) const;
+
+   private:
+    friend ChangeLog;
+    const storage::Gauge gauge_;
+    Keys keys_;
+    size_t bytes_ = 0;
+  };
+  using Batches = std::vector<std::shared_ptr<const Batch>>;
+
+  // `gauge` has the bytes of all batches, as long as these exist.
+  explicit ChangeLog(storage::Gauge gauge) : gauge_(std::move(gauge)) {}
+
+  // True: this is the first key of a batch.
+  bool add(std::string_view key);
+  // The position behind all keys so far.
+  uint64_t end();
+  // Appends the batches from `position` on that have a key with one of the prefixes, and moves `position` to the end.
+  void take(uint64_t& position, Prefixes prefixes, Batches& batches);
+  void forget_taken();
+
+ private:
+  const storage::Gauge gauge_;
+  std::shared_ptr<Batch> open_;  // null: no key has changed since end()
+  Batches closed_;
+  uint64_t first_ = 0;  // the position of the first one of these
+};
+
+}  // namespace mneme::search

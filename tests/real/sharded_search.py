@@ -1,0 +1,146 @@
+"""Tests that shards change neither the hits of a search nor its limits, that it sees a transaction whole or not at all,
+and that long searches keep no short one waiting.
+
+usage: sharded_search.py MNEME
+"""
+
+import concurrent.futures
+import random
+import struct
+
+import harness
+from costly_commands import NAMES_A_LIMIT
+from harness import Cluster, bulk, require, wait_until
+
+PATIENCE = 120
+WORDS = "organ organic donors green tea teas red hat shoes running runner".split()
+
+
+def started(binary, shards, count=1):
+    return Cluster(binary, count=count, shards=shards, flags=["--max-memory", "230mb"]).start()
+
+
+def search(connection, *words):
+    """Returns the raw reply and its elements, once the index is built."""
+    def answer():
+        connection.send(harness.request("FT.SEARCH", *words))
+        reply = connection.reply()
+        return not reply[0].startswith(b"-TRYAGAIN the index is being built") and reply
+    return wait_until(answer, PATIENCE, "the index is built")
+
+
+def drawn_search(chance):
+    query = chance.choice(["*", "@tag:{t1|t2}", "@n:[10 70]", "run*", *WORDS, " | ".join(chance.sample(WORDS, 3))])
+    options = ["LIMIT", chance.choice([0, 0, 7, 290]), chance.choice([0, 1, 10, 400]), "DIALECT", 2]
+    orders = ["n", "text", "tag"]
+    if chance.random() < 0.3:
+        query = f"({query})=>[KNN {chance.choice([1, 20, 1000])} @at $v AS distance]"
+        options += ["PARAMS", 2, "v", struct.pack("f", chance.randrange(50))]
+        orders.append("distance")
+    if chance.random() < 0.5:
+        options += ["SORTBY", chance.choice(orders), chance.choice(["ASC", "DESC"])]
+    return query, *options, *chance.choice([[], ["NOCONTENT"], ["WITHSCORES"], ["WITHSCORES", "RETURN", 1, "n"]])
+
+
+def layouts_agree(binary):
+    clusters = [started(binary, shards) for shards in (1, 6)]
+    connections = [cluster.nodes[0].connect(PATIENCE) for cluster in clusters]
+    chance = random.Random(1)
+    schema = "text TEXT tag TAG n NUMERIC at VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2"
+    writes = [("HSET", key, "text", " ".join(chance.choices(WORDS, k=chance.randrange(1, 9))), "tag",
+               f"t{chance.randrange(5)}", "n", chance.randrange(100), "at", struct.pack("f", chance.randrange(50)))
+              for key in range(300)]
+    for connection in connections:
+        connection.ask_all([*writes, ("FT.CREATE", "i", "SCHEMA", *schema.split())])
+    for _ in range(300):
+        words = drawn_search(chance)
+        one, six = (search(connection, "i", *words)[0] for connection in connections)
+        require(one.startswith(b"*") and one == six, f"{words}: one shard gives {one[:300]}, six give {six[:300]}")
+    for cluster in clusters:
+        cluster.kill()
+
+
+def deep_pages(binary, shards):
+    cluster = started(binary, shards)
+    connection = cluster.nodes[0].connect(PATIENCE)
+    for key in range(2000):
+        # Sorting by the title needs more than one reply can have.
+        connection.ask("HSET", f"k{key}", "n", key, "body", "x" * 60_000, "title", f"{key:04}" + "y" * 40_000)
+    connection.ask("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC", "title", "TAG", "NOINDEX")
+    for order in ("n", "title"):
+        raw, parts = search(connection, "i", "*", "SORTBY", order, "LIMIT", 1990, 10)
+        require(parts, f"{shards} shards, by {order}: {raw[:200]}")
+        keys = [bulk(key).decode() for key, _ in parts[1::2]]
+        require(keys == [f"k{key}" for key in range(1990, 2000)] and len(raw) > 1_000_000, f"by {order}: {keys}")
+    cluster.kill()
+
+
+def transactions_are_whole(binary):
+    cluster = started(binary, shards=6, count=3)
+    connection = cluster.nodes[0].connect(PATIENCE)
+    connection.ask("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC", "text", "TEXT")
+    movers, accounts = range(3), range(8)
+    keys = [f"{mover}:{account}" for mover in movers for account in accounts]
+    connection.ask_all([("HSET", key, "n", 0, "text", "w") for key in keys])
+    is_over = False
+
+    def move(mover):
+        own, chance, moves = cluster.nodes[mover].connect(PATIENCE), random.Random(mover), 0
+        while not is_over:
+            giver, taker = (f"{mover}:{account}" for account in chance.sample(accounts, 2))
+            amount = chance.randrange(1, 10**9)
+            own.ask_all([("MULTI",), ("HINCRBY", giver, "n", -amount), ("HINCRBY", taker, "n", amount), ("EXEC",)])
+            moves += 1
+        return moves
+
+    def commits():
+        return sum(harness.as_json(bulk(node.connect(PATIENCE).ask("MNEME.STATUS")))["loans"]["commits"]
+                   for node in cluster.nodes)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        moving = [pool.submit(move, mover) for mover in movers]
+        try:
+            searches = 0
+            while searches < 200 or commits() < 500:
+                raw, parts = search(connection, "i", "w" if searches % 2 else "*", "RETURN", 1, "n", "LIMIT", 0, 100)
+                require(parts, f"the search gets {raw}")
+                amounts = [int(bulk(fields[1][0])) for _, fields in parts[2::2]]
+                require(len(amounts) == 24 and sum(amounts) == 0, f"a search sees the amounts {amounts}")
+                searches += 1
+        finally:
+            is_over = True
+    require(all(one.result() > 0 for one in moving), "all movers were served")
+    cluster.kill()
+
+
+def long_searches_let_short_ones_pass(binary):
+    cluster = started(binary, shards=4)
+    node = cluster.nodes[0]
+    connection = node.connect(PATIENCE)
+    connection.ask("FT.CREATE", "i", "SCHEMA", "text", "TEXT")
+    for first in range(0, 20_000, 1000):
+        connection.ask_all([("HSET", key, "text", f"same word{key}") for key in range(first, first + 1000)])
+    search(connection, "i", "*")
+    greedy = [node.connect(PATIENCE) for _ in range(30)]
+    for number, one in enumerate(greedy):
+        parts = ["wo*"] * 5000 if number % 2 else [f"(wo* -word{key})" for key in range(5000)]
+        one.send(harness.request("FT.SEARCH", "i", "|".join(parts), "NOCONTENT", "DIALECT", 2))
+    for _ in range(20):
+        require(search(connection, "i", "word7", "NOCONTENT")[0] == b"*2\r\n:1\r\n$1\r\n7\r\n", "a short search")
+        require(connection.ask("SCAN", 0).startswith(b"*2"), "SCAN is served")
+    for one in greedy:
+        reply = one.reply()[0]
+        require(reply.startswith(b"*") or NAMES_A_LIMIT.search(reply), f"a long search gets {reply[:200]}")
+    cluster.kill()
+
+
+def test(binary, _):
+    layouts_agree(binary)
+    for shards in (1, 4):
+        deep_pages(binary, shards)
+    transactions_are_whole(binary)
+    long_searches_let_short_ones_pass(binary)
+
+
+if __name__ == "__main__":
+    harness.main(test, 300)
