@@ -1,6 +1,7 @@
 #include "core/service/clients/buffers.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/bytes.h"
 #include "core/store/limits.h"
@@ -21,8 +22,8 @@ void Buffers::change(Share& share, size_t bytes) {
   share.bytes_ = bytes;
   bytes_ += bytes;
   while (bytes_ > most_) {
-    const auto unprotected = std::ranges::find(by_progress_, false, &Share::is_evicted_last_);
-    Share& idle = unprotected != by_progress_.end() ? **unprotected : *by_progress_.front();
+    const auto protection = [](const Share* one) { return std::pair(one->is_evicted_last_, !one->awaits_client); };
+    Share& idle = *std::ranges::min(by_progress_, {}, protection);
     idle.leave();
     idle.closed_ = true;
     ++closed_;

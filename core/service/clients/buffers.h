@@ -1,8 +1,9 @@
 // Bounds the memory that all connections together use for requests that are incomplete or not executed yet.
 //
 // If the sum exceeds the bound, Buffers closes the connection that has gone longest without progress. So a client that
-// announces a large value and does not send it loses its connection, and clients that send are served. A
-// connection with CLIENT NO-EVICT ON is closed only if no other one holds memory.
+// announces a large value and does not send it loses its connection, and clients that send are served. Connections
+// that wait for the node are closed only after those for which the node waits, and connections with CLIENT NO-EVICT ON
+// last of all. Intake keeps the requests of clients that do send within the bound.
 //
 //   Buffers::Share share(buffers, stream);
 //   share.hold(bytes);   // before a buffer grows, and after it has shrunk
@@ -21,6 +22,7 @@ namespace mneme::node {
 class Buffers {
  public:
   explicit Buffers(size_t most) : most_(most) {}
+  size_t bound() const { return most_; }
   void set_bound(size_t most) { most_ = most; }
 
   // The part of one connection. Both arguments outlive it.
@@ -37,6 +39,8 @@ class Buffers {
       is_evicted_last_ = is_evicted_last;
       if (bytes != 0 || bytes_ != 0) all_.change(*this, bytes);
     }
+
+    bool awaits_client = true;  // false: the request waits for its turn, or is being executed
 
    private:
     friend class Buffers;

@@ -52,12 +52,19 @@ class ClientInput {
   bool read(size_t queued_bytes);
   // Suspends until the client has gone. Only a read shows that, so further commands are buffered meanwhile.
   void read_until_closed(size_t queued_bytes);
+  // Brings the node's memory account up to date between two reads. `queued_bytes`: all that the transaction has
+  // allocated.
+  void update_account(size_t queued_bytes) {
+    if (buffer_.capacity() + queued_bytes > 2 * limits::kKeptClientBufferBytes || spare_bytes_.bytes() != 0)
+      reserve_beside_share(queued_bytes);
+  }
   void leave_intake() { ticket_.leave(); }
   // Frees the buffer, and discards what the client still sends (linger.h). Suspends.
   void discard_rest();
 
  private:
   void report_memory(size_t queued_bytes);
+  void reserve_beside_share(size_t queued_bytes);
 
   Clients& clients_;
   Client& client_;
@@ -68,6 +75,7 @@ class ClientInput {
   size_t need_ = 0;      // minimum number of bytes missing for the next command; 0: `buffer_` may have more commands
   size_t command_at_ = 0;
   Buffers::Share memory_share_{clients_.memory.buffers, stream_};
+  replica::MemoryAccount::Reservation spare_bytes_{clients_.local.storage.account, replica::Consumer::kRequests};
   Intake::Ticket ticket_{clients_.memory.intake};
 };
 

@@ -154,9 +154,14 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
       frame = {.progress = Progress::kError, .error = kTooLongBeforeAuth};
     if (frame.progress == Progress::kMore) {
       held.hold(buffer.size());
+      held.awaits_client = false;
       ticket.wait_for_room(frame_bytes);
+      held.awaits_client = true;
       held.hold(buffer.empty() ? 0 : buffer.size() + std::min(frame.need, limits::kReadChunkBytes));
+      ticket.begin_read(buffer.size());
       auto got = env::read_more(stream, buffer, frame.need);
+      ticket.end_read(buffer.size());
+      held.awaits_client = false;
       if (!got || *got == 0) return;
       server.clients.stats.received.add(*got);
       continue;
@@ -176,6 +181,7 @@ void serve_sexp(Server& server, Client& client, env::Stream& stream, std::string
       protocol::put_sexp_error_frame(out, commands.error().message);
     ticket.leave();
     drop_consumed(buffer, frame.consumed);
+    held.awaits_client = true;
     held.hold(buffer.size() + out.size());  // the answer counts until it is written
     server.clients.stats.sent.add(out.size());
     if (!stream.write(as_bytes(out))) return;
