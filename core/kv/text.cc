@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/kv/meter.h"
+#include "core/kv/metered_glob.h"
+
 namespace mneme::kv {
 
 bool has_word(Args words, std::string_view wanted) {
@@ -41,11 +44,9 @@ bool class_matches(std::string_view pattern, size_t& at, char c) {
   return found != negated;
 }
 
-}  // namespace
-
-bool glob_matches(std::string_view pattern, std::string_view text, GlobBudget* budget) {
-  GlobBudget unbounded{.most_steps = UINT64_MAX / 2};
-  GlobBudget& spent = budget != nullptr ? *budget : unbounded;
+// Calls before_retry() each time that it backtracks.
+template <class Fn>
+bool match_glob(std::string_view pattern, std::string_view text, GlobBudget& spent, Fn before_retry) {
   if (spent.is_spent()) return false;
   spent.most_steps += GlobBudget::kStepsPerByte * text.size();
   if (text.empty()) return pattern.empty() || pattern == "*";  // as in Redis, "**" does not match ""
@@ -80,9 +81,29 @@ bool glob_matches(std::string_view pattern, std::string_view text, GlobBudget* b
       }
     }
     if (after_star == std::string_view::npos || star_text == text.size()) return false;
+    before_retry();
     p = after_star;
     t = ++star_text;
   }
+}
+
+}  // namespace
+
+bool glob_matches(std::string_view pattern, std::string_view text, GlobBudget* budget) {
+  GlobBudget unbounded{.most_steps = UINT64_MAX / 2};
+  return match_glob(pattern, text, budget != nullptr ? *budget : unbounded, [] {});
+}
+
+bool metered_glob_matches(std::string_view pattern, std::string_view text, GlobBudget& budget, Meter& meter) {
+  uint64_t paid_steps = budget.steps;
+  const auto pay = [&] {
+    meter.spend(kWorkOfGlobStep * (budget.steps - paid_steps));
+    paid_steps = budget.steps;
+    meter.check();
+  };
+  const bool is_match = match_glob(pattern, text, budget, pay);
+  pay();
+  return is_match;
 }
 
 void append_shown(std::string& out, std::string_view word, size_t limit) {

@@ -65,6 +65,9 @@ Result<SlotRules> SlotRules::parse(std::string_view text) {
   if (text.empty()) return rules;
   if (const auto count = static_cast<size_t>(std::ranges::count(text, ',')) + 1; count > kMostRules)
     return fail(ErrorCode::kInvalid, fmt::format("there are {} rules; the limit is {}", count, kMostRules));
+  if (text.size() > kMostRules * (kLongestRule + 1))  // before any copy
+    return fail(ErrorCode::kInvalid,
+                fmt::format("the rules have {} bytes; the limit is {} for each", text.size(), kLongestRule));
   Parsed parsed{std::string(text)};
   for (const std::string& rule : pieces_around(',', text)) {
     TRY(check_rule(rule));

@@ -170,7 +170,9 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
   const auto is = [&](std::string_view operation) { return equals_ignoring_case(args[1], operation); };
   if (!is("and") && !is("or") && !is("xor") && !is("not")) return rejected(kSyntaxError);
   if (is("not") && args.size() > 4) return rejected("ERR BITOP NOT must be called with a single source key.");
+  if (store.rules->full_charges) store.meter.reserve(args.size() * kBytesOfMember);
   std::vector<StringValue> sources;
+  sources.reserve(args.size());
   WorkLimit work(store);
   Reading reading{store, store.log_time_ms()};
   for (const std::string_view key : args.subspan(3)) {

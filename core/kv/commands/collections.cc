@@ -5,6 +5,7 @@
 #include <map>
 
 #include "core/base/hash.h"
+#include "core/kv/metered_glob.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/stored/totals.h"
 #include "core/kv/work.h"
@@ -155,8 +156,10 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
   std::string fields;
   size_t count = 0;
   size_t left = std::min(static_cast<size_t>(options.count), reading.store.tuning->scan_items);
+  const bool pays_at_once = reading.store.rules->full_charges;
   const uint64_t next = view->visit(*cursor, [&](FieldView field) {
-    if (glob_matches(options.pattern, field.name, &glob)) {
+    if (pays_at_once ? metered_glob_matches(options.pattern, field.name, glob, reading.store.meter)
+                     : glob_matches(options.pattern, field.name, &glob)) {
       put_bulk(fields, field.name);
       if (has_values) form.put_value(fields, field.value);
       count += has_values ? 2 : 1;
@@ -164,7 +167,7 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
     left -= left > 0 ? 1 : 0;
     return left > 0 && fields.size() <= reading.store.tuning->scan_bytes;
   });
-  reading.store.meter.spend(4 * glob.steps);
+  if (!pays_at_once) reading.store.meter.spend(kWorkOfGlobStep * glob.steps);
   if (glob.is_spent()) return put_error(out, kPatternTooSlow);
   put_array(out, 2);
   put_bulk(out, std::to_string(next));

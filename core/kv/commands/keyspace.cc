@@ -22,8 +22,16 @@ class ArrayReply {
   explicit ArrayReply(const Listing& listing) : max_bytes_(listing.tuning->reply_bytes) {}
 
   void add(std::string_view bytes) {
+    // One string that grows by doubling would take up to three times its size.
+    constexpr size_t kBlockBytes = 64 * limits::kKiB;
+    constexpr size_t kFramingBytes = 32;
+    if (bytes.size() >= kBlockBytes) items_.reserve(items_.size() + bytes.size() + kFramingBytes);
     put_bulk(items_, bytes);
     ++count_;
+    if (items_.size() < kBlockBytes) return;
+    if (bytes.size() < kBlockBytes) items_.shrink_to_fit();
+    earlier_bytes_ += items_.size();
+    earlier_.push_back(std::exchange(items_, {}));
   }
   void add_string(Listing& listing, const KeyEntry& entry) {
     if (is_whole_string(entry.value.kind)) return add(entry.value.bytes);
@@ -31,17 +39,21 @@ class ArrayReply {
       return add(listing.large_string(entry));
     max_bytes_ = 0;
   }
-  size_t bytes() const { return items_.size(); }
+  size_t bytes() const { return earlier_bytes_ + items_.size(); }
   bool too_long() const { return bytes() > max_bytes_; }
   void write(std::string& out) const {
     if (too_long()) return put_error(out, kReplyTooLong);
     put_array(out, count_);
+    if (!earlier_.empty()) out.reserve(out.size() + bytes());
+    for (const std::string& block : earlier_) out += block;
     out += items_;
   }
 
  private:
   size_t count_ = 0;
   size_t max_bytes_;
+  std::vector<std::string> earlier_;  // full blocks of items
+  size_t earlier_bytes_ = 0;
   std::string items_;
 };
 

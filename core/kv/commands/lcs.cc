@@ -98,6 +98,7 @@ Result<void> common_subsequence(Args args, Reading& reading, std::string& out) {
   if (cells > limits::kMaxLcsCells)
     return rejected("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
   reading.store.meter.spend(3 * cells, 2 * cells);
+  if (reading.store.rules->full_charges) reading.store.meter.borrow(cells * sizeof(uint16_t));
   reading.store.meter.check();
   std::vector<Match> matches = find_matches(a.bytes, b.bytes);
   std::string common;

@@ -9,6 +9,7 @@
 #include "core/kv/table/table.h"
 #include "core/replica/unit_budget.h"
 #include "core/service/clients/clients.h"
+#include "core/service/routing/scatter.h"
 #include "core/store/probes.h"
 
 namespace mneme::node {
@@ -94,6 +95,18 @@ bool is_freeing_evicted_keys(const Clients& clients) {
     live_bytes += replica->machine().table().totals().entry_bytes;
   }
   return local.storage.files.counts().bytes > 2 * live_bytes + limits::kMiB;
+}
+
+// Each shard gets a copy of a command about all keys, and copies it again.
+std::optional<std::string> refusal_for_copies(const Clients& clients, kv::Args args) {
+  const size_t bytes = kv::BatchBuilder::encoded_size(args);
+  if (bytes <= limits::kMaxKeyBytes) return std::nullopt;
+  const size_t shards = clients.local.map.map().data_shards();
+  const replica::Storage& storage = clients.local.storage;
+  const size_t needed = 2 * bytes * shards + storage.account.bytes(replica::Consumer::kRequests);
+  if (shards <= 1 || needed <= storage.read_budget.bytes) return std::nullopt;
+  return fmt::format("OOM a command of {} bytes for all {} shards exceeds the memory that is free for requests", bytes,
+                     shards);
 }
 
 }  // namespace
@@ -203,6 +216,7 @@ void MemoryBudget::bound_requests() {
   storage_.pressure.budget = budget;
   intake.most_bytes = of_unit / kIntakeShare;
   buffers.set_bound(std::min(config_.max_buffered_bytes, std::max(of_unit / 2, kLeastBufferedBytes)));
+  intake.buffered_bytes = buffers.bound();
 }
 
 void MemoryBudget::bound_access_times() {
@@ -334,6 +348,8 @@ uint8_t memory_flags(const Clients& clients) {
 
 std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandSpec& spec, kv::Args args,
                                             uint8_t* batch_flags) {
+  if (is_for_all_shards(spec) && clients.local.ready)
+    if (auto refusal = refusal_for_copies(clients, args)) return refusal;
   if (!spec.is(kv::kDenyOom) || !clients.local.ready) return std::nullopt;
   if (!spec.is(kv::kDrains) && !spec.is(kv::kMeta) && !clients.data_bound.admits()) {
     if (!spec.is(kv::kScript) || batch_flags == nullptr) return std::string(kAboveMaxData);

@@ -109,8 +109,8 @@ class MemoryBudget {
 // The MemoryFlags of this node, for its pings.
 uint8_t memory_flags(const Clients& clients);
 
-// The text of an error reply, if the command must be refused. Only commands with the flag kDenyOom are. Suspends while
-// eviction makes room (data_bound.h).
+// The text of an error reply, if the command must be refused. Only commands with the flag kDenyOom are, and long ones
+// whose copies for all shards have no room. Suspends while eviction makes room (data_bound.h).
 // `batch_flags`: if not null, gets kv::kOnFullDisk for a script that may run with that flag.
 std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandSpec& spec, kv::Args args,
                                             uint8_t* batch_flags = nullptr);

@@ -8,6 +8,7 @@
 
 #include "core/base/check.h"
 #include "core/kv/errors.h"
+#include "core/kv/transactions/messages.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"
@@ -16,6 +17,7 @@
 #include "core/service/frontend/commands/replica_count.h"
 #include "core/service/frontend/key_uses.h"
 #include "core/service/frontend/reply_size.h"
+#include "core/service/routing/scatter.h"
 
 namespace mneme::node {
 
@@ -94,6 +96,24 @@ void append_replies(std::span<ClientRequest> requests, ClientOutput& output) {
     for (ClientRequest& element : queued)
       if (has_elements && !element.spec->is(kv::kInternal)) append(element, request.protocol);
   }
+}
+
+// Estimates the memory that a long batch takes on its way, beside the client's buffer and the log's entries: copies of
+// its messages, its lists of words here and in the state machine, and the log's frame. With several shards also the
+// parts that these get, and the coordinator's list of keys.
+size_t bytes_on_the_way(const std::vector<ClientRequest>& requests, size_t shards) {
+  size_t bytes = requests.capacity() * sizeof(ClientRequest);
+  for (const ClientRequest& request : requests) {
+    if (!request.published.empty()) bytes += 2 * request.encoded_bytes();
+    if (request.outcome != Outcome::kPending) continue;
+    bytes += 2 * request.args().size_bytes();
+    if (!request.spec->is(kv::kRead)) bytes += request.encoded_bytes();
+    if (shards <= 1) continue;
+    bytes += request.encoded_bytes() * (is_for_all_shards(*request.spec) ? shards : 1);
+    kv::for_each_key(*request.spec, request.args(),
+                     [&](std::string_view key) { bytes += sizeof(kv::WantedPart) + key.size(); });
+  }
+  return bytes;
 }
 
 }  // namespace
@@ -224,6 +244,9 @@ uint64_t ClientBatch::execute() {
     return 0;
   }
   if (requests_.size() > limits::kMaxCommandArgs) server_.local.env.scheduler.yield();  // EXEC has taken long
+  replica::MemoryAccount::Reservation copies(server_.local.storage.account, replica::Consumer::kRequests);
+  if (bytes_ > server_.local.env.tuning.long_request_bytes)
+    copies.resize(bytes_on_the_way(requests_, server_.local.map.map().data_shards()));
   std::vector<replica::Request*> pending;
   for (ClientRequest& request : requests_)
     if (request.outcome == Outcome::kPending) pending.push_back(&request);

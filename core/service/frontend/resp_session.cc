@@ -105,6 +105,7 @@ RespSession::AfterBatch RespSession::fill_batch() {
                env::to_string(client_.stream->peer()));
       return AfterBatch::kClose;
     }
+    input_.update_account(transaction_.allocated_bytes());
     dispatch(step.args);
     batch_.end_command();
     end_command();

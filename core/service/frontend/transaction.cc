@@ -29,6 +29,13 @@ std::string because_of(std::string_view why) {
 
 }  // namespace
 
+// Many short words take more than their bytes. That counts, but does not cost a transaction within the limits its
+// connection.
+size_t Transaction::memory_bytes() const {
+  const size_t plain = bytes_ + requests_.size() * sizeof(ClientRequest);
+  return std::max(plain, std::min(plain + overhead_bytes_, clients_.memory.buffers.bound() / 4 * 3));
+}
+
 ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args) {
   const RequestBounds bounds = request_bounds(clients_.local);
   const size_t grown = bytes_ + kv::BatchBuilder::encoded_size(args);
@@ -37,6 +44,7 @@ ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args) {
   if (!for_all_shards_ && !spec.is(kv::kLocal)) for_all_shards_ = is_for_all_shards(spec);
   ClientRequest& request = requests_.emplace_back(spec, args, kv::CommandMeta{.database = database()});
   request.keep_args();
+  if (args.size() > request.words.static_capacity) overhead_bytes_ += args.size_bytes();
   return &request;
 }
 
@@ -45,14 +53,14 @@ void Transaction::abort() {
   if (!is_open()) return;
   state_ = State::kAborted;
   reuse(requests_, kKeptRequests);
-  bytes_ = 0;
+  bytes_ = overhead_bytes_ = 0;
   watched_.clear();
 }
 
 void Transaction::clear() {
   state_ = State::kNone;
   reuse(requests_, kKeptRequests);
-  bytes_ = 0;
+  bytes_ = overhead_bytes_ = 0;
   watched_.clear();
   lacks_guard_ = false;
   for_all_shards_.reset();
@@ -78,14 +86,24 @@ void Transaction::watch(Args args) {
   batch_.answer_error(*error);
 }
 
+// Each key needs a request of its own, so a long list is read in parts.
 std::optional<std::string> Transaction::add_guards(Args keys) {
   if (!clients_.local.ready) return std::string(kStarting);
-  std::vector<replica::Request> reads;
   size_t bytes = 0;
   for (const std::string_view key : keys)
-    bytes += kv::BatchBuilder::encoded_size(
-        reads.emplace_back(std::vector<std::string>{"mneme.watch", std::string(key)}).args());
+    bytes += kv::BatchBuilder::encoded_size(std::array<std::string_view, 2>{"mneme.watch", key});
   if (bytes > request_bounds(clients_.local).transaction_bytes) return transaction_too_large(clients_);
+  for (size_t at = 0; at < keys.size(); at += limits::kMaxBatchCommands)
+    if (auto error = add_guards_at_once(keys.subspan(at, std::min(limits::kMaxBatchCommands, keys.size() - at))))
+      return error;
+  return std::nullopt;
+}
+
+std::optional<std::string> Transaction::add_guards_at_once(Args keys) {
+  const kv::CommandSpec& watch = *kv::store_commands().find("mneme.watch");
+  std::vector<replica::Request> reads;
+  reads.reserve(keys.size());
+  for (const std::string_view key : keys) reads.emplace_back(watch, std::array{watch.name, key});
   router_.read(reads, client_.database);
   const kv::CommandSpec& guard = *kv::store_commands().find("mneme.unchanged");
   for (const replica::Request& read : reads) {
@@ -95,6 +113,7 @@ std::optional<std::string> Transaction::add_guards(Args keys) {
     std::pair key(client_.database, std::string(read.words[1]));
     if (watched_.contains(key)) continue;
     if (!add(guard, std::array{guard.name, read.words[1], *token})) return transaction_too_large(clients_);
+    overhead_bytes_ += 2 * sizeof(key) + key.second.size();
     watched_.insert(std::move(key));
   }
   return std::nullopt;

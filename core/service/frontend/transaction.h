@@ -25,7 +25,10 @@ class Transaction {
   size_t commands() const { return requests_.size() - watched_.size(); }
   size_t watched_keys() const { return watched_.size(); }
   bool is_held_by(const ClientPause& pause) const;  // one of its commands is
-  size_t memory_bytes() const { return bytes_ + requests_.size() * sizeof(ClientRequest); }
+  size_t memory_bytes() const;                      // for Buffers
+  size_t allocated_bytes() const {                  // the same with spare capacity
+    return bytes_ + overhead_bytes_ + requests_.capacity() * sizeof(ClientRequest);
+  }
   uint8_t database() const { return is_open() ? database_ : client_.database; }  // of the client's next command
 
   // The commands. They answer through the batch. watch() and exec() may suspend.
@@ -52,6 +55,7 @@ class Transaction {
   ClientRequest* add(const kv::CommandSpec& spec, kv::Args args);
   // These return the error if the command must be refused.
   std::optional<std::string> add_guards(kv::Args keys);
+  std::optional<std::string> add_guards_at_once(kv::Args keys);
   std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec) const;
   std::optional<std::string> refuse_exec();
 
@@ -67,6 +71,7 @@ class Transaction {
   State state_ = State::kNone;
   std::vector<ClientRequest> requests_;
   size_t bytes_ = 0;                                   // of `requests_`, when they are encoded
+  size_t overhead_bytes_ = 0;                          // of their lists of words, and of `watched_`
   std::set<std::pair<uint8_t, std::string>> watched_;  // the database and key of each guard
   bool lacks_guard_ = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
   std::optional<bool> for_all_shards_;                 // of the first request that is not local

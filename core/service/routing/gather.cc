@@ -93,6 +93,9 @@ Result<void> gather_by_key(Replies replies, uint64_t limit, std::string& out) {
     size_t part;
   };
   std::vector<Elements> arrays = TRY(open_all(replies));
+  uint64_t pairs = 0;
+  for (const Elements& array : arrays) pairs += array.left() / 2;
+  protocol::put_array(out, 2 * std::min(pairs, limit));
   std::vector<Head> heads;
   auto later = [](const Head& a, const Head& b) { return a.key != b.key ? a.key > b.key : a.part > b.part; };
   auto push = [&](size_t part) -> Result<void> {
@@ -104,18 +107,14 @@ Result<void> gather_by_key(Replies replies, uint64_t limit, std::string& out) {
     return {};
   };
   for (size_t part = 0; part < arrays.size(); ++part) TRY(push(part));
-  std::string pairs;
-  size_t count = 0;
-  for (; !heads.empty() && count < limit; ++count) {
+  for (size_t count = 0; !heads.empty() && count < limit; ++count) {
     std::pop_heap(heads.begin(), heads.end(), later);
     const Head head = heads.back();
     heads.pop_back();
-    pairs += head.whole;
-    pairs += TRY(arrays[head.part].next()).whole;
+    out += head.whole;
+    out += TRY(arrays[head.part].next()).whole;
     TRY(push(head.part));
   }
-  protocol::put_array(out, count * 2);
-  out += pairs;
   return {};
 }
 

@@ -9,6 +9,7 @@
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/commands/scripting/scripts.h"
+#include "core/kv/metered_glob.h"
 #include "core/kv/scan_options.h"
 #include "core/kv/work.h"
 #include "core/script/shebang.h"
@@ -50,6 +51,7 @@ Result<CompiledLibrary> compile_library(std::string_view code, RunningUnit& unit
   if (!name) return rejected(name.error());
   CompiledLibrary library{*name, script::sha1_hex(code), code};
   std::string error;
+  borrow_for_compilation(code, unit);
   const auto* functions = unit.lua.compile_library(cache_name_of(library.sha), code, error);
   if (functions != nullptr) library.functions = *functions;
   pay_for_compilation(cache_name_of(library.sha), functions != nullptr, unit);
@@ -153,9 +155,12 @@ Result<void> list_libraries(Args args, RunningUnit& unit, std::string& out) {
   pay_for_entries(unit);
   std::vector<StoredLibrary> libraries = all_libraries(unit.scripts.all());
   GlobBudget glob = glob_budget(*unit.table.tuning);
-  std::erase_if(libraries,
-                [&](const StoredLibrary& one) { return !glob_matches(pattern.value_or("*"), one.name, &glob); });
-  unit.table.meter.spend(4 * glob.steps);
+  const bool pays_at_once = unit.rules().full_charges;
+  std::erase_if(libraries, [&](const StoredLibrary& one) {
+    return pays_at_once ? !metered_glob_matches(pattern.value_or("*"), one.name, glob, unit.table.meter)
+                        : !glob_matches(pattern.value_or("*"), one.name, &glob);
+  });
+  if (!pays_at_once) unit.table.meter.spend(kWorkOfGlobStep * glob.steps);
   if (glob.is_spent()) return rejected(kPatternTooSlow);
   std::vector<StoredFunction> functions = all_functions(unit.scripts.all());
   std::ranges::stable_sort(functions, {}, &StoredFunction::library);

@@ -16,6 +16,7 @@ std::string entry_of_library(std::string_view name) { return std::string(kLibrar
 
 std::string entry_of_function(std::string_view name) {
   std::string entry(kFunctionPrefix);
+  entry.reserve(entry.size() + name.size());
   for (const char c : name) entry += to_lower(c);
   return entry;
 }

@@ -34,6 +34,7 @@ script::Dialect dialect_of(const RunningUnit& unit) {
 
 std::optional<script::Traits> compile_script(std::string_view sha, std::string_view source, RunningUnit& unit,
                                              std::string& out) {
+  borrow_for_compilation(source, unit);
   const auto traits = unit.lua.compile(sha, source, out, dialect_of(unit));
   pay_for_compilation(sha, traits.has_value(), unit);
   return traits;
@@ -113,6 +114,13 @@ bool parse_invocation(Args args, script::Invocation& invocation, std::string& ou
     return true;
   }
   return false;
+}
+
+// The bytecode lies outside Lua's heap for a moment, in a string that grows.
+void borrow_for_compilation(std::string_view source, RunningUnit& unit) {
+  constexpr size_t kBytesForSourceByte = 4;
+  if (unit.rules().full_charges)
+    unit.table.meter.borrow(kBytesForSourceByte * std::min<size_t>(source.size(), script::kMaxCompiledBytes));
 }
 
 // Whether a script must be compiled depends on the node's cache. So a unit pays once for each of its scripts, and again

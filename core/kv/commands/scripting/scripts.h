@@ -15,5 +15,7 @@ bool parse_invocation(Args args, script::Invocation& invocation, std::string& ou
 void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& unit);
 void run_script(script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
                 std::string& out);
+// Call before a script or library is compiled, or found in the cache.
+void borrow_for_compilation(std::string_view source, RunningUnit& unit);
 
 }  // namespace mneme::kv

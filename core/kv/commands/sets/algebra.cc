@@ -35,6 +35,8 @@ struct SetOperand {
   }
 };
 
+constexpr uint64_t kBytesOfOperand = 192;  // for the meter
+
 // Infinity times 0, and the sum of both infinities, count as 0.
 double zero_if_nan(double score) { return std::isnan(score) ? 0 : score; }
 
@@ -48,6 +50,8 @@ class Combination {
   bool prepare(Args args, Reading& reading, std::string& out) {
     const std::optional<Args> keys = parse_keys(args, out);
     if (!keys) return false;
+    if (reading.store.rules->full_charges) meter_.reserve(keys->size() * kBytesOfOperand);
+    meter_.check();
     operands_.resize(keys->size());
     std::optional<std::string_view> wrong = parse_options({keys->end(), args.end()});
     // Commands of sorted sets report a wrong type before a wrong option.

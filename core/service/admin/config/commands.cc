@@ -84,23 +84,24 @@ Result<void> change_cluster(Server& server, Client& client, const LiveSettings& 
 }  // namespace
 
 void config_get(Server& server, Client& client, kv::Args args, std::string& out) {
-  std::vector<std::string> patterns(args.begin() + 2, args.end());  // in lower case, like the settings
-  for (std::string& pattern : patterns) std::ranges::transform(pattern, pattern.begin(), to_lower);
   PatternBudget budget(server.local.env.tuning, client.pattern_steps);
-  std::vector<options::Setting> found;
-  for (options::Setting& setting : listed_settings()) {
-    const auto pattern =
-        std::ranges::find_if(patterns, [&](std::string_view wanted) { return budget.matches(wanted, setting.name); });
-    if (pattern == patterns.end()) continue;
-    // As the client wrote it.
-    if (*pattern == setting.name) setting.name = args[2 + static_cast<size_t>(pattern - patterns.begin())];
-    found.push_back(setting);
+  std::vector<options::Setting> settings = listed_settings();
+  std::vector<bool> is_wanted(settings.size());
+  for (const std::string_view word : args.subspan(2)) {
+    std::string pattern(word);  // in lower case, like the settings
+    std::ranges::transform(pattern, pattern.begin(), to_lower);
+    for (size_t at = 0; at < settings.size(); ++at) {
+      if (is_wanted[at] || !budget.matches(pattern, settings[at].name)) continue;
+      is_wanted[at] = true;
+      if (pattern == settings[at].name) settings[at].name = word;  // as the client wrote it
+    }
   }
   if (budget.is_spent()) return protocol::put_error(out, budget.error());
-  protocol::put_map(out, found.size());
-  for (const options::Setting& setting : found) {
-    protocol::put_bulk(out, setting.name);
-    protocol::put_bulk(out, setting.get(server));
+  protocol::put_map(out, static_cast<size_t>(std::ranges::count(is_wanted, true)));
+  for (size_t at = 0; at < settings.size(); ++at) {
+    if (!is_wanted[at]) continue;
+    protocol::put_bulk(out, settings[at].name);
+    protocol::put_bulk(out, settings[at].get(server));
   }
 }
 

@@ -24,6 +24,14 @@ void confirm(const Subscriber& subscriber, Topic topic, std::string_view verb, s
                         topic == Topic::kShardChannel ? count(topic) : count(Topic::kChannel) + count(Topic::kPattern));
 }
 
+// A reply that grows bit by bit takes up to three times its size.
+void reserve_confirmations(kv::Args names, std::string& out) {
+  constexpr size_t kBytesAroundName = 48;
+  size_t bytes = out.size();
+  for (const std::string_view name : names) bytes += name.size() + kBytesAroundName;
+  out.reserve(bytes);
+}
+
 // Appends an error if not.
 bool are_short(Topic topic, kv::Args names, std::string& out) {
   const size_t most = topic == Topic::kPattern ? limits::kMaxChannelPatternBytes : limits::kMaxKeyBytes;
@@ -46,6 +54,7 @@ void subscribe(Server& server, Client& client, kv::Args args, std::string& out) 
     return protocol::put_error(out, fmt::format("OOM the subscriptions of this node would exceed {} bytes",
                                                 std::min<size_t>(server.local.env.tuning.subscription_bytes,
                                                                  server.clients.memory.replies.most_unsent_bytes())));
+  reserve_confirmations(names, out);
   for (const std::string_view name : names) {
     client.subscriber->add(topic, name);
     confirm(*client.subscriber, topic, "subscribe", name, out);
@@ -55,13 +64,17 @@ void subscribe(Server& server, Client& client, kv::Args args, std::string& out) 
 template <Topic topic>
 void unsubscribe(Server& /*server*/, Client& client, kv::Args args, std::string& out) {
   Subscriber& subscriber = *client.subscriber;
-  std::vector<std::string> names(args.begin() + 1, args.end());
-  if (names.empty()) names.assign(subscriber.names(topic).begin(), subscriber.names(topic).end());
-  if (names.empty()) return confirm(subscriber, topic, "unsubscribe", std::nullopt, out);
-  for (const std::string& name : names) {
+  const auto remove = [&](std::string_view name) {
     subscriber.remove(topic, name);
     confirm(subscriber, topic, "unsubscribe", name, out);
+  };
+  if (args.size() > 1) {
+    reserve_confirmations(args.subspan(1), out);
+    std::ranges::for_each(args.subspan(1), remove);
+    return;
   }
+  if (subscriber.names(topic).empty()) confirm(subscriber, topic, "unsubscribe", std::nullopt, out);
+  while (!subscriber.names(topic).empty()) remove(std::string(*subscriber.names(topic).begin()));
 }
 
 template <Topic topic>
@@ -80,6 +93,7 @@ template <Topic topic>
 void count_subscribers(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
   const kv::Args names = args.subspan(2);
   const std::vector<uint64_t> counts = server.notify.channels.pubsub.count_subscribers(topic, names);
+  reserve_confirmations(names, out);
   protocol::put_array(out, 2 * names.size());
   for (size_t i = 0; i < names.size(); ++i) {
     protocol::put_bulk(out, names[i]);
