@@ -73,7 +73,7 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"core/replica",
        {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/wal"}},
       {"core/search",
-       {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/kv", "core/protocol"}},
+       {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/kv", "core/protocol", "core/shard"}},
       {"core/cluster", {"core/base", "core/store", "core/fiber", "core/env", "core/shard"}},
       {"core/transport",
        {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard",
@@ -87,7 +87,8 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
         "core/control"}},
       {"core/node",
        {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/raft", "core/kv", "core/shard",
-        "core/wal", "core/protocol", "core/replica", "core/cluster", "core/transport", "core/control", "core/service"}},
+        "core/wal", "core/protocol", "core/search", "core/replica", "core/cluster", "core/transport", "core/control",
+        "core/service"}},
       {"core/client", {"core/base", "core/store", "core/fiber", "core/env", "core/kv", "core/protocol"}},
       {"core/backup",
        {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/kv", "core/shard", "core/protocol",
@@ -101,10 +102,10 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"sim/guest",
        {"core/base", "core/fiber", "core/env", "core/protocol", "sim/world", "sim/check", "sim/faults", "sim/run"}},
       {"sim/examples", {"core/base", "core/fiber", "core/env", "core/message", "cmd/runtime", "sim/run"}},
-      {"sim/store",
-       {"core/base",   "core/store",  "core/fiber",    "core/env",     "core/storage", "core/raft",    "core/kv",
-        "core/shard",  "core/wal",    "core/protocol", "core/replica", "core/cluster", "core/service", "core/node",
-        "core/client", "core/backup", "core/script",   "sim/world",    "sim/check",    "sim/faults",   "sim/run"}},
+      {"sim/store", {"core/base",    "core/store", "core/fiber",  "core/env",      "core/storage", "core/raft",
+                     "core/kv",      "core/shard", "core/wal",    "core/protocol", "core/replica", "core/cluster",
+                     "core/service", "core/node",  "core/client", "core/backup",   "core/script",  "core/search",
+                     "sim/world",    "sim/check",  "sim/faults",  "sim/run"}},
       {"cmd/input", {"core/base", "core/env"}},
       {"cmd/common", {"core/base", "sim/run", "cmd/input"}},
       {"cmd/heap", {"core/base", "core/store", "cmd/common"}},
@@ -141,7 +142,8 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
 }
 
 TEST_CASE("a folder of sim/store includes only those before it", "[tidy]") {
-  check_layers("sim/store", {"plan", "model", "cluster", "faults", "clients", "oracles", "drills", "scripts", "."});
+  check_layers("sim/store",
+               {"grammar", "plan", "model", "cluster", "faults", "clients", "oracles", "drills", "scripts", "."});
 }
 
 TEST_CASE("a folder of core/kv includes only those before it", "[tidy]") {

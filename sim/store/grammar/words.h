@@ -1,0 +1,82 @@
+// The kinds of words in the descriptions of commands (grammar.h), and the stored data that those words name.
+//
+//   for (const auto& words : commands_for_data(Shape::kSmall)) ...   // send these first
+//   PlainChooser chooser(seed);
+//   expand(description, chooser);                                    // an ordinary command on that data
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/store/grammar/grammar.h"
+
+namespace mneme::sim::grammar {
+
+// What a stored value, or the set of keys under an index, is like.
+enum class Shape : uint8_t {
+  kSmall,  // a few short elements
+  kWide,   // one of them has kLongBytes
+  kMany,   // thousands of short elements
+  kHeavy,  // hundreds of elements of tens of kilobytes
+};
+inline constexpr Shape kShapes[] = {Shape::kSmall, Shape::kWide, Shape::kMany, Shape::kHeavy};
+[[nodiscard]] std::string_view name_of(Shape shape);
+
+// A quarter of it, and of that again, are just below limits that are powers of two.
+inline constexpr size_t kLongBytes = 1'000'000;
+
+struct WordKind {
+  enum class Role : uint8_t {
+    kFixed,   // always one of `plain`
+    kNumber,  // its cost grows up to `extreme`
+    kText,    // may have any length
+    kProse,   // the same, and consists of words
+    kStored,  // names stored data of any shape, but is no key
+    kKey,     // of the type `name`
+    kNewKey,
+  };
+
+  std::string_view name;
+  Role role;
+  // Ordinary words; the first selects most data. In them, # stands for the number of the repetition, % for a number
+  // that no other word has, and ~ for the shape.
+  std::vector<std::string> plain;
+  std::string_view extreme = {};
+
+  bool is_key() const { return role == Role::kKey || role == Role::kNewKey; }
+};
+
+// `name`: such as "score" or "@hash". Null if there is no such kind.
+[[nodiscard]] const WordKind* find_kind(std::string_view name);
+
+// Letters that no compression shortens. `bytes`: at most kLongBytes.
+[[nodiscard]] std::string_view long_text(size_t bytes);
+// Words that all differ.
+[[nodiscard]] std::string long_prose(size_t bytes);
+
+// The commands that make the keys and the index of a shape.
+[[nodiscard]] std::vector<std::vector<std::string>> commands_for_data(Shape shape);
+
+// Draws ordinary commands, with any options, on the small data. The same seed gives the same commands.
+class PlainChooser : public Chooser {
+ public:
+  explicit PlainChooser(uint64_t seed) : state_(seed) {}
+  virtual ~PlainChooser() = default;
+
+  size_t alternative(const Part& choice) override { return below(choice.parts.size()); }
+  size_t repetitions(const Part& /*repeated*/) override { return 1 + below(3); }
+  std::string word(const Part& part, size_t nth) override;
+
+ protected:
+  size_t below(size_t bound);
+  // Fills in `pattern`, which is one of WordKind::plain.
+  std::string fill(const Part& part, std::string_view pattern, size_t nth, Shape shape);
+
+ private:
+  uint64_t state_;
+  size_t unique_numbers_ = 0;  // given out so far
+};
+
+}  // namespace mneme::sim::grammar
