@@ -50,10 +50,6 @@ jobs:
             ~/.cache/mneme-lint
           key: debian-${{ matrix.debian }}-${{ github.run_id }}
           restore-keys: debian-${{ matrix.debian }}-
-      - uses: mamba-org/setup-micromamba@v2
-        if: matrix.part == 'peers'
-        with:
-          init-shell: none
       - run: .ci/nightly "$PART"
         env:
           PART: ${{ matrix.part }}

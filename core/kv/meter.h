@@ -33,6 +33,13 @@
 
 namespace mneme::kv {
 
+// The most that one unit has been charged since an observer cleared these figures. They decide nothing; the audit of
+// greedy requests compares them with what the node has allocated.
+struct LargestCharges {
+  uint64_t unit_bytes = 0;   // against the budget of a unit
+  uint64_t reply_bytes = 0;  // against the bound of a reply, while a command builds it
+};
+
 class Meter {
  public:
   static constexpr uint64_t kNoLimit = UINT64_MAX / 4;  // a sum of a few does not overflow
@@ -160,6 +167,12 @@ class Meter {
   uint64_t total() const { return total_; }
   uint64_t priced() const { return priced_; }
 
+  // `charges` outlives the meter.
+  void report_to(LargestCharges& charges) { charges_ = &charges; }
+  void report_reply(uint64_t bytes) {
+    if (charges_ != nullptr) charges_->reply_bytes = std::max(charges_->reply_bytes, bytes);
+  }
+
   // In a lane: the keys that the current command may have pointers to, so they must not be evicted.
   void pin(uint64_t key_hash) {
     if (terms_.lane != nullptr) pinned_.insert(key_hash);
@@ -176,6 +189,7 @@ class Meter {
   void stop_or_pause();
 
   Terms terms_;
+  LargestCharges* charges_ = nullptr;
   uint64_t total_ = 0;
   uint64_t priced_ = 0;
   uint64_t allowed_work_ = kNoLimit;

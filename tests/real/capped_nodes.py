@@ -154,15 +154,6 @@ class CappedNodes(Cluster):
         require(not any(cached()), f"the nodes do not evict their keys: {cached()}")
         self.ask_each("CONFIG", "SET", "maxmemory", MEMORY)
 
-    def warm(self):
-        """Has the leader read the data, of which it keeps what fits."""
-        connection = self.connect()
-        for name in self.names:
-            keys = costly_commands.keys_of(name)[:{"strings": 8, "sets": 2}.get(name)]
-            for at in range(0, len(keys), 1000):
-                connection.ask_all([["MEMORY", "USAGE", key] for key in keys[at:at + 1000]])
-        connection.close()
-
     def applied(self):
         """Waits until the replicas agree, and returns their index."""
         def agreed():

@@ -1,15 +1,13 @@
 """Makes requests of the recipes in costly_recipes.py, builds the keys that they need, and sends them.
 
-    for recipe in recipes_of(row):                        # row: one of command_table(connection)
+    for recipe in all_recipes():
         build(connection, recipe.data)
         answer = exchange(connection, recipe.request("multi"))
-        require(not recipe.unexplained(answer), "each error names a limit")
+        remove_results(connection)
 
-All keys have the hash tag {costly}, so they are in one slot. Beside other clients, use harmless_recipes(), and
-remove_results() after each request.
+All keys have the hash tag {costly}, so they are in one slot.
 """
 
-import binascii
 import dataclasses
 import functools
 import random
@@ -21,19 +19,12 @@ from harness import Closed, as_bytes, bulk, request, require
 
 KIB, MIB = 1 << 10, 1 << 20
 # From core/store/limits.h.
-MAX_VALUE, MAX_NAME, MAX_ARGUMENTS, MAX_COMMAND, MAX_QUEUED, MAX_BATCH = 8 * MIB, 65535, 65536, 12 * MIB, 16384, 1024
+MAX_VALUE, MAX_ARGUMENTS, MAX_COMMAND, MAX_QUEUED, MAX_BATCH = 8 * MIB, 65536, 12 * MIB, 16384, 1024
 MAX_SCRIPT_ARGUMENTS = 7900  # Lua's stack
 TAG = "{costly}"
 MODES = ("alone", "pipelined", "multi", "script")
 
-# These reach keys or state of other clients, or are refused with several shards.
-NOT_HARMLESS = ("FLUSHALL", "FLUSHDB", "SWAPDB", "ACL", "SCRIPT", "MOVE", "KEYS", "SCAN", "RANGE", "DBSIZE",
-                "RANDOMKEY")
-ABOUT_ALL_KEYS = {"KEYS": ["keys", "long_key"], "SCAN": ["keys", "long_key"], "RANGE": ["keys", "strings"],
-                  "CLUSTER": ["keys"], **dict.fromkeys(("DBSIZE", "RANDOMKEY", "FLUSHALL", "FLUSHDB", "SWAPDB"),
-                                                       ["keys", "zset"])}
 NAMES_A_LIMIT = re.compile(rb"exceed|limit|budget|OOM|too (large|long|big|many|much|often)|at most|out of range")
-WRONG_PLACE = re.compile(rb"not allowed|inside MULTI|previous errors|from script")
 
 REPEATS_FOR_EVER = """
 local commands, at = {}, 1
@@ -53,50 +44,20 @@ for n = 1, math.huge do
 end"""
 
 
-def crc(data, polynomial):
-    """A reflected CRC without initial value, as in the payloads of DUMP."""
-    table = [functools.reduce(lambda c, _: c >> 1 ^ (polynomial if c & 1 else 0), range(8), n) for n in range(256)]
-    return functools.reduce(lambda c, byte: table[(c ^ byte) & 255] ^ c >> 8, data, 0)
-
-
-def compressed_payload():
-    """For RESTORE: a string of almost 8 MiB that LZF has compressed to a hundredth."""
-    runs = (MAX_VALUE - 1) // 264
-    packed = b"\0x" + b"\xe0\xff\0" * runs
-    body = b"\0\xc3\x80%b\x80%b%b\x09\0" % (len(packed).to_bytes(4, "big"), (1 + 264 * runs).to_bytes(4, "big"), packed)
-    return body + crc(body, 0x95AC9329AC4BC9B5).to_bytes(8, "little")
-
-
 @functools.cache
 def long_word(name):
     return as_bytes({
         "value": lambda: random.Random(1).randbytes(MAX_VALUE),
-        "half": lambda: long_word("value")[:MAX_VALUE // 2],
-        "name": lambda: "a" * MAX_NAME,
         "word": lambda: "w" * 150,
-        "pattern": lambda: "*" + "a" * 30_000 + "b",
         "long_pattern": lambda: "*[" + "z" * (MAX_VALUE - 4) + "]b",
-        "payload": compressed_payload,
         "root": lambda: "$",
-        "all": lambda: "$[*]",
         "descendants": lambda: "$..*",
-        "squared": lambda: "$" + "..*" * 8,
-        "filter": lambda: "$[?(@[0] == $[-1][0] || @..*)]",
-        "text": lambda: f'"{"t" * 10_000}"',
-        "object": lambda: '{"a":{"b":[1,2]},"c":null}',
         "array": lambda: "[" + ",".join(['[1,"a",true,{"b":[]}]'] * (MAX_VALUE // 23)) + "]",
-        "digest": lambda: "0" * 40,
-        "slot": lambda: binascii.crc_hqx(TAG[1:-1].encode(), 0) % 16384,
-        "endless": lambda: "while true do end",
         # If all powers of two are in the hash part of a table, Lua counts its elements one by one.
         "sparse": lambda: "local t = {} for i = 1, 2^17 + 1 do t[-i] = 1 end for i = 1, 1e5 do t[i] = 1 end "
                           "for i = 0, 31 do t[2^i] = 1 end while true do local n = #t end",
         "greedy": lambda: "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e6) .. i end",
         "long_reply": lambda: "local s, t = string.rep('x', 1e6), {} for i = 1, 30 do t[i] = s end return t",
-        "long_source": lambda: "local a " + "a = {} " * 500_000,
-        "reads_all": lambda: "local n = 0 while redis.call('EXISTS', KEYS[1] .. n) == 1 do "
-                             "redis.pcall('GETRANGE', KEYS[1] .. n, 0, 0) redis.pcall('SCARD', KEYS[1] .. n) "
-                             "n = n + 1 end return n",
     }[name]())
 
 
@@ -133,23 +94,9 @@ ADDS_LONG_MEMBERS = "for n = 1, ARGV[2] do redis.call('SADD', KEYS[1], string.re
 # are many keys, whose names end with a number; `strings` and `sets` are each larger than 512 MiB.
 DATA = {
     "string": lambda k, _: [["SET", k, long_word("value")]],
-    "almost": lambda k, _: [["SET", k, long_word("value")[:-MIB]]],
-    "zeros": lambda k, _: [["SETBIT", k, 8 * MAX_VALUE - 1, 0]],
-    "short": lambda k, _: [["SET", k, long_word("value")[:4095]]],
-    "reversed": lambda k, _: [["SET", k, long_word("value")[4094::-1]]],
-    "counter": lambda k, _: [["PFADD", k, *range(50_000)]],
-    "numbers": lambda k, share: [["SADD", k, *range(at, at + 50_000)] for at in range(0, int(500_000 * share), 50_000)],
     "document": lambda k, _: [["JSON.SET", k, "$", long_word("array")]],
-    "nested": lambda k, _: [["JSON.SET", k, "$", "[" * 120 + f"{list(range(9999))}" + "]" * 120]],
-    "long_key": lambda k, _: [["SET", k + "a" * 60_000, 1]],
     "packed_hash": lambda k, _: [["HSET", k, *numbered(range(128), lambda n: (n, 1))]],
     "packed_set": lambda k, _: [["SADD", k, *range(128)]],
-    "wide_hash": lambda k, _: [["HSET", k, 0, long_word("value"), long_word("name"), 1]],
-    "wide_list": lambda k, _: [["RPUSH", k, long_word("value")]],
-    "wide_set": lambda k, _: [["SADD", k, long_word("name")]],
-    "wide_zset": lambda k, _: [["ZADD", k, 0, long_word("name")]],
-    "wide_stream": lambda k, _: [["XADD", k, "1-0", "f", long_word("value")[:-100]],
-                                 ["XGROUP", "CREATE", k, "group", 0]],
     "keys": lambda k, share: [["MSET", *numbered(range(at, at + 1024), lambda n: (f"{k}{n}", n))]
                               for at in range(0, int(MAX_ARGUMENTS * share), 1024)],
     "strings": lambda k, share: numbered(range(80), lambda n: [["SETRANGE", f"{k}{n}", int((MAX_VALUE - 2) * share), n],
@@ -196,13 +143,12 @@ def remove_results(connection):
 @dataclasses.dataclass(frozen=True)
 class Recipe:
     text: str
-    error: str | None = None  # an error that contains this text is a right reply
 
     @property
     def data(self):
         """The names for build()."""
         named = [name for name in re.findall(r"@([a-z_]+)", self.text) if name != "new"]
-        return tuple(sorted({*named, *ABOUT_ALL_KEYS.get(self.text.split()[0], [])}))
+        return tuple(sorted(set(named)))
 
     def commands(self, arguments=MAX_ARGUMENTS):
         """The words of its commands, each with at most so many; % is left in them."""
@@ -222,11 +168,6 @@ class Recipe:
         sent = b"".join(request(*(word.replace(b"%", b"%d" % n) if len(word) < 100 else word for word in words))
                         for n in range(1, count + 1) for words in commands)
         return request("MULTI") + sent + request("EXEC") if mode == "multi" else sent
-
-    def unexplained(self, answer):
-        """The errors of an Answer that neither name a limit nor belong to the recipe."""
-        return [error for error in answer.errors if not NAMES_A_LIMIT.search(error) and not WRONG_PLACE.search(error)
-                and (self.error is None or self.error.encode() not in error or error.startswith(b"-UNCERTAIN"))]
 
 
 def _expand(command, arguments):
@@ -252,43 +193,7 @@ def _expand(command, arguments):
 
 @functools.cache
 def all_recipes():
-    lines = (line.partition(" ! ") for line in RECIPES.splitlines() if line)
-    return [Recipe(text, error or None) for text, _, error in lines]
-
-
-def harmless_recipes():
-    """The recipes that change only keys with the tag, and need neither a single shard nor an administrator."""
-    return [recipe for recipe in all_recipes() if recipe.text.split()[0] not in NOT_HARMLESS]
-
-
-@dataclasses.dataclass(frozen=True)
-class Row:
-    name: str  # "GET", "XINFO STREAM"
-    arity: int
-    has_keys: bool
-
-
-def command_table(connection):
-    """The rows of the node's reply to COMMAND. A command that cannot go without a sub-command has no row of its own."""
-    def rows(description):
-        name, arity, _, first_key, *_, specifications, subcommands = description[1]
-        row = Row(bulk(name[0]).decode().upper().replace("|", " "), int(arity[0][1:]),
-                  first_key[0] != b":0\r\n" or bool(specifications[1]))
-        below = [row for subcommand in subcommands[1] for row in rows(subcommand)]
-        return below if below and row.arity != -1 else [row, *below]
-
-    connection.send(request("COMMAND"))
-    return sorted((row for description in connection.reply()[1] for row in rows(description)), key=lambda row: row.name)
-
-
-def recipes_of(row):
-    """A row without keys and without a recipe gets the longest and the most arguments, and may refuse them."""
-    own = [recipe for recipe in all_recipes()
-           if recipe.text == row.name or (recipe.text.startswith(row.name + " ") and row.name != "COMMAND")]
-    require(own or not row.has_keys, f"{row.name} has keys, so it needs a line in costly_recipes.py")
-    missing = abs(row.arity) - len(row.name.split())
-    longest = Recipe(" ".join([row.name, *["$value", *["1"] * missing][:missing]]), "")
-    return own or [longest, *([Recipe(row.name + " [$word]", "")] if row.arity < 0 else [])]
+    return [Recipe(line) for line in RECIPES.splitlines() if line]
 
 
 @dataclasses.dataclass

@@ -40,7 +40,7 @@ class CostlyClient(threading.Thread):
 
     def run(self):
         while not self.over.wait(0.1):
-            recipe = self._random.choice(costly_commands.harmless_recipes())
+            recipe = self._random.choice(costly_commands.all_recipes())
             try:
                 connection = self._random.choice(self._nodes).connect(PATIENCE)
                 with connection.socket:

@@ -13,6 +13,7 @@ std::optional<Effects> ScriptReader::run(const Call& call, ScriptTable& scripts,
   const Tuning& tuning = resources_.cache->tuning();
   if (!empty_table_) {
     empty_table_ = std::make_unique<Table>(std::make_shared<Cache>(tuning));
+    empty_table_->meter.report_to(resources_.cache->largest_charges);
     empty_table_->is_private = true;
     empty_table_->rules = &kNewestRules;
   }

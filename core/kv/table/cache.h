@@ -16,6 +16,7 @@
 #include <memory>
 
 #include "core/base/chance.h"
+#include "core/kv/meter.h"
 #include "core/kv/pages/heap.h"
 #include "core/kv/shared_sources.h"
 #include "core/kv/spaces.h"
@@ -83,6 +84,7 @@ class Cache {
   SharedSources script_sources;
   AccessTimes access_times;  // not in bytes()
   Longest longest;           // of all tables
+  LargestCharges largest_charges;
 
   uint64_t new_lineage() { return ++lineages_; }  // see Runs::lineage()
 
