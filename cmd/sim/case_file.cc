@@ -36,7 +36,7 @@ constexpr FormerOption kFormerOptions[] = {
     {"hunts", ""},
     {"loan_units", "shared_units"},
     {"meta_hunts", ""},
-    {"previous_release", "previous_release", 1},
+    {"previous_release", "previous_release", 2},
     {"related", ""},
 };
 

@@ -2,7 +2,8 @@
 
 usage: cluster_password.py MNEME [--old BINARY]
 
-BINARY is the last release. Without it, `mneme node --cluster-version` plays that release.
+BINARY is a release of cluster version 5, in which each node has its own password. Without it,
+`mneme node --cluster-version` plays that release.
 """
 
 import threading
@@ -137,7 +138,7 @@ def upgraded(binary, old, passwords):
     cluster = Cluster(binary)
     for node, password in zip(cluster.nodes, passwords):
         node.command[0] = old or binary
-        restart(node, password, *([] if old else ["--cluster-version", str(CLUSTER_VERSION - 1)]))
+        restart(node, password, *([] if old else ["--cluster-version", "5"]))
     counters = [Counter(node, password) for node, password in zip(cluster.nodes, passwords)]
     for node, password in zip(cluster.nodes, passwords):
         for counter in counters:

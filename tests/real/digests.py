@@ -183,7 +183,8 @@ def leader_waits_for_a_majority_and_stays_out_after_a_crash(binary):
 
 
 def upgrade_has_only_the_alert(binary):
-    cluster = new_cluster(binary, "--cluster-version", "5").start(5)
+    old_version = harness.CLUSTER_VERSION - 1
+    cluster = new_cluster(binary, "--cluster-version", str(old_version)).start(old_version)
     first, _, odd = cluster.nodes
     make_odd(first, odd)
     save(odd)

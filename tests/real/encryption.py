@@ -157,7 +157,7 @@ def old_nodes_are_accepted_until_version_6(binary):
     for node in nodes:
         write_at_once(node, "SET", "key", value)
         wait_until(lambda: node.info().get("cluster_version") == "5", 60, "the cluster has version 5")
-        require(answer_to_old_node(node.port) is None, "the way back to the previous release is open")
+        require(answer_to_old_node(node.port) is None, "the way back to version 5 is open")
     require_unreadable(proxies, {"a value": value})
     for node in nodes:
         node.kill()

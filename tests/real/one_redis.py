@@ -121,7 +121,7 @@ def grows(binary, flags, replicas):
 
 
 def upgraded_cluster_stays(binary):
-    """--cluster-version plays the last release, whose default was 16 shards."""
+    """--cluster-version plays release bb8e799, whose default was 16 shards."""
     cluster = Cluster(binary, shards=16, flags=["--cluster-version", "5"]).start(5)
     cluster.terminate()
     for node in cluster.nodes:

@@ -1,10 +1,12 @@
 """Upgrades a cluster node by node while the simulator's clients work, takes the upgrade back, and then completes it.
 
-usage: upgrade.py MNEME [--old BINARY]
+usage: upgrade.py MNEME [--from VERSION] [--old BINARY]
 
-BINARY is a release of the previous cluster version. Without it, `mneme node --cluster-version` plays that release.
+The cluster begins with VERSION, by default the previous cluster version. BINARY is a release of that version. Without
+it, `mneme node --cluster-version` plays that release.
 """
 
+import argparse
 import collections
 from pathlib import Path
 
@@ -14,8 +16,7 @@ from workloads import PATIENCE, Clients, program_beside
 
 CONFIGURATION = 78
 SECONDS = 230
-OLD_VERSION = CLUSTER_VERSION - 1
-HOLD = ["--cluster-version", str(OLD_VERSION)]
+VERSION_WITH_DOCUMENTS = 6
 # Stores what scripts can see of the release, so the replicas' digests differ unless all releases show the same.
 INQUISITIVE_SCRIPT = """
 local seen = {redis.pcall('DUMP', KEYS[1]), redis.pcall('RESTORE'), redis.pcall('ACL', 'LIST'), redis.pcall('ROLE'),
@@ -23,7 +24,18 @@ local seen = {redis.pcall('DUMP', KEYS[1]), redis.pcall('RESTORE'), redis.pcall(
               redis.call('TIME'), redis.call('PUBLISH', 'news', 'x'), redis.pcall('MNEME.CENSUS')}
 for name in pairs(redis) do seen[#seen + 1] = name end
 return redis.call('RPUSH', KEYS[1], redis.sha1hex(cjson.encode(seen)))"""
-COUNT_LISTENERS = ["EVAL", "return redis.call('PUBLISH', 'news', 'x')", 0]  # 0 before version 4
+COUNT_LISTENERS = ["EVAL", "return redis.call('PUBLISH', 'news', 'x')", 0]
+# Version 6 deletes both elements, and version 7 neither.
+FILTERING_SCRIPT = """
+redis.call('JSON.SET', KEYS[1], '$', '{"notes":[{"tags":["keep","new"]}],"names":["a"]}')
+redis.pcall('JSON.DEL', KEYS[1], '$.notes[?(@.tags[*]!="keep")]')
+redis.pcall('JSON.DEL', KEYS[1], '$.names[?(@ =~ "(?P<n>a)")]')
+return redis.call('JSON.GET', KEYS[1])"""
+COUNT_DOCUMENTS = """
+local count = #redis.call('SCAN', 0, 'COUNT', 100000, 'MATCH', 'book:*', 'TYPE', 'ReJSON-RL')[2]
+redis.call('RPUSH', KEYS[1], count)
+return count"""
+BOOKS = 9
 
 # Adds to some large values, and returns 1 if they are whole.
 LARGE_VALUES = """
@@ -61,8 +73,33 @@ def listen(node):
     return connection
 
 
+def add_books(node):
+    reply = ask(node, "FT.CREATE", "books", "ON", "JSON", "PREFIX", 1, "book:", "SCHEMA",
+                "$.title", "AS", "title", "TEXT", "$.n", "AS", "n", "NUMERIC")
+    require(reply == b"+OK\r\n", f"the index is created: {reply}")
+    for n in range(BOOKS):
+        ask(node, "JSON.SET", f"book:{n}", "$", f'{{"title":"running foxes","n":{n}}}')
+
+
+def search_books(node):
+    reply = ask(node, "FT.SEARCH", "books", "fox", "SORTBY", "n", "LIMIT", 4, 1, "RETURN", 1, "n")
+    require(reply == b"*3\r\n:%d\r\n$6\r\nbook:4\r\n*2\r\n$1\r\nn\r\n$1\r\n4\r\n" % BOOKS,
+            f"node {node.id} answers the search with {reply}")
+
+
+def use_documents_of_version_6(node):
+    search_books(node)
+    reply = ask(node, "EVAL", FILTERING_SCRIPT, 1, "filtered")
+    require(harness.bulk(reply) == b'{"notes":[],"names":[]}',
+            f"filters through node {node.id} have the old version: {reply}")
+    # Over several shards a script runs once, outside the log, so its count depends on the releases that answer.
+    reply = ask(node, "EVAL", COUNT_DOCUMENTS, 1, "counts")
+    require(reply.startswith(b":"), f"node {node.id} answers the script that scans with {reply}")
+
+
 class Upgrade:
-    def __init__(self, binary, old):
+    def __init__(self, binary, old, old_version):
+        self.old_version = old_version
         directory = harness.temporary_directory()
         self.binary = binary
         self.cluster = Cluster(binary, directory, shards=3, flags=["--segment", "2", "--checkpoint", "1"])
@@ -70,10 +107,11 @@ class Upgrade:
         self.arguments = {node: node.command[1:] for node in self.nodes}
         for node in self.nodes:
             self.install(node, old)
-        self.cluster.start(OLD_VERSION)
+        self.cluster.start(old_version)
         addresses = [f"127.0.0.1:{node.port}" for node in self.nodes]
-        flags = ["--no-loans"] if OLD_VERSION < 4 else []
-        self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses, flags)
+        if old_version >= VERSION_WITH_DOCUMENTS:
+            add_books(self.nodes[0])
+        self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses, [])
 
     def install(self, node, release):
         node.command = [release.binary, *self.arguments[node], *release.flags]
@@ -88,16 +126,16 @@ class Upgrade:
         node.started(PATIENCE)
 
     def require_old_version(self):
-        self.cluster.wait_for_version(OLD_VERSION)  # a node may start with an older copy of the shard map
+        self.cluster.wait_for_version(self.old_version)  # a node may start with an older copy of the shard map
         for node in self.nodes:
-            require(int(node.info()["cluster_version"]) <= OLD_VERSION, f"the version has risen at node {node.id}")
+            require(int(node.info()["cluster_version"]) <= self.old_version, f"the version has risen at node {node.id}")
             listener = listen(node)
             reply = ask(node, "EVAL", INQUISITIVE_SCRIPT, 1, "seen")
             require(reply.startswith(b":"), f"node {node.id} answers the script with {reply}")
             Connection(node.port, PATIENCE).ask_all([["EVAL", INQUISITIVE_SCRIPT, 1, "seen"]] * 3)  # in one entry
-            require(ask(node, *COUNT_LISTENERS) == b":0\r\n" or OLD_VERSION >= 4,
-                    f"scripts through node {node.id} have the new version")
             listener.close()
+            if self.old_version >= VERSION_WITH_DOCUMENTS:
+                use_documents_of_version_6(node)
         grow_large_values(self.nodes[0])
         ask(self.nodes[0], "SET", "{seen}large", bytes(1 << 20))  # so each release takes checkpoints
 
@@ -130,10 +168,13 @@ class Upgrade:
 
 
 def test(binary, arguments):
-    require(arguments[:-1] == ["--old"] or not arguments, "usage: upgrade.py MNEME [--old BINARY]")
-    new, held = Release(binary, []), Release(binary, HOLD)
-    old = Release(arguments[1], []) if arguments else held
-    upgrade = Upgrade(binary, old)
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--from", dest="version", type=int, default=CLUSTER_VERSION - 1)
+    parser.add_argument("--old")
+    flags = parser.parse_args(arguments)
+    new, held = Release(binary, []), Release(binary, ["--cluster-version", str(flags.version)])
+    old = Release(flags.old, []) if flags.old else held
+    upgrade = Upgrade(binary, old, flags.version)
     *others, last = upgrade.nodes
     steps = [("the new release, held at the old version", upgrade.nodes, held)] if old != held else []
     steps += [("the new release on all nodes but one", others, new), ("the way back", upgrade.nodes, old),
@@ -144,7 +185,7 @@ def test(binary, arguments):
             upgrade.restart(node, release)
             upgrade.require_old_version()
     status = upgrade.status()
-    require((status["cluster_version"], status["nodes"][0]["supported_version"]) == (OLD_VERSION, CLUSTER_VERSION),
+    require((status["cluster_version"], status["nodes"][0]["supported_version"]) == (flags.version, CLUSTER_VERSION),
             f"the status shows both versions: {status}")
 
     print("the last node", flush=True)
@@ -152,8 +193,14 @@ def test(binary, arguments):
     upgrade.cluster.wait_for_version()
     require(ask(last, "ACL", "SETUSER", "upgraded") == b"+OK\r\n", "the shard map takes a user after the upgrade")
     listener = listen(last)
-    wait_until(lambda: ask(last, *COUNT_LISTENERS) == b":1\r\n", PATIENCE, "scripts have the new version")
+    wait_until(lambda: ask(last, *COUNT_LISTENERS) == b":1\r\n", PATIENCE, "scripts count the subscribers")
     listener.close()
+    if flags.version < VERSION_WITH_DOCUMENTS:
+        add_books(last)
+    wait_until(lambda: ask(last, "EVAL", COUNT_DOCUMENTS, 1, "counts") == b":%d\r\n" % BOOKS, PATIENCE,
+               "scripts have the new version")
+    for node in upgrade.nodes:
+        search_books(node)
     wait_until(lambda: b"upgraded" in Path(last.data, "map").read_bytes(), PATIENCE, "the node has saved the user")
     grow_large_values(last)
     upgrade.require_refusal(last, old)

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "sim/store/plan/founders.h"
+
 namespace mneme::sim {
 
 namespace {
@@ -41,8 +43,8 @@ void KvCluster::make_config(uint32_t n) {
   const uint32_t founders = nodes_.founders();
   node::Config& config = servers_[n - 1].config;
   config.listen = nodes_.address(n);
-  if (n <= founders) servers_[n - 1].installed_version -= static_cast<uint32_t>(options_[KvOption::previous_release]);
-  if (options_[KvOption::old_entries] != 0) servers_[n - 1].installed_version = kLeastPeerClusterVersion;
+  if (n <= founders || options_[KvOption::old_entries] != 0)
+    servers_[n - 1].installed_version = rules_of_founders(options_).version;
   config.id = NodeId();
   if (n <= founders && options_[KvOption::discovery] != 0 && founders > 1 && !external_node) {
     config.advertise = config.listen;

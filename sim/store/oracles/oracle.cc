@@ -88,7 +88,7 @@ void KvOracle::setting_aside(NodeId node, GroupId group) {
   if (differed == logs_.differed.end() || (!differed->second.contains(node) && differed->second.size() < 2))
     violate(group, "false alarm",
             fmt::format("n{} sets its replica of group {} aside, although no majority differs from it", node, group));
-  if (!shape_.map().rules().digest_repair)
+  if (!shape_.map().rules().is_newest())
     violate(group, "false alarm", fmt::format("n{} sets its replica of group {} aside during an upgrade", node, group));
 }
 

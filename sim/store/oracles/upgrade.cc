@@ -1,13 +1,14 @@
-// Judges a rolling upgrade (property "upgrade"): the founders begin as nodes of the previous release, and the fault
+// Judges a rolling upgrade (property "upgrade"): the founders begin as nodes of an earlier release, and the fault
 // `upgrades` restarts them with this one.
 //
-//   - The shard map gets the new cluster version only when none of its nodes plays the previous release.
+//   - The shard map gets a cluster version only when none of its nodes plays a release without that version.
 //   - Until then, no log has an entry that needs the new version, and each new command gets an error reply.
 //
 // So no old node applies a new command. That the version does rise in the end is part of audit/rest.cc.
 
 #include "sim/store/clients/resp_connection.h"
 #include "sim/store/oracles/parts.h"
+#include "sim/store/plan/founders.h"
 
 namespace mneme::sim {
 
@@ -35,9 +36,15 @@ class KvUpgrade final : public RunPart {
   }
 
  private:
-  // Through all nodes in turn. The command ends an import that does not exist, so it changes nothing.
+  // A command that changes nothing, and needs the version after that of the founders.
+  Words new_command() const {
+    if (!rules_of_founders(options_).imports_exclude_writers) return {"MNEME.IMPORT", "END", "1"};  // there is none
+    return {"JSON.GET", "absent document", R"($[?(@.tags[*]!="keep")])"};
+  }
+
+  // Through all nodes in turn.
   Result<void> try_new_commands(Env& env) const {
-    const Words command{"MNEME.IMPORT", "END", "1"};
+    const Words command = new_command();
     for (uint32_t nth = 0;; ++nth) {
       sleep_for(env, 100ms);
       const uint32_t n = 1 + nth % nodes_.size();

@@ -1,7 +1,7 @@
 // Reads the traffic between nodes as an eavesdropper does (property "encryption").
 //
 // Pings, Raft messages and batches all have numbers of 64 bits with small values, so readable frames soon show a run of
-// zero bytes, and encrypted ones practically never do. Only connections with a node of the previous release may be
+// zero bytes, and encrypted ones practically never do. Only connections with a node of cluster version 5 may be
 // readable. The check causes no events, so it does not change a run.
 
 #include "core/protocol/handshake.h"

@@ -53,7 +53,7 @@ TEST_CASE("the cluster version rises with the last upgraded node, and an older r
 }
 
 TEST_CASE("a new cluster has the version of its founders from its first moment", "[node]") {
-  const uint32_t of_third = GENERATE(kLeastPeerClusterVersion, kClusterVersion);
+  const uint32_t of_third = GENERATE(range(kLeastPeerClusterVersion, kClusterVersion + 1));
   Cluster cluster([&](Config& config) {
     if (config.id == NodeId(3)) config.cluster_version = of_third;
   });
@@ -64,7 +64,7 @@ TEST_CASE("a new cluster has the version of its founders from its first moment",
   });
 }
 
-TEST_CASE("a node ends if a peer agrees only to an older version than the last release's", "[node]") {
+TEST_CASE("a node ends if a peer agrees only to a version that is too old", "[node]") {
   Cluster cluster([](Config& config) {
     if (config.id == NodeId(3)) config.cluster_version = kLeastPeerClusterVersion - 1;
   });

@@ -141,7 +141,9 @@ class KeysOfClient {
   Result<void> count_by_info(const Turn& turn) {
     constexpr std::string_view kField = "db0:keys=";
     const std::string info = TRY(ask_next_node(turn, {"INFO", "consensus", "keyspace"})).text;
-    if (!info.contains(fmt::format("\ncluster_version:{}\r", kClusterVersion))) return {};
+    std::string_view version = info;
+    take_until(version, "\ncluster_version:");
+    if (!rules_of(static_cast<uint32_t>(leading_number(version))).database_counts) return {};
     const size_t at = info.find(kField);
     const uint64_t counted = at == std::string::npos ? 0 : leading_number(info.substr(at + kField.size()));
     if (std::cmp_greater_equal(counted, count_of(Exists::kYes))) return {};

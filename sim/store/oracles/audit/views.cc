@@ -3,6 +3,7 @@
 
 #include "sim/store/model/words.h"
 #include "sim/store/oracles/audit/audit.h"
+#include "sim/store/plan/founders.h"
 
 namespace mneme::sim {
 
@@ -138,11 +139,11 @@ struct ViewAudit : ClusterView {
         map_.nodes(), [](const auto& node) { return node.second.state != shard::NodeState::kRemoved; });
     std::string lines = operator_view(map_, self) + users_view(map_);
     if (std::ssize(cluster_.serving()) == members) lines += replication_view(map_);
-    // An upgraded cluster keeps what it showed, which depends on when its nodes have joined.
+    // A cluster that was founded without settings keeps what it showed, which depends on when its nodes have joined.
     const bool is_standalone =
         cluster_.config(n).appear.empty() &&
-        (options_[KvOption::previous_release] == 0 ? options_[KvOption::shards] == 1
-                                                   : map_.settings().appearance == shard::Appearance::kStandalone);
+        (rules_of_founders(options_).cluster_settings ? options_[KvOption::shards] == 1
+                                                      : map_.settings().appearance == shard::Appearance::kStandalone);
     auto played = player.play(transcript_of(lines + client_view(map_, self, is_standalone)), n);
     if (!played && player.common_map() != version) played.error().code = ErrorCode::kUnavailable;
     return error_of(played);
