@@ -163,9 +163,18 @@ def a_counting_loop_gets_a_remedy(mneme, folder):
         require(done.returncode == USAGE and "yield_at" in done.stderr, f"{wrong} is refused", done)
 
 
+def mneme_needs_no_folder_of_its_compiler(mneme, folder):
+    lines, done = output_of(mneme, scenario(folder, "LD_TRACE_LOADED_OBJECTS=1 mneme; sleep 100"))
+    paths = [line.split(" => ")[1] for line in lines if "libstdc++.so.6 => " in line]
+    is_brought = (mneme.parent / "lib/mneme").exists()
+    require(paths and all(path.startswith("/run/" if is_brought else ("/lib", "/usr/lib")) for path in paths),
+            "the guest has the C++ runtime that Mneme has", done)
+
+
 with tempfile.TemporaryDirectory() as temporary:
     for test in (skip_if_forbidden, unknown_calls_are_listed, waits_follow_the_wall_clock, stops_send_sigterm,
                  process_ids_change, random_device_follows_the_seed, compiled_code_may_spin,
                  a_counting_loop_gets_a_remedy, address_sanitizer_can_exit, names_have_digits_and_hyphens,
-                 var_pipes_and_attributes_are_as_on_linux, an_idle_poll_makes_few_calls, a_loop_can_measure_itself):
+                 var_pipes_and_attributes_are_as_on_linux, an_idle_poll_makes_few_calls, a_loop_can_measure_itself,
+                 mneme_needs_no_folder_of_its_compiler):
         test(pathlib.Path(sys.argv[1]).resolve(), temporary)

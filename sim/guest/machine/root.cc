@@ -77,9 +77,10 @@ std::vector<Tree> trees_of_host(const Command& command) {
     // The file is out of reach if a build has just replaced it.
     if (const fs::path own = fs::read_symlink("/proc/self/exe", ignored); fs::exists(own, ignored)) {
       add("/run/bin/mneme", own);
-      // The program of a release's archive loads its libraries from ../lib/mneme.
-      if (const fs::path libraries = own.parent_path().parent_path() / "lib/mneme"; fs::exists(libraries, ignored))
-        add("/run/lib/mneme", libraries);
+      // The program's own libraries: in its build folder, and if it is installed (cmd/cmake/runtime.cmake).
+      for (const char* libraries : {"lib/mneme", "../lib/mneme"})
+        if (fs::exists(own.parent_path() / libraries, ignored))
+          add((fs::path("/run/bin") / libraries).lexically_normal(), own.parent_path() / libraries);
     }
   }
   for (const std::string& path : command.mounts) add(path, path);
