@@ -267,7 +267,7 @@ find_package(OpenSSL 3.0 REQUIRED)                    # TLS, and the proofs and 
 find_library(URING uring REQUIRED)                    # see above
 find_library(LZ4 lz4 REQUIRED)                        # compresses the blocks of sorted files
 find_library(LZF lzf REQUIRED)                        # decompresses the strings in payloads of RESTORE
-find_library(RE2 re2 REQUIRED)                        # regular expressions in JSONPath
+find_library(RE2 re2 REQUIRED)                        # regular expressions in JSONPath, before cluster version 7
 find_path(RAPIDJSON_INCLUDE rapidjson/reader.h REQUIRED)  # parses JSON documents
 find_library(ROARING roaring REQUIRED)                # search: sets of keys,
 find_library(STEMMER stemmer REQUIRED)                # stems,
@@ -290,12 +290,15 @@ include(core/script/lua.cmake)
 mneme_library(mneme_kv core/kv DEPENDS mneme_script mneme_shard mneme_storage ${LZF} ${RE2})
 mneme_group(mneme_kv machine .)
 mneme_group(mneme_kv commands "/(acl|commands|transactions)/")
-mneme_group(mneme_kv json /json/ -O2)
+mneme_group(mneme_kv json "/json/|/old_patterns" -O2)
 mneme_group(mneme_kv upkeep /upkeep/ -O2)
 # A fused multiply-add rounds once, so replicas on different processors would compute different distances.
 set_source_files_properties(core/kv/commands/geo/sphere.cc PROPERTIES
   COMPILE_OPTIONS -ffp-contract=off SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 mneme_library(mneme_search core/search OPTIMISE -O2 DEPENDS mneme_kv mneme_env ${ROARING} ${STEMMER} ${UTF8PROC} ${HIGHWAY})
+mneme_group(mneme_search feeding .)
+mneme_group(mneme_search index /index/)
+mneme_group(mneme_search query /query/)
 # The headers of these libraries define macros and functions that other files must not meet.
 set_source_files_properties(core/search/index/distance.cc core/search/index/graph.cc core/search/index/ids.cc PROPERTIES
   SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
@@ -312,7 +315,9 @@ mneme_group(mneme_service upkeep /upkeep/ -O2)
 mneme_library(mneme_node core/node OPTIMISE -O1 DEPENDS mneme_service)
 mneme_library(mneme_client core/client OPTIMISE -O2 DEPENDS mneme_env mneme_kv mneme_protocol)
 mneme_library(mneme_backup core/backup OPTIMISE -O2 DEPENDS mneme_client)
-mneme_library(mneme_scenarios sim/store OPTIMISE -O2 DEPENDS mneme_run mneme_node mneme_client mneme_backup)
+mneme_library(mneme_grammar sim/store/grammar OPTIMISE -O1 DEPENDS mneme_kv)
+mneme_library(mneme_scenarios sim/store WITHOUT "grammar/[a-z_]+" OPTIMISE -O2
+              DEPENDS mneme_run mneme_node mneme_client mneme_backup)
 mneme_group(mneme_scenarios drills . -O1)
 mneme_group(mneme_scenarios clients /clients/ -O1)
 mneme_group(mneme_scenarios model "/(plan|model|cluster)/")
@@ -401,7 +406,8 @@ target_link_options(mneme PRIVATE -Wl,--wrap=mmap,--wrap=munmap,--wrap=madvise)
 mneme_command_code(mneme)
 mneme_command_code(mneme_guest_readers)
 add_dependencies(mneme mneme_runtime)  # so that the package can be installed after script/build
-install(TARGETS mneme COMPONENT store)
+include(cmd/cmake/runtime.cmake)
+mneme_install_program(mneme store)
 foreach(target mneme mneme_service)
   target_compile_definitions(${target} PRIVATE MNEME_VERSION="${PROJECT_VERSION}")
 endforeach()
