@@ -57,6 +57,8 @@ struct Answer {
   Result<void> answer_in_time(kv::Args args, kv::Listing& snapshot, std::string& out) const;
   Result<void> answer(kv::Args args, const IndexAt& at, std::string& out) const;
   std::unexpected<Error> absence() const {
+    if (index->share.is_ready() && !index->share.is_discarded())
+      return kv::rejected(fmt::format("{}; it must first take in the latest writes, which are large", kStillBuilding));
     return kv::rejected(absence_of(*index->share.claim, host, index->built_keys(), keys));
   }
 
@@ -120,7 +122,7 @@ Result<void> Answer::answer_in_time(kv::Args args, kv::Listing& snapshot, std::s
   SearchQueue::Stop stop = SearchQueue::Stop::kLate;
   try {
     size_t bytes = kBytesOfRun;
-    for (const std::string_view word : args) bytes += sizeof(std::string) + sizeof word + word.size();
+    for (const std::string_view word : args) bytes += sizeof(std::string) + sizeof(std::string_view) + word.size();
     const WorkingMemory::Block of_request(run.memory, bytes);
     return answer(args, {index->index, *step->view, {snapshot, run.memory, host.longest.entry}}, out);
   } catch (const SearchQueue::Stop& reason) {

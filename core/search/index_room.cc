@@ -82,9 +82,7 @@ size_t IndexRoom::make_room(Share& share) {
   const Instant deadline = env_.clock.now() + longest_wait_;
   while (!share.is_discarded_) {
     if (bytes_ <= limit) return std::max<size_t>(limit, 1);
-    if (const size_t garbage = garbage_bytes(); garbage == 0) {
-      free_some();
-    } else if (env_.clock.now() < deadline) {
+    if (const size_t garbage = garbage_bytes(); garbage > 0 && env_.clock.now() < deadline) {
       freed_.wait_until(env_.clock.timers(), deadline,
                         [&] { return bytes_ <= limit || share.is_discarded_ || garbage_bytes() == 0; });
     } else if (bytes_ <= limit + garbage) {
@@ -138,7 +136,7 @@ void IndexRoom::give_up(Claim& claim) {
 
   const Instant now = env_.clock.now();
   if (!claim.shortage) {
-    claim.shortage.emplace();
+    claim.shortage = Shortage{};
     env::log(env_.trace, env::Level::kWarn, "search",
              "gave up the index {}: it does not fit into the {} MiB that this node has for all indexes",
              kv::quoted_word(claim.name), limit / limits::kMiB);

@@ -26,7 +26,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   require((small.matches(query->condition) ^ small.matches(negation)).all(), "a key matches a query or its negation");
   const search::Index::View view = small.index.view();
   const search::Scorer scorer(query->condition, small.index,
-                              search::score_statistics(query->condition, small.index, view, small.pace), small.pace);
+                              search::score_statistics(query->condition, small.index, view, small.pace), small.pace,
+                              [](size_t) {});
   for (const search::Id id : search::matches_of(query->condition, small.index, *view.ids, small.pace).list())
     require(std::isfinite(scorer.score_of(id)), "a score is finite");
   return 0;

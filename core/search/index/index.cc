@@ -11,7 +11,8 @@ namespace {
 using kv::indexes::Attribute;
 
 constexpr size_t kBytesOfDue = 48;
-constexpr size_t kBytesOfDeque = 608;  // its first block, and its list of blocks
+constexpr size_t kBytesOfLength = 224;  // an element of `by_length_`, with a small bitmap
+constexpr size_t kBytesOfDeque = 608;   // its first block, and its list of blocks
 
 size_t bytes_of_key(std::string_view key) {
   constexpr size_t kBytesOfNode = 80;
@@ -76,7 +77,7 @@ Index::Part& Index::own_part(size_t attribute, Footprint& footprint) {
 
 size_t Index::bytes_of_dividing(size_t indexes, storage::Pace& pace) const {
   CHECK(indexes > 0);
-  size_t bytes = 0;
+  size_t bytes = (indexes - 1) * by_length_.size() * kBytesOfLength;
   for (const std::unique_ptr<Part>& part : parts_) {
     if (!part) continue;
     bytes += (indexes - 1) * (sizeof(Part) + 3 * kBytesOfDeque);
@@ -140,7 +141,7 @@ std::optional<std::string> Index::key_due_by(int64_t log_time_ms) const {
 
 // In the lists by id, which never shrink.
 size_t Index::bytes_of_id() const {
-  size_t bytes = sizeof(Entry) + 2 * sizeof(Id);
+  size_t bytes = sizeof(Entry) + 3 * sizeof(Id);
   for (const Attribute& attribute : schema.attributes)
     bytes += sizeof(Vector) + (attribute.is_sortable ? sizeof(std::string) : 0);
   return bytes;
@@ -184,6 +185,9 @@ Id Index::add(std::string_view key, const Values& values, Footprint& footprint) 
   own_ids().add(id);
   words_ += entries_[id].words;
   length_ += entries_[id].length;
+  const auto [alike, is_new] = by_length_.try_emplace(entries_[id].length);
+  alike->second.add(id);
+  if (is_new) footprint.grow(kBytesOfLength);
   return id;
 }
 
@@ -253,7 +257,14 @@ void Index::purge(Id id, Footprint& footprint) {
     part->sorting_texts[id].clear();
     footprint.shrink(heap_bytes_of(text.size()));
   }
-  const size_t bytes = bytes_of_key(key_of(id));
+  size_t bytes = bytes_of_key(key_of(id));
+  if (const auto alike = by_length_.find(entries_[id].length); alike != by_length_.end()) {
+    alike->second.remove(id);
+    if (alike->second.is_empty()) {
+      by_length_.erase(alike);
+      bytes += kBytesOfLength;
+    }
+  }
   keys_.erase(entries_[id].place);
   free_ids_.push_back(id);
   footprint.shrink(bytes);

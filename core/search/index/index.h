@@ -73,6 +73,8 @@ class Index {
   // The rest is for ids of a view.
   const std::string& key_of(Id id) const { return entries_[id].place->first; }
   uint64_t length_of(Id id) const { return entries_[id].length; }  // the sum of frequency_of() over its words
+  // By length_of(), with other ids than those of the view. An element may go at the next pause.
+  const std::map<uint64_t, Ids>& ids_by_length() const { return by_length_; }
   // For a TAG or TEXT that is SORTABLE. Empty: the key lacks it.
   std::string_view sorting_text_of(Id id, size_t attribute) const;
   using Keys = std::multimap<std::string, Id, std::less<>>;
@@ -120,6 +122,7 @@ class Index {
   std::shared_ptr<Ids> ids_ = std::make_shared<Ids>();  // the current ones, without the flawed
   std::deque<Frozen> frozen_;                           // the oldest first
   std::set<std::pair<int64_t, Id>> by_due_;
+  std::map<uint64_t, Ids> by_length_;
   uint64_t words_ = 0;
   uint64_t length_ = 0;
   uint64_t flawed_keys_ = 0;

@@ -90,30 +90,36 @@ void Terms::remove(Id id, Footprint& footprint) {
 }
 
 void Terms::find(const TermPattern& pattern, const Ids& within, Ids& found, storage::Pace& pace) const {
+  visit(
+      pattern, [&](const Term& term) { return add_ids(term.second, within, found); }, pace);
+}
+
+void Terms::visit(const TermPattern& pattern, const std::function<size_t(const Term&)>& visitor,
+                  storage::Pace& pace) const {
   constexpr size_t kEffortAtOnce = 65'536;
   if (pattern.kind == TermPattern::Kind::kExact) {
     const auto term = dictionary_.find(pattern.text);
-    pace.spend(term == dictionary_.end() ? Footprint::kEffortOfEntry : add_ids(term->second, within, found));
+    pace.spend(term == dictionary_.end() ? Footprint::kEffortOfEntry : visitor(*term));
     return;
   }
   // Terms may go during a pause, so each round seeks again.
   for (std::optional<std::string> from = pattern.kind == TermPattern::Kind::kPrefix ? pattern.text : ""; from;) {
     size_t effort = Footprint::kEffortOfEntry;
     const std::string first = *std::exchange(from, std::nullopt);
-    const auto visit = [&](const Term& term) {
+    const auto visit_one = [&](const Term& term) {
       if (effort < kEffortAtOnce)
-        effort += add_ids(term.second, within, found);
+        effort += visitor(term);
       else
         from = term.first;
     };
     if (pattern.kind == TermPattern::Kind::kPrefix) {
       for (auto term = dictionary_.lower_bound(first);
            !from && term != dictionary_.end() && term->first.starts_with(pattern.text); ++term)
-        visit(*term);
+        visit_one(*term);
     } else {
       for (auto pair = by_stem_.lower_bound({pattern.text, first});
            !from && pair != by_stem_.end() && pair->first == pattern.text; ++pair)
-        visit(*dictionary_.find(pair->second));
+        visit_one(*dictionary_.find(pair->second));
     }
     pace.spend(effort);
   }

@@ -45,6 +45,8 @@ class Terms {
   // The rest is for ids of a View (index.h), whose terms stay although the index changes.
   // Adds the ids among `within` that have such a term to `found`. May suspend.
   void find(const TermPattern& pattern, const Ids& within, Ids& found, storage::Pace& pace) const;
+  // Visits such terms, of which some may belong to no id of the view. `visitor` returns its effort, and must not pause.
+  void visit(const TermPattern& pattern, const std::function<size_t(const Term&)>& visitor, storage::Pace& pace) const;
   std::span<Term* const> terms_of(Id id) const;  // a gap is null
   // The first term that is not before `text`, or null. It may belong to no id of the view, and go at the next pause.
   const std::string* term_from(std::string_view text) const;

@@ -44,9 +44,14 @@ Result<void> HitWriter::add_content(Id id) {
     return add_field(name, fmt::format("{:.12g}", distance_of(id, query_, at_)));
   };
   if (query_.returned) {
-    for (const Returned& wanted : *query_.returned)
-      TRY(query_.nearest && wanted.source == query_.nearest->name ? add_distance(wanted.name)
-                                                                  : add_value(stored(), wanted));
+    for (const Returned& wanted : *query_.returned) {
+      if (query_.nearest && wanted.source == query_.nearest->name)
+        TRY(add_distance(wanted.name));
+      else if (wanted.source == "__key" && !at_.index.schema.find(wanted.source))
+        TRY(add_field(wanted.name, at_.index.key_of(id)));
+      else
+        TRY(add_value(stored(), wanted));
+    }
   } else {
     if (query_.nearest) TRY(add_distance(query_.nearest->name));
     if (at_.index.schema.is_on_documents) {

@@ -61,7 +61,7 @@ bool has_in_a_row(Id id, std::span<const TermPattern> words, std::span<const siz
   std::vector<std::span<Terms::Term* const>> parts;
   parts.reserve(text_attributes.size());
   for (const size_t attribute : text_attributes) parts.push_back(index.terms(attribute)->terms_of(id));
-  pace.spend(sizeof parts[0] * parts.size());
+  pace.spend(std::span(parts).size_bytes());
   const auto text = std::views::join(parts);
   for (auto first = text.begin(); first != text.end(); ++first) {
     size_t matched = 0;

@@ -392,7 +392,7 @@ class QueryParser {
   Result<TermPattern> tag() {
     TRY(grow(kBytesOfCondition));
     if (next_.is_prefix) {
-      const TermPattern prefix{Kind::kPrefix, unescaped(before_null(TRY(take_text("a tag"))))};
+      TermPattern prefix{Kind::kPrefix, unescaped(before_null(TRY(take_text("a tag"))))};
       TRY(check_prefix(prefix.text));
       return prefix;
     }

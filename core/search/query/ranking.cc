@@ -45,7 +45,7 @@ Ranking::Ranking(const Query& query, const IndexAt& at, const ScoreStatistics& s
     : query_(query),
       at_(at),
       held_(at.source.memory, statistics.empty() ? 0 : query.bytes),  // for the scorer
-      scorer_(query.condition, at.index, statistics, pace_) {}
+      scorer_(query.condition, at.index, statistics, pace_, [this](size_t bytes) { held_.grow(bytes); }) {}
 
 std::string Ranking::rank_of(Id id) {
   // As in Redis, the score of their condition orders the nearest keys.
@@ -77,17 +77,45 @@ size_t Ranking::bytes_of(const Ranked& hit) const {
 }
 
 // If many keys match, the first ones are soon found among all keys. Nothing: that would take too long.
-std::optional<Ranking::Best> Ranking::first_by_key(const Ids& matches, const Wanted& wanted) {
+std::optional<Ids> Ranking::first_by_key(const Ids& matches, size_t count) {
   constexpr size_t kMaxSteps = 32'768;  // without a pause
   size_t steps = std::min(matches.size(), kMaxSteps);
-  if (wanted.after || wanted.count * index_.keys().size() > steps * matches.size()) return std::nullopt;
-  held_.grow(std::min(wanted.count, steps) * memory_of({}));
-  const std::string of_any_id = rank_of(0);
-  Best first;
-  size_t bytes = 0;
-  for (auto next = index_.keys().begin(); steps > 0 && first.hits.size() < wanted.count; ++next, --steps)
-    if (matches.contains(next->second)) bytes += bytes_of(first.hits.emplace_back(of_any_id, next->second));
-  if (first.hits.size() < wanted.count || bytes > wanted.max_bytes) return std::nullopt;
+  if (count >= matches.size() || count * index_.keys().size() > steps * matches.size()) return std::nullopt;
+  Ids first;
+  for (auto next = index_.keys().begin(); steps > 0 && count > 0; ++next, --steps) {
+    if (!matches.contains(next->second)) continue;
+    first.add(next->second);
+    --count;
+  }
+  return count == 0 ? std::optional(std::move(first)) : std::nullopt;
+}
+
+// If the shortest matches are the best: some matches among which the wanted ones are. Nothing: ranking all is faster.
+std::optional<Ids> Ranking::first_by_length(const Ids& matches, const Wanted& wanted) {
+  constexpr size_t kMatchesForStep = 16;
+  constexpr size_t kIdsForByte = 4;
+  const std::map<uint64_t, Ids>& by_length = index_.ids_by_length();
+  size_t steps = matches.size() / kMatchesForStep;
+  Ids first;
+  auto next = by_length.begin();
+  for (size_t missing = wanted.count; missing > 0 && next != by_length.end();) {
+    const double score = scorer_.score_of_length(next->first);
+    Ids tied;
+    while (next != by_length.end() && scorer_.score_of_length(next->first) == score) {
+      if (steps-- == 0) return std::nullopt;
+      const uint64_t length = next->first;
+      tied |= next->second & matches;
+      pace_.spend(Footprint::kEffortOfEntry + next->second.size() / kIdsForByte);
+      next = by_length.upper_bound(length);
+    }
+    if (const std::string rank = rank_of_number(score, true); wanted.after && rank <= wanted.after->first) {
+      if (rank == wanted.after->first) first |= tied;
+      continue;
+    }
+    const std::optional<Ids> by_key = first_by_key(tied, missing);
+    first |= by_key ? *by_key : tied;
+    missing -= std::min(missing, tied.size());
+  }
   return first;
 }
 
@@ -138,10 +166,14 @@ Ranking::Best Ranking::best_of(const Ids& matches, const Wanted& wanted) {
   if (wanted.count == 0 || matches.is_empty()) return {};
   if (wanted.order == Order::kNearness)
     return first_by([this](Id id) { return rank_of_number(distance_of(id, query_, at_), false); }, matches, wanted);
-  if (query_.nearest || sorted_by_ || !scorer_.is_constant())
-    return first_by([this](Id id) { return rank_of(id); }, matches, wanted);
-  if (std::optional<Best> first = first_by_key(matches, wanted)) return std::move(*first);
-  return first_by([of_any_id = rank_of(0)](Id) { return of_any_id; }, matches, wanted);
+  std::optional<Ids> first;
+  if (!query_.nearest && !sorted_by_ && scorer_.needs_only_length()) {
+    if (!scorer_.is_constant())
+      first = first_by_length(matches, wanted);
+    else if (!wanted.after)
+      first = first_by_key(matches, wanted.count);
+  }
+  return first_by([this](Id id) { return rank_of(id); }, first ? *first : matches, wanted);
 }
 
 }  // namespace mneme::search

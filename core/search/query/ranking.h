@@ -46,7 +46,8 @@ class Ranking {
 
  private:
   size_t bytes_of(const Ranked& hit) const;
-  std::optional<Best> first_by_key(const Ids& matches, const Wanted& wanted);
+  std::optional<Ids> first_by_key(const Ids& matches, size_t count);
+  std::optional<Ids> first_by_length(const Ids& matches, const Wanted& wanted);
   Best first_by(const auto& order_of, const Ids& matches, const Wanted& wanted);
 
   const Query& query_;

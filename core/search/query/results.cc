@@ -88,7 +88,7 @@ void Page::put_reply(std::string& out, bool is_resp3) const {
   constexpr size_t kFramingOfHit = 128;
   size_t bytes = kFramingOfHit;
   for (const Hit& hit : hits)
-    bytes += hit.key.size() + hit.fields.size() * 9 / 8 + 4 * hit.field_count +
+    bytes += hit.key.size() + hit.fields.size() * 9 / 8 + size_t{4} * hit.field_count +
              (is_resp3 || parts > 1 ? kFramingOfHit : kFramingOfHit / 8);
   if (bytes > out.size()) out.reserve(out.size() + bytes);  // growing by doubling would take three times the memory
   if (is_resp3) {

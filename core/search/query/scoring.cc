@@ -1,6 +1,7 @@
 #include "core/search/query/scoring.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <numbers>
 
@@ -154,14 +155,18 @@ ScoreStatistics score_statistics(const Condition& condition, const Index& index,
 }
 
 Scorer::Scorer(const Condition& condition, const Index& index, const ScoreStatistics& of_all_shards,
-               storage::Pace& pace)
-    : index_(index), pace_(pace), keys_(number_in(of_all_shards, kKeys)) {
+               storage::Pace& pace, std::function<void(size_t)> take_memory)
+    : index_(index), pace_(pace), take_memory_(std::move(take_memory)), keys_(number_in(of_all_shards, kKeys)) {
   const uint64_t length = number_in(of_all_shards, kLength);
   if (keys_ == 0 || length == 0 || !needs_statistics(condition, index.schema)) return;
   mean_length_ = static_cast<double>(length) / static_cast<double>(keys_);
   max_expansions_ = max_expansions_of(condition);
   text_attributes_ = text_attributes_of(index.schema);
   add_certain(condition, 1, of_all_shards);
+  for (auto& [attribute, addresses] : addresses_) {
+    std::ranges::sort(addresses.entries, {}, &Addresses::Entry::term);
+    pace_.spend(Footprint::kEffortOfEntry * addresses.entries.size());
+  }
 }
 
 // Every hit meets this condition, so the parts without a score need no test, and a single tag no search.
@@ -178,7 +183,7 @@ void Scorer::add_certain(const Condition& condition, double weight, const ScoreS
     const uint64_t hash = hash_of(condition.patterns[0], condition, index_.schema);
     certain_rarity_ += own_weight * rarity_of(number_in(statistics, name_of(hash)), keys_);
   } else {
-    nodes_.emplace_back(node_of(condition, statistics), weight);
+    nodes_.emplace_back(node_of(condition, statistics), weight).first.is_certain = true;
   }
 }
 
@@ -195,14 +200,39 @@ Scorer::Node Scorer::node_of(const Condition& condition, const ScoreStatistics& 
       add_expansions(hash, statistics);
     } else {
       node.terms.push_back({hash, rarity_of(number_in(statistics, name_of(hash)), keys_)});
-      wanted_.insert(hash);
+      if (wanted_.insert(hash).second)
+        for (const size_t attribute : counted_attributes(condition, index_.schema, text_attributes_))
+          add_addresses(pattern, hash, attribute);
     }
     pace_.spend(Footprint::kEffortOfEntry + pattern.text.size());
   }
   std::ranges::sort(node.terms, {}, &Wanted::hash);
-  const std::span attributes = counted_attributes(condition, index_.schema, text_attributes_);
-  if (!node.terms.empty() && !attributes_.contains(attributes[0])) attributes_.insert_range(attributes);
   return node;
+}
+
+uint64_t Scorer::Addresses::bit_of(const Terms::Term* term) {
+  constexpr int kBitsOfShift = 6;
+  constexpr uint64_t kGoldenRatio = 0x9e37'79b9'7f4a'7c15;
+  return uint64_t{1} << (std::bit_cast<uintptr_t>(term) * kGoldenRatio >> (64 - kBitsOfShift));
+}
+
+// The terms of a view's keys stay where they are. So if another term goes, none of them gets its address.
+void Scorer::add_addresses(const TermPattern& pattern, uint64_t hash, size_t attribute) {
+  const double weight = index_.schema.attributes[attribute].weight;
+  const uint64_t frequency = pattern.kind == Kind::kStem ? stem_frequency_of(weight) : frequency_of(weight);
+  std::vector<const Terms::Term*> terms;  // only a few words have the same stem
+  const auto note = [&](const Terms::Term& term) {
+    terms.push_back(&term);
+    return Footprint::kEffortOfEntry;
+  };
+  index_.terms(attribute)->visit(pattern, note, pace_);
+  if (terms.empty()) return;
+  take_memory_(3 * sizeof(Addresses::Entry) * terms.size());  // the list doubles
+  Addresses& addresses = addresses_[attribute];
+  for (const Terms::Term* term : terms) {
+    addresses.entries.push_back({term, hash, frequency});
+    addresses.bits |= Addresses::bit_of(term);
+  }
 }
 
 void Scorer::add_expansions(uint64_t prefix_hash, const ScoreStatistics& statistics) {
@@ -218,11 +248,25 @@ void Scorer::add_expansions(uint64_t prefix_hash, const ScoreStatistics& statist
 
 double Scorer::score_of(Id id) const {
   if (is_constant()) return 0;
-  const float length = kLengthWeight * static_cast<float>(index_.length_of(id));
-  damping_ = kSaturation * (1 - kLengthWeight + length / mean_length_);
+  set_length(index_.length_of(id));
   double score = certain_rarity_ * saturated(1);
   if (!nodes_.empty()) find_terms(id);
   for (const auto& [node, weight] : nodes_) score += weight * score_of(node, id).value_or(0);
+  return bounded(score);
+}
+
+double Scorer::score_of_length(uint64_t length) const {
+  if (is_constant()) return 0;
+  set_length(length);
+  return bounded(certain_rarity_ * saturated(1));
+}
+
+void Scorer::set_length(uint64_t length) const {
+  const float weighted = kLengthWeight * static_cast<float>(length);
+  damping_ = kSaturation * (1 - kLengthWeight + weighted / mean_length_);
+}
+
+double Scorer::bounded(double score) const {
   return std::min(score * index_.schema.score, std::numeric_limits<double>::max());
 }
 
@@ -246,19 +290,15 @@ void Scorer::find_terms(Id id) const {
   // So `found_` does not grow with the repetitions in a long text.
   constexpr size_t kMinUnmerged = 1024;
   size_t merge_at = kMinUnmerged;
-  for (const size_t attribute : attributes_) {
-    const double weight = index_.schema.attributes[attribute].weight;
-    const auto note = [&](Kind kind, std::string_view text) {
-      const uint64_t hash = hash_of(kind, text, index_.schema, attribute);
-      if (wanted_.contains(hash))
-        found_.push_back({hash, attribute, kind == Kind::kStem ? stem_frequency_of(weight) : frequency_of(weight)});
-    };
-    pace_.spend(0);
-    for (const Terms::Term* term : index_.terms(attribute)->terms_of(id)) {
-      pace_.spend(term != nullptr ? term->first.size() : 0);
-      if (term == nullptr) continue;
-      note(Kind::kExact, term->first);
-      if (!term->second.stem.empty()) note(Kind::kStem, term->second.stem);
+  for (const auto& [attribute, addresses] : addresses_) {
+    const std::span terms = index_.terms(attribute)->terms_of(id);
+    pace_.spend(terms.size_bytes());
+    for (const Terms::Term* term : terms) {
+      if ((addresses.bits & Addresses::bit_of(term)) == 0) continue;
+      for (const auto& entry : std::ranges::equal_range(addresses.entries, term, {}, &Addresses::Entry::term)) {
+        found_.push_back({entry.hash, attribute, entry.frequency});
+        pace_.spend(0);
+      }
       if (found_.size() < merge_at) continue;
       merge_equal();
       merge_at = 2 * found_.size() + kMinUnmerged;
@@ -327,10 +367,11 @@ Scorer::Score Scorer::score_of_terms(const Node& node, Id id) const {
     score += part.value_or(0);
     matched += part ? 1 : 0;
   }
-  const bool is_met = condition.sort == Sort::kTerm
-                          ? matched > 0
-                          : matched == condition.patterns.size() &&
-                                has_in_a_row(id, condition.patterns, text_attributes_, index_, pace_);
+  const bool is_met =
+      condition.sort == Sort::kTerm
+          ? matched > 0
+          : matched == condition.patterns.size() &&
+                (node.is_certain || has_in_a_row(id, condition.patterns, text_attributes_, index_, pace_));
   return is_met ? Score(score) : std::nullopt;
 }
 

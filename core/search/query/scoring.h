@@ -2,7 +2,7 @@
 //
 //   ScoreStatistics sum;
 //   for (each shard) for (auto& [name, number] : score_statistics(condition, index, view, pace)) sum[name] += number;
-//   const Scorer scorer(condition, index, sum, pace);   // on each shard
+//   const Scorer scorer(condition, index, sum, pace, take_memory);   // on each shard
 //   scorer.score_of(id);
 //
 // A score is the index's SCORE times the sum over the terms of all parts of the query that the key meets:
@@ -39,11 +39,17 @@ using ScoreStatistics = std::map<std::string, uint64_t>;
 class Scorer {
  public:
   // All arguments but the statistics outlive this object. With empty statistics it does no work, and all scores are 0.
-  Scorer(const Condition& condition, const Index& index, const ScoreStatistics& of_all_shards, storage::Pace& pace);
+  // `take_memory` is asked for the bytes that grow with the index, before they are allocated. It may suspend or throw.
+  Scorer(const Condition& condition, const Index& index, const ScoreStatistics& of_all_shards, storage::Pace& pace,
+         std::function<void(size_t bytes)> take_memory);
 
   bool is_constant() const { return mean_length_ == 0; }
   // `id` is of a view, and meets the condition. The result is finite.
   double score_of(Id id) const;
+
+  // True: a score follows from the length of the hit, and does not grow with it.
+  bool needs_only_length() const { return nodes_.empty(); }
+  double score_of_length(uint64_t length) const;
 
  private:
   // A word, stem or tag is known by a hash of 64 bits, which is the same on all shards.
@@ -61,6 +67,20 @@ class Scorer {
     std::vector<Node> operands;
     std::vector<Wanted> terms;  // sorted
     std::vector<Prefix> prefixes;
+    bool is_certain = false;  // every hit meets it
+  };
+  // The wanted terms in the dictionary of one attribute. Keys are searched for their addresses, which is far faster
+  // than reading each term. An address is never followed, and their order decides nothing.
+  struct Addresses {
+    struct Entry {
+      const Terms::Term* term;
+      uint64_t hash;
+      uint64_t frequency;  // of one occurrence
+    };
+    static uint64_t bit_of(const Terms::Term* term);
+
+    std::vector<Entry> entries;  // by address
+    uint64_t bits = 0;           // of these
   };
   // A wanted term in one attribute of the key that is being scored.
   struct Found {
@@ -74,8 +94,11 @@ class Scorer {
 
   void add_certain(const Condition& condition, double weight, const ScoreStatistics& statistics);
   Node node_of(const Condition& condition, const ScoreStatistics& statistics);
+  void add_addresses(const TermPattern& pattern, uint64_t hash, size_t attribute);
   void add_expansions(uint64_t prefix_hash, const ScoreStatistics& statistics);
 
+  void set_length(uint64_t length) const;
+  double bounded(double score) const;
   void find_terms(Id id) const;
   Score score_of(const Node& node, Id id) const;
   Score score_of_terms(const Node& node, Id id) const;
@@ -84,6 +107,7 @@ class Scorer {
 
   const Index& index_;
   storage::Pace& pace_;
+  const std::function<void(size_t)> take_memory_;
   uint64_t keys_ = 0;
   double mean_length_ = 0;
   size_t max_expansions_ = 0;  // of each prefix
@@ -92,7 +116,7 @@ class Scorer {
   double certain_rarity_ = 0;                   // the sum for `*` and the tags that every hit has
   std::vector<std::pair<Node, double>> nodes_;  // the other parts that every hit meets, with their weights
   std::set<uint64_t> wanted_;                   // the terms of these
-  std::set<size_t> attributes_;                 // where those are looked for
+  std::map<size_t, Addresses> addresses_;       // by attribute
   // For the hash of each prefix, the rarity of its first terms.
   std::map<uint64_t, std::map<std::string, double, std::less<>>> expansions_;
 

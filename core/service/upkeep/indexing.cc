@@ -59,7 +59,8 @@ bool Indexing::add_steps() {
 bool Indexing::work(storage::Pace& pace) {
   bool has_more = false;
   for (auto next = host_.indexes.begin(); next != host_.indexes.end(); ++next) {  // NOLINT(modernize-loop-convert)
-    const std::shared_ptr<search::FedIndex> index = *next;  // so it stays in the list while this fiber is suspended
+    // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): so it stays in the list while this fiber pauses
+    const std::shared_ptr<search::FedIndex> index = *next;
     if (index->share.is_discarded() || !index->work_a_little(pace)) continue;
     has_more |= !index->share.is_ready() || index->unlinked_vectors() > 0;
   }

@@ -39,7 +39,7 @@ struct Library {
 
   Scores scores(const Words& words, const ScoreStatistics& of_all_shards) {
     const Query query = parsed(words).value();
-    const Scorer scorer(query.condition, index, of_all_shards, pace);
+    const Scorer scorer(query.condition, index, of_all_shards, pace, [](size_t) {});
     Scores all;
     for (const Id id : matches_of(query.condition, index, *index.view().ids, pace).list())
       all[index.key_of(id)] = scorer.score_of(id);

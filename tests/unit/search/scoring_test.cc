@@ -30,9 +30,9 @@ void check_scores(const Scores& found, const Scores& right) {
   }
 }
 
-class Chance {
+class Dice {
  public:
-  explicit Chance(uint64_t seed) : bits_(seed) {}
+  explicit Dice(uint64_t seed) : bits_(seed) {}
 
   uint64_t below(uint64_t count) { return (bits_ = mix(bits_ + 1)) % count; }
   std::string word() {
@@ -45,7 +45,7 @@ class Chance {
   }
   std::string query(int depth) {
     const uint64_t way = below(depth == 0 ? 6 : 12);
-    const std::string a = way < 6 ? word() : query(depth - 1);
+    std::string a = way < 6 ? word() : query(depth - 1);
     const std::string b = way < 6 ? word() : query(depth - 1);
     switch (way) {
       case 0: return a;
@@ -87,10 +87,10 @@ struct Divided {
 
 struct Drawn : Divided {
   Drawn() : Divided("SCHEMA title TEXT WEIGHT 3 plain TEXT NOSTEM tag TAG n NUMERIC") {
-    Chance chance(7);
+    Dice dice(7);
     for (size_t key = 0; key < 60; ++key)
-      put(key, chance.below(1 + key % 4),
-          {{"title", chance.text()}, {"plain", chance.text()}, {"tag", chance.word()}, {"n", std::to_string(key)}});
+      put(key, dice.below(1 + key % 4),
+          {{"title", dice.text()}, {"plain", dice.text()}, {"tag", dice.word()}, {"n", std::to_string(key)}});
   }
 };
 
@@ -139,7 +139,7 @@ TEST_CASE("ranges, negations and indexes without text need no statistics", "[sea
   Library without("SCHEMA tag TAG n NUMERIC");
   const auto needs = [](Library& library, std::string_view text) {
     const Condition condition = library.parsed({text}).value().condition;
-    CHECK(Scorer(condition, library.index, {}, library.pace).is_constant());
+    CHECK(Scorer(condition, library.index, {}, library.pace, [](size_t) {}).is_constant());
     return needs_statistics(condition, library.index.schema);
   };
   CHECK(needs(with_text, "@tag:{x}"));
@@ -152,7 +152,7 @@ TEST_CASE("summed statistics give the scores of the whole index", "[search]") {
   Drawn keys;
   size_t scored = 0;
   for (uint64_t seed = 1; seed <= 400; ++seed) {
-    const std::string text = Chance(seed).query(3);
+    const std::string text = Dice(seed).query(3);
     INFO(text);
     const Scores right = keys.whole.scores({text, "DIALECT", "2"});
     REQUIRE(keys.scores_of_shards({text, "DIALECT", "2"}) == right);
@@ -164,9 +164,9 @@ TEST_CASE("summed statistics give the scores of the whole index", "[search]") {
 TEST_CASE("a union has the scores of those operands that find the key", "[search]") {
   Drawn keys;
   for (uint64_t seed = 1; seed <= 400; ++seed) {
-    Chance chance(seed);
-    const std::string a = chance.query(2);
-    const std::string b = chance.query(2);
+    Dice dice(seed);
+    const std::string a = dice.query(2);
+    const std::string b = dice.query(2);
     const std::string either = fmt::format("({})|({})", a, b);
     INFO(either);
     Scores sum = keys.whole.scores({a, "DIALECT", "2"});
@@ -190,11 +190,11 @@ TEST_CASE("a prefix of many terms has bounded statistics, and the same scores on
 TEST_CASE("missing and absurd statistics give finite scores", "[search]") {
   Drawn keys;
   for (uint64_t seed = 1; seed <= 200; ++seed) {
-    Chance chance(seed);
-    const std::string text = chance.query(2);
+    Dice dice(seed);
+    const std::string text = dice.query(2);
     ScoreStatistics wrong{{"", 1}};
     for (const auto& [name, number] : keys.whole.statistics({text, "DIALECT", "2"}))
-      if (chance.below(8) != 0) wrong[name] = std::array<uint64_t, 4>{0, 1, number, UINT64_MAX}[chance.below(4)];
+      if (dice.below(8) != 0) wrong[name] = std::array<uint64_t, 4>{0, 1, number, UINT64_MAX}[dice.below(4)];
     const Scores scores = keys.whole.scores({text, "DIALECT", "2"}, wrong);
     CHECK(std::ranges::all_of(scores, [](const auto& hit) { return std::isfinite(hit.second) && hit.second >= 0; }));
   }

@@ -45,7 +45,7 @@ class ClientsIndex final : public search::SearchedShards {
     replica::Request& request = request_.emplace(*kv::store_commands().find(words[0]), words);
     // Each shard gets a copy of the words.
     size_t bytes = 0;
-    for (const std::string_view word : words) bytes += sizeof(std::string) + 2 * sizeof word + word.size();
+    for (const std::string_view word : words) bytes += sizeof(std::string) + 2 * sizeof(std::string_view) + word.size();
     const replica::ReplyMemory::Share copies = TRY(reserve(bytes * local_.data_shards(), 0));
     if (locks) {
       reads_here_ = false;  // the leaders have the snapshots
