@@ -15,7 +15,7 @@ namespace mneme::kv::json {
 namespace {
 
 // Members with commas between them, as views. So their size is known before they take memory.
-class MemberList {
+class MemberList {  // NOLINT(bugprone-exception-escape): moving a small_vector never allocates
  public:
   void add(std::string_view members) {
     if (members.empty()) return;
@@ -27,7 +27,7 @@ class MemberList {
   void add_from_container(std::string_view member) {
     if (member.empty()) return;
     if (last_of_container_ != nullptr && member.data() - last_of_container_ == 1 && *last_of_container_ == ',')
-      parts_.back() = {parts_.back().data(), member.data() + member.size()};
+      parts_.back() = {parts_.back().data(), parts_.back().size() + 1 + member.size()};
     else
       add(member);
     last_of_container_ = member.data() + member.size();

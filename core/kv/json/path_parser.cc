@@ -122,7 +122,7 @@ class PathParser {
   static void drop_unreachable(std::vector<Segment>& all) {
     constexpr size_t kReachable = limits::kMaxDocumentDepth + 1;
     if (all.size() <= kReachable + 2) return;
-    all.erase(all.begin() + (all[kReachable].is_singular() ? kReachable : kReachable + 1));
+    all.erase(all.begin() + kReachable + (all[kReachable].is_singular() ? 0 : 1));
   }
 
   Result<Segment> shorthand() {

@@ -126,10 +126,10 @@ std::string_view type_of_value(Text value) {
   return is_integer ? "integer" : kNames[static_cast<size_t>(form_of(value))];
 }
 
-using PutValue = Result<void> (*)(const Document& document, Text value, std::string& out);
+using PutValue = std::function<Result<void>(const Document& document, Text value, std::string& out)>;
 
 // COMMAND key [path]: a list, or for an old path the first value. False, and no reply: that or the key does not exist.
-Result<bool> put_any(Args args, Reading& reading, PutValue put, std::string& out) {
+Result<bool> put_any(Args args, Reading& reading, const PutValue& put, std::string& out) {
   const Path path = TRY(path_at(args, 2, reading.store));
   const CollectionView pieces = TRY(pieces_of(reading, args[1]));
   if (pieces.bytes == 0) return false;
@@ -166,7 +166,7 @@ void put_name(const Document& document, Text name, std::string& out) {
   put_bulk(out, Unquoted(name, document.charges()).view());
 }
 
-Result<void> put_as_resp(const Document& document, Text value, std::string& out, size_t depth) {
+Result<void> put_as_resp(const Document& document, Text value, const Rules& rules, std::string& out, size_t depth) {
   constexpr size_t kMostDepth = kMaxReplyDepth - 4;  // a transaction and a list of matches surround it
   const Form form = form_of(value);
   document.meter().reserve(kBytesOfMember + (form == Form::kString ? bytes_of_replying(value.size()) : 0));
@@ -174,7 +174,7 @@ Result<void> put_as_resp(const Document& document, Text value, std::string& out,
   if (form == Form::kNull) put_null(out);
   if (form == Form::kBoolean) put_simple(out, value == "true" ? "true" : "false");
   if (form == Form::kString) put_bulk(out, Unquoted(value, document.charges()).view());
-  if (form == Form::kNumber) put_json_number(out, Number::of(value));
+  if (form == Form::kNumber) put_json_number(out, Number::of(value), rules);
   if (form < Form::kArray) return {};
   if (depth == kMostDepth) return rejected(fmt::format("ERR JSON.RESP shows at most {} levels; use JSON.GET", depth));
   const size_t begin = out.size();
@@ -183,7 +183,7 @@ Result<void> put_as_resp(const Document& document, Text value, std::string& out,
   Result<void> outcome;
   document.for_each(value, [&](const Child& child) {
     if (form == Form::kObject) put_name(document, child.name, out);
-    if (outcome) outcome = put_as_resp(document, child.value, out, depth + 1);
+    if (outcome) outcome = put_as_resp(document, child.value, rules, out, depth + 1);
     count += form == Form::kObject ? 2 : 1;
   });
   insert_header(out, begin, put_array, count);
@@ -191,8 +191,8 @@ Result<void> put_as_resp(const Document& document, Text value, std::string& out,
 }
 
 Result<void> get_as_resp(Args args, Reading& reading, std::string& out) {
-  const PutValue put = [](const Document& document, Text value, std::string& reply) {
-    return put_as_resp(document, value, reply, 0);
+  const PutValue put = [&](const Document& document, Text value, std::string& reply) {
+    return put_as_resp(document, value, *reading.store.rules, reply, 0);
   };
   if (TRY(put_any(args, reading, put, out))) return {};
   if (reading.head(args[1])) return rejected(kNoPath);

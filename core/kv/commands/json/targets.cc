@@ -1,6 +1,7 @@
 #include "core/kv/commands/json/targets.h"
 
 #include "core/kv/commands/json/redis_order.h"
+#include "core/kv/commands/score.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv::json {
@@ -11,9 +12,10 @@ std::unexpected<Error> wrong_form(std::string_view expected) {
   return rejected(fmt::format("WRONGTYPE wrong type of path value - expected {}", expected));
 }
 
-void put_json_number(std::string& out, const Number& number) {
+void put_json_number(std::string& out, const Number& number, const Rules& rules) {
   if (number.integer && *number.integer <= INT64_MAX)
     return protocol::put_integer(out, static_cast<int64_t>(*number.integer));
+  if (rules.redis_8_paths) return protocol::put_double(out, ScoreText(number.real));
   protocol::put_double(out, fmt::format("{}", number.real));
 }
 

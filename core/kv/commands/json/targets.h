@@ -17,7 +17,7 @@ inline constexpr std::string_view kNoPath = "ERR Path does not exist";
 [[nodiscard]] std::unexpected<Error> no_path_or(std::string_view flaw);  // such as "not an array"
 [[nodiscard]] std::unexpected<Error> wrong_form(std::string_view expected);
 
-void put_json_number(std::string& out, const Number& number);  // as an integer or a double
+void put_json_number(std::string& out, const Number& number, const Rules& rules);  // as an integer or a double
 
 inline constexpr uint64_t kWorkOfPathTree = 3 * kWorkOfPathByte;  // for each byte of a path, beside its scan
 

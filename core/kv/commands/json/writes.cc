@@ -252,7 +252,8 @@ Result<void> compute(Args args, Store& store, std::string& out) {
   put_versions(out);
   put_bulk(out, path.is_old ? text : "[" + text + "]");
   put_array(out, numbers.size());
-  for (const std::string& number : numbers) number.empty() ? put_null(out) : put_json_number(out, Number::of(number));
+  for (const std::string& number : numbers)
+    number.empty() ? put_null(out) : put_json_number(out, Number::of(number), *store.rules);
   return {};
 }
 
