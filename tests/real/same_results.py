@@ -448,7 +448,9 @@ def info_in_script(store):
 def module_list(store):
     client = store.client()
     modules = client.call("MODULE", "LIST")
-    require(modules in ([], [["name", "lua", "ver", 1, "path", "lua", "args", []]]), f"MODULE LIST -> {modules}")
+    built_in = [["name", name, "ver", 80000, "path", "", "args", []] for name in ("ReJSON", "search")]
+    require(modules in ([], [["name", "lua", "ver", 1, "path", "lua", "args", []]], built_in),
+            f"MODULE LIST -> {modules}")
     require_equal(client.multi([["MODULE", "LIST"]]), [modules], "EXEC")
     reply = client.attempt("EVAL", "return redis.call('MODULE', 'LIST')", 0)
     require(isinstance(reply, ErrorReply) and "not allowed from script" in reply.text, f"in a script: {reply}")

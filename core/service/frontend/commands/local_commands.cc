@@ -216,7 +216,23 @@ void memory_stats(Server& server, Client& /*client*/, Args /*args*/, std::string
   }
 }
 
-void list_modules(Server&, Client&, Args, std::string& out) { protocol::put_array(out, 0); }
+// Libraries look here before they use documents and search, so these appear as the modules of Redis 8.0.
+void list_modules(Server&, Client&, Args, std::string& out) {
+  constexpr int64_t kVersion = 80'000;
+  constexpr std::string_view kNames[] = {"ReJSON", "search"};
+  put_array(out, std::size(kNames));
+  for (const std::string_view name : kNames) {
+    put_map(out, 4);
+    put_bulk(out, "name");
+    put_bulk(out, name);
+    put_bulk(out, "ver");
+    put_integer(out, kVersion);
+    put_bulk(out, "path");
+    put_bulk(out, "");
+    put_bulk(out, "args");
+    put_array(out, 0);
+  }
+}
 
 void time(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
   const int64_t ms = server.local.env.clock.wall().ms;
@@ -310,7 +326,7 @@ std::span<const kv::CommandSpec> connection_commands() {
     {"readonly", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets this node answer reads itself; they stay linearizable", read_from_replicas<true>, {.subject = acl::categories({"connection"})}},
     {"readwrite", 1, kAnywhere | kFast, 0, 0, 0, "cluster", "3.0.0", "Lets leaders answer reads again", read_from_replicas<false>, {.subject = acl::categories({"connection"})}},
     {"module", -2, kLocal | kContainer, 0, 0, 0, "server", "4.0.0", "Commands about modules"},
-    {"module|list", 2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "4.0.0", "Lists the modules; there are none", list_modules},
+    {"module|list", 2, kAnywhere | kAdmin | kNoScript, 0, 0, 0, "server", "4.0.0", "Names the built-in documents and search", list_modules},
     {"role", 1, kAnywhere | kNoScript | kFast | kDangerous | kForSentinels, 0, 0, 0, "server", "2.8.12", "Returns the role under which Sentinel lists this node", role, {.subject = acl::categories({"admin"})}},
     {"script|kill", 2, kAnywhere | kNoScript, 0, 0, 0, "scripting", "2.6.0", "Finds no script, because each ends within its budget", kill_script},
     {"select", 2, kAnywhere | kFast, 0, 0, 0, "connection", "1.0.0", "Chooses a database", select, {.find_databases = acl::database_at<1>, .transaction = TransactionEffect::kSelectsDatabase}},
