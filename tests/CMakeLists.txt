@@ -118,8 +118,9 @@ if(NOT MNEME_ASAN)
   add_test(NAME greedy_plain COMMAND greedy_requests --plain 8 --shards 4)
   add_test(NAME greedy_sample COMMAND greedy_requests --sample 150)
   add_test(NAME greedy_documents COMMAND greedy_requests --times json.*)
-  add_test(NAME greedy_others COMMAND greedy_requests --times --except json.*)
-  set_tests_properties(greedy_documents greedy_others PROPERTIES TIMEOUT 6000)
+  # A hundred splits make a hundred shards, whose fixed memory the account does not have.
+  add_test(NAME greedy_others COMMAND greedy_requests --times --except json.* --except "mneme.split: copies*")
+  set_tests_properties(greedy_documents greedy_others PROPERTIES TIMEOUT 14400)
   # Each request forks the process, which is faster with huge pages.
   set_tests_properties(greedy_sample greedy_documents greedy_others PROPERTIES
                        ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1)

@@ -95,6 +95,18 @@ const char* downgrade_nested_map(int64_t pairs, const char* p, const char* end, 
   return p;
 }
 
+// A string that grows takes up to three times its size, so a long translation gets its room at once.
+void reserve_translation(std::string_view canonical, std::string& out) {
+  constexpr size_t kLongBytes = 65'536;
+  constexpr size_t kGrowthOfDouble = 6;  // into a bulk string, or into a pair
+  if (canonical.size() < kLongBytes) return;
+  size_t bytes = canonical.size() + canonical.size() / 64;
+  if (canonical[0] != '$')
+    for (size_t at = canonical.find(','); at != std::string_view::npos; at = canonical.find(',', at + 1))
+      bytes += at > 0 && canonical[at - 1] == '\n' ? kGrowthOfDouble : 0;
+  out.reserve(out.size() + bytes);
+}
+
 }  // namespace
 
 bool is_version_neutral(std::string_view canonical) {
@@ -107,6 +119,7 @@ bool is_version_neutral(std::string_view canonical) {
 }
 
 void downgrade(std::string_view canonical, std::string& out) {
+  reserve_translation(canonical, out);
   const char* p = canonical.data();
   const char* const end = p + canonical.size();
   const char* copied = p;
@@ -143,6 +156,7 @@ void downgrade(std::string_view canonical, std::string& out) {
 }
 
 void to_resp3(std::string_view canonical, std::string& out) {
+  reserve_translation(canonical, out);
   // Without these bytes there is no null array, list of pairs, nested map or pair of versions. If they occur, they may
   // also be part of a bulk string, so parse.
   if (canonical.find("*-1\r\n") == std::string_view::npos && !canonical.contains('&') && !canonical.contains('@') &&

@@ -160,6 +160,7 @@ class Interpreter::Engine {
         return put_script_error(
             lua, invocation.function ? std::string_view(script.functions[*invocation.function].name) : invocation.sha,
             out);
+      free_long_buffers();
       pop_reply(lua, state_.run.resp, state_.digits, out);
     });
     host.spend(sandbox_.take_work());  // the script has ended anyway
@@ -172,6 +173,10 @@ class Interpreter::Engine {
  private:
   void trim() {
     sandbox_.trim();
+    free_long_buffers();
+  }
+
+  void free_long_buffers() {
     for (std::string* buffer : {&state_.buffers.reply, &state_.buffers.translated}) {
       if (buffer->capacity() > kKeptBufferBytes) std::string().swap(*buffer);
     }

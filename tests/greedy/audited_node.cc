@@ -28,7 +28,7 @@ using replica::Consumer;
 
 constexpr uint32_t kNodeMachine = 1;
 constexpr size_t kBudget = 512 * kMiB;
-constexpr size_t kMaxAllocatedBytes = kBudget;  // by one request; then the measurement ends
+constexpr size_t kMachineBytes = 2 * kBudget;  // as SIZING asks; beyond that, the measurement ends
 constexpr uint16_t kPort = 6399;
 
 // A request that a limit stops has cost that limit, so lower ones make the audit faster.
@@ -83,7 +83,7 @@ class PeakWatch {
     if (bytes_since_reading_ < kBytesBetweenReadings) return;
     bytes_since_reading_ = 0;
     read_charges();
-    if (cost_.allocated_bytes <= kMaxAllocatedBytes) return;
+    if (ledger_.bytes(kNodeMachine) <= kMachineBytes) return;
     cost_.end = Cost::End::kOutOfMemory;
     ::_exit(0);
   }

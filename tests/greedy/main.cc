@@ -167,10 +167,8 @@ bool was_refused_early(const Trial& trial, const Cost& cost) {
 }
 
 NodeOptions node_options(const Options& options, uint32_t shards) {
-  return {.shards = shards,
-          .cluster_version = options.version,
-          .has_large_data = options.plain == 0,
-          .cpu_seconds = options.judges_times ? 20 : 300};
+  return {
+      .shards = shards, .cluster_version = options.version, .has_large_data = options.plain == 0, .cpu_seconds = 300};
 }
 
 // Returns the exit code, as the next two do.
@@ -182,6 +180,10 @@ int audit(const Options& options) {
   for (const uint32_t shards : options.layouts) {
     with_audited_node(node_options(options, shards), [&](AuditedNode& node) {
       for (const Trial& trial : trials) {
+        constexpr ptrdiff_t kCasesPerLine = 500;
+        if (const ptrdiff_t done = &trial - trials.data(); done % kCasesPerLine == 0)
+          fmt::print(stderr, "--shards {}: {} of {} cases done, at {}\n", shards, done, trials.size(),
+                     trial.row().name);
         std::string previous;
         for (size_t reductions = 0; reductions <= kMaxReductions; ++reductions) {
           const Commands commands = trial.request(reductions);

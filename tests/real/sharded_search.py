@@ -60,6 +60,36 @@ def layouts_agree(binary):
         cluster.kill()
 
 
+def shortest_texts_come_first(binary, shards):
+    """With this many keys, a node finds a page without giving each match a score."""
+    cluster = started(binary, shards)
+    connection = cluster.nodes[0].connect(PATIENCE)
+    chance = random.Random(2)
+    connection.ask("FT.CREATE", "i", "SCHEMA", "text", "TEXT", "tag", "TAG")
+    stored = {}
+    for _ in range(2):  # the second time changes some keys
+        keys = [f"k{key}" for key in chance.sample(range(9000), 6000)]
+        stored |= {key: (chance.choice([1, 2, 2, 2, 3, 5, 9]), chance.randrange(2)) for key in keys}
+        connection.ask_all([("HSET", key, "text", "word " * stored[key][0], "tag", stored[key][1]) for key in keys])
+    for query, tags in (("*", (0, 1)), ("@tag:{1}", (1,))):
+        ranked = sorted((key for key in stored if stored[key][1] in tags), key=lambda key: (stored[key][0], key))
+        for offset in (0, 5, *chance.sample(range(len(ranked)), 10), len(ranked) - 3):
+            count = chance.choice([1, 10, 700])
+            _, parts = search(connection, "i", query, "NOCONTENT", "LIMIT", offset, count)
+            keys = [bulk(key).decode() for key, _ in parts[1:]]
+            require(keys == ranked[offset:offset + count], f"{shards} shards, {query} from {offset}: {keys[:10]}")
+    cluster.kill()
+
+
+def copies_for_all_shards_are_counted(binary):
+    cluster = started(binary, shards=16)
+    connection = cluster.nodes[0].connect(PATIENCE)
+    reply = connection.ask("KEYS", "k" * 30_000_000)
+    require(reply.startswith(b"-OOM"), f"a pattern of 30 MB for 16 shards gets {reply[:200]}")
+    require(connection.ask("KEYS", "k" * 100_000) == b"*0\r\n", "a shorter pattern is answered")
+    cluster.kill()
+
+
 def deep_pages(binary, shards):
     cluster = started(binary, shards)
     connection = cluster.nodes[0].connect(PATIENCE)
@@ -137,7 +167,9 @@ def long_searches_let_short_ones_pass(binary):
 def test(binary, _):
     layouts_agree(binary)
     for shards in (1, 4):
+        shortest_texts_come_first(binary, shards)
         deep_pages(binary, shards)
+    copies_for_all_shards_are_counted(binary)
     transactions_are_whole(binary)
     long_searches_let_short_ones_pass(binary)
 

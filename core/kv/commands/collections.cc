@@ -172,6 +172,7 @@ void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm&
   put_array(out, 2);
   put_bulk(out, std::to_string(next));
   put_array(out, count);
+  reading.store.meter.report_reply(std::min(fields.capacity() + fields.size(), 2 * reading.store.max_reply_bytes()));
   out += fields;
 }
 

@@ -2,6 +2,8 @@
 
 #include <vector>
 
+#include "core/kv/table/reply_charges.h"
+
 namespace mneme::kv {
 
 std::unexpected<Error> rejected(std::string_view text) { return fail(ErrorCode::kInvalid, std::string(text)); }
@@ -32,7 +34,7 @@ Result<std::optional<Value>> checked_string(const std::optional<Value>& found) {
 
 Result<void> check_reply_size(const std::string& out, ReplyBound bound) {
   if (bound.holds(out)) return {};
-  bound.meter->spend_unpriced(2 * bound.max_bytes);
+  pay_for_discarded_reply(*bound.meter, bound.max_bytes);
   return rejected(kReplyTooLong);
 }
 

@@ -1,6 +1,7 @@
 // SORT and SORT_RO. The options BY and GET compute the names of keys, which must be in the same shard.
 #include <algorithm>
 #include <bit>
+#include <deque>
 
 #include "core/kv/commands/lists.h"
 #include "core/kv/commands/ranks.h"
@@ -65,7 +66,7 @@ class Sorter {
       : reading_(reading), options_(std::move(options)), work_(reading.store) {}
 
   // For each selected element, what each pattern of GET finds. Valid until the next write.
-  Result<std::vector<Found>> run(std::string_view key) {
+  Result<std::deque<Found>> run(std::string_view key) {
     const Type type = type_of(reading_.head(key).value_or(Head{Kind::kPackedList}).kind);
     if (type != Type::kList && type != Type::kSet && type != Type::kSortedSet) return rejected(kWrongType);
     if (type == Type::kSet && options_.keeps_order) {
@@ -75,8 +76,7 @@ class Sorter {
       options_.by = "#";
     }
     const std::vector<Item> items = TRY(select(*reading_.collection(key, type), type));
-    std::vector<Found> results;
-    results.reserve(items.size());
+    std::deque<Found> results;
     for (const Item& item : items) {
       for (const std::string_view& pattern : options_.gets) {
         if (&pattern - options_.gets.data() < kMostExpectedPatterns) expect_keys(pattern, items, item);
@@ -86,6 +86,7 @@ class Sorter {
     }
     return results;
   }
+  size_t result_bytes() const { return result_bytes_; }  // at least those of the reply
 
  private:
   struct Item {
@@ -145,6 +146,7 @@ class Sorter {
       if (std::string reply; !may_grow(reading_.store, list, reply)) return rejected_as(reply);
     }
     result_bytes_ += kOverhead + bytes;
+    if (options_.destination.empty()) reading_.store.meter.report_reply(result_bytes_);
     return work_.spend(options_.destination.empty() ? kWorkOfVisit : work_of_keeping(bytes));
   }
 
@@ -165,7 +167,11 @@ class Sorter {
   std::string_view make_key(std::string_view pattern, size_t star, std::string_view element) {
     const size_t arrow = pattern.find("->", star);
     const bool has_field = arrow != std::string_view::npos && arrow + 2 < pattern.size();
-    key_.assign(has_field ? pattern.substr(0, arrow) : pattern).replace(star, 1, element);
+    const std::string_view name = has_field ? pattern.substr(0, arrow) : pattern;
+    // A key that is too long stays so, but is not copied whole.
+    key_.clear();
+    for (const std::string_view part : {name.substr(0, star), element, name.substr(star + 1)})
+      key_ += part.substr(0, limits::kMaxKeyBytes + 1);
     return has_field ? pattern.substr(arrow + 2) : "";
   }
 
@@ -209,8 +215,9 @@ class Sorter {
 
 Result<void> sort_and_reply(Args args, Reading& reading, std::string& out) {
   Sorter sorter(reading, TRY(parse_sort_options(args, false)));
-  const std::vector<Found> results = TRY(sorter.run(args[1]));
+  const std::deque<Found> results = TRY(sorter.run(args[1]));
   put_array(out, results.size());
+  out.reserve(out.size() + sorter.result_bytes());
   for (const Found& found : results) found ? put_bulk(out, *found) : put_null(out);
   return {};
 }
@@ -219,7 +226,7 @@ Result<void> sort_or_store(Args args, Store& store, std::string& out) {
   Reading reading{store, store.log_time_ms()};
   const SortOptions options = TRY(parse_sort_options(args, true));
   if (options.destination.empty()) return sort_and_reply(args, reading, out);
-  const std::vector<Found> results = TRY(Sorter(reading, options).run(args[1]));
+  const std::deque<Found> results = TRY(Sorter(reading, options).run(args[1]));
   std::vector<std::string> elements;  // copies, because the destination may be among the keys that were read
   elements.reserve(results.size());
   for (const Found& found : results) elements.emplace_back(found.value_or(""));

@@ -5,6 +5,7 @@
 #include "core/kv/executor/obstacle.h"
 #include "core/kv/internal.h"
 #include "core/kv/table/reading.h"
+#include "core/kv/table/reply_charges.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv {
@@ -19,6 +20,7 @@ void RunningUnit::begin_command(uint8_t database, size_t position, uint64_t pick
 void RunningUnit::execute(const CommandSpec& spec, Args args, std::string& out) {
   const size_t begin = out.size();
   table.meter.check();
+  const ReplyReport report(table.meter, out, table.max_reply_bytes());
   run(spec, args, out);
   table.meter.spend_unpriced(work_of_command(args.size()) + work_of_reading(out.size() - begin));
   table.journal.end_command();

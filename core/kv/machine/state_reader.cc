@@ -5,6 +5,7 @@
 #include "core/kv/machine/admission.h"
 #include "core/kv/table/demand.h"
 #include "core/kv/table/reading.h"
+#include "core/kv/table/reply_charges.h"
 #include "core/kv/work.h"
 
 namespace mneme::kv {
@@ -74,6 +75,7 @@ ReadResult StateReader::read_keys(const Command& command, std::shared_ptr<Demand
   bool was_stopped = false;
   bool needs_entry = false;
   try {
+    const ReplyReport report(meter, out, table_.max_reply_bytes());
     const UseRecorder::Command using_keys(table_.uses, command.spec, {.is_untouching = command.is_untouching});
     if (const auto* read = std::get_if<ReadFunction>(&command.spec.execute))
       (*read)(command.args, reading, out);

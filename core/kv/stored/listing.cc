@@ -48,6 +48,7 @@ Listing::Visitor without_expired(Listing& listing, const Listing::Visitor& visit
 }  // namespace
 
 void Listing::visit(std::string_view from, const Visitor& visitor) {
+  from = from.substr(0, limits::kMaxKeyBytes + 1);  // further bytes do not change its place among keys
   list_entries(*this, HeadKey(space, {}).view(), HeadKey(space, from).view(), without_expired(*this, visitor));
 }
 

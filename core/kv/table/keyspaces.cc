@@ -82,12 +82,18 @@ std::vector<MovedValue> moved_values(const Keyspaces& keys) {
 }
 
 std::vector<SlotTotals> totals_by_slot(const Keyspaces& keys) {
+  const auto for_each_used = [&](const auto& visitor) {
+    for (size_t number = 0; number < limits::kMaxDatabases; ++number)
+      if (const Keyspace* keyspace = keys.find(keys.spaces[number]))
+        keyspace->slots->for_each([&](uint16_t at, const Slot& slot) {
+          if (slot.totals != Totals()) visitor(SlotTotals{static_cast<uint8_t>(number), at, slot.totals});
+        });
+  };
+  size_t count = 0;
+  for_each_used([&](const SlotTotals&) { ++count; });
   std::vector<SlotTotals> all;
-  for (size_t number = 0; number < limits::kMaxDatabases; ++number)
-    if (const Keyspace* keyspace = keys.find(keys.spaces[number]))
-      keyspace->slots->for_each([&](uint16_t at, const Slot& slot) {
-        if (slot.totals != Totals()) all.push_back({static_cast<uint8_t>(number), at, slot.totals});
-      });
+  all.reserve(count);
+  for_each_used([&](const SlotTotals& one) { all.push_back(one); });
   return all;
 }
 

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "core/kv/errors.h"
+#include "core/kv/table/reply_charges.h"
 
 namespace mneme::kv {
 
@@ -75,12 +76,10 @@ bool put_value_or_null(std::string& out, const Store& store, const std::optional
 }
 
 bool too_long(std::string& out, ReplyBound bound) {
-  // A string that has just passed the bound may have twice that capacity.
-  bound.meter->report_reply(std::min(out.capacity(), 2 * (bound.begin + bound.max_bytes)));
   if (bound.holds(out)) return false;
-  bound.meter->spend_unpriced(2 * bound.max_bytes);
   out.resize(bound.begin);
   put_error(out, kReplyTooLong);
+  pay_for_discarded_reply(*bound.meter, bound.max_bytes);
   return true;
 }
 

@@ -102,6 +102,11 @@ bool Residency::load_pages(const LargeValue& value, WantedPages pages, std::shar
   if (context_.clock.in_entry()) ++cold_keys_;
   if (lane == nullptr) {
     context_.meter.spend_aside(kWorkOfGap);
+    // A coordinator asks for each missed page, in a part of a request. Replicas differ in their misses, so for them
+    // these must not decide a result.
+    constexpr size_t kBytesOfMiss = 512;
+    if (context_.is_private)
+      context_.meter.hold(static_cast<int64_t>(kBytesOfMiss + 2 * (miss.key.size() + miss.pages->key.name.size())));
     misses_.push_back(std::move(miss));
     return false;
   }

@@ -9,7 +9,7 @@ bool ClientInput::read(size_t queued_bytes) {
   drop_consumed(buffer_, std::exchange(consumed_, 0));
   memory_share_.hold(buffer_.size() + queued_bytes, client_.is_evicted_last);
   // On its way, each word of a request takes several times its place in the parser's list.
-  constexpr size_t kListsOfWords = 8;
+  constexpr size_t kListsOfWords = 10;
   const bool is_long = buffer_.size() > clients_.local.env.tuning.long_request_bytes;
   const size_t beside_buffer = queued_bytes + (is_long ? kListsOfWords * parser_.kept_bytes() : 0);
   ticket_.wait_for_room(buffer_.size() + beside_buffer + need_);

@@ -21,10 +21,7 @@ ClientOutput::Pushing::Pushing(ClientOutput& output, fiber::Scope& scope) : outp
 
 void ClientOutput::append(std::string_view canonical, int version) {
   // A string that grows takes up to three times its size, so long replies get one of their own.
-  if (out_.size() + canonical.size() > 4 * tuning_.batch_reply_bytes) {
-    if (!out_.empty()) sender_.add(out_);
-    out_.reserve(canonical.size() + canonical.size() / 64);
-  }
+  if (!out_.empty() && out_.size() + canonical.size() > 4 * tuning_.batch_reply_bytes) sender_.add(out_);
   if (version == 3)
     protocol::to_resp3(canonical, out_);
   else

@@ -6,13 +6,25 @@
 
 namespace mneme::node {
 
+namespace {
+
+size_t bytes_of_users(const shard::Map& map) {
+  constexpr size_t kCopies = 4;  // in the maps of the meta group and of the node, encoded, and parsed
+  size_t bytes = 0;
+  for (const auto& user : map.users().all) bytes += user->name.size() + user->rules.size();
+  return kCopies * bytes;
+}
+
+}  // namespace
+
 Upkeep::Upkeep(Clients& clients, Router& router, Reconciler& reconciler)
     : eviction(clients, router.calls()),
       resharding(clients, router, reconciler, eviction.census),
       indexing(clients.local),
       local_(clients.local) {
-  local_.storage.account.watch(replica::Consumer::kUpkeep,
-                               [this] { return local_.storage.cache->access_times.bytes() + resharding.bytes(); });
+  local_.storage.account.watch(replica::Consumer::kUpkeep, [this] {
+    return local_.storage.cache->access_times.bytes() + resharding.bytes() + bytes_of_users(local_.map.map());
+  });
 }
 
 Result<void> Upkeep::run() {

@@ -168,9 +168,11 @@ void ListpackWriter::end_item(size_t begin) {
 }
 
 std::string ListpackWriter::finish() const {
+  const size_t size = sizeof(uint32_t) + sizeof(uint16_t) + items_.size() + 1;
   std::string bytes;
+  bytes.reserve(size);
   Writer out(bytes);
-  out.u32(static_cast<uint32_t>(sizeof(uint32_t) + sizeof(uint16_t) + items_.size() + 1));
+  out.u32(static_cast<uint32_t>(size));
   out.u16(static_cast<uint16_t>(std::min(count_, kUnknownCount)));
   out.raw(items_);
   bytes += kEndOfItems;

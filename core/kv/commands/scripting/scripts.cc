@@ -7,6 +7,7 @@
 #include "core/kv/errors.h"
 #include "core/kv/old/old_script_host.h"
 #include "core/kv/table/reading.h"
+#include "core/kv/table/reply_charges.h"
 #include "core/kv/work.h"
 #include "core/script/vm/costs.h"
 
@@ -154,6 +155,7 @@ void run_script(script::Invocation& invocation, script::Traits traits, bool read
   invocation.limits = host.allowed;
   if (unit.reports_reads) host.reads.emplace(invocation.keys);
   const size_t begin = out.size();
+  const ReplyReport report(unit.table.meter, out, host.allowed.result_bytes);
   const script::Ending ending = unit.lua.run(invocation, host, out);
   unit.lacks_writes = unit.must_wait();
   unit.table.refusal = {};  // one of its commands may have been refused, but the script has run
