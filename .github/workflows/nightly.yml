@@ -24,7 +24,7 @@ jobs:
     name: ${{ matrix.part }} on Debian ${{ matrix.debian }}
     needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 300  # for the greedy requests
     strategy:
       fail-fast: false
       matrix:
