@@ -15,7 +15,7 @@ namespace mneme::net {
 namespace {
 
 constexpr size_t kRecordBytes = size_t{16} * 1024;  // the most that TLS puts into one
-constexpr size_t kMostAlertBytes = size_t{128} * 1024;
+constexpr size_t kMaxAlertBytes = size_t{128} * 1024;
 
 // The bytes between OpenSSL and the connection. OpenSSL only uses these, so no fiber suspends inside it.
 struct Wire {
@@ -91,7 +91,7 @@ class TlsSession final : public Cipher {
       }
     }
     // Such as refusals to renegotiate, which leave with the next write.
-    if (wire.unsent.size() <= kMostAlertBytes) return Opened::kGoesOn;
+    if (wire.unsent.size() <= kMaxAlertBytes) return Opened::kGoesOn;
     failure_ = "it provokes alerts without end";
     return Opened::kFailed;
   }

@@ -54,8 +54,8 @@ struct ValueForm {
     const size_t dash = type.find(" - ", first);
     const std::string lowest = type.substr(first, dash - first);
     const std::string highest = type.substr(dash + 3, type.find(']', dash) - dash - 3);
-    constexpr size_t kMostDigits = 9;  // a longer bound only keeps the number within its type
-    if (highest.size() <= kMostDigits)
+    constexpr size_t kMaxDigits = 9;  // a longer bound only keeps the number within its type
+    if (highest.size() <= kMaxDigits)
       form.range = lowest + " to " + highest;
     else if (lowest != "0")
       form.range = "at least " + lowest;

@@ -15,7 +15,7 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMostListedLosses = 200;  // of one power loss, in the JSON and on the page
+constexpr size_t kMaxListedLosses = 200;  // of one power loss, in the JSON and on the page
 
 // The losses of one power loss on one machine.
 using PowerLoss = std::span<const RecordedLoss>;
@@ -80,7 +80,7 @@ void extract_losses(RecordedRun& run) {
 // timing of the restart, so a sync also gets a few other timings.
 std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& story, const sim::Recipe& recipe,
                                           TrialPool& pool) {
-  constexpr size_t kMostSyncsTriedAlone = 16;
+  constexpr size_t kMaxSyncsTriedAlone = 16;
   constexpr size_t kTimings = 3;
   const std::vector<PowerLoss> all = power_losses(run, story);
   std::set<std::string> needless;
@@ -115,8 +115,8 @@ std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& s
     std::vector<std::string> open;
     for (const auto& [path, suspicion] : suspicions)
       if (!needless.contains(path)) open.push_back(path);
-    size = open.size() <= kMostSyncsTriedAlone ? 1 : (std::min(size, open.size()) + 3) / 4;
-    for (size_t at = 0; at < open.size() && ++tried <= 2 * kMostSyncsTriedAlone && !pool.stopped(); at += size)
+    size = open.size() <= kMaxSyncsTriedAlone ? 1 : (std::min(size, open.size()) + 3) / 4;
+    for (size_t at = 0; at < open.size() && ++tried <= 2 * kMaxSyncsTriedAlone && !pool.stopped(); at += size)
       try_syncs({&open[at], &open[at] + std::min(size, open.size() - at)});
   }
   return needless;
@@ -151,7 +151,7 @@ nlohmann::ordered_json losses_json(const RecordedRun& run, const Story& story) {
   auto all = nlohmann::ordered_json::array();
   for (const PowerLoss losses : power_losses(run, story)) {
     auto lost = nlohmann::ordered_json::array();
-    for (const auto& [at, actor, loss, was_read] : losses.first(std::min(losses.size(), kMostListedLosses)))
+    for (const auto& [at, actor, loss, was_read] : losses.first(std::min(losses.size(), kMaxListedLosses)))
       lost.push_back({{"path", loss.path},
                       {"what", loss.what},
                       {"saved_by", loss.saved_by},

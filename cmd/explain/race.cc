@@ -24,7 +24,7 @@ std::vector<ThreadStep> thread_steps(const RecordedRun& run) {
   return steps;
 }
 
-std::string steps_text(const std::vector<ThreadStep>& steps, size_t most_steps, size_t most_callers) {
+std::string steps_text(const std::vector<ThreadStep>& steps, size_t most_steps, size_t max_callers) {
   const std::span shown(steps.data(), std::min(steps.size(), most_steps));
   size_t width = 0;
   for (const ThreadStep& step : shown) width = std::max(width, step.thread.size());
@@ -32,7 +32,7 @@ std::string steps_text(const std::vector<ThreadStep>& steps, size_t most_steps, 
   for (const ThreadStep& step : shown) {
     const std::string begin = fmt::format("    {}  {:<{}}  ", format_seconds(step.at), printable(step.thread), width);
     text += wrapped(begin + printable(step.text), begin.size()) + "\n";
-    for (const std::string& caller : std::span(step.callers.data(), std::min(step.callers.size(), most_callers)))
+    for (const std::string& caller : std::span(step.callers.data(), std::min(step.callers.size(), max_callers)))
       text += fmt::format("{:{}}  from {}\n", "", begin.size(), printable(caller));
   }
   return text + (shown.size() < steps.size() ? fmt::format("    and {} more\n", steps.size() - shown.size()) : "");
@@ -66,9 +66,9 @@ std::optional<Race> find_race(const RecordedRun& run, const sim::Recipe& recipe,
 }
 
 std::string race_text(const Race& race) {
-  constexpr size_t kMostSteps = 20, kMostPassingSteps = 8, kMostCallers = 3;
-  std::string text = "  the threads:\n" + steps_text(race.failing, kMostSteps, kMostCallers);
-  if (!race.passing.empty()) text += "  a run that passes:\n" + steps_text(race.passing, kMostPassingSteps, 0);
+  constexpr size_t kMaxSteps = 20, kMaxPassingSteps = 8, kMaxCallers = 3;
+  std::string text = "  the threads:\n" + steps_text(race.failing, kMaxSteps, kMaxCallers);
+  if (!race.passing.empty()) text += "  a run that passes:\n" + steps_text(race.passing, kMaxPassingSteps, 0);
   return text;
 }
 

@@ -13,7 +13,7 @@ namespace mneme::cmd {
 void NodeHeap::use_in_process() {
   // Under a cap each slab and each long block can be a mapping, of which Linux allows 65,530 by default.
   constexpr size_t kLargestCap = 2048 * limits::kMiB;
-  constexpr size_t kMostMappings = 16384;  // of blocks
+  constexpr size_t kMaxMappings = 16384;  // of blocks
   constexpr size_t kLeastMappedBytes = 32 * limits::kKiB;
   ::mallopt(M_ARENA_MAX, 1);  // each further arena would keep free memory of its own, and 64 MiB of addresses
   rlimit data{};
@@ -24,7 +24,7 @@ void NodeHeap::use_in_process() {
   const bool is_capped = data.rlim_cur <= kLargestCap;
   // glibc's heap shrinks only at its top, so the holes that evicted values leave there would go on counting.
   if (is_capped)
-    ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(std::max(kLeastMappedBytes, data.rlim_cur / kMostMappings)));
+    ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(std::max(kLeastMappedBytes, data.rlim_cur / kMaxMappings)));
   of_process = new NodeHeap(memory_of_machine(), is_capped);  // blocks are released until the process ends
 }
 

@@ -27,7 +27,7 @@ SmallBlocks::~SmallBlocks() {
 }
 
 void* SmallBlocks::allocate(size_t bytes) {
-  if (bytes > kMostBytes || of_thread_ != this) return nullptr;
+  if (bytes > kMaxBytes || of_thread_ != this) return nullptr;
   const size_t step = std::max(kGranule, std::bit_floor(bytes) / 16);
   const auto block_bytes = static_cast<uint32_t>(std::max((bytes + step - 1) & ~(step - 1), kGranule));
   Slab* slab = with_room_[block_bytes / kGranule];
@@ -85,14 +85,14 @@ SmallBlocks::Slab* SmallBlocks::take_empty() {
 
 bool SmallBlocks::give_back_some() {
   if (protects_) return false;
-  for (given_back_ = 0; spares_ > kMostSpares && given_back_ < kSlabsAtOnce;) give_back(*take_empty());
-  return spares_ > kMostSpares;
+  for (given_back_ = 0; spares_ > kMaxSpares && given_back_ < kSlabsAtOnce;) give_back(*take_empty());
+  return spares_ > kMaxSpares;
 }
 
 void SmallBlocks::give_back(Slab& slab) {
-  const bool is_large = held_slabs_ >= kSlabsOfLargeHeap || spares_ > kMostSpares;
+  const bool is_large = held_slabs_ >= kSlabsOfLargeHeap || spares_ > kMaxSpares;
   const bool must_wait = !protects_ && is_large && given_back_ >= kSlabsAtOnce;
-  if (spares_ < kMostSpares || must_wait || (protects_ && ::mprotect(memory_of(slab), kSlabBytes, PROT_NONE) != 0)) {
+  if (spares_ < kMaxSpares || must_wait || (protects_ && ::mprotect(memory_of(slab), kSlabBytes, PROT_NONE) != 0)) {
     ++spares_;
     slab.next = std::exchange(spare_, &slab);
     return;

@@ -17,7 +17,7 @@ namespace mneme::cmd {
 
 class SmallBlocks {
  public:
-  static constexpr size_t kMostBytes = 4096;
+  static constexpr size_t kMaxBytes = 4096;
 
   // Reserves addresses for so many bytes, or for none if the system refuses that. `protects`: an empty slab also
   // becomes inaccessible, so `ulimit -d` does not count it.
@@ -39,7 +39,7 @@ class SmallBlocks {
  private:
   static constexpr size_t kSlabBytes = 65'536;
   static constexpr size_t kGranule = alignof(std::max_align_t);
-  static constexpr size_t kMostSpares = 32;
+  static constexpr size_t kMaxSpares = 32;
   static constexpr size_t kSlabsAtOnce = 64;
   static constexpr size_t kSlabsOfLargeHeap = 4096;
 
@@ -69,7 +69,7 @@ class SmallBlocks {
   size_t capacity_ = 0;
   Slab* slabs_ = nullptr;
   std::atomic<void*> returned_ = nullptr;                     // by other threads; each block points to the next one
-  std::array<Slab*, kMostBytes / kGranule + 1> with_room_{};  // by the size of their blocks
+  std::array<Slab*, kMaxBytes / kGranule + 1> with_room_{};  // by the size of their blocks
   Slab* spare_ = nullptr;                                     // empty, and still held
   Slab* closed_ = nullptr;                                    // empty, and given back
   size_t spares_ = 0;

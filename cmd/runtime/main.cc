@@ -21,7 +21,7 @@ namespace {
 
 constexpr int kFirstPort = 7001;
 constexpr size_t kLeastStackKiB = 64;
-constexpr size_t kMostStackKiB = 65'536;
+constexpr size_t kMaxStackKiB = 65'536;
 
 int exit_code_of(ErrorCode code) {
   switch (code) {
@@ -133,7 +133,7 @@ void CommandLine::add_shared_flags(CLI::App& app) {
       ->check(cmd::one_of({"text", "json"}))
       ->capture_default_str();
   app.add_option("--stack", stack_kib_, "KiB for each fiber")
-      ->check(CLI::Range(kLeastStackKiB, kMostStackKiB))
+      ->check(CLI::Range(kLeastStackKiB, kMaxStackKiB))
       ->capture_default_str();
   for (const Flag& flag : program_.flags) {
     if (bool* const* on = std::get_if<bool*>(&flag.variable))

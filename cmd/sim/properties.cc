@@ -77,7 +77,7 @@ nlohmann::ordered_json Properties::to_json() const {
 }
 
 void Properties::print() const {
-  constexpr size_t kMostLines = 40;  // for each verdict
+  constexpr size_t kMaxLines = 40;  // for each verdict
   if (sums_.empty()) return;
   const Colors colors = colors_for(STDOUT_FILENO);
   const bool has_open =
@@ -88,11 +88,11 @@ void Properties::print() const {
   for (const auto& [verdict, color] : verdicts) {
     size_t count = 0;
     for (const auto& [name, sum] : sums_)
-      if (verdict_of(name, sum) == verdict && ++count <= kMostLines)
+      if (verdict_of(name, sum) == verdict && ++count <= kMaxLines)
         print_plain(stdout, "  {}{:<6}{}  {:<11}  {:<20}  {}\n", color, verdict, colors.reset, printable(name.second),
                     seeds_in_words(name, sum), printable(name.first));
-    if (count > kMostLines)
-      print_plain(stdout, "  {:<6}  and {} more, which --json lists\n", verdict, count - kMostLines);
+    if (count > kMaxLines)
+      print_plain(stdout, "  {:<6}  and {} more, which --json lists\n", verdict, count - kMaxLines);
   }
 }
 

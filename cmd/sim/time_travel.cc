@@ -32,7 +32,7 @@ constexpr size_t kMostSnapshots = 20;  // alive at a time
 constexpr size_t kKeptLines = 1000;    // of the trace
 constexpr size_t kShownLines = 10;     // of the trace, at each stop
 constexpr int kMostCrashes = 3;        // without a command in between
-constexpr uint64_t kMostCoreBytes = uint64_t{4} << 30;              // kept in memory, for a process that has failed
+constexpr uint64_t kMaxCoreBytes = uint64_t{4} << 30;              // kept in memory, for a process that has failed
 constexpr sim::WorldTime kTimeToAnswer = 1000 * sim::kMillisecond;  // a signal
 constexpr Moment kEnd{.value = UINT64_MAX};
 
@@ -173,7 +173,7 @@ int TimeTravel::run(const Moment& first, sim::RunHooks hooks, bool gdb) {
     const auto print_answer = [this](uint32_t machine, std::string_view line) {
       if (machine == heard_machine_) say(printable(line) + "\n");
     };
-    if (inspector.guests()) inspector.guests()->watch({&processes_, kMostCoreBytes, print_answer});
+    if (inspector.guests()) inspector.guests()->watch({&processes_, kMaxCoreBytes, print_answer});
     if (!gdb_ || session_->goal.kind != Moment::Kind::kProbe) return;
     // The debugger shows the code that reaches the probe, so it does not wait for the next event.
     world.trace().after_probe = [this, others = std::move(world.trace().after_probe)](Probe probe, uint32_t actor) {

@@ -274,9 +274,9 @@ std::vector<std::string> troubles(const Survey& all) {
 }
 
 // Also false if transactions are too small a part of the load to matter.
-bool most_transactions_cross(const Survey& all) {
+bool max_transactions_cross(const Survey& all) {
   constexpr uint64_t kFewestCrossing = 1000;
-  constexpr uint64_t kMostCommandsForEach = 100;
+  constexpr uint64_t kMaxCommandsForEach = 100;
   uint64_t commands = 0;
   uint64_t transactions = 0;
   for (const auto& [id, own] : all.nodes) {
@@ -284,7 +284,7 @@ bool most_transactions_cross(const Survey& all) {
     transactions += own.value("transactions_and_scripts", uint64_t{0});
   }
   const uint64_t crossing = loans_of(all)["committed"];
-  return crossing >= std::max({kFewestCrossing, transactions / 2, commands / kMostCommandsForEach});
+  return crossing >= std::max({kFewestCrossing, transactions / 2, commands / kMaxCommandsForEach});
 }
 
 // Empty if the number of shards suits the cluster.
@@ -299,7 +299,7 @@ std::string reshard_advice(const Survey& all) {
         "the only shard uses {0} of {1} nodes; `mneme cluster reshard --shards {1} --dry-run` shows what "
         "spreading it would mean",
         all.map["copies"].get<uint64_t>(), up);
-  if (!has_one_shard && all_have_all && most_transactions_cross(all))
+  if (!has_one_shard && all_have_all && max_transactions_cross(all))
     return "each node has all keys, so `mneme cluster reshard --shards 1` would make these transactions faster";
   return {};
 }

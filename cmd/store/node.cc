@@ -50,7 +50,7 @@ using node::NodeFlags;
 
 constexpr int64_t kPpm = 1'000'000;
 constexpr size_t kLeastThreadsForCarriers = 4;  // with fewer, they would only take the reactor's core
-constexpr size_t kMostCarriers = 4;             // so many move more requests than a reactor executes
+constexpr size_t kMaxCarriers = 4;             // so many move more requests than a reactor executes
 // Bounded, so that a mistyped address ends in an error. A supervisor restarts the node, which then waits again.
 constexpr Duration kLateAddressWait = 30s;
 
@@ -396,7 +396,7 @@ int run_node(NodeFlags flags, bool listen_given) {
   fiber::Scheduler scheduler;
   net::EventLoop loop(scheduler);
   const size_t threads = flags.threads != 0 ? flags.threads : usable_cores();
-  const size_t carriers = threads < kLeastThreadsForCarriers ? 0 : std::min(threads / 2, kMostCarriers);
+  const size_t carriers = threads < kLeastThreadsForCarriers ? 0 : std::min(threads / 2, kMaxCarriers);
   const net::ThreadWorkers workers(loop, threads - carriers - 1);
   net::TcpNetwork network(loop, carriers);
   net::SystemRandom random;

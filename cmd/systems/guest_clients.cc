@@ -20,7 +20,7 @@ class ClientsParser {
       : reader_(reader), table_(table), scenario_(scenario), clients_(scenario.clients) {}
 
   Result<void> parse() {
-    const int64_t most = GuestReader::kMostServers + 2 - std::ssize(reader_.servers());
+    const int64_t most = GuestReader::kMaxServers + 2 - std::ssize(reader_.servers());
     clients_.count = static_cast<uint32_t>(TRY(reader_.number(table_, "count", 3, most)));
     const std::string protocol = TRY(reader_.text(table_, "protocol"));
     const bool is_known = protocol == "resp" || protocol == "http" || protocol == "python";

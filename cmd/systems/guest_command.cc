@@ -71,11 +71,11 @@ Texts load_values(const std::string& id, const Texts& names) {
       variables.push_back(name + "=" + value);
     else
       missing.push_back(printable(name));
-  constexpr size_t kMostNamed = 8;
+  constexpr size_t kMaxNamed = 8;
   if (!missing.empty())
     warn(fmt::format("the test had variables that are not set here; set those that it needs: {}{}",
-                     fmt::join(std::span(missing).first(std::min(missing.size(), kMostNamed)), " "),
-                     missing.size() > kMostNamed ? ", and more that the case lists" : ""));
+                     fmt::join(std::span(missing).first(std::min(missing.size(), kMaxNamed)), " "),
+                     missing.size() > kMaxNamed ? ", and more that the case lists" : ""));
   return variables;
 }
 
@@ -107,13 +107,13 @@ std::optional<Texts> texts_of(toml::node_view<const toml::node> node) {
 
 // For the names of cases: the program, and its first argument that is no option.
 [[maybe_unused]] std::string name_of_test(const Texts& arguments) {
-  constexpr size_t kMostBytes = 60;
+  constexpr size_t kMaxBytes = 60;
   std::string name = fs::path(arguments.front()).stem();
   const auto is_word = [](const std::string& one) { return !one.starts_with('-') && !one.contains(' '); };
   if (const auto word = std::find_if(arguments.begin() + 1, arguments.end(), is_word); word != arguments.end())
     name += "-" + fs::path(*word).stem().string();
   std::erase_if(name, [](unsigned char c) { return !std::isalnum(c) && c != '_' && c != '-'; });
-  return name.substr(0, std::min(name.find_last_not_of('-') + 1, kMostBytes));
+  return name.substr(0, std::min(name.find_last_not_of('-') + 1, kMaxBytes));
 }
 
 Result<sim::Recipe> recipe_of([[maybe_unused]] const sim::guest::Test& test, [[maybe_unused]] std::string definition) {

@@ -19,9 +19,9 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMostListTexts = 1000;  // mounts, setup commands, or nodes of the clients
+constexpr size_t kMaxListTexts = 1000;  // mounts, setup commands, or nodes of the clients
 // Each machine has its own copy of its command, variables and files. This limits all copies together.
-constexpr size_t kMostGuestTextBytes = 128 * limits::kMiB;
+constexpr size_t kMaxGuestTextBytes = 128 * limits::kMiB;
 
 bool is_small_letter(char c) { return c >= 'a' && c <= 'z'; }
 
@@ -56,14 +56,14 @@ GuestReader::GuestReader(std::string where, const std::vector<sim::guest::Server
 }
 
 Result<void> GuestReader::read_yield_points(const toml::table& programs) {
-  constexpr size_t kMostPrograms = 20, kMostNameBytes = 15, kMostAddresses = sim::guest::Tracee::kMostBreakpoints;
-  if (programs.size() > kMostPrograms)
-    return wrong(programs, fmt::format("yield_at may name at most {} programs", kMostPrograms));
+  constexpr size_t kMaxPrograms = 20, kMaxNameBytes = 15, kMaxAddresses = sim::guest::Tracee::kMaxBreakpoints;
+  if (programs.size() > kMaxPrograms)
+    return wrong(programs, fmt::format("yield_at may name at most {} programs", kMaxPrograms));
   for (const auto& [name, node] : programs) {
     const toml::array* list = node.as_array();
-    if (!list || !list->is_homogeneous<int64_t>() || list->size() > kMostAddresses)
-      return wrong(node, fmt::format("write yield_at.PROGRAM = [ADDRESS], with 1 to {} addresses", kMostAddresses));
-    auto& addresses = yield_points_[std::string(name.str().substr(0, kMostNameBytes))];  // as Linux shortens the name
+    if (!list || !list->is_homogeneous<int64_t>() || list->size() > kMaxAddresses)
+      return wrong(node, fmt::format("write yield_at.PROGRAM = [ADDRESS], with 1 to {} addresses", kMaxAddresses));
+    auto& addresses = yield_points_[std::string(name.str().substr(0, kMaxNameBytes))];  // as Linux shortens the name
     for (const toml::node& address : *list) addresses.push_back(static_cast<uint64_t>(address.value_or(int64_t{0})));
   }
   return {};
@@ -85,7 +85,7 @@ Result<void> GuestReader::name_group(std::string_view group, const toml::node& n
         node, "write [machine.NAME]; a name has up to 40 small letters, digits and hyphens, and begins with a letter");
   const toml::table& table = *node.as_table();
   const bool is_numbered = table.contains("count") || std::ranges::all_of(group, is_small_letter);
-  const int64_t count = TRY(number(table, "count", 1, kMostServers - std::ssize(servers_)));
+  const int64_t count = TRY(number(table, "count", 1, kMaxServers - std::ssize(servers_)));
   for (int64_t n = 1; n <= count; ++n) {
     const std::string name = is_numbered ? fmt::format("{}{}", group, n) : std::string(group);
     if (name.ends_with('-') || is_name_of_own_machine(name) || std::ranges::count(servers_, name) > 0)
@@ -140,8 +140,8 @@ Result<std::vector<std::string>> GuestReader::texts(const toml::table& table, st
   const toml::array* list = node->as_array();
   if (!list || !(list->empty() || list->is_homogeneous<std::string>()))
     return wrong(*node, fmt::format("{} must be a list of texts in quotes", key));
-  if (list->size() > kMostListTexts)
-    return wrong(*node, fmt::format("{} has {} entries; the limit is {}", key, list->size(), kMostListTexts));
+  if (list->size() > kMaxListTexts)
+    return wrong(*node, fmt::format("{} has {} entries; the limit is {}", key, list->size(), kMaxListTexts));
   for (const toml::node& one : *list) all.emplace_back(one.value_or(""));
   return all;
 }
@@ -165,10 +165,10 @@ Result<std::vector<uint32_t>> GuestReader::servers_in(const toml::table& table, 
 
 Result<void> GuestReader::count_text(const toml::node& node, size_t bytes) {
   text_bytes_ += bytes;
-  if (text_bytes_ <= kMostGuestTextBytes) return {};
+  if (text_bytes_ <= kMaxGuestTextBytes) return {};
   return wrong(node, fmt::format("the commands and files of all machines together are larger than the limit of {} "
                                  "MiB; put large files in a folder, and name it in mounts",
-                                 kMostGuestTextBytes / limits::kMiB));
+                                 kMaxGuestTextBytes / limits::kMiB));
 }
 
 GuestReader::Texts GuestReader::placeholders_of(uint32_t machine) const {

@@ -11,7 +11,7 @@ namespace mneme::cmd {
 class GuestReader {
  public:
   using Texts = std::map<std::string, std::string>;  // by name
-  static constexpr int64_t kMostServers = 60;
+  static constexpr int64_t kMaxServers = 60;
 
   // Reads what all programs depend on: the names of the servers, `mounts`, `strict` and `yield_at`. `where` names
   // the file.

@@ -24,8 +24,8 @@ Result<void> NumberedCommands::begin(uint8_t database) {
 
 std::string NumberedCommands::id_of_command() const { return fmt::format("{}:{}", session_, numbered_); }
 
-bool NumberedCommands::is_full(size_t most_bytes) const {
-  return window_.bytes.size() >= most_bytes || numbered_ - answered_ + 1 >= limits::kMaxSessionReplies;
+bool NumberedCommands::is_full(size_t max_bytes) const {
+  return window_.bytes.size() >= max_bytes || numbered_ - answered_ + 1 >= limits::kMaxSessionReplies;
 }
 
 Result<std::vector<int64_t>> NumberedCommands::send() {

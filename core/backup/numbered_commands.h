@@ -19,7 +19,7 @@ class NumberedCommands {
   client::Commands& window() { return window_; }
   // After begin(): a text that no other command in the cluster has.
   std::string id_of_command() const;
-  bool is_full(size_t most_bytes) const;  // then send() must follow
+  bool is_full(size_t max_bytes) const;  // then send() must follow
   // Each command must reply with an integer. Suspends.
   Result<std::vector<int64_t>> send();
 

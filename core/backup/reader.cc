@@ -19,7 +19,7 @@ constexpr size_t kMaxCachedPageBytes = 16 * limits::kMiB;
 ShardReader::ShardReader(env::Disk& disk, fiber::Scheduler& scheduler, const SavedShard& saved)
     : saved_(saved),
       files_(disk, scheduler, kRealTuning,
-             {.open_files = limits::kOwnSortedFiles, .most_page_bytes = kMaxCachedPageBytes}) {}
+             {.open_files = limits::kOwnSortedFiles, .max_page_bytes = kMaxCachedPageBytes}) {}
 
 std::unexpected<Error> ShardReader::damaged(std::string_view what) const {
   return fail(ErrorCode::kCorrupt, fmt::format("shard {} is damaged: {}", saved_.group.value, what));

@@ -66,7 +66,7 @@ bool register_listed_probes(std::span<const std::string_view> names);  // by val
 
 // A listed probe that few runs reach, so that a run branches there (sim/run/branching.h).
 struct RareProbe {
-  static constexpr uint64_t kMostRuns = 200;  // a probe that more runs reach gets no branch
+  static constexpr uint64_t kMaxRuns = 200;  // a probe that more runs reach gets no branch
 
   Probe probe;
   uint64_t reached_by;  // of a thousand runs

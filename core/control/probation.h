@@ -2,7 +2,7 @@
 //
 // An idle node has no slow syncs, so it looks cured soon after it has handed its shards over. If it becomes slow again
 // within kTimeouts election timeouts, it is on probation for that long after this relapse has ended. Each relapse
-// during or soon after a probation doubles the time, up to kMostTimeouts.
+// during or soon after a probation doubles the time, up to kMaxTimeouts.
 #pragma once
 
 #include <algorithm>
@@ -16,7 +16,7 @@ namespace mneme::node {
 class Probations {
  public:
   static constexpr int kTimeouts = 60;
-  static constexpr int kMostTimeouts = 3600;
+  static constexpr int kMaxTimeouts = 3600;
 
   explicit Probations(Duration election_timeout) : timeout_(election_timeout) {}
 
@@ -28,7 +28,7 @@ class Probations {
       return;
     }
     Record& record = known->second;
-    if (is_slow && !record.is_slow) record.timeouts = std::clamp(2 * record.timeouts, kTimeouts, kMostTimeouts);
+    if (is_slow && !record.is_slow) record.timeouts = std::clamp(2 * record.timeouts, kTimeouts, kMaxTimeouts);
     record.is_slow = is_slow;
     if (is_slow) record.until = now + record.timeouts * timeout_;
     if (now > record.until + kTimeouts * timeout_) records_.erase(known);

@@ -202,7 +202,7 @@ bool Scheduler::is_protected(const Fiber& fiber) const {
 }
 
 void Scheduler::throw_unless_unwinding() {
-  if (!is_unwinding(*current_) || current_->spared_ == kMostSparedCalls) throw Cancelled{};
+  if (!is_unwinding(*current_) || current_->spared_ == kMaxSparedCalls) throw Cancelled{};
   ++current_->spared_;
 }
 

@@ -206,7 +206,7 @@ class Scheduler {
     if (cancelled()) throw Cancelled{};
   }
   // For a call that cannot go on because its process was killed. Throws Cancelled, but returns to a destructor that
-  // runs because of an exception; the call then returns an error. A fiber is spared kMostSparedCalls times, which ends
+  // runs because of an exception; the call then returns an error. A fiber is spared kMaxSparedCalls times, which ends
   // destructors that retry until they succeed.
   void throw_unless_unwinding();
   size_t ready_count() const { return ready_.size(); }  // fibers that wait for their turn
@@ -231,7 +231,7 @@ class Scheduler {
   // each other would starve all external events.
   static constexpr uint32_t kRunsBetweenPolls = 128;
   static constexpr uint32_t kOperationsInARow = 16;     // see yield_if_due()
-  static constexpr uint32_t kMostSparedCalls = 10'000;  // see throw_unless_unwinding()
+  static constexpr uint32_t kMaxSparedCalls = 10'000;  // see throw_unless_unwinding()
 
  private:
   friend class CancelContext;

@@ -12,7 +12,7 @@ namespace mneme::kv {
 namespace {
 
 constexpr uint64_t kUnknownReceivers = 1;
-constexpr uint64_t kMostAudienceSteps = 1'000'000;  // for the patterns and one message
+constexpr uint64_t kMaxAudienceSteps = 1'000'000;  // for the patterns and one message
 
 }  // namespace
 
@@ -68,12 +68,12 @@ uint64_t receivers_in(std::string_view encoded, std::string_view channel, bool i
   if (!is_listed && !is_whole) return kUnknownReceivers;
   uint64_t receivers = is_listed ? load_le<uint32_t>(record(nth) + sizeof hash) : 0;
   GlobBudget budget;
-  while (!is_sharded && !in.at_end() && budget.steps++ <= kMostAudienceSteps) {
+  while (!is_sharded && !in.at_end() && budget.steps++ <= kMaxAudienceSteps) {
     const uint32_t subscribers = in.u32();
     if (glob_matches(in.blob(), channel, &budget)) receivers += subscribers;
   }
   work += budget.steps;
-  return budget.steps > kMostAudienceSteps ? std::max(receivers, kUnknownReceivers) : receivers;
+  return budget.steps > kMaxAudienceSteps ? std::max(receivers, kUnknownReceivers) : receivers;
 }
 
 }  // namespace mneme::kv

@@ -61,8 +61,8 @@ size_t command_size(std::string_view rest) {
 }
 
 bool is_allowed(const CommandMeta& meta, const Rules& rules) {
-  const size_t most_databases = rules.many_databases ? limits::kMaxDatabases : limits::kDatabases;
-  return meta.database < most_databases && meta.databases() <= most_databases &&
+  const size_t max_databases = rules.many_databases ? limits::kMaxDatabases : limits::kDatabases;
+  return meta.database < max_databases && meta.databases() <= max_databases &&
          (!meta.is_untouching || rules.access_of_keys) && (!meta.has_shard_lock || rules.lock_escalation);
 }
 

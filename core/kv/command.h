@@ -170,7 +170,7 @@ struct CommandTraits {
   // For a command whose options decide where its keys are. Its first_key is 1, and means only that it may have keys.
   KeyRanges (*find_keys)(Args args) = nullptr;
   // With kLongReply: the most elements that the reply can have; SIZE_MAX if the arguments do not bound them.
-  size_t (*most_values)(Args args) = nullptr;
+  size_t (*max_values)(Args args) = nullptr;
 
   // The permissions for its keys. Default: to read them and, with kWrite, to write them.
   std::optional<acl::KeyNeeds> needs;

@@ -69,7 +69,7 @@ void Meter::borrow(uint64_t bytes) {
   const uint64_t all = kept + written_ + reserved_ + bytes;
   if (charges_ != nullptr) charges_->unit_bytes = std::max(charges_->unit_bytes, std::min(all, budget.bytes));
   allowed_work_ = std::clamp(budget.base_work + kWorkForHeldByte * all, allowed_work_, budget.work);
-  has_too_many_bytes_ = all > budget.bytes || kept > most_kept_bytes(budget.bytes);
+  has_too_many_bytes_ = all > budget.bytes || kept > max_kept_bytes(budget.bytes);
   if (has_too_many_bytes_) check_at_ = 0;
 }
 

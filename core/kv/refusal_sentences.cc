@@ -48,16 +48,16 @@ void mark_script_error(std::string& reply) {
   if (reply.starts_with('-') && makes_clients_retry(reply)) reply.insert(1, "ERR script: ");
 }
 
-std::string encode_for_session(const UnitReplies& replies, const Rules& rules, size_t most_bytes) {
+std::string encode_for_session(const UnitReplies& replies, const Rules& rules, size_t max_bytes) {
   std::string kept;
   bool has_own_reply = false;
   for (size_t nth = 0; nth < replies.size(); ++nth) {
-    if (kept.size() + sizeof(uint32_t) + replies.text(nth).size() > most_bytes) return {};
+    if (kept.size() + sizeof(uint32_t) + replies.text(nth).size() > max_bytes) return {};
     Writer(kept).blob(replies.text(nth));
     has_own_reply |= !replies.refusal(nth);
   }
   if (rules.typed_refusals && has_own_reply && refusal_in_session(kept)) Writer(kept).blob(std::string_view());
-  if (kept.size() > most_bytes) return {};
+  if (kept.size() > max_bytes) return {};
   return kept;
 }
 

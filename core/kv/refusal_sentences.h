@@ -19,8 +19,8 @@ namespace mneme::kv {
 void mark_script_error(std::string& reply);
 
 // The bytes of KeptReplies (session.h): each reply with a 4-byte length in front. If scripts have returned the very
-// sentences of refusals, an empty reply follows. Empty: the replies exceed `most_bytes`.
-[[nodiscard]] std::string encode_for_session(const UnitReplies& replies, const Rules& rules, size_t most_bytes);
+// sentences of refusals, an empty reply follows. Empty: the replies exceed `max_bytes`.
+[[nodiscard]] std::string encode_for_session(const UnitReplies& replies, const Rules& rules, size_t max_bytes);
 // The refusal of the whole unit that such bytes stand for, if any.
 [[nodiscard]] Refusal refusal_in_session(std::string_view kept);
 

@@ -13,7 +13,7 @@ constexpr size_t kFramingOfReadKey = 16;
 void ScriptReads::note(const CommandSpec& spec, Args args) {
   if (!spec.is(kRead)) return;
   for_each_key(spec, args, [this](std::string_view key) {
-    if (bytes_ > kMostReportedBytes || declared_.contains(key)) return;
+    if (bytes_ > kMaxReportedBytes || declared_.contains(key)) return;
     if (keys_.emplace(key).second) bytes_ += key.size() + kFramingOfReadKey;
   });
 }
@@ -21,7 +21,7 @@ void ScriptReads::note(const CommandSpec& spec, Args args) {
 void ScriptReads::wrap_reply(size_t begin, std::string& out) const {
   if (out.size() == begin || out[begin] == '-') return;
   std::string head(kReadsHead);
-  if (bytes_ > kMostReportedBytes) {
+  if (bytes_ > kMaxReportedBytes) {
     protocol::put_null(head);
   } else {
     protocol::put_array(head, keys_.size());

@@ -4,7 +4,7 @@
 // A script with the flag kReportsReads that has not failed gives an array in place of its reply, and the client's node
 // takes the reply out again:
 //
-//   *3  +READS  the keys as an array, or a null if they exceed kMostReportedBytes  the script's reply
+//   *3  +READS  the keys as an array, or a null if they exceed kMaxReportedBytes  the script's reply
 #pragma once
 
 #include <optional>
@@ -18,7 +18,7 @@ namespace mneme::kv {
 
 class ScriptReads {
  public:
-  static constexpr size_t kMostReportedBytes = 32 * limits::kKiB;
+  static constexpr size_t kMaxReportedBytes = 32 * limits::kKiB;
 
   // `declared`: the script's KEYS, which outlive this object.
   explicit ScriptReads(Args declared) : declared_(declared.begin(), declared.end()) {}

@@ -18,11 +18,11 @@
 
 namespace mneme::kv {
 
-inline constexpr size_t kMostPartsInEntry = 12;
-static_assert(kMostPartsInEntry * Tuning().staged_bytes < limits::kMaxEntryBytes);
+inline constexpr size_t kMaxPartsInEntry = 12;
+static_assert(kMaxPartsInEntry * Tuning().staged_bytes < limits::kMaxEntryBytes);
 
 [[nodiscard]] inline bool needs_staging(size_t batch_bytes, const Rules& rules, const Tuning& tuning) {
-  return batch_bytes > kMostPartsInEntry * tuning.staged_bytes && rules.staged_batches;
+  return batch_bytes > kMaxPartsInEntry * tuning.staged_bytes && rules.staged_batches;
 }
 void append_part(std::string& out, std::string_view batch, size_t offset, size_t part_bytes);
 // The payloads of the entries. All have the times of the batch, and the last one has its origin.

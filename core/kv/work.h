@@ -51,7 +51,7 @@ constexpr uint64_t work_of_listing_key(size_t bytes) { return 160 + bytes / 2; }
 inline constexpr uint64_t kWorkForHeldByte = 32;
 
 // Of a budget, for long values. A unit loads them faster than flushes and merges give their memory back.
-constexpr uint64_t most_kept_bytes(uint64_t budget) { return budget - std::min<uint64_t>(budget / 4, 64 << 20); }
+constexpr uint64_t max_kept_bytes(uint64_t budget) { return budget - std::min<uint64_t>(budget / 4, 64 << 20); }
 
 // A value of up to this size is in memory wherever its key is.
 inline constexpr uint64_t kShortBytes = 4096;

@@ -56,7 +56,7 @@ class DirectoryVerifier {
       : env_(env),
         listener_(listener),
         files_(env.disk, env.scheduler, env.tuning,
-               {.open_files = kVerifyDescriptors, .most_page_bytes = 16 * limits::kMiB}) {}
+               {.open_files = kVerifyDescriptors, .max_page_bytes = 16 * limits::kMiB}) {}
 
   Result<VerifiedCounts> run();
 

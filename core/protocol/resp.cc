@@ -110,10 +110,10 @@ void reserve_translation(std::string_view canonical, std::string& out) {
 }  // namespace
 
 bool is_version_neutral(std::string_view canonical) {
-  constexpr int kMostPieces = 128;  // more are copied faster than they are parsed twice
+  constexpr int kMaxPieces = 128;  // more are copied faster than they are parsed twice
   const char* p = canonical.data();
   const char* const end = p + canonical.size();
-  for (int pieces = 0; p != end && pieces < kMostPieces && (*p == '$' || (*p == '*' && p[1] != '-')); ++pieces)
+  for (int pieces = 0; p != end && pieces < kMaxPieces && (*p == '$' || (*p == '*' && p[1] != '-')); ++pieces)
     p = read_piece(p, end).after;
   return p == end;
 }

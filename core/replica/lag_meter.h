@@ -17,7 +17,7 @@ class LagMeter {
     while (!marks_.empty() && marks_.front().committed <= applied) marks_.erase(marks_.begin());
     if (marks_.empty() && applied >= excused_entry_) excused_until_ = {};
     if (committed <= (marks_.empty() ? applied : marks_.back().committed)) return;
-    if (marks_.empty() || (now - marks_.back().at >= kPrecision && marks_.size() < kMostMarks)) marks_.push_back({now});
+    if (marks_.empty() || (now - marks_.back().at >= kPrecision && marks_.size() < kMaxMarks)) marks_.push_back({now});
     marks_.back().committed = committed;
   }
   Duration lag(Instant now) const { return marks_.empty() ? Duration() : now - marks_.front().at; }
@@ -32,7 +32,7 @@ class LagMeter {
 
  private:
   static constexpr Duration kPrecision = 50ms;
-  static constexpr size_t kMostMarks = 256;
+  static constexpr size_t kMaxMarks = 256;
 
   struct Mark {
     Instant at;

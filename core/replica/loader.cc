@@ -26,9 +26,9 @@ Loader::~Loader() = default;
 Loader::Loader(Env& env, std::function<void()> loaded)
     : env_(env),
       loaded_(std::move(loaded)),
-      keys_{.most_fibers = env.tuning.loaders},
-      listings_{.most_fibers = std::max<size_t>(env.tuning.loaders / 4, 1)},
-      searches_{.most_fibers = 8 * env.tuning.loaders},
+      keys_{.max_fibers = env.tuning.loaders},
+      listings_{.max_fibers = std::max<size_t>(env.tuning.loaders / 4, 1)},
+      searches_{.max_fibers = 8 * env.tuning.loaders},
       large_(env.scheduler, 1) {}
 
 void Loader::start(fiber::Scope& scope) {
@@ -57,7 +57,7 @@ void Loader::load(const std::shared_ptr<kv::Demand>& demand, const std::shared_p
 
 // One new fiber at a time is enough: it adds the next one before it may suspend.
 void Loader::add_fiber(Queue& queue) {
-  if (scope_ == nullptr || queue.tasks.empty() || queue.has_new_fiber || queue.fibers == queue.most_fibers) return;
+  if (scope_ == nullptr || queue.tasks.empty() || queue.has_new_fiber || queue.fibers == queue.max_fibers) return;
   const kv::Cache& cache = *queue.tasks.front().machine->table().cache();
   // A fiber holds a block, and the record made of it. A search reserves that memory by itself.
   if (&queue != &searches_ && queue.fibers * 2 * cache.longest.entry > loading_bytes(cache)) return;
@@ -68,7 +68,7 @@ void Loader::add_fiber(Queue& queue) {
 
 Result<void> Loader::work(Queue& queue) {
   CHECK(queue.has_new_fiber);
-  CHECK(queue.fibers <= queue.most_fibers);
+  CHECK(queue.fibers <= queue.max_fibers);
   queue.has_new_fiber = false;
   storage::Pace pace = &queue == &keys_ ? storage::Pace::urgent(env_) : storage::Pace(env_);
   while (!queue.tasks.empty()) {
@@ -104,7 +104,7 @@ Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace
   TRY(demand.run(for_head, table, pace));
   const kv::Record* record = table.contents.keys.record_of(kv::HashedKey(miss->key, miss->space, table.slot_rules));
   if (!kv::is_key(record) || kv::generation_of(record).is_paged() ||
-      record->head().size <= loading_bytes(*table.cache()) / keys_.most_fibers)
+      record->head().size <= loading_bytes(*table.cache()) / keys_.max_fibers)
     return demand.run(task.job, table, pace);
   large_.acquire();
   CHECK(!has_large_job_);

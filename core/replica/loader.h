@@ -38,7 +38,7 @@ class Loader {
  private:
   struct Task;
   struct Queue {
-    size_t most_fibers = 0;
+    size_t max_fibers = 0;
     size_t fibers = 0;
     bool has_new_fiber = false;  // which has not run yet
     std::list<Task> tasks;

@@ -19,7 +19,7 @@ namespace mneme::replica {
 // About the same by the number of parts, for commands that nodes repeat until one succeeds. If they gave up sooner,
 // each attempt would only add a copy to the log, and delay the next one.
 [[nodiscard]] inline int timeouts_to_stage(size_t bytes, const Tuning& tuning) {
-  return 1 + static_cast<int>(bytes / (kv::kMostPartsInEntry * tuning.staged_bytes));
+  return 1 + static_cast<int>(bytes / (kv::kMaxPartsInEntry * tuning.staged_bytes));
 }
 
 // Further election timeouts that any replica may need to apply the requests, whose encoding has `bytes`. Each word may

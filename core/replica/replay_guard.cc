@@ -15,7 +15,7 @@ namespace {
 constexpr uint32_t kDeathsToHalt = 2;
 // In election timeouts, so by default 5 s, 20 s, 80 s, and at most 85 minutes.
 constexpr int64_t kFirstHaltTimeouts = 5;
-constexpr uint32_t kMostHaltGrowths = 5;
+constexpr uint32_t kMaxHaltGrowths = 5;
 // An entry that waits, for example for a full disk, delays the replay of other groups for so many election timeouts.
 constexpr int kAttemptTimeouts = 5;
 constexpr int kReviewsPerTimeout = 4;
@@ -97,7 +97,7 @@ void ReplayGuard::load() {
 
 void ReplayGuard::halt(GroupId group, FatalEntry& entry) {
   const Instant now = env_.clock.now();
-  const uint32_t growths = std::min(entry.deaths - kDeathsToHalt, kMostHaltGrowths);
+  const uint32_t growths = std::min(entry.deaths - kDeathsToHalt, kMaxHaltGrowths);
   entry.halted_until = now + election_timeout_ * (kFirstHaltTimeouts << 2 * growths);
   entry.commands = names_of_commands(replicas_.find(group)->raft().log(), entry.index);
   env::log(env_.trace, env::Level::kError, "replica", "{}", entry.sentence(group, now));

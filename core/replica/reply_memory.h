@@ -62,7 +62,7 @@ class ReplyMemory {
   size_t bytes() const { return *held_ + unsent_bytes; }
   // With more unsent bytes, connections wait for their clients instead of executing commands, which leaves room for the
   // replies of others.
-  size_t most_unsent_bytes() const { return most_ - tuning_->reply_bytes / 2; }
+  size_t max_unsent_bytes() const { return most_ - tuning_->reply_bytes / 2; }
 
   size_t unsent_bytes = 0;  // that wait for slow clients, on all connections (core/service/frontend/reply_sender.h)
 

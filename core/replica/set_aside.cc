@@ -26,7 +26,7 @@ uint64_t take_number(std::string_view& text) {
 }  // namespace
 
 void SetAside::add(GroupId group, LogIndex index, Remains remains) {
-  if (waiting_.size() == kMostFolders) waiting_.pop_front();
+  if (waiting_.size() == kMaxFolders) waiting_.pop_front();
   waiting_.push_back({group, index, std::move(remains)});
   added_.notify_one();
 }
@@ -141,9 +141,9 @@ uint64_t SetAside::measure(const std::string& folder) {
 }
 
 void SetAside::remove_excess() {
-  while (folders_.size() > kMostFolders || bytes() > env_.disk.free_bytes()) {
+  while (folders_.size() > kMaxFolders || bytes() > env_.disk.free_bytes()) {
     const std::string folder = folders_.begin()->second.path;
-    const char* why = folders_.size() > kMostFolders ? "newer folders take its place" : "the disk needs the room";
+    const char* why = folders_.size() > kMaxFolders ? "newer folders take its place" : "the disk needs the room";
     for (const std::string& name : env_.disk.list(folder).value_or(std::vector<std::string>()))
       (void)env_.disk.remove(fmt::format("{}/{}", folder, name));
     if (env_.disk.remove(folder)) env::log(env_.trace, env::Level::kWarn, "digest", "removed {}: {}", folder, why);

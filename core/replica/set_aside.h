@@ -11,7 +11,7 @@
 // as the other half of a split. A crash before the manifest is written leaves an incomplete folder, or none.
 //
 // The folders are only evidence, so they give way to the node's data. The oldest one is removed while there are more
-// than kMostFolders, or while together they take more bytes than the disk has free. The operator may remove a folder at
+// than kMaxFolders, or while together they take more bytes than the disk has free. The operator may remove a folder at
 // any time.
 #pragma once
 
@@ -36,7 +36,7 @@ struct Remains {
 
 class SetAside {
  public:
-  static constexpr size_t kMostFolders = 8;
+  static constexpr size_t kMaxFolders = 8;
 
   struct Folder {
     GroupId group;
@@ -75,7 +75,7 @@ class SetAside {
   Env& env_;
   Storage& storage_;
   const Duration review_pause_;
-  std::deque<Waiting> waiting_;  // at most kMostFolders, because each holds the memory of its state
+  std::deque<Waiting> waiting_;  // at most kMaxFolders, because each holds the memory of its state
   std::map<uint64_t, Folder> folders_;
   fiber::Condition added_;
 };

@@ -17,7 +17,7 @@ namespace mneme::node {
 class PatternBudget {
  public:
   explicit PatternBudget(const Tuning& tuning, uint64_t& used)
-      : most_(std::min<uint64_t>(tuning.command_work / 4, kMostSteps)), used_(used) {}
+      : most_(std::min<uint64_t>(tuning.command_work / 4, kMaxSteps)), used_(used) {}
 
   // False also if is_spent().
   bool matches(std::string_view pattern, std::string_view text) {
@@ -32,7 +32,7 @@ class PatternBudget {
   std::string error() const { return fmt::format("ERR patterns exceed {} steps; use shorter ones", most_); }
 
  private:
-  static constexpr uint64_t kMostSteps = 32'000'000;  // the node does nothing else meanwhile
+  static constexpr uint64_t kMaxSteps = 32'000'000;  // the node does nothing else meanwhile
   static constexpr uint64_t kFreeStepsPerByte = 4;
 
   const uint64_t most_;

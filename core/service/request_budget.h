@@ -19,7 +19,7 @@ namespace mneme::node {
 
 class RequestBudget {
  public:
-  static constexpr int kMostTimeouts = 24;  // the usual cap
+  static constexpr int kMaxTimeouts = 24;  // the usual cap
 
   RequestBudget(Env& env, Duration timeout, Duration longest, const env::Stream* client = nullptr)
       : env_(env),

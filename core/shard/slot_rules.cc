@@ -63,9 +63,9 @@ size_t matching_prefix(std::span<const std::string> pieces, std::string_view key
 Result<SlotRules> SlotRules::parse(std::string_view text) {
   SlotRules rules;
   if (text.empty()) return rules;
-  if (const auto count = static_cast<size_t>(std::ranges::count(text, ',')) + 1; count > kMostRules)
-    return fail(ErrorCode::kInvalid, fmt::format("there are {} rules; the limit is {}", count, kMostRules));
-  if (text.size() > kMostRules * (kLongestRule + 1))  // before any copy
+  if (const auto count = static_cast<size_t>(std::ranges::count(text, ',')) + 1; count > kMaxRules)
+    return fail(ErrorCode::kInvalid, fmt::format("there are {} rules; the limit is {}", count, kMaxRules));
+  if (text.size() > kMaxRules * (kLongestRule + 1))  // before any copy
     return fail(ErrorCode::kInvalid,
                 fmt::format("the rules have {} bytes; the limit is {} for each", text.size(), kLongestRule));
   Parsed parsed{std::string(text)};

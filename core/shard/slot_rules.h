@@ -24,9 +24,9 @@ namespace mneme::shard {
 
 class SlotRules {
  public:
-  static constexpr size_t kMostRules = 32;  // each is tried on each key
+  static constexpr size_t kMaxRules = 32;  // each is tried on each key
   static constexpr size_t kLongestRule = 128;
-  static constexpr size_t kLongestText = kMostRules * (kLongestRule + 1);
+  static constexpr size_t kLongestText = kMaxRules * (kLongestRule + 1);
 
   // `text`: rules with commas between them; may be empty. kInvalid, with a sentence for operators.
   static Result<SlotRules> parse(std::string_view text);

@@ -60,7 +60,7 @@ class FileStore {
     size_t open_files = 1;       // descriptors for reading
     Probes* probes = nullptr;
     std::function<void()> on_damage = nullptr;  // called when a file is first found damaged; must not suspend
-    size_t most_page_bytes = SIZE_MAX;          // for an owner that does not call evict_pages()
+    size_t max_page_bytes = SIZE_MAX;          // for an owner that does not call evict_pages()
   };
 
   // All references outlive the store.

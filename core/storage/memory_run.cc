@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kEntriesPerStart = 16;
 constexpr size_t kFilterBitsInMemory = 12;
 constexpr size_t kDigitBytes = 16;      // of an Item
-constexpr size_t kMostEqualBytes = 48;  // keys that are equal so far are compared whole
+constexpr size_t kMaxEqualBytes = 48;  // keys that are equal so far are compared whole
 // Capacities that an empty builder keeps. A node may have thousands of builders.
 constexpr size_t kKeptBytes = 4096;
 constexpr size_t kKeptItems = 64;
@@ -108,7 +108,7 @@ void MemoryRunBuilder::sort(std::span<Item> items, size_t equal_bytes) const {
     while (count < items.size() && digits_of(items[count]) == digits_of(items[0])) ++count;
     const std::span<Item> equal = items.first(count);
     items = items.subspan(count);
-    if (count > 2 && equal_bytes < kMostEqualBytes) {
+    if (count > 2 && equal_bytes < kMaxEqualBytes) {
       for (Item& item : equal) {
         const std::string_view key = key_of(item);
         item.take_digits(key.substr(std::min(equal_bytes, key.size())));

@@ -15,8 +15,8 @@ namespace {
 constexpr uint64_t kTinyRunShare = 128;
 // All runs are merged when the files hold more than this, in percent of the live data. Below 200, so that the halves of
 // a split stop sharing files.
-constexpr uint64_t kMostStoredPercent = 180;
-constexpr uint64_t kMostStoredPercentIfShort = 110;
+constexpr uint64_t kMaxStoredPercent = 180;
+constexpr uint64_t kMaxStoredPercentIfShort = 110;
 // A step with so many times Tuning::merge_runs shows that merges fall behind.
 constexpr size_t kBehindFactor = 3;
 
@@ -165,13 +165,13 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   const std::vector<Run>& runs = version.runs;
   const uint64_t tiny = store_.tuning().file_bytes / kTinyRunShare;
   const size_t least_runs = std::max<size_t>(store_.tuning().merge_runs, 2);
-  const size_t most_runs = std::max(std::min(store_.tuning().most_merged_runs, affordable_runs), least_runs);
+  const size_t max_runs = std::max(std::min(store_.tuning().most_merged_runs, affordable_runs), least_runs);
   const bool is_whole = runs.size() == 1 && runs[0].id == whole_run_id_ && live_bytes >= whole_live_bytes_;
-  const uint64_t percent = is_short_of_space ? kMostStoredPercentIfShort : kMostStoredPercent;
+  const uint64_t percent = is_short_of_space ? kMaxStoredPercentIfShort : kMaxStoredPercent;
   drops_tombstones = drops_tombstones && !is_whole && !runs.empty();
   if (merges_.empty() && !is_whole && (drops_tombstones || version.entry_bytes() > live_bytes * percent / 100 + tiny)) {
     // One entry can spill hundreds of runs, so the newest are merged first until few are left.
-    std::span<const Run> newest = std::span(runs).first(std::min(runs.size(), most_runs));
+    std::span<const Run> newest = std::span(runs).first(std::min(runs.size(), max_runs));
     while (!has_room(newest)) newest = newest.first(newest.size() - 1);
     if (may_begin(newest)) {
       begin_merge(version, 0, newest.size());
@@ -186,7 +186,7 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
   for (size_t first = 0; first < runs.size(); ++first) {
     size_t end = first;
     for (uint64_t largest = std::max(tiny, runs[first].entry_bytes());
-         end < runs.size() && end - first < most_runs && !is_merging(runs[end]) &&
+         end < runs.size() && end - first < max_runs && !is_merging(runs[end]) &&
          runs[end].entry_bytes() <= 2 * largest;
          ++end)
       largest = std::max(largest, runs[end].entry_bytes());

@@ -132,7 +132,7 @@ Result<std::shared_ptr<const Page>> SortedFile::page(size_t slot, bool keep) {
     pages_[slot] = {read, read->content.data(), true};
     store_.page_bytes_ += read->memory();
     store_.pages_.push_back({info_.number, slot});
-    store_.evict_pages(store_.options_.most_page_bytes);
+    store_.evict_pages(store_.options_.max_page_bytes);
   }
   return read;
 }

@@ -22,7 +22,7 @@ bool is_rest_in_memory(const replica::Replica& leader, const raft::Progress& fol
 }
 
 // Each transfer has a buffer for the longest entry, and a copy of that entry.
-size_t most_entry_transfers(size_t budget) {
+size_t max_entry_transfers(size_t budget) {
   return budget == 0 ? SIZE_MAX : std::max<size_t>(2, budget / (8 * limits::kMaxPeerFrameBytes));
 }
 
@@ -100,7 +100,7 @@ Result<void> Snapshots::take_entries(FrameStream& bulk, NodeId from, std::string
     size_t& transfers;
     ~Counted() { --transfers; }
   } counted{++entry_transfers_};
-  if (entry_transfers_ > most_entry_transfers(storage_.pressure.budget)) return put_ack(bulk, SnapshotStatus::kRefused);
+  if (entry_transfers_ > max_entry_transfers(storage_.pressure.budget)) return put_ack(bulk, SnapshotStatus::kRefused);
   for (;;) {
     Reader in(body);
     const auto group = in.id<GroupId>();

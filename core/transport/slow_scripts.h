@@ -13,13 +13,13 @@ namespace mneme::node {
 // a costly unit.
 inline void wait_for_slow_script(Env& env, const replica::ReplicaTable& replicas, replica::Call& call,
                                  Duration timeout) {
-  constexpr int kMostTimeouts = 8;
+  constexpr int kMaxTimeouts = 8;
   // The requests of a settled call may be gone, if several clients share it.
   if (call.outcome != replica::Outcome::kPending) return;
   if (std::ranges::none_of(call.requests, [](const replica::Request* one) { return one->spec->is(kv::kScript); }))
     return;
   uint64_t work = 0;
-  for (int waits = 0; waits < kMostTimeouts && call.outcome == replica::Outcome::kPending; ++waits) {
+  for (int waits = 0; waits < kMaxTimeouts && call.outcome == replica::Outcome::kPending; ++waits) {
     const replica::Replica* here = replicas.find(call.group);
     if (here == nullptr) return;
     const kv::Meter& meter = here->machine().store().meter;

@@ -43,11 +43,11 @@ struct FileSurvey {
 };
 
 struct FileReport {
-  static constexpr size_t kMostChanges = 1'000'000;
+  static constexpr size_t kMaxChanges = 1'000'000;
 
   std::vector<FileChange> changes = {};    // by servers while faults could strike, oldest first
   uint64_t changes_before = 0;             // during the setup
-  uint64_t changes_beyond = 0;             // that kMostChanges has kept out of `changes`
+  uint64_t changes_beyond = 0;             // that kMaxChanges has kept out of `changes`
   std::vector<uint64_t> disk_states = {};  // codes of sim/world/file_system/loss_script.h
   bool has_all_disk_states = true;
 };

@@ -112,7 +112,7 @@ bool Cues::before_change(uint32_t server, const RunTrace::Step& step) {
   Cue cue{.what = std::string(step.what), .path = without_numbers(step.path), .server = server};
   cue.nth = ++counts_[{server, cue.what, cue.path}];
   gap_opens(cue);
-  if (report.changes.size() == FileReport::kMostChanges)
+  if (report.changes.size() == FileReport::kMaxChanges)
     ++report.changes_beyond;
   else if (survey.lists_changes || is_recovery)
     report.changes.push_back({world_.now(), std::move(cue)});

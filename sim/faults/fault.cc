@@ -91,8 +91,8 @@ namespace {
 // Null: the fault is left out.
 std::shared_ptr<Fault> draw_fault(const FaultKind& kind, uint64_t nth, const Fate& fate, const Options& options,
                                   const FaultTargets& targets) {
-  constexpr uint64_t kMostAttempts = 64;
-  for (uint64_t attempt = 0; attempt < (targets.draws_again ? kMostAttempts : 1); ++attempt) {
+  constexpr uint64_t kMaxAttempts = 64;
+  for (uint64_t attempt = 0; attempt < (targets.draws_again ? kMaxAttempts : 1); ++attempt) {
     std::shared_ptr<Fault> fault = kind.make();
     fault->kind = &kind;
     fault->item = kind.number * 1000 + nth;

@@ -85,12 +85,12 @@ int64_t Call::unsupported() {
 }
 
 int64_t Call::unknown(std::string_view variant) {
-  constexpr size_t kMostRemarks = 100;
+  constexpr size_t kMaxRemarks = 100;
   if (kernel.command.strict) return unsupported();
   const std::string remark = fmt::format("{} calls {}{}, which is not simulated and fails with ENOSYS",
                                          thread.process->program, name_of_call(number), variant);
   RunTrace& trace = kernel.machine.world().trace();
-  if (trace.remarks().size() < kMostRemarks && !trace.remarks().contains(remark)) {
+  if (trace.remarks().size() < kMaxRemarks && !trace.remarks().contains(remark)) {
     trace.record(kernel.machine.actor(), "call", remark);
     trace.remark(remark);
   }

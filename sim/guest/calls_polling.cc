@@ -10,7 +10,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostPolled = 65'536;  // descriptors of one call
+constexpr size_t kMaxPolled = 65'536;  // descriptors of one call
 
 Instant after_milliseconds(Call& c, int timeout) {
   return timeout < 0 ? kNever : c.after(std::chrono::milliseconds(timeout));
@@ -59,7 +59,7 @@ Waited wait_for_any(Call& c, std::span<pollfd> wanted, Instant deadline, uint64_
 
 int64_t poll_call(Call& c) {
   const bool plain = c.number == SYS_poll;
-  if (c[1] > kMostPolled || (!plain && is_bad_timeout(c, c[2]))) return -EINVAL;
+  if (c[1] > kMaxPolled || (!plain && is_bad_timeout(c, c[2]))) return -EINVAL;
   std::vector<pollfd> fds(c[1]);
   c.read(c[0], fds.data(), fds.size() * sizeof(pollfd));
   const uint64_t mask = plain ? 0 : c[3];
@@ -88,7 +88,7 @@ Waited wait_for_selected(Call& c, std::vector<pollfd>& fds, Instant deadline, ui
 int64_t select_call(Call& c) {
   const bool plain = c.number == SYS_select;
   const auto count = static_cast<uint32_t>(c[0]);
-  if (count > kMostPolled || is_bad_timeout(c, c[4])) return -EINVAL;
+  if (count > kMaxPolled || is_bad_timeout(c, c[4])) return -EINVAL;
   std::vector<uint64_t> bits((count + 63) / 64);
   std::vector<pollfd> fds;
   for (size_t set = 0; set < 3; ++set) {
@@ -127,15 +127,15 @@ int64_t control_epoll(Call& c) {
 }
 
 int64_t wait_for_epoll(Call& c) {
-  constexpr int kMostEvents = 256;  // the others stay for the next call
+  constexpr int kMaxEvents = 256;  // the others stay for the next call
   const bool has_timespec = c.number == SYS_epoll_pwait2;
   if (has_timespec && is_bad_timeout(c, c[3])) return -EINVAL;
   const HostFd epoll = c.fd(c.as_int(0));
   const Instant deadline = not_too_soon(c, has_timespec ? deadline_at(c, c[3]) : after_milliseconds(c, c.as_int(3)));
   const uint64_t mask = c.number == SYS_epoll_wait ? 0 : c[4];
-  for (epoll_event events[kMostEvents];;) {
+  for (epoll_event events[kMaxEvents];;) {
     c.kernel.sockets->notice_closes();
-    const int64_t count = or_errno(::epoll_wait(epoll.get(), events, std::min(c.as_int(2), kMostEvents), 0));
+    const int64_t count = or_errno(::epoll_wait(epoll.get(), events, std::min(c.as_int(2), kMaxEvents), 0));
     for (int64_t i = 0; i < count; ++i) events[i] = c.kernel.sockets->translate(events[i]);
     if (count > 0) c.write(c[1], events, static_cast<size_t>(count) * sizeof(epoll_event));
     if (count != 0 || (!has_timespec && c.as_int(3) == 0 && deadline <= c.kernel.env.clock.now())) return count;

@@ -59,7 +59,7 @@ struct Exit {
   std::string text;  // "ended with exit code 1: " and the last line of output
 };
 
-inline constexpr size_t kMostErrandBytes = 64 << 10;  // of all arguments and variables, with their zero bytes
+inline constexpr size_t kMaxErrandBytes = 64 << 10;  // of all arguments and variables, with their zero bytes
 
 // A further command for a machine that runs already, as with `docker exec`.
 struct Errand {

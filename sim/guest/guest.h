@@ -21,7 +21,7 @@ namespace mneme::sim::guest {
 
 // Suspends until the command has ended, and kills what it has left running. A crash of the machine kills everything.
 // All output goes to the trace; `on_line`, if given, also receives each line of standard output. kUnsupported: the
-// program cannot be simulated, or is missing. kTimeout: a thread has exceeded Tracer::kMostCpuSeconds.
+// program cannot be simulated, or is missing. kTimeout: a thread has exceeded Tracer::kMaxCpuSeconds.
 // `wait_for_stop`, if given, runs in a fiber of its own; when it returns, the program gets SIGTERM. Otherwise
 // Machine::Process::shut_down sends that signal, after which only a crash of the program lets this function return.
 Result<Exit> run_guest(Env& env, Machine& machine, Tracer& tracer, const Command& command,

@@ -49,7 +49,7 @@ Error overrun_of(const Thread& thread, std::string_view name, const Machine& mac
   return {ErrorCode::kTimeout,
           fmt::format(
               "thread {}{} of {} on {} has computed for {} CPU seconds without a system call{}", thread.number, name,
-              program, machine.name(), Tracer::kMostCpuSeconds,
+              program, machine.name(), Tracer::kMaxCpuSeconds,
               loop == 0
                   ? "; it computes for long, spins in a loop that counts its laps, or Linux blocks it"
                   : fmt::format(
@@ -332,10 +332,10 @@ void Kernel::give_way(Thread& thread) {
 
 // A thread that polls for a stalled one would make each millisecond of the stall cost 500 calls, so it slows down.
 Duration Kernel::pause_after_calls(Thread& thread) {
-  constexpr uint32_t kPlainPauses = 4, kMostDoublings = 6;
+  constexpr uint32_t kPlainPauses = 4, kMaxDoublings = 6;
   thread.pauses_beside_stall = std::ranges::any_of(threads_, &Thread::is_stalled) ? thread.pauses_beside_stall + 1 : 0;
   return kTimeOfThese *
-         (1 << std::min(std::max(thread.pauses_beside_stall, kPlainPauses) - kPlainPauses, kMostDoublings));
+         (1 << std::min(std::max(thread.pauses_beside_stall, kPlainPauses) - kPlainPauses, kMaxDoublings));
 }
 
 void Kernel::serve(Thread& thread) {

@@ -152,7 +152,7 @@ std::vector<std::string> overlaid(std::vector<std::string> variables, const std:
 
 // A request has these texts, each with a zero byte: the directory, the variables, an empty text, and the arguments.
 [[noreturn]] void start_errands(const Command& command) {
-  for (std::string request(kMostErrandBytes, '\0');;) {
+  for (std::string request(kMaxErrandBytes, '\0');;) {
     ::pause();  // the simulator executes other calls instead, or ends this one after it has sent a request
     const ssize_t size = ::recv(kChannel, request.data(), request.size(), 0);
     if (!is_new_child(command)) continue;
@@ -295,7 +295,7 @@ pid_t Sandbox::add_process(const Errand& errand) {
   for (const std::string& variable : errand.environment) request += variable + '\0';
   request += '\0';
   for (const std::string& argument : errand.arguments) request += argument + '\0';
-  CHECK(request.size() <= kMostErrandBytes);
+  CHECK(request.size() <= kMaxErrandBytes);
   CHECK(::send(channel_.get(), request.data(), request.size(), MSG_DONTWAIT) == std::ssize(request));
   first_.answer(0);
   while (first_.resume() != Stop::kNewProcess) CHECK(!first_.ended());

@@ -67,7 +67,7 @@ class Tracee {
   Place place() const;
   // Valid until the next exec, and not inherited. False: Linux refuses an address, or has no debug register left.
   bool set_breakpoints(std::span<const uint64_t> addresses) const;
-  static constexpr size_t kMostBreakpoints = 4;
+  static constexpr size_t kMaxBreakpoints = 4;
   // Returns the id of the thread that this one has just made, when that has stopped before its first instruction.
   pid_t child();
   // Waits for the end of the thread if something has killed it, and returns whether the thread has ended.

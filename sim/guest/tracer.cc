@@ -69,8 +69,8 @@ void watch(int) {
   }
   // Only user time proves that the thread has left the call at which it stood, which an interruption might restart.
   const int64_t busy_ms = user_ms - watched.user_ms;
-  if ((cpu_ms - watched.cpu_ms) / 1000 >= Tracer::kMostCpuSeconds ||
-      watched.ticks * kWatchEveryMs / 1000 >= Tracer::kMostRealSeconds) {
+  if ((cpu_ms - watched.cpu_ms) / 1000 >= Tracer::kMaxCpuSeconds ||
+      watched.ticks * kWatchEveryMs / 1000 >= Tracer::kMaxRealSeconds) {
     watched.overran = true;
     ::kill(process, SIGKILL);
   } else if (runs && watched.interruptible && busy_ms >= kFirstInterruptMs && busy_ms >= 2 * watched.busy_ms) {

@@ -11,8 +11,8 @@ namespace mneme::sim::guest {
 // A process has at most one Tracer, and no other children meanwhile.
 class Tracer {
  public:
-  static constexpr int kMostCpuSeconds = 10;    // of a thread's turn; then its process is killed
-  static constexpr int kMostRealSeconds = 120;  // the same, in case that Linux blocks a call
+  static constexpr int kMaxCpuSeconds = 10;    // of a thread's turn; then its process is killed
+  static constexpr int kMaxRealSeconds = 120;  // the same, in case that Linux blocks a call
 
   Tracer();
   ~Tracer();

@@ -75,7 +75,7 @@ uint64_t Energy::worth(Probe probe) const {
   constexpr uint64_t kMost = 8;
   if (is_named(probe)) return share_;
   for (const auto& [known, reached_by] : rare_probes())
-    if (known == probe) return std::min(kMost, RareProbe::kMostRuns / std::max<uint64_t>(reached_by, 1));
+    if (known == probe) return std::min(kMost, RareProbe::kMaxRuns / std::max<uint64_t>(reached_by, 1));
   return 0;
 }
 

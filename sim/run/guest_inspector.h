@@ -47,13 +47,13 @@ const GuestProcess* main_process(std::span<const GuestProcess> all, WorldTime at
 
 struct GuestWatch {
   std::vector<GuestProcess>* processes;  // is kept up to date until the run ends
-  uint64_t most_core_bytes = 0;          // of the memory in one core file; 0: processes that fail leave none
+  uint64_t max_core_bytes = 0;          // of the memory in one core file; 0: processes that fail leave none
   std::function<void(uint32_t machine, std::string_view line)> on_output = {};
 };
 
 struct CoreExport {
   std::string folder;
-  uint64_t most_bytes = UINT64_MAX;  // in all; the core files that do not fit are left out
+  uint64_t max_bytes = UINT64_MAX;  // in all; the core files that do not fit are left out
   bool links_host_files = false;     // instead of copying those programs and libraries that the host has, too
 };
 

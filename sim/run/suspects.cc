@@ -22,7 +22,7 @@ std::optional<Cue> cue_before(const Fault& fault, const std::vector<FileChange>&
 }  // namespace
 
 std::vector<std::vector<FaultPtr>> suspects_of(const Draft& draft, const RunResult& failed) {
-  constexpr size_t kMostAlone = 8;
+  constexpr size_t kMaxAlone = 8;
   const WorldTime violated = violated_at(failed) >= 0 ? violated_at(failed) : INT64_MAX;
   Draft tied = draft;
   tied.drop(violated, INT64_MAX);
@@ -31,7 +31,7 @@ std::vector<std::vector<FaultPtr>> suspects_of(const Draft& draft, const RunResu
     if (!faults[at]->cue) tied.edit(at).cue = cue_before(*faults[at], failed.files.changes);
   std::ranges::stable_sort(faults, std::greater(), [](const FaultPtr& fault) { return fault->at + fault->duration; });
   std::vector<std::vector<FaultPtr>> plans;
-  for (size_t at = 0; at < std::min(faults.size(), kMostAlone); ++at) plans.push_back({faults[at]});
+  for (size_t at = 0; at < std::min(faults.size(), kMaxAlone); ++at) plans.push_back({faults[at]});
   for (ptrdiff_t count = 2; count < std::ssize(faults); count *= 2)
     plans.emplace_back(faults.begin(), faults.begin() + count);
   return plans;

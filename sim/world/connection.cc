@@ -17,7 +17,7 @@ constexpr size_t kKeptBytes = 4096;          // most buffer capacity that an emp
 constexpr WorldTime kLateSegment = 200 * kMillisecond;
 // Linux's TCP_RTO_MIN and TCP_RTO_MAX, and the time that follows from tcp_retries2 = 15 (tcp(7)).
 constexpr WorldTime kLeastBackoff = 200 * kMillisecond;
-constexpr WorldTime kMostBackoff = 120'000 * kMillisecond;
+constexpr WorldTime kMaxBackoff = 120'000 * kMillisecond;
 constexpr WorldTime kGiveUpAfter = 924'600 * kMillisecond;
 }  // namespace
 
@@ -238,7 +238,7 @@ void Connection::retransmit(int from) {
     pipe.lost_since = world_.now();
     pipe.backoff = kLeastBackoff + 2 * segment.latency;
   } else {
-    pipe.backoff = std::min(2 * pipe.backoff, kMostBackoff);
+    pipe.backoff = std::min(2 * pipe.backoff, kMaxBackoff);
   }
   note(from, swallowed_ ? "silently dropped" : "lost, to be sent again", segment.bytes);
   segment.at = std::min(next_instant(world_.now() + pipe.backoff), pipe.lost_since + user_timeout(from));

@@ -7,8 +7,8 @@
 namespace mneme::sim {
 
 namespace {
-constexpr size_t kMostPacketsOnLink = 1000;
-constexpr WorldTime kMostHeldBack = 50 * kMillisecond;
+constexpr size_t kMaxPacketsOnLink = 1000;
+constexpr WorldTime kMaxHeldBack = 50 * kMillisecond;
 
 enum PacketDecision : uint8_t { kPacketLost, kPacketDuplicated, kPacketReordered, kPacketDelay };
 }  // namespace
@@ -25,12 +25,12 @@ void Datagrams::launch(uint32_t from, uint32_t to, Packet packet) {
   auto strikes = [&](uint32_t ppm, PacketDecision what) {
     return world_.chance(ppm, Choice::kDatagram, lane.task(), nth, what);
   };
-  if (lane.packets.size() >= kMostPacketsOnLink) return note(lane, packet, "is lost, because the link is full");
+  if (lane.packets.size() >= kMaxPacketsOnLink) return note(lane, packet, "is lost, because the link is full");
   if (strikes(faults_.loss_ppm, kPacketLost)) return note(lane, packet, "is lost");
 
   const WorldTime left = lane.link.transmit(world_.now(), packet.data.size(), world_.options().bandwidth);
   lane.last_in_order = std::max(lane.last_in_order, next_instant(left + network.draw_latency(lane.link, lane.task())));
-  const uint64_t delay = Fate::scale(world_.choose(Choice::kDatagram, lane.task(), nth, kPacketDelay), kMostHeldBack);
+  const uint64_t delay = Fate::scale(world_.choose(Choice::kDatagram, lane.task(), nth, kPacketDelay), kMaxHeldBack);
   const WorldTime late = next_instant(lane.last_in_order + static_cast<WorldTime>(delay));
   if (strikes(faults_.duplication_ppm, kPacketDuplicated)) {
     note(lane, packet, "is duplicated");

@@ -41,7 +41,7 @@ class MessageNames {
   void forget_in_flight() { in_flight_.clear(); }
 
  private:
-  static constexpr size_t kMostBytes = 120;  // of a list of names
+  static constexpr size_t kMaxBytes = 120;  // of a list of names
 
   struct Named {
     size_t begin;  // among the bytes in flight
@@ -52,7 +52,7 @@ class MessageNames {
   static void append(std::string& list, std::string_view name) {
     if (!list.empty()) list += ", ";
     list += name;
-    if (list.size() > kMostBytes) list.replace(kMostBytes, std::string::npos, "...");
+    if (list.size() > kMaxBytes) list.replace(kMaxBytes, std::string::npos, "...");
   }
 
   std::string announced_;

@@ -18,7 +18,7 @@ void check_request(std::string_view data) {
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const std::string bytes(data, data + std::min(size, kMostPacketBytes));
+  const std::string bytes(data, data + std::min(size, kMaxPacketBytes));
   check_request(bytes);
   PacketReader reader;
   std::optional<Packet> last;

@@ -19,7 +19,7 @@ struct CrashCounts {
   uint64_t runs_without_verdict = 0;
   uint64_t most_disk_states = 0;   // at one point; 0: there are only kills
   uint64_t changes_in_setup = 0;   // these two are no crash points
-  uint64_t changes_left_over = 0;  // beyond sim::FileReport::kMostChanges
+  uint64_t changes_left_over = 0;  // beyond sim::FileReport::kMaxChanges
   // Second crashes, in the recoveries from the first ones.
   uint64_t second_points_seen = 0;
   uint64_t second_points = 0;  // chosen among these

@@ -223,15 +223,15 @@ void CrashSearch::add_failure(const sim::Recipe& failed, SeedOutcome outcome, co
 }
 
 std::string gaps_in_words(const AlikeFailures& cause) {
-  constexpr size_t kMostLines = 6;
+  constexpr size_t kMaxLines = 6;
   std::vector<std::pair<size_t, std::string>> gaps;
   gaps.reserve(cause.gaps.size());
   for (const auto& [gap, points] : cause.gaps) gaps.emplace_back(points.size(), gap);
   std::ranges::stable_sort(gaps, std::greater(), [](const auto& gap) { return gap.first; });
   std::string text;
-  for (const auto& [count, gap] : std::span(gaps).first(std::min(gaps.size(), kMostLines)))
+  for (const auto& [count, gap] : std::span(gaps).first(std::min(gaps.size(), kMaxLines)))
     text += fmt::format("at {} crash point{}: {}\n", grouped(count), count == 1 ? "" : "s", gap);
-  return gaps.size() > kMostLines ? fmt::format("{}and in {} other kinds of gap\n", text, gaps.size() - kMostLines)
+  return gaps.size() > kMaxLines ? fmt::format("{}and in {} other kinds of gap\n", text, gaps.size() - kMaxLines)
                                   : text;
 }
 

@@ -22,9 +22,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr size_t kMostKeptFailures = 10;
-constexpr uint64_t kMostKeptCoreBytes = 1 << 30;
-constexpr uint64_t kMostBytesOfFailure = kMostKeptCoreBytes / 2;
+constexpr size_t kMaxKeptFailures = 10;
+constexpr uint64_t kMaxKeptCoreBytes = 1 << 30;
+constexpr uint64_t kMaxBytesOfFailure = kMaxKeptCoreBytes / 2;
 constexpr std::string_view kPrefixOfFolders = "failure-";  // others are the user's, and stay
 constexpr char kListOfCores[] = "list";                    // a file with the paths that export_processes() has returned
 
@@ -45,10 +45,10 @@ void remove_old_cores(const fs::path& all) {
   for (fs::directory_iterator at(all, error); at != fs::end(at); at.increment(error))
     if (at->path().filename().string().starts_with(kPrefixOfFolders))
       newest_first.emplace(at->last_write_time(ignored), at->path());
-  uint64_t bytes = kMostBytesOfFailure;
+  uint64_t bytes = kMaxBytesOfFailure;
   for (size_t count = 1; const auto& [time, folder] : newest_first) {
     bytes += space_of(folder);
-    if (++count > kMostKeptFailures || bytes > kMostKeptCoreBytes) fs::remove_all(folder, ignored);
+    if (++count > kMaxKeptFailures || bytes > kMaxKeptCoreBytes) fs::remove_all(folder, ignored);
   }
 }
 
@@ -75,12 +75,12 @@ Result<std::vector<std::string>> repeat_for_cores(const sim::Recipe& recipe, con
   hooks.begins = [&](sim::World& its_world, const sim::Inspector& inspector) {
     world = &its_world;
     guests = inspector.guests();
-    guests->watch({&all, kMostBytesOfFailure});
+    guests->watch({&all, kMaxBytesOfFailure});
   };
   hooks.after_event = [&](uint64_t, uint64_t) {
     if (!guests || world->now() < time_of_failure(failure)) return;
     const auto paths =
-        std::exchange(guests, nullptr)->export_processes(kMachineOfTest, {folder, kMostBytesOfFailure, true});
+        std::exchange(guests, nullptr)->export_processes(kMachineOfTest, {folder, kMaxBytesOfFailure, true});
     if (!paths) return;
     std::ofstream file(list);
     for (const std::string& path : *paths) file << path << '\n';
@@ -96,7 +96,7 @@ Result<std::vector<std::string>> repeat_for_cores(const sim::Recipe& recipe, con
   if (!paths.empty()) return paths;
   return fail(ErrorCode::kInvalid,
               fmt::format("the process was killed, or has more than {}; replay the case with --gdb",
-                          format_size(kMostBytesOfFailure)));
+                          format_size(kMaxBytesOfFailure)));
 }
 
 }  // namespace

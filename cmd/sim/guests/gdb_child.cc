@@ -23,10 +23,10 @@ namespace {
 
 // A socket's path has at most 107 bytes, and gdb's commands differ in how they quote.
 std::string usable_temporary_folder() {
-  constexpr size_t kMostBytes = 70;
+  constexpr size_t kMaxBytes = 70;
   const std::string given = std::getenv("TMPDIR") ?: "";
   const auto is_plain = [](unsigned char c) { return std::isalnum(c) != 0 || std::strchr("/._-", c) != nullptr; };
-  return given.starts_with('/') && given.size() <= kMostBytes && std::ranges::all_of(given, is_plain) ? given : "/tmp";
+  return given.starts_with('/') && given.size() <= kMaxBytes && std::ranges::all_of(given, is_plain) ? given : "/tmp";
 }
 
 [[noreturn]] void become_gdb(int control, const std::string& commands) {

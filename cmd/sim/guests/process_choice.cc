@@ -34,20 +34,20 @@ std::string describe_process(const sim::GuestProcess& process) {
 
 std::string list_processes(std::span<const sim::GuestProcess> all,
                            const std::function<bool(const sim::GuestProcess&)>& is_wanted) {
-  constexpr size_t kMostListed = 8;
+  constexpr size_t kMaxListed = 8;
   std::vector<const sim::GuestProcess*> listed;
   for (const sim::GuestProcess& one : all)
     if (!one.program.empty() && is_wanted(one)) listed.push_back(&one);
   const size_t count = listed.size();
   std::ranges::stable_sort(listed, std::greater(),
                            [](const auto* one) { return std::pair(one->has_crashed, one->turns); });
-  listed.resize(std::min(count, kMostListed));
+  listed.resize(std::min(count, kMaxListed));
   std::ranges::sort(listed, {}, &sim::GuestProcess::number);
   std::string lines;
   for (const sim::GuestProcess* one : listed)
     lines += fmt::format("  {:<12} {}{}\n", printable(fmt::format("{}:{}", one->machine_name, one->id)),
                          one->command_line, one->failure.empty() ? "" : ", ends with " + one->failure);
-  return count > kMostListed ? lines + fmt::format("  and {} more\n", count - kMostListed) : lines;
+  return count > kMaxListed ? lines + fmt::format("  and {} more\n", count - kMaxListed) : lines;
 }
 
 }  // namespace mneme::cmd

@@ -48,7 +48,7 @@ void Backtrace::record(const void* from) {
     const uintptr_t address = _Unwind_GetIPInfo(context, &interrupted_here);
     if (interrupted_here || address == first) into.count = 0;
     into.calls[into.count++] = interrupted_here ? address : address - 1;  // a return address lies behind its call
-    return into.count == kMostCalls ? _URC_END_OF_STACK : _URC_NO_REASON;
+    return into.count == kMaxCalls ? _URC_END_OF_STACK : _URC_NO_REASON;
   };
   count = 0;
   if (!from) walk.from = UINTPTR_MAX;  // the outermost frame returns to address 0

@@ -10,13 +10,13 @@
 namespace mneme::cmd {
 
 struct Backtrace {
-  static constexpr size_t kMostCalls = 48;
+  static constexpr size_t kMaxCalls = 48;
 
   // Records the current stack, from the call that returns to `from` or from the code that a signal has interrupted.
   // Allocates nothing. If a damaged stack ends the process meanwhile, the calls so far are valid.
   void record(const void* from = nullptr);
 
-  std::array<uintptr_t, kMostCalls> calls{};  // an address in each calling instruction, the innermost first
+  std::array<uintptr_t, kMaxCalls> calls{};  // an address in each calling instruction, the innermost first
   size_t count = 0;
 };
 

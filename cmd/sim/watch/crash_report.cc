@@ -16,10 +16,10 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMostShownFrames = 14;
+constexpr size_t kMaxShownFrames = 14;
 constexpr size_t kLongestFunctionName = 150;
-constexpr size_t kMostOutputLines = 18;
-constexpr size_t kMostOutputBytes = 6000;
+constexpr size_t kMaxOutputLines = 18;
+constexpr size_t kMaxOutputBytes = 6000;
 
 bool shows_stacks = true;
 
@@ -118,7 +118,7 @@ std::string stack_in_words(std::span<const StackFrame> frames) {
     const std::optional<std::string> name = short_name(frame);
     if (!name || (*name == previous && name->contains("{lambda"))) continue;
     if (shown > 0 && has_any_of(*name, {"Machine::run_process", "Scheduler::run_entry", "SystemRun::"})) break;
-    if (++shown > kMostShownFrames) return text + "  ...\n";
+    if (++shown > kMaxShownFrames) return text + "  ...\n";
     text += fmt::format("  {:<22}  {:.{}}\n", frame.place, *name, kLongestFunctionName);
     previous = *name;
   }
@@ -128,13 +128,13 @@ std::string stack_in_words(std::span<const StackFrame> frames) {
 // Returns a sanitizer's report, which begins with its finding; empty: there is none.
 std::string_view sanitizer_report(std::string_view output) {
   const size_t finding = std::min(output.find("==ERROR: "), output.find(": runtime error: "));
-  return finding == output.npos ? "" : output.substr(output.rfind('\n', finding) + 1, kMostOutputBytes);
+  return finding == output.npos ? "" : output.substr(output.rfind('\n', finding) + 1, kMaxOutputBytes);
 }
 
 std::string_view end_of_output(std::string_view output) {
   output = output.substr(0, output.find("*** Check failure stack trace"));  // glog's would displace its message
-  output.remove_prefix(output.size() - std::min(output.size(), kMostOutputBytes));
-  for (auto lines = static_cast<size_t>(std::ranges::count(output, '\n')); lines > kMostOutputLines; --lines)
+  output.remove_prefix(output.size() - std::min(output.size(), kMaxOutputBytes));
+  for (auto lines = static_cast<size_t>(std::ranges::count(output, '\n')); lines > kMaxOutputLines; --lines)
     output.remove_prefix(output.find('\n') + 1);
   return output;
 }
@@ -186,7 +186,7 @@ sim::RunResult describe_crash(const CrashNote& note, int status, std::string_vie
   const std::string place = place_of_crash(note);
   if (const size_t check = output.rfind("CHECK failed"); check != output.npos && !hangs) {
     result.property = "check";
-    result.summary = output.substr(check, std::min(output.find('\n', check) - check, kMostOutputBytes));
+    result.summary = output.substr(check, std::min(output.find('\n', check) - check, kMaxOutputBytes));
     if (!place.empty()) result.details = place + "\n" + result.details;
   } else if (!place.empty()) {
     result.summary = place + ": " + result.summary;

@@ -35,12 +35,12 @@ namespace {
 
 struct ReceivedBody {
   std::string bytes;
-  size_t most_bytes;
+  size_t max_bytes;
 
   static size_t add(char* data, size_t /*one*/, size_t size, void* self) {
-    auto& [bytes, most_bytes] = *static_cast<ReceivedBody*>(self);
+    auto& [bytes, max_bytes] = *static_cast<ReceivedBody*>(self);
     bytes.append(data, size);
-    return bytes.size() <= most_bytes ? size : 0;
+    return bytes.size() <= max_bytes ? size : 0;
   }
 };
 
@@ -63,7 +63,7 @@ Result<HttpClient::Reply> HttpClient::send(const char* method, const std::string
   const Curl& curl = *curl_;
   curl_slist* list = nullptr;
   for (const std::string& header : headers) list = curl.slist_append(list, header.c_str());
-  ReceivedBody received{.most_bytes = options_.most_reply_bytes};
+  ReceivedBody received{.max_bytes = options_.max_reply_bytes};
   char detail[CURL_ERROR_SIZE] = "";
   const long seconds = std::max<long>(options_.silence / 1s, 1);
   curl.set(CURLOPT_URL, url.c_str());

@@ -17,7 +17,7 @@ class HttpClient {
   struct Options {
     std::string authorities;  // a file of certificates; empty: those of the system
     Duration silence;         // after which a request fails
-    size_t most_reply_bytes;
+    size_t max_reply_bytes;
   };
   static Result<HttpClient> open(Options options);
 

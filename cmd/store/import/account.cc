@@ -11,11 +11,11 @@ namespace mneme::cmd::importing {
 
 void Account::Flaws::add(Flaw flaw) {
   constexpr size_t kShownKeyBytes = 200;
-  if (++count > kMostListed) return;
+  if (++count > kMaxListed) return;
   show_progress("");
   warn(fmt::format("key '{}' of database {} {}: {}", printable(flaw.key, kShownKeyBytes), flaw.database, verb,
                    flaw.reason));
-  if (count == kMostListed) warn("further such keys are only counted");
+  if (count == kMaxListed) warn("further such keys are only counted");
   listed.push_back(std::move(flaw));
 }
 

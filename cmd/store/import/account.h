@@ -13,7 +13,7 @@ inline constexpr std::string_view kLacksDefaultRules =
     "the user 'default' lacks restrictions that it has in the source; give it those with ACL SETUSER";
 
 struct Account {
-  static constexpr size_t kMostListed = 1000;
+  static constexpr size_t kMaxListed = 1000;
 
   struct Flaw {
     uint32_t database = 0;
@@ -24,7 +24,7 @@ struct Account {
   struct Flaws {
     const char* verb;
     uint64_t count = 0;
-    std::vector<Flaw> listed;  // the first kMostListed
+    std::vector<Flaw> listed;  // the first kMaxListed
 
     void add(Flaw flaw);
     void add_once(Flaw flaw);  // unless its key is listed

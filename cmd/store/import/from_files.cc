@@ -67,7 +67,7 @@ Result<void> check_commands(ByteStream& in, Account* account) {
       database = TRY(checked_database(static_cast<uint64_t>(parse_integer(words.back()).value_or(-1))));
     if (account == nullptr || is_no_write(words[0])) continue;
     ++account->writes;
-    if (kv::store_commands().find(words[0]) == nullptr && account->missing_commands.size() < Account::kMostListed)
+    if (kv::store_commands().find(words[0]) == nullptr && account->missing_commands.size() < Account::kMaxListed)
       ++account->missing_commands[printable(words[0], 64)];
     Write write = parser.parse(std::move(words));
     write.database = database;

@@ -20,8 +20,8 @@ namespace {
 constexpr Duration kReshardPoll = 100ms;
 constexpr Duration kReshardRetry = 1s;
 constexpr Duration kLongestOutage = 60s;  // without an answer, or without an attempt that could begin
-constexpr size_t kMostReshardAttempts = 5;
-constexpr size_t kMostSampledNodes = 5;
+constexpr size_t kMaxReshardAttempts = 5;
+constexpr size_t kMaxSampledNodes = 5;
 
 struct ReshardFlags {
   std::string node = "127.0.0.1:6399";
@@ -158,7 +158,7 @@ Result<void> ReshardCommand::forecast(const Json& nodes) {
   SampledUnits units;
   for (const std::string& address : nodes_.size() == 1
                                         ? std::span(addresses_).first(1)
-                                        : std::span(nodes_).first(std::min(nodes_.size(), kMostSampledNodes))) {
+                                        : std::span(nodes_).first(std::min(nodes_.size(), kMaxSampledNodes))) {
     show_progress(fmt::format("watching the requests of {}", safe_line(address)));
     const Result<protocol::Reply> sample = asker_of(address).change({"MNEME.RESHARD", "SAMPLE", "1000"});
     if (!sample) {
@@ -269,7 +269,7 @@ Result<void> ReshardCommand::reshard() {
       return {};
     }
     const std::string reason = printable(end.value("reason", "another reshard has followed it"));
-    if (end["attempts"] != attempt || end["outcome"] != "interrupted" || attempts == kMostReshardAttempts)
+    if (end["attempts"] != attempt || end["outcome"] != "interrupted" || attempts == kMaxReshardAttempts)
       return fail(ErrorCode::kRefused, fmt::format("the reshard has ended without effect: {}", reason));
     warn(fmt::format("beginning again: {}", reason));
     loop_.sleep_for(scheduler_, kReshardRetry);

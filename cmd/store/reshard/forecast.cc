@@ -41,9 +41,9 @@ size_t count_crossing(const SampledUnits& units, uint32_t shards, const shard::S
 }
 
 std::vector<RuleAdvice> advise_rules(const SampledUnits& units, uint32_t shards, shard::SlotRules rules) {
-  constexpr size_t kMostAdvice = 3;
+  constexpr size_t kMaxAdvice = 3;
   std::vector<RuleAdvice> advice;
-  for (size_t crossing = count_crossing(units, shards, rules); advice.size() < kMostAdvice;) {
+  for (size_t crossing = count_crossing(units, shards, rules); advice.size() < kMaxAdvice;) {
     RuleAdvice best{.crossing = crossing};
     shard::SlotRules with_best;
     for (const std::string& rule : candidate_rules(units, shards, rules)) {

@@ -83,7 +83,7 @@ Result<void> read_archive(const ByteSource& source, const OnEntry& on_entry) {
 // `docker save` writes a layer that it has written before as a link.
 Result<bool> read_member(const std::string& holder, const std::string& path,
                          const std::function<Result<void>(const ByteSource&)>& use) {
-  constexpr int kMostLinks = 4;
+  constexpr int kMaxLinks = 4;
   std::filesystem::path wanted = std::filesystem::path(without_outer_slashes(path)).lexically_normal();
   if (wanted.string().starts_with("..")) return false;
   if (std::error_code ignored; std::filesystem::is_directory(holder, ignored))
@@ -98,7 +98,7 @@ Result<bool> read_member(const std::string& holder, const std::string& path,
     if (is_found) TRY(use(content));
     return false;
   };
-  for (int links = 0; links <= kMostLinks && std::exchange(is_link, false); ++links) {
+  for (int links = 0; links <= kMaxLinks && std::exchange(is_link, false); ++links) {
     const ArchiveReader reader = new_reader();
     if (archive_read_open_filename(reader.get(), holder.c_str(), kPieceBytes) != ARCHIVE_OK)
       return error_of(reader.get());

@@ -23,12 +23,12 @@ uint64_t stamp_of(const fs::path& path) {
 
 // Nothing: looking at all files would take too long.
 std::optional<uint64_t> stamp_of_tree(const fs::path& path) {
-  constexpr size_t kMostFiles = 100'000;
+  constexpr size_t kMaxFiles = 100'000;
   uint64_t sum = stamp_of(path), files = 0;
   std::error_code error;
   for (fs::recursive_directory_iterator at(path, fs::directory_options::skip_permission_denied, error); at != end(at);
        at.increment(error)) {
-    if (++files > kMostFiles) return {};
+    if (++files > kMaxFiles) return {};
     sum += stamp_of(at->path());
   }
   return sum;

@@ -17,8 +17,8 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMostMachines = 60;
-constexpr size_t kMostHooks = 20;
+constexpr size_t kMaxMachines = 60;
+constexpr size_t kMaxHooks = 20;
 constexpr const char* kTestFolder = "/opt/antithesis/test/v1";
 
 // The keys of a service, with a blank before and behind each.
@@ -149,7 +149,7 @@ class ComposeParser {
   }
 
   Result<sim::guest::Command> command_of(const Yaml& service, const Image& image) {
-    constexpr uint64_t kUsualDescriptors = 4096, kMostDescriptors = 65'536;
+    constexpr uint64_t kUsualDescriptors = 4096, kMaxDescriptors = 65'536;
     sim::guest::Command command;
     const bool has_entrypoint = service.find("entrypoint") != nullptr;  // it cancels the image's command
     command.arguments = has_entrypoint ? TRY(reader_.command(service, "entrypoint")) : image.entrypoint;
@@ -162,7 +162,7 @@ class ComposeParser {
     const Yaml* limit = service.find("ulimits") ? service.find("ulimits")->find("nofile") : nullptr;
     command.descriptors =
         std::min(TRY(number(limit && limit->find("soft") ? limit->find("soft") : limit, kUsualDescriptors, INT64_MAX)),
-                 kMostDescriptors);
+                 kMaxDescriptors);
     Variables variables = TRY(reader_.environment(service));
     const Result<sim::guest::Container> container =
         container_of(image, TRY(reader_.text(service, "user")), TRY(reader_.text(service, "working_dir")), variables);
@@ -187,7 +187,7 @@ class ComposeParser {
     if (test.empty() || test[0] == "NONE" || TRY(reader_.flag(given, "disable", false))) return std::nullopt;
     const std::string line = fmt::format("{}", fmt::join(test.begin() + 1, test.end(), " "));
     if (test.size() < 2 || (test[0] != "CMD" && test[0] != "CMD-SHELL") ||
-        line.size() > sim::guest::kMostErrandBytes / 2)
+        line.size() > sim::guest::kMaxErrandBytes / 2)
       return reader_.wrong(service.find("healthcheck") ? given : service,
                            R"(a health check must be ["CMD", PROGRAM...] or ["CMD-SHELL", LINE], of up to 32 KiB)");
     sim::guest::HealthCheck check{test[0] == "CMD" ? std::vector(test.begin() + 1, test.end())
@@ -213,7 +213,7 @@ class ComposeParser {
     errand.container = *container;
     for (const auto& [name, value] : variables) errand.environment.push_back(fmt::format("{}={}", name, value));
     if (fmt::formatted_size("{}{}{}", container->directory, errand.arguments, errand.environment) >
-        sim::guest::kMostErrandBytes)
+        sim::guest::kMaxErrandBytes)
       return reader_.wrong(hook, "the command of post_start and its variables are larger than the limit of 64 KiB");
     return errand;
   }
@@ -231,20 +231,20 @@ class ComposeParser {
     if (!tests) return reader_.wrong(service, tests.error().message);
     server.tests = *tests;
     if (const Yaml* hooks = service.find("post_start")) {
-      if (hooks->kind != Yaml::Kind::kList || hooks->items.size() > kMostHooks)
-        return reader_.wrong(*hooks, fmt::format("post_start must be a list of up to {} entries", kMostHooks));
+      if (hooks->kind != Yaml::Kind::kList || hooks->items.size() > kMaxHooks)
+        return reader_.wrong(*hooks, fmt::format("post_start must be a list of up to {} entries", kMaxHooks));
       for (const Yaml& hook : hooks->items) server.after_first_start.push_back(TRY(errand_of(hook, service, image)));
     }
     server.may_complete = server.tests.empty();
     const std::string restart = reader_.text(service, "restart").value_or("");
     server.restarts_in_setup = restart == "always" || restart == "unless-stopped" || restart.starts_with("on-failure");
     const Yaml* replicas = service.find("deploy") ? service.find("deploy")->find("replicas") : nullptr;
-    const uint64_t count = TRY(number(replicas ? replicas : service.find("scale"), 1, kMostMachines));
+    const uint64_t count = TRY(number(replicas ? replicas : service.find("scale"), 1, kMaxMachines));
     for (uint64_t n = 1; n <= count; ++n) {
       server.name = count == 1 ? service.key : fmt::format("{}-{}", service.key, n);
-      if (servers_.size() == kMostMachines || std::ranges::count(servers_, server.name, &sim::guest::Server::name) > 0)
+      if (servers_.size() == kMaxMachines || std::ranges::count(servers_, server.name, &sim::guest::Server::name) > 0)
         return reader_.wrong(service, fmt::format("{} is there twice, or beyond the limit of {} containers",
-                                                  server.name, kMostMachines));
+                                                  server.name, kMaxMachines));
       sim::guest::Command& command = servers_.emplace_back(server).program.command;
       const std::string& host_name = command.container->host_name;
       command.environment.push_back("HOSTNAME=" + (host_name.empty() ? server.name : host_name));
@@ -323,7 +323,7 @@ class ComposeParser {
   }
 
   Result<void> connect_services(const Yaml& services) {
-    constexpr size_t kMostAliases = 1000;
+    constexpr size_t kMaxAliases = 1000;
     std::map<std::pair<uint32_t, std::string>, std::set<std::string>> aliases;  // their networks
     std::vector<const Yaml*> of_machines;
     for (sim::guest::Server& server : servers_) {
@@ -331,7 +331,7 @@ class ComposeParser {
       of_machines.push_back(&service);
       TRY(read_dependencies(service, server));
       for (const auto& [whose, alias, network] : TRY(aliases_in(service))) {
-        if (!is_host_name(alias) || aliases.size() > kMostAliases)
+        if (!is_host_name(alias) || aliases.size() > kMaxAliases)
           return reader_.wrong(service, fmt::format("'{}' is no host name, or one too many", alias));
         for (const uint32_t machine : machines_of(whose))
           if (alias != servers_[machine - 1].name) aliases[{machine, alias}].insert(network);

@@ -44,16 +44,16 @@ class NetworksReader {
     for (uint32_t other = 1; other < machine; ++other)
       if (std::ranges::none_of(networks_[other - 1], [&](const auto& network) { return own.contains(network.first); }))
         layout_.apart.emplace(other, machine);
-    constexpr size_t kMostAddresses = 32;  // of one machine
+    constexpr size_t kMaxAddresses = 32;  // of one machine
     for (size_t nth = 0; const auto& [name, key] : own)
-      if (++nth <= kMostAddresses) join(machine, key, find_below(service, {"networks", key, "ipv4_address"}));
+      if (++nth <= kMaxAddresses) join(machine, key, find_below(service, {"networks", key, "ipv4_address"}));
   }
 
   ip::Layout finish() && {
-    constexpr uint32_t kMostMachines = 64;  // with the clients
+    constexpr uint32_t kMaxMachines = 64;  // with the clients
     constexpr ip::Assigned kSpareSubnet{ip::Address::v4(198, 18, 0, 0), 24};
     for (const auto& [machine, subnet] : waiting_) assign_next(machine, subnet);
-    for (uint32_t machine = 1; machine <= kMostMachines; ++machine)
+    for (uint32_t machine = 1; machine <= kMaxMachines; ++machine)
       if (!layout_.given.contains(machine) && taken_.contains(ip::Address::of_machine(machine)))
         assign_next(machine, kSpareSubnet);
     return std::move(layout_);
@@ -120,9 +120,9 @@ Result<std::string> line_of_host(ComposeReader& reader, const Yaml& node, const 
 }  // namespace
 
 bool is_host_name(std::string_view name) {
-  constexpr size_t kMostBytes = 63;
+  constexpr size_t kMaxBytes = 63;
   const auto is_plain = [](char c) { return is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z'); };
-  return !name.empty() && name.size() <= kMostBytes && is_plain(name[0]) &&
+  return !name.empty() && name.size() <= kMaxBytes && is_plain(name[0]) &&
          std::ranges::all_of(name, [&](char c) { return is_plain(c) || c == '-' || c == '_' || c == '.'; });
 }
 

@@ -35,11 +35,11 @@ Result<ComposeReader> ComposeReader::open(const std::string& where) {
 }
 
 Result<void> ComposeReader::add_overrides(Yaml& top) {
-  constexpr size_t kMostFiles = 8;
+  constexpr size_t kMaxFiles = 8;
   const Yaml settings = top.find("x-mneme") ? *top.find("x-mneme") : Yaml();
   for (const std::string& name : TRY(texts(settings, "overrides"))) {
     const auto number = static_cast<uint8_t>(files_.size());
-    if (number > kMostFiles) return wrong(settings, fmt::format("overrides may name up to {} files", kMostFiles));
+    if (number > kMaxFiles) return wrong(settings, fmt::format("overrides may name up to {} files", kMaxFiles));
     const std::string& path = files_.emplace_back(folder_ / name);
     const Result<std::string> content = read_text(path, kMaxConfigBytes);
     if (!content) return wrong(*settings.find("overrides"), content.error().message);
@@ -85,11 +85,11 @@ std::optional<std::string> ComposeReader::variable(const std::string& name) cons
 }
 
 Result<void> ComposeReader::count(const Yaml& node, size_t bytes) {
-  constexpr size_t kMostBytes = 64 << 20;
+  constexpr size_t kMaxBytes = 64 << 20;
   bytes_ += bytes;
-  if (bytes_ <= kMostBytes) return {};
+  if (bytes_ <= kMaxBytes) return {};
   return wrong(node, fmt::format("with their variables, the texts of all services are beyond the limit of {} MiB",
-                                 kMostBytes >> 20));
+                                 kMaxBytes >> 20));
 }
 
 Result<std::string> ComposeReader::text(const Yaml& node) {

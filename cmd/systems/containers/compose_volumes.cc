@@ -14,7 +14,7 @@ namespace fs = std::filesystem;
 using sim::guest::Volume;
 
 // A copy is made at each start of a machine.
-constexpr uint64_t kMostCopiedBytes = 64 << 20, kMostCopiedFiles = 5000;
+constexpr uint64_t kMaxCopiedBytes = 64 << 20, kMaxCopiedFiles = 5000;
 
 struct Mount {
   std::string type;
@@ -25,11 +25,11 @@ struct Mount {
 
 bool is_small(const fs::path& path) {
   std::error_code error;
-  if (!fs::is_directory(path, error)) return fs::file_size(path, error) <= kMostCopiedBytes;
+  if (!fs::is_directory(path, error)) return fs::file_size(path, error) <= kMaxCopiedBytes;
   uint64_t bytes = 0, files = 0;
   for (fs::recursive_directory_iterator at(path, error); !error && at != end(at); at.increment(error)) {
     if (fs::is_regular_file(at->symlink_status(error))) bytes += at->file_size(error);
-    if (bytes > kMostCopiedBytes || ++files > kMostCopiedFiles) return false;
+    if (bytes > kMaxCopiedBytes || ++files > kMaxCopiedFiles) return false;
   }
   return !error;
 }
@@ -96,8 +96,8 @@ Result<void> add_volume(ComposeReader& reader, const Yaml& entry, const Mount& m
   if (volumes.back().name.empty() && mount.type == "bind" && fs::is_directory(path, ignored))
     volumes.back().name = path / "";
   if (!mount.is_read_only && volumes.back().kind == Volume::Kind::kReadOnly)
-    remark(fmt::format("is read-only, because it has more than {} MiB or {} files", kMostCopiedBytes >> 20,
-                       kMostCopiedFiles));
+    remark(fmt::format("is read-only, because it has more than {} MiB or {} files", kMaxCopiedBytes >> 20,
+                       kMaxCopiedFiles));
   return {};
 }
 
@@ -108,8 +108,8 @@ struct VolumeUse {
 
 // `given`: the name of a volume, or a path. Names differ in more than their numbers, which crash points ignore.
 std::string unique_name(const std::string& given, std::set<std::string>& taken) {
-  constexpr size_t kMostBytes = 64;
-  std::string base = (fs::path(given) / "").parent_path().filename().string().substr(0, kMostBytes);
+  constexpr size_t kMaxBytes = 64;
+  std::string base = (fs::path(given) / "").parent_path().filename().string().substr(0, kMaxBytes);
   if (base.find_first_not_of('.') == std::string::npos) base = "volume";
   std::string name = base;
   for (int nth = 1; !taken.insert(sim::without_numbers(name)).second; ++nth) {
@@ -174,13 +174,13 @@ void drop_unmountable(sim::guest::Server& server, std::set<std::string>& remarks
 }  // namespace
 
 Result<std::vector<Volume>> read_volumes(ComposeReader& reader, const Yaml& top, const Yaml& service) {
-  constexpr size_t kMostEntries = 100;
+  constexpr size_t kMaxEntries = 100;
   std::vector<Volume> volumes;
   for (const std::string key : {"volumes", "configs", "secrets", "tmpfs"}) {
     const Yaml* list = service.find(key);
     if (!list) continue;
-    if (list->kind == Yaml::Kind::kMap || list->items.size() > kMostEntries)
-      return reader.wrong(*list, fmt::format("{} must be a list of up to {} entries", key, kMostEntries));
+    if (list->kind == Yaml::Kind::kMap || list->items.size() > kMaxEntries)
+      return reader.wrong(*list, fmt::format("{} must be a list of up to {} entries", key, kMaxEntries));
     for (const Yaml& entry : list->kind == Yaml::Kind::kList ? list->items : std::vector{*list}) {
       const std::string folder = key == "tmpfs" ? TRY(reader.text(entry)) : "";
       if (folder.contains(':'))

@@ -48,15 +48,15 @@ std::string short_name_of(std::string name) {
 
 // Null: there is no such file.
 Result<Json> json_in(const std::string& holder, const std::string& path) {
-  constexpr size_t kMostBytes = 4 << 20;
-  constexpr int kMostDepth = 16;
+  constexpr size_t kMaxBytes = 4 << 20;
+  constexpr int kMaxDepth = 16;
   std::string text;
   const bool is_found = TRY(read_member(holder, path, [&](const ByteSource& content) -> Result<void> {
-    for (std::string_view piece; text.size() <= kMostBytes && !(piece = TRY(content())).empty();) text += piece;
+    for (std::string_view piece; text.size() <= kMaxBytes && !(piece = TRY(content())).empty();) text += piece;
     return {};
   }));
   if (!is_found) return Json();
-  const auto keeps = [](int depth, auto, auto&) { return depth <= kMostDepth; };
+  const auto keeps = [](int depth, auto, auto&) { return depth <= kMaxDepth; };
   Json json = Json::parse(text, keeps, false);
   if (json.is_structured()) return json;
   return fail(ErrorCode::kInvalid, fmt::format("its file {:?} is no JSON of up to 4 MiB", path.substr(0, 200)));
@@ -70,10 +70,10 @@ std::string path_of_blob(const Json& descriptor) {
 
 // An index may lead to one manifest for each kind of processor.
 Result<Json> manifest_of(const std::string& holder, const Json& descriptor) {
-  constexpr int kMostIndexes = 3;
+  constexpr int kMaxIndexes = 3;
   const auto fits = [](const Json& one) { return field_of(field_of(one, "platform"), "architecture") == "amd64"; };
   Json found = TRY(json_in(holder, path_of_blob(descriptor)));
-  for (int i = 0; i < kMostIndexes && !field_of(found, "manifests").empty(); ++i) {
+  for (int i = 0; i < kMaxIndexes && !field_of(found, "manifests").empty(); ++i) {
     const Json& choices = found["manifests"];
     const auto fitting = std::find_if(choices.begin(), choices.end(), fits);
     found = TRY(json_in(holder, path_of_blob(fitting == choices.end() ? *choices.begin() : *fitting)));
@@ -107,7 +107,7 @@ Result<Json> images_in_layout(const fs::path& holder) {
 // The manifest of `docker save`, with each configuration in place of its path. Reading a compressed archive takes long,
 // so the result is kept.
 Result<Json> images_in(const fs::path& holder) {
-  constexpr size_t kMostImages = 200;
+  constexpr size_t kMaxImages = 200;
   struct stat status {};
   ::stat(holder.c_str(), &status);
   if (static_cast<uint64_t>(status.st_size) > kMaxImageBytes)
@@ -119,8 +119,8 @@ Result<Json> images_in(const fs::path& holder) {
   if (Result<Json> known = json_in(cache, kept); known && known->is_array()) return known;
   Json images = TRY(json_in(holder, "manifest.json"));
   if (!images.is_array()) images = TRY(images_in_layout(holder));
-  if (images.size() > kMostImages)
-    return fail(ErrorCode::kInvalid, fmt::format("it has more than {} images", kMostImages));
+  if (images.size() > kMaxImages)
+    return fail(ErrorCode::kInvalid, fmt::format("it has more than {} images", kMaxImages));
   for (Json& image : images) {
     Json configuration = TRY(json_in(holder, string_of(field_of(image, "Config"))));
     if (!configuration.is_object()) return fail(ErrorCode::kInvalid, "the configuration of an image is missing");

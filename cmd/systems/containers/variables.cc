@@ -12,7 +12,7 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMostValueBytes = 128 << 10;  // Linux passes no longer argument or variable
+constexpr size_t kMaxValueBytes = 128 << 10;  // Linux passes no longer argument or variable
 
 std::string take_name(std::string_view& text) {
   const auto is_in_name = [](char c) { return c == '_' || is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z'); };
@@ -44,11 +44,11 @@ size_t closing_brace_in(std::string_view text) {
 
 // `text` follows "${".
 Result<std::string> take_braces(std::string_view& text, const LookUpVariable& look_up, int depth) {
-  constexpr int kMostDepth = 16;
+  constexpr int kMaxDepth = 16;
   const std::string name = take_name(text);
   const bool empty_is_unset = take_char(text, ':');
   const char operation = text.empty() ? '\0' : text[0];
-  if (name.empty() || depth > kMostDepth || !std::string_view(empty_is_unset ? "-+?" : "-+?}").contains(operation))
+  if (name.empty() || depth > kMaxDepth || !std::string_view(empty_is_unset ? "-+?" : "-+?}").contains(operation))
     return fail(ErrorCode::kInvalid, "${ must be followed by NAME} or NAME:-DEFAULT}; write $$ for a dollar sign");
   text.remove_prefix(1);
   const std::optional<std::string> value = look_up(name);
@@ -75,9 +75,9 @@ Result<std::string> expanded(std::string_view text, const LookUpVariable& look_u
       out += look_up(name).value_or("");
     else
       out += c;
-    if (out.size() > kMostValueBytes)
+    if (out.size() > kMaxValueBytes)
       return fail(ErrorCode::kInvalid,
-                  fmt::format("a value is longer than the limit of {} KiB", kMostValueBytes >> 10));
+                  fmt::format("a value is longer than the limit of {} KiB", kMaxValueBytes >> 10));
   }
   return out;
 }
@@ -127,7 +127,7 @@ Result<std::string> with_variables(std::string_view text, const LookUpVariable& 
 
 Result<Variables> parse_variables(std::string_view where, std::string_view text, const LookUpVariable& look_up,
                                   const Variables& earlier) {
-  constexpr size_t kMostBytes = 16 << 20;  // of all values
+  constexpr size_t kMaxBytes = 16 << 20;  // of all values
   Variables variables;
   const auto known = [&](const std::string& name) {
     const std::optional<std::string> outer = look_up(name);
@@ -155,7 +155,7 @@ Result<Variables> parse_variables(std::string_view where, std::string_view text,
     const Result<std::string> value = take_value(rest, known);
     if (!value) return wrong(value.error().message);
     bytes += value->size();
-    if (bytes > kMostBytes) return wrong("the values are longer than the limit of 16 MiB");
+    if (bytes > kMaxBytes) return wrong("the values are longer than the limit of 16 MiB");
     variables[std::string(name)] = *value;
   }
   return variables;

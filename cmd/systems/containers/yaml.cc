@@ -80,11 +80,11 @@ class YamlReader {
 
   // Each anchor keeps a copy, so nested ones multiply their content.
   Result<void> count_anchor(size_t line, Size more) {
-    constexpr size_t kMostValues = 5 * kMaxYamlValues, kMostBytes = 4 * kMaxYamlTextBytes;
+    constexpr size_t kMaxValues = 5 * kMaxYamlValues, kMaxBytes = 4 * kMaxYamlTextBytes;
     anchored_ = {anchored_.values + more.values, anchored_.bytes + more.bytes};
-    if (anchored_.values <= kMostValues && anchored_.bytes <= kMostBytes) return {};
-    return wrong(line, fmt::format("all anchors together are beyond the limit of {} values or {} MiB", kMostValues,
-                                   kMostBytes >> 20));
+    if (anchored_.values <= kMaxValues && anchored_.bytes <= kMaxBytes) return {};
+    return wrong(line, fmt::format("all anchors together are beyond the limit of {} values or {} MiB", kMaxValues,
+                                   kMaxBytes >> 20));
   }
 
   static std::string text_of(const yaml_char_t* text) { return text ? reinterpret_cast<const char*>(text) : ""; }

@@ -27,7 +27,7 @@ bool is_short_name(std::string_view name, std::string& out);
 // True if the head shows that all names and values are too many for a reply, so nothing needs to be read.
 bool exceeds_reply(const Store& store, const CollectionView& view);
 
-// For CommandTraits::most_values: each field at most once; or as many as a last option COUNT says, and `otherwise`.
+// For CommandTraits::max_values: each field at most once; or as many as a last option COUNT says, and `otherwise`.
 inline size_t all_values(Args /*args*/) { return SIZE_MAX; }
 size_t values_of_count(Args args, size_t otherwise);
 template <size_t otherwise>

@@ -166,11 +166,11 @@ std::span<const CommandSpec> hash_commands() {
     {"hdel", -3, kWriteFast, 1, 1, 1, "hash", "2.0.0", "Deletes fields, and the hash with its last field", erase_fields<Type::kHash>, {.needs = acl::kOnlyWrites}},
     {"hexists", 3, kReadFast, 1, 1, 1, "hash", "2.0.0", "Tells whether a field exists", has_field<Type::kHash>, {.needs = acl::kShowsNoValue}},
     {"hget", 3, kReadFast | kReturnsValues, 1, 1, 1, "hash", "2.0.0", "Returns the value of a field", get_field},
-    {"hgetall", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns all fields with their values", list_fields<true, true>, {.most_values = all_values}},
+    {"hgetall", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns all fields with their values", list_fields<true, true>, {.max_values = all_values}},
     {"hgetdel", -5, kWriteFast | kReturnsValues | kVersion4, 1, 1, 1, "hash", "9.1.0", "Returns the values of fields, and deletes them", get_and_delete_fields},
     {"hincrby", 4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Adds an amount to the number in a field", add_to_field},
     {"hincrbyfloat", 4, kGrowFast, 1, 1, 1, "hash", "2.6.0", "Adds a decimal number to the number in a field", add_decimal_to_field},
-    {"hkeys", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns the names of all fields", list_fields<true, false>, {.most_values = all_values}},
+    {"hkeys", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns the names of all fields", list_fields<true, false>, {.max_values = all_values}},
     {"hlen", 2, kReadFast, 1, 1, 1, "hash", "2.0.0", "Counts the fields", count_fields<Type::kHash>, {.needs = acl::kShowsNoValue}},
     {"hmget", -3, kReadFast | kReturnsValues, 1, 1, 1, "hash", "2.0.0", "Returns the values of several fields", get_fields},
     {"hmset", -4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets fields", set_fields<false>, {.needs = acl::kOnlyWrites}},
@@ -179,7 +179,7 @@ std::span<const CommandSpec> hash_commands() {
     {"hset", -4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets fields and counts the new ones", set_fields<true>, {.needs = acl::kOnlyWrites}},
     {"hsetnx", 4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets a field if it does not exist", set_field_if_new, {.needs = acl::kOnlyWrites}},
     {"hstrlen", 3, kReadFast, 1, 1, 1, "hash", "3.2.0", "Returns the length of a field's value", length_of_field, {.needs = acl::kShowsNoValue}},
-    {"hvals", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns the values of all fields", list_fields<false, true>, {.most_values = all_values}},
+    {"hvals", 2, kLists, 1, 1, 1, "hash", "2.0.0", "Returns the values of all fields", list_fields<false, true>, {.max_values = all_values}},
   };
   // clang-format on
   return kRows;

@@ -39,7 +39,7 @@ inline constexpr std::string_view kNoKeysCounted = "ERR numkeys should be greate
 // Nothing: the text is no integer, or is below `least`.
 [[nodiscard]] std::optional<size_t> parse_size_from(int64_t least, std::string_view text);
 
-// For CommandTraits::most_values.
+// For CommandTraits::max_values.
 size_t values_of_pop(Args args);          // COMMAND key [count]
 size_t values_of_index_range(Args args);  // COMMAND key start stop
 

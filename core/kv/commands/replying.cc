@@ -11,9 +11,9 @@ std::unexpected<Error> rejected(std::string_view text) { return fail(ErrorCode::
 std::unexpected<Error> rejected_as(std::string_view reply) { return rejected(reply.substr(1, reply.size() - 3)); }
 
 std::string quoted_word(std::string_view word) {
-  constexpr size_t kMostBytes = 1024;
+  constexpr size_t kMaxBytes = 1024;
   std::string text = "'";
-  append_shown(text, word, kMostBytes);
+  append_shown(text, word, kMaxBytes);
   return text + "'";
 }
 

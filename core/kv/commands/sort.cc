@@ -79,7 +79,7 @@ class Sorter {
     std::deque<Found> results;
     for (const Item& item : items) {
       for (const std::string_view& pattern : options_.gets) {
-        if (&pattern - options_.gets.data() < kMostExpectedPatterns) expect_keys(pattern, items, item);
+        if (&pattern - options_.gets.data() < kMaxExpectedPatterns) expect_keys(pattern, items, item);
         results.push_back(TRY(look_up(pattern, item.element)));
         TRY(count_result(results.back().value_or("").size()));
       }
@@ -204,7 +204,7 @@ class Sorter {
   }
 
   static constexpr uint64_t kPriceOfComparison = 8;
-  static constexpr ptrdiff_t kMostExpectedPatterns = 2;  // of GET; their values are in memory before they count
+  static constexpr ptrdiff_t kMaxExpectedPatterns = 2;  // of GET; their values are in memory before they count
 
   Reading& reading_;
   SortOptions options_;

@@ -12,7 +12,7 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kMostGuesses = 4;  // for one command
+constexpr size_t kMaxGuesses = 4;  // for one command
 
 // Before the meter has the lane, so that sealing does not pause.
 Meter& meter_for(Table& table, const Lane* lane) {
@@ -148,7 +148,7 @@ void Executor::Attempt::run_with_guesses(const CommandSpec& spec, Args args, std
   for (size_t guesses = 0;; ++guesses) {
     const RunningUnit::Savepoint savepoint = unit_.savepoint();
     unit_.execute(spec, args, out);
-    if (guesses == kMostGuesses || !table_.residency.has_missed() || unit_.copies->pass_missed_members()) return;
+    if (guesses == kMaxGuesses || !table_.residency.has_missed() || unit_.copies->pass_missed_members()) return;
     std::tie(unit_.overruns, table_.database, table_.pick) = before;
     unit_.undo_to(savepoint);
     if (!unit_.copies->guess_absent()) return;

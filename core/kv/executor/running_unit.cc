@@ -50,7 +50,7 @@ void RunningUnit::list(const CommandSpec& spec, Args args, std::string& out) {
   while (!demand_->listed.contains(position)) {
     if (table.residency.has_missed() || lacks_writes || demand_->wanted() >= table.tuning->listings_at_once) return;
     auto command = Demand::ListCommand::of(table, spec, args, position, table.log_time_ms(), table.pick);
-    command.listing.most_work = meter.allowed().work;
+    command.listing.max_work = meter.allowed().work;
     demand_->want(std::move(command));
     if (meter.lane() == nullptr) return;
     meter.lane()->wait_for(demand_);

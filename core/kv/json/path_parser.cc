@@ -11,7 +11,7 @@ namespace {
 
 using Operation = Expression::Operation;
 
-constexpr size_t kMostNesting = 16;  // of filters, parentheses and functions; it bounds the stack
+constexpr size_t kMaxNesting = 16;  // of filters, parentheses and functions; it bounds the stack
 
 bool is_letter(char c) { return to_lower(c) >= 'a' && to_lower(c) <= 'z'; }
 
@@ -174,12 +174,12 @@ class PathParser {
   }
 
   Result<std::optional<int64_t>> integer() {
-    constexpr int64_t kMost = (int64_t{1} << 53) - 1;
+    constexpr int64_t kMax = (int64_t{1} << 53) - 1;
     skip_blanks();
     const std::string_view digits = take_while([](char c) { return is_digit(c) || c == '-'; });
     if (digits.empty()) return std::nullopt;
     const std::optional<int64_t> number = parse_integer(digits);
-    if (!number || *number > kMost || *number < -kMost) return expected("an integer below 2^53, without leading zeros");
+    if (!number || *number > kMax || *number < -kMax) return expected("an integer below 2^53, without leading zeros");
     return number;
   }
 
@@ -205,8 +205,8 @@ class PathParser {
   }
 
   Result<void> enter() {
-    if (++nesting_ <= kMostNesting) return {};
-    return expected(fmt::format("at most {} levels of filters and parentheses", kMostNesting));
+    if (++nesting_ <= kMaxNesting) return {};
+    return expected(fmt::format("at most {} levels of filters and parentheses", kMaxNesting));
   }
 
   // Operands with || or && between them.

@@ -5,10 +5,10 @@
 namespace mneme::kv {
 
 uint64_t CommandOrder::add(std::string_view command) {
-  constexpr size_t kMostPending = 256;
+  constexpr size_t kMaxPending = 256;
   size_t bytes = command.size();
   for (const auto& [number, other] : pending_) bytes += other->size();
-  if (!pending_.empty() && (pending_.size() >= kMostPending || bytes > limits::kMaxCommandBytes)) return 0;
+  if (!pending_.empty() && (pending_.size() >= kMaxPending || bytes > limits::kMaxCommandBytes)) return 0;
   pending_[++last_] = std::make_shared<const std::string>(command);
   return last_;
 }

@@ -11,13 +11,13 @@ EntryBudget::EntryBudget(const BatchHeader& header, const Table& table)
   if (stamped.unit_kib != 0) unit_.bytes = stamped.unit_kib * limits::kKiB;
   if (stamped.unit_kilowork != 0) unit_.work = uint64_t{stamped.unit_kilowork} * 1000;
   unit_.base_work = table.tuning->base_unit_work;
-  most_work_ = table.tuning->entry_work;
-  most_bytes_ = stamped.is_cached ? unit_.bytes : unit_.bytes / kUncachedShare;
+  max_work_ = table.tuning->entry_work;
+  max_bytes_ = stamped.is_cached ? unit_.bytes : unit_.bytes / kUncachedShare;
 }
 
 void EntryBudget::begin_next_client() {
   constexpr size_t kShareOfOthers = 16;
-  const bool has_room = is_shared_ && work_ <= most_work_ / kShareOfOthers &&
+  const bool has_room = is_shared_ && work_ <= max_work_ / kShareOfOthers &&
                         reply_bytes_ <= table_->tuning->reply_bytes / kShareOfOthers;
   if (!has_room && table_->rules->shared_units) add_overrun();
 }

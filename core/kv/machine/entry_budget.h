@@ -27,13 +27,13 @@ class EntryBudget {
   EntryBudget(const BatchHeader& header, const Table& table);  // the table outlives the budget
 
   const Meter::Budget& of_unit() const { return unit_; }
-  bool is_used_up() const { return work_ > most_work_ || has_values(most_bytes_); }
+  bool is_used_up() const { return work_ > max_work_ || has_values(max_bytes_); }
   // The unit has stayed within its budget.
   void add_unit(Meter& meter, bool counts_work) {
     work_ += counts_work ? meter.work() : 0;
     meter.move_kept_to(values_);
   }
-  void add_overrun() { work_ = most_work_ + 1; }
+  void add_overrun() { work_ = max_work_ + 1; }
   void add_replies(size_t bytes) { reply_bytes_ += bytes; }
   void exclude_other_clients() { is_shared_ = false; }
   void begin_next_client();
@@ -55,8 +55,8 @@ class EntryBudget {
 
   const Table* table_;
   Meter::Budget unit_;
-  uint64_t most_work_ = Meter::kNoLimit;
-  uint64_t most_bytes_ = Meter::kNoLimit;
+  uint64_t max_work_ = Meter::kNoLimit;
+  uint64_t max_bytes_ = Meter::kNoLimit;
   uint64_t work_ = 0;
   size_t reply_bytes_ = 0;
   bool is_shared_ = true;

@@ -14,8 +14,8 @@ constexpr size_t kKeptPrefetchArgs = 1024;
 
 bool fits_cpu_cache(const Table& table) {
   constexpr size_t kBytesOfSmallRecord = 128;
-  const size_t most_keys = table.tuning->prefetch_from_keys;
-  return table.totals().keys < most_keys && table.totals().entry_bytes < most_keys * kBytesOfSmallRecord;
+  const size_t max_keys = table.tuning->prefetch_from_keys;
+  return table.totals().keys < max_keys && table.totals().entry_bytes < max_keys * kBytesOfSmallRecord;
 }
 
 }  // namespace
@@ -33,11 +33,11 @@ void Prefetcher::add_key(const Table& table, const HashedKey& key) {
 // Assumes that the second word of a short command is its only key, except in a script. If it is not, one prefetch is
 // wasted.
 bool Prefetcher::add(const Table& table, Args args, uint8_t database) {
-  constexpr size_t kMostWordsOfShortCommand = 5;
+  constexpr size_t kMaxWordsOfShortCommand = 5;
   if (args.size() < 2 || fits_cpu_cache(table)) return true;
   const Space space = table.contents.keys.spaces[database];
   std::string ignored;
-  if (args.size() <= kMostWordsOfShortCommand && !equals_ignoring_case(args[0], "evalsha"))
+  if (args.size() <= kMaxWordsOfShortCommand && !equals_ignoring_case(args[0], "evalsha"))
     add_key(table, HashedKey(args[1], space, table.slot_rules));
   else if (const CommandSpec* spec = store_commands().check(args, ignored, Sender::kNode))
     for_each_key(*spec, args, [&](std::string_view key) {

@@ -55,7 +55,7 @@ class PageOutput {
 struct PageSaver {
   PageLedger& ledger;
   PageOutput output;
-  size_t most_bytes;
+  size_t max_bytes;
 
   bool save_children(FieldTree& tree, TreePage& page) {
     tree.drop_empty_children(page);
@@ -72,7 +72,7 @@ struct PageSaver {
 
   bool save(FieldTree& tree, TreePage& page) {
     if (page.state != TreePage::State::kDirty) return true;
-    if (output.bytes() >= most_bytes || (page.inner && !save_children(tree, page))) return false;
+    if (output.bytes() >= max_bytes || (page.inner && !save_children(tree, page))) return false;
     if (page.link.number == 0) {
       page.link.number = ++ledger.last_page;
       add_part(page, output.whole(page, [&](size_t at) { return page.child(at).link; }));
@@ -103,9 +103,9 @@ PageLink copy_page(const TreePage& page, uint64_t& last_page, PageOutput& output
 
 }  // namespace
 
-bool save_pages(Fields& fields, storage::MemoryRunBuilder& out, size_t most_bytes) {
+bool save_pages(Fields& fields, storage::MemoryRunBuilder& out, size_t max_bytes) {
   PageLedger& ledger = fields.ledger;
-  PageSaver saver{ledger, {fields, out}, most_bytes};
+  PageSaver saver{ledger, {fields, out}, max_bytes};
   PageDirectory directory{.longest_field = fields.longest_field};
   for (FieldTree& tree : fields.trees()) {
     if (tree.size() == 0) {  // a hash has lost its last deadline
@@ -116,7 +116,7 @@ bool save_pages(Fields& fields, storage::MemoryRunBuilder& out, size_t most_byte
     directory.roots.push_back(tree.root.link);
   }
   for (; !ledger.dropped.empty(); ledger.dropped.pop_back()) {
-    if (out.bytes() >= most_bytes) return false;
+    if (out.bytes() >= max_bytes) return false;
     saver.output.drop(ledger.dropped.back());
   }
   ledger.dropped.shrink_to_fit();

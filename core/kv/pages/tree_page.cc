@@ -104,7 +104,7 @@ std::string& PageLedger::changes_of(TreePage& page) {
 void PageLedger::count_change(TreePage& page, size_t before) {
   const size_t bytes = page.changes->size();
   heap.resized(before, bytes);
-  if (page.link.parts >= heap.page_parts || page.stored_bytes + bytes > most_stored_bytes(whole_bytes(page)))
+  if (page.link.parts >= heap.page_parts || page.stored_bytes + bytes > max_stored_bytes(whole_bytes(page)))
     return rewrite(page);
   added_bytes += bytes - before;
 }

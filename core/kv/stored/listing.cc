@@ -38,7 +38,7 @@ void list_entries(Listing& listing, std::string_view prefix, std::string_view fr
 Listing::Visitor without_expired(Listing& listing, const Listing::Visitor& visitor) {
   return [&listing, &visitor](const KeyEntry& entry) {
     listing.work += work_of_listing_key(entry.key.size() + entry.value.bytes.size());
-    if (listing.work > listing.most_work) return false;
+    if (listing.work > listing.max_work) return false;
     const int64_t end_ms = entry.value.end_ms();
     if (listing.reads_true_times && is_held(end_ms) && released_time(end_ms) <= listing.now_ms) return true;
     return (end_ms != 0 && end_ms <= listing.log_time_ms) || visitor(entry);

@@ -36,10 +36,10 @@ struct Listing {
   std::optional<Error> error;
   const Tuning* tuning = &kRealTuning;
   const Rules* rules = &kNewestRules;
-  // The work (core/kv/work.h) so far, which is the same on all replicas. Beyond `most_work` the functions find no more
+  // The work (core/kv/work.h) so far, which is the same on all replicas. Beyond `max_work` the functions find no more
   // keys, and the reply must be discarded.
   uint64_t work = 0;
-  uint64_t most_work = UINT64_MAX;
+  uint64_t max_work = UINT64_MAX;
   int64_t excess_tombstones = 0;        // see visit_key_entries(); differs between replicas
   LogIndex index = {};                  // of the last entry that has ended
   uint64_t shard_bytes = 0;             // Totals::bytes of all databases

@@ -42,7 +42,7 @@ Content content_of(Kind kind, std::string_view bytes) {
   const uint64_t trees = kind == Kind::kLargeSortedSet ? 2 : 1;
   return {
       head.size(), xxh3(bytes.substr(sizeof(Generation)), seed),
-      head.generation.is_paged() ? trees * most_stored_bytes(head.sums.bytes + head.deadlines.bytes) : head.sums.bytes};
+      head.generation.is_paged() ? trees * max_stored_bytes(head.sums.bytes + head.deadlines.bytes) : head.sums.bytes};
 }
 
 Totals totals_of(size_t key_bytes, uint64_t key_hash, Kind kind, Content content, int64_t expire_at_ms) {

@@ -85,7 +85,7 @@ struct ElementSums {
 };
 constexpr uint64_t bytes_of_element(size_t name_and_value) { return 32 + name_and_value; }
 // A page whose parts take more than this is written whole again.
-constexpr uint64_t most_stored_bytes(uint64_t element_bytes) { return element_bytes + element_bytes / 4; }
+constexpr uint64_t max_stored_bytes(uint64_t element_bytes) { return element_bytes + element_bytes / 4; }
 
 // Names the elements of a large value in the runs (core/kv/stored/layout.h).
 //

@@ -71,7 +71,7 @@ void ChangedKeys::add_edit(uint8_t database, const Record& record, const Touched
       touched.names, [&](std::string_view field) { return note_field(edit, *record.fields(), field); });
   edit_bytes_ += edit.bytes;
   // Half of the memory is left for names, without which the copy fails.
-  if (!is_known || edit_bytes_ > most_bytes_ / 2) add(database, record.key());
+  if (!is_known || edit_bytes_ > max_bytes_ / 2) add(database, record.key());
 }
 
 ChangedKeys::Changes ChangedKeys::take() {

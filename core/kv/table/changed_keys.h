@@ -42,19 +42,19 @@ class ChangedKeys {
     std::vector<std::string_view> names;
   };
 
-  ChangedKeys(size_t most_bytes, bool notes_edits) : most_bytes_(most_bytes), notes_edits_(notes_edits) {}
+  ChangedKeys(size_t max_bytes, bool notes_edits) : max_bytes_(max_bytes), notes_edits_(notes_edits) {}
 
   void add(uint8_t database, std::string_view key);
   // `record` has the same paged value as before the unit.
   void add_edit(uint8_t database, const Record& record, const Touched& touched);
   Changes take();
   size_t bytes() const { return name_bytes_ + edit_bytes_; }
-  bool has_overflowed() const { return name_bytes_ > most_bytes_; }  // so names are missing
+  bool has_overflowed() const { return name_bytes_ > max_bytes_; }  // so names are missing
 
   bool has_changed_all = false;  // a database was emptied or swapped
 
  private:
-  const size_t most_bytes_;
+  const size_t max_bytes_;
   const bool notes_edits_;
   Changes changes_;
   size_t name_bytes_ = 0;

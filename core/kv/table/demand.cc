@@ -149,7 +149,7 @@ std::vector<Demand::Job> Demand::take_jobs() {
 
 // The unit may not need the rest: a batch of reads answers its first requests and frees their keys, and a reply of too
 // many values is refused.
-size_t Demand::most_loaded_bytes() const { return std::min(cache_->tuning().reply_bytes, cache_->limit / 4); }
+size_t Demand::max_loaded_bytes() const { return std::min(cache_->tuning().reply_bytes, cache_->limit / 4); }
 
 Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pace) {
   const HashedKey key(miss.key, miss.space, table.slot_rules);
@@ -247,7 +247,7 @@ Result<void> Demand::run(Job& job, Table& table, storage::Pace& pace) {
 Result<void> Demand::list(Listings& commands, storage::Pace& pace) {
   uint64_t work = 0;
   for (ListCommand& command : commands) {
-    if (work > command.listing.most_work / 16) break;  // the unit must first pay for these, and may not need the rest
+    if (work > command.listing.max_work / 16) break;  // the unit must first pay for these, and may not need the rest
     size_t earlier_bytes = 0;
     for (const auto& [position, earlier] : listed)
       earlier_bytes += position < command.position ? earlier.reply.size() : 0;

@@ -59,7 +59,7 @@ class Demand {
   size_t wanted() const { return wanted_; }  // since take_jobs()
   size_t pinned_keys() const { return pinned_.size(); }
   // True if jobs have loaded more than one unit should pin, so the unit belongs in a lane (core/kv/lane.h).
-  bool has_pinned_enough() const { return earlier_loaded_bytes_ + loaded_bytes_ > most_loaded_bytes(); }
+  bool has_pinned_enough() const { return earlier_loaded_bytes_ + loaded_bytes_ > max_loaded_bytes(); }
   // Unpins the keys, and forgets the jobs that were not taken. No job may be running.
   void release();
   std::vector<Job> take_jobs();
@@ -75,8 +75,8 @@ class Demand {
   Result<void> load_key(const Miss& miss, Table& table, storage::Pace& pace);
   Result<void> load_pages(const Miss& miss, Table& table, storage::Pace& pace);
   Result<void> list(Listings& commands, storage::Pace& pace);
-  size_t most_loaded_bytes() const;
-  bool has_loaded_enough() const { return loaded_bytes_ > most_loaded_bytes(); }
+  size_t max_loaded_bytes() const;
+  bool has_loaded_enough() const { return loaded_bytes_ > max_loaded_bytes(); }
 
   std::shared_ptr<Cache> cache_;
   std::vector<Job> jobs_;

@@ -22,15 +22,15 @@ class ReplyReport {
  public:
   // The reply begins at the present end of `out`. Only what its bound allows counts as charged.
   ReplyReport(Meter& meter, const std::string& out, size_t max_bytes)
-      : meter_(meter), out_(out), most_bytes_(2 * (out.size() + max_bytes)) {}
-  ~ReplyReport() { meter_.report_reply(std::min(out_.capacity(), most_bytes_)); }
+      : meter_(meter), out_(out), max_bytes_(2 * (out.size() + max_bytes)) {}
+  ~ReplyReport() { meter_.report_reply(std::min(out_.capacity(), max_bytes_)); }
   ReplyReport(const ReplyReport&) = delete;
   ReplyReport& operator=(const ReplyReport&) = delete;
 
  private:
   Meter& meter_;
   const std::string& out_;
-  const size_t most_bytes_;  // a string that has just passed the bound may have twice that capacity
+  const size_t max_bytes_;  // a string that has just passed the bound may have twice that capacity
 };
 
 }  // namespace mneme::kv

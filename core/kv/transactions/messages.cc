@@ -26,7 +26,7 @@ auto members_of(Self& m) {
   if constexpr (std::is_same_v<T, Await>) return std::tie(m.claim, m.lock_id, m.keeps_locks);
   if constexpr (std::is_same_v<T, WantedPart>) return std::tie(m.database, m.key, m.extent, m.token, m.order, m.number, m.name, m.offset, m.count);
   if constexpr (std::is_same_v<T, WantedScript>) return std::tie(m.name, m.is_function, m.needs_source);
-  if constexpr (std::is_same_v<T, Fetch>) return std::tie(m.transaction, m.margin_bytes, m.most_bytes, m.parts, m.scripts);
+  if constexpr (std::is_same_v<T, Fetch>) return std::tie(m.transaction, m.margin_bytes, m.max_bytes, m.parts, m.scripts);
   if constexpr (std::is_same_v<T, Window>) return std::tie(m.order, m.first_rank, m.fields);
   if constexpr (std::is_same_v<T, Excerpt>) return std::tie(m.lock_id, m.has_changed, m.exists, m.kind, m.expire_at_ms, m.bytes, m.withheld_size, m.windows);
   if constexpr (std::is_same_v<T, ScriptEntry>) return std::tie(m.name, m.value);

@@ -102,7 +102,7 @@ inline constexpr size_t kMaxFetchBytes = limits::kMaxLargeCommandBytes;
 struct Fetch {
   TransactionId transaction;
   uint64_t margin_bytes = 0;  // of the fields on each side of a window
-  uint64_t most_bytes = 0;    // of the reply; beyond that FETCH is refused
+  uint64_t max_bytes = 0;    // of the reply; beyond that FETCH is refused
   std::vector<WantedPart> parts;
   std::vector<WantedScript> scripts;
 };

@@ -105,12 +105,12 @@ void fetch_parts(Args args, Reading& reading, std::string& out) {
         lock == nullptr || lock->transaction != fetch->transaction || !store.serves(wanted.key))
       return store.refuse({Refusal::kWrongShard}, out);
   FetchReply reply;
-  const uint64_t most_bytes = std::min<uint64_t>(fetch->most_bytes, kMaxFetchBytes);
-  const ExcerptForm form{std::min(fetch->margin_bytes, most_bytes), /*is_brief=*/args.size() > 2};
-  auto bytes_left = static_cast<int64_t>(most_bytes);
+  const uint64_t max_bytes = std::min<uint64_t>(fetch->max_bytes, kMaxFetchBytes);
+  const ExcerptForm form{std::min(fetch->margin_bytes, max_bytes), /*is_brief=*/args.size() > 2};
+  auto bytes_left = static_cast<int64_t>(max_bytes);
   for (const WantedPart& wanted : fetch->parts) {
     reply.excerpts.push_back(read_excerpt(store, wanted, form, bytes_left));
-    if (bytes_left < 0) return store.refuse({Refusal::kOverMemory, most_bytes}, out);
+    if (bytes_left < 0) return store.refuse({Refusal::kOverMemory, max_bytes}, out);
   }
   for (const WantedScript& wanted : fetch->scripts) add_script_entries(*store.scripts, wanted, reply.scripts);
   protocol::put_bulk(out, encode_word(reply));

@@ -166,8 +166,8 @@ void PrivateListings::scan(Args args, std::string& out) {
 
 // RANDOMKEY
 void PrivateListings::pick(Args args, std::string& out) {
-  constexpr size_t kMostTries = 4;
-  for (size_t tries = 0; tries < kMostTries; ++tries) {
+  constexpr size_t kMaxTries = 4;
+  for (size_t tries = 0; tries < kMaxTries; ++tries) {
     const std::optional<std::string_view> reply = ask_shards(words_of(args), "_\r\n", out, picks_++);
     if (!reply) return;
     const std::vector<std::string_view> listed = protocol::bulk_strings_in(*reply);

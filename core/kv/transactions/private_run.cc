@@ -89,8 +89,8 @@ class PrivateTable final : private Lane, private KeyCopies {
                               {.seed = unit_.pick});
     for (const PrivateUnit::Command& command : unit_.commands) {
       if (command.begins_member) end_member(attempt);
-      if (result_.bytes > unit_.most_changed_bytes) {  // of the members' replies
-        result_.over_budget = {Refusal::kOverMemory, unit_.most_changed_bytes};
+      if (result_.bytes > unit_.max_changed_bytes) {  // of the members' replies
+        result_.over_budget = {Refusal::kOverMemory, unit_.max_changed_bytes};
         break;
       }
       executor_.set_listeners(command.audience, unit_.wanted_effects);
@@ -254,11 +254,11 @@ class PrivateTable final : private Lane, private KeyCopies {
   void note_changes() {
     add_database_commands(table_.contents.keys.spaces, result_.shard_commands);
     size_t bytes = least_changed_bytes();
-    if (bytes <= unit_.most_changed_bytes) {
+    if (bytes <= unit_.max_changed_bytes) {
       bytes = note_keys_after_flush();
       bytes += compare_values();
     }
-    if (bytes > unit_.most_changed_bytes) result_.over_budget = {Refusal::kOverCommitRecord, unit_.most_changed_bytes};
+    if (bytes > unit_.max_changed_bytes) result_.over_budget = {Refusal::kOverCommitRecord, unit_.max_changed_bytes};
     if (table_.rules->effects_at_participants) add_notes();
     for (const auto& [key, changes] : result_.changes) result_.bytes += changes.size();
     for (const ShardCommand& command : result_.shard_commands)

@@ -50,7 +50,7 @@ struct PrivateUnit {
   uint32_t cluster_version = 0;
   uint64_t pick = 0;  // random
   Meter::Budget budget;
-  size_t most_changed_bytes = SIZE_MAX;
+  size_t max_changed_bytes = SIZE_MAX;
   WantedEffects wanted_effects;
   shard::SlotRules slot_rules;
   uint64_t layout = 0;                         // for the cursors of SCAN

@@ -216,10 +216,10 @@ ElementSums ValueCopy::sums_of(Order order) const {
   return order == Order::kByName || head_.kind == Kind::kLargeSortedSet ? head.sums : head.deadlines;
 }
 
-void ValueCopy::divide(WantedPart window, uint64_t most_bytes, std::vector<WantedPart>& pieces) const {
+void ValueCopy::divide(WantedPart window, uint64_t max_bytes, std::vector<WantedPart>& pieces) const {
   const ElementSums sums = sums_of(window.order);
   const uint64_t bytes_of_field = sums.bytes / std::max<uint64_t>(sums.count, 1) + 1;
-  const uint64_t fields_of_piece = std::max<uint64_t>(most_bytes / bytes_of_field, 1);
+  const uint64_t fields_of_piece = std::max<uint64_t>(max_bytes / bytes_of_field, 1);
   for (window.count = std::min(window.count, sums.count); window.count > fields_of_piece;
        window.count -= fields_of_piece) {
     pieces.emplace_back(window).count = fields_of_piece;

@@ -43,8 +43,8 @@ class ValueCopy {
   // True if so many windows around single fields would have about as many fields as the whole tree.
   bool is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const;
 
-  // Appends the window of a large value in pieces of about `most_bytes`, so that a FETCH can return each.
-  void divide(WantedPart window, uint64_t most_bytes, std::vector<WantedPart>& pieces) const;
+  // Appends the window of a large value in pieces of about `max_bytes`, so that a FETCH can return each.
+  void divide(WantedPart window, uint64_t max_bytes, std::vector<WantedPart>& pieces) const;
 
  private:
   ElementSums sums_of(Order order) const;

@@ -17,8 +17,8 @@ uint64_t number_in_eviction(std::string_view word) {
 
 class Sampler {
  public:
-  Sampler(Listing& listing, SampleChoice choice, uint64_t most_keys)
-      : listing_(listing), choice_(choice), keys_left_(most_keys) {
+  Sampler(Listing& listing, SampleChoice choice, uint64_t max_keys)
+      : listing_(listing), choice_(choice), keys_left_(max_keys) {
     Writer(bytes_).id(listing.index);
     Writer(bytes_).u64(listing.shard_bytes);
   }

@@ -130,26 +130,26 @@ uint64_t Followers::bytes_after(LogIndex index) const {
   return bytes;
 }
 
-LogStretch Followers::from_memory(LogIndex after, LogIndex last, size_t most_bytes) const {
+LogStretch Followers::from_memory(LogIndex after, LogIndex last, size_t max_bytes) const {
   CHECK(last <= raft_.status().commit);
   const raft::EntryLog& log = raft_.log();
   LogStretch stretch{.after = {after, log.term_at(after).value()}};
   size_t bytes = 0;
   for (LogIndex next = after.next(); next <= last; next = next.next()) {
     bytes += raft::encoded_size(log.at(next));
-    if (bytes > most_bytes && !stretch.entries.empty()) break;
+    if (bytes > max_bytes && !stretch.entries.empty()) break;
     stretch.entries.push_back(log.at(next));
   }
   return stretch;
 }
 
 Result<LogStretch> Followers::read(LogIndex after) {
-  const size_t most_bytes =
+  const size_t max_bytes =
       config_.raft.max_append_bytes != 0 ? config_.raft.max_append_bytes : limits::kMaxAppendBytes;
-  if (after >= raft_.log().base().index) return from_memory(after, raft_.status().commit, most_bytes);
+  if (after >= raft_.log().base().index) return from_memory(after, raft_.status().commit, max_bytes);
   if (!is_retained(after)) return fail(ErrorCode::kNotFound, "the leader has no room for the entries that follow");
   env_.trace.reached(Probe::retained_log_read);
-  Result<LogStretch> stretch = retained_.read(after, most_bytes);
+  Result<LogStretch> stretch = retained_.read(after, max_bytes);
   if (!stretch) give_up(stretch.error().message);
   return stretch;
 }

@@ -67,7 +67,7 @@ class Followers : private ReplicaPart {
   void mark_commit(Instant now);
   bool is_expected(const raft::Progress& follower) const;
   Needs needs() const;
-  LogStretch from_memory(LogIndex after, LogIndex last, size_t most_bytes) const;
+  LogStretch from_memory(LogIndex after, LogIndex last, size_t max_bytes) const;
 
   Term term_;               // in which this replica leads; the rest is of that term
   std::deque<Mark> marks_;  // ascending; only the first is older than the lag at which a follower is behind

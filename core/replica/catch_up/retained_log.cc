@@ -55,7 +55,7 @@ Result<void> RetainedLog::append(const LogStretch& stretch, storage::FileStore& 
   return {};
 }
 
-Result<LogStretch> RetainedLog::read(LogIndex after, size_t most_bytes) const {
+Result<LogStretch> RetainedLog::read(LogIndex after, size_t max_bytes) const {
   CHECK(has_entry_after(after));
   const Part part = *std::ranges::upper_bound(parts_, after, {}, &Part::last);  // parts_ may change meanwhile
   const auto cursor = storage::cursor_of({.files = {part.file}});
@@ -68,7 +68,7 @@ Result<LogStretch> RetainedLog::read(LogIndex after, size_t most_bytes) const {
       stretch.after = {entry.index, entry.term};
     } else {
       bytes += raft::encoded_size(entry);
-      if (bytes > most_bytes && !stretch.entries.empty()) break;
+      if (bytes > max_bytes && !stretch.entries.empty()) break;
       stretch.entries.push_back(std::move(entry));
     }
     TRY(cursor->next());

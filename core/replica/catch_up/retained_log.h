@@ -34,8 +34,8 @@ class RetainedLog {
   // Forgets the earlier entries, unless `stretch` follows them. It has at least one entry. Suspends. Errors: those of
   // writing a file.
   Result<void> append(const LogStretch& stretch, storage::FileStore& store, GroupId group, storage::Pace pace);
-  // One entry or more, of about `most_bytes`. has_entry_after(after) holds. Suspends. Errors: those of reading a file.
-  Result<LogStretch> read(LogIndex after, size_t most_bytes) const;
+  // One entry or more, of about `max_bytes`. has_entry_after(after) holds. Suspends. Errors: those of reading a file.
+  Result<LogStretch> read(LogIndex after, size_t max_bytes) const;
   void forget_through(LogIndex index);
   void clear() { parts_.clear(); }
 

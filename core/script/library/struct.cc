@@ -76,9 +76,9 @@ class StructFormat {
   }
 
   size_t take_integer_size() {
-    constexpr int kMost = 32;
+    constexpr int kMax = 32;
     const size_t size = take_number(4);
-    if (size > kMost) fail(lua_, "integral size %d is larger than limit of %d", static_cast<int>(size), kMost);
+    if (size > kMax) fail(lua_, "integral size %d is larger than limit of %d", static_cast<int>(size), kMax);
     return size;
   }
 

@@ -48,13 +48,13 @@ bool apply_to_client(Server& server, ClientAction action, Client& client, bool i
 }
 
 Affected apply_here(Server& server, ClientAction action, const ClientFilter& filter, uint64_t caller,
-                    size_t most_bytes) {
+                    size_t max_bytes) {
   Affected affected;
   for (const auto& [id, client] : server.clients.table) {
     if ((id == caller && filter.skips_caller.value_or(action == ClientAction::kKill)) || !filter.accepts(*client))
       continue;
     affected.count += apply_to_client(server, action, *client, id == caller, affected.lines) ? 1 : 0;
-    if (affected.lines.size() > most_bytes) return {Affected::kTooLong};
+    if (affected.lines.size() > max_bytes) return {Affected::kTooLong};
   }
   return affected;
 }
@@ -62,8 +62,8 @@ Affected apply_here(Server& server, ClientAction action, const ClientFilter& fil
 // `words`: the filters. Suspends. Nodes that do not answer are left out.
 Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAction action, Args words) {
   const ClientFilter filter = TRY(ClientFilter::parse(server.clients, words));
-  const size_t most_bytes = server.local.env.tuning.reply_bytes;
-  Affected all = apply_here(server, action, filter, caller.id, most_bytes);
+  const size_t max_bytes = server.local.env.tuning.reply_bytes;
+  Affected all = apply_here(server, action, filter, caller.id, max_bytes);
   if (all.count == Affected::kTooLong) return kv::rejected(kv::kReplyTooLong);
   if (!filter.covers_all_nodes.value_or(server.local.appears_standalone())) return all;
 
@@ -73,7 +73,7 @@ Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAc
   for (const std::string& answer : server.local.peers.broadcast.ask(question)) {
     Reader in(answer);
     const uint64_t count = in.u64();
-    if (count == Affected::kTooLong || all.lines.size() + in.remaining() > most_bytes)
+    if (count == Affected::kTooLong || all.lines.size() + in.remaining() > max_bytes)
       return kv::rejected(kv::kReplyTooLong);
     all.count += count;
     all.lines += as_text(in.raw(in.remaining()));

@@ -56,9 +56,9 @@ void Intake::remove(Ticket& ticket) {
 
 void Intake::admit() {
   const Instant now = env_.clock.now();
-  size_t ahead = 0;     // counts against most_bytes
+  size_t ahead = 0;     // counts against max_bytes
   size_t buffered = 0;  // counts against buffered_bytes
-  size_t reserve = most_bytes / kPassingShare;
+  size_t reserve = max_bytes / kPassingShare;
   for (Ticket* const next : queue_) {
     Ticket& ticket = *next;
     if (!ticket.waits_ && now >= ticket.admitted_at_ + kAdmissionCounts) {
@@ -68,8 +68,8 @@ void Intake::admit() {
     const bool is_first = ahead == 0;
     ahead += ticket.bytes_;
     if (ticket.waits_ && buffered != 0 && buffered + ticket.bytes_ > buffered_bytes) continue;
-    if (!is_first && ahead > most_bytes) {
-      if (reserve < most_bytes / kPassingShare / 2) return;  // saves going through a long queue
+    if (!is_first && ahead > max_bytes) {
+      if (reserve < max_bytes / kPassingShare / 2) return;  // saves going through a long queue
       if (ticket.bytes_ > reserve) {
         buffered += ticket.waits_ ? 0 : ticket.bytes_;
         continue;

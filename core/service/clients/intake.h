@@ -10,7 +10,7 @@
 // of a megabyte would take more than a small node has.
 //
 // Requests are admitted in the order of their arrival, and the first one always. Smaller ones may pass within a quarter
-// more. An admitted request counts against `most_bytes` for only a second, so a client that sends slowly, or a shard
+// more. An admitted request counts against `max_bytes` for only a second, so a client that sends slowly, or a shard
 // without a leader, does not hold the others up for long.
 //
 // Buffers closes connections if too many requests gather that way. So a request also waits until it fits into
@@ -31,7 +31,7 @@ class Intake {
  public:
   explicit Intake(Env& env) : env_(env) {}
 
-  size_t most_bytes = SIZE_MAX;
+  size_t max_bytes = SIZE_MAX;
   size_t buffered_bytes = SIZE_MAX;  // the bound of Buffers
 
   // The place of one connection. The Intake outlives it.

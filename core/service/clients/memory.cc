@@ -156,7 +156,7 @@ size_t MemoryBudget::script_bytes() const {
   return bytes;
 }
 
-size_t MemoryBudget::most_unsaved_bytes() const {
+size_t MemoryBudget::max_unsaved_bytes() const {
   const size_t share = limit_ != 0 ? limit_ / 5 : SIZE_MAX;
   return std::max(std::min(env_.tuning.unsaved_bytes, share), kLeastUnsavedBytes);
 }
@@ -170,9 +170,9 @@ void MemoryBudget::flush_early(bool makes_room) {
     if (makes_room) checkpointer.ask();  // deletions free room only when they have reached the files
     all += unsaved.emplace_back(&checkpointer)->unsaved_bytes();
   }
-  if (all <= most_unsaved_bytes()) return;
+  if (all <= max_unsaved_bytes()) return;
   std::ranges::stable_sort(unsaved, std::greater(), &replica::Checkpointer::unsaved_bytes);
-  for (auto largest = unsaved.begin(); all > most_unsaved_bytes(); ++largest) {
+  for (auto largest = unsaved.begin(); all > max_unsaved_bytes(); ++largest) {
     all -= (*largest)->unsaved_bytes();
     (*largest)->ask();
   }
@@ -188,7 +188,7 @@ void MemoryBudget::trim_logs() {
     all += bytes;
     ++keepers;
   }
-  const size_t most = most_unsaved_bytes() / 3;
+  const size_t most = max_unsaved_bytes() / 3;
   if (all <= most) return;
   for (const auto& [group, replica] : replicas_.all())
     replica->checkpointer().forget_covered_above(std::max(most / keepers, env_.tuning.least_share_bytes));
@@ -214,7 +214,7 @@ void MemoryBudget::bound_requests() {
   const size_t budget = limit_;
   const size_t of_unit = storage_.read_budget.bytes;  // has a floor, and is huge without a budget
   storage_.pressure.budget = budget;
-  intake.most_bytes = of_unit / kIntakeShare;
+  intake.max_bytes = of_unit / kIntakeShare;
   buffers.set_bound(std::min(config_.max_buffered_bytes, std::max(of_unit / 2, kLeastBufferedBytes)));
   intake.buffered_bytes = buffers.bound();
 }
@@ -273,7 +273,7 @@ size_t MemoryBudget::least_cache_limit() {
 void MemoryBudget::set_cache_limit() {
   bound_access_times();
   flagged_at_ = Instant{INT64_MIN};
-  storage_.review_step = most_unsaved_bytes() / 16;
+  storage_.review_step = max_unsaved_bytes() / 16;
   const size_t budget = limit_;
   storage_.budgets.note(identity_.node, budget);
   size_t& limit = storage_.cache->limit;
@@ -297,7 +297,7 @@ void MemoryBudget::set_cache_limit() {
       extra_margin_ -= std::min(extra_margin_, (low - process) / 64 + 1);
   }
   // Log entries count with their peak: the allocator keeps their memory from one flush to the next.
-  const size_t peak_of_logs = most_unsaved_bytes() / 2;
+  const size_t peak_of_logs = max_unsaved_bytes() / 2;
   const size_t below_peak = peak_of_logs - std::min(peak_of_logs, account.bytes(replica::Consumer::kLogs));
   const size_t others =
       std::min(kFixedMargin, budget / 8 * 3) + budget / 32 + extra_margin_ + below_peak + account.bytes_beside_cache();

@@ -81,7 +81,7 @@ class MemoryBudget {
  private:
   size_t session_bytes() const;
   size_t script_bytes() const;
-  size_t most_unsaved_bytes() const;
+  size_t max_unsaved_bytes() const;
   size_t least_cache_limit();
   void bound_access_times();
   void bound_requests();

@@ -74,7 +74,7 @@ void Subscriptions::cut_off_listeners(std::string_view why, std::string_view pre
 bool Subscriptions::has_room_for(kv::Args names) const {
   size_t bytes = name_bytes_;
   for (const std::string_view name : names) bytes += bytes_of_subscription(name);
-  return bytes <= std::min(tuning_.subscription_bytes, replies_.most_unsent_bytes());
+  return bytes <= std::min(tuning_.subscription_bytes, replies_.max_unsent_bytes());
 }
 
 Subscriber::~Subscriber() {
@@ -111,7 +111,7 @@ void Subscriber::remove_all() {
 bool Subscriber::has_room_for(size_t bytes) const {
   constexpr size_t kFullSubscribers = limits::kMaxAllUnsentBytes / limits::kMaxSubscriberBytes;
   const size_t bound_of_node = (unsent_bytes_ == 0 ? 2 : 1) * std::min(kFullSubscribers * all_.tuning_.subscriber_bytes,
-                                                                       all_.replies_.most_unsent_bytes());
+                                                                       all_.replies_.max_unsent_bytes());
   // A subscriber that keeps up can take the longest message.
   const size_t waiting = unsent_bytes_ + messages_.size();
   return (waiting == 0 || waiting + bytes <= all_.tuning_.subscriber_bytes) &&

@@ -44,7 +44,7 @@ void ReplySender::enqueue(std::string& replies) {
 
 bool ReplySender::fits() const {
   const size_t of_node =
-      std::min(clients_.local.env.tuning.all_unsent_bytes, clients_.memory.replies.most_unsent_bytes());
+      std::min(clients_.local.env.tuning.all_unsent_bytes, clients_.memory.replies.max_unsent_bytes());
   return queue_.empty() ||
          (unsent_ <= clients_.local.env.tuning.unsent_bytes && clients_.memory.replies.unsent_bytes <= of_node);
 }

@@ -42,8 +42,8 @@ size_t bytes_of_keys(const LocalNode& local, const kv::CommandSpec& spec, kv::Ar
 
 // For a command that replies with any number of elements.
 size_t bytes_of_elements(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
-  if (spec.traits.most_values == nullptr) return local.env.tuning.batch_reply_bytes;
-  const size_t values = std::min(spec.traits.most_values(args), local.env.tuning.batch_reply_bytes);
+  if (spec.traits.max_values == nullptr) return local.env.tuning.batch_reply_bytes;
+  const size_t values = std::min(spec.traits.max_values(args), local.env.tuning.batch_reply_bytes);
   const size_t most = values * (local.storage.cache->longest.entry + kBytesAroundValue);
   if (most <= local.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
   const uint16_t slot = kv::slot_of_command(spec, args, local.map.map().slot_rules());

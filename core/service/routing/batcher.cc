@@ -47,7 +47,7 @@ bool may_share_as_unit(const Request* request) {
 bool may_share_read(const Request* request) { return is_plain_command_on_keys(*request); }
 
 // A script that is tried as a read brings its audience into the header.
-size_t most_bytes_of(const Request& request) {
+size_t max_bytes_of(const Request& request) {
   return request.encoded_bytes() + (request.audience.empty() ? 0 : sizeof(uint32_t) + request.audience.size());
 }
 
@@ -202,7 +202,7 @@ Batcher::Member::~Member() { give_up(/*only_here=*/false); }
 void Batcher::Member::join(Part& part, bool joins_reads) {
   const std::span<Request* const> requests(part.requests.data(), part.requests.size());
   size_t bytes = 0;
-  for (const Request* request : requests) bytes += most_bytes_of(*request);
+  for (const Request* request : requests) bytes += max_bytes_of(*request);
   if (!batcher_.fits(requests.size(), bytes)) return;
   Shard& shard = batcher_.shards_[part.group];
   Kind kind = kReads;

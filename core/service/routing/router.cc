@@ -101,7 +101,7 @@ Router::Router(Env& env, const Config& config, const Identity& identity, replica
 
 RequestBudget Router::budget_for(Requests requests, const env::Stream* client) const {
   const Duration timeout = replica::timeouts_for(requests) * config_.request_timeout;
-  return {env_, timeout, timeout + (RequestBudget::kMostTimeouts - 1) * config_.request_timeout, client};
+  return {env_, timeout, timeout + (RequestBudget::kMaxTimeouts - 1) * config_.request_timeout, client};
 }
 
 void Router::execute(Requests requests, const Options& options) {

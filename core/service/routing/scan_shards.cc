@@ -13,8 +13,8 @@ void scan_shards(Env& env, const MapCache& map, const ShardFilter& covers, repli
     protocol::put_error(request.text, error);
   };
   // A script that calls SCAN once expects as many keys as it has asked for, and all shards are waiting anyway.
-  const size_t most_asks = request.meta.has_shard_lock ? SIZE_MAX : env.tuning.scan_asks;
-  const auto open = [&] { return Scan::open(request.args(), most_asks, map.map().layout().number); };
+  const size_t max_asks = request.meta.has_shard_lock ? SIZE_MAX : env.tuning.scan_asks;
+  const auto open = [&] { return Scan::open(request.args(), max_asks, map.map().layout().number); };
   auto scan = open();
   if (!scan) return refuse(scan.error().message);
   // One attempt for each next(): after a change of the map, next() may name another shard or other slots.

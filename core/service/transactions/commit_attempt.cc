@@ -67,7 +67,7 @@ void CommitAttempt::plan(const OwnerOfKey& owner_of) {
   const size_t growth = size_t{1} << std::min<size_t>(gatherings_ / 2, 8);
   size_t parts = 0;
   for (const auto& [group, asking] : askings_) parts += asking.fetch.parts.size();
-  const size_t bytes_left = context_.most_bytes - std::min(context_.most_bytes, fetched_bytes_);
+  const size_t bytes_left = context_.max_bytes - std::min(context_.max_bytes, fetched_bytes_);
   for (auto& [group, asking] : askings_) {
     asking.fetch.transaction = id_;
     const auto windows = static_cast<size_t>(
@@ -76,7 +76,7 @@ void CommitAttempt::plan(const OwnerOfKey& owner_of) {
     // Many small transactions run at once, and one node may lead all their shards. So each participant gets only a few
     // times its share.
     const size_t share = bytes_left * kSharesOfParticipant * (asking.fetch.parts.size() + 1) / (parts + 1);
-    asking.fetch.most_bytes = is_large_ ? bytes_left : std::min(bytes_left, share);
+    asking.fetch.max_bytes = is_large_ ? bytes_left : std::min(bytes_left, share);
   }
 }
 
@@ -125,14 +125,14 @@ CommitAttempt::Answer CommitAttempt::take_fetched(GroupId group, const kv::Fetch
   };
   if (is_escalated_ && !shard_locks_.contains(group)) return Answer::kBroken;  // a split has made it
   if (request.refusal.is_over_budget()) {
-    if (fetch.most_bytes <= kv::kMaxFetchBytes) return too_long(context_.most_bytes);
+    if (fetch.max_bytes <= kv::kMaxFetchBytes) return too_long(context_.max_bytes);
     if (fetch.parts.size() <= 1) return too_long(kv::kMaxFetchBytes);
     parts_of_round_ = (fetch.parts.size() + 3) / 4;
     return Answer::kAskAgain;
   }
   auto reply = reply_of<kv::FetchReply>(request);
   if (!reply) return Answer::kAskAgain;
-  if (fetched_bytes_ + request.text.size() > context_.most_bytes) return too_long(context_.most_bytes);
+  if (fetched_bytes_ + request.text.size() > context_.max_bytes) return too_long(context_.max_bytes);
   fetched_bytes_ += request.text.size();
   if (reply->excerpts.size() != fetch.parts.size()) return Answer::kBroken;
   for (size_t at = 0; const kv::WantedPart& part : fetch.parts) {
@@ -150,7 +150,7 @@ CommitAttempt::Answer CommitAttempt::take_fetched(GroupId group, const kv::Fetch
   has_home_answered_ |= group == home_ && gatherings_ > 0;
   // Without a bound on their number, the keys themselves could fill the memory.
   const size_t bytes_of_copies = is_escalated_ ? kBytesOfCopy * fetched_.values.size() : 0;
-  return fetched_bytes_ + bytes_of_copies > context_.most_bytes ? too_long(context_.most_bytes) : Answer::kTaken;
+  return fetched_bytes_ + bytes_of_copies > context_.max_bytes ? too_long(context_.max_bytes) : Answer::kTaken;
 }
 
 void CommitAttempt::want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts) {
@@ -171,13 +171,13 @@ void CommitAttempt::want(std::vector<kv::WantedPart> parts, std::vector<kv::Want
 }
 
 bool CommitAttempt::has_too_many_keys() {
-  const size_t most_key_bytes = std::max(kLeastKeyBytes, 2 * kBytesOfWantedPart * context_.most_keys);
+  const size_t max_key_bytes = std::max(kLeastKeyBytes, 2 * kBytesOfWantedPart * context_.max_keys);
   const auto is_new = [this](const kv::WantedPart& part) { return !lock_ids_.contains(part.key); };
   const size_t later =
-      lock_ids_.size() + wanted_.size() > context_.most_keys ? std::ranges::count_if(wanted_, is_new) : 0;
-  if (lock_ids_.size() + later <= context_.most_keys && key_bytes_ <= most_key_bytes) return false;
-  const size_t of_this_length = most_key_bytes / (key_bytes_ / lock_ids_.size());
-  exceeded_ = {kv::Refusal::kOverLockedKeys, std::min(context_.most_keys, of_this_length)};
+      lock_ids_.size() + wanted_.size() > context_.max_keys ? std::ranges::count_if(wanted_, is_new) : 0;
+  if (lock_ids_.size() + later <= context_.max_keys && key_bytes_ <= max_key_bytes) return false;
+  const size_t of_this_length = max_key_bytes / (key_bytes_ / lock_ids_.size());
+  exceeded_ = {kv::Refusal::kOverLockedKeys, std::min(context_.max_keys, of_this_length)};
   return true;
 }
 

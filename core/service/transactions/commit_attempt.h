@@ -41,8 +41,8 @@ class CommitAttempt {
     const Tuning& tuning;
     Probes& probes;
     ParticipantNews& news;
-    size_t most_bytes;  // that the transaction may fetch
-    size_t most_keys = tuning.locked_keys;
+    size_t max_bytes;  // that the transaction may fetch
+    size_t max_keys = tuning.locked_keys;
   };
   CommitAttempt(const Context& context, const kv::TransactionId& id, kv::Age age)
       : context_(context), id_(id), age_(age) {}
@@ -65,7 +65,7 @@ class CommitAttempt {
     kAskAgain,   // the participant at obstacle() has not answered, or was split
     kGiveWay,    // to an older transaction or a barrier, at obstacle()
     kBroken,     // a lock is lost
-    kTooLong,    // the values exceed Context::most_bytes
+    kTooLong,    // the values exceed Context::max_bytes
     kTooLarge,   // for the caller: another limit is exceeded
     kRestoring,  // a participant is loading a backup
   };
@@ -75,8 +75,8 @@ class CommitAttempt {
   // The unit counts in the time of `timekeeper`, or else of the first shard.
   Answer take_shards(const ShardBatches& answered, ShardClocks::RoundTrip trip, GroupId timekeeper);
   // Makes the transaction large. After kTooLong, the attempt may then go on.
-  void allow(size_t most_bytes) {
-    context_.most_bytes = most_bytes;
+  void allow(size_t max_bytes) {
+    context_.max_bytes = max_bytes;
     is_large_ = true;
   }
 

@@ -48,8 +48,8 @@ std::vector<uint64_t> queues_of(std::span<Request* const> unit, std::span<const 
 // Such units need the same shards even if they have no key in common, so they gain by sharing their commits.
 bool is_wide(std::span<const kv::WantedPart> parts, const shard::Map& map) {
   constexpr size_t kLeastShards = 3;
-  constexpr size_t kMostKeys = 128;  // a longer unit would keep the others waiting
-  if (parts.size() < kLeastShards || parts.size() > kMostKeys) return false;
+  constexpr size_t kMaxKeys = 128;  // a longer unit would keep the others waiting
+  if (parts.size() < kLeastShards || parts.size() > kMaxKeys) return false;
   std::set<GroupId> shards;
   return std::ranges::any_of(parts, [&](const kv::WantedPart& part) {
     shards.insert(map.owner_of_key(part.key));
@@ -172,7 +172,7 @@ bool Coordinator::execute(std::span<Request* const> requests, RequestBudget& bud
                           const NodeCall& ask_node) {
   const bool escalates =
       map_.map().rules().lock_escalation && count_units(requests) == 1 &&
-      (std::ranges::any_of(requests, needs_shard_locks) || count_named_keys(requests) > memory_.most_keys());
+      (std::ranges::any_of(requests, needs_shard_locks) || count_named_keys(requests) > memory_.max_keys());
   std::vector<kv::WantedPart> parts = named_parts(requests);
   std::vector<uint64_t> queues = escalates ? std::vector{kQueueOfEscalations} : queues_of(requests, parts);
   if (!escalates && is_wide(parts, map_.map()) && may_share_commit(requests)) queues.push_back(kQueueOfWideUnits);
@@ -282,7 +282,7 @@ Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<
   const GroupId primary = primary_of(unit, key);
   const auto round = news_.rounds.find(primary);
   const kv::TransactionId id{primary, round != news_.rounds.end() ? round->second : 0, identity_.node, open->number};
-  const CommitAttempt::Context context{env_.tuning, env_.trace, news_, memory_.small_bytes(), memory_.most_keys()};
+  const CommitAttempt::Context context{env_.tuning, env_.trace, news_, memory_.small_bytes(), memory_.max_keys()};
   open->attempt = std::make_unique<CommitAttempt>(context, id, unit.age);
   Try one{unit, group, open, *open->attempt, primary != shard::kMetaGroup ? key : std::nullopt};
   if (unit.is_large) give_room(one);
@@ -298,7 +298,7 @@ Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<
 
 // For a transaction that is large from now on.
 void Coordinator::give_room(Try& one) {
-  one.attempt.allow(memory_.most_fetched_bytes());
+  one.attempt.allow(memory_.max_fetched_bytes());
   one.unit.longest_step = std::max<Duration>(one.unit.longest_step, config_.request_timeout / 2);
 }
 
@@ -385,7 +385,7 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
   runnable.is_shared = count_units(one.group.requests()) > 1;
   runnable.budget = storage_.read_budget;
   if (runnable.is_shared) runnable.budget.work = runnable.budget.base_work = env_.tuning.shared_work;
-  runnable.most_changed_bytes = memory_.most_changed_bytes();
+  runnable.max_changed_bytes = memory_.max_changed_bytes();
 
   UnitScripts scripts(one.group.requests(), script_cache_, env_.tuning.eval_script_bytes);
   const auto of_group = one.unit.had_group() ? named_parts(one.group.requests()) : std::vector<kv::WantedPart>();
@@ -531,10 +531,10 @@ bool Coordinator::dissolve(Try& one) {
 // Nothing: the unit can run again in this attempt.
 std::optional<Coordinator::Ending> Coordinator::add_answer(Try& one, kv::OutsideCall call) {
   Unit& unit = one.unit;
-  const size_t most_bytes = memory_.most_fetched_bytes();
+  const size_t max_bytes = memory_.max_fetched_bytes();
   // Units that share a commit run singly instead, as after a limit.
-  if (unit.runnable.is_shared || unit.answer_bytes > most_bytes)
-    return refuse(one, {kv::Refusal::kOverFetchedBytes, most_bytes});
+  if (unit.runnable.is_shared || unit.answer_bytes > max_bytes)
+    return refuse(one, {kv::Refusal::kOverFetchedBytes, max_bytes});
   unit.place.shared_requests = {};  // the answer would be too old for later members
 
   if (call.is_for_node) {
@@ -547,7 +547,7 @@ std::optional<Coordinator::Ending> Coordinator::add_answer(Try& one, kv::Outside
   } else if (unit.escalates) {
     const Instant deadline = env_.clock.now() + longest_listing(unit);
     if (!LockedListings(list_, one.attempt.id(), deadline)
-             .answer(std::move(call), unit.runnable.answers, unit.answer_bytes, most_bytes)) {
+             .answer(std::move(call), unit.runnable.answers, unit.answer_bytes, max_bytes)) {
       if (env_.clock.now() >= deadline) unit.longest_step = 2 * longest_listing(unit);
       return stop(one, Answer::kBroken);
     }
@@ -556,7 +556,7 @@ std::optional<Coordinator::Ending> Coordinator::add_answer(Try& one, kv::Outside
     // Before cluster version 6. Such a listing waits for all locks, so the transaction ends first.
     unlock(one.open, 0);
     const LockedListings listings(list_, std::nullopt, unit.budget.deadline());
-    return listings.answer(std::move(call), unit.runnable.answers, unit.answer_bytes, most_bytes)
+    return listings.answer(std::move(call), unit.runnable.answers, unit.answer_bytes, max_bytes)
                ? Ending::kRestart
                : Ending::kRestartLater;
   }
@@ -569,7 +569,7 @@ Coordinator::Ending Coordinator::escalate(Try& one) {
   Unit& unit = one.unit;
   CHECK(!unit.escalates);
   if (unit.runnable.is_shared)
-    return refuse(one, {kv::Refusal::kOverLockedKeys, memory_.most_keys()});  // they run singly
+    return refuse(one, {kv::Refusal::kOverLockedKeys, memory_.max_keys()});  // they run singly
   unlock(one.open, 0);
   unit.escalates = true;
   unit.place.shared_requests = {};
@@ -625,10 +625,10 @@ Coordinator::Ending Coordinator::commit(Try& one, kv::PrivateResult result, std:
       meta.session ? kv::encode_for_session(result.members.front().replies, rules_of(unit.runnable.cluster_version),
                                             env_.tuning.kept_reply_bytes)
                    : "";
-  const size_t most_bytes =
+  const size_t max_bytes =
       (map_.map().rules().long_elements ? protocol::kLargestCommand : protocol::kLargestOldCommand).bytes;
-  if (commit_bytes + kept.size() + kRestOfCommitBytes > most_bytes)
-    return refuse(one, {kv::Refusal::kOverCommitRecord, most_bytes});
+  if (commit_bytes + kept.size() + kRestOfCommitBytes > max_bytes)
+    return refuse(one, {kv::Refusal::kOverCommitRecord, max_bytes});
   std::vector<kv::TransactionId> finished;
   // A long COMMIT may have to wait for the very records that it would drop.
   const bool may_wait = one.open->share.is_large() || storage_.pressure.is_too_high_to_commit(env_.tuning);

@@ -14,9 +14,9 @@ bool LockedListings::read(replica::Request& listing) const {
 }
 
 bool LockedListings::answer(kv::OutsideCall call, std::map<kv::OutsideCall, std::string>& answers, size_t& bytes,
-                            size_t most_bytes) const {
-  const size_t most_answers = 2 * answers.size() + 1;
-  for (bool is_wanted = true; answers.size() < most_answers && bytes <= most_bytes; is_wanted = false) {
+                            size_t max_bytes) const {
+  const size_t max_answers = 2 * answers.size() + 1;
+  for (bool is_wanted = true; answers.size() < max_answers && bytes <= max_bytes; is_wanted = false) {
     const std::vector<std::string_view> words(call.words.begin(), call.words.end());
     std::string error;
     const kv::CommandSpec* spec = kv::store_commands().check(words, error);  // also of a sub-command

@@ -23,7 +23,7 @@ class LockedListings {
   // Adds the reply to `answers`, and its size to `bytes`. Each new answer repeats the unit. So a SCAN also gets as
   // many further pages as the unit has had.
   bool answer(kv::OutsideCall call, std::map<kv::OutsideCall, std::string>& answers, size_t& bytes,
-              size_t most_bytes) const;
+              size_t max_bytes) const;
 
  private:
   const Lister& list_;

@@ -51,7 +51,7 @@ std::optional<std::vector<kv::ScriptEntry>> UnitScripts::complete(std::map<std::
                                                                   ShardCalls& calls, const shard::Map& map,
                                                                   Instant deadline) {
   std::vector<std::string> new_at_primary;
-  kv::Fetch search{.most_bytes = limits::kMaxReplyBytes};
+  kv::Fetch search{.max_bytes = limits::kMaxReplyBytes};
   for (const kv::WantedScript& wanted : wanted_) {
     if (wanted.is_function || entries.contains(wanted.name)) continue;
     new_at_primary.push_back(wanted.name);

@@ -73,7 +73,7 @@ bool ShardCalls::do_all_shards_answer(bool meta_too, Instant deadline) {
 }
 
 bool ShardCalls::unlock(Unlocking& unlocking, Duration timeout) {
-  for (RequestBudget budget(env_, timeout, RequestBudget::kMostTimeouts * timeout); !unlocking.is_done();) {
+  for (RequestBudget budget(env_, timeout, RequestBudget::kMaxTimeouts * timeout); !unlocking.is_done();) {
     ShardBatches batches = unlocking.has_shard_locks()
                                ? unlocking.ask_shards(map_.map(), env_.tuning.group_commit_bytes)
                                : unlocking.ask(owners());

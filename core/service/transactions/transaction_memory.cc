@@ -24,24 +24,24 @@ TransactionMemory::TransactionMemory(Env& env, replica::Storage& storage)
 }
 
 // Each node may get the commit records of all coordinators at once, so the smallest budget counts.
-size_t TransactionMemory::most_changed_bytes() const {
+size_t TransactionMemory::max_changed_bytes() const {
   const size_t usual = std::min<size_t>(kUsualChangedBytes, storage_.read_budget.bytes / 4);
   return std::min(env_.tuning.commit_bytes,
                   std::max(usual, storage_.budgets.smallest() / 15));  // with 1 GiB, the longest value
 }
 
-size_t TransactionMemory::most_fetched_bytes() const {
+size_t TransactionMemory::max_fetched_bytes() const {
   return std::min<size_t>(env_.tuning.fetched_bytes, storage_.read_budget.bytes / 4);
 }
 
 // Several steps go through all keys without a pause. With more keys, they would delay heartbeats until elections begin.
-size_t TransactionMemory::most_keys() const {
+size_t TransactionMemory::max_keys() const {
   constexpr size_t kBudgetOfKey = 4 * limits::kKiB;
   const size_t affordable = storage_.budgets.smallest() / kBudgetOfKey;
   return std::min(env_.tuning.locked_keys, std::max(affordable, limits::kMaxCommandArgs));
 }
 
-size_t TransactionMemory::small_bytes() const { return most_changed_bytes() / 32; }
+size_t TransactionMemory::small_bytes() const { return max_changed_bytes() / 32; }
 
 TransactionMemory::Share::~Share() {
   if (turn_ && turn_->is_first()) {  // not if its fiber is cancelled while it waits

@@ -21,9 +21,9 @@ class TransactionMemory {
   // All references outlive this object.
   TransactionMemory(Env& env, replica::Storage& storage);
 
-  size_t most_changed_bytes() const;
-  size_t most_fetched_bytes() const;
-  size_t most_keys() const;
+  size_t max_changed_bytes() const;
+  size_t max_fetched_bytes() const;
+  size_t max_keys() const;
   size_t small_bytes() const;  // that a small transaction may fetch, write and return
 
   class Share {

@@ -78,7 +78,7 @@ ShardBatches Unlocking::ask(const OwnerOfKey& owner_of) {
   return batches;
 }
 
-ShardBatches Unlocking::ask_shards(const shard::Map& map, size_t most_bytes) {
+ShardBatches Unlocking::ask_shards(const shard::Map& map, size_t max_bytes) {
   CHECK(asked_.empty());
   std::deque<Part> parts;
   std::vector<Part*> part_of_slot(kSlots);
@@ -95,7 +95,7 @@ ShardBatches Unlocking::ask_shards(const shard::Map& map, size_t most_bytes) {
 
   ShardBatches batches;
   for (size_t bytes = 0; Part & part : parts) {
-    if (bytes > most_bytes) {
+    if (bytes > max_bytes) {
       put_back(part);
       continue;
     }

@@ -39,8 +39,8 @@ class Unlocking {
   bool has_changes() const { return has_changes_; }
 
   ShardBatches ask(const OwnerOfKey& owner_of);
-  // In place of ask(), if has_shard_locks(). Each shard gets all commands, so one round has only about `most_bytes`.
-  ShardBatches ask_shards(const shard::Map& map, size_t most_bytes);
+  // In place of ask(), if has_shard_locks(). Each shard gets all commands, so one round has only about `max_bytes`.
+  ShardBatches ask_shards(const shard::Map& map, size_t max_bytes);
   bool take(const ShardBatches& answered);  // false: a shard has not confirmed its part
 
  private:

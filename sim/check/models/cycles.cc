@@ -77,8 +77,8 @@ class CycleSearch {
       : outgoing_(arcs, nodes, &Arc::from), first_junction_(first_junction), marks_(nodes) {}
 
   std::vector<Arc> run() {
-    constexpr uint64_t kMostArcsFollowed = 5'000'000;
-    for (uint32_t start = 0; start < first_junction_ && shortest_ > 2 && followed_ < kMostArcsFollowed; ++start) {
+    constexpr uint64_t kMaxArcsFollowed = 5'000'000;
+    for (uint32_t start = 0; start < first_junction_ && shortest_ > 2 && followed_ < kMaxArcsFollowed; ++start) {
       if (!outgoing_.at(start).empty()) search_from(start);
     }
     return cycle_;

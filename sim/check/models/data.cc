@@ -170,14 +170,14 @@ Data Data::operator[](std::string_view name) const {
 }
 
 std::string Data::brief() const {
-  constexpr size_t kMostBytes = 100;
-  constexpr size_t kMostElements = 10;
+  constexpr size_t kMaxBytes = 100;
+  constexpr size_t kMaxElements = 10;
   constexpr size_t kLastElements = 4;
   const std::vector<Data> all = elements();
-  if (all.size() <= kMostElements) return printable(json_, kMostBytes);
+  if (all.size() <= kMaxElements) return printable(json_, kMaxBytes);
   const Data last = list({all.end() - kLastElements, all.end()});
   return printable(fmt::format("[{},({} more),{}", all[0].json_, all.size() - 1 - kLastElements, last.json_.substr(1)),
-                   kMostBytes);
+                   kMaxBytes);
 }
 
 }  // namespace mneme::check

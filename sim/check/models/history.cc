@@ -10,7 +10,7 @@
 namespace mneme::check {
 namespace {
 
-constexpr size_t kMostDescribedBytes = 160;
+constexpr size_t kMaxDescribedBytes = 160;
 
 void end_operation(ModelHistory& history, OpId id, Outcome outcome, int64_t now_ns) {
   CHECK(id < history.operations.size() && history[id].outcome == Outcome::kUnknown);
@@ -48,7 +48,7 @@ std::string describe_call(const ModelOperation& op) {
   } else if (!op.value.is_null()) {
     text += " " + op.value.brief();
   }
-  return printable(text, kMostDescribedBytes);
+  return printable(text, kMaxDescribedBytes);
 }
 
 std::string describe_reply(const ModelOperation& op) {
@@ -60,7 +60,7 @@ std::string describe_reply(const ModelOperation& op) {
   for (const ListAccess& access : *accesses) {
     if (!access.appends) lists.push_back(access.data.brief());
   }
-  return lists.empty() ? "ok" : printable(fmt::format("{}", fmt::join(lists, ", ")), kMostDescribedBytes);
+  return lists.empty() ? "ok" : printable(fmt::format("{}", fmt::join(lists, ", ")), kMaxDescribedBytes);
 }
 
 }  // namespace mneme::check

@@ -85,7 +85,7 @@ class ListAppendChecker {
   const std::string& key(ElementId element) const { return lists_[elements_[element].list].name; }
 
   Result<void> note_transaction(Txn txn) {
-    constexpr size_t kMostKeyBytes = 40;
+    constexpr size_t kMaxKeyBytes = 40;
     auto accesses = accesses_of(op(txn));
     if (!accesses) {
       return misfit(op(txn),
@@ -94,7 +94,7 @@ class ListAppendChecker {
     committed_[txn] = op(txn).ok();
     for (ListAccess& access : *accesses) {
       const uint32_t index = keys_.intern(access.key.json()) - 1;
-      if (index == lists_.size()) lists_.push_back({printable(access.key.text(), kMostKeyBytes)});
+      if (index == lists_.size()) lists_.push_back({printable(access.key.text(), kMaxKeyBytes)});
       List& list = lists_[index];
       const bool has_own = list.last_appended != kNoElement && writer(list.last_appended) == txn;
       const ElementId own = has_own ? list.last_appended : kNoElement;

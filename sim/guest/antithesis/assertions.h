@@ -9,7 +9,7 @@ namespace mneme::sim::guest {
 
 class Assertions {
  public:
-  static constexpr size_t kMost = 100'000;  // different ones
+  static constexpr size_t kMax = 100'000;  // different ones
 
   // `counts` outlives this object.
   explicit Assertions(std::vector<AssertionCount>& counts) : counts_(counts) {}
@@ -22,7 +22,7 @@ class Assertions {
     sum.must_hit |= one.must_hit;
     sum.times_true += one.times_true;
     sum.times_false += one.times_false;
-    return counts_.size() <= kMost;
+    return counts_.size() <= kMax;
   }
 
  private:

@@ -17,10 +17,10 @@ void pass_message(const Kernel& kernel, std::string_view json) {
 }
 
 int64_t answer_library(Call& c) {
-  constexpr uint64_t kMostSeconds = 1'000'000;
+  constexpr uint64_t kMaxSeconds = 1'000'000;
   switch (static_cast<SdkRequest>(c[0])) {
     case SdkRequest::kMessage: {
-      std::string json(std::min<size_t>(c[2], kMostSdkMessageBytes + 1), '\0');
+      std::string json(std::min<size_t>(c[2], kMaxSdkMessageBytes + 1), '\0');
       c.read(c[1], json.data(), json.size());
       if (!c.bad_address()) pass_message(c.kernel, json);
       return 0;
@@ -31,7 +31,7 @@ int64_t answer_library(Call& c) {
       return 0;
     case SdkRequest::kStopFaults:
       if (const auto& stop = c.kernel.command.hooks.stop_faults)
-        stop(std::chrono::seconds(std::min(c[1], kMostSeconds)));
+        stop(std::chrono::seconds(std::min(c[1], kMaxSeconds)));
       return 0;
   }
   return -ENOSYS;
@@ -59,15 +59,15 @@ bool is_sdk_output(const Kernel& kernel, const HostFd& file, const struct stat& 
 
 void add_sdk_output(Kernel& kernel, Process& process, std::string_view bytes) {
   for (const char c : bytes) {
-    if (c != '\n' && process.sdk_line.size() <= kMostSdkMessageBytes) process.sdk_line += c;
+    if (c != '\n' && process.sdk_line.size() <= kMaxSdkMessageBytes) process.sdk_line += c;
     if (c == '\n' && !process.sdk_line.empty()) pass_message(kernel, std::exchange(process.sdk_line, {}));
   }
 }
 
 int64_t draw_coverage_calls(Env& env) {
-  constexpr uint64_t kMostBits = 24;
+  constexpr uint64_t kMaxBits = 24;
   const uint64_t drawn = env.random.draw(kCoverageChoice, 0, 0);
-  return 1 + static_cast<int64_t>((drawn >> 32) % (uint64_t{2} << drawn % kMostBits));
+  return 1 + static_cast<int64_t>((drawn >> 32) % (uint64_t{2} << drawn % kMaxBits));
 }
 
 }  // namespace mneme::sim::guest

@@ -80,11 +80,11 @@ void __sanitizer_cov_trace_pc() { may_switch(); }
 // `stack`: the number of arguments, and these.
 [[gnu::used, gnu::visibility("hidden")]] void mneme_stop_faults(const char* const* stack) {
   constexpr char kUsage[] = "usage: $ANTITHESIS_STOP_FAULTS SECONDS\n";
-  constexpr long kMostSeconds = 1'000'000;
+  constexpr long kMaxSeconds = 1'000'000;
   const char* const digits = address_of(stack[0]) == 2 ? stack[2] : "";
   const char* at = digits;
   long seconds = 0;
-  for (; *at >= '0' && *at <= '9'; ++at) seconds = seconds < kMostSeconds ? seconds * 10 + *at - '0' : seconds;
+  for (; *at >= '0' && *at <= '9'; ++at) seconds = seconds < kMaxSeconds ? seconds * 10 + *at - '0' : seconds;
   const bool is_valid = at != digits && (*at == '\0' || *at == '.');
   if (is_valid)
     ask(guest::SdkRequest::kStopFaults, seconds + (*at == '.'));

@@ -9,12 +9,12 @@ namespace mneme::sim::guest {
 
 namespace {
 
-std::string as_short_line(std::string text, size_t most_bytes) {
+std::string as_short_line(std::string text, size_t max_bytes) {
   const auto is_control = [](unsigned char c) { return c < ' '; };
   std::ranges::replace_if(text, is_control, ' ');
-  if (text.size() <= most_bytes) return text;
-  while ((text[most_bytes] & 0xc0) == 0x80) --most_bytes;  // within a character
-  return text.substr(0, most_bytes) + "...";
+  if (text.size() <= max_bytes) return text;
+  while ((text[max_bytes] & 0xc0) == 0x80) --max_bytes;  // within a character
+  return text.substr(0, max_bytes) + "...";
 }
 
 // Python writes NaN and Infinity, which JSON lacks. This makes them strings.
@@ -33,8 +33,8 @@ std::string with_quoted_non_numbers(std::string_view json) {
 }
 
 std::string text_in(const nlohmann::json& object, const char* name) {
-  constexpr size_t kMostBytes = 500;
-  return object.contains(name) && object[name].is_string() ? as_short_line(object[name], kMostBytes) : "";
+  constexpr size_t kMaxBytes = 500;
+  return object.contains(name) && object[name].is_string() ? as_short_line(object[name], kMaxBytes) : "";
 }
 
 Result<bool> flag_in(const nlohmann::json& assertion, const char* name) {
@@ -51,7 +51,7 @@ std::string place_of(const nlohmann::json& location) {
 }
 
 Result<SdkMessage> parse_assertion(const nlohmann::json& fields) {
-  constexpr size_t kMostDetailBytes = 2000;
+  constexpr size_t kMaxDetailBytes = 2000;
   SdkMessage message{.kind = SdkMessage::Kind::kAssertion};
   AssertionCount& count = message.assertion;
   count.message = text_in(fields, "message");
@@ -68,17 +68,17 @@ Result<SdkMessage> parse_assertion(const nlohmann::json& fields) {
   ++(is_true ? count.times_true : count.times_false);
   if (fields.contains("location")) message.place = place_of(fields["location"]);
   if (fields.contains("details") && !fields["details"].empty())
-    message.details = as_short_line(fields["details"].dump(), kMostDetailBytes);
+    message.details = as_short_line(fields["details"].dump(), kMaxDetailBytes);
   return message;
 }
 
 }  // namespace
 
 Result<SdkMessage> parse_sdk_message(std::string_view json) {
-  constexpr int kMostDepth = 32;  // of what is kept, because printing recurses
-  if (json.size() > kMostSdkMessageBytes)
-    return fail(ErrorCode::kInvalid, fmt::format("is larger than the limit of {} MiB", kMostSdkMessageBytes >> 20));
-  const auto keeps = [](int depth, auto, auto&) { return depth <= kMostDepth; };
+  constexpr int kMaxDepth = 32;  // of what is kept, because printing recurses
+  if (json.size() > kMaxSdkMessageBytes)
+    return fail(ErrorCode::kInvalid, fmt::format("is larger than the limit of {} MiB", kMaxSdkMessageBytes >> 20));
+  const auto keeps = [](int depth, auto, auto&) { return depth <= kMaxDepth; };
   nlohmann::json object = nlohmann::json::parse(json, keeps, false);
   if (object.is_discarded()) object = nlohmann::json::parse(with_quoted_non_numbers(json), keeps, false);
   if (!object.is_object()) return fail(ErrorCode::kInvalid, "is no JSON object on one line");

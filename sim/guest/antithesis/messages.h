@@ -13,7 +13,7 @@
 
 namespace mneme::sim::guest {
 
-inline constexpr size_t kMostSdkMessageBytes = 16 << 20;
+inline constexpr size_t kMaxSdkMessageBytes = 16 << 20;
 
 struct SdkMessage {
   enum class Kind : uint8_t { kOther, kSetupComplete, kAssertion };

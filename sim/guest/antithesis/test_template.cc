@@ -80,14 +80,14 @@ std::optional<Verdict> TestTemplate::run_first() { return execute_in_time("first
 
 // A start costs much real time, so the starts are spread over the whole duration.
 void TestTemplate::start_drivers(fiber::Scope& scope) {
-  constexpr uint32_t kMostAtOnce = 4;
+  constexpr uint32_t kMaxAtOnce = 4;
   const WorldTime share = launcher_.time_option("duration") / launcher_.builder().option("test_commands");
   const size_t serial = has("serial_driver_") ? commands_.at("serial_driver_").size() : 0;
   const size_t parallel = has("parallel_driver_") ? commands_.at("parallel_driver_").size() : 0;
   for (WorldTime next = launcher_.now(); !are_faults_over();) {
     const bool is_serial = below(serial + parallel) < serial;
-    const uint64_t count = is_serial ? 1 : 1 + below(kMostAtOnce);
-    const auto has_room = [&] { return is_serial ? running_drivers_ == 0 : running_drivers_ + count <= kMostAtOnce; };
+    const uint64_t count = is_serial ? 1 : 1 + below(kMaxAtOnce);
+    const auto has_room = [&] { return is_serial ? running_drivers_ == 0 : running_drivers_ + count <= kMaxAtOnce; };
     launcher_.wait_until(env_, [&] { return are_faults_over() || (launcher_.now() >= next && has_room()); });
     if (are_faults_over()) return;
     next += static_cast<WorldTime>(count) * paced(share);

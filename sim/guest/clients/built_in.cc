@@ -13,7 +13,7 @@ namespace mneme::sim::guest {
 namespace {
 
 constexpr Site kClientChoice = named_site("resp client");
-constexpr int kMostRedirections = 8;
+constexpr int kMaxRedirections = 8;
 constexpr int64_t kPauseInOvertimeNs = 500 * kMillisecond;  // so a long outage costs little; also in helper.py
 
 }  // namespace
@@ -90,7 +90,7 @@ KeyReply BuiltInClient::ask_any_node(KeyRequest request) {
     KeyReply reply = ask(request);
     if (reply.closes || reply.kind == KeyReply::Kind::kUnknown || reply.kind == KeyReply::Kind::kRefused)
       streams_.erase(request.node);
-    if (reply.kind != KeyReply::Kind::kRedirected || redirections == kMostRedirections) return reply;
+    if (reply.kind != KeyReply::Kind::kRedirected || redirections == kMaxRedirections) return reply;
     node_ = by_name(reply.next);
     request.redirection = reply.redirection;
   }

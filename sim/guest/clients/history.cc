@@ -19,10 +19,10 @@ const std::string* text_field(const nlohmann::json& object, const char* name) {
 }  // namespace
 
 Result<void> PrintedHistory::add(uint32_t client, std::string_view line, WorldTime now) {
-  constexpr int kMostDepth = 16;
+  constexpr int kMaxDepth = 16;
   if (!line.starts_with('{')) return {};
   bool is_too_deep = false;
-  const auto keeps = [&](int depth, auto, auto&) { return !(is_too_deep |= depth > kMostDepth); };
+  const auto keeps = [&](int depth, auto, auto&) { return !(is_too_deep |= depth > kMaxDepth); };
   nlohmann::json fields = nlohmann::json::parse(line, keeps, false);
   const std::string* op = text_field(fields, "op");
   if (is_too_deep || !fields.is_object() || (fields.contains("op") ? !op : !open_.contains(client)))

@@ -18,7 +18,7 @@ namespace {
 namespace beast = boost::beast::http;
 using HttpResponse = beast::response<beast::string_body>;
 
-constexpr size_t kMostResponseBytes = limits::kMiB;
+constexpr size_t kMaxResponseBytes = limits::kMiB;
 constexpr size_t kShownBodyBytes = 200;
 
 std::string to_base64(std::string_view text) {
@@ -63,15 +63,15 @@ std::string http_request(const HttpCall& call, const KeyRequest& request) {
 
 Result<HttpResponse> read_response(env::Stream& stream) {
   beast::response_parser<beast::string_body> parser;
-  parser.header_limit(kMostResponseBytes);
-  parser.body_limit(kMostResponseBytes);
+  parser.header_limit(kMaxResponseBytes);
+  parser.body_limit(kMaxResponseBytes);
   std::string unparsed;
   boost::beast::error_code error;
   for (size_t received = 0; !parser.is_done();) {
     const bool needs_more = unparsed.empty() || error == beast::error::need_more;
     const size_t got = needs_more ? TRY(env::read_more(stream, unparsed)) : 0;
     received += got;
-    if (received > kMostResponseBytes) return fail(ErrorCode::kTooLarge, "the response is larger than 1 MiB");
+    if (received > kMaxResponseBytes) return fail(ErrorCode::kTooLarge, "the response is larger than 1 MiB");
     if (!needs_more || got > 0)
       unparsed.erase(0, parser.put(boost::asio::buffer(unparsed), error));
     else if (parser.is_header_done())

@@ -25,7 +25,7 @@ bool is_named_pipe(const HostFd& file) {
 }
 
 // On the disk. Leaves room for one more name, because restore() needs whole paths.
-constexpr size_t kMostPathBytes = PATH_MAX - 2 * NAME_MAX;
+constexpr size_t kMaxPathBytes = PATH_MAX - 2 * NAME_MAX;
 
 // The error would puzzle the user; see machine/host_view.h.
 int64_t execute_change(Call& c) {
@@ -39,7 +39,7 @@ int64_t execute_change(Call& c) {
 
 // Executes a call that changes these entries. A change in an unknown directory would not reach the simulated disk.
 int64_t change_entries(Call& c, std::string_view what, const std::same_as<DirectoryEntry> auto&... entries) {
-  if (((entries.on_disk && entries.on_disk->size() > kMostPathBytes) || ...)) return -ENAMETOOLONG;
+  if (((entries.on_disk && entries.on_disk->size() > kMaxPathBytes) || ...)) return -ENAMETOOLONG;
   c.kernel.mirror.before_real_change(what, std::get<0>(std::tie(entries...)).on_disk);
   const int64_t result = execute_change(c);
   return result == 0 && !(static_cast<bool>(entries.parent) && ...) ? c.unsupported() : result;

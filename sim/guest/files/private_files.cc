@@ -71,7 +71,7 @@ FileAttributes& PrivateFiles::keep(const struct stat& status) {
 }
 
 void PrivateFiles::will_change(const HostFd& file) {
-  static const auto kMostCopied = static_cast<size_t>(::sysconf(_SC_OPEN_MAX)) / 2;  // leaves descriptors for sockets
+  static const auto kMaxCopied = static_cast<size_t>(::sysconf(_SC_OPEN_MAX)) / 2;  // leaves descriptors for sockets
   struct stat status = file.status();
   if (!has(status) || find(status)) return;
   if (S_ISREG(status.st_mode) && status.st_nlink > 0 && has_unknown_owner(status) &&
@@ -80,7 +80,7 @@ void PrivateFiles::will_change(const HostFd& file) {
     status = file.status();
   }
   keep(status);
-  if (!S_ISDIR(status.st_mode) && copied_.size() < kMostCopied)
+  if (!S_ISDIR(status.st_mode) && copied_.size() < kMaxCopied)
     copied_.emplace_back(::open(file.link().c_str(), O_PATH));
 }
 

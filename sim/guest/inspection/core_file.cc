@@ -26,7 +26,7 @@ struct MappedRange {
 
 // gdb takes unchanged pages from the files. The first page of a file has its build id.
 std::vector<MappedRange> ranges_to_dump(pid_t process) {
-  constexpr uint64_t kMostBytes = uint64_t{8} << 30;  // more is a sparse reserve, such as a sanitizer's
+  constexpr uint64_t kMaxBytes = uint64_t{8} << 30;  // more is a sparse reserve, such as a sanitizer's
   std::vector<MappedRange> ranges;
   std::ifstream lines(fmt::format("/proc/{}/smaps", process));
   for (std::string line; std::getline(lines, line);) {
@@ -45,7 +45,7 @@ std::vector<MappedRange> ranges_to_dump(pid_t process) {
     range.is_dumped =
         word.starts_with('r') && (word.ends_with('s') || (offset == 0 && word == "r--p" && line.contains('/')));
   }
-  std::erase_if(ranges, [](const MappedRange& one) { return !one.is_dumped || one.end - one.begin > kMostBytes; });
+  std::erase_if(ranges, [](const MappedRange& one) { return !one.is_dumped || one.end - one.begin > kMaxBytes; });
   ranges.resize(std::min<size_t>(ranges.size(), PN_XNUM - 2));
   return ranges;
 }
@@ -106,7 +106,7 @@ HostFd write_core(const Thread& thread, const std::vector<MappedRange>& ranges, 
 
 }  // namespace
 
-CoreFile::CoreFile(Kernel& kernel, const Thread& thread, int status, uint64_t most_bytes) : files_(kernel, thread) {
+CoreFile::CoreFile(Kernel& kernel, const Thread& thread, int status, uint64_t max_bytes) : files_(kernel, thread) {
   const Process& process = *thread.process;
   const int signal = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
   name_ = fmt::format("{}-{}{}", process.program, process.id_in_guest,
@@ -124,7 +124,7 @@ CoreFile::CoreFile(Kernel& kernel, const Thread& thread, int status, uint64_t mo
   for (const Thread& other : kernel.threads())
     if (other.process == thread.process && &other != &thread && !other.tracee.ended())
       add_notes_of_thread(notes, other, signal);
-  core_ = write_core(thread, ranges_to_dump(process.id), notes, most_bytes);
+  core_ = write_core(thread, ranges_to_dump(process.id), notes, max_bytes);
 }
 
 uint64_t CoreFile::bytes_to_save(const CoreExport& how) const {

@@ -1,6 +1,6 @@
 // Writes a stopped process as an ELF core file (core(5)), with the program and libraries that gdb needs for it.
 //
-//   CoreFile(kernel, thread, SIGSEGV, most_bytes).save({"out/db.cores"});
+//   CoreFile(kernel, thread, SIGSEGV, max_bytes).save({"out/db.cores"});
 //
 // writes out/db.cores/postgres-1-crashed.core, the files under out/db.cores/root, and postgres-1-crashed.gdb for
 // `gdb -x`. Only observes.
@@ -15,9 +15,9 @@ class CoreFile {
  public:
   // Copies the memory, so the process may end afterwards. gdb selects `thread`. `status`: of waitpid(), with which the
   // process is about to end; 0: it goes on.
-  CoreFile(Kernel& kernel, const Thread& thread, int status, uint64_t most_bytes);
+  CoreFile(Kernel& kernel, const Thread& thread, int status, uint64_t max_bytes);
 
-  // The space that save() takes on a disk. UINT64_MAX: the memory had more than `most_bytes`, so it cannot be saved.
+  // The space that save() takes on a disk. UINT64_MAX: the memory had more than `max_bytes`, so it cannot be saved.
   uint64_t bytes_to_save(const CoreExport& how) const;
   // Returns the path of the commands for gdb. kIo: a file cannot be written.
   Result<std::string> save(const CoreExport& how) const;

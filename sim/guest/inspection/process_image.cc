@@ -13,8 +13,8 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostLibraries = 4096;
-constexpr uint64_t kMostSegments = 256;
+constexpr size_t kMaxLibraries = 4096;
+constexpr uint64_t kMaxSegments = 256;
 
 template <class T>
 T value_at(const Thread& thread, uint64_t address) {
@@ -30,7 +30,7 @@ std::string path_at(const Thread& thread, uint64_t address) {
 }
 
 std::optional<Elf64_Phdr> find_segment(const Thread& thread, uint64_t headers, uint64_t count, uint32_t type) {
-  for (uint64_t nth = 0; nth < std::min(count, kMostSegments); ++nth)
+  for (uint64_t nth = 0; nth < std::min(count, kMaxSegments); ++nth)
     if (const auto one = value_at<Elf64_Phdr>(thread, headers + nth * sizeof(Elf64_Phdr)); one.p_type == type)
       return one;
   return {};
@@ -39,7 +39,7 @@ std::optional<Elf64_Phdr> find_segment(const Thread& thread, uint64_t headers, u
 // With their addresses. That of the program comes first.
 std::vector<std::pair<uint64_t, link_map>> link_maps_from(const Thread& thread, uint64_t address) {
   std::vector<std::pair<uint64_t, link_map>> all;
-  for (; address != 0 && all.size() < kMostLibraries; address = reinterpret_cast<uint64_t>(all.back().second.l_next))
+  for (; address != 0 && all.size() < kMaxLibraries; address = reinterpret_cast<uint64_t>(all.back().second.l_next))
     all.emplace_back(address, value_at<link_map>(thread, address));
   return all;
 }

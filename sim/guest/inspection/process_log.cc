@@ -96,7 +96,7 @@ const GuestProcess* ProcessLog::note_failure(const Process& process, int status)
 }
 
 void ProcessLog::note_end(const Process& process) {
-  constexpr size_t kMostFailedChildren = 4;
+  constexpr size_t kMaxFailedChildren = 4;
   if (!living_.contains(process.id)) return;
   GuestProcess& noted = all_[living_.at(process.id).number - 1];
   if (*process.status != 0 && noted.failure.empty()) note_failure(process, *process.status);  // as after SIGKILL
@@ -107,7 +107,7 @@ void ProcessLog::note_end(const Process& process) {
   std::deque<FailedChild>& failed = living_.at(parent->id).failed;
   if (!failed.empty()) failed.back().is_last = false;
   if (*process.status != 0) failed.push_back({noted.number, shell_code_of(*process.status), parent->turns});
-  if (failed.size() > kMostFailedChildren) failed.pop_front();
+  if (failed.size() > kMaxFailedChildren) failed.pop_front();
 }
 
 void ProcessLog::end_guest(Kernel& kernel) {

@@ -14,7 +14,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostFrames = 24;
+constexpr size_t kMaxFrames = 24;
 
 struct Frame {
   std::string function;
@@ -96,7 +96,7 @@ class Unwinder {
     bool is_exact = false;
     if (!::dwfl_frame_pc(state, &address, &is_exact)) return DWARF_CB_ABORT;
     unwinder.add_frames(is_exact ? address : address - 1);
-    return unwinder.frames_.size() < kMostFrames && ++unwinder.steps_ < 2 * kMostFrames ? DWARF_CB_OK : DWARF_CB_ABORT;
+    return unwinder.frames_.size() < kMaxFrames && ++unwinder.steps_ < 2 * kMaxFrames ? DWARF_CB_OK : DWARF_CB_ABORT;
   }
 
   void add_frames(Dwarf_Addr address) {

@@ -41,13 +41,13 @@ std::string describe_descriptor(Call& c, int number) {
 }
 
 std::string describe_polled(Call& c) {
-  constexpr uint64_t kMostShown = 4;
+  constexpr uint64_t kMaxShown = 4;
   std::vector<std::string> names;
-  for (uint64_t at = 0; at < std::min(c[1], kMostShown); ++at)
+  for (uint64_t at = 0; at < std::min(c[1], kMaxShown); ++at)
     if (const int fd = c.get<pollfd>(c[0] + at * sizeof(pollfd)).fd; fd >= 0)
       names.push_back(describe_descriptor(c, fd));
   return names.empty() ? "sleeps"
-                       : fmt::format("waits for {}{}", fmt::join(names, ", "), c[1] > kMostShown ? " and others" : "");
+                       : fmt::format("waits for {}{}", fmt::join(names, ", "), c[1] > kMaxShown ? " and others" : "");
 }
 
 std::string describe_wait(Call& c) {
@@ -80,8 +80,8 @@ std::string describe_activity(Kernel& kernel, Thread& thread) {
 }
 
 std::string command_line_of(const Process& process) {
-  constexpr size_t kMostCommandBytes = 80;
-  std::string line = read_proc(fmt::format("/proc/{}/cmdline", process.id)).substr(0, kMostCommandBytes);
+  constexpr size_t kMaxCommandBytes = 80;
+  std::string line = read_proc(fmt::format("/proc/{}/cmdline", process.id)).substr(0, kMaxCommandBytes);
   std::ranges::replace(line, '\0', ' ');
   return printable(line.substr(0, line.find_last_not_of(' ') + 1));
 }

@@ -60,11 +60,11 @@ bool Watcher::takes_stop(Kernel& kernel, Thread& thread, Stop stop) {
 void Watcher::before_failure(Kernel& kernel, Thread& thread, int status) {
   if (is_debugged(thread)) debugger_->before_failure(thread, status);
   const GuestProcess* failed = log_->note_failure(*thread.process, status);
-  if (!failed || watch_.most_core_bytes == 0 || failed->program.empty()) return;
+  if (!failed || watch_.max_core_bytes == 0 || failed->program.empty()) return;
   const std::set<uint32_t> suspects = log_->suspects();
   std::erase_if(cores_, [&](const auto& kept) { return !suspects.contains(kept.first); });
   if (failed->cause == failed->number || failed->has_crashed)
-    cores_.try_emplace(failed->number, kernel, thread, status, watch_.most_core_bytes);
+    cores_.try_emplace(failed->number, kernel, thread, status, watch_.max_core_bytes);
 }
 
 void Watcher::before_stall(Thread& thread, Duration time) {
@@ -115,13 +115,13 @@ Result<std::vector<std::string>> Watcher::export_processes(uint32_t machine, con
     if (one->ended == GuestProcess::kAlive && one->failure.empty()) {
       const Thread* main = kernel ? kernel->find_thread_in_guest(one->id) : nullptr;
       if (!main) continue;
-      fresh.emplace(*kernel, *main, 0, left.most_bytes);
+      fresh.emplace(*kernel, *main, 0, left.max_bytes);
     }
     const CoreFile& core = fresh ? *fresh : cores_.at(one->number);
     const uint64_t bytes = core.bytes_to_save(left);
-    if (bytes >= left.most_bytes) continue;
+    if (bytes >= left.max_bytes) continue;
     paths.push_back(TRY(core.save(left)));
-    left.most_bytes -= bytes;
+    left.max_bytes -= bytes;
   }
   if (kernel && !paths.empty()) std::ofstream(how.folder + "/threads.txt") << describe_threads(*kernel);
   return paths;

@@ -12,7 +12,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostPosixTimers = 10'000;  // of a process
+constexpr size_t kMaxPosixTimers = 10'000;  // of a process
 
 itimerspec setting_of(const GuestTimer& timer) { return {timespec_of(timer.interval()), timespec_of(timer.left())}; }
 
@@ -138,7 +138,7 @@ int64_t make_timer(Call& c) {
   Process& process = *c.thread.process;
   const ClockKind clock = kind_of_clock(c.as_int(0));
   if (const int64_t error = check_timer_clock(c.as_int(0))) return error;
-  if (process.timers.size() >= kMostPosixTimers || process.timers_made == INT32_MAX) return -EAGAIN;
+  if (process.timers.size() >= kMaxPosixTimers || process.timers_made == INT32_MAX) return -EAGAIN;
   const int id = process.timers_made++;
   sigevent event{};
   event.sigev_signo = SIGALRM;

@@ -44,7 +44,7 @@ void Clocks::update() {
   const Duration monotonic = env_.clock.now() - Instant();
   shared_->monotonic_ns = std::max(shared_->monotonic_ns, monotonic.count());
   shared_->wall_ns = std::max(shared_->wall_ns, wall_of_machine().count());
-  shared_->limit_ns = (monotonic + kMostLead).count();
+  shared_->limit_ns = (monotonic + kMaxLead).count();
 }
 
 Duration Clocks::now(ClockKind kind) {
@@ -57,7 +57,7 @@ Duration Clocks::read(ClockKind kind) {
     update();
     return shared_->monotonic_ns < shared_->limit_ns;
   };
-  if (!may_advance()) spend(kMostLead);
+  if (!may_advance()) spend(kMaxLead);
   if (may_advance()) {
     shared_->monotonic_ns += kVdsoStep;
     shared_->wall_ns += kVdsoStep;

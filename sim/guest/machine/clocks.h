@@ -1,7 +1,7 @@
 // The clocks that the programs of one machine read, and the timers on these clocks.
 //
 // Virtual time stands still while a thread runs, but programs expect two reads of a clock to differ. So each read
-// advances the guests' clocks by kVdsoStep, until they are kMostLead ahead of the machine's clocks. The next read then
+// advances the guests' clocks by kVdsoStep, until they are kMaxLead ahead of the machine's clocks. The next read then
 // waits. All processes share the readings (vdso.h), so no thread sees an earlier time than another thread has seen.
 #pragma once
 
@@ -22,7 +22,7 @@ class GuestTimer;
 
 class Clocks {
  public:
-  static constexpr Duration kMostLead = 50us;
+  static constexpr Duration kMaxLead = 50us;
 
   // `root`: the guest's root directory.
   Clocks(Env& env, Machine& machine, const HostFd& root);

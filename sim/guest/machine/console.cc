@@ -25,11 +25,11 @@ void make_plain(std::string& line) {
 }  // namespace
 
 void Console::print(bool is_error, std::string_view bytes) {
-  constexpr size_t kMostLineBytes = 1 << 20;
+  constexpr size_t kMaxLineBytes = 1 << 20;
   std::string& line = unfinished_[is_error];
   for (const char c : bytes) {
     if (c != '\n') line += c;
-    if (c != '\n' && line.size() < kMostLineBytes) continue;
+    if (c != '\n' && line.size() < kMaxLineBytes) continue;
     if (!is_error && on_line_) on_line_(line);
     make_plain(line);
     if (!line.empty()) last_line_ = line.substr(0, 200);

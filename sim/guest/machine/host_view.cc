@@ -23,9 +23,9 @@ using Paths = std::set<std::string>;  // absolute
 constexpr const char* kSourceOfView = "mneme-host-view";  // marks the mounts
 constexpr const char* kRoomForChanges = "size=8g,mode=755";
 // These bound the time that each seed needs to begin.
-constexpr size_t kMostRebuiltEntries = 32;   // of a folder that leads to no likely place
-constexpr size_t kMostOverlays = 64;         // after which no further such folder is rebuilt
-constexpr off_t kMostCopiedBytes = 1 << 20;  // of one file; a larger one is read-only
+constexpr size_t kMaxRebuiltEntries = 32;   // of a folder that leads to no likely place
+constexpr size_t kMaxOverlays = 64;         // after which no further such folder is rebuilt
+constexpr off_t kMaxCopiedBytes = 1 << 20;  // of one file; a larger one is read-only
 
 // Those of the paths that lie below a folder other than "/".
 auto paths_below(const Paths& paths, const std::string& folder) {
@@ -67,8 +67,8 @@ void copy_attributes(const std::string& path, const struct stat& status, const s
 
 // For a project that several users share.
 void add_writable_folders(const std::string& folder, Paths& places) {
-  constexpr size_t kMostPlaces = 2000;
-  for (std::deque<std::string> left = {folder}; !left.empty() && places.size() < kMostPlaces; left.pop_front())
+  constexpr size_t kMaxPlaces = 2000;
+  for (std::deque<std::string> left = {folder}; !left.empty() && places.size() < kMaxPlaces; left.pop_front())
     for (const std::string& path : entries_of(left.front()))
       if (struct stat status{};
           ::lstat(path.c_str(), &status) == 0 && S_ISDIR(status.st_mode) && user_may(W_OK, path)) {
@@ -100,7 +100,7 @@ class HostView {
       fs::copy_symlink(path, copy, error);
     } else if (!S_ISREG(status.st_mode)) {
       return;
-    } else if (status.st_size > kMostCopiedBytes || !fs::copy_file(path, copy, error)) {
+    } else if (status.st_size > kMaxCopiedBytes || !fs::copy_file(path, copy, error)) {
       return add_read_only(path);
     }
     copy_attributes(path, status, copy);
@@ -126,7 +126,7 @@ class HostView {
       return add_read_only(path);
     }
     const Paths entries = entries_of(path);
-    const bool is_cheap = entries.size() <= kMostRebuiltEntries && overlays_ < kMostOverlays;
+    const bool is_cheap = entries.size() <= kMaxRebuiltEntries && overlays_ < kMaxOverlays;
     if (user_may(R_OK, path) && (is_cheap || leads_to_likely_place(path))) return rebuild(path, entries);
     add_read_only(path);
   }

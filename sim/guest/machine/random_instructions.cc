@@ -33,8 +33,8 @@ bool decodes_to_random_instruction(std::string_view code, size_t from, size_t op
 }
 
 bool tests_carry_flag(std::string_view code, size_t at) {
-  constexpr int kMostInstructions = 5;
-  for (int i = 0; i < kMostInstructions; ++i) {
+  constexpr int kMaxInstructions = 5;
+  for (int i = 0; i < kMaxInstructions; ++i) {
     const auto instruction = decode_at(code, at);
     if (!instruction) return false;
     if (instruction->cpu_flags && (instruction->cpu_flags->tested & ZYDIS_CPUFLAG_CF)) return true;

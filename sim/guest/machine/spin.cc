@@ -37,21 +37,21 @@ std::map<uint64_t, size_t>& known_cycles() {
 }
 
 void remember_cycle(const std::vector<Tracee::Place>& cycle) {
-  constexpr size_t kMostAddresses = 100'000;
-  if (known_cycles().size() > kMostAddresses) known_cycles().clear();
+  constexpr size_t kMaxAddresses = 100'000;
+  if (known_cycles().size() > kMaxAddresses) known_cycles().clear();
   for (const Tracee::Place& place : cycle) known_cycles()[place.address] = cycle.size();
 }
 
 }  // namespace
 
 std::optional<uint64_t> hash_of_memory(const Tracee& tracee) {
-  constexpr uint64_t kMostBytes = uint64_t{256} << 30;
+  constexpr uint64_t kMaxBytes = uint64_t{256} << 30;
   const HostFd page_map(::open(fmt::format("/proc/{}/pagemap", tracee.id()).c_str(), O_RDONLY));
   uint64_t hash = 0, bytes = 0;
   for (const Mapping& mapping : read_mappings(tracee.id())) {
     if (!mapping.rights.contains('w')) continue;
     bytes += mapping.end - mapping.begin;
-    if (bytes > kMostBytes) return {};
+    if (bytes > kMaxBytes) return {};
     hash = fold(hash, hash_of_pages(tracee, page_map, mapping.begin / PAGE_SIZE, mapping.end / PAGE_SIZE));
   }
   return bytes == 0 ? std::nullopt : std::optional(hash);
@@ -64,22 +64,22 @@ bool Spin::step() {
 }
 
 // Appends to cycle_ until the registers are as they are now.
-bool Spin::record_lap(size_t most_instructions) {
-  for (const Tracee::Place start = tracee_.place(); cycle_.size() < most_instructions && step();)
+bool Spin::record_lap(size_t max_instructions) {
+  for (const Tracee::Place start = tracee_.place(); cycle_.size() < max_instructions && step();)
     if (cycle_.emplace_back(tracee_.place()) == start) return true;
   return false;
 }
 
-bool Spin::find(size_t most_instructions) {
-  constexpr int kMostLaps = 4;  // of the registers, in one cycle of the memory
+bool Spin::find(size_t max_instructions) {
+  constexpr int kMaxLaps = 4;  // of the registers, in one cycle of the memory
   if (const auto known = known_cycles().find(tracee_.registers().rip); known != known_cycles().end())
-    most_instructions = std::max(most_instructions, known->second);
-  if (!record_lap(most_instructions)) return false;  // the usual end, which saves reading the memory
+    max_instructions = std::max(max_instructions, known->second);
+  if (!record_lap(max_instructions)) return false;  // the usual end, which saves reading the memory
   const std::optional<uint64_t> memory = hash_of_memory(tracee_);
   if (!memory) return false;
   cycle_.clear();
   for (int laps = 0; laps == 0 || hash_of_memory(tracee_) != memory; ++laps)
-    if (laps == kMostLaps || !record_lap(most_instructions)) return false;
+    if (laps == kMaxLaps || !record_lap(max_instructions)) return false;
 
   // A place that occurs twice has two states of the memory, so it cannot be the beginning.
   std::map<Tracee::Place, size_t> counts;

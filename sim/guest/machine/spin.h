@@ -23,7 +23,7 @@ class Spin {
   explicit Spin(Tracee& tracee) : tracee_(tracee) {}
 
   // True if the thread is in a cycle of at most so many instructions, and now stands at the cycle's beginning.
-  bool find(size_t most_instructions);
+  bool find(size_t max_instructions);
   // After find(), when other threads have run: true if the thread is still in the cycle, and at its beginning again.
   bool continues();
   // After either has returned false: the stop that the thread has reached meanwhile; Stop::kBusy: none.
@@ -33,7 +33,7 @@ class Spin {
 
  private:
   bool step();
-  bool record_lap(size_t most_instructions);
+  bool record_lap(size_t max_instructions);
 
   Tracee& tracee_;
   std::vector<Tracee::Place> cycle_;  // after each instruction

@@ -11,8 +11,8 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostUnreadOutput = 8192;  // Linux holds at least 12 KiB, and makes two bytes of a line break
-constexpr size_t kMostInputAtOnce = 1024;
+constexpr size_t kMaxUnreadOutput = 8192;  // Linux holds at least 12 KiB, and makes two bytes of a line break
+constexpr size_t kMaxInputAtOnce = 1024;
 
 bool is_master(const struct stat& status) { return status.st_rdev == makedev(5, 2); }
 
@@ -42,13 +42,13 @@ int64_t write_now(const HostFd& fd, std::string_view bytes) {
 }
 
 int64_t write_input(const HostFd& master, std::string_view bytes) {
-  constexpr int kMostPauses = 200;
+  constexpr int kMaxPauses = 200;
   constexpr timespec kPause{0, 100'000};
   const HostFd other(::ioctl(master.get(), TIOCGPTPEER, O_RDWR | O_NOCTTY | O_NONBLOCK));
   const int before = unread_input(other);
-  const int64_t written = write_now(master, bytes.substr(0, kMostInputAtOnce));
+  const int64_t written = write_now(master, bytes.substr(0, kMaxInputAtOnce));
   // poll() waits for the work queue if there is no input, and FIONREAD waits for work that has begun.
-  for (int pause = 0; written > 0 && pause < kMostPauses; ++pause) {
+  for (int pause = 0; written > 0 && pause < kMaxPauses; ++pause) {
     if (!(other.ready(POLLIN) & POLLIN) || unread_input(other) != before) break;
     ::nanosleep(&kPause, nullptr);
   }
@@ -96,8 +96,8 @@ int64_t Terminals::read(Call& call, const HostFd& fd) {
 int64_t Terminals::write_output(const HostFd& fd, std::string_view bytes) {
   if (fd.ready(POLLOUT) & POLLHUP) return write_now(fd, bytes);  // fails
   size_t& unread = unread_[number_of_terminal(fd)];
-  if (unread >= kMostUnreadOutput) return -EAGAIN;
-  const int64_t written = write_now(fd, bytes.substr(0, kMostUnreadOutput - unread));
+  if (unread >= kMaxUnreadOutput) return -EAGAIN;
+  const int64_t written = write_now(fd, bytes.substr(0, kMaxUnreadOutput - unread));
   unread += static_cast<size_t>(std::max<int64_t>(written, 0));
   return written;
 }
@@ -107,7 +107,7 @@ int64_t Terminals::write(Call& call, const HostFd& fd, std::string_view bytes) {
   const unsigned number = number_of_terminal(fd);
   const auto has_room = [&] {
     const auto found = unread_.find(number);
-    const bool is_held = !writes_master && found != unread_.end() && found->second >= kMostUnreadOutput;
+    const bool is_held = !writes_master && found != unread_.end() && found->second >= kMaxUnreadOutput;
     const short events = fd.ready(POLLOUT);
     return (events & POLLHUP) || (events != 0 && !is_held);
   };

@@ -16,7 +16,7 @@ namespace mneme::sim::guest {
 namespace {
 
 constexpr int kSocketFlags = SOCK_NONBLOCK | SOCK_CLOEXEC;
-constexpr int kMostOptionBytes = 512;
+constexpr int kMaxOptionBytes = 512;
 
 int64_t leave_to_linux(Call&, const HostFd&) { return kNative; }
 
@@ -136,7 +136,7 @@ int64_t socket_name(Call& c, const HostFd&, Socket& socket) {
 
 int64_t set_socket_option(Call& c, const HostFd&, Socket& socket) {
   if (c.as_int(4) < 0) return -EINVAL;
-  Bytes value(static_cast<size_t>(std::min(c.as_int(4), kMostOptionBytes)));
+  Bytes value(static_cast<size_t>(std::min(c.as_int(4), kMaxOptionBytes)));
   c.read(c[3], value.data(), value.size());
   return c.bad_address() ? -EFAULT : socket.set_option({c.as_int(1), c.as_int(2)}, value);
 }

@@ -35,8 +35,8 @@ uint32_t Socket::closing_events() const {
   return ready;
 }
 
-void DatagramQueue::push(SocketMessage datagram, int most_bytes) {
-  if (bytes_ > most_bytes) return;
+void DatagramQueue::push(SocketMessage datagram, int max_bytes) {
+  if (bytes_ > max_bytes) return;
   bytes_ += std::ssize(datagram.data) + kDatagramOverhead;
   datagrams_.push_back(std::move(datagram));
 }

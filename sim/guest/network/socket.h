@@ -81,8 +81,8 @@ class Socket {
 // The datagrams that a socket has received.
 class DatagramQueue {
  public:
-  // Drops the datagram if the queue already takes more than `most_bytes` (SO_RCVBUF).
-  void push(SocketMessage datagram, int most_bytes);
+  // Drops the datagram if the queue already takes more than `max_bytes` (SO_RCVBUF).
+  void push(SocketMessage datagram, int max_bytes);
   // As Socket::receive().
   int64_t pop(SocketMessage& message, size_t room, int flags);
   int64_t next_size() const { return datagrams_.empty() ? 0 : std::ssize(datagrams_.front().data); }

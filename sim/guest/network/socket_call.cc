@@ -6,7 +6,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostControlBytes = 20'480;  // net.core.optmem_max
+constexpr size_t kMaxControlBytes = 20'480;  // net.core.optmem_max
 
 uint64_t guest_address(const void* pointer) { return reinterpret_cast<uint64_t>(pointer); }
 
@@ -146,7 +146,7 @@ int64_t SocketCall::answer_write() {
 int64_t SocketCall::send_message(uint64_t at) {
   const auto header = call_.get<msghdr>(at);
   if (header.msg_iovlen > IOV_MAX) return -EMSGSIZE;
-  if (header.msg_controllen > kMostControlBytes) return -ENOBUFS;
+  if (header.msg_controllen > kMaxControlBytes) return -ENOBUFS;
   SocketMessage message{gather(call_, buffers_at(call_, guest_address(header.msg_iov), header.msg_iovlen)),
                         Bytes(header.msg_name ? std::min<size_t>(header.msg_namelen, sizeof(sockaddr_storage)) : 0),
                         Bytes(header.msg_controllen)};

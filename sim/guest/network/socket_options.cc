@@ -13,7 +13,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr int kMostBufferBytes = 212'992;  // net.core.rmem_max and wmem_max, and the default other than for TCP
+constexpr int kMaxBufferBytes = 212'992;  // net.core.rmem_max and wmem_max, and the default other than for TCP
 constexpr size_t kOptionTextBytes = 16;
 
 struct OptionRule {
@@ -109,7 +109,7 @@ int64_t normalise(const OptionRule& rule, Bytes& value) {
       break;
     case OptionRule::kFlag: value = packed(number != 0 ? 1 : 0); break;
     case OptionRule::kBuffer:
-      value = packed(std::max(2 * (number < 0 ? kMostBufferBytes : std::min(number, kMostBufferBytes)), rule.least));
+      value = packed(std::max(2 * (number < 0 ? kMaxBufferBytes : std::min(number, kMaxBufferBytes)), rule.least));
       break;
     case OptionRule::kLowWater: value = packed(number < 0 ? INT_MAX : std::max(number, 1)); break;
     case OptionRule::kTimeout: {
@@ -172,7 +172,7 @@ Bytes SocketOptions::bytes_of(OptionName option) const {
   if (option == OptionName{SOL_SOCKET, SO_PEERCRED}) return packed(ucred{0, ~uid_t{0}, ~gid_t{0}});
   if (option == OptionName{SOL_TCP, TCP_CONGESTION}) return packed(std::array<char, kOptionTextBytes>{"cubic"});
   switch (const OptionRule rule = rule_of(option); rule.form) {
-    case OptionRule::kBuffer: return packed(kind_.type == SOCK_STREAM ? rule.initial : kMostBufferBytes);
+    case OptionRule::kBuffer: return packed(kind_.type == SOCK_STREAM ? rule.initial : kMaxBufferBytes);
     case OptionRule::kTimeout: return packed(timeval{});
     case OptionRule::kLinger: return packed(linger{});
     case OptionRule::kText: return {};

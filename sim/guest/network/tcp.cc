@@ -8,9 +8,9 @@ namespace {
 
 constexpr WorldTime kTcpSecond = 1000 * kMillisecond;
 constexpr WorldTime kOrphanLifetime = 60 * kTcpSecond;  // Linux's tcp_fin_timeout, and its time in TIME-WAIT
-constexpr size_t kMostBacklog = 4096;                   // net.core.somaxconn
+constexpr size_t kMaxBacklog = 4096;                   // net.core.somaxconn
 constexpr size_t kTunedSendBuffer = size_t{320} << 10;  // without SO_SNDBUF, Linux lets the buffer grow
-constexpr size_t kMostLowWater = size_t{128} << 10;     // fits into the window
+constexpr size_t kMaxLowWater = size_t{128} << 10;     // fits into the window
 constexpr size_t kFirstSegment = size_t{64} << 10;
 
 int errno_of_handshake(const Error& error) {
@@ -52,7 +52,7 @@ TcpSocket::~TcpSocket() {
 
 int64_t TcpSocket::listen(int backlog) {
   if (role_ == Role::kConnection) return -EINVAL;
-  most_backlog_ = std::min<size_t>(static_cast<unsigned>(backlog), kMostBacklog);
+  max_backlog_ = std::min<size_t>(static_cast<unsigned>(backlog), kMaxBacklog);
   if (is_listening()) return 0;
   if (!ensure_port() || is_taken(local_.port)) return -EADDRINUSE;
   state_ = State::kListening;
@@ -338,7 +338,7 @@ int64_t TcpSocket::set_option(OptionName option, ByteView value) {
 }
 
 void TcpSocket::apply_options() {
-  low_water_ = std::min<size_t>(options_.value<uint32_t>(SOL_SOCKET, SO_RCVLOWAT), kMostLowWater);
+  low_water_ = std::min<size_t>(options_.value<uint32_t>(SOL_SOCKET, SO_RCVLOWAT), kMaxLowWater);
   if (!stream_) return;
   const auto lingering = options_.value<linger>(SOL_SOCKET, SO_LINGER);
   own_side().aborts = lingering.l_onoff != 0 && lingering.l_linger == 0;
@@ -377,7 +377,7 @@ Bytes TcpSocket::information() const {
     about.tcpi_rtt = static_cast<uint32_t>(3 * machine_.world().options().latency_base_ns / 1000);  // the mean, in us
   } else if (is_listening()) {  // Linux uses these two fields for the backlog
     about.tcpi_unacked = static_cast<uint32_t>(backlog_.size());
-    about.tcpi_sacked = static_cast<uint32_t>(most_backlog_);
+    about.tcpi_sacked = static_cast<uint32_t>(max_backlog_);
   }
   return packed(about);
 }

@@ -66,7 +66,7 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
   // --- Listeners
   int64_t listen(int backlog);
   bool is_listening() const override { return state_ == State::kListening; }
-  bool has_room() const { return backlog_.size() <= most_backlog_; }
+  bool has_room() const { return backlog_.size() <= max_backlog_; }
   void enqueue(const ip::Flow& flow, std::unique_ptr<MachineStream> stream);
   // The listener is readable.
   std::shared_ptr<TcpSocket> accept();
@@ -103,7 +103,7 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
   size_t low_water_ = 1;  // SO_RCVLOWAT
 
   std::list<std::shared_ptr<TcpSocket>> backlog_;
-  size_t most_backlog_ = 0;
+  size_t max_backlog_ = 0;
 
   uint64_t attempts_ = 0;              // grows when a handshake is given up, so that its fiber leaves the socket alone
   fiber::Scope* handshake_ = nullptr;  // while that fiber waits for the server

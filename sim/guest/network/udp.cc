@@ -10,11 +10,11 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostGroups = 20;  // per socket; net.ipv4.igmp_max_memberships
+constexpr size_t kMaxGroups = 20;  // per socket; net.ipv4.igmp_max_memberships
 
 bool is_v4(const ip::Flow& flow) { return flow.to.address.version() == ip::Version::k4; }
 bool is_to_many(const ip::Flow& flow) { return flow.to.address.is_multicast() || flow.to.address.is_broadcast(); }
-size_t most_datagram_bytes(const ip::Flow& flow) { return is_v4(flow) ? 65'507 : 65'527; }
+size_t max_datagram_bytes(const ip::Flow& flow) { return is_v4(flow) ? 65'507 : 65'527; }
 
 void append_control(Bytes& control, OptionName kind, const Bytes& body) {
   const cmsghdr header{CMSG_LEN(body.size()), kind.level, kind.name};
@@ -112,7 +112,7 @@ int64_t UdpSocket::send(const SocketMessage& message, size_t, int flags) {
     if (machine_at(source) != machine_.actor() || source.version() != flow->to.address.version()) return -EINVAL;
     flow->from.address = source;
   }
-  if (pending_.size() + message.data.size() > most_datagram_bytes(*flow)) {
+  if (pending_.size() + message.data.size() > max_datagram_bytes(*flow)) {
     pending_flow_.reset();
     pending_.clear();
     return -EMSGSIZE;
@@ -202,7 +202,7 @@ int64_t UdpSocket::set_option(OptionName option, ByteView value) {
 int64_t UdpSocket::change_membership(bool joins, const ip::Address& group) {
   if (!joins) return groups_.extract(group) ? 0 : -EADDRNOTAVAIL;
   if (!group.is_multicast()) return -EINVAL;
-  if (groups_.size() == kMostGroups) return -ENOBUFS;
+  if (groups_.size() == kMaxGroups) return -ENOBUFS;
   groups_.insert(group);
   return 0;
 }

@@ -9,7 +9,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr uint32_t kMostWatches = 1 << 12;  // per socket; see WatchKey
+constexpr uint32_t kMaxWatches = 1 << 12;  // per socket; see WatchKey
 constexpr uint32_t kAlwaysWanted = EPOLLERR | EPOLLHUP;
 constexpr uint32_t kEpollModes = EPOLLET | EPOLLONESHOT | EPOLLEXCLUSIVE;
 constexpr uint32_t kAllowedIfExclusive = EPOLLIN | EPOLLOUT | kAlwaysWanted | EPOLLWAKEUP | EPOLLET | EPOLLEXCLUSIVE;
@@ -50,7 +50,7 @@ int64_t Watches::add(const HostFd& epoll, int fd, epoll_event wanted, uint32_t s
   if (watch == watches_.end()) watch = std::ranges::find(watches_, 0u, &Watch::instances);
   if (watch == watches_.end()) {
     HostFd signal(::eventfd(0, EFD_NONBLOCK));
-    if (!signal || watches_.size() == kMostWatches) return -ENOSPC;
+    if (!signal || watches_.size() == kMaxWatches) return -ENOSPC;
     watch = watches_.insert(watch, {{watches_.size(), socket}, fd, wanted, std::move(signal)});
   }
   if (const int64_t error = watch->control(epoll, EPOLL_CTL_ADD, wanted.events)) return error;

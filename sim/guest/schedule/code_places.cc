@@ -13,8 +13,8 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostPlaces = 1024;                // of a file, and of one kind
-constexpr uint64_t kMostFunctionBytes = 256 << 10;  // a longer one is not decoded
+constexpr size_t kMaxPlaces = 1024;                // of a file, and of one kind
+constexpr uint64_t kMaxFunctionBytes = 256 << 10;  // a longer one is not decoded
 constexpr uint64_t kPercentOfRepeated = 60;
 constexpr char kLockPrefix = '\xf0';
 
@@ -47,7 +47,7 @@ std::vector<Function> functions_in(std::string_view file) {
   const Elf64_Shdr text = section_named(file, ".text"), frames = section_named(file, ".eh_frame");
   const auto add = [&, text_bytes = content_of(file, text).size()](uint64_t address, uint64_t bytes) {
     const uint64_t at = address - text.sh_addr;
-    if (at < text_bytes && bytes > 0 && bytes <= std::min(text_bytes - at, kMostFunctionBytes))
+    if (at < text_bytes && bytes > 0 && bytes <= std::min(text_bytes - at, kMaxFunctionBytes))
       all.push_back({text.sh_offset + at, text.sh_offset + at + bytes});
   };
   struct FrameRecord {  // with the encoding that all compilers use; another gives no address in .text
@@ -194,9 +194,9 @@ DrawnPlaces draw_places(std::string_view file, const WantedPlaces& wanted) {
   for (const Function& function : functions)
     if (mix(fold(wanted.seed + 2, function.begin)) % all_bytes < wanted.code_bytes)
       std::ranges::copy(places_in(file, function, &repeated), std::back_inserter(places));
-  thin_out(places, wanted.seed + 3, std::min(places.size() * wanted.percent, kMostPlaces * 100), places.size() * 100);
+  thin_out(places, wanted.seed + 3, std::min(places.size() * wanted.percent, kMaxPlaces * 100), places.size() * 100);
   const uint64_t percent_of_repeated = std::max<uint64_t>(wanted.percent, kPercentOfRepeated);
-  thin_out(repeated, wanted.seed + 5, std::min(repeated.size() * percent_of_repeated, kMostPlaces * 100),
+  thin_out(repeated, wanted.seed + 5, std::min(repeated.size() * percent_of_repeated, kMaxPlaces * 100),
            repeated.size() * 100);
   if (wanted.waits)
     for (const uint64_t wait : waits_in(file))

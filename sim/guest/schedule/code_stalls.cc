@@ -13,11 +13,11 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr uint64_t kMostHits = 2048;          // until a drawn breakpoint fires
+constexpr uint64_t kMaxHits = 2048;          // until a drawn breakpoint fires
 constexpr uint64_t kFreeHits = 1000;          // before calls must earn further rounds
 constexpr uint64_t kCallsPerHit = 8;          // a hit costs about as much as two calls
 constexpr uint64_t kCallsPerRound = 200;      // unless a new thread begins one earlier
-constexpr uint64_t kMostUnearnedHits = 6000;  // beyond these, each breakpoint is removed at its next hit
+constexpr uint64_t kMaxUnearnedHits = 6000;  // beyond these, each breakpoint is removed at its next hit
 constexpr size_t kBeginnings = 4096;          // as the next
 constexpr size_t kDecodedBytes = 256 << 10;   // of the program, and as much of all its libraries
 
@@ -59,10 +59,10 @@ void CodeStalls::code_was_mapped(uint64_t begin, uint64_t end) {
 void CodeStalls::call_was_made() { wants_round_ |= ++calls_ % kCallsPerRound == 0; }
 
 uint64_t CodeStalls::draw_hits(uint64_t offset) const {
-  constexpr uint64_t kLeastInLoops = 8, kMostInLoops = 256;
+  constexpr uint64_t kLeastInLoops = 8, kMaxInLoops = 256;
   const uint64_t drawn = mix(fold(fold(seed_, round_), offset));
-  if (seed_ % 3 == 0) return Fate(drawn).magnitude(kLeastInLoops, kMostInLoops, Choice::kCore);
-  return kMostHits / (1 + drawn % kMostHits);
+  if (seed_ % 3 == 0) return Fate(drawn).magnitude(kLeastInLoops, kMaxInLoops, Choice::kCore);
+  return kMaxHits / (1 + drawn % kMaxHits);
 }
 
 // munmap() does not stop a thread, so a library may be gone, and data may have taken its place.
@@ -145,7 +145,7 @@ std::optional<Stall> CodeStalls::hit_written(const Thread& thread, uint64_t addr
     Awaited& awaited = at->second;
     const bool fires = (awaited.thread == 0 || awaited.thread == thread.number) && ++awaited.hits == awaited.stall.hit;
     if (fires) due = awaited.stall;
-    if (!fires && ++awaited.hits_of_all < 2 * kMostHits) {
+    if (!fires && ++awaited.hits_of_all < 2 * kMaxHits) {
       ++at;
       continue;
     }
@@ -167,7 +167,7 @@ std::optional<Stall> CodeStalls::hit(const Thread& thread, const std::function<T
     counted = &place.by_thread[thread.number];
     if (counted->hit++ == 0) *counted = {moment(), files_[place.file], place.offset, 1};
   }
-  if (--place.hits_left > 0 && hits_ < kMostUnearnedHits + calls_ / kCallsPerHit) return {};
+  if (--place.hits_left > 0 && hits_ < kMaxUnearnedHits + calls_ / kCallsPerHit) return {};
   const bool fires = std::exchange(place.hits_left, 0) == 0 && counted;
   const std::optional<Stall> due = fires ? std::optional(*counted) : std::nullopt;
   place.by_thread.clear();

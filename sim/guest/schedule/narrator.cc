@@ -116,12 +116,12 @@ void Narrator::has_run(const Thread& thread) {
 
 // Tells the first output of each thread.
 void Narrator::calls(const Thread& thread) {
-  constexpr size_t kMostBytes = 60;
+  constexpr size_t kMaxBytes = 60;
   const Arguments arguments = thread.tracee.arguments();
   const bool prints =
       thread.tracee.number() == SYS_write && (arguments[0] == STDOUT_FILENO || arguments[0] == STDERR_FILENO);
   if (lines_left_ == 0 || !prints || !printers_.insert(thread.number).second) return;
-  std::string text(std::min(arguments[2], kMostBytes), '\0');
+  std::string text(std::min(arguments[2], kMaxBytes), '\0');
   if (!thread.tracee.read(arguments[1], text.data(), text.size())) return;
   --lines_left_;
   tell(thread,

@@ -32,7 +32,7 @@ class StallPlan {
   // The name of the first thread of a command that begins on this machine.
   std::string name_command(uint32_t machine) { return std::to_string(++commands_[machine]); }
   // False: the run has had as many as a case can list.
-  bool has_room() const { return struck_.size() < kMostStalls; }
+  bool has_room() const { return struck_.size() < kMaxStalls; }
   void add_struck(const Stall& stall) { struck_.push_back(words_of(stall)); }
 
   const uint64_t ppm;  // the chance when a thread comes to a place for the first time
@@ -43,7 +43,7 @@ class StallPlan {
   bool has_other_machines = true;  // so a stall can matter although no other thread of its machine can run
 
  private:
-  static constexpr size_t kMostStalls = 50'000;
+  static constexpr size_t kMaxStalls = 50'000;
   std::vector<std::string>& struck_;
   std::map<uint32_t, uint32_t> commands_;  // by machine
 };

@@ -14,8 +14,8 @@ namespace {
 
 constexpr long kStart = -1;             // in place of the number of a call
 constexpr uint64_t kLeastVisits = 64;   // later visits of a place have the chance of this one
-constexpr uint64_t kMostPpm = 600'000;  // if all threads stalled, their order would often stay the same
-constexpr size_t kMostToldStalls = 32;
+constexpr uint64_t kMaxPpm = 600'000;  // if all threads stalled, their order would often stay the same
+constexpr size_t kMaxToldStalls = 32;
 constexpr Duration kShortStall = 1ms;
 constexpr Duration kUnrationed = 16us;
 // A thread may be stalled for twice the longest stall at once. It earns further time by waiting, by calls, by hits of
@@ -58,7 +58,7 @@ struct Staller::State {
 };
 
 Staller::Staller(Kernel& kernel) : kernel_(kernel), plan_(kernel.command.stalls) {
-  if (plan_ && !plan_->written.empty() && plan_->written.size() <= kMostToldStalls &&
+  if (plan_ && !plan_->written.empty() && plan_->written.size() <= kMaxToldStalls &&
       kernel.machine.world().trace().recording())
     narrator_ = std::make_unique<Narrator>(kernel);
 }
@@ -224,7 +224,7 @@ void Staller::pass(Thread& thread, bool is_after) {
   // Linux is likeliest to keep a thread waiting when it has just become ready.
   const bool is_likely = state.call == kStart || state.has_waited;
   const uint64_t ppm = plan_->ppm * (is_likely ? 3 : 1) / std::min(visits, kLeastVisits);
-  if (Fate::scale(drawn, 1'000'000) < std::min(ppm, kMostPpm) && (reads_clock(state.call) || matters(thread)))
+  if (Fate::scale(drawn, 1'000'000) < std::min(ppm, kMaxPpm) && (reads_clock(state.call) || matters(thread)))
     strike(thread, {.moment = moment_of(state, is_after), .duration = ration(state, mix(drawn))});
 }
 

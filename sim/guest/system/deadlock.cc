@@ -31,14 +31,14 @@ EndlessWaits endless_waits(Kernel& kernel) {
 
 // The thread that holds the mutex. 0: the futex is no pthread_mutex_t of glibc.
 pid_t holder_of(const FutexWaiter& waiter) {
-  constexpr uint32_t kContended = 2, kMostKind = 0x3ff;
+  constexpr uint32_t kContended = 2, kMaxKind = 0x3ff;
   struct {
     uint32_t lock, count;
     pid_t owner;
     uint32_t users, kind;
   } mutex{};
   if (waiter.expected != kContended || !waiter.thread.tracee.read(waiter.address, &mutex, sizeof mutex)) return 0;
-  return mutex.lock == kContended && mutex.users > 0 && mutex.kind <= kMostKind ? mutex.owner : 0;
+  return mutex.lock == kContended && mutex.users > 0 && mutex.kind <= kMaxKind ? mutex.owner : 0;
 }
 
 std::optional<std::string> cycle_of_mutexes(Kernel& kernel, EndlessWaits waits) {

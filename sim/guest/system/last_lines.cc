@@ -25,12 +25,12 @@ bool looks_like_error(std::string_view line) {
 }  // namespace
 
 void LastLines::add(WorldTime now, std::string_view line) {
-  constexpr size_t kMostLineBytes = 300;
-  line = line.substr(0, kMostLineBytes);
+  constexpr size_t kMaxLineBytes = 300;
+  line = line.substr(0, kMaxLineBytes);
   if (line.empty()) return;
   lines_.push_back({++count_, fmt::format("{:>10}  {}\n", format_seconds(now), line)});
   if (looks_like_error(line)) errors_.push_back(lines_.back());
-  if (lines_.size() > kMostLines) lines_.pop_front();
+  if (lines_.size() > kMaxLines) lines_.pop_front();
   if (errors_.size() > kShownErrors) errors_.pop_front();
 }
 

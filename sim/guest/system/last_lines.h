@@ -16,7 +16,7 @@ class LastLines {
   // At most `most` lines, up to 30. A stack trace often follows the line that matters, so earlier errors are among
   // them.
   std::string text(const std::string& machine, size_t most = kUsualLines) const;
-  static constexpr size_t kUsualLines = 10, kMostLines = 30;
+  static constexpr size_t kUsualLines = 10, kMaxLines = 30;
 
  private:
   struct Line {

@@ -20,8 +20,8 @@ constexpr Duration kRetryPause = 500ms;
 
 // The beginning of a command, which may be a whole script.
 std::string abridged(std::string_view line) {
-  constexpr size_t kMostBytes = 80;
-  const std::string_view first = line.substr(0, std::min(line.find('\n'), kMostBytes));
+  constexpr size_t kMaxBytes = 80;
+  const std::string_view first = line.substr(0, std::min(line.find('\n'), kMaxBytes));
   return fmt::format("`{}{}`", first, first == line ? "" : "...");
 }
 
@@ -121,7 +121,7 @@ void Launcher::take_sdk_message(std::string_view json) {
   if (message->kind != SdkMessage::Kind::kAssertion) return;
   if (!assertions.add(message->assertion))
     give_up(
-        {ErrorCode::kInvalid, fmt::format("the programs have more than {} different assertions", Assertions::kMost)});
+        {ErrorCode::kInvalid, fmt::format("the programs have more than {} different assertions", Assertions::kMax)});
   if (!message->is_violation()) return;
   control_.report(Verdict::violated(
       message->assertion.message,
@@ -240,10 +240,10 @@ std::string Launcher::last_lines(uint32_t machine, size_t most) const {
 }
 
 std::string Launcher::last_lines_and_threads(uint32_t machine) const {
-  constexpr int kMostLines = 12;
+  constexpr int kMaxLines = 12;
   const std::string threads = inspection.threads_of(machine);
   size_t end = 0;
-  for (int line = 0; line < kMostLines && end < threads.size(); ++line) end = threads.find('\n', end) + 1;
+  for (int line = 0; line < kMaxLines && end < threads.size(); ++line) end = threads.find('\n', end) + 1;
   return last_lines(machine) + threads.substr(0, end) + (end < threads.size() ? "and more threads\n" : "");
 }
 

@@ -7,10 +7,10 @@
 namespace mneme::sim::guest {
 
 void Routine::note(Act act, std::string_view text) {
-  constexpr size_t kMostSteps = 1000, kMostBytes = 200;
+  constexpr size_t kMaxSteps = 1000, kMaxBytes = 200;
   ++acts_;
-  Step step(act, without_numbers(text.substr(0, kMostBytes)));
-  if (steps_.size() == kMostSteps && !steps_.contains(step)) return;
+  Step step(act, without_numbers(text.substr(0, kMaxBytes)));
+  if (steps_.size() == kMaxSteps && !steps_.contains(step)) return;
   Count& count = steps_[std::move(step)];
   count = {count.times + 1, acts_};
 }

@@ -14,8 +14,8 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMostHeadlineBytes = 512;
-constexpr size_t kMostReportBytes = 16 << 10;
+constexpr size_t kMaxHeadlineBytes = 512;
+constexpr size_t kMaxReportBytes = 16 << 10;
 constexpr size_t kShownReportLines = 30;
 
 // The first bytes of a write(), without colours.
@@ -83,7 +83,7 @@ void SanitizerReports::observe(const Call& call) {
 void SanitizerReports::begin(const Call& call) {
   constexpr size_t kLeastBytes = 18;  // of a first line
   if (call[2] < kLeastBytes) return;
-  const std::string text = written_text(call, kMostHeadlineBytes);
+  const std::string text = written_text(call, kMaxHeadlineBytes);
   const size_t first = std::min(text.find_first_not_of('\n'), text.size());
   headline_ = headline_in(std::string_view(text).substr(first, text.find('\n', first) - first));
   const Process& process = *call.thread.process;
@@ -102,11 +102,11 @@ void SanitizerReports::begin(const Call& call) {
 
 void SanitizerReports::add(const Call& call) {
   constexpr std::string_view kSummary = "SUMMARY: ", kEndInGo = "==================";
-  const std::string text = written_text(call, kMostReportBytes);
+  const std::string text = written_text(call, kMaxReportBytes);
   if (text.starts_with(kSummary)) headline_ = text.substr(kSummary.size(), text.find('\n') - kSummary.size());
   if (text.starts_with(kSummary) || text.starts_with(kEndInGo)) return finish();
   text_ += text;
-  if (text_.size() >= kMostReportBytes) finish();
+  if (text_.size() >= kMaxReportBytes) finish();
 }
 
 void SanitizerReports::finish() {
@@ -114,7 +114,7 @@ void SanitizerReports::finish() {
   if (!text_.ends_with('\n')) text_ += '\n';
   size_t end = 0;
   for (size_t line = 0; line < kShownReportLines && end < text_.size(); ++line) end = text_.find('\n', end) + 1;
-  on_finding_(Verdict::violated("sanitizer", fmt::format("{}: {}", program_, headline_.substr(0, kMostHeadlineBytes)),
+  on_finding_(Verdict::violated("sanitizer", fmt::format("{}: {}", program_, headline_.substr(0, kMaxHeadlineBytes)),
                                 text_.substr(0, end)));
 }
 

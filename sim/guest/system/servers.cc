@@ -242,8 +242,8 @@ Verdict Servers::not_started(const Process& process, std::string_view what) cons
 }
 
 std::optional<Verdict> Servers::set_up(Env& env, const std::vector<Program>& programs) {
-  constexpr WorldTime kMostWait = 5000 * kMillisecond;  // some programs listen only after the setup, or never
-  wait_for_all(env, kMostWait, [](const Process& one) {
+  constexpr WorldTime kMaxWait = 5000 * kMillisecond;  // some programs listen only after the setup, or never
+  wait_for_all(env, kMaxWait, [](const Process& one) {
     return one.server->listens == false || one.is_completed || one.has_said_ready || listens(one);
   });
   for (const Program& program : programs)
@@ -364,9 +364,9 @@ std::optional<Verdict> Servers::wait_for_routines(Env& env) {
 }
 
 void Servers::shut_down(Env& env) {
-  constexpr WorldTime kMostWait = 10'000 * kMillisecond;
+  constexpr WorldTime kMaxWait = 10'000 * kMillisecond;
   shutting_down_ = true;
-  wait_for_all(env, kMostWait, [](const Process& one) { return one.is_shut_down || one.is_completed; });
+  wait_for_all(env, kMaxWait, [](const Process& one) { return one.is_shut_down || one.is_completed; });
 }
 
 std::optional<Verdict> Servers::none_started() const {

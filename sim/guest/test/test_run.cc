@@ -112,7 +112,7 @@ class TestRun final : public System {
     // Without the last line of output, which may differ between runs that fail in the same way.
     launcher_->control().report(Verdict::violated("test failed",
                                                   "the command has " + exit.text.substr(0, exit.text.find(':')),
-                                                  launcher_->last_lines(kMachine, LastLines::kMostLines)));
+                                                  launcher_->last_lines(kMachine, LastLines::kMaxLines)));
   }
 
   std::optional<Verdict> wait_for_end(Env& env) {

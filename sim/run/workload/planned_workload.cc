@@ -57,7 +57,7 @@ Result<void> PlannedWorkload::plan(uint64_t seed, WorldTime until, const PlanEdi
 }
 
 void PlannedWorkload::draw(Fate fate, WorldTime until, const PlanEdits& edits) {
-  const auto pause = std::max<uint64_t>(workload_.pause.count(), until / kMostOperations * workload_.clients);
+  const auto pause = std::max<uint64_t>(workload_.pause.count(), until / kMaxOperations * workload_.clients);
   for (uint32_t number = 1; number <= clients_.size(); ++number) {
     ClientPlan& client = clients_[number - 1];
     client.closing = !workload_.closing.empty();

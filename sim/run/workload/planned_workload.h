@@ -18,7 +18,7 @@ namespace mneme::sim {
 class PlannedWorkload {
  public:
   // Of all clients together, on average. Very long runs get longer pauses.
-  static constexpr int64_t kMostOperations = 200'000;
+  static constexpr int64_t kMaxOperations = 200'000;
 
   explicit PlannedWorkload(TextWorkload workload);
 

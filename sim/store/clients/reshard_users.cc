@@ -223,12 +223,12 @@ class ReshardUsers final : public RunPart {
     TRY(await_attempt(turn));
     const int64_t least_ms = (world_.now() - set) / kMillisecond;
     const int64_t aged_ms = kLifeMs - TRY(caller.call({"PTTL", key})).integer;
-    const int64_t most_ms = (world_.now() - asked) / kMillisecond;
+    const int64_t max_ms = (world_.now() - asked) / kMillisecond;
     ClockErrors errors;
     for (uint32_t n = 1; n <= nodes_.size(); ++n) errors.add(world_.machine(n).clock_errors());
-    const int64_t slack_ms = 1000 + most_ms * (errors.fastest_ppm - errors.slowest_ppm) / 1'000'000;
-    return demand(aged_ms >= least_ms - slack_ms && aged_ms <= most_ms + slack_ms,
-                  "the time to live of {} has fallen by {} ms in {} ms with a reshard", key, aged_ms, most_ms);
+    const int64_t slack_ms = 1000 + max_ms * (errors.fastest_ppm - errors.slowest_ppm) / 1'000'000;
+    return demand(aged_ms >= least_ms - slack_ms && aged_ms <= max_ms + slack_ms,
+                  "the time to live of {} has fallen by {} ms in {} ms with a reshard", key, aged_ms, max_ms);
   }
 
   void applied(GroupId /*group*/, const raft::Entry& entry) override {
@@ -252,8 +252,8 @@ class ReshardUsers final : public RunPart {
     }));
     Result<void> resharded = not_yet("no attempt was made");
     TRY(fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
-      scope.spawn("switch", [&] { return use_while(env, [&] { return !resharded && attempts_ < kMostAttempts; }); });
-      for (; !resharded && attempts_ < kMostAttempts; ++attempts_) {
+      scope.spawn("switch", [&] { return use_while(env, [&] { return !resharded && attempts_ < kMaxAttempts; }); });
+      for (; !resharded && attempts_ < kMaxAttempts; ++attempts_) {
         leave_out_barrier(attempts_ < kRiskyAttempts && pick(2, 33) == 1);
         resharded = reshard(player);
       }
@@ -322,7 +322,7 @@ class ReshardUsers final : public RunPart {
   }
 
   static constexpr int kRiskyAttempts = 2;  // in the healed cluster
-  static constexpr int kMostAttempts = 12;
+  static constexpr int kMaxAttempts = 12;
 
   const KvFaults& faults_;
   const std::function<bool()> must_succeed_;

@@ -190,9 +190,9 @@ void KvCluster::boot(uint32_t n) {
       [this, n](Result<void> result) { ended(n, std::move(result)); });
 }
 
-WorldTime KvCluster::draw_pause(uint32_t n, uint64_t least_ms, uint64_t most_ms, uint64_t what) const {
+WorldTime KvCluster::draw_pause(uint32_t n, uint64_t least_ms, uint64_t max_ms, uint64_t what) const {
   const uint64_t when = TimedCount::window(world_.now(), TimedCount::kRarely);
-  return static_cast<WorldTime>(world_.fate().between(least_ms, most_ms, Choice::kMachine, n, when, what)) *
+  return static_cast<WorldTime>(world_.fate().between(least_ms, max_ms, Choice::kMachine, n, when, what)) *
          kMillisecond;
 }
 

@@ -135,7 +135,7 @@ class KvCluster final : public FaultHost {
   void boot_later(uint32_t n, WorldTime delay) {
     world_.later(*scope_, delay, [this, n] { boot(n); });
   }
-  WorldTime draw_pause(uint32_t machine, uint64_t least_ms, uint64_t most_ms, uint64_t what) const;
+  WorldTime draw_pause(uint32_t machine, uint64_t least_ms, uint64_t max_ms, uint64_t what) const;
   void ended(uint32_t machine, Result<void> result);
   // Whether the shard map says that the machine's node was removed.
   bool is_removed(uint32_t machine) const;

@@ -14,7 +14,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr uint64_t kLogCallKinds = 60;  // about twice as many as one process makes
-constexpr uint64_t kMostRoundsOfOneLog = 16;
+constexpr uint64_t kMaxRoundsOfOneLog = 16;
 
 class LogDrill {
  public:
@@ -114,7 +114,7 @@ class LogDrill {
 Result<void> drill_log(ToolMachine& machine, uint64_t rounds) {
   while (rounds > 0) {
     LogDrill drill(machine);
-    for (uint64_t left = machine.draw(1, kMostRoundsOfOneLog); left > 0 && rounds > 0; --left, --rounds)
+    for (uint64_t left = machine.draw(1, kMaxRoundsOfOneLog); left > 0 && rounds > 0; --left, --rounds)
       TRY(drill.round());
   }
   return {};

@@ -15,7 +15,7 @@ namespace mneme::sim {
 
 Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
   constexpr uint64_t kCallKinds = 160;         // somewhat more than one process makes
-  constexpr uint64_t kMostEvents = 1'000'000;  // of one process; a few thousand are usual
+  constexpr uint64_t kMaxEvents = 1'000'000;  // of one process; a few thousand are usual
   const size_t memory_bytes = machine.draw(0, 3) == 0 ? 128 * limits::kKiB << machine.draw(0, 6) : 0;
   LoneNode node(machine, memory_bytes);
   install(machine.disk(), {{LoneNode::kDirectory, std::nullopt}});
@@ -30,7 +30,7 @@ Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
     Result<void> ended = node.run(take_turns, kCallKinds);
     TRY(machine.verdict());
     const uint64_t events = machine.world().trace().event_count() - events_before;
-    TRY(demand(events < kMostEvents, "the node spins: a few turns of its client take {} events", events));
+    TRY(demand(events < kMaxEvents, "the node spins: a few turns of its client take {} events", events));
     if (!ended && ended.error().code != ErrorCode::kClosed && !node.excuses(ended.error())) return ended;
     for (const auto& [path, bytes] : strays)
       if (!machine.disk().contains(path)) return corrupt("the node has removed {}", path);

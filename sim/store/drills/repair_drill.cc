@@ -107,7 +107,7 @@ class RepairDrill {
   };
 
   RepairDrill(ToolMachine& machine, Exercise exercise)
-      : machine_(machine), exercise_(exercise), configs_(exercise == Exercise::kStaleCandidate ? kMostNodes : 3) {
+      : machine_(machine), exercise_(exercise), configs_(exercise == Exercise::kStaleCandidate ? kMaxNodes : 3) {
     tuning_.file_bytes = 32 * limits::kKiB << machine.draw(0, 2);
     tuning_.caught_up_entries = 20;
     tuning_.copied_bytes = limits::kKiB;
@@ -160,9 +160,9 @@ class RepairDrill {
   static constexpr size_t kValueBytes = 1000;
   static constexpr GroupId kShard{2};
 
-  static constexpr size_t kMostNodes = 5;
+  static constexpr size_t kMaxNodes = 5;
 
-  bool has_five_nodes() const { return configs_.size() == kMostNodes; }
+  bool has_five_nodes() const { return configs_.size() == kMaxNodes; }
 
   // Runs the node during the step, if the cluster has it.
   Result<void> with_node(size_t at, env::Network& network, const Step& step) {
@@ -388,8 +388,8 @@ class RepairDrill {
   const Exercise exercise_;
   Tuning tuning_;
   std::vector<node::Config> configs_;
-  std::array<node::Server*, kMostNodes> servers_{};
-  std::array<fiber::Scope*, kMostNodes> processes_{};  // null: killed
+  std::array<node::Server*, kMaxNodes> servers_{};
+  std::array<fiber::Scope*, kMaxNodes> processes_{};  // null: killed
   LogIndex stale_index_;                               // until the third node is beyond it, its disk has little room
   uint64_t room_beside_stale_state_ = 0;
   Env* env_ = nullptr;  // of the process

@@ -58,7 +58,7 @@ class SpaceDrill {
 
  private:
   static constexpr Duration kPatience = 30s;
-  static constexpr uint64_t kMostTries = 64;
+  static constexpr uint64_t kMaxTries = 64;
   static constexpr uint64_t kKeptShare = 8;
   static constexpr size_t kEntryBytes = 4000;  // of a value and two copies of its key
 
@@ -97,7 +97,7 @@ class SpaceDrill {
   // The node may find some room first, such as old segments of its log.
   Result<void> check_full(Env& env) {
     Caller caller = TRY(connect(env));
-    for (uint64_t tries = 0; tries < kMostTries; ++tries) {
+    for (uint64_t tries = 0; tries < kMaxTries; ++tries) {
       machine_.disk().failures.space = machine_.disk().bytes_used();
       sleep_for(env, 200ms);
       if (!caller.call({"SET", "a0", "1"})) break;

@@ -52,9 +52,9 @@ class CallFault : public KvFault<> {
  protected:
   // Waits for one of so many kinds.
   explicit CallFault(uint64_t kinds) : highest_(UINT64_MAX / kinds) {}
-  void draw_calls(const FaultDraws& d, uint64_t most_calls) {
+  void draw_calls(const FaultDraws& d, uint64_t max_calls) {
     choice_ = d.between(0, UINT64_MAX, 6);
-    nth_ = d.chance(500'000, 7) ? 1 : d.magnitude(1, most_calls, 8);
+    nth_ = d.chance(500'000, 7) ? 1 : d.magnitude(1, max_calls, 8);
   }
   std::string call_text() const { return fmt::format("disk call {} of class {:04x}", nth_, choice_ >> 48); }
   virtual bool is_of_class(const DiskCall& call) const { return call.kind * (choice_ | 1) <= highest_; }

@@ -22,7 +22,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr uint32_t kHandshakeWrites = 4;
-constexpr uint32_t kMostTransferWrites = 24;
+constexpr uint32_t kMaxTransferWrites = 24;
 
 enum class Mishap : uint8_t { kReset, kChangedBit, kFailedSync };
 
@@ -40,7 +40,7 @@ class ExchangeFault final : public KvFault<> {
   bool draw(const FaultDraws& d) override {
     if (kInTransfer) at /= 4;  // transfers are rare
     nth_ =
-        static_cast<uint32_t>(kInTransfer ? d.magnitude(1, kMostTransferWrites, 5) : d.between(1, kHandshakeWrites, 5));
+        static_cast<uint32_t>(kInTransfer ? d.magnitude(1, kMaxTransferWrites, 5) : d.between(1, kHandshakeWrites, 5));
     mishap_ = static_cast<Mishap>(d.between(0, kInTransfer && d.options["failed_syncs"] > 0 ? 2 : 1, 6));
     const auto latency = static_cast<uint64_t>(d.options[WorldOption::latency]) * 1000;
     delay_ = mishap_ == Mishap::kReset ? static_cast<WorldTime>(d.between(0, 3 * latency, 7)) : 0;

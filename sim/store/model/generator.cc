@@ -205,8 +205,8 @@ const Row& Generator::draw_row(Access most, bool is_generic) {
 // Repetitions differ only in <next>. They fill a stream, or use up the positions between two elements of a list. Other
 // commands meet exactly the values that they have just written.
 Commands Generator::draw_repeated(const Row& row) {
-  constexpr uint64_t kMostRepetitions = 24;
-  Commands commands(2 + (row.form.contains("<next>") ? below(kMostRepetitions) : 0));
+  constexpr uint64_t kMaxRepetitions = 24;
+  Commands commands(2 + (row.form.contains("<next>") ? below(kMaxRepetitions) : 0));
   const uint64_t start = bits_;
   for (Words& command : commands) {
     bits_ = start;
@@ -245,8 +245,8 @@ Words Generator::draw_script(Access most) {
 
 Commands Generator::draw(Access most) {
   constexpr size_t kEnoughBytes = 2048;
-  constexpr uint64_t kMostCommands = 48;
-  const size_t enough_commands = 2 + below(kMostCommands);
+  constexpr uint64_t kMaxCommands = 48;
+  const size_t enough_commands = 2 + below(kMaxCommands);
   Commands commands{words_of("SELECT (<home>|<home>|<database>)")};
   bool has_overrun = false;  // the store then refuses the other scripts of the pipeline
   for (size_t bytes = 0; commands.size() < enough_commands;) {

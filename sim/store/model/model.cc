@@ -26,13 +26,13 @@ Result<void> verdict_on(const Words& command, const std::string& difference) {
 
 // Repeats a command such as SCAN or HSCAN until its cursor is 0.
 Result<void> check_pages(Words command, Pairs wanted, const Model::Ask& ask) {
-  constexpr size_t kMostPages = 1000;
+  constexpr size_t kMaxPages = 1000;
   std::string& cursor = command[command[0] == "SCAN" ? 1 : 2];
   const size_t stride = command[0].starts_with('S') ? 1 : 2;
   protocol::Reply found{.kind = protocol::Reply::Kind::kArray};
   Set names;  // a scan may repeat them
   for (size_t pages = 0; pages == 0 || cursor != "0"; ++pages) {
-    if (pages == kMostPages) return verdict_on(command, "no last page");
+    if (pages == kMaxPages) return verdict_on(command, "no last page");
     const protocol::Reply page = TRY(ask(command));
     TRY(verdict_on(command, Expected(Array{Expected::anything(), Expected::anything()}).difference(page)));
     bool is_new = false;

@@ -58,7 +58,7 @@ class KvBounds final : public RunPart {
 
   // A node that repeats a refused command without a pause floods the log, although no client gets a wrong reply.
   void count_repetition(GroupId group, const raft::Entry& entry) {
-    constexpr int kMostInSecond = 200;
+    constexpr int kMaxInSecond = 200;
     Repetition& last = repetitions_[group];
     if (entry.index <= last.index) return;
     last.index = entry.index;
@@ -67,8 +67,8 @@ class KvBounds final : public RunPart {
     uint64_t hash = 0;
     for (const std::string_view word : commands[0]) hash = xxh3(word, hash);
     if (hash != last.hash || world_.now() > last.since + 1000 * kMillisecond) last = {entry.index, hash, world_.now()};
-    if (++last.count > kMostInSecond)
-      report("resources", "group {} gets the same {} over {} times in a second", group, commands[0][0], kMostInSecond);
+    if (++last.count > kMaxInSecond)
+      report("resources", "group {} gets the same {} over {} times in a second", group, commands[0][0], kMaxInSecond);
   }
 
   size_t commits_of(uint32_t machine) const {
@@ -117,7 +117,7 @@ class KvBounds final : public RunPart {
                           usage.forwards_served + usage.loaders + commits_of(n) * (1 + groups);
     note(first_beyond(
         n, "",
-        {{"uncommitted bytes in one group", most_uncommitted(n), size_of(KvOption::uncommitted)},
+        {{"uncommitted bytes in one group", max_uncommitted(n), size_of(KvOption::uncommitted)},
          {"bytes of batches that will never be complete", abandoned_bytes(n)},
          {"connections without a proof", usage.unproven_peers, tuning.unproven_peers},
          {"forwarded requests in service", usage.forwards_served, tuning.forwards + tuning.forwards / 8 + 1},
@@ -146,7 +146,7 @@ class KvBounds final : public RunPart {
   }
 
   // Of the replicas that lead, in bytes. A single proposal may have any size, and many parts.
-  size_t most_uncommitted(uint32_t n) const {
+  size_t max_uncommitted(uint32_t n) const {
     size_t most = 0;
     for (const auto& replica : replicas_of(n)) {
       const raft::Status& status = replica->raft().status();

@@ -22,15 +22,15 @@ class KvCosts final : public RunPart {
   }
 
   void sample() override {
-    const size_t most_bytes = (2 * budget_kib_ + size_of(KvOption::memory_allowance)) * limits::kKiB;
-    const int64_t most_ms = options_[KvOption::longest_turn];
+    const size_t max_bytes = (2 * budget_kib_ + size_of(KvOption::memory_allowance)) * limits::kKiB;
+    const int64_t max_ms = options_[KvOption::longest_turn];
     MemoryLedger::measure_mappings();
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
-      if (ledger_ && ledger_->peak(n) > most_bytes)
+      if (ledger_ && ledger_->peak(n) > max_bytes)
         report("memory", "n{} had allocated {} bytes; with a budget of {} KiB, its limit is {} bytes{}", n,
-               ledger_->peak(n), budget_kib_, most_bytes, account_of(n));
-      if (const int64_t ms = world_.machine(n).cpu().longest_work() / kMillisecond; most_ms != 0 && ms > most_ms)
-        report("long turn", "n{} computed for {} ms without a heartbeat; the limit is {} ms", n, ms, most_ms);
+               ledger_->peak(n), budget_kib_, max_bytes, account_of(n));
+      if (const int64_t ms = world_.machine(n).cpu().longest_work() / kMillisecond; max_ms != 0 && ms > max_ms)
+        report("long turn", "n{} computed for {} ms without a heartbeat; the limit is {} ms", n, ms, max_ms);
       if (options_[KvOption::old_entries] != 0) continue;
       if (options_[KvOption::longest_wait] != 0) check_waits(n);
       if (options_[KvOption::costly] != 0) check_unflushed(n);

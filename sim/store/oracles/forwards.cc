@@ -20,9 +20,9 @@ class ForwardWatch final : public RunPart {
 
  private:
   void note(const kv::Origin& origin) {
-    constexpr size_t kMostBatches = 256;
+    constexpr size_t kMaxBatches = 256;
     if (recent_.empty() || recent_.back() != origin) recent_.push_back(origin);
-    if (recent_.size() > kMostBatches) recent_.pop_front();
+    if (recent_.size() > kMaxBatches) recent_.pop_front();
   }
 
   void check(NodeId node, GroupId group) const {

@@ -22,13 +22,13 @@ TEST_CASE("blocks of any size are aligned, and keep their bytes while others com
     std::span<char>& block = held[place];
     REQUIRE(std::ranges::count(block, mark) == std::ssize(block));
     if (block.data() != nullptr) blocks.release(block.data());
-    const size_t bytes = mix(~step) % (SmallBlocks::kMostBytes + 1) >> step % 8;
+    const size_t bytes = mix(~step) % (SmallBlocks::kMaxBytes + 1) >> step % 8;
     block = {static_cast<char*>(blocks.allocate(bytes)), bytes};
     REQUIRE(blocks.owns(block.data()));
     REQUIRE(reinterpret_cast<uintptr_t>(block.data()) % alignof(std::max_align_t) == 0);
     std::ranges::fill(block, mark);
   }
-  CHECK(blocks.allocate(SmallBlocks::kMostBytes + 1) == nullptr);
+  CHECK(blocks.allocate(SmallBlocks::kMaxBytes + 1) == nullptr);
   CHECK(!blocks.owns(held.data()));
   CHECK(!blocks.owns(nullptr));
 }
@@ -49,7 +49,7 @@ TEST_CASE("freed memory is given back, although blocks of another size were allo
 TEST_CASE("a large heap gives its memory back in small steps") {
   SmallBlocks blocks(320 * limits::kMiB, /*protects=*/false);
   std::vector<void*> all;
-  while (void* block = blocks.allocate(SmallBlocks::kMostBytes)) all.push_back(block);
+  while (void* block = blocks.allocate(SmallBlocks::kMaxBytes)) all.push_back(block);
   size_t before = blocks.held_bytes();
   for (void* block : all) blocks.release(block);
   do {

@@ -52,8 +52,8 @@ TEST_CASE("a packet with a changed bit, or too many bytes, is not taken", "[gdb]
     INFO(seed);
     for (const Packet& packet : packets_in(bytes)) REQUIRE(packet.kind != Packet::Kind::kData);
   }
-  CHECK(packets_in(frame(std::string(kMostPacketBytes, 'a'))).at(0).kind == Packet::Kind::kData);
-  CHECK(packets_in(frame(std::string(kMostPacketBytes + 1, 'a'))).at(0).kind == Packet::Kind::kDamaged);
+  CHECK(packets_in(frame(std::string(kMaxPacketBytes, 'a'))).at(0).kind == Packet::Kind::kData);
+  CHECK(packets_in(frame(std::string(kMaxPacketBytes + 1, 'a'))).at(0).kind == Packet::Kind::kDamaged);
 }
 
 TEST_CASE("the fields of a request come back as they were written", "[gdb]") {

@@ -240,16 +240,16 @@ TEST_CASE("SORT in a lane loads the keys of its pattern together, and the cache 
   Host host(tuning);
   host.run({{lua("for i = 1, 3000 do redis.call('rpush', 'l', i) redis.call('set', 'w' .. i, -i) end")}});
   host.driver.replace(load(checkpoint_of(host.driver.machine()), tuning).value());
-  ptrdiff_t most_searched = 0;
+  ptrdiff_t max_searched = 0;
   host.on_pause = [&] {
     Evictor::Eviction eviction;
     while (host.driver.machine().table().evictor.evict(eviction)) continue;
-    most_searched = std::max(most_searched, -eviction.work);
+    max_searched = std::max(max_searched, -eviction.work);
   };
   host.waits = 0;
   CHECK(host.run({{{"SORT", "l", "BY", "w*", "LIMIT", "0", "1"}}}).at(0) == "*1\r\n" + bulk("3000"));
   CHECK(host.waits < 10);
-  CHECK(most_searched < 2000);
+  CHECK(max_searched < 2000);
 }
 
 TEST_CASE("a collection that a slow transaction has made is whole after a script has deleted it in vain",
@@ -298,7 +298,7 @@ TEST_CASE("an old log's pipeline on long values stays within the cache", "[kv][b
     pipeline.push_back({{"SETBIT", fmt::format("k{}", i % keys), std::to_string(800'000 - i), "1"}});
   }
   CHECK(host.run(pipeline, 3) == Words(200, integer(0)));
-  CHECK(host.most_bytes < 2 << 20);
+  CHECK(host.max_bytes < 2 << 20);
   CHECK(host.driver.read({"BITCOUNT", "k0"}) == integer(200 / keys));
   CHECK(load(checkpoint_of(host.driver.machine())).has_value());
 }
@@ -308,14 +308,14 @@ TEST_CASE("a script that follows a chain of cold keys reads each once, and does 
   for (int i = 0; i < 1000; ++i)
     host.run({{{"SET", fmt::format("k{}", i), fmt::format("{:<5000}", fmt::format("k{}", i + 1))}}});
   host.driver.flush();
-  size_t most_bytes = 0;
-  host.on_pause = [&] { most_bytes = std::max(most_bytes, host.driver.engine().heap().bytes()); };
+  size_t max_bytes = 0;
+  host.on_pause = [&] { max_bytes = std::max(max_bytes, host.driver.engine().heap().bytes()); };
   const uint64_t lookups = host.driver.engine().counts.lookups;
   const Words chain = lua("local k = 'k0' for i = 1, 1000 do k = redis.call('getdel', k):match('%w+') end return k");
   CHECK(host.run({{chain}}).at(0) == bulk("k1000"));
   CHECK(host.driver.engine().counts.lookups - lookups < 3000);
-  CHECK(most_bytes > 0);
-  CHECK(most_bytes < 1 << 20);
+  CHECK(max_bytes > 0);
+  CHECK(max_bytes < 1 << 20);
 }
 
 TEST_CASE("work that version 3 did not count ends an endless script, but not in an old log", "[kv][budget]") {

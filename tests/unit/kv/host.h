@@ -45,7 +45,7 @@ struct Host : Lane {
       const bool is_slow = machine.waits_for(Wait::kLane);
       machine.apply(machine.applied().next(), payload, sink, is_slow ? this : nullptr).value();
       slow_units += is_slow ? 1 : 0;
-      most_bytes = std::max(most_bytes, engine.bytes());
+      max_bytes = std::max(max_bytes, engine.bytes());
       if (machine.waits_for(Wait::kSpill)) {
         spill(machine.table(), engine.store, storage::testing::kWritingGroup, engine.pace).value();
         ++spills;
@@ -67,7 +67,7 @@ struct Host : Lane {
   size_t waits = 0;
   size_t spills = 0;
   size_t slow_units = 0;
-  size_t most_bytes = 0;  // of the cache, between two units
+  size_t max_bytes = 0;  // of the cache, between two units
 };
 
 }  // namespace mneme::kv::testing

@@ -150,7 +150,7 @@ TEST_CASE("a command that meets a limit of a list or set changes nothing", "[kv]
 TEST_CASE("the arguments of ranges and pops bound their replies, so that pipelines of them form batches",
           "[kv][lists][sets]") {
   const auto most = [](const Words& words) {
-    return store_commands().find(words[0])->traits.most_values(views(words));
+    return store_commands().find(words[0])->traits.max_values(views(words));
   };
   CHECK(most({"RPOP", "l"}) == 1);
   CHECK(most({"LRANGE", "l", "-3", "-1"}) == 3);

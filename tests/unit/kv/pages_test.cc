@@ -252,11 +252,11 @@ TEST_CASE("a unit pays for the pages that it touches, and a visit in passing hol
   CHECK(host.call({"SORT", "l", "ALPHA", "STORE", "sorted"}).starts_with(kOverrun));
   CHECK(host.call({"COPY", "l", "copy"}).starts_with(kOverrun));
   CHECK(host.call({"RPUSH", "l", "last"}) == integer(40'001));
-  size_t most_bytes = 0;
-  host.on_pause = [&] { most_bytes = std::max(most_bytes, host.driver.engine().bytes()); };
+  size_t max_bytes = 0;
+  host.on_pause = [&] { max_bytes = std::max(max_bytes, host.driver.engine().bytes()); };
   CHECK(host.call({"LREM", "l", "1", "last"}) == integer(1));
-  CHECK(most_bytes > 0);
-  CHECK(most_bytes < limits::kMiB);
+  CHECK(max_bytes > 0);
+  CHECK(max_bytes < limits::kMiB);
 }
 
 TEST_CASE("the budget bounds the loading of a script that passes the same pages again and again", "[kv][pages]") {

@@ -174,13 +174,13 @@ TEST_CASE("only Rules knows what a cluster version changes", "[tidy]") {
 }
 
 TEST_CASE("no folder is a heap of files", "[tidy]") {
-  constexpr int kMostFiles = 23;
+  constexpr int kMaxFiles = 23;
   std::map<fs::path, int> files;  // by folder
   for (const char* top : {"core", "net", "disk", "sim", "cmd"})
     for (const fs::path& path : sources(top)) files[path.parent_path()] += path.extension() == ".cc";
   for (const auto& [folder, count] : files) {
     INFO(folder << " needs sub-folders");
-    CHECK(count <= kMostFiles);
+    CHECK(count <= kMaxFiles);
   }
 }
 

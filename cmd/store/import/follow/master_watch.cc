@@ -11,7 +11,7 @@ namespace {
 constexpr Duration kSampleInterval = 50ms;
 constexpr Duration kProbeInterval = 200ms;
 constexpr Duration kProbeTimeout = 2s;
-constexpr size_t kMostPeers = 16;
+constexpr size_t kMaxPeers = 16;
 
 // `usual`: if the server does not tell.
 Result<int64_t> setting_of(Connection& server, std::string_view name, int64_t usual) {
@@ -98,8 +98,8 @@ Result<std::string> MasterWatch::find_obstacle(Connection& server) const {
   if (state_.is_shutting_down && state_.offset <= applied_.offset) return "the source is shutting down";
   if (!state_.needs_replicas || state_.master) return "";
   const int64_t needed = TRY(setting_of(server, "min-replicas-to-write", 1));
-  const int64_t most_lag_s = TRY(setting_of(server, "min-replicas-max-lag", 10));
-  const auto good = std::ranges::count_if(state_.replicas, [&](const auto& one) { return one.silent_s <= most_lag_s; });
+  const int64_t max_lag_s = TRY(setting_of(server, "min-replicas-max-lag", 10));
+  const auto good = std::ranges::count_if(state_.replicas, [&](const auto& one) { return one.silent_s <= max_lag_s; });
   return good + 1 == needed ? "the source lacks a replica for min-replicas-to-write, and would count the import" : "";
 }
 
@@ -126,7 +126,7 @@ uint64_t MasterWatch::count_late_changes() const {
 void MasterWatch::remember(const env::Address& peer) {
   if (std::ranges::count(peers_, peer) != 0) return;
   peers_.insert(peers_.begin(), peer);
-  if (peers_.size() > kMostPeers) peers_.pop_back();
+  if (peers_.size() > kMaxPeers) peers_.pop_back();
 }
 
 Result<ServerState> MasterWatch::probe(const env::Address& address) const {

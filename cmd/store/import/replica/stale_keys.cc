@@ -42,7 +42,7 @@ void StaleKeys::advance(int64_t offset) {
 bool StaleKeys::is_full() const {
   size_t bytes = 0;
   for (const auto& [key, fetched] : keys_) bytes += key.name.size() + sizeof(uint64_t);
-  return bytes > kMostBytes;
+  return bytes > kMaxBytes;
 }
 
 bool StaleKeys::has_fetched() const {

@@ -18,7 +18,7 @@ namespace mneme::cmd::importing {
 class StaleKeys {
  public:
   // The marker has all names, so the caller gives the keys up when they take more.
-  static constexpr size_t kMostBytes = 4 * limits::kMiB;
+  static constexpr size_t kMaxBytes = 4 * limits::kMiB;
 
   void add(const KeyName& key) { keys_[key] = std::nullopt; }
   void add_written(const Write& write);

@@ -40,8 +40,8 @@ std::unexpected<Error> not_supported(std::string_view what) {
   return fail(ErrorCode::kUnsupported, fmt::format("{} are not supported", what));
 }
 
-Result<void> check_names(Args names, std::string_view what, const Budget& budget, size_t most_bytes) {
-  for (const std::string_view name : names) TRY(check_size(name.size(), most_bytes, what));
+Result<void> check_names(Args names, std::string_view what, const Budget& budget, size_t max_bytes) {
+  for (const std::string_view name : names) TRY(check_size(name.size(), max_bytes, what));
   MemberTable seen(names.size());
   for (const std::string_view name : names) {
     budget.step(Budget::kItemBytes + name.size() / 8, Budget::kItemBytes);
@@ -186,8 +186,8 @@ Result<void> Input::spend_on_bytes(size_t bytes) {
 
 Result<void> Input::read_whole_string() { return add_word(TRY(string()), budget_.string_bytes); }
 
-Result<void> Input::add_word(std::string_view word, size_t most_bytes) {
-  TRY(check_size(word.size(), most_bytes, "string"));
+Result<void> Input::add_word(std::string_view word, size_t max_bytes) {
+  TRY(check_size(word.size(), max_bytes, "string"));
   TRY(spend(word.size()));
   contents.words.push_back(word);
   return {};

@@ -18,9 +18,9 @@ void put_string(std::string& out, std::string_view text);
 [[nodiscard]] std::unexpected<Error> malformed(std::string_view why);
 // `what` is a plural: "hash fields with a time to live".
 [[nodiscard]] std::unexpected<Error> not_supported(std::string_view what);
-// Names must differ from each other, and have at most `most_bytes`. `what`: such as "member".
+// Names must differ from each other, and have at most `max_bytes`. `what`: such as "member".
 Result<void> check_names(Args names, std::string_view what, const Budget& budget = {},
-                         size_t most_bytes = limits::kMaxKeyBytes);
+                         size_t max_bytes = limits::kMaxKeyBytes);
 Result<void> check_size(size_t bytes, size_t limit, std::string_view what);
 
 // Takes bytes from the front, and fails at the end.
@@ -55,7 +55,7 @@ class Input : public ByteCursor {
   Result<void> spend(size_t bytes);
   Result<void> spend_on_bytes(size_t bytes);  // that are no item of their own
   Result<void> add_word(std::string_view word) { return add_word(word, budget_.element_bytes); }
-  Result<void> add_word(std::string_view word, size_t most_bytes);
+  Result<void> add_word(std::string_view word, size_t max_bytes);
   size_t max_entry_bytes() const { return budget_.entry_bytes; }  // of a stream
 
   // Between two elements: passes the words on, if there is a `take` and they are enough or `are_last`.

@@ -33,14 +33,14 @@ void collect_group(Contents& contents, const streams::Stream& stream, const stre
 
 Result<void> collect_stream(Contents& contents, const streams::Stream& stream, const Store& store) {
   // An empty word takes one byte in a stream, but 16 in Contents.
-  const size_t most_words = store.tuning->reply_bytes / 8;
+  const size_t max_words = store.tuning->reply_bytes / 8;
   contents.stream.extent = stream.extent();
   const Ranks ranks = stream.entry_ranks();
   for (size_t rank = ranks.begin; rank < ranks.end; ++rank) {
     const streams::StreamEntry entry = stream.entry_at(rank);
     streams::Decoder decoder(entry.content);
     const uint64_t words = decoder.number();
-    if (contents.words.size() + words > most_words) return rejected(kReplyTooLong);
+    if (contents.words.size() + words > max_words) return rejected(kReplyTooLong);
     contents.stream.entries.push_back({entry.id, contents.words.size(), words});
     for (uint64_t i = 0; i < words; ++i) contents.words.push_back(decoder.bytes(decoder.number()));
   }

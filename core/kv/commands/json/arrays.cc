@@ -124,7 +124,7 @@ Result<void> find_element(Args args, Reading& reading, std::string& out) {
   return inspect(args.first(3), reading, {Form::kArray, put, kNoPath, wrong_form("array").error().message}, out);
 }
 
-constexpr CommandTraits kRepliesForArrays{.most_values = all_values, .find_version = version_for_path<>};
+constexpr CommandTraits kRepliesForArrays{.max_values = all_values, .find_version = version_for_path<>};
 // clang-format off
 constexpr CommandSpec kArrayRows[] = {
   {"json.arrappend", -4, kGrowsDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Appends values to arrays in a document", replying<append_elements>, kRepliesForArrays},

@@ -167,7 +167,7 @@ void put_name(const Document& document, Text name, std::string& out) {
 }
 
 Result<void> put_as_resp(const Document& document, Text value, const Rules& rules, std::string& out, size_t depth) {
-  constexpr size_t kMostDepth = kMaxReplyDepth - 4;  // a transaction and a list of matches surround it
+  constexpr size_t kMaxDepth = kMaxReplyDepth - 4;  // a transaction and a list of matches surround it
   const Form form = form_of(value);
   document.meter().reserve(kBytesOfMember + (form == Form::kString ? bytes_of_replying(value.size()) : 0));
   document.charges().spend(kWorkOfVisit + (form < Form::kArray ? value.size() : 0));
@@ -176,7 +176,7 @@ Result<void> put_as_resp(const Document& document, Text value, const Rules& rule
   if (form == Form::kString) put_bulk(out, Unquoted(value, document.charges()).view());
   if (form == Form::kNumber) put_json_number(out, Number::of(value), rules);
   if (form < Form::kArray) return {};
-  if (depth == kMostDepth) return rejected(fmt::format("ERR JSON.RESP shows at most {} levels; use JSON.GET", depth));
+  if (depth == kMaxDepth) return rejected(fmt::format("ERR JSON.RESP shows at most {} levels; use JSON.GET", depth));
   const size_t begin = out.size();
   size_t count = 1;
   put_simple(out, form == Form::kObject ? "{" : "[");
@@ -244,7 +244,7 @@ Result<void> get_names(Args args, Reading& reading, std::string& out) {
 
 constexpr uint64_t kShows = kReadsDocument | kLongReply;
 template <uint32_t (*kFindVersion)(Args) = version_for_path<>>
-constexpr CommandTraits kShowsMatches{.most_values = all_values, .find_version = kFindVersion};
+constexpr CommandTraits kShowsMatches{.max_values = all_values, .find_version = kFindVersion};
 uint32_t version_of_get(Args args) { return version_for_paths(args.subspan(2)); }
 uint32_t version_of_mget(Args args) { return version_for_paths(args.last(1)); }
 // clang-format off

@@ -284,7 +284,7 @@ Result<void> append_to_strings(Args args, Store& store, std::string& out) {
 }
 
 // A path may select any number of values, and each has a reply.
-constexpr CommandTraits kRepliesForMatches{.most_values = all_values, .find_version = version_for_path<>};
+constexpr CommandTraits kRepliesForMatches{.max_values = all_values, .find_version = version_for_path<>};
 constexpr CommandTraits kHasPath{.find_version = version_for_path<>};
 uint32_t version_of_mset(Args args) { return version_for_paths(args.subspan(2), 3); }
 uint32_t version_of_strappend(Args args) { return version_for_path(args.first(args.size() - 1)); }
@@ -298,7 +298,7 @@ constexpr CommandSpec kWriteRows[] = {
   {"json.numincrby", 4, kShrinksDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Adds to numbers in a document", replying<compute<false>>, kRepliesForMatches},
   {"json.nummultby", 4, kShrinksDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Multiplies numbers in a document", replying<compute<true>>, kRepliesForMatches},
   {"json.set", -4, kGrowsDocument, 1, 1, 1, "json", "1.0.0", "Sets a document, or values in it", replying<set_value>, kHasPath},
-  {"json.strappend", -3, kGrowsDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Appends to strings in a document", replying<append_to_strings>, {.most_values = all_values, .find_version = version_of_strappend}},
+  {"json.strappend", -3, kGrowsDocument | kLongReply, 1, 1, 1, "json", "1.0.0", "Appends to strings in a document", replying<append_to_strings>, {.max_values = all_values, .find_version = version_of_strappend}},
   {"json.toggle", 3, kShrinksDocument | kLongReply, 1, 1, 1, "json", "2.0.0", "Negates booleans in a document", replying<toggle>, kRepliesForMatches},
 };
 // clang-format on

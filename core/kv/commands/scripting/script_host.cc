@@ -136,7 +136,7 @@ uint64_t ScriptHost::allowed_work() const {
   const Table& table = unit_.table;
   constexpr uint64_t kWorkForBudgetByte = 12;  // as in core/replica/unit_budget.h
   const uint64_t for_data =
-      std::min(kWorkForByte * most_data_bytes_, kWorkForBudgetByte * budget_of_script(table.meter));
+      std::min(kWorkForByte * max_data_bytes_, kWorkForBudgetByte * budget_of_script(table.meter));
   return table.tuning->script_total_work + for_data;
 }
 
@@ -165,7 +165,7 @@ bool ScriptHost::call(Args args, std::string& reply) {
         fmt::format("{} in a script: the limit is {} bytes, and grows with --max-memory up to {}", kReplyTooLong,
                     unit_.table.max_reply_bytes(), limits::kMaxScriptReplyBytes);
   }
-  most_data_bytes_ = std::max({most_data_bytes_, unit_.table.meter.written(), reply.size() - begin});
+  max_data_bytes_ = std::max({max_data_bytes_, unit_.table.meter.written(), reply.size() - begin});
   if (is_over_budget()) return false;
   calls_after_miss_ = unit_.must_wait() ? calls_after_miss_ - 1 : calls_after_miss_ + 1;
   return calls_after_miss_ > 0 && (unit_.copies == nullptr || !unit_.copies->has_missed_enough());

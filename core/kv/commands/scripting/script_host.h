@@ -91,7 +91,7 @@ class ScriptHost : public script::Host {
   bool may_add_;
   bool lacks_room_ = false;
   std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
-  uint64_t most_data_bytes_ = 0;                 // that the unit has written, or one command has returned
+  uint64_t max_data_bytes_ = 0;                 // that the unit has written, or one command has returned
   size_t calls_after_miss_ = 16;                 // that the script may still make
 };
 

@@ -220,8 +220,8 @@ constexpr CommandSpec kEntryRows[] = {
   {"xadd", -5, kGrowFast | kVersion2, 1, 1, 1, "stream", "5.0.0", "Appends an entry to a stream", replying<add_entry>, {.needs = acl::kOnlyWrites}},
   {"xdel", -3, kWriteFast | kVersion2, 1, 1, 1, "stream", "5.0.0", "Deletes entries of a stream", replying<delete_entries>, {.needs = acl::kOnlyWrites}},
   {"xlen", 2, kReadFast | kVersion2, 1, 1, 1, "stream", "5.0.0", "Counts the entries of a stream", replying<count_entries>, {.needs = acl::kShowsNoValue}},
-  {"xrange", -4, kRead | kLongReply | kVersion2, 1, 1, 1, "stream", "5.0.0", "Returns the entries between two ids", replying<list_entries<Direction::kForward>>, {.most_values = counted_values<SIZE_MAX>}},
-  {"xrevrange", -4, kRead | kLongReply | kVersion2, 1, 1, 1, "stream", "5.0.0", "Returns the entries between two ids, the newest first", replying<list_entries<Direction::kBackward>>, {.most_values = counted_values<SIZE_MAX>}},
+  {"xrange", -4, kRead | kLongReply | kVersion2, 1, 1, 1, "stream", "5.0.0", "Returns the entries between two ids", replying<list_entries<Direction::kForward>>, {.max_values = counted_values<SIZE_MAX>}},
+  {"xrevrange", -4, kRead | kLongReply | kVersion2, 1, 1, 1, "stream", "5.0.0", "Returns the entries between two ids, the newest first", replying<list_entries<Direction::kBackward>>, {.max_values = counted_values<SIZE_MAX>}},
   {"xsetid", -3, kGrowFast | kVersion2, 1, 1, 1, "stream", "5.0.0", "Sets the last id of a stream", replying<set_last_id>, {.needs = acl::kOnlyWrites}},
   {"xtrim", -4, kWrite | kVersion2, 1, 1, 1, "stream", "5.0.0", "Deletes the oldest entries of a stream", replying<trim_entries>, {.needs = acl::kOnlyWrites}},
 };

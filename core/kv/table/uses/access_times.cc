@@ -28,22 +28,22 @@ uint16_t count_for_frequency(uint8_t frequency) {
   return static_cast<uint16_t>(std::min<uint32_t>(uses_until(frequency), UINT16_MAX));
 }
 
-void AccessTimes::set_bound(size_t keys, size_t most_bytes) {
+void AccessTimes::set_bound(size_t keys, size_t max_bytes) {
   // Keys that go without a deletion, as by FLUSHALL, leave their cells behind. So the number of keys bounds the table,
   // too, with room for those that come before the next call.
   constexpr size_t kSpareKeys = 262'144;
-  if (most_buckets_ == 0) complete_since_ = tick_;
+  if (max_buckets_ == 0) complete_since_ = tick_;
   const size_t wanted = std::bit_ceil((keys + kSpareKeys) / kParts / (kCells / 2));
-  most_buckets_ = std::min(wanted, std::bit_floor(std::max<size_t>(most_bytes / sizeof(Bucket) / kParts, 1)));
+  max_buckets_ = std::min(wanted, std::bit_floor(std::max<size_t>(max_bytes / sizeof(Bucket) / kParts, 1)));
   // The number of keys may swing around a power of two. Shrinking visits each cell, so a large table takes several
   // calls.
-  constexpr size_t kMostVisitedBuckets = 65'536;
-  const size_t tolerated = most_buckets_ == wanted ? 2 * wanted : most_buckets_;
+  constexpr size_t kMaxVisitedBuckets = 65'536;
+  const size_t tolerated = max_buckets_ == wanted ? 2 * wanted : max_buckets_;
   size_t visited = 0;
   for (Part& part : parts_) {
-    if (part.buckets.size() <= tolerated || visited >= kMostVisitedBuckets) continue;
+    if (part.buckets.size() <= tolerated || visited >= kMaxVisitedBuckets) continue;
     visited += part.buckets.size();
-    resize(part, most_buckets_);
+    resize(part, max_buckets_);
   }
 }
 
@@ -79,11 +79,11 @@ void AccessTimes::forget(uint64_t hash) {
 }
 
 void AccessTimes::add(uint64_t hash, KeyUse use) {
-  if (most_buckets_ == 0) return;
+  if (max_buckets_ == 0) return;
   Part& part = parts_[part_of(hash)];
   const size_t size = part.buckets.size();
   // 1, 2, 3, 4, 6, 8, 12: doubling would leave two thirds of the cells empty.
-  if (size < most_buckets_ && part.used_cells >= size * kCells * 2 / 3)
+  if (size < max_buckets_ && part.used_cells >= size * kCells * 2 / 3)
     resize(part, size + std::max<size_t>(std::bit_floor(size) / 2, 1));
   insert(part, tag_of(hash), tick_ - use.idle_ticks, use.count);
 }

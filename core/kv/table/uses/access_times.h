@@ -36,9 +36,9 @@ class AccessTimes {
   // The hash by which the table knows a key.
   static uint64_t hash_of(uint64_t key_hash, uint8_t database) { return key_hash + database * 0x9e3779b97f4a7c15; }
 
-  // The table grows with the keys that it notes, within `most_bytes`. `keys`: how many the node has. Keeps what it
+  // The table grows with the keys that it notes, within `max_bytes`. `keys`: how many the node has. Keeps what it
   // knows, unless it must shrink. Nothing is noted before the first call.
-  void set_bound(size_t keys, size_t most_bytes);
+  void set_bound(size_t keys, size_t max_bytes);
   // Time stands still between two calls.
   void set_time(Instant now) { tick_ = static_cast<uint32_t>(Duration(now.ns) / kTick); }
 
@@ -89,7 +89,7 @@ class AccessTimes {
 
   std::array<Part, kParts> parts_;
   size_t buckets_ = 0;       // of all parts
-  size_t most_buckets_ = 0;  // of one part; 0: set_bound() has not been called
+  size_t max_buckets_ = 0;  // of one part; 0: set_bound() has not been called
   uint32_t tick_ = 0;
   uint32_t complete_since_ = 0;  // the tick from which on each use is in a cell or in a displaced_tick
 };

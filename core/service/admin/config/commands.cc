@@ -48,7 +48,7 @@ LiveSettings current_settings(const Server& server) {
   return {.max_memory_bytes = server.clients.memory.limit(),
           .latency = server.monitoring.latency.settings,
           .idle_timeout_s = server.clients.idle.timeout_s(),
-          .tracked_keys = server.notify.tracker.most_keys(),
+          .tracked_keys = server.notify.tracker.max_keys(),
           .zone = server.zone,
           .ignored = server.ignored_settings,
           .databases = server.local.map.map().settings().databases};
@@ -58,7 +58,7 @@ void apply_settings(Server& server, LiveSettings next) {
   server.clients.memory.set_limit(next.max_memory_bytes);
   server.monitoring.latency.settings = next.latency;
   server.clients.idle.set_timeout(next.idle_timeout_s);
-  server.notify.tracker.set_most_keys(next.tracked_keys);
+  server.notify.tracker.set_max_keys(next.tracked_keys);
   server.zone = std::move(next.zone);
   server.ignored_settings = std::move(next.ignored);
 }

@@ -31,9 +31,9 @@ constexpr auto kAnyCount = integer_between<0, INT64_MAX>;
 constexpr auto kSmallCount = integer_between<0, INT32_MAX>;
 
 Result<std::string> timer_rate(std::string_view value) {
-  constexpr int64_t kMostPerSecond = 500;
+  constexpr int64_t kMaxPerSecond = 500;
   TRY(kSmallCount(value));
-  return std::to_string(std::clamp<int64_t>(parse_integer(value).value_or(0), 1, kMostPerSecond));
+  return std::to_string(std::clamp<int64_t>(parse_integer(value).value_or(0), 1, kMaxPerSecond));
 }
 
 Result<std::string> memory_value(std::string_view value) {
@@ -57,8 +57,8 @@ Result<std::string> payload_check(std::string_view value) { return word_among(va
 
 // Pairs of seconds and changes.
 Result<std::string> save_points(std::string_view value) {
-  constexpr size_t kMostBytes = 256;
-  bool is_valid = value.size() <= kMostBytes;
+  constexpr size_t kMaxBytes = 256;
+  bool is_valid = value.size() <= kMaxBytes;
   size_t words = 0;
   for (const auto word : std::views::split(value, ' ')) {
     const int64_t lowest = words++ % 2 == 0 ? 1 : 0;

@@ -425,7 +425,7 @@ std::span<const Row> rows() {
            {"proto-max-bulk-len",
             [](const Server& server) { return std::to_string(request_bounds(server.local).command.string_bytes); }}},
       {.setting = {"tracking-table-max-keys",
-                   [](const Server& server) { return std::to_string(server.notify.tracker.most_keys()); },
+                   [](const Server& server) { return std::to_string(server.notify.tracker.max_keys()); },
                    set_count<&LiveSettings::tracked_keys>}},
   };
   return kRows;

@@ -21,12 +21,12 @@ DigestMismatch find_odd_replicas(const GroupDigests& replicas) {
   for (const auto& [node, digests] : replicas)
     for (const auto& [index, digest] : digests) by_index[index][node] = digest;
   DigestMismatch best;
-  size_t most_nodes = 0;
+  size_t max_nodes = 0;
   for (const auto& [index, digests] : by_index) {
     std::map<uint64_t, size_t> counts;
     for (const auto& [node, digest] : digests) ++counts[digest];
-    if (counts.size() == 1 || digests.size() < most_nodes) continue;
-    most_nodes = digests.size();
+    if (counts.size() == 1 || digests.size() < max_nodes) continue;
+    max_nodes = digests.size();
     best = {.index = index};
     for (const auto& [node, digest] : digests)
       if (2 * counts[digest] <= digests.size()) best.odd.push_back(node);

@@ -182,7 +182,7 @@ void put_storage(const Server& server, Fields field) {
   field("log_memory_bytes", server.clients.memory.log_bytes());
   field("sorted_files", files.files);
   field("sorted_bytes", files.bytes);
-  field("sorted_runs_max", readings.most_runs);
+  field("sorted_runs_max", readings.max_runs);
   field("sorted_reads", files.reads);
   field("sorted_written_bytes", files.written_bytes);
   field("compaction_debt_bytes", readings.compaction_debt_bytes);

@@ -246,7 +246,7 @@ void expose_storage(const Server& server, const Readings& readings, Exposition& 
       .add(readings.compaction_debt_bytes);
   out.gauge("mneme_sorted_runs_max",
             "Sorted runs of the replica that has most. A read from disk may have to search each run.")
-      .add(readings.most_runs);
+      .add(readings.max_runs);
   out.gauge("mneme_sorted_files", "Sorted files (SSTs), which hold this node's keys on disk.")
       .add(storage.files.counts().files);
   out.counter("mneme_sorted_reads_total", "Reads from the sorted files (SSTs) on this node's disk.")

@@ -32,7 +32,7 @@ Readings take_readings(const Clients& clients) {
     all.keys += machine.table().totals().keys;
     all.evicted_keys += machine.expired().evicted_keys;
     all.cached_keys += machine.table().contents.keys.resident_keys();
-    all.most_runs = std::max(all.most_runs, machine.table().files()->runs.size());
+    all.max_runs = std::max(all.max_runs, machine.table().files()->runs.size());
     all.compaction_debt_bytes += replica->checkpointer().compaction_debt_bytes();
     all.session_bytes += machine.sessions().bytes_used();
     all.script_bytes = std::max(all.script_bytes, machine.scripts().bytes());  // the shards share their sources

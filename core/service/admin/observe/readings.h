@@ -27,7 +27,7 @@ struct Readings {
   uint64_t cached_keys = 0;
   uint64_t evicted_keys = 0;
   uint64_t led_keys = 0;  // of the shards that this node leads
-  size_t most_runs = 0;
+  size_t max_runs = 0;
   uint64_t compaction_debt_bytes = 0;
   size_t session_bytes = 0;
   size_t script_bytes = 0;

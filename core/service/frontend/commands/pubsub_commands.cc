@@ -53,7 +53,7 @@ void subscribe(Server& server, Client& client, kv::Args args, std::string& out) 
   if (!server.notify.channels.subscriptions.has_room_for(names))
     return protocol::put_error(out, fmt::format("OOM the subscriptions of this node would exceed {} bytes",
                                                 std::min<size_t>(server.local.env.tuning.subscription_bytes,
-                                                                 server.clients.memory.replies.most_unsent_bytes())));
+                                                                 server.clients.memory.replies.max_unsent_bytes())));
   reserve_confirmations(names, out);
   for (const std::string_view name : names) {
     client.subscriber->add(topic, name);

@@ -39,8 +39,8 @@ uint32_t subscribers_of(const Subscriptions& subscriptions, Topic topic, std::st
   return found == subscriptions.of(topic).end() ? 0 : static_cast<uint32_t>(found->second.size());
 }
 
-// Empty: the list would have more than `most_bytes`.
-std::string whole_audience(const Subscriptions& subscriptions, size_t most_bytes) {
+// Empty: the list would have more than `max_bytes`.
+std::string whole_audience(const Subscriptions& subscriptions, size_t max_bytes) {
   kv::Audience audience{.is_whole = true};
   size_t bytes = (subscriptions.of(Topic::kChannel).size() + subscriptions.of(Topic::kShardChannel).size() +
                   subscriptions.of(Topic::kPattern).size()) *
@@ -48,7 +48,7 @@ std::string whole_audience(const Subscriptions& subscriptions, size_t most_bytes
   for (const Topic topic : kTopics) {
     for (const auto& [name, clients] : subscriptions.of(topic)) {
       if (topic == Topic::kPattern) bytes += name.size();
-      if (bytes > most_bytes) return {};
+      if (bytes > max_bytes) return {};
       (topic == Topic::kPattern ? audience.patterns[name]
                                 : audience.channels[kv::channel_hash(name, topic == Topic::kShardChannel)]) +=
           static_cast<uint32_t>(clients.size());
@@ -100,12 +100,12 @@ std::string Survey::ask(std::string_view question, size_t whole_bytes) {
 }
 
 std::string Survey::before(Requests requests) {
-  const size_t most_bytes = subscriptions_.tuning().audience_bytes;
+  const size_t max_bytes = subscriptions_.tuning().audience_bytes;
   std::optional<size_t> whole_bytes;  // nothing: no script may publish
   std::set<std::string_view> channels;
   const auto name = [&](const auto& words) {
     for (const std::string_view word : words)
-      if (word.size() <= kMaxNamedChannelBytes && 2 * kv::Audience::kChannelBytes * channels.size() < most_bytes)
+      if (word.size() <= kMaxNamedChannelBytes && 2 * kv::Audience::kChannelBytes * channels.size() < max_bytes)
         channels.insert(word);
   };
   for (const Request* request : requests) {
@@ -113,7 +113,7 @@ std::string Survey::before(Requests requests) {
     const Habit habit = habit_of(*request);
     if (habit == Habit::kSilent && std::ranges::none_of(words_of_script(*request), is_publish)) continue;
     whole_bytes =
-        std::max(whole_bytes.value_or(0), habit == Habit::kNamed ? most_bytes / kFewSubscriptionsShare : most_bytes);
+        std::max(whole_bytes.value_or(0), habit == Habit::kNamed ? max_bytes / kFewSubscriptionsShare : max_bytes);
     if (habit == Habit::kComputed) name(computed_);
     name(words_of_script(*request));
   }

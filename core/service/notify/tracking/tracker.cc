@@ -252,8 +252,8 @@ void Tracker::track(uint64_t client, std::string_view key) {
   evict(key);  // the neighbours of the newest key are as good a choice as any
 }
 
-void Tracker::set_most_keys(uint64_t count) {
-  most_keys_ = count;
+void Tracker::set_max_keys(uint64_t count) {
+  max_keys_ = count;
   evict({});
   tell_clients();
 }
@@ -266,7 +266,7 @@ size_t Tracker::items() const {
 
 void Tracker::evict(std::string_view after) {
   const auto is_full = [this] {
-    return bytes() > env_.tuning.tracked_bytes || (most_keys_ != 0 && keys_.size() > most_keys_);
+    return bytes() > env_.tuning.tracked_bytes || (max_keys_ != 0 && keys_.size() > max_keys_);
   };
   if (!is_full()) return;
   for (auto next = keys_.upper_bound(after); is_full() && !keys_.empty();) {

@@ -79,8 +79,8 @@ class Tracker {
   void after_requests(Client& client, std::span<replica::Request* const> requests);
 
   // A bound beside that on bytes; 0: none.
-  uint64_t most_keys() const { return most_keys_; }
-  void set_most_keys(uint64_t count);
+  uint64_t max_keys() const { return max_keys_; }
+  void set_max_keys(uint64_t count);
 
   size_t items() const;  // pairs of a key and a client
   size_t clients() const { return by_client_.size(); }
@@ -119,7 +119,7 @@ class Tracker {
   std::map<uint64_t, Tracking> by_client_;
   ClientsByText keys_;  // may name clients that have left
   ClientsByText prefixes_;
-  uint64_t most_keys_ = 0;
+  uint64_t max_keys_ = 0;
   size_t key_bytes_ = 0;
   size_t prefix_bytes_ = 0;
   std::set<uint64_t> untold_;  // the clients with news

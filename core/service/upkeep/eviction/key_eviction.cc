@@ -62,7 +62,7 @@ Duration KeyEviction::run_round() {
 void KeyEviction::sample(Round& round) {
   using enum shard::EvictionPolicy;
   const shard::Eviction& settings = round.settings;
-  const size_t most_victims = local_.env.tuning.evicted_keys;
+  const size_t max_victims = local_.env.tuning.evicted_keys;
   DataSizes::OfShard all;
   for (const GroupId group : round.excess.shards) {
     const DataSizes::OfShard& size = round.sizes.shards.at(group);
@@ -72,9 +72,9 @@ void KeyEviction::sample(Round& round) {
   round.sees_all = allowed == 0;
   if (allowed == 0) return;
   const uint64_t bytes_per_key = std::max<uint64_t>(bytes_per_key_ != 0 ? bytes_per_key_ : all.bytes / all.keys, 1);
-  round.victims = std::min<uint64_t>(wanted_bytes(round.excess, round.sizes) / bytes_per_key + 1, most_victims);
-  const uint64_t wanted = kCandidatesPerVictim * std::max<uint64_t>(round.victims, most_victims / 16 + 1);
-  const uint64_t visited = kSamplesPerVisit * kCandidatesPerVictim * most_victims;
+  round.victims = std::min<uint64_t>(wanted_bytes(round.excess, round.sizes) / bytes_per_key + 1, max_victims);
+  const uint64_t wanted = kCandidatesPerVictim * std::max<uint64_t>(round.victims, max_victims / 16 + 1);
+  const uint64_t visited = kSamplesPerVisit * kCandidatesPerVictim * max_victims;
   const uint64_t width =
       std::max<uint64_t>(std::min(wanted * kv::kScanPositions / allowed, visited * kv::kScanPositions / all.keys), 1);
   const bool are_rare = allowed <= wanted && width < kv::kScanPositions;

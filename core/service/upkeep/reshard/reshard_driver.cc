@@ -15,7 +15,7 @@ namespace {
 using Step = CopyStatus::Step;
 
 // Passes get shorter while the copy catches up. After so many, that has ended.
-constexpr uint64_t kMostPasses = 20;
+constexpr uint64_t kMaxPasses = 20;
 constexpr int kTimeoutsWithoutProgress = 24;
 constexpr Duration kPollInPause = 2ms;
 
@@ -110,9 +110,9 @@ Result<bool> ReshardDriver::can_pause(const Statuses& statuses) const {
   }
   for (const NodeId node : copiers_) {
     const CopyStatus& status = statuses.at(node);
-    if (status.last_pass_ms <= plan_.max_pause_ms / (status.passes < kMostPasses / 2 ? 16 : 3)) continue;
+    if (status.last_pass_ms <= plan_.max_pause_ms / (status.passes < kMaxPasses / 2 ? 16 : 3)) continue;
     all_are_quick = false;
-    if (status.passes >= kMostPasses)
+    if (status.passes >= kMaxPasses)
       return fail(ErrorCode::kTimeout,
                   fmt::format("the pause would exceed {} ms: copying the keys that keep changing takes {} ms each "
                               "time, and the largest are {}; raise --max-pause, or wait until they are smaller",

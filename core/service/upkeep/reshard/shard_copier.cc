@@ -26,7 +26,7 @@ ShardCopier::ShardCopier(const LocalNode& local, ShardCalls& calls, CopyStatus& 
     : local_(local),
       status_(status),
       attempt_(local.map.map().layout().attempts),
-      most_changed_bytes_(local.storage.account.budget != 0
+      max_changed_bytes_(local.storage.account.budget != 0
                               ? std::max(local.storage.account.budget / 16, 64 * local.env.tuning.copied_bytes)
                               : 256 * limits::kMiB),
       writer_(local, calls, local.map.map()) {
@@ -87,7 +87,7 @@ Result<kv::GroupState*> ShardCopier::state_of(const Source& source) {
     if (replica == nullptr || (source.changed && replica->machine().store().changed_keys.lock() != source.changed))
       return fail(ErrorCode::kUnavailable, fmt::format("its replica of shard {} was replaced", source.group.value));
     if (source.changed && source.changed->has_changed_all) return interrupted_by_all_shards();
-    if (source.changed && (source.changed->has_overflowed() || bytes() > most_changed_bytes_))
+    if (source.changed && (source.changed->has_overflowed() || bytes() > max_changed_bytes_))
       return fail(ErrorCode::kTooLarge,
                   "keys change faster than they are copied; try again when the cluster has fewer "
                   "writes, or give its nodes more memory");
@@ -103,7 +103,7 @@ Result<void> ShardCopier::attach(Source& source) {
     replica::Replica& replica = *local_.replicas.find(source.group);
     if (!replica.raft().status().leader || state.shard().slots != local_.map.map().shard(source.group)->slots) continue;
     source.changed =
-        std::make_shared<kv::ChangedKeys>(most_changed_bytes_, local_.map.map().rules().copies_changed_fields);
+        std::make_shared<kv::ChangedKeys>(max_changed_bytes_, local_.map.map().rules().copies_changed_fields);
     state.table().changed_keys = source.changed;
     source.clock = {local_.env.clock.now(), replica.reads().now_ms(), state.store().wall_minus_log_ms()};
     source.last_ordered = state.store().commits.order.last();
@@ -137,7 +137,7 @@ Result<void> ShardCopier::copy_keys(Source& source) {
     TRY(std::move(copied));
     TRY(flush());
     if (next) local_.env.clock.sleep_for(local_.env.scheduler, local_.env.clock.now() - begun);
-    if (bytes() > most_changed_bytes_ / 4) TRY(copy_changes());
+    if (bytes() > max_changed_bytes_ / 4) TRY(copy_changes());
   }
   return {};
 }

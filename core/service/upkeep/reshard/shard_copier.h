@@ -56,7 +56,7 @@ class ShardCopier {
   const LocalNode& local_;
   CopyStatus& status_;
   const uint64_t attempt_;
-  const size_t most_changed_bytes_;
+  const size_t max_changed_bytes_;
   StagedWriter writer_;
   std::deque<Source> sources_;
   GroupId source_of_libraries_;

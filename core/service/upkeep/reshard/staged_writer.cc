@@ -16,7 +16,7 @@ using replica::Request;
 namespace {
 
 constexpr int kTimeoutsOfCopy = 6;
-constexpr size_t kMostWordsOfPart = 16 * limits::kKiB;
+constexpr size_t kMaxWordsOfPart = 16 * limits::kKiB;
 
 std::unexpected<Error> staged_failure(GroupId group, const Request& request) {
   return fail(ErrorCode::kUnavailable,
@@ -117,7 +117,7 @@ Result<size_t> StagedWriter::put(const SourceClock& clock, const CopiedKey& key)
   size_t part_bytes = 0;
   std::string buffer;
   const auto add_field = [&](kv::FieldView field) -> Result<void> {
-    if (kv::is_large(kind) && (part_bytes >= local_.env.tuning.copied_bytes || words.size() >= kMostWordsOfPart)) {
+    if (kv::is_large(kind) && (part_bytes >= local_.env.tuning.copied_bytes || words.size() >= kMaxWordsOfPart)) {
       add(group, key.database, std::exchange(words, head("m")));
       all_bytes += std::exchange(part_bytes, 0);
       TRY(flush());
@@ -159,7 +159,7 @@ Result<void> StagedWriter::edit(const SourceClock& clock, const kv::ChangedKeys:
     std::string buffer;
     for (const auto& [field, state] : edit.fields) {
       if (state.has_value() == removes) continue;
-      if (part_bytes >= local_.env.tuning.copied_bytes || words.size() >= kMostWordsOfPart) {
+      if (part_bytes >= local_.env.tuning.copied_bytes || words.size() >= kMaxWordsOfPart) {
         add(group, database, std::exchange(words, head));
         part_bytes = 0;
         TRY(flush());

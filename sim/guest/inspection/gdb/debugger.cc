@@ -62,8 +62,8 @@ void Debugger::note_thread(const Thread& thread) {
 
 // Reading all memory is slow, so this compares it only after 2, 4, 8, ... visits.
 bool Debugger::spins(const Thread& thread) {
-  constexpr size_t kMostPlaces = 10'000;
-  if (visits_.size() == kMostPlaces) visits_.clear();
+  constexpr size_t kMaxPlaces = 10'000;
+  if (visits_.size() == kMaxPlaces) visits_.clear();
   Visits& visits = visits_[thread.tracee.place()];
   const bool compares = visits.memory && std::has_single_bit(visits.count);
   ++visits.count;

@@ -123,7 +123,7 @@ std::optional<Packet> PacketReader::take(char byte) {
   const bool is_escaped = std::exchange(state_, State::kData) == State::kEscaped;
   if (!is_escaped && byte == kEscape)
     state_ = State::kEscaped;
-  else if (packet_.data.size() == kMostPacketBytes)
+  else if (packet_.data.size() == kMaxPacketBytes)
     packet_.kind = Packet::Kind::kDamaged;
   else
     packet_.data += is_escaped ? static_cast<char>(byte ^ kEscapedBits) : byte;

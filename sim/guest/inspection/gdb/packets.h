@@ -12,7 +12,7 @@
 
 namespace mneme::sim::guest::gdb {
 
-inline constexpr size_t kMostPacketBytes = 64 << 10;
+inline constexpr size_t kMaxPacketBytes = 64 << 10;
 
 struct Packet {
   enum class Kind : uint8_t { kData, kInterrupt, kDamaged };  // kDamaged: it has a wrong sum, or is too long

@@ -153,7 +153,7 @@ std::string Stub::answer(const Request& request) {
       return fmt::format(
           "PacketSize={:x};QStartNoAckMode+;swbreak+;qXfer:features:read+;qXfer:auxv:read+;qXfer:threads:read+;"
           "qXfer:libraries-svr4:read+;qXfer:siginfo:read+",
-          kMostPacketBytes);
+          kMaxPacketBytes);
     case kNoAcknowledgements: acknowledges_ = false; return kOk;
     case kWhyStopped: return last_stop_;
     case kCurrentThread: return fmt::format("QC{:x}", selected_->id_in_guest);
@@ -170,7 +170,7 @@ std::string Stub::answer(const Request& request) {
     case kResumeActions: return "vCont;c;C;s;S";
     case kReadRegisters: return registers_in_hex(*selected_);
     case kReadMemory: {
-      Bytes bytes(std::min<uint64_t>(request.length, kMostPacketBytes / 2));
+      Bytes bytes(std::min<uint64_t>(request.length, kMaxPacketBytes / 2));
       bytes.resize(read_memory(*selected_, request.address, bytes));
       return bytes.empty() ? kError : to_hex(as_text(bytes));
     }
@@ -223,7 +223,7 @@ std::string Stub::read_object(const Request& request) {
   }
   if (request.text == "siginfo") object_ = as_text(packed(selected_->tracee.signal()));  // read at any offset
   const size_t begin = std::min<uint64_t>(request.address, object_.size());
-  const std::string part = object_.substr(begin, std::min<uint64_t>(request.length, kMostPacketBytes / 4));
+  const std::string part = object_.substr(begin, std::min<uint64_t>(request.length, kMaxPacketBytes / 4));
   return (begin + part.size() < object_.size() ? "m" : "l") + part;
 }
 

@@ -36,7 +36,7 @@ class KvBackups final : public RunPart {
       if (counts && ++reports_ == fatal_report_)
         tool_.interrupt(static_cast<WorldTime>(draw(0, 100'000ULL << draw(0, 8))));
     };
-    most_keep_ = draw(0, 2) == 0 ? 0 : 3;
+    max_keep_ = draw(0, 2) == 0 ? 0 : 3;
     // With clocks that are behind, keys with a short time to live arrive in time.
     const uint64_t behind_ms = draw(0, 120'000);
     for (uint64_t n = 1, count = draw(1, 4); n <= count; ++n) {
@@ -177,7 +177,7 @@ class KvBackups final : public RunPart {
                                 .retry = {.timeout = retry_timeout}};
     const backup::CopyOptions copying{.bytes_per_second = draw(0, 1) * limits::kMiB,
                                       .chunk_bytes = 512ULL << draw(0, 9),
-                                      .keep = keeps_one ? 1 : static_cast<uint32_t>(draw(0, most_keep_))};
+                                      .keep = keeps_one ? 1 : static_cast<uint32_t>(draw(0, max_keep_))};
     auto program = [this, access, copying](Env& env) -> Result<void> {
       const LogEnds at_start = logs_ != nullptr ? logs_->ends() : LogEnds();
       const backup::Catalogue taken = TRY(backup::take(env, access, copying, progress_)).catalogue;
@@ -293,7 +293,7 @@ class KvBackups final : public RunPart {
   std::vector<Machine*> targets_;
   node::Config target_config_;
   Result<void> target_end_;    // an error: one of those nodes has ended by itself
-  uint64_t most_keep_ = 0;     // 0: no backup has --keep
+  uint64_t max_keep_ = 0;     // 0: no backup has --keep
   uint64_t reports_ = 0;       // of progress, by the running process
   uint64_t fatal_report_ = 0;  // that process crashes soon after this one; 0: none
   backup::Progress progress_;

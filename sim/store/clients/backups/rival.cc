@@ -10,7 +10,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr size_t kLongestRivalKey = 200;
-constexpr uint64_t kMostRivalWrites = 200;
+constexpr uint64_t kMaxRivalWrites = 200;
 
 }  // namespace
 
@@ -40,7 +40,7 @@ std::vector<Words> Rival::draw_write(const std::string& first, const std::string
 }
 
 void Rival::write(Env& env) {
-  for (uint64_t nth = 0; nth < kMostRivalWrites && !is_stopped_; ++nth) {
+  for (uint64_t nth = 0; nth < kMaxRivalWrites && !is_stopped_; ++nth) {
     const std::string& first = keys_[below(keys_.size())];
     const std::string& second = below(3) == 0 ? first : keys_[below(keys_.size())];
     const Result<std::string> reply = [&]() -> Result<std::string> {

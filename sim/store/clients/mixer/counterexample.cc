@@ -44,8 +44,8 @@ class CommandShrinker {
 
  private:
   bool attempt(SentCommands commands) {
-    constexpr size_t kMostReplayed = 50'000;  // commands in all attempts; about a second
-    if (replayed_ > kMostReplayed) return false;
+    constexpr size_t kMaxReplayed = 50'000;  // commands in all attempts; about a second
+    if (replayed_ > kMaxReplayed) return false;
     for (const SentCommand& command : commands) replayed_ += 1 + command.words.size() / 16;
     const std::optional<WrongReply> wrong = replay_(commands);
     if (!wrong) return false;
@@ -185,19 +185,19 @@ std::string script_in(std::string_view explanation) {
 }
 
 std::string history_of_keys(std::span<const SentCommand> commands, std::string_view tag, types::Set keys) {
-  constexpr size_t kMostWrites = 10;
-  constexpr size_t kMostBytes = 90;  // of each
+  constexpr size_t kMaxWrites = 10;
+  constexpr size_t kMaxBytes = 90;  // of each
   const bool wants_all = keys.empty();
   const std::string heading = fmt::format("the last writes{}{}:\n", wants_all ? "" : " to ", fmt::join(keys, ", "));
   std::string lines;
-  for (size_t at = commands.size(), shown = 0; at > 0 && shown < kMostWrites; --at) {
+  for (size_t at = commands.size(), shown = 0; at > 0 && shown < kMaxWrites; --at) {
     const auto& [words, database, at_ms, has_effect] = commands[at - 1];
     types::Set named = keys_in(words, tag);
     const auto is_wanted = [&](const std::string& key) { return keys.contains(key); };
     if (!has_effect || (!wants_all && !named.empty() && std::ranges::none_of(named, is_wanted))) continue;
     keys.merge(named);
     lines.insert(0, fmt::format("  {:>9}  db {}  {}\n", format_seconds(at_ms * kMillisecond), database,
-                                abridged(types::shown_words(words), kMostBytes)));
+                                abridged(types::shown_words(words), kMaxBytes)));
     ++shown;
   }
   return lines.empty() ? "" : heading + lines;

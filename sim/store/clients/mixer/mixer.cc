@@ -179,7 +179,7 @@ Result<void> Mixer::write_among_witnesses(Writer& writer, bool tracks, bool expi
     sleep_for(env, 1ms * (64 << generator_.below(6)));
   judge_.take_evictions();
   // In a short series, a single command changes the key, so no other hides what that one fails to announce.
-  most_writes_ = !witnesses.empty() && generator_.below(2) == 0 ? 2 + generator_.below(5) : SIZE_MAX;
+  max_writes_ = !witnesses.empty() && generator_.below(2) == 0 ? 2 + generator_.below(5) : SIZE_MAX;
   judge_.model.limit_user(forbidden_.has_value());
   TRY(write_somehow(writer, expires));
   // Outside of a transaction, reads and scripts that only read take other paths, which must heed the user, too.
@@ -250,7 +250,7 @@ Result<void> Mixer::audit(const Client& client) {
 
 types::Commands Mixer::draw_writes() {
   types::Commands writes = generator_.draw(uses_transactions_ ? types::kBlocks : types::kChooses);
-  writes.resize(std::min(writes.size(), most_writes_));
+  writes.resize(std::min(writes.size(), max_writes_));
   if (!forbidden_) return writes;
   std::ranges::copy_if(writes, std::back_inserter(*forbidden_), types::is_forbidden);
   std::erase_if(writes, types::is_forbidden);

@@ -120,7 +120,7 @@ class Mixer {
   types::Generator generator_;
   ReplyJudge judge_;
   bool uses_transactions_;
-  size_t most_writes_ = SIZE_MAX;             // in a series of this turn
+  size_t max_writes_ = SIZE_MAX;             // in a series of this turn
   std::optional<types::Commands> forbidden_;  // if the writer's user is limited: what draw_writes() has held back
   std::span<const WitnessPtr> witnesses_;     // of the running turn
   uint64_t transactions_ = 0;

@@ -26,7 +26,7 @@ constexpr uint64_t kRecoveryCallKinds = 110;  // about as many as one recovery m
 constexpr char kOldDirectory[] = "old";       // a copy of a survivor that is not recovered
 constexpr char kNewDirectory[] = "new";       // of a node that has not joined
 constexpr char kStrayDirectory[] = "wal/lost+found";
-constexpr uint64_t kMostInterruptions = 4;
+constexpr uint64_t kMaxInterruptions = 4;
 constexpr uint64_t kJournalCallKinds = 60;  // of a recovery that has only to apply its journals
 
 // Not founded if the file is missing or damaged.
@@ -168,7 +168,7 @@ class RecoveryDrill {
   }
 
   Result<void> recover_repeatedly() {
-    for (uint64_t left = tool_.draw(0, kMostInterruptions); !is_finished();) {
+    for (uint64_t left = tool_.draw(0, kMaxInterruptions); !is_finished();) {
       // Applying journals is cheap, so it gets more interruptions.
       uint64_t kinds = 0;
       if (tool_.disk().contains(directories_.back() + "/recovery") && tool_.draw(0, 3) != 0) {

@@ -80,10 +80,10 @@ class Costly final : public Workload {
   }
 
  private:
-  static constexpr uint64_t kMostRepeats = 150;  // so many long values take five times the budget
+  static constexpr uint64_t kMaxRepeats = 150;  // so many long values take five times the budget
   static constexpr size_t kSets = 24;            // of four long values each: more than three times the budget
-  static constexpr uint64_t kMostConnections = 64;
-  static constexpr uint64_t kMostRounds = 4;  // of a crowd
+  static constexpr uint64_t kMaxConnections = 64;
+  static constexpr uint64_t kMaxRounds = 4;  // of a crowd
   static constexpr size_t kMembers = 32;
   static constexpr size_t kLargestSet = 3;  // has seven long values, nearly a quarter of the memory
   static constexpr int64_t kSmallKeys = 800;
@@ -110,7 +110,7 @@ class Costly final : public Workload {
       return {};
     return fail(ErrorCode::kCorrupt, "a costly command gets an error that names no limit: " + reply.text);
   }
-  static std::vector<Words> repeated(Turn& turn, const Words& command, uint64_t most = kMostRepeats) {
+  static std::vector<Words> repeated(Turn& turn, const Words& command, uint64_t most = kMaxRepeats) {
     std::vector<Words> commands(1 + turn.draw(most), command);
     return commands;
   }
@@ -167,7 +167,7 @@ class Costly final : public Workload {
   }
 
   Result<void> change_long_value(Turn& turn, Caller& caller, Client& client) const {
-    std::vector<Words> commands(1 + turn.draw(kMostRepeats));
+    std::vector<Words> commands(1 + turn.draw(kMaxRepeats));
     std::vector<size_t> places;
     for (Words& command : commands) {
       const size_t at = places.emplace_back(1 + turn.draw(value_bytes_ - 2));
@@ -189,13 +189,13 @@ class Costly final : public Workload {
   Result<void> write_in_crowd(Turn& turn, Caller& caller) const {
     std::vector<Caller> crowd;
     const bool has_one_node = turn.draw(2) == 0;
-    for (uint64_t n = turn.draw(kMostConnections); n-- > 0;) {
+    for (uint64_t n = turn.draw(kMaxConnections); n-- > 0;) {
       if (!has_one_node) turn.draw(2);  // connect_anywhere() follows the last draw
       crowd.push_back(TRY(turn.connect_anywhere()));
     }
     const std::string value(value_bytes_ >> turn.draw(2), 'v');
     const auto key_of = [](size_t n) { return fmt::format("crowd{}", n); };
-    for (uint64_t rounds = 1 + turn.draw(kMostRounds); rounds > 0; --rounds) {
+    for (uint64_t rounds = 1 + turn.draw(kMaxRounds); rounds > 0; --rounds) {
       for (size_t n = 0; n < crowd.size(); ++n) TRY(crowd[n].send({{"SET", key_of(n), value}}));
       for (Caller& one : crowd) TRY(one.receive("SET", {.wait = 20s}));
     }
@@ -204,7 +204,7 @@ class Costly final : public Workload {
   }
 
   static Result<void> copy(Turn& turn, Caller& caller, Client& client) {
-    std::vector<Words> commands(1 + turn.draw(kMostRepeats));
+    std::vector<Words> commands(1 + turn.draw(kMaxRepeats));
     const std::string source = client.key(turn.draw(2) == 0 && client.sets > 0 ? "set0" : "long");
     Words removal{"DEL"};
     for (size_t i = 0; i < commands.size(); ++i)
@@ -232,7 +232,7 @@ class Costly final : public Workload {
     const uint64_t sets = 4 + turn.draw(5);
     TRY(make_sets(caller, client, sets));
     const char* name = turn.draw(2) == 0 ? "SREM" : "SISMEMBER";
-    std::vector<Words> commands(kMostRepeats * (1 + turn.draw(6)));
+    std::vector<Words> commands(kMaxRepeats * (1 + turn.draw(6)));
     for (size_t i = 0; i < commands.size(); ++i)
       commands[i] = {name, client.key(fmt::format("set{}", i % sets)), std::to_string(i)};
     return send_in_any_way(turn, caller, client, std::move(commands));
@@ -243,7 +243,7 @@ class Costly final : public Workload {
     const std::string key = client.key("members");
     for (; client.long_members < kMembers / 2; ++client.long_members)
       TRY(caller.call({"SADD", key, fmt::format("{:m<{}}", client.long_members, value_bytes_)}));
-    std::vector<Words> commands = repeated(turn, {turn.draw(2) == 0 ? "SREM" : "SMISMEMBER", key}, 4 * kMostRepeats);
+    std::vector<Words> commands = repeated(turn, {turn.draw(2) == 0 ? "SREM" : "SMISMEMBER", key}, 4 * kMaxRepeats);
     const uint64_t each = 1 + turn.draw(8);
     for (size_t i = 0; i < each * commands.size(); ++i)
       commands[i / each].push_back(std::to_string(i % client.long_members));
@@ -252,7 +252,7 @@ class Costly final : public Workload {
 
   // Strings without chunks are loaded whole. These fit into the budget of a unit, but may not fit into the cache.
   Result<void> visit_whole_strings(Turn& turn, Caller& caller, Client& client) const {
-    for (const uint64_t wanted = 1 + turn.draw(kMostRepeats); client.strings < wanted; ++client.strings)
+    for (const uint64_t wanted = 1 + turn.draw(kMaxRepeats); client.strings < wanted; ++client.strings)
       TRY(caller.call({"SET", client.key(fmt::format("whole{}", client.strings)), std::string(whole_bytes_, 'w')}));
     const std::string visit =
         fmt::format("for n = 1, 300 do redis.call('GETBIT', KEYS[1] .. 'whole' .. n % {}, 0) end", client.strings);
@@ -287,7 +287,7 @@ class Costly final : public Workload {
   }
 
   static Result<void> read_bits(Turn& turn, Caller& caller, const Client& client) {
-    const Reply reply = TRY(caller.transact(repeated(turn, {"GETBIT", client.key("long"), "1"}, 8 * kMostRepeats)));
+    const Reply reply = TRY(caller.transact(repeated(turn, {"GETBIT", client.key("long"), "1"}, 8 * kMaxRepeats)));
     for (const Reply& bit : reply.elements) TRY(demand(!is_error(bit), "GETBIT in a transaction -> {}", bit.text));
     return {};
   }
@@ -308,7 +308,7 @@ class Costly final : public Workload {
 
   // The client's node answers these itself.
   Result<void> describe_commands(Turn& turn, Caller& caller, Client& client) const {
-    if (turn.draw(3) == 0) return send_in_any_way(turn, caller, client, repeated(turn, {"COMMAND"}, 2 * kMostRepeats));
+    if (turn.draw(3) == 0) return send_in_any_way(turn, caller, client, repeated(turn, {"COMMAND"}, 2 * kMaxRepeats));
     Words command{"COMMAND", "INFO"};
     if (turn.draw(2) == 0)
       command.insert(command.end(), turn.draw(12'000), "xgroup");
@@ -334,7 +334,7 @@ class Costly final : public Workload {
   // One short command whose result has a value many times.
   Result<void> multiply(Turn& turn, Caller& caller, Client& client) const {
     TRY(make_sets(caller, client, 1));
-    const uint64_t times = 1 + turn.draw(kMostRepeats);
+    const uint64_t times = 1 + turn.draw(kMaxRepeats);
     Words get{"MGET"}, sort{"SORT", client.key("set0"), "ALPHA", "STORE", client.key("result")};
     get.insert(get.end(), times, client.key("long"));
     for (uint64_t i = 0; i < times; ++i) sort.insert(sort.end(), {"GET", "#"});

@@ -33,10 +33,10 @@ class KeysOfClient {
   explicit KeysOfClient(uint32_t client) : prefix_(fmt::format("c{}:", client)) {}
 
   Result<void> act(Turn& turn) {
-    constexpr size_t kMostKeys = 100;  // each read covers all of them
+    constexpr size_t kMaxKeys = 100;  // each read covers all of them
     const uint64_t choice = turn.draw(16);
     if (choice < 2) return remove(turn);
-    if (choice < 8 && keys_.size() < kMostKeys) return create(turn);
+    if (choice < 8 && keys_.size() < kMaxKeys) return create(turn);
     switch (turn.draw(10)) {
       case 0: return get(turn);
       case 1: return count(turn, with_all_keys("EXISTS"));
@@ -173,27 +173,27 @@ class KeysOfClient {
   // `in_turn`: COUNT is a fraction of all keys, so a scan that starts again on each node does not end. If a call fails,
   // the next node gets the same cursor.
   Result<void> scan(const Turn& turn, bool in_turn) {
-    constexpr int kMostPages = 10'000;
+    constexpr int kMaxPages = 10'000;
     constexpr int kPagesPerCount = 16;
-    constexpr int kMostFailures = 4;
-    constexpr int kMostRepeats = 32;  // of one key; only a split of its shard may repeat a key
+    constexpr int kMaxFailures = 4;
+    constexpr int kMaxRepeats = 32;  // of one key; only a split of its shard may repeat a key
     std::map<std::string, int> returned;
     std::set<std::string> listed;
     std::string cursor = "0";
     int64_t size = 0;
-    for (int page = 1, failures = 0; page <= kMostPages; ++page) {
+    for (int page = 1, failures = 0; page <= kMaxPages; ++page) {
       if (in_turn && page % kPagesPerCount == 1) size = TRY(ask(turn, {"DBSIZE"})).integer;
       const auto reply =
           in_turn ? ask_next_node(turn, {"SCAN", cursor, "COUNT", std::to_string(1 + size / 8)})
                   : ask(turn, {"SCAN", cursor, "MATCH", prefix_ + "*", "COUNT", std::to_string(page * page)});
-      if (!reply && in_turn && !is_corrupt(reply) && ++failures < kMostFailures) continue;
+      if (!reply && in_turn && !is_corrupt(reply) && ++failures < kMaxFailures) continue;
       if (!reply) return error_of(reply);
       if (reply->elements.size() != 2) return wrong("SCAN", "is not a cursor and a list");
       cursor = reply->elements[0].text;
       if (std::to_string(leading_number(cursor) % (uint64_t{1} << 53)) != cursor)
         return wrong("SCAN", fmt::format("has the cursor {}, which does not fit into a double", cursor));
       for (const protocol::Reply& key : reply->elements[1].elements) {
-        if (++returned[key.text] > kMostRepeats) return wrong("SCAN", fmt::format("has {} again and again", key.text));
+        if (++returned[key.text] > kMaxRepeats) return wrong("SCAN", fmt::format("has {} again and again", key.text));
         if (!in_turn || key.text.starts_with(prefix_)) listed.insert(key.text);
       }
       if (cursor == "0") return check_listed("SCAN", std::move(listed));

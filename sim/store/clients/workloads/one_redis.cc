@@ -253,8 +253,8 @@ class OneRedis final : public Workload {
 
   // A race takes as long as many other operations, so few run at once.
   Result<void> act(Turn& turn, Caller& /*caller*/) override {
-    constexpr size_t kMostRaces = 2;
-    if (!may_cross_ || free_databases_.empty() || races_ == kMostRaces) return {};
+    constexpr size_t kMaxRaces = 2;
+    if (!may_cross_ || free_databases_.empty() || races_ == kMaxRaces) return {};
     const int64_t database = free_databases_.back();
     free_databases_.pop_back();
     ++races_;

@@ -190,14 +190,14 @@ Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const 
 }
 
 Result<void> demand_patience(Turn& turn, uint32_t machine, Duration request_timeout) {
-  constexpr int64_t kMostClients = 32;
+  constexpr int64_t kMaxClients = 32;
   Caller first = TRY(turn.connect(machine));
   TRY(queue_slow_unit(first));
   const auto begun = turn.env.clock.now();
   // On a slow disk, its rounds take longer than one timeout, and the node grants overtime.
   TRY(first.call({"EXEC"}, {.wait = 12 * request_timeout}));
   const int64_t clients = 2 * request_timeout / (turn.env.clock.now() - begun + 1us);
-  if (clients > kMostClients) return {};
+  if (clients > kMaxClients) return {};
   const auto elections = turn.world.trace().times_reached(Probe::election_won);
   std::vector<Caller> line;
   while (std::ssize(line) < clients) {

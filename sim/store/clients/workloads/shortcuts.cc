@@ -138,7 +138,7 @@ Result<void> check_shortcuts(Turn& turn, Workload::Machines machines, Caller& fi
 
 Result<void> check_leaders_settle(const Turn& turn, Caller& writer) {
   constexpr Duration kQuietTime = 6s;
-  constexpr uint64_t kMostPlans = 20;
+  constexpr uint64_t kMaxPlans = 20;
   const auto plans = [&] { return turn.world.trace().times_reached(Probe::leaders_follow_clients); };
   const uint64_t at_first = plans();
   uint64_t seen = at_first;
@@ -146,8 +146,8 @@ Result<void> check_leaders_settle(const Turn& turn, Caller& writer) {
        sleep_for(turn.env, 200ms)) {
     TRY(writer.call({"SET", "steady", "1"}));
     if (std::exchange(seen, plans()) != plans()) planned_at = turn.env.clock.now();
-    TRY(demand(seen - at_first < kMostPlans, "one client writes steadily, and the leaders still move after {} plans",
-               kMostPlans));
+    TRY(demand(seen - at_first < kMaxPlans, "one client writes steadily, and the leaders still move after {} plans",
+               kMaxPlans));
   }
   return {};
 }

@@ -85,8 +85,8 @@ class Conflict : public ClusterView {
  private:
   static constexpr WorldTime kConflictPoll = 10 * kMillisecond;
   static constexpr WorldTime kConflictWritePause = 100 * kMillisecond;
-  static constexpr uint64_t kMostForcedCheckpoints = 3;
-  static constexpr size_t kMostShardsToSplit = 7;  // each further one makes the run slower
+  static constexpr uint64_t kMaxForcedCheckpoints = 3;
+  static constexpr size_t kMaxShardsToSplit = 7;  // each further one makes the run slower
 
   // While this exists, the replicas of a machine take a checkpoint after each entry, and keep no entry that it covers.
   class ForcedCheckpoints {
@@ -126,7 +126,7 @@ class Conflict : public ClusterView {
   bool can_transfer() const { return can_operate() && other_node(true); }
 
   bool can_split() const {
-    return can_operate() && shard()->slots.size() > 1 && map_.shards().size() <= kMostShardsToSplit;
+    return can_operate() && shard()->slots.size() > 1 && map_.shards().size() <= kMaxShardsToSplit;
   }
 
   bool can_move() const { return can_operate() && other_node(false); }
@@ -147,7 +147,7 @@ class Conflict : public ClusterView {
   }
 
   bool take_checkpoints() {
-    const uint64_t last = replica()->checkpointer().id() + 1 + Fate::scale(choice_, kMostForcedCheckpoints);
+    const uint64_t last = replica()->checkpointer().id() + 1 + Fate::scale(choice_, kMaxForcedCheckpoints);
     const ForcedCheckpoints forced(run_.machine(machine_));
     return wait_until([&] {
       keep_writing();

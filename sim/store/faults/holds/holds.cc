@@ -24,7 +24,7 @@ namespace {
 constexpr uint64_t kPlacesAtFiles = 32;
 constexpr uint64_t kPlacesElsewhere = 96;
 constexpr uint64_t kPlacesToJoin = 8;
-constexpr size_t kMostConflicts = 2;  // of different groups; with more, conflicts would hardly ever end
+constexpr size_t kMaxConflicts = 2;  // of different groups; with more, conflicts would hardly ever end
 constexpr WorldTime kHoldRetryPause = 20 * kMillisecond;
 constexpr WorldTime kSparedAfterHold = 500 * kMillisecond;  // so that the fiber gets to the end of its work
 
@@ -155,7 +155,7 @@ class KvHolds final : public RunPart {
     const GroupId group = group_in_path(wait.path);
     for (Held& held : held_)
       if (try_to_join(wait, group, held)) return;
-    if (held_.size() == kMostConflicts) return;
+    if (held_.size() == kMaxConflicts) return;
     std::vector<Laid>& some = group ? at_files_ : elsewhere_;
     for (auto laid = some.begin(); laid != some.end(); ++laid) {
       if (!laid->ambush->waits_for(wait) || now < laid->retry_at) continue;

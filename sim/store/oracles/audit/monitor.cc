@@ -63,7 +63,7 @@ class HistogramCheck {
   bool accepts(std::string_view series, uint64_t value) {
     if (series.contains("_count")) return std::exchange(*this, {}).count_ == value;
     // The node's own buckets have other bounds, so a duration may be counted in a neighbouring one.
-    if (series.contains("_sum")) return value >= least_us_ / 2 && (is_unbounded_ || value <= 2 * most_us_);
+    if (series.contains("_sum")) return value >= least_us_ / 2 && (is_unbounded_ || value <= 2 * max_us_);
     if (value < count_) return false;
     const uint64_t added = value - std::exchange(count_, value);
     least_us_ += added * bound_us_;
@@ -71,7 +71,7 @@ class HistogramCheck {
       is_unbounded_ = added > 0;
     else
       bound_us_ = metric_value(series.substr(series.rfind("=\"") + 2), true);
-    most_us_ += added * bound_us_;
+    max_us_ += added * bound_us_;
     return true;
   }
 
@@ -79,7 +79,7 @@ class HistogramCheck {
   uint64_t count_ = 0;
   uint64_t bound_us_ = 0;
   uint64_t least_us_ = 0;
-  uint64_t most_us_ = 0;
+  uint64_t max_us_ = 0;
   bool is_unbounded_ = false;
 };
 

@@ -186,8 +186,8 @@ Violation Durability::check_manifest(const std::string& path, const std::shared_
   if (!file || !manifests_.contains(file->number)) {
     const auto manifest = kv::decode_manifest(as_text(durable_bytes(file)));
     if (!manifest) return fmt::format("relies on {}, but a power loss can take it", path);
-    constexpr size_t kMostManifests = 32;  // a run writes thousands; one that is dropped too early is decoded again
-    if (manifests_.size() >= kMostManifests) manifests_.erase(manifests_.begin());
+    constexpr size_t kMaxManifests = 32;  // a run writes thousands; one that is dropped too early is decoded again
+    if (manifests_.size() >= kMaxManifests) manifests_.erase(manifests_.begin());
     std::vector<storage::FileInfo>& named = manifests_[file->number];
     for (const storage::RunInfo& run : manifest->runs) named.insert(named.end(), run.files.begin(), run.files.end());
   }

@@ -99,7 +99,7 @@ class LogTimeObserver final : public replica::RaftObserver {
 
  private:
   using Range = std::pair<int64_t, int64_t>;
-  static constexpr int64_t kMostJumpMs = 500;  // of a leader's time; see docs/store/GUARANTEES.md
+  static constexpr int64_t kMaxJumpMs = 500;  // of a leader's time; see docs/store/GUARANTEES.md
 
   bool leads() const { return status_.role == raft::Role::kLeader; }
   LogTime known(Instant now) const { return real_.known(now); }
@@ -110,7 +110,7 @@ class LogTimeObserver final : public replica::RaftObserver {
     const Range kept(own, own), taken(heard.ms, heard.ms), either = std::minmax(own, heard.ms);
     if (leads()) {
       if (led_ != status_.term) return either;
-      const bool jumps = before.begun < led_ && heard.ms > own + kMostJumpMs;
+      const bool jumps = before.begun < led_ && heard.ms > own + kMaxJumpMs;
       return heard.begun == before.begun && !heard.stale && heard.ms > own && !jumps ? taken : kept;
     }
     if (before.ms == 0 || heard.begun > before.begun) return taken;
