@@ -491,8 +491,8 @@ def parse(argv):
     parser.add_argument("--no-shrink", action="store_true", help="do not shrink the failing cases")
     parser.add_argument("--json", action="store_true", help="print one JSON object on stdout and nothing else")
     parser.add_argument("--write", action="store_true",
-                        help="renew the figures of docs/internals/DETECTION.md, and write the tables per mutant to "
-                             "build/mutants/known.md; only with all mutants")
+                        help="write the figures and a row for each mutant to build/mutants/known.md; only with all "
+                             "mutants")
     parser.add_argument("--from", action="append", default=[], metavar="FILE", dest="earlier",
                         help="output of an earlier --json, whose mutants are not hunted again")
     arguments = parser.parse_intermixed_args(argv)
@@ -581,8 +581,7 @@ def main(argv):
     if arguments.write:
         SCRATCH.mkdir(parents=True, exist_ok=True)
         TABLES.write_text(report.document(results, control, pending))
-        report.renew("known", report.summary(results, control))
-        say(f"renewed the figures of {os.path.relpath(report.PAGE)}; the tables are in {os.path.relpath(TABLES)}")
+        say(f"the figures and tables are in {os.path.relpath(TABLES)}")
     if arguments.json:
         print(json.dumps({"mutants": results, "control": control, "pending": pending}, indent=1))
     else:

@@ -186,13 +186,6 @@ def survivor_row(result):
             ("equivalent: " if result.get("equivalent") else "") + result.get("reason", "**not explained**"))
 
 
-def summary(results, places, arguments):
-    """Returns the figures of docs/internals/DETECTION.md about mechanical mutants, with their command."""
-    heads = ("places", "mutants", *KILLS, "equivalent", "other survivors", "kill rate")
-    return (f"    script/mutants --mechanical {arguments.count} --seed {arguments.seed} --seconds {arguments.seconds} "
-            f"--write\n\n{report.markdown_table(heads, [rate_row(places, results)])}")
-
-
 def document(results, places, arguments):
     text = f"""`script/mutants --mechanical {arguments.count} --seed {arguments.seed} --seconds {arguments.seconds}`
         draws mutants uniformly from {places} places in `core`: a negated condition, a dropped call, an error
@@ -223,7 +216,7 @@ def main():
     parser.add_argument("--only", nargs="+", default=[], metavar="ID",
                         help="hunt only these mutants, again; the last stays as build/mutants/mechanical/mneme")
     parser.add_argument("--json", action="store_true", help="print one JSON object on stdout and nothing else")
-    parser.add_argument("--write", action="store_true", help="renew the figures of docs/internals/DETECTION.md")
+    parser.add_argument("--write", action="store_true", help="also write the report to build/mutants/mechanical.md")
     arguments = parser.parse_args()
     if arguments.count < 1 or arguments.seconds < 1 or (arguments.only and arguments.write):
         parser.error("N and --seconds must be at least 1, and --only excludes --write")
@@ -231,7 +224,7 @@ def main():
         results, places = hunt_sample(arguments)
     text = document(results, places, arguments)
     if arguments.write:
-        report.renew("mechanical", summary(results, places, arguments))
+        (hunt.SCRATCH / "mechanical.md").write_text(text)
     print(json.dumps({"places": places, "mutants": results}, indent=1) if arguments.json else text)
     return hunt.MISSED if any(one["outcome"] == "survived" and "reason" not in one for one in results) else hunt.OK
 

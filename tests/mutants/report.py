@@ -1,9 +1,6 @@
-"""Formats the results of script/mutants: for the terminal, as Markdown tables, and for docs/internals/DETECTION.md."""
+"""Formats the results of script/mutants: for the terminal, and as Markdown tables."""
 import os
 import statistics
-from pathlib import Path
-
-PAGE = Path(__file__).resolve().parents[2] / "docs/internals/DETECTION.md"
 
 
 def row(cells):
@@ -64,16 +61,6 @@ by `--from` may have fewer ranges. *Declared*: only properties that the patch de
 """
 
 
-def renew(name, text):
-    """Replaces the part of docs/internals/DETECTION.md between the two markers with this name."""
-    begin, end = f"<!-- figures: {name} -->\n", f"<!-- end of the figures: {name} -->\n"
-    before, _, rest = PAGE.read_text().partition(begin)
-    _, found, after = rest.partition(end)
-    if not found:
-        raise SystemExit(f"{PAGE} needs the lines {begin.strip()} and {end.strip()}")
-    PAGE.write_text(f"{before}{begin}\n{text}\n{end}{after}")
-
-
 def cell(text):
     return str(text).replace("|", "\\|")
 
@@ -115,7 +102,7 @@ def command_of(results):
 
 
 def summary(results, control):
-    """Returns the figures of docs/internals/DETECTION.md about the known bugs, with their command."""
+    """Returns the figures about the known bugs, with their command."""
     caught = [result for result in results if result["caught"]]
     rows = [("mutants caught in any scenario", f"{len(caught)} of {len(results)}")]
     if seconds := max(result.get("default_seconds", 0) for result in results):
