@@ -2,11 +2,20 @@
 #
 # With target_precompile_headers(), ccache would hash the precompiled file, which differs in every build folder. Here
 # the compiler finds precompiled.h.gch through the include path, and ccache sees only the header's text. If the flags of
-# a file do not fit the precompiled header, GCC reads the text, too.
+# a file do not fit the precompiled header, GCC reads the text, too, and warns. CI makes that warning an error.
 
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # Objects then depend on the system headers, too. Not a compile option, because GCC 12 crashes if -MD is missing.
   string(APPEND CMAKE_DEPFILE_FLAGS_CXX " -fpch-deps")
+  # The options of a profile-guided build differ between libraries, so no header fits them all.
+  if(NOT MNEME_PROFILE)
+    set(precompiled_options -Winvalid-pch)
+    if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+      # -O2 sets this option, and GCC rejects a header whose target options differ. Lower levels unroll no loops, so
+      # their code stays the same.
+      list(APPEND precompiled_options -munroll-only-small-loops)
+    endif()
+  endif()
 endif()
 
 # Adds the target `name`, which precompiles the header with these further flags.
@@ -15,7 +24,7 @@ function(mneme_precompile name)
   file(CONFIGURE OUTPUT ${source} CONTENT "#include \"${PROJECT_SOURCE_DIR}/cmd/cmake/precompiled.h\"\n")
   add_library(${name} OBJECT EXCLUDE_FROM_ALL ${source})
   set_target_properties(${name} PROPERTIES UNITY_BUILD OFF CXX_COMPILER_LAUNCHER "")
-  target_compile_options(${name} PRIVATE "SHELL:-x c++-header" ${ARGN})
+  target_compile_options(${name} PRIVATE "SHELL:-x c++-header" ${precompiled_options} ${ARGN})
   target_link_libraries(${name} PRIVATE fmt::fmt)
   set(folder ${PROJECT_BINARY_DIR}/precompiled/${name}/cmd/cmake)
   file(MAKE_DIRECTORY ${folder})
@@ -26,6 +35,6 @@ function(mneme_use_precompiled target name)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     add_dependencies(${target} ${name})
     target_compile_options(${target} PRIVATE "SHELL:-iquote \"${PROJECT_BINARY_DIR}/precompiled/${name}\""
-                                             "SHELL:-include cmd/cmake/precompiled.h")
+                                             "SHELL:-include cmd/cmake/precompiled.h" ${precompiled_options})
   endif()
 endfunction()
