@@ -18,8 +18,8 @@ namespace mneme::cmd {
 
 namespace {
 
-// CLI11 splits a positional argument such as "[1,2]" into the arguments 1 and 2. With this byte behind the bracket, the
-// argument stays whole. No argument of a process can contain the byte.
+// CLI11 splits a positional argument such as "[1,2]" into the arguments 1 and 2. With this byte after the closing
+// bracket, the argument stays whole. No argument of a process can contain the byte.
 constexpr char kEndMark = '\0';
 
 void remove_end_marks(CLI::App& app) {
@@ -51,7 +51,8 @@ std::vector<std::string> long_options(const CLI::App& command) {
   return options;
 }
 
-// Advice for a word that is right in another form: "help" for --help, or "init" for `cluster init`. Empty: none.
+// Returns advice for a word that is right in another form: "help" for --help, or "init" for `cluster init`. Returns an
+// empty string for any other word.
 std::string other_form(const CLI::App& command, const std::string& word) {
   if (std::ranges::count(long_options(command), "--" + word) > 0) return "write --" + word;
   std::vector<std::string> paths;
@@ -61,7 +62,7 @@ std::string other_form(const CLI::App& command, const std::string& word) {
   return paths.empty() ? "" : fmt::format("write {}", fmt::join(paths, " or "));
 }
 
-// Rewrites the sentences of CLI11 that people do not understand.
+// Rewrites the error messages of CLI11 that people do not understand.
 std::string plain_sentence(std::string sentence) {
   constexpr std::string_view kNotConverted = "Could not convert: ";
   if (sentence.starts_with(kNotConverted)) return sentence.substr(kNotConverted.size()) + " is not a valid value";
@@ -70,8 +71,8 @@ std::string plain_sentence(std::string sentence) {
   return sentence;
 }
 
-// Says in a sentence what is wrong with the command line. For an unknown argument, it ends with advice, or else with
-// the nearest word that is known.
+// Returns the error message for a wrong command line. For an unknown argument, the message ends with advice, or else
+// with the nearest known word.
 std::string mistake(CLI::App& app, const CLI::ParseError& error, Advisor advisor) {
   const CLI::App& command = selected(app);
   const auto advice_on = [&](std::string_view word) { return advisor ? advisor(command, word) : ""; };
@@ -100,7 +101,7 @@ std::string mistake(CLI::App& app, const CLI::ParseError& error, Advisor advisor
 }
 
 // Users of redis-cli write "-h HOST". If that printed the help and exited with 0, a script would take it for success.
-// Returns the mistake; empty: the user wants the help.
+// Returns the error message, or an empty string if the user really wants the help.
 std::string help_with_value(CLI::App& app, std::span<char* const> arguments, Advisor advisor) {
   const CLI::App& command = selected(app);
   if (!advisor || std::ranges::count(command.get_help_ptr()->get_snames(), "h") == 0) return "";
@@ -112,11 +113,11 @@ std::string help_with_value(CLI::App& app, std::span<char* const> arguments, Adv
   return advice.empty() ? "" : "-h prints the help, and takes no value; " + advice;
 }
 
-// Returns the arguments, the last one first. Makes "--set a=1 --set b=2" of "--set a=1 b=2", because for CLI11 the last
-// word could also be the argument of a sub-command.
+// Returns the arguments, the last one first. Rewrites "--set a=1 b=2" as "--set a=1 --set b=2", because CLI11 could
+// take the last word for the argument of a sub-command.
 std::vector<std::string> reversed_arguments(int argc, char** argv) {
   std::vector<std::string> arguments;
-  bool settings = false;  // all arguments since the last --set belong to it
+  bool settings = false;  // True while all arguments since the last --set are its values.
   for (int i = 1; i < argc; ++i) {
     const std::string_view argument = argv[i];
     const bool first = i > 1 && std::string_view(argv[i - 1]) == "--set";

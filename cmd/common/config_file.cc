@@ -33,7 +33,8 @@ std::optional<std::string> argument_of(const toml::node& value) {
   return std::nullopt;
 }
 
-// Gives the option a value, or the values of a list if the option takes several. False: a value has the wrong type.
+// Gives the option a value, or the values of a list if the option takes several. Returns false if a value has the wrong
+// type.
 bool add_arguments(CLI::Option& option, const toml::node& value) {
   const auto add = [&option](const toml::node& one) {
     const auto argument = argument_of(one);

@@ -23,7 +23,8 @@ bool takes_units(CLI::Option& option) {
   }
 }
 
-// Removes blanks and leading zeros. Returns the mistake; empty: none, or one that CLI11 reports well.
+// Removes blanks and leading zeros. Returns an error message, or an empty string if the number is valid or CLI11
+// reports the error well itself.
 std::string make_decimal(std::string& text, bool is_unsigned) {
   text = without_leading_zeros(text);
   const std::string_view digits = std::string_view(text).substr(text.starts_with('-') || text.starts_with('+') ? 1 : 0);

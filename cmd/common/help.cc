@@ -34,7 +34,7 @@ std::string help_entry(const std::string& head, const std::string& text, const s
 
 // The parts of CLI11's name of a type, such as "TEXT:{all,led}" or "UINT:INT in [1 - 9]".
 struct ValueForm {
-  std::string name;   // "all|led", "N"; empty: the option takes no value
+  std::string name;  // "all|led" or "N". Empty if the option takes no value.
   std::string range;  // "1 to 9"
   bool is_choice = false;
 
@@ -63,7 +63,8 @@ struct ValueForm {
   }
 };
 
-// Returns MNEME_SIM_ for --keep-going with the variable MNEME_SIM_KEEP_GOING. Empty: no variable of this form.
+// Returns MNEME_SIM_ for --keep-going with the variable MNEME_SIM_KEEP_GOING. Returns an empty string if the option has
+// no variable of this form.
 std::string variable_prefix(const CLI::Option& option) {
   if (option.get_lnames().empty()) return "";
   std::string ending = option.get_lnames().front();
@@ -72,7 +73,7 @@ std::string variable_prefix(const CLI::Option& option) {
   return variable.ends_with(ending) ? variable.substr(0, variable.size() - ending.size()) : "";
 }
 
-// Returns the first of the options whose variables have the most frequent prefix. Null: there is no variable.
+// Returns the first of the options whose variables have the most frequent prefix, or null if none has a variable.
 const CLI::Option* example_of_variables(const std::vector<const CLI::Option*>& options) {
   std::map<std::string, size_t> uses;
   for (const CLI::Option* option : options) ++uses[variable_prefix(*option)];
@@ -82,7 +83,7 @@ const CLI::Option* example_of_variables(const std::vector<const CLI::Option*>& o
   return best != options.end() && uses_of(*best) > 0 ? *best : nullptr;
 }
 
-// CLI11 orders such options by their addresses in memory.
+// Sorts by name, because CLI11 orders a set of options by their addresses in memory.
 std::string sorted_names(const std::set<CLI::Option*>& options) {
   std::set<std::string> names;
   for (const CLI::Option* option : options) names.insert(option->get_name());
@@ -91,7 +92,7 @@ std::string sorted_names(const std::set<CLI::Option*>& options) {
 
 bool is_repeatable(const CLI::Option& option) { return option.get_type_size() != 0 && option.get_expected_max() > 1; }
 
-// CLI11's own title differs between its versions.
+// True if group_commands() has given the command a title. CLI11's default title differs between its versions.
 bool has_title(const CLI::App& command) { return command.get_group().starts_with("Commands"); }
 
 // The help of one command.
@@ -188,9 +189,10 @@ class HelpPage {
   }
 
   const CLI::App& command_;
-  std::vector<const CLI::Option*> arguments_;                                        // the positional ones
-  std::vector<std::pair<std::string_view, std::vector<const CLI::Option*>>> lists_;  // of options, with their titles
-  std::map<const CLI::Option*, std::string> value_names_;                            // that the sections give
+  std::vector<const CLI::Option*> arguments_;  // The positional arguments.
+  // The title and the options of each section.
+  std::vector<std::pair<std::string_view, std::vector<const CLI::Option*>>> lists_;
+  std::map<const CLI::Option*, std::string> value_names_;  // Names for options' values, from HelpSection::flags.
   const CLI::Option* example_ = nullptr;                                             // see example_of_variables()
 };
 

@@ -1,4 +1,4 @@
-// Writes the text of --help, alike with every version of CLI11. script/helps.py parses it.
+// Writes the text of --help, in the same form with every version of CLI11. script/helps.py parses it.
 //
 //   Options:
 //     --max-clients N             limit of client connections [1 to 1000000; default: 10000]

@@ -4,7 +4,7 @@
 //   print_plain(stdout, "{}FAIL{} {}\n", colors.red, colors.reset, printable(property));
 //
 // printable() keeps one field on its line. print_plain() looks at whole lines, because indenting and wrapping can move
-// any word to the beginning of a line, where GitHub Actions obeys "::error::" even behind blanks.
+// any word to the beginning of a line, where GitHub Actions obeys "::error::" even after blanks.
 #pragma once
 
 #include <fmt/format.h>

@@ -5,14 +5,15 @@
 
 namespace mneme::cmd {
 
-// Set by `mneme` itself, which build_id() identifies completely.
+// Set by the program `mneme` itself, because build_id() identifies it completely.
 extern bool program_is_mneme;
 
 // Returns build_id() and, for another program, its name, its version (sim::set_program_version) and a hash of its file:
 //
 //   764077c gcc-12 release; quorum 1.4.0 3fa9c1d2e4b5
 std::string program_build();
-// For a sentence about a result of program_build(): "at commit 764077c", or "in build quorum 1.4.0 3fa9c1d2e4b5".
+// Turns a result of program_build() into words for a message: "at commit 764077c", or "in build quorum 1.4.0
+// 3fa9c1d2e4b5".
 std::string in_build(const std::string& build);
 
 }  // namespace mneme::cmd

@@ -21,7 +21,7 @@ struct LoggedCall {
   std::string_view reply = {};
   bool is_in_evidence = false;
 };
-// By client and number of the planned operation. Refers to the lines of a run.
+// Keyed by client and by the number of the planned operation. The views point into the lines of a run.
 using LoggedCalls = std::map<std::pair<std::string_view, int64_t>, std::vector<LoggedCall>>;
 
 std::string_view behind(std::string_view mark, std::string_view text) {
@@ -30,7 +30,8 @@ std::string_view behind(std::string_view mark, std::string_view text) {
 }
 std::string_view client_of(std::string_view text) { return text.substr(0, text.find(' ')); }
 
-// Marks the call that was under way when the evidence began. A pipeline has several; then the words decide.
+// Marks the call that was in progress when the evidence began. If a pipeline has several such calls, their command
+// texts decide.
 void mark_evidence(LoggedCalls& all, const sim::Evidence& evidence) {
   auto fit = [&](const LoggedCall& call) {
     return std::pair(call.at, names(call.command, behind(" ", evidence.text)));
@@ -54,7 +55,7 @@ LoggedCalls logged_calls(const RecordedRun& run, sim::WorldTime until) {
       all[operation].push_back({line.at, behind("calls ", line.text)});
     } else if (const auto calls = all.find(operation); calls != all.end()) {
       const auto open = std::ranges::find(calls->second, INT64_MAX, &LoggedCall::returned);
-      if (open == calls->second.end()) continue;  // a message of a subscription
+      if (open == calls->second.end()) continue;  // A message of a subscription has no call.
       open->returned = line.at;
       open->reply = behind(" -> ", line.text);
     }

@@ -12,7 +12,7 @@
 namespace mneme::cmd {
 
 struct Performed {
-  sim::WorldTime at;  // of the first call; without a call, the planned time
+  sim::WorldTime at;  // The time of the first call, or the planned time if there was no call.
   std::string client;
   std::string text;             // "calls MSET a 1 b 2 -> OK"
   bool is_in_evidence = false;  // RunResult::evidence has the operation, too
@@ -21,8 +21,8 @@ struct Performed {
 // Returns one element for each of `planned`. Ignores calls and returns after `until`.
 std::vector<Performed> as_performed(const RecordedRun& run, const std::vector<sim::ClientOperation>& planned,
                                     sim::WorldTime until);
-// Returns the calls up to `until` that the plan does not list: the closing operations of a workload. Of a call that was
-// repeated, only the last attempt.
+// Returns the calls up to `until` that the plan does not list: the closing operations of a workload. If a call was
+// repeated, only its last attempt is returned.
 std::vector<Performed> last_unplanned_calls(const RecordedRun& run, sim::WorldTime until);
 
 }  // namespace mneme::cmd

@@ -15,7 +15,7 @@ constexpr Duration kDefaultInquiryTime = std::chrono::minutes(2);
 
 class Inquiry {
  public:
-  // `shrinking`: the limit of that stage alone, if the user has given one.
+  // `shrinking` is the time limit of the shrink stage alone, if the user has given one.
   Inquiry(const Case& c, const ExplainFlags& flags, Duration limit, std::optional<Duration> shrinking)
       : case_(c),
         flags_(flags),
@@ -40,9 +40,9 @@ class Inquiry {
   const ExplainFlags& flags_;
   const Duration limit_;
   const std::optional<Duration> shrinking_;
-  const Clock::time_point end_;  // of all runs
+  const Clock::time_point end_;  // The deadline for all runs.
   TrialPool pool_;
-  Duration one_run_{};  // what the last recorded run took
+  Duration one_run_{};  // How long the last recorded run took.
 };
 
 std::optional<RecordedRun> Inquiry::record(std::string work, const sim::Recipe& recipe,
@@ -73,7 +73,7 @@ void Inquiry::examine(Explained& what) {
   const sim::Draft plan(what.c.recipe, result.faults_began);
   what.story = tell(what.run);
   pool_.begin("leaving out each fault and operation", end);
-  // In words, a drawn plan may not fail at all; then each of its items would seem needed.
+  // A drawn plan may stop failing once it is written out as text. Each of its items would then seem needed.
   const sim::Necessity notes =
       what.c.recipe.edits.written ? sim::find_necessity(plan, result, std::ref(pool_)) : sim::Necessity::untried(plan);
   add_necessity(what.story, what.run, plan, notes);

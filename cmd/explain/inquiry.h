@@ -1,7 +1,7 @@
 // Makes all runs that `explain` needs, within a limit of time.
 //
 // The first run is recorded, so there is a story as soon as that run has ended. Each later stage only improves the
-// story, and ends early enough to leave time for the stages behind it:
+// story, and ends early enough to leave time for the later stages:
 //
 //   stage                        without it
 //   shrink, record the result    the story of the whole run
@@ -25,21 +25,21 @@ namespace mneme::cmd {
 
 struct ExplainFlags : ShrinkFlags {
   std::string html;
-  std::string within;  // limit of the time for everything; empty: two minutes more than ShrinkFlags::limit
+  std::string within;  // The time limit for all stages. If empty, two minutes more than ShrinkFlags::limit.
 };
 
-// What there is to tell about one failing case.
+// All that `explain` has found out about one failing case.
 struct Explained {
   Case c;
-  std::string path;  // of the case, or the seed: the argument of `replay`
+  std::string path;  // The argument for `replay`: the path of the case, or the seed.
   RecordedRun run;
   Story story = {};
   sim::PlanSize needed = {};
   sim::PlanSize planned = {};
   std::optional<Race> race = {};
   std::optional<Decision> decision = {};
-  std::optional<RecordedRun> passing = {};  // the run of Decision::passing; only for the page
-  bool complete = true;                     // false: a stage ran out of time
+  std::optional<RecordedRun> passing = {};  // The run of Decision::passing. Only the HTML page needs it.
+  bool complete = true;  // False if a stage ran out of time.
 };
 
 // On an error, prints it and returns the exit code. Blocks the thread.

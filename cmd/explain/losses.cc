@@ -15,7 +15,7 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMaxListedLosses = 200;  // of one power loss, in the JSON and on the page
+constexpr size_t kMaxListedLosses = 200;  // Per power loss, in the JSON and on the page.
 
 // The losses of one power loss on one machine.
 using PowerLoss = std::span<const RecordedLoss>;
@@ -32,7 +32,7 @@ std::vector<PowerLoss> power_losses(const RecordedRun& run, const Story& story) 
   return all;
 }
 
-// From 0 to 2; likelier causes have higher numbers. A program that fails often names the file.
+// Rates from 0 to 2 how likely the loss is to have caused the failure. A program that fails often names the file.
 int suspicion_of(const RecordedRun& run, const RecordedLoss& one) {
   if (!one.was_read) return 0;
   const std::string name = one.loss.path.substr(one.loss.path.rfind('/') + 1);
@@ -76,15 +76,15 @@ void extract_losses(RecordedRun& run) {
   std::erase_if(run.lines, [](const LogLine& line) { return line.area == kLossArea; });
 }
 
-// Adds syncs as long as the run still fails, so of two losses that each suffice, one remains. A saved file changes the
-// timing of the restart, so a sync also gets a few other timings.
+// Adds syncs as long as the run still fails. So if two losses each suffice for the failure, one of them remains. A
+// saved file changes the timing of the restart, so each set of syncs is also tried with a few other timings.
 std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& story, const sim::Recipe& recipe,
                                           TrialPool& pool) {
   constexpr size_t kMaxSyncsTriedAlone = 16;
   constexpr size_t kTimings = 3;
   const std::vector<PowerLoss> all = power_losses(run, story);
   std::set<std::string> needless;
-  std::map<std::string, int> suspicions;  // by DiskLoss::to_sync
+  std::map<std::string, int> suspicions;  // Keyed by DiskLoss::to_sync.
   for (const PowerLoss losses : all)
     for (const RecordedLoss& one : losses)
       suspicions[one.loss.to_sync] = std::max(suspicions[one.loss.to_sync], suspicion_of(run, one));
@@ -102,7 +102,7 @@ std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& s
     };
     if (needless != syncs) pool({kTimings, trial, take});
   };
-  // All at once, then all but the likeliest causes, and the rest in ever smaller groups.
+  // Try all syncs at once, then all but the likeliest causes, then the rest in ever smaller groups.
   std::set<std::string> before;
   for (const int most : {2, 1, 0}) {
     std::set<std::string> syncs;
@@ -125,14 +125,14 @@ std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& s
 // Takes the likeliest causes first. Among equals, takes the first loss of each power loss, then the second of each, and
 // so on while there is room.
 std::string losses_text(const RecordedRun& run, const Story& story, size_t lines) {
-  std::vector<std::pair<size_t, size_t>> ranked;  // places within the power loss, and in run.losses
+  std::vector<std::pair<size_t, size_t>> ranked;  // Pairs of indexes: within the power loss, and in run.losses.
   for (const PowerLoss losses : power_losses(run, story))
     for (size_t rank = 0; const RecordedLoss& one : losses)
       if (!story.needless_syncs.contains(one.loss.to_sync)) ranked.emplace_back(rank++, &one - run.losses.data());
   std::ranges::sort(ranked);
   std::ranges::stable_sort(ranked, std::greater(),
                            [&](const auto& one) { return suspicion_of(run, run.losses[one.second]); });
-  std::map<size_t, std::string> shown;  // by place in run.losses
+  std::map<size_t, std::string> shown;  // Keyed by index in run.losses.
   for (size_t used = 0; const auto& [rank, place] : ranked) {
     std::string one = loss_lines(run, run.losses[place]);
     used += static_cast<size_t>(std::ranges::count(one, '\n'));

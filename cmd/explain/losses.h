@@ -5,13 +5,13 @@
 
 namespace mneme::cmd {
 
-// A loss leaves the run's process as a line of this area, with the text of encode_loss().
+// The process of a run reports each disk loss as a trace line in this area, with the text from encode_loss().
 inline constexpr std::string_view kLossArea = "disk loss";
 std::string encode_loss(const sim::DiskLoss& loss);
-// Moves these lines to RecordedRun::losses.
+// Moves the lines in kLossArea from RecordedRun::lines to RecordedRun::losses.
 void extract_losses(RecordedRun& run);
 
-// Returns those DiskLoss::to_sync with which the run fails all the same.
+// Returns the values of DiskLoss::to_sync that do not matter: the run still fails if these syncs are added.
 std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& story, const sim::Recipe& recipe,
                                           TrialPool& pool);
 

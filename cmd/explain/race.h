@@ -8,17 +8,18 @@ namespace mneme::cmd {
 
 struct ThreadStep {
   sim::WorldTime at = 0;
-  std::string thread;  // with its machine, if the run has several servers
+  std::string thread;  // Includes the machine's name if the run has several servers.
   std::string text;
   std::vector<std::string> callers = {};
 };
 
 struct Race {
   std::vector<ThreadStep> failing;
-  std::vector<ThreadStep> passing;  // empty: the run also fails without the stalls, or the time was up
+  std::vector<ThreadStep> passing;  // Empty if the run also fails without the stalls, or if the time ran out.
 };
 
-// `run`: of `recipe`. Nothing: it tells of no stall. Makes one more run, and blocks the thread.
+// `run` is the recorded run of `recipe`. Returns nullopt if its trace describes no stall. Makes one more run, and
+// blocks the thread.
 std::optional<Race> find_race(const RecordedRun& run, const sim::Recipe& recipe, TrialPool& pool);
 
 // True if other latencies could tell nothing about the failure, so find_decision() is of no use.

@@ -1,7 +1,7 @@
-// Keeps a few long blocks of glibc for reuse, under `ulimit -d`.
+// Keeps a few large blocks from glibc for reuse, in a process that runs under `ulimit -d`.
 //
-// There each long block is a mapping of its own (node_heap.h). A command that changes a long value allocates one and
-// frees one, and faulting new pages in takes twice as long as the command itself.
+// Under that limit, each large block is a mapping of its own (node_heap.h). A command that changes a long value
+// allocates one block and frees one, and faulting new pages in takes twice as long as the command itself.
 //
 // Any thread may call the functions. None uses `new`.
 #pragma once
@@ -23,12 +23,12 @@ class LongBlocks {
   LongBlocks(const LongBlocks&) = delete;
   LongBlocks& operator=(const LongBlocks&) = delete;
 
-  // As malloc() and free().
+  // These work like malloc() and free().
   void* allocate(size_t bytes);
   void release(void* block);
 
  private:
-  void* take_spare(size_t bytes);  // null: none has about that size
+  void* take_spare(size_t bytes);  // Returns null if no spare block has about that size.
   void free_spares();
 
   std::mutex mutex_;

@@ -11,9 +11,9 @@
 namespace mneme::cmd {
 
 void NodeHeap::use_in_process() {
-  // Under a cap each slab and each long block can be a mapping, of which Linux allows 65,530 by default.
+  // Under `ulimit -d`, each slab and each large block can be a mapping. Linux allows 65,530 mappings by default.
   constexpr size_t kLargestCap = 2048 * limits::kMiB;
-  constexpr size_t kMaxMappings = 16384;  // of blocks
+  constexpr size_t kMaxMappings = 16384;  // The share of the mappings that large blocks may take.
   constexpr size_t kLeastMappedBytes = 32 * limits::kKiB;
   ::mallopt(M_ARENA_MAX, 1);  // each further arena would keep free memory of its own, and 64 MiB of addresses
   rlimit data{};
@@ -35,7 +35,10 @@ void* NodeHeap::allocate(size_t bytes) {
 
 void NodeHeap::release(void* block) {
   if (small_.owns(block)) return small_.release(block);
-  is_capped_ ? long_.release(block) : std::free(block);
+  if (is_capped_)
+    long_.release(block);
+  else
+    std::free(block);
 }
 
 }  // namespace mneme::cmd

@@ -10,13 +10,13 @@ namespace mneme::cmd {
 
 class NodeHeap {
  public:
-  // For `operator new`. Null until use_in_process() has made it.
+  // The heap that `operator new` uses. Null until use_in_process() has created it.
   static inline NodeHeap* of_process = nullptr;
-  // Call it on the reactor's thread, before there are others. Does nothing under `ulimit -v`, which would count the
-  // addresses that it reserves.
+  // Call this on the reactor's thread, before other threads start. Does nothing under `ulimit -v`, because that limit
+  // would count the addresses that the heap reserves.
   static void use_in_process();
 
-  // As malloc() and free(). release() also takes blocks of malloc().
+  // These work like malloc() and free(). release() also takes blocks from malloc().
   void* allocate(size_t bytes);
   void release(void* block);
   bool give_back_some() { return small_.give_back_some(); }
@@ -26,7 +26,7 @@ class NodeHeap {
 
   const bool is_capped_;
   SmallBlocks small_;
-  LongBlocks long_;  // only if the process is capped
+  LongBlocks long_;  // Used only if is_capped_.
 };
 
 }  // namespace mneme::cmd

@@ -36,7 +36,7 @@ void* SmallBlocks::allocate(size_t bytes) {
   void* block = slab->freed != nullptr
                     ? std::exchange(slab->freed, *static_cast<void**>(slab->freed))
                     : memory_of(*slab) + std::exchange(slab->untouched, slab->untouched + block_bytes);
-  __builtin_prefetch(slab->freed, 1);  // it may have been freed long ago
+  __builtin_prefetch(slab->freed, 1);  // The next free block may have been freed long ago.
   ++slab->used;
   if (slab->is_full()) unlink(*slab);
   return block;

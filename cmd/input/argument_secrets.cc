@@ -13,7 +13,7 @@ namespace mneme::cmd {
 
 namespace {
 
-// Also a flag that the command does not have, because the process lives until it has said so.
+// Also matches flags that the command does not have, because the process is visible until it has rejected them.
 bool takes_password(std::string_view flag) {
   return flag == "-a" || (flag.starts_with("--") && (flag.ends_with("password") || flag.ends_with("pass")));
 }
@@ -23,7 +23,7 @@ bool precedes_passwords(std::string_view word) {
                              [word](std::string_view known) { return equals_ignoring_case(word, known); });
 }
 
-// Returns the part of the argument that has a password; empty: none.
+// Returns the part of the argument that contains a password, or an empty view.
 std::string_view password_within(std::string_view argument, bool may_lack_scheme) {
   constexpr size_t kNone = std::string_view::npos;
   if (const size_t equals = argument.find('='); equals != kNone && takes_password(argument.substr(0, equals)))

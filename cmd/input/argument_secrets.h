@@ -10,7 +10,7 @@
 
 namespace mneme::cmd {
 
-// Overwrites the passwords with '*'. `arguments`: those of main(), which the kernel shows as they are now.
+// Overwrites the passwords with '*'. `arguments` must be main()'s own array, because the kernel shows that memory.
 void hide_passwords(std::span<char* const> arguments);
 
 }  // namespace mneme::cmd

@@ -31,14 +31,15 @@ Result<std::vector<std::string_view>> plain_lines_of(std::string_view bytes, std
                           other - lines.begin() + 1));
 }
 
-// Empty: the line is blank or a comment.
+// Returns an empty view if the line is blank or a comment.
 Result<std::string_view> secret_in(std::string_view line, size_t number) {
   line = without_blanks(line);
   if (line.empty() || line.starts_with('#')) return std::string_view();
   std::string_view word = line.substr(0, line.find_first_of(" \t"));
   const std::string_view rest = without_blanks(line.substr(word.size()));
   if (word.starts_with("\\#")) word.remove_prefix(1);
-  // Two files with the same title or ruler must not have a secret in common. Some scripts are written without blanks.
+  // Two files with the same title or divider line must not have a secret in common. Require ASCII, because some
+  // languages are written without blanks.
   const bool is_ascii = std::ranges::all_of(word, [](char c) { return static_cast<uint8_t>(c) < 0x80; });
   if (!(rest.empty() || rest.starts_with('#')) || !is_ascii || std::ranges::none_of(word, is_letter_or_digit))
     return fail(ErrorCode::kInvalid,
@@ -59,7 +60,7 @@ bool is_comment_among_passwords(std::string_view line) {
   return hashes == line.size() || (hashes > 0 && is_blank(line[hashes]));
 }
 
-// Such as "#write it here" or "; empty". Anyone could guess such a password.
+// True for lines such as "#write it here" or "; empty". Anyone could guess such a password.
 bool may_be_comment(std::string_view line) {
   line = without_blanks(line);
   return (line.starts_with('#') || line.starts_with(';') || line.starts_with("//")) &&

@@ -4,7 +4,7 @@
 // begins with '#' begins a comment, so a secret that begins with '#' is written \#... Any other text is an error.
 //
 // A password file has the password in its only line that is neither blank nor a comment. Passwords may begin with '#'
-// and may have blanks at their ends, so only '#' with a blank behind it begins a comment.
+// and may have blanks at their ends, so only '#' followed by a blank begins a comment.
 #pragma once
 
 #include <string>
@@ -15,30 +15,33 @@
 
 namespace mneme::cmd {
 
-inline constexpr size_t kMinSecretBytes = 32;  // of a cluster secret; an eavesdropper can try guesses offline
+// A cluster secret must be long, because an eavesdropper can try guesses offline.
+inline constexpr size_t kMinSecretBytes = 32;
 inline constexpr size_t kMaxSecretBytes = 1024;
 
-// The sentences of errors and warnings lack their subject, the file: "has no secret". They never show a credential.
+// Error messages and warnings read like "has no secret", so the caller puts the file's name in front. They never show a
+// credential.
 
 struct FoundSecrets {
   std::vector<std::string> secrets;  // one or two
-  std::string warning;               // empty: none
+  std::string warning;  // Empty if there is no warning.
 };
 // kInvalid: no secret, more than two, or a line that is neither a secret nor a comment.
 Result<FoundSecrets> find_secrets(std::string_view bytes);
 
 struct FoundPassword {
   std::string password;
-  std::string warning;  // empty: none
+  std::string warning;  // Empty if there is no warning.
 };
 // kInvalid: the file has no password, or several lines that could be one.
 Result<FoundPassword> find_password(std::string_view bytes);
 // True if a whole line with a password has arrived, so a pipe or terminal need not be read to its end.
 bool has_whole_password(std::string_view bytes);
 
-// Says why people cannot type this password as they see it: "ends with a line break". Empty: they can.
+// Says why people cannot type this password as they see it, such as "ends with a line break". Returns an empty view if
+// they can.
 std::string_view invisible_part_of(std::string_view password);
-// The same as the end of an error's sentence, if there is such a part.
+// Returns invisible_part_of() as a suffix for an error message, or an empty string if nothing is invisible.
 std::string hint_for_rejected(std::string_view password);
 
 }  // namespace mneme::cmd

@@ -16,7 +16,8 @@ namespace mneme::cmd {
 
 namespace {
 
-// The value of TZ if this system lacks that zone; the C library then takes UTC without a word. Otherwise empty.
+// Returns the value of TZ if this system lacks that zone, because the C library then silently uses UTC. Otherwise
+// returns an empty view.
 std::string_view unknown_zone() {
   const char* variable = std::getenv("TZ");
   std::string_view zone = variable != nullptr ? variable : "";
@@ -36,7 +37,7 @@ std::string_view unknown_zone() {
   return file.read(magic.data(), std::ssize(magic)) && magic == "TZif" ? std::string_view() : zone;
 }
 
-// Reads the parts of a time from left to right. A function that fails takes nothing.
+// Reads the parts of a time from left to right. A function that fails consumes no input.
 class MomentReader {
  public:
   explicit MomentReader(std::string text) : rest_(std::move(text)) {}
@@ -55,7 +56,7 @@ class MomentReader {
     if (!has_date && seconds_of(date, time) > now) --date.tm_mday;
     return 1000 * seconds_of(date, time) + ms;
   }
-  bool is_local() const { return !offset_; }  // after read()
+  bool is_local() const { return !offset_; }  // Valid after read().
 
  private:
   bool take(std::string_view word) {
@@ -96,7 +97,7 @@ class MomentReader {
     return date;
   }
 
-  // A local time that occurs twice is the earlier one: a backup from before it is from before both.
+  // A local time that occurs twice means the earlier one, because a backup from before that is from before both.
   int64_t seconds_of(const std::tm& date, std::tm time) const {
     time.tm_year = date.tm_year;
     time.tm_mon = date.tm_mon;
@@ -108,10 +109,10 @@ class MomentReader {
   }
 
   std::string rest_;               // in lower case
-  std::optional<int64_t> offset_;  // seconds east of UTC; nothing: local time
+  std::optional<int64_t> offset_;  // Seconds east of UTC, or nullopt for local time.
 };
 
-// A time that no zone affects.
+// Parses the forms that do not depend on a time zone: "now", "10m ago" and "@SECONDS".
 std::optional<int64_t> milliseconds_of_moment(const std::string& text, WallTime now) {
   constexpr int64_t kNsPerMs = 1'000'000;
   if (text == "now") return now.ms;

@@ -19,8 +19,8 @@ namespace {
 
 struct Directive {
   std::string_view name;
-  std::string_view option;  // empty: there is none with the same value
-  std::string_view remark;  // if the directive is not carried over
+  std::string_view option;  // Empty if no option takes the same value.
+  std::string_view remark;  // Shown if the directive is not carried over.
 };
 
 constexpr std::string_view kUsersRemark = "`mneme import` copies the users";
@@ -75,7 +75,7 @@ std::string in_lower_case(std::string word) {
   return word;
 }
 
-// Up to a comment. Backslashes stay.
+// Splits a line into words, up to a comment. Backslashes stay.
 std::vector<std::string> words_of_directive(std::string_view line) {
   std::vector<std::string> words;
   for (std::istringstream in{std::string(line)}; (in >> std::ws).good() && in.peek() != '#';)
@@ -83,7 +83,8 @@ std::vector<std::string> words_of_directive(std::string_view line) {
   return words;
 }
 
-// A directive leaves the list only when an option stands for it, so none is dropped silently.
+// Translates directives into options. A directive leaves left_ only when it has been handled, so none is dropped
+// silently.
 class ConfTranslation {
  public:
   // As in Redis, the last line with a name counts.
@@ -109,7 +110,7 @@ class ConfTranslation {
   }
 
  private:
-  // Nothing: the directive is absent, has several values, or has an escape.
+  // Returns nullopt if the directive is absent, has several values, or contains an escape.
   std::optional<std::string> value_of(const std::string& name) const {
     const auto found = left_.find(name);
     if (found == left_.end() || found->second.size() != 1 || found->second[0].contains('\\')) return std::nullopt;
@@ -164,12 +165,12 @@ class ConfTranslation {
       if (std::ranges::count(kModes, *value) == 0) return;
     }
     if (name == "maxmemory" && value == "0") return;  // the default budget is better, and limits only the cache
-    if (name == "maxmemory" && is_bare_number(*value)) *value += 'b';  // otherwise MiB
+    if (name == "maxmemory" && is_bare_number(*value)) *value += 'b';  // The option would read a bare number as MiB.
     left_.erase(name);
     if (!value->empty() && (name != "timeout" || value != "0")) add_option(directive.option, *value);
   }
 
-  // Redis demands them by default.
+  // Redis demands client certificates by default.
   void translate_client_certificates() {
     const std::string demand = in_lower_case(value_of("tls-auth-clients").value_or("yes"));
     if (demand == "yes") options_.emplace_back("--tls-client-certs");
@@ -177,7 +178,7 @@ class ConfTranslation {
   }
 
   std::map<std::string, std::vector<std::string>> left_;  // the values of each directive that has no option yet
-  std::set<std::string> addresses_;                       // of all lines with bind
+  std::set<std::string> addresses_;  // The addresses from all `bind` lines.
   bool uses_tls_ = false;
   std::vector<std::string> options_;
   std::vector<std::string> omitted_;

@@ -7,11 +7,12 @@
 
 namespace mneme::cmd {
 
-// A sentence with the options of a node that stand for its directives, and with the names of all other directives. It
-// shows no password. Nothing: `text` is no such file.
+// Returns a message that lists the node options equivalent to the file's directives, and the names of all other
+// directives. The message shows no password. Returns nullopt if `text` is not a redis.conf.
 std::optional<std::string> explain_redis_conf(std::string_view text);
 
-// What to do in place of a directive, such as "write --max-memory" for "maxmemory". Empty: there is no simple advice.
+// Returns what to do in place of a directive, such as "write --max-memory" for "maxmemory". Returns an empty string if
+// there is no simple advice.
 std::string advice_on_directive(std::string_view name);
 
 }  // namespace mneme::cmd

@@ -20,7 +20,8 @@ struct RedisUrl {
   std::optional<uint32_t> database;
 };
 
-// kInvalid. The sentence shows no part of `text`, because after a typing mistake any part may be the password.
+// Fails with kInvalid. The error message shows no part of `text`, because after a typing mistake any part may be the
+// password.
 Result<RedisUrl> parse_redis_url(std::string_view text);
 
 // Replaces the user and password of URLs in an error message by "...".

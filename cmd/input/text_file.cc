@@ -21,7 +21,7 @@ class OpenFile {
   ~OpenFile() {
     if (descriptor_ >= 0) ::close(descriptor_);
   }
-  int descriptor() const { return descriptor_; }  // negative: open() has failed
+  int descriptor() const { return descriptor_; }  // Negative if open() has failed.
 
  private:
   int descriptor_;

@@ -3,7 +3,7 @@
 //   const std::string text = TRY(read_text(path, kMaxScenarioBytes));
 //   for (const std::string_view line : lines_of(text)) ...
 //
-// The file may be a pipe or a device. All errors are kInvalid, with a sentence that names the file and the cause.
+// The file may be a pipe or a device. All errors are kInvalid, with a message that names the file and the cause.
 #pragma once
 
 #include <functional>
@@ -27,7 +27,7 @@ inline constexpr size_t kMaxCaseBytes = 64 * limits::kMiB;      // a plan may ha
 Result<std::string> read_bytes(const std::string& path, size_t max_bytes,
                                const std::function<bool(std::string_view)>& is_enough = {});
 
-// Returns the text_of_file(), with "\n" as the line break.
+// Reads the file, applies text_of_file(), and makes every line break "\n".
 Result<std::string> read_text(const std::string& path, size_t max_bytes);
 
 // The lines without their line breaks. The last line needs no line break.

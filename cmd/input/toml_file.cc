@@ -43,7 +43,7 @@ class TomlScanner {
   // A list or an inline table that has not ended yet.
   struct Bracket {
     bool is_table;
-    size_t depth;  // of a value in the list, or of the table itself
+    size_t depth;  // The depth of a value in the list, or of the table itself.
   };
 
   static std::unexpected<Error> mistake(std::string sentence) { return fail(ErrorCode::kInvalid, std::move(sentence)); }
@@ -156,7 +156,7 @@ class TomlScanner {
   size_t values_ = 0;
 };
 
-// What to do about an error of toml++, as the end of a sentence.
+// Returns advice on an error of toml++, as a suffix for the error message.
 std::string_view advice_for_syntax(std::string_view description) {
   if (description.contains("escape sequence")) return "; write \\\\ for a backslash, or use single quotes";
   if (description.contains("leading zero")) return "";

@@ -14,7 +14,7 @@
 
 namespace mneme::cmd {
 
-// Makes "300" of " 0300" and "-7" of "-07". Returns other text without blanks.
+// Turns " 0300" into "300" and "-07" into "-7". Other text only loses the blanks around it.
 std::string without_leading_zeros(std::string_view text);
 
 // Seeds from `first` to `last`, both included. Written "7" or "1..200".
@@ -30,11 +30,11 @@ Result<int64_t> parse_duration(std::string_view text);
 
 // The sizes that a flag takes, in bytes.
 struct SizeRule {
-  uint64_t bare_unit = 1;  // of a number without a unit: 1 or limits::kMiB
+  uint64_t bare_unit = 1;  // The unit of a number that has none: 1 or limits::kMiB.
   uint64_t lowest = 0;
   uint64_t highest = 0;
 };
-// Like parse_size(), within bounds. If a number without a unit is out of bounds, the sentence names the flag's unit.
+// Like parse_size(), within bounds. If a number without a unit is out of bounds, the error names the flag's unit.
 Result<uint64_t> parse_size_within(std::string_view text, const SizeRule& rule);
 // True if `text` is a number without a unit.
 bool is_bare_number(std::string_view text);
@@ -49,7 +49,7 @@ std::vector<std::string> split_list(const std::vector<std::string>& arguments);
 
 // Returns a host name or IP address. Refuses text that cannot be one, and numbers that the resolver reads as octal.
 Result<std::string> parse_host(std::string_view text);
-// Parses HOST:PORT. The sentence of an error begins with `flag`.
+// Parses HOST:PORT. An error message begins with `flag`.
 Result<env::Address> parse_address_of(const char* flag, std::string_view text);
 
 }  // namespace mneme::cmd

@@ -1,4 +1,4 @@
-// Makes a client's command of a function: its parameters come from the command line, and its result is printed.
+// Turns a function into a client command: its parameters come from the command line, and its result is printed.
 //
 //   {"add KEY AMOUNT", "Add to a counter",
 //    [](Env& env, const message::Cluster& cluster, const std::string& key, int64_t amount) {

@@ -40,7 +40,8 @@ void print_json(const nlohmann::json& object) {
   fmt::print("{}\n", object.dump(-1, ' ', true, nlohmann::json::error_handler_t::replace));
 }
 
-// Notes the id in a new data folder, and refuses the folder of another server, whose promises this one has not made.
+// Records the server's id in a new data folder. Refuses the folder of another server, because this server has not made
+// the promises that are stored there.
 Result<void> claim_folder(env::Disk& disk, const std::string& folder, uint32_t id) {
   auto read = env::read_file(disk, disk::kServerIdName, limits::kKiB);
   if (!read && read.error().code == ErrorCode::kNotFound)

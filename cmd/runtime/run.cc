@@ -22,8 +22,8 @@ namespace mneme::runtime {
 
 namespace {
 
-// Locks the folder until the scope ends. Not by Disk::lock(), which must work for the program as it does in a
-// simulation.
+// Locks the folder until the scope ends. Does not use Disk::lock(), because the program must be able to take that lock
+// itself, as it can in a simulation.
 Result<void> lock_folder(fiber::Scope& scope, const std::string& path) {
   const int folder = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (folder < 0) return disk::system_error("open directory", path, errno);

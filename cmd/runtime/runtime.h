@@ -1,4 +1,5 @@
-// Runs programs of Env as real processes, on TCP and files. Link with mneme::runtime, which has no simulator.
+// Runs programs written against Env as real processes, on TCP and files. Link with mneme::runtime, which has no
+// simulator.
 //
 //   Result<void> serve(Env& env, const message::Cluster& cluster);
 //   Result<int64_t> add(Env& env, const message::Cluster& cluster, std::string key, int64_t amount);
@@ -27,18 +28,19 @@
 namespace mneme::runtime {
 
 struct Options {
-  // The root of env.disk. It is created if it is missing, and locked against other processes. Empty: the current
-  // directory, without a lock.
+  // The root of env.disk. The folder is created if it is missing, and locked against other processes. If empty, the
+  // root is the current directory, without a lock.
   std::string data = {};
   env::Level log = env::Level::kInfo;  // lines of this level and above go to stderr
   bool log_json = false;
-  size_t stack_bytes = fiber::Scheduler::kDefaultStackBytes;  // of each spawned fiber
-  size_t threads = 0;  // the reactor and those for env.workers; 0: as many as the process has cores
+  size_t stack_bytes = fiber::Scheduler::kDefaultStackBytes;  // The stack size of each spawned fiber.
+  size_t threads = 0;  // Counts the reactor and the threads of env.workers. 0 means one per usable core.
 };
 
-// Runs `program` on this thread, and returns its result; for a process that reads its command line itself. SIGTERM and
-// SIGINT cancel the program, which is no error. A second signal ends the process at once. Other threads must block
-// these two signals, as those do that the program starts. kBusy: another process uses the data folder.
+// Runs `program` on this thread, and returns its result. Use this in a process that parses its own command line.
+// SIGTERM and SIGINT cancel the program, which is not an error. A second signal ends the process at once. Other threads
+// must block these two signals; threads that the program starts already do. Fails with kBusy if another process uses
+// the data folder.
 Result<void> run(const Options& options, const std::function<Result<void>(Env&)>& program);
 
 // A flag of the program's own, for all its commands. The variable's value is the default.
@@ -51,11 +53,12 @@ struct Flag {
 struct Program {
   std::string name;       // "counter": the data of server 1 is in counter-1, and COUNTER_ID sets --id
   std::string what = {};  // the first line of --help
-  uint16_t servers = 1;   // how many --cluster must name; without it, they are on 127.0.0.1, from port 7001 on
+  uint16_t servers = 1;  // How many servers --cluster must name. By default they are on 127.0.0.1, from port 7001 on.
   std::function<Result<void>(Env&, const message::Cluster&)> serve = {};  // the command `serve`
   std::vector<Command> commands = {};
   std::vector<Flag> flags = {};
-  bool any_size = false;  // --cluster may name any number of servers; a list that is too short has a false majority
+  // Lets --cluster name any number of servers. A list that is too short then gives a false majority.
+  bool any_size = false;
 };
 
 // Reads the command line, runs the server or another command, and returns the exit code.

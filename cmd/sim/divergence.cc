@@ -29,7 +29,7 @@ std::string find_divergence(const sim::Recipe& recipe, uint64_t seed, const sim:
   // Removes the files at the end, except the case if the report names it.
   struct Files {
     const char* directory;
-    std::string named;  // path of that case
+    std::string named;  // The path of the case, if the report names it.
     ~Files() {
       std::error_code ignored;
       for (auto& entry : std::filesystem::directory_iterator(directory, ignored))
@@ -47,7 +47,7 @@ std::string find_divergence(const sim::Recipe& recipe, uint64_t seed, const sim:
   auto hash_file = [&](int n) { return fmt::format("{}/{}.hashes", directory, n); };
   for (int attempt = 0; attempt < 3; ++attempt) {
     if (write_hashes(one, hash_file(1)) != kOk) return failed;
-    // Another layout of heap and stack, as for the second run in seed_lanes.cc.
+    // Use another layout of heap and stack, like the second run in seed_lanes.cc.
     if (!output_of({"/proc/self/exe", "sim-hashes", case_path, hash_file(2)},
                    {"GLIBC_TUNABLES=", "MALLOC_PERTURB_=165", "MNEME_DISPLACEMENT=" + std::string(4096, 'x')}))
       return failed;

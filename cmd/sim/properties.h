@@ -15,9 +15,9 @@ namespace mneme::cmd {
 
 class Properties {
  public:
-  // Adds those of one run.
+  // Adds the assertions of one run.
   void add(const std::vector<sim::AssertionCount>& assertions);
-  // Adds the lists of to_json(), joined into one. Throws nlohmann::json::exception if that is something else.
+  // Adds the concatenated lists from to_json(). Throws nlohmann::json::exception if `list` has another form.
   void add(const nlohmann::ordered_json& list);
   // Call when no seed is missing.
   void close() { is_closed_ = true; }
@@ -46,7 +46,7 @@ class Properties {
   bool is_closed_ = false;
 };
 
-// For the end of a verdict's line: "; 2 properties are met by no seed". Empty for 0.
+// Returns a suffix for the line of the verdict: "; 2 properties are met by no seed". Empty for 0.
 std::string unmet_in_words(size_t count);
 
 }  // namespace mneme::cmd

@@ -9,20 +9,20 @@
 
 namespace mneme::cmd {
 
-inline constexpr uint64_t kLastOfEndlessSeeds = UINT64_MAX / 2;  // with --for alone
+inline constexpr uint64_t kLastOfEndlessSeeds = UINT64_MAX / 2;  // The last seed if --for is given without seeds.
 
 // What `sim` was asked to run.
 struct Wanted {
-  SeedRange all;         // of all parts together
-  SeedRange seeds;       // of this part
-  SeedPart part;         // that `seeds` are, of all seeds
-  int64_t limit_ns = 0;  // of --for; 0: none
+  SeedRange all;  // The seeds of all parts together.
+  SeedRange seeds;  // The seeds of this part.
+  SeedPart part;  // Which part of `all` this process runs.
+  int64_t limit_ns = 0;  // The time limit from --for, or 0 for none.
 
   bool is_endless() const { return limit_ns > 0 && all.last == kLastOfEndlessSeeds; }
   uint64_t not_run(uint64_t done) const { return is_endless() ? 0 : seeds.count() - std::min(done, seeds.count()); }
 };
 
-// kInvalid: the flags have a mistake, which the sentence names.
+// Fails with kInvalid if a flag is wrong.
 Result<Wanted> choose_seeds(const SimFlags& flags);
 
 // Returns "1..200".

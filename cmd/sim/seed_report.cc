@@ -33,7 +33,7 @@ std::string replay_command(const SeedOutcome& o, const std::string& case_path, c
   return command;
 }
 
-// Saves the case of a failure in the directory --out. Returns the path; empty: the case could not be saved.
+// Saves the case of a failure in the directory --out. Returns its path, or an empty string if it cannot be saved.
 std::string write_case(const sim::Recipe& recipe, const SeedOutcome& o, const SimFlags& flags) {
   Case c{.recipe = recipe,
          .build = program_build(),
@@ -53,7 +53,7 @@ std::string write_case(const sim::Recipe& recipe, const SeedOutcome& o, const Si
   return path;
 }
 
-// For the first failure of a test.
+// Writes and reports the core file for the first failure of a test.
 void add_core(Failure& failure, const sim::Recipe& recipe, bool json) {
   if (failure.case_path.empty() || failure.outcome.crashed || interrupted) return;
   const Result<FailureCore> core = write_failure_core(recipe, failure.outcome.result, failure.case_path);
@@ -115,8 +115,8 @@ void SeedReport::add_inconclusive(const SeedOutcome& outcome) {
               printable(outcome.result.summary));
 }
 
-// With --verify: judges the runs that exist only once. If all lanes are `complete`, such a run is a divergence.
-// Otherwise its other run was cut off, so a seed that would count as passed counts as not run.
+// With --verify: judges the runs that exist only once. If all workers have finished (`complete`), such a run is a
+// divergence. Otherwise its other run was cut off, so a seed that would count as passed counts as not run.
 void SeedReport::settle_single_runs(bool complete) {
   std::vector<RunId> single;
   for (const auto& [run, ignored] : tally_.hashes)
@@ -169,7 +169,7 @@ std::string SeedReport::progress(double elapsed) const {
                      human_seconds(std::max(0.0, left)), tally_.failed.size());
 }
 
-// Combines the trace hashes of all seeds, in the order of the seeds. Those of the branches go into
+// Combines the trace hashes of all seeds, in the order of the seeds. The hashes of branches go into
 // Tally::branches_hash.
 uint64_t SeedReport::hash_of_all() {
   uint64_t hash = 0;
@@ -242,7 +242,7 @@ Result<void> SeedReport::write_reports(const std::vector<Problem>& problems) {
     TRY(write_junit(flags_.junit, recipe_.scenario, fmt::format("{} seeds passed", tally_.passed()), tally_.failures,
                     problems, tally_.properties.messages_that_passed()));
   if (flags_.history.empty()) return {};
-  // Only this run is repeated with a history, so the others need not pass theirs on.
+  // Only the run to show is repeated with a history, so the other runs need not send theirs to this process.
   sim::Recipe shown = recipe_;
   shown.seed = tally_.inconclusive.empty() ? wanted_.seeds.first : tally_.inconclusive.begin()->first;
   if (!tally_.failures.empty()) {

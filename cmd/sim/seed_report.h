@@ -15,11 +15,11 @@ class SeedReport {
     tally_.corpus = std::move(corpus);
   }
 
-  // Takes one outcome. False: no more seeds are wanted.
+  // Takes one outcome. Returns false if no more seeds are wanted.
   bool take(SeedOutcome outcome);
-  // Called several times a second. False: the user or --for has ended the run.
+  // Called several times a second. Returns false if the user or --for has ended the run.
   bool tick();
-  // `healthy`: no worker process has failed. Returns the exit code.
+  // Returns the exit code. `healthy` is true if no worker process has failed.
   int finish(bool healthy);
 
  private:
@@ -39,7 +39,7 @@ class SeedReport {
   const std::chrono::steady_clock::time_point begin_ = std::chrono::steady_clock::now();
   Tally tally_;
   std::string refusal_;      // see SeedOutcome::refused()
-  std::set<RunId> aborted_;  // inconclusive runs without a trace hash, which real time has ended
+  std::set<RunId> aborted_;  // Inconclusive runs that a limit of real time has ended. They have no trace hash.
   bool stop_ = false;        // a failure or divergence ends the run, because --keep-going is not given
   bool cut_ = false;         // the user or --for has ended the run
 };

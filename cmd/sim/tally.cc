@@ -104,7 +104,7 @@ nlohmann::ordered_json to_json(const Tally& t, const sim::Recipe& recipe, const 
   out["wall_s"] = wall_s;
   out["cpu_s"] = static_cast<double>(t.cpu_us + t.branches_cpu_us) / 1e6;  // including branches
   out["branches_cpu_s"] = static_cast<double>(t.branches_cpu_us) / 1e6;
-  out["peak_rss_mib"] = static_cast<double>(t.peak_rss_kib) / 1024;  // of the seed that used most memory
+  out["peak_rss_mib"] = static_cast<double>(t.peak_rss_kib) / 1024;  // From the seed that used most memory.
   out["trace_hash"] = fmt::format("{:016x}", hash);
   out["branches_trace_hash"] = fmt::format("{:016x}", t.branches_hash);
   out["inconclusive_seeds"] = nlohmann::ordered_json::array();
@@ -114,7 +114,7 @@ nlohmann::ordered_json to_json(const Tally& t, const sim::Recipe& recipe, const 
                      {"failed", t.corpus->failures.size()},
                      {"inconclusive", t.corpus->inconclusive.size()},
                      {"cpu_s", static_cast<double>(t.corpus->cpu_us) / 1e6}};
-  out["failures"] = to_json(t.failures);  // of the corpus and of seeds
+  out["failures"] = to_json(t.failures);  // Includes the failures of the corpus.
   for (const auto& [name, kind] : t.kinds)
     out["kinds"][name] = {{"seeds", kind.seeds}, {"cpu_s", static_cast<double>(kind.cpu_us) / 1e6}};
   if (!t.remarks.empty()) out["remarks"] = t.remarks;

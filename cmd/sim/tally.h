@@ -15,7 +15,7 @@
 
 namespace mneme::cmd {
 
-// A run among those of a batch.
+// Identifies a run within a batch.
 struct RunId {
   uint64_t seed;
   sim::Branches branches;
@@ -32,8 +32,8 @@ struct Fingerprint {
 // Sums over all seeds. Branches count only where a name or comment says so.
 struct Tally {
   uint64_t done = 0;
-  std::set<uint64_t> failed;                     // seeds of which the run or a branch failed
-  std::map<uint64_t, std::string> inconclusive;  // the same for inconclusive runs, with the first summary
+  std::set<uint64_t> failed;  // Seeds whose run or one of whose branches failed.
+  std::map<uint64_t, std::string> inconclusive;  // Seeds with an inconclusive run or branch, and the first summary.
   uint64_t branches = 0;
   uint64_t failed_branches = 0;
   int64_t branches_cpu_us = 0;
@@ -45,20 +45,20 @@ struct Tally {
   uint64_t stalls = 0;
   int64_t virtual_ns = 0;
   int64_t cpu_us = 0;
-  int64_t peak_rss_kib = 0;  // of the seed that used most memory
-  uint64_t peak_seed = 0;    // that seed
+  int64_t peak_rss_kib = 0;  // The peak of the seed that used most memory.
+  uint64_t peak_seed = 0;  // The seed that reached peak_rss_kib.
   struct OfKind {
     uint64_t seeds = 0;
     int64_t cpu_us = 0;
   };
   std::map<std::string, OfKind> kinds;         // empty unless seeds draw their kind
   ProbeCounts probes{};                        // including branches
-  std::map<RunId, Fingerprint> hashes;         // of the first runs
-  std::map<RunId, Fingerprint> second_hashes;  // of the second runs, with --verify
+  std::map<RunId, Fingerprint> hashes;  // The fingerprints of the first runs.
+  std::map<RunId, Fingerprint> second_hashes;  // The fingerprints of the second runs, with --verify.
   std::vector<Failure> failures;
   std::optional<CorpusResult> corpus;  // with --corpus
   std::vector<RunId> diverged;         // both runs exist, but have different hashes, or only one exists
-  std::set<std::string> remarks;       // of any run
+  std::set<std::string> remarks;  // The remarks of all runs.
   Properties properties;               // including branches
 
   std::set<uint64_t> diverged_seeds() const {
@@ -73,7 +73,8 @@ struct Tally {
     return seeds;
   }
   uint64_t passed() const {
-    const auto is_done = [&](uint64_t seed) { return hashes.contains({seed, {}}); };  // or only its second run is
+    // A seed may have only its second run.
+    const auto is_done = [&](uint64_t seed) { return hashes.contains({seed, {}}); };
     return done - static_cast<uint64_t>(std::ranges::count_if(not_passed(), is_done));
   }
 };
@@ -87,7 +88,7 @@ std::string drawn_kind(const sim::Recipe& recipe, uint64_t seed);
 // Returns "12.3 s" or "4 min 05 s".
 std::string human_seconds(double s);
 
-// Returns the object of --json. `hash`: over the trace hashes of all seeds.
+// Returns the object that --json prints. `hash` combines the trace hashes of all seeds.
 nlohmann::ordered_json to_json(const Tally& t, const sim::Recipe& recipe, const Wanted& wanted, double wall_s,
                                uint64_t hash, int exit);
 void print_summary(const Tally& t, const sim::Recipe& recipe, double wall_s, uint64_t hash, const Wanted& wanted,

@@ -31,7 +31,7 @@ constexpr const char* kTestVariable = "MNEME_TEST_CASE";  // FRAMEWORK:SYSTEM:TE
 
 // What select_test() leaves for simulate_in_test().
 struct SelectedTest {
-  std::string name;  // the value of kTestVariable; empty: the program runs its tests as usual
+  std::string name;  // The value of kTestVariable. If empty, the program runs its tests as usual.
   std::vector<std::string> arguments;
   int output = -1;  // the real stdout
   bool reached = false;
@@ -45,8 +45,8 @@ SelectedTest& selected_test() {
 std::string own_path() { return std::filesystem::read_symlink("/proc/self/exe"); }
 std::string variable_of_argument(size_t nth) { return fmt::format("MNEME_TEST_ARGUMENT_{}", nth); }
 
-// Returns a command that runs only this test. Its first failed assertion ends the process, because the framework never
-// sees the counts of a seed's process.
+// Returns a command that runs only this test. The first failed assertion ends the process, because the framework never
+// sees the failures that are counted in a seed's process.
 std::vector<std::string> command_of_test(std::string_view selected) {
   const std::string name(selected.substr(selected.find(':', selected.find(':') + 1) + 1));
   if (selected.starts_with("gtest:"))

@@ -33,7 +33,7 @@ class Alarm {
 
  private:
   Instant minute_ends_{INT64_MIN};
-  int lines_ = 0;  // in this minute
+  int lines_ = 0;  // Lines logged in this minute.
   bool is_raised_ = false;
 };
 

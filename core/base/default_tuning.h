@@ -1,16 +1,17 @@
 // Lets a system give all its parts one struct of bounds and intervals, as Env::tuning.
 //
-// As with Site and Probe (chance.h), the type is the system's: it completes Tuning, and registers the values with which
-// each new Env begins. The simulator and the runtime only pass the reference on.
+// As with Site and Probe (chance.h), the system defines the type Tuning. It also registers the values with which each
+// new Env begins. The simulator and the runtime only pass the reference on.
 #pragma once
 
 namespace mneme {
 
 struct Tuning;
 
-// Call before main() begins; returns true, for an initialiser. Only one system of a program can do so.
+// Call this before main() begins. Returns true, so it can initialise a static variable. Only one system of a program
+// can register a tuning.
 bool register_default_tuning(const Tuning& tuning);
-// In a program that has registered none, the result must not be read.
+// If the program has registered no tuning, the result must not be read.
 [[nodiscard]] const Tuning& default_tuning();
 
 }  // namespace mneme

@@ -39,7 +39,7 @@ void append_utf8(std::string& out, char32_t code) {
 }
 
 Result<void> refuse_wide_encoding(std::string_view head) {
-  // Such a file begins with its own byte order mark, or with an ASCII character, which has zero bytes there.
+  // A UTF-16 or UTF-32 file begins with a byte order mark, or with an ASCII character, which then has zero bytes.
   const std::string_view start = head.substr(0, 2);
   if (start != "\xff\xfe" && start != "\xfe\xff" && !start.contains('\0')) return {};
   return fail(ErrorCode::kInvalid, "is UTF-16, UTF-32 or binary; save it as UTF-8");

@@ -26,7 +26,8 @@ struct Utf8Character {
 
 void append_utf8(std::string& out, char32_t code);
 
-// kInvalid: a file that begins with `head` is UTF-16 or UTF-32. The sentence lacks its subject, the file.
+// Fails with kInvalid if a file that begins with `head` is UTF-16 or UTF-32. The caller puts the file's name in front
+// of the error message.
 Result<void> refuse_wide_encoding(std::string_view head);
 
 // Returns the text of a file without its byte order mark, and with lines that end in LF or CR LF. The result points

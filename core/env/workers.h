@@ -4,8 +4,8 @@
 //
 // A job is a pure function of memory that nothing else changes until run() returns. It calls no part of Env, does not
 // suspend, and takes a few milliseconds at most, because a cancellation waits for it. A real process runs it on a
-// thread; the simulator runs it at a drawn moment, so seeds repeat. The simulator therefore shows a job that reads what
-// a fiber changes meanwhile, but no data race: run real tests with ThreadSanitizer.
+// thread; the simulator runs it at a drawn moment, so seeds repeat. The simulator therefore exposes a job that reads
+// memory which a fiber changes meanwhile. It cannot find data races, so run real tests with ThreadSanitizer.
 //
 // Handing a job over wakes a thread, so tiny jobs gain nothing.
 #pragma once
@@ -43,11 +43,11 @@ class Workers {
       return std::move(*result);
     }
   }
-  // False: a job keeps the other fibers waiting.
+  // Returns false if a job blocks the other fibers while it runs.
   virtual bool are_parallel() const { return false; }
 
  private:
-  // Returns when `work`, which does not throw, has run.
+  // Returns when `work` has run. `work` does not throw.
   virtual void execute(const std::function<void()>& work) const { work(); }
 };
 

@@ -54,8 +54,8 @@ Task<> Bridge::supervise(Task<> task, Tasks::iterator place) {
 }
 
 void Bridge::start_call(std::coroutine_handle<> caller, std::exception_ptr& thrown, std::function<void()> fn) {
-  // The fiber may be cancelled before its first turn, and then only destroys its closure; or be abandoned within fn(),
-  // and then only runs the Finally. Either way the coroutine goes on, with Cancelled.
+  // The fiber may be cancelled before it starts, and then only destroys its closure. It may also be abandoned within
+  // fn(), and then only runs the Finally. Either way the coroutine resumes, with Cancelled.
   thrown = std::make_exception_ptr(Cancelled{});
   auto report_end = [caller](Bridge* bridge) {
     --bridge->calls_;

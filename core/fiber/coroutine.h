@@ -82,8 +82,8 @@ class [[nodiscard]] Task {
   }
 
   bool await_ready() const { return false; }
-  // Does not return the task's handle: without optimisation GCC makes no tail call of that, so a loop over tasks that
-  // end at once would overflow the stack.
+  // Resumes the task here instead of returning its handle. Without optimisation, GCC does not turn a returned handle
+  // into a tail call, so a loop over tasks that end at once would overflow the stack.
   bool await_suspend(std::coroutine_handle<> caller) {
     handle_.resume();
     handle_.promise().caller = caller;
@@ -106,7 +106,8 @@ class Bridge {
   [[nodiscard]] auto call(F fn) {
     return Call<F>(*this, std::move(fn));
   }
-  // Runs the task beside the caller. An exception that leaves it cancels all tasks of the bridge.
+  // Runs the task concurrently with the caller. An exception that escapes from the task cancels all tasks of the
+  // bridge.
   void spawn(Task<> task);
 
  private:
@@ -152,15 +153,15 @@ class Bridge {
   Task<> supervise(Task<> task, Tasks::iterator place);
 
   Scope& scope_;                             // owns the fibers of calls
-  std::deque<std::function<void()>> steps_;  // for the bridge's fiber: start, resume or destroy a coroutine
+  std::deque<std::function<void()>> steps_;  // Work for the bridge's fiber: start, resume or destroy a coroutine.
   Condition posted_;
-  size_t calls_ = 0;              // whose fibers have not ended
-  std::exception_ptr exception_;  // the first that has left a task
+  size_t calls_ = 0;  // The number of calls whose fibers have not ended.
+  std::exception_ptr exception_;  // The first exception that has escaped from a task.
   Tasks tasks_;
 };
 
 // Runs make_task(Bridge&), which returns a Task<T>, and returns the T. Suspends until that task and all spawned ones
-// have ended, and throws the first exception that has left one of them. Cancellable.
+// have ended, and throws the first exception that has escaped from one of them. Cancellable.
 template <class F>
 auto run_coroutine(Scheduler& scheduler, F make_task) {
   detail::Completion<decltype(make_task(std::declval<Bridge&>()).await_resume())> completion;

@@ -33,7 +33,7 @@ void Mutex::wait_for_turn() {
 }
 
 std::vector<const Fiber*> Mutex::find_deadlock() {
-  std::map<uint64_t, const Wait*> waits;  // by the id of the fiber
+  std::map<uint64_t, const Wait*> waits;  // Keyed by fiber id.
   for (const Wait* wait = newest_wait_; wait; wait = wait->older) waits[wait->fiber.id()] = wait;
   while (!waits.empty()) {
     std::vector<const Fiber*> path;

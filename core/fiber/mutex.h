@@ -30,20 +30,20 @@ class Mutex {
     turn_.notify_one();
   }
 
-  // For the simulator: fibers of this thread, each of which waits for a mutex that the next one holds, and the last
-  // for one that the first holds. Empty: there are none.
+  // Returns a cycle of this thread's fibers in which each waits for a mutex that the next one holds, or an empty vector
+  // if there is none. The simulator calls this.
   static std::vector<const Fiber*> find_deadlock();
 
  private:
   struct Wait;
   void wait_for_turn();
 
-  static thread_local Wait* newest_wait_;  // of all mutexes; never decides what a fiber does
+  static thread_local Wait* newest_wait_;  // Heads the list of waits on all mutexes. Only find_deadlock() acts on it.
   static constexpr uint64_t kFree = UINT64_MAX;
-  static constexpr uint64_t kHandedOver = kFree - 1;  // to a waiter that has not run yet
+  static constexpr uint64_t kHandedOver = kFree - 1;  // The mutex has passed to a waiter that has not run yet.
 
   Condition turn_;
-  uint64_t holder_ = kFree;  // or the id of a fiber
+  uint64_t holder_ = kFree;  // A fiber's id, kFree or kHandedOver.
 };
 
 }  // namespace mneme::fiber

@@ -19,16 +19,16 @@ enum class Outcome : uint8_t {
 };
 
 struct NoReply {
-  Outcome outcome;  // not kDone
-  std::string why;  // a sentence for people
+  Outcome outcome;  // Never kDone.
+  std::string why;  // The reason, as a message for people.
 };
 
 // For a handler that refuses a request. The request must have had no effect.
 inline NoReply not_done(std::string why) { return {Outcome::kNotDone, std::move(why)}; }
-// For a handler that has begun the work and cannot tell its end.
+// For a handler that has begun the work and cannot tell whether it succeeded.
 inline NoReply unknown(std::string why) { return {Outcome::kUnknown, std::move(why)}; }
 
-// A reply, or the reason why there is none. Reads like a Result, and MNEME_TRY takes it.
+// A reply, or the reason why there is none. Used like a Result, also with MNEME_TRY.
 template <class Reply>
 class [[nodiscard]] Answer {
  public:
@@ -38,7 +38,7 @@ class [[nodiscard]] Answer {
   explicit operator bool() const { return state_.index() == 0; }  // the request is done
   Outcome outcome() const { return *this ? Outcome::kDone : no_reply().outcome; }
 
-  // Only if the request is done.
+  // These accessors require that the request is done.
   const Reply& value() const {
     MNEME_CHECK(outcome() == Outcome::kDone);
     return *std::get_if<0>(&state_);
@@ -46,7 +46,8 @@ class [[nodiscard]] Answer {
   const Reply& operator*() const { return value(); }
   const Reply* operator->() const { return &value(); }
 
-  // Only if it is not. The code of the error is kRefused for "not done", and kTimeout for "unknown".
+  // These accessors require that there is no reply. The error code is kRefused for "not done", and kTimeout for
+  // "unknown".
   const NoReply& no_reply() const {
     MNEME_CHECK(!*this);
     return *std::get_if<1>(&state_);

@@ -8,7 +8,7 @@ namespace mneme::message {
 
 namespace {
 
-constexpr Duration kReconnectPause = 50ms;  // after a failed attempt, so that a loop of calls does not spin
+constexpr Duration kReconnectPause = 50ms;  // The pause after a failed attempt, so that a loop of calls does not spin.
 constexpr size_t kMaxReasonBytes = 1024;
 
 }  // namespace
@@ -30,7 +30,7 @@ class SharedConnection {
     while (!call.answer) deliver(TRY(frames_.receive()));
     return std::move(*call.answer);
   }
-  // Calls that have begun go on, but later ones get a new connection.
+  // Calls that have begun continue on this connection, but later ones get a new one.
   void retire() { retired_ = true; }
   bool takes_calls() const { return !retired_ && !frames_.has_ended(); }
 
@@ -64,7 +64,7 @@ class SharedConnection {
 
   Env& env_;
   FrameStream frames_;
-  std::map<uint64_t, Call*> calls_;  // by id
+  std::map<uint64_t, Call*> calls_;  // Keyed by Call::id.
   const Call* receiver_ = nullptr;
   uint64_t last_id_ = 0;
   bool retired_ = false;
@@ -86,7 +86,8 @@ class Client::Peer {
     if (!connection_) return std::unexpected(last_failure_);
     return connection_;
   }
-  // True well before the server closes the connection, which would make the outcome of a request on its way unknown.
+  // Becomes true well before the server closes an idle connection, because that would make the outcome of a request in
+  // flight unknown.
   bool is_idle() const { return env_.clock.now() - used_ > limits_.idle / 2; }
 
  private:
@@ -108,7 +109,7 @@ class Client::Peer {
   std::shared_ptr<SharedConnection> connection_;  // shared with its calls
   Instant used_ = env_.clock.now();
   Instant next_attempt_ = used_;
-  uint64_t failures_ = 0;  // of attempts to connect
+  uint64_t failures_ = 0;  // The number of failed attempts to connect.
   Error last_failure_{};
 };
 

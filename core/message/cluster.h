@@ -1,6 +1,6 @@
-// The servers of a system, and which of them this process is. With it, a program has no address of its own, and runs
-// unchanged in both worlds: runtime::main() makes a Cluster from flags, and a simulation from the names of its
-// machines.
+// The servers of a system, and which of them this process is. A program that uses Cluster has no hard-coded address, so
+// it runs unchanged as a real process and in a simulation: runtime::main() makes a Cluster from flags, and a simulation
+// from the names of its machines.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@ namespace mneme::message {
 
 struct Cluster {
   std::vector<env::Address> servers;  // in the same order for all processes
-  uint32_t id = 0;                    // of this server, from 1; 0: this process is a client
+  uint32_t id = 0;  // This server's number, from 1, or 0 if this process is a client.
   env::Address listen = {};           // where this server accepts connections
 
   const env::Address& server(size_t number) const { return servers.at(number - 1); }

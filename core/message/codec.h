@@ -37,7 +37,7 @@
 
 namespace mneme::message {
 
-inline constexpr size_t kMaxNesting = 32;  // of collections within collections
+inline constexpr size_t kMaxNesting = 32;  // The maximum depth of collections within collections.
 // One byte can stand for a large element, such as an empty optional. So the elements of all decoded collections may
 // take at most kFreeElementBytes, plus kMaxExpansion times the size of the input.
 inline constexpr size_t kFreeElementBytes = size_t{1} << 20;
@@ -210,7 +210,7 @@ template <class T>
   return bytes;
 }
 
-// kInvalid: `bytes` are not exactly one T. kTooLarge: they exceed a bound above.
+// Fails with kInvalid if `bytes` are not exactly one T, and with kTooLarge if they exceed kMaxNesting or kMaxExpansion.
 template <class T>
 Result<T> decode(std::string_view bytes) {
   detail::Decoder decoder(bytes);

@@ -31,7 +31,8 @@ constexpr size_t count_fields() {
     return sizeof...(Fields);
 }
 
-// GCC and Clang end the signature with "T = space::Name]". Empty for an instance of a template.
+// Returns the unqualified name of T, or an empty view for an instance of a template. GCC and Clang end the signature
+// with "T = space::Name]".
 template <class T>
 constexpr auto identifier_of() {
   std::string_view signature = __PRETTY_FUNCTION__;

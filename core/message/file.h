@@ -23,7 +23,8 @@ Result<void> save_bytes(env::Disk& disk, const std::string& path, std::string_vi
 Result<std::optional<std::string>> load_bytes(env::Disk& disk, const std::string& path);
 }  // namespace detail
 
-// After a crash or an error, the file has the old or the new value. kTooLarge: load() would refuse the value.
+// After a crash or an error, the file has the old or the new value. Fails with kTooLarge if load() would refuse the
+// value.
 template <class T>
 Result<void> save(env::Disk& disk, const std::string& path, const T& value) {
   const std::string bytes = message::encode(value);
@@ -32,7 +33,8 @@ Result<void> save(env::Disk& disk, const std::string& path, const T& value) {
   return detail::save_bytes(disk, path, bytes);
 }
 
-// The value that is returned is durable. kCorrupt: the file is damaged. kInvalid: it holds another type.
+// The returned value is durable. Fails with kCorrupt if the file is damaged, and with kInvalid if it holds another
+// type.
 template <class T>
 Result<T> load(env::Disk& disk, const std::string& path) {
   const std::optional<std::string> bytes = MNEME_TRY(detail::load_bytes(disk, path));

@@ -1,4 +1,4 @@
-// The frames in which requests and replies travel. Pure.
+// The frames in which requests and replies travel. This file does no I/O.
 //
 //   bytes
 //   1   0xa7: version 1 of this format. No text in UTF-8 and no TLS record begins with this byte.
@@ -27,7 +27,7 @@ struct Frame {
   uint64_t id = 0;
   std::string name = {};
   std::string body = {};
-  std::string description = {};  // for the trace; not sent
+  std::string description = {};  // Appears in the trace, and is not sent.
 };
 
 // The name by which a server finds the handler.
@@ -40,10 +40,10 @@ constexpr std::string_view request_name() {
 }
 
 [[nodiscard]] std::string encode_frame(const Frame& frame);
-// Removes the first frame from `bytes`. Nothing: the frame is not complete yet. kInvalid, kTooLarge: the header is
-// wrong.
+// Removes the first frame from `bytes`. Returns nullopt if the frame is not complete yet. Fails with kInvalid or
+// kTooLarge if the header is wrong.
 Result<std::optional<Frame>> take_frame(std::string_view& bytes, size_t max_body_bytes);
-// kTooLarge: `body_bytes` exceeds the limit.
+// Fails with kTooLarge if `body_bytes` exceeds the limit.
 Result<void> check_size(size_t body_bytes, size_t max_body_bytes);
 
 }  // namespace mneme::message

@@ -5,7 +5,7 @@
 namespace mneme::message {
 
 namespace {
-constexpr size_t kReadBytes = 8192;  // at a time, into the fiber's stack
+constexpr size_t kReadBytes = 8192;  // The size of the read buffer, which is on the fiber's stack.
 }
 
 FrameStream::FrameStream(Env& env, std::unique_ptr<env::Stream> stream, const Limits& limits)

@@ -26,7 +26,8 @@ class FrameStream {
  public:
   FrameStream(Env& env, std::unique_ptr<env::Stream> stream, const Limits& limits);
 
-  // kClosed, or an error of take_frame(); later calls fail, too. Suspends. A cancellation loses no bytes.
+  // Suspends until a frame arrives. A cancellation loses no bytes. Fails with kClosed or an error of take_frame(), and
+  // then later calls fail, too.
   Result<Frame> receive();
   // Sets `*begun` before the first byte can leave. Suspends. Cancellable.
   Result<void> send(const Frame& frame, bool* begun = nullptr);
@@ -41,7 +42,7 @@ class FrameStream {
   fiber::Mutex sending_;
   bool closed_ = false;
   std::string received_;
-  std::string_view unparsed_;  // the end of `received_`
+  std::string_view unparsed_;  // The suffix of `received_` that has not been parsed.
 };
 
 }  // namespace mneme::message

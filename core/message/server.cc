@@ -17,7 +17,7 @@ Frame frame_of(const NoReply& none) {
               fmt::format("{} ({})", refused ? "not done" : "unknown", printable(none.why, kMaxDescriptionBytes))};
 }
 
-// Only an error or a cancellation skips the release of a place, and both end the whole server.
+// The semaphores need no guard objects: only an error or a cancellation skips a release, and both end the whole server.
 class Server {
  public:
   Server(Env& env, const std::vector<Handler>& handlers, const Limits& limits)
@@ -93,7 +93,7 @@ class Server {
   Env& env_;
   const std::vector<Handler>& handlers_;
   const Limits& limits_;
-  fiber::Scope* scope_ = nullptr;  // of all connections
+  fiber::Scope* scope_ = nullptr;  // Owns the fibers of all connections.
   size_t running_ = 0;             // requests that have a fiber
 };
 

@@ -23,7 +23,7 @@ std::optional<EventType> event_type_of(std::string_view name) {
   return name == "info" ? std::optional(EventType::kInfo) : std::nullopt;
 }
 
-// The end of an error message, if `f` is an operation of one of Jepsen's other workloads.
+// Returns a suffix for an error message if `f` is an operation of one of Jepsen's other workloads.
 std::string other_workload(std::string_view f) {
   std::string_view workload;
   if (f == "acquire" || f == "release") workload = "a mutex";

@@ -1,4 +1,4 @@
-// Tells the events of clients from those of the nemesis, and pairs each completion with its invocation.
+// Separates the events of clients from those of the nemesis, and pairs each completion with its invocation.
 //
 //   const std::optional<ClientEvent> event = TRY(events.classify(raw));
 //   TRY(events.open(*event, id));               // for an invocation
@@ -28,10 +28,10 @@ struct ClientEvent {
 
 class ClientEvents {
  public:
-  // `functions`: the names that :f may have; they must outlive the events.
+  // `functions` are the names that :f may have. They must outlive the events.
   explicit ClientEvents(std::vector<std::string_view> functions) : functions_(std::move(functions)) {}
 
-  // Nothing: the event is not a client's.
+  // Returns nullopt if the event is not a client's.
   Result<std::optional<ClientEvent>> classify(const JepsenEvent& event);
   Result<void> open(const ClientEvent& event, OpId id);
   Result<OpId> close(const ClientEvent& event);
@@ -45,7 +45,7 @@ class ClientEvents {
   };
 
   const std::vector<std::string_view> functions_;
-  std::unordered_map<uint32_t, OpenCall> open_;  // by client
+  std::unordered_map<uint32_t, OpenCall> open_;  // Keyed by client.
   uint64_t last_index_ = 0;
 };
 

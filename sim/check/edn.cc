@@ -179,7 +179,7 @@ std::string edn_string(const EdnForm& form) {
       append_utf8(out, *code);
       continue;
     }
-    // An unknown escape, as regular expressions have them, stays as it is.
+    // An unknown escape, such as those of regular expressions, stays as it is.
     const size_t known = kEscapes.find(rest[1]);
     out += known == std::string_view::npos ? rest.substr(0, 2) : kMeanings.substr(known, 1);
     rest.remove_prefix(2);

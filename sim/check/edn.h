@@ -1,7 +1,7 @@
 // Reads EDN (https://github.com/edn-format/edn) and what Clojure prints besides: #object[...], #"regex", #'var, ##Inf,
 // #:namespace{...}, ^metadata and #<Object>.
 //
-// The reader builds no tree. A form is a piece of the text, and another reader can walk through its elements:
+// The reader builds no tree. A form is a substring of the text, and another reader can walk through its elements:
 //
 //   EdnReader reader("#_ignored [1 2] ; a comment");
 //   const EdnForm form = TRY(reader.read());   // kSequence, "[1 2]"
@@ -24,7 +24,7 @@ enum class EdnType : uint8_t { kAtom, kString, kSequence, kMap, kSet, kTagged };
 
 struct EdnForm {
   EdnType type = EdnType::kAtom;
-  std::string_view text = "nil";  // as written, with quotes, brackets and tag
+  std::string_view text = "nil";  // The source text, with quotes, brackets and tag.
 
   bool is_nil() const { return text == "nil"; }
 };
@@ -41,15 +41,15 @@ class EdnReader {
   // The text that has not been read.
   std::string_view rest() const { return rest_; }
   void skip(size_t bytes) { rest_.remove_prefix(bytes); }
-  // The limit on elements applies to everything that is read between two calls.
+  // Restarts the count of elements. kMaxEntryElements applies to everything that is read between two calls.
   void begin_entry() { elements_ = 0; }
 
-  // A text that two forms share iff Clojure calls them equal: `(+1, 2N)` gives `[1 2]`, and the elements of maps and
-  // sets are sorted. Fractions are compared as they are written. `form` must come from read().
+  // Returns a text that is equal for two forms iff Clojure calls them equal: `(+1, 2N)` gives `[1 2]`, and the elements
+  // of maps and sets are sorted. Fractions are compared as they are written. `form` must come from read().
   static std::string canonical(const EdnForm& form);
 
  private:
-  // With `out`, these functions append the canonical text to it.
+  // If `out` is not null, these functions append the canonical text to it.
   Result<void> skip_blanks(size_t depth);
   Result<EdnForm> read(size_t depth, std::string* out);
   Result<EdnType> read_dispatch(size_t depth, std::string* out);
@@ -65,7 +65,7 @@ class EdnReader {
 std::string edn_string(const EdnForm& form);
 // Appends `contents` as an EDN string.
 void append_edn_string(std::string& out, std::string_view contents);
-// The elements of a vector or list of exactly two.
+// Returns the elements of a vector or list that has exactly two, and otherwise nullopt.
 std::optional<std::pair<EdnForm, EdnForm>> edn_pair(const EdnForm& form);
 
 }  // namespace mneme::check

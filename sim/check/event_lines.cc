@@ -10,7 +10,7 @@
 //  - The logger is jepsen.util or jepsen.print, and the message begins with a digit, has a TYPE as its second word, or
 //    is a map with :process.
 //  - The line begins with a number or :nemesis, and a keyword.
-//  - Behind any prefix, a TYPE stands between a number and a keyword, or before :read, :write or :cas.
+//  - After any prefix, a TYPE stands between a number and a keyword, or before :read, :write or :cas.
 //
 // A log may have any other lines, such as stack traces and results. history.txt may have other lines only before the
 // first event and after an ERROR, because Jepsen prints an ERROR with its line breaks. Comments (events.h) are skipped.

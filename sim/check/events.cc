@@ -33,7 +33,7 @@ struct EntryFields {
   std::optional<EdnForm> logger_name;
   std::optional<EdnForm> message;
 
-  // Null: the field has no meaning for a history.
+  // Returns null if the field has no meaning for a history.
   std::optional<EdnForm>* field(std::string_view name) {
     if (name == "process") return &event.process;
     if (name == "type") return &event.type;
@@ -48,7 +48,7 @@ struct EntryFields {
   }
 };
 
-// Reads the map at whose opening brace `reader` stands. Errors name no line.
+// Reads a map. `reader` must be at its opening brace. Errors name no line.
 Result<EntryFields> read_fields(EdnReader& reader) {
   EntryFields fields;
   const size_t before = reader.rest().size();
@@ -166,7 +166,7 @@ class EntryReader {
   }
 
   EdnReader reader_;
-  std::string_view uncounted_;  // the end of the text; line_ is the line of its first byte
+  std::string_view uncounted_;  // The rest of the text. Its first byte is on line line_.
   size_t line_ = 1;
   size_t last_entry_line_ = 0;
   const bool json_;

@@ -2,7 +2,7 @@
 //
 //   EDN    {:process 0, :type :ok, :f :read, :value 3}          history.edn
 //   JSON   {"process": 0, "type": "ok", "f": "read", "value": 3}
-//   lines  0 :ok :read 3                                         history.txt; in logs, behind a prefix
+//   lines  0 :ok :read 3                                         history.txt; in logs, after a prefix
 //
 // Maps and objects stand one after the other, or in one vector, list or array. A map may span lines, carry a tag such
 // as #jepsen.history.Op, and have further keys with any value. event_lines.cc has the rules for lines.
@@ -39,7 +39,7 @@ enum class Syntax : uint8_t { kEdn, kJson, kLines };
 // Whether `text` begins with a comment that ends with its line: ";", "//" or "# ".
 bool begins_with_comment(std::string_view text);
 
-// Decides by the first characters that are neither blank nor a comment.
+// Detects the syntax from the first characters that are neither blank nor a comment.
 Syntax syntax_of(std::string_view text);
 
 // Passes all events to `sink` in the order of the text, also those of the nemesis. Errors name the line.

@@ -19,7 +19,7 @@ inline constexpr size_t kMaxHistoryBytes = 2048 * limits::kMiB;
 // An entry is one EDN map, one JSON object, or one event of a log. The largest value of the store fits twice, in hex.
 inline constexpr size_t kMaxEntryBytes = 64 * limits::kMiB;
 inline constexpr size_t kMaxEntryElements = 1'000'000;  // numbers, strings, collections and so on, at any depth
-inline constexpr size_t kMaxEntryNesting = 256;         // of Jepsen's entries; jsonl is read without recursion
+inline constexpr size_t kMaxEntryNesting = 256;  // Applies to Jepsen's entries; jsonl is read without recursion.
 
 // Fails with kInvalid if a file that begins with `head` is compressed or otherwise not text. The message names the kind
 // of file.
@@ -31,7 +31,7 @@ Result<std::string_view> text_of_history(std::string_view bytes, std::string& st
 // Quotes input for an error message: at most 40 bytes, with escapes for control characters.
 std::string in_quotes(std::string_view text);
 
-// Lists choices for an error message, each behind `prefix`: "a, b or c".
+// Lists choices for an error message, each preceded by `prefix`: "a, b or c".
 std::string either_of(std::span<const std::string_view> words, std::string_view prefix = "");
 
 // A kInvalid error with the message "line LINE: WHAT".

@@ -39,7 +39,7 @@ struct EdnWriter {
   bool start_array(size_t) { return add("["); }
   bool end_array() { return add("]"); }
   bool parse_error(size_t, const std::string&, const std::exception& problem) {
-    // The library's message begins with a position within the entry, and may end with a long piece of the input.
+    // The library's message begins with a position within the entry, and may end with a long excerpt of the input.
     std::string_view what = problem.what();
     if (const size_t dash = what.find(" - "); dash != std::string_view::npos) what.remove_prefix(dash + 3);
     error = printable(what, 120);

@@ -13,7 +13,7 @@ namespace mneme::check {
 
 struct JsonExtent {
   size_t bytes = 0;    // up to the closing bracket; the whole text if there is none
-  size_t members = 0;  // of the outermost object, with repeated names
+  size_t members = 0;  // Members of the outermost object, including repeated names.
 };
 
 // Measures the object or array at the start of `text` without validating it. Fails with kTooLarge if it has more bytes

@@ -13,7 +13,7 @@ namespace mneme::check {
 // The positions of an operation's events as written in the file.
 struct Place {
   int64_t call;
-  int64_t ret;  // -1: no return
+  int64_t ret;  // -1 if the operation has no return.
 };
 
 // Replaces the positions of the file by 0, 1, 2, ... in the same order.

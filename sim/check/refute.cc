@@ -11,9 +11,9 @@
 //  - *Used up*: R replaces v, and more operations have replaced v than v has sources.
 //  - *Bounds*: only increments have changed the key, and v is not between the least and the greatest sum of a set of
 //    them that includes all that returned before R was called.
-//  - *Pieces*: there is exactly one way to cut v into a value with a source and appended pieces, and v has a piece more
-//    often than it was appended, or lacks one that was acknowledged before R's call and after all sources had returned,
-//    or begins with a stale value.
+//  - *Fragments*: there is exactly one way to cut v into a value with a source and appended fragments, and v has a
+//    fragment more often than it was appended, or lacks one that was acknowledged before R's call and after all sources
+//    had returned, or begins with a stale value.
 //
 // Where the sweep cannot tell, it assumes that R is possible.
 #include "sim/check/refute.h"
@@ -35,8 +35,8 @@ constexpr int64_t kBeforeAll = -1;  // the position at which the initial value i
 struct Effect {
   std::optional<ValueId> needs;   // the operation takes effect only in this state
   std::optional<ValueId> leaves;  // the state afterwards, if it takes effect
-  bool writes = false;            // it is a source of `leaves`
-  bool certain = false;           // it happened, and `needs` and `leaves` are facts
+  bool writes = false;  // The operation is a source of `leaves`.
+  bool certain = false;  // The operation happened, so `needs` and `leaves` are facts.
   bool relative = false;
   bool impossible = false;  // the reply contradicts the operation
 };
@@ -68,7 +68,7 @@ Effect effect_of(const Operation& op, Values& values) {
   }
 }
 
-// Of some operations that have returned: the one that was called last and left another value than a given one.
+// Tracks operations that have returned, to find the last-called one that left a value other than a given one.
 class LastCalled {
  public:
   struct Entry {
@@ -105,7 +105,7 @@ struct Acknowledged {
   LastCalled any;
   LastCalled writers;
   Amounts increments;
-  size_t appends = 0;  // relative ones
+  size_t appends = 0;  // Counts only relative appends.
 };
 
 // Operations are named by their index into KeyView::ids.
@@ -138,18 +138,18 @@ class Refuter {
 
  private:
   struct Sources {
-    uint32_t count = 0;                // with the initial state
-    uint32_t replaced = 0;             // by operations that have returned
-    int64_t last_return = kBeforeAll;  // kForever: a source has an unknown outcome
+    uint32_t count = 0;  // The number of sources. The initial state counts as one.
+    uint32_t replaced = 0;  // How many operations that have returned replaced this value.
+    int64_t last_return = kBeforeAll;  // kForever if a source has an unknown outcome.
     uint32_t last = kNobody;           // the source with that return
     std::vector<uint32_t> waiting;     // sources of other values that need this one
   };
 
-  // The ways to cut a value into a base that has a source and the pieces of relative appends.
+  // The ways to cut a value into a base that has a source and the fragments that relative appends added.
   struct Cuts {
-    uint8_t ways = 0;                  // 2: several, or not known
-    std::string_view base;             // with one way
-    std::map<ValueId, uint32_t> uses;  // with one way: how often each piece occurs
+    uint8_t ways = 0;  // 2 means several, or not known.
+    std::string_view base;  // Valid if `ways` is 1.
+    std::map<ValueId, uint32_t> uses;  // Valid if `ways` is 1: how often each fragment occurs.
   };
 
   const Operation& op(uint32_t i) const { return key_.operations[key_.ids[i]]; }
@@ -252,7 +252,7 @@ class Refuter {
     return lacks_piece(i, cuts.uses);
   }
 
-  // Goes from the end of `text` to its start. Counts only cuts with at least one piece.
+  // Goes from the end of `text` to its start. Counts only cuts with at least one fragment.
   Cuts cut(std::string_view text) const {
     size_t allowance = 256 * (text.size() + 64);  // bytes to hash, so that the time stays linear
     std::vector<uint8_t> ways(text.size() + 1, 0);
@@ -298,11 +298,11 @@ class Refuter {
     return effects_[j].relative && op(j).kind == Kind::kAppend && op(j).a == piece;
   }
 
-  // `uses`: all pieces that were appended since a source wrote the key.
+  // `uses` counts all fragments that were appended since a source wrote the key.
   std::optional<Refutation> lacks_piece(uint32_t i, std::map<ValueId, uint32_t> uses) const {
-    if (any_integer_) return std::nullopt;  // an increment may have replaced the piece
+    if (any_integer_) return std::nullopt;  // An increment may have replaced the fragment.
     auto must_be_there = [&](uint32_t j) { return op(j).call > last_source_return_ && return_of(j) < op(i).call; };
-    size_t skips_left = 1024;  // of appends that overlap a source, so that the time stays linear
+    size_t skips_left = 1024;  // Bounds the skipped appends that overlap a source, so that the time stays linear.
     for (size_t n = at_call_[i].appends; n > 0 && skips_left > 0; --n) {
       const uint32_t append = acknowledged_appends_[n - 1];
       if (return_of(append) <= last_source_return_) break;
@@ -318,7 +318,7 @@ class Refuter {
     return std::nullopt;
   }
 
-  // `relative`: relative operations may have made the value, too.
+  // `relative` is true if relative operations may have made the value, too.
   std::optional<Refutation> stale(uint32_t i, const LastCalled& returned, ValueId value, bool relative = false) const {
     const Sources& sources = by_value_.at(value);
     const LastCalled::Entry& later = returned.other_than(value);
@@ -387,7 +387,7 @@ class Refuter {
     return {key_.ids[i], std::move(others), std::move(reason)};
   }
 
-  // Also for values that only this sweep has computed.
+  // Describes a value for people, even one that only this sweep has computed.
   std::string shown(ValueId value) const {
     Interner one;
     return describe_value(value == kAbsent ? kAbsent : one.intern(values_.text(value)), one);
@@ -397,22 +397,23 @@ class Refuter {
   Values values_;
   const ValueId initial_;
   std::vector<Effect> effects_;
-  bool has_relative_ = false;  // anywhere in the history; then sources do not wait, because no event would wake them
+  // True if the history has any relative operation. Sources then do not wait, because no event would wake them.
+  bool has_relative_ = false;
 
-  // The state of the sweep: about the operations that have been called.
+  // The state of the sweep. These members cover the operations that have been called.
   std::unordered_map<ValueId, Sources> by_value_;
-  std::unordered_map<ValueId, uint32_t> appended_;  // how many relative appends have this piece
+  std::unordered_map<ValueId, uint32_t> appended_;  // How many relative appends add each fragment.
   std::set<size_t> piece_lengths_;
-  std::set<size_t> source_lengths_;  // of the values that have a source
+  std::set<size_t> source_lengths_;  // The lengths of the values that have a source.
   int64_t last_source_return_ = kBeforeAll;
   int64_t last_relative_return_ = kBeforeAll;
   bool any_integer_ = false;  // there is a relative increment
   bool only_increments_ = true;
   Amounts increments_;
 
-  // About the operations that have returned.
+  // These members cover the operations that have returned.
   Acknowledged acknowledged_;
-  std::vector<uint32_t> acknowledged_appends_;  // relative ones, in the order of their returns
+  std::vector<uint32_t> acknowledged_appends_;  // The relative appends, in the order of their returns.
   std::vector<Acknowledged> at_call_;           // acknowledged_ at the call of each operation
 };
 

@@ -14,7 +14,8 @@ namespace mneme::check {
 
 struct Refutation {
   OpId failing = 0;  // the operation whose reply is impossible
-  // The operations that show it, with `failing`, in the order of their calls. Indices into KeyView::operations.
+  // The operations that prove the violation, including `failing`, in the order of their calls. These are indices into
+  // KeyView::operations.
   std::vector<OpId> ids;
   std::string reason;  // for people: "no operation writes 7"
 };

@@ -6,8 +6,8 @@
 
 namespace mneme::sim {
 
-// The disk of the crash's server, unless its cue is a change of a folder "../NAME" that lies on another disk
-// (sim/guest/files/shared_volumes.h).
+// Returns the disk of the crash's server, unless the cue is a change in a folder "../NAME" that lies on another
+// machine's disk (sim/guest/files/shared_volumes.h). Then returns that disk.
 inline DiskState& changed_disk(World& world, uint32_t server, const std::optional<Cue>& cue) {
   const auto has_folder = [&](uint32_t machine) {
     const std::shared_ptr<Inode> beside = world.machine(machine).disk().tree().find("..");

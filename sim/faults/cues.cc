@@ -35,7 +35,7 @@ std::string Cue::text() const {
 
 std::string without_numbers(std::string_view path) {
   std::string pattern;
-  bool is_in_number = false;  // which may go on with letters
+  bool is_in_number = false;  // A number may continue with letters.
   for (const char c : path) {
     const bool is_letter = to_lower(c) >= 'a' && to_lower(c) <= 'z';
     if (is_digit(c) && !is_in_number) pattern += '*';

@@ -1,5 +1,6 @@
-// Watches the servers' changes of files, and lets those faults strike that wait for a gap between two changes: faults
-// with a cue (cue.h), and aimed crashes, which take the nth gap after their time and get its cue.
+// Watches the servers' changes of files, and triggers the faults that wait for a gap between two changes. These are
+// faults with a cue (cue.h), and aimed crashes. An aimed crash strikes in the nth gap after its planned time, and gets
+// the cue of that gap.
 #pragma once
 
 #include <functional>
@@ -15,12 +16,13 @@ namespace mneme::sim {
 
 class Cues {
  public:
-  // `strike` is called in a fiber of the world. Sets RunTrace::before_change; `may_strike` is asked there.
+  // Sets RunTrace::before_change, and calls `may_strike` from that hook. `strike` is called in a fiber of the world.
   Cues(World& world, const FaultTargets& targets, std::function<bool()> may_strike,
        std::function<void(const Fault&)> strike);
   Cues(const Cues&) = delete;
 
-  // Call when the faults begin. Takes those with a cue out of `faults`. Spawns in `scope`, the world's.
+  // Call when the faults begin. Takes the faults with a cue out of `faults`. Spawns fibers in `scope`, which is the
+  // world's scope.
   void begin(fiber::Scope& scope, std::vector<FaultPtr>& faults);
   // Call at the time of a crash whose `gap` is not 0.
   void aim(const Crash& crash);
@@ -29,7 +31,7 @@ class Cues {
   FileReport report;
 
  private:
-  // A fault on its way. The event is the moment at which it strikes.
+  // A pending fault. The event is the moment at which it strikes.
   struct Waiting : Event {
     Waiting(World& world, std::shared_ptr<Fault> its_fault)
         : Event(EventKind::kFault, 0), fault(std::move(its_fault)), woken(world.scheduler()) {}
@@ -38,7 +40,7 @@ class Cues {
 
     std::shared_ptr<Fault> fault;
     fiber::Condition woken;
-    uint32_t gaps_left = 0;  // of an aimed crash
+    uint32_t gaps_left = 0;  // For an aimed crash: how many more changes it waits for.
     bool among_names = false;
     bool is_in_gap = false;  // the change of its cue has been made
     bool is_due = false;
@@ -54,10 +56,11 @@ class Cues {
   const std::function<bool()> may_strike_;
   const std::function<void(const Fault&)> strike_;
   fiber::Scope* scope_ = nullptr;                                              // null before begin()
-  bool counts_changes_ = false;                                                // only if somebody needs the counts
+  bool counts_changes_ = false;  // True if a survey, a cue or an aimed crash needs counts_.
   uint64_t changing_servers_ = 0;                                              // bit n: server n has changed a file
-  std::map<std::tuple<uint32_t, std::string, std::string>, uint32_t> counts_;  // by Cue::server, `what` and `path`
-  uint32_t recovering_ = 0;  // the server of FileSurvey::changes_after_crash
+  // The number of changes, keyed by Cue::server, `what` and `path`.
+  std::map<std::tuple<uint32_t, std::string, std::string>, uint32_t> counts_;
+  uint32_t recovering_ = 0;  // The server whose changes FileSurvey::changes_after_crash asks for.
   std::list<Waiting> waiting_;
 };
 

@@ -86,7 +86,7 @@ class CrawlingDisk final : public LastingFault {
   uint32_t factor_ = 1;
 };
 
-// The other program also takes all room that the server frees.
+// Another program fills the disk, and also takes all space that the server frees.
 class FilledDisk final : public LastingFault {
  public:
   std::string text() const override {

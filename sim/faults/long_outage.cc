@@ -22,10 +22,10 @@ WorldTime latest_start(const Fault& fault) {
 
 }  // namespace
 
-// The multiples of the golden ratio lie evenly on the circle. Squaring makes shorter outages likelier.
+// The multiples of the golden ratio, modulo 1, are evenly spread. Squaring makes shorter outages likelier.
 void draw_long_outage(Options& drawn, const Options& asked, uint64_t seed) {
   constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;
-  constexpr int64_t kSteps = 1 << 14;  // in a quarter of the circle
+  constexpr int64_t kSteps = 1 << 14;  // The steps in a quarter of the 16-bit range.
   if (!drawn.table().has(kLongOutage.name) || asked.asked(kLongOutage.name)) return;
   const int64_t place = static_cast<int64_t>(seed * kGoldenRatio >> 48) - 3 * kSteps;
   const int64_t length = kLongOutage.from + (kLongOutage.to - kLongOutage.from) * place * place / (kSteps * kSteps);

@@ -22,16 +22,17 @@ inline constexpr OptionSpec kLongOutage{"faults",
                                         "length of one kill, pause, partition or other outage",
                                         Spread::kSeldom,
                                         0};
-// No kind draws a longer outage by itself.
+// No kind of fault draws a longer outage by itself.
 inline constexpr WorldTime kLongestShortOutage = 7000 * kMillisecond;
-// Machines that were apart meet again during this time, before any check begins.
+// Machines that were separated have this time to reconnect, before any check begins.
 inline constexpr WorldTime kAftermath = 3000 * kMillisecond;
 
 // For OptionTable::Reconcile: gives the option its value for this seed, unless the user has set it. A quarter of the
 // seeds get a long outage, and any twenty seeds in a row get short and long ones, which chance would not ensure.
 void draw_long_outage(Options& drawn, const Options& asked, uint64_t seed);
 
-// Gives the length in the option to one of the outages that concern a server. No effect without that option.
+// Sets the duration of one outage to the value of kLongOutage, and prefers an outage that concerns a server. Has no
+// effect without that option.
 void prolong_an_outage(std::span<const std::shared_ptr<Fault>> faults, const Fate& fate, const Options& options,
                        const FaultTargets& targets);
 

@@ -7,7 +7,7 @@
 //   'checkpoints' after 'checkpoint_written'                   the wait for the log's next sync
 //   'forward' before its first turn
 //
-// A step counts for two suspensions. Later ones share one name per kind of fiber.
+// A step names only the next two suspensions. All later ones share one name per kind of fiber.
 #pragma once
 
 #include <array>
@@ -23,16 +23,18 @@ namespace mneme::sim {
 struct Wait {
   const fiber::Fiber& fiber;
   uint64_t place;         // a hash of the name
-  std::string_view step;  // empty: none counts
-  std::string_view path;  // of the fiber's last disk operation, if it has made steps ever since; otherwise empty
+  std::string_view step;  // The fiber's last step, or empty if there is no recent one.
+  // The path of the fiber's last disk operation, if the fiber has kept making steps since. Otherwise empty.
+  std::string_view path;
 
   std::string text() const;
 };
 
 class Waits {
  public:
-  // Calls `ending` before each turn of a fiber of machines 1 to `servers`, until stop(); it must not suspend. Keeps the
-  // world's present observers of steps and probes. This object must exist until World::run() returns.
+  // Calls `ending` before each time slice of a fiber on machines 1 to `servers`, until stop(). `ending` must not
+  // suspend. Keeps the world's present observers of steps and probes. This object must exist until World::run()
+  // returns.
   Waits(World& world, uint32_t servers, std::function<void(const Wait&)> ending);
   Waits(const Waits&) = delete;
   Waits& operator=(const Waits&) = delete;
@@ -42,13 +44,13 @@ class Waits {
  private:
   // The last step of a fiber.
   struct Trail {
-    uint64_t fiber = 0;  // its id
+    uint64_t fiber = 0;  // Fiber::id()
     uint64_t name = 0;   // a hash of the fiber's name
-    uint64_t turn = 0;   // in which the step was made
+    uint64_t turn = 0;  // Fiber::turns() when the step was made.
     std::string_view step;
-    std::string path;  // as in Wait
+    std::string path;  // See Wait::path.
   };
-  // A fiber loses its trail to another one whose id differs by a multiple of this.
+  // The size of trails_. Fibers whose ids differ by a multiple of it overwrite each other's entry.
   static constexpr size_t kTrails = 1024;
 
   Trail& trail_of(const fiber::Fiber& fiber);

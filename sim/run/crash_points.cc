@@ -29,7 +29,7 @@ bool tests_power_losses(const Recipe& recipe) {
 std::vector<FileChange> gaps_of(const RunResult& surveyed, WorldTime end) {
   std::vector<FileChange> gaps = surveyed.files.changes;
   std::erase_if(gaps, [&](const FileChange& change) { return change.at >= end - 1; });
-  std::map<uint32_t, WorldTime> next;  // by server: the time of its next change
+  std::map<uint32_t, WorldTime> next;  // The time of each server's next change.
   for (FileChange& gap : std::views::reverse(gaps)) {
     WorldTime& later = next.try_emplace(gap.cue.server, end).first->second;
     gap.cue.delay = std::min({later + 1, end - 1, gap.at + kLongestDelay}) - gap.at;

@@ -21,7 +21,7 @@ namespace mneme::sim {
 class CrashPoints {
  public:
   static Recipe survey(const Recipe& recipe);
-  // `calm`: the result of survey().
+  // `calm` is the result of running the recipe from survey().
   CrashPoints(const Recipe& recipe, const RunResult& calm);
 
   size_t size() const { return points_.size(); }
@@ -31,20 +31,21 @@ class CrashPoints {
 
   Recipe kill(size_t point, uint32_t most_disk_states) const;
   Recipe power_loss(size_t point, uint64_t disk_state) const;
-  // The crash points of the recovery from one crash. `disk_state`: 0 for the kill. `changes`: those of its run.
+  // Returns the crash points of the recovery from one crash. `disk_state` is 0 for the kill, and `changes` come from
+  // the run with that crash.
   CrashPoints after(size_t point, uint64_t disk_state, const std::vector<FileChange>& changes) const;
   static constexpr uint32_t kChangesOfRecovery = 32;
 
  private:
   Draft with_crash(std::string_view kind, size_t point) const;
 
-  Draft calm_;  // has the earlier crash, if there is one
+  Draft calm_;  // The base plan. Its only fault is the earlier crash, if there is one.
   std::vector<FileChange> points_;
   bool has_power_losses_;
   WorldTime faults_began_;
 };
 
-// Returns the changes of this run, each with the delay that reaches to the end of its gap, but not to `end`.
+// Returns the changes of this run. Each gets the delay that reaches the end of its gap, but stays before `end`.
 std::vector<FileChange> gaps_of(const RunResult& surveyed, WorldTime end);
 
 }  // namespace mneme::sim

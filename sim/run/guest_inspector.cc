@@ -8,7 +8,7 @@ namespace mneme::sim {
 
 namespace {
 
-// The last one to end by this time.
+// Returns the last wanted process to end by time `at`, or null.
 const GuestProcess* last_to_end(std::span<const GuestProcess> all, WorldTime at,
                                 const std::function<bool(const GuestProcess&)>& is_wanted) {
   const GuestProcess* last = nullptr;
@@ -21,7 +21,8 @@ const GuestProcess* last_to_end(std::span<const GuestProcess> all, WorldTime at,
 
 const GuestProcess* main_process(std::span<const GuestProcess> all, WorldTime at,
                                  const std::function<bool(const GuestProcess&)>& is_wanted) {
-  std::set<uint32_t> delegates;  // have started another program, as a test does with the program under test
+  // Processes that have started another program, as a test does with the program under test.
+  std::set<uint32_t> delegates;
   for (const GuestProcess& one : all)
     if (one.is_alive_at(at) && one.programs > 0 && !one.is_runner)
       for (uint32_t above = one.parent; above != 0; above = all[above - 1].parent) delegates.insert(above);

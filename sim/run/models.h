@@ -19,11 +19,11 @@ namespace mneme::sim {
 // The property is the model's name.
 Verdict satisfies(const check::ModelHistory& history, const check::BuiltInModel& model);
 
-// The same for a history in JSON lines, and for all of check::model_names(), including "register" and "kv". kInvalid:
-// the model is unknown, or a line is malformed or does not fit the model.
+// Like the overload above, but takes a history in JSON lines, and any of check::model_names(), including "register" and
+// "kv". Fails with kInvalid if the model is unknown, or a line is malformed or does not fit the model.
 Result<Verdict> satisfies(std::string_view jsonl, const check::BuiltInModel& model);
 
-// For the template below.
+// Implements the template below.
 Verdict linearizable(const check::ModelHistory& history, check::NumberedStates& states);
 
 // The property is "linearizable".

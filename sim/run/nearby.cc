@@ -11,13 +11,13 @@ namespace {
 
 constexpr WorldTime kLeeway = 1000 * kMillisecond;
 
-// Lets a change of a file count that comes somewhat later than it did.
+// Extends the run, so that a file change still counts if it comes somewhat later than it did.
 void end_later(Draft& draft, WorldTime last_fault) {
   WorldTime& end = draft.base.edits.end;
   if (end != INT64_MAX) end = std::max(end, last_fault / kMillisecond * kMillisecond) + kLeeway;
 }
 
-// If the setup has become slower than the first fault, the whole plan moves behind it.
+// If the setup now ends after the first fault is due, moves the whole plan to after the setup.
 Draft after_setup(const Recipe& recipe, const RunResult& own) {
   Draft draft(recipe);
   const WorldTime late = own.faults_began - draft.faults.front()->at;
@@ -88,7 +88,7 @@ std::vector<Draft> in_other_gaps(const Draft& base, size_t count, const RunTrial
   return drafts;
 }
 
-// The first of each family, then the second of each, and so on.
+// Returns the first draft of each family, then the second of each, and so on.
 std::vector<Draft> in_turns(const std::vector<std::vector<Draft>>& families, size_t most) {
   std::vector<Draft> all;
   for (size_t nth = 0; nth < most; ++nth)

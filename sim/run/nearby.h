@@ -1,4 +1,5 @@
-// Searches near a kept case that passes, because it may pass only since the program's timing has changed.
+// Searches for a failure near a saved case that passes, because the case may pass only since the program's timing has
+// changed.
 //
 // The runs of the search take turns among these changes of the case:
 //   - other latencies, timers and schedules, and other states of the disk after a power loss
@@ -13,15 +14,15 @@
 namespace mneme::sim {
 
 struct Nearby {
-  std::optional<Recipe> failing;  // has violated the property
-  RunResult failed = {};          // its result
+  std::optional<Recipe> failing;  // A recipe that has violated the property.
+  RunResult failed = {};  // The result of `failing`.
   size_t runs = 0;
-  // The cues of the case whose kind of change no run has met with that fault; empty: the situation was reached.
+  // The cues of the case at whose kind of change the fault has struck in no run. Empty if the situation was reached.
   std::vector<std::string> unreached = {};
   bool has_cues = false;
 };
 
-// `recipe` has a written plan, and `own` is its result. Makes up to `most` runs.
+// `recipe` has a written plan, and `own` is its result. Makes up to `max_runs` runs.
 Nearby search_nearby(const Recipe& recipe, const RunResult& own, const std::string& property, size_t most,
                      const RunTrials& run_trials);
 

@@ -23,35 +23,36 @@ class RunControl {
   // Call in build(). Faults wait until `is_set_up` returns true, or a violation is reported; the system must cause one
   // of the two. Until then, Builder::faults_end() is INT64_MAX.
   virtual void delay_faults(std::function<bool()> is_set_up) = 0;
-  // Call in build(). Lets long outages delay the healing, and draws faults as stock programs need them. `named`: as in
-  // FaultTargets.
+  // Call in build(). Lets long outages delay the healing, and draws faults as stock programs need them. `named` becomes
+  // FaultTargets::named.
   virtual void plan_faults_for_guests(uint64_t named) = 0;
   // Call in build(). Makes it an error to ask for this kind of fault. `reason` follows "KIND cannot strike: ".
   virtual void rule_out(std::string_view kind, std::string reason) = 0;
-  // The length of the longest outage that the healing waits for. 0: there is none, or the faults have not begun.
+  // Returns the length of the longest outage that the healing waits for, or 0 if there is none or the faults have not
+  // begun.
   virtual WorldTime long_outage() const = 0;
   // True while `duration` is over and a long outage goes on.
   virtual bool is_in_overtime() const = 0;
   // Like Builder::servers() and clients(), for one machine with exactly this name.
   virtual void server(std::string name, Builder::Program program) = 0;
   virtual void client(std::string name, Builder::Program program) = 0;
-  // Heals everything, starts the servers that are down, and lets no fault strike for so long. Does not suspend.
+  // Heals everything, starts the servers that are down, and lets no fault strike for `time`. Does not suspend.
   virtual void stop_faults_for(WorldTime time) = 0;
-  // Becomes RunResult::assertions.
+  // The returned list becomes RunResult::assertions.
   virtual std::vector<AssertionCount>& assertions() = 0;
-  // These become RunResult::stalls, and are those of PlanEdits.
+  // The list from stalls() becomes RunResult::stalls. written_stalls() returns PlanEdits::stalls.
   virtual std::vector<std::string>& stalls() = 0;
   virtual const std::optional<std::set<std::string>>& written_stalls() const = 0;
   // Like Builder::violated(), with details.
   virtual void report(Verdict violation) = 0;
-  // Lets `heal_timeout` begin again.
+  // Restarts `heal_timeout`.
   virtual void extend_healing() = 0;
-  // When the faults that have struck so far are all over. Nothing: no fault has struck.
+  // Returns the time at which all faults that have struck so far are over, or nullopt if none has struck.
   virtual std::optional<WorldTime> faults_over_at() const = 0;
   // True if a fault has damaged the disk of this server for good.
   virtual bool is_damaged(uint32_t server) const = 0;
-  // From now on a server's power loss calls `spread`, which calls `cut_power` for that server and for any others. These
-  // start again when that server does.
+  // After this call, a server's power loss calls `spread`, which calls `cut_power` for that server and for any others.
+  // The others start again when that server does.
   using SpreadPowerLoss = std::function<void(uint32_t server, const std::function<void(uint32_t)>& cut_power)>;
   virtual void spread_power_losses(const SpreadPowerLoss& /*spread*/) {}
 

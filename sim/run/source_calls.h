@@ -9,8 +9,8 @@
 namespace mneme::sim {
 
 struct SourceCall {
-  std::string name;    // without scopes and parameters; empty: unknown
-  std::string symbol;  // the mangled name; empty: the compiler has not written it
+  std::string name;  // Without scopes and parameters. Empty if unknown.
+  std::string symbol;  // The mangled name. Empty if the compiler has not written it.
   std::string file;
   int line = 0;
 };
@@ -19,8 +19,8 @@ struct SourceCall {
 // server.
 extern const Dwfl_Callbacks kOnlyReportedFiles;
 
-// One call for each function that is inlined at this address, the innermost first, and one for the function that holds
-// them. None without debug information. Needs more stack than a fiber has.
+// Returns one call for each function that is inlined at this address, the innermost first, and one for the function
+// that contains them. Returns none without debug information. Needs more stack than a fiber has.
 std::vector<SourceCall> source_calls(Dwfl_Module* module, Dwarf_Addr address);
 
 }  // namespace mneme::sim

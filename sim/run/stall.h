@@ -1,4 +1,4 @@
-// A stall: one thread of a stock program does not run for a while, as on a busy machine. In words, as cases have it:
+// A stall: one thread of a stock program does not run for a while, as on a busy machine. Case files write it like this:
 //
 //   on=db1 thread=1.2 before=futex nth=3 for=1200us
 //   on=db1 thread=1.2 after=start nth=1 at=libc.so.6+0x8c3f0 hit=2 for=5us
@@ -24,16 +24,16 @@ struct ThreadMoment {
   std::string thread;
   bool is_after = false;
   std::string call;  // the name of a system call, or "start"
-  uint64_t nth = 1;  // of the thread's calls of that name
+  uint64_t nth = 1;  // Counts the thread's calls of that name.
 
   auto operator<=>(const ThreadMoment&) const = default;
 };
 
 inline constexpr Duration kLongestStall = std::chrono::hours(1);
 
-// With this moment, a stall strikes the thread that makes its hit, in each process, counted from when that process
-// first shares its memory. Shrinking tries this, because it may take many other stalls to get one certain thread to a
-// place.
+// A stall with this thread name strikes whichever thread makes its Stall::hit. Hits are counted in each process, from
+// when that process first shares its memory. Shrinking tries this, because it may take many other stalls to get one
+// particular thread to a place.
 inline constexpr char kAnyThread[] = "any";
 inline ThreadMoment moment_of_any_thread(std::string machine) {
   return {std::move(machine), kAnyThread, true, "start"};
@@ -41,14 +41,15 @@ inline ThreadMoment moment_of_any_thread(std::string machine) {
 
 struct Stall {
   ThreadMoment moment;
-  std::string file = {};  // with '?' for blanks and unprintable bytes; empty: the stall strikes at the moment itself
+  std::string file = {};  // Has '?' for blanks and unprintable bytes. If empty, the stall strikes at the moment itself.
   uint64_t offset = 0;
   uint64_t hit = 0;
-  Duration duration = {};  // whole microseconds; with 0 the thread goes on at once, but the trace tells of the place
+  // Whole microseconds. With 0 the thread continues at once, but the trace still shows the place.
+  Duration duration = {};
 };
 
 std::string words_of(const Stall& stall);
-// kInvalid: the sentence says what is wrong.
+// Parses the form of words_of(). Fails with kInvalid and a message that says what is wrong.
 Result<Stall> stall_from(std::string_view line);
 
 }  // namespace mneme::sim

@@ -8,7 +8,8 @@ namespace mneme::sim {
 
 namespace {
 
-// Of any server, because a fault often strikes a request that another server has just stored.
+// Returns a cue for the last change before the fault. The change may be on any server, because a fault often strikes a
+// request that another server has just stored.
 std::optional<Cue> cue_before(const Fault& fault, const std::vector<FileChange>& changes) {
   constexpr WorldTime kLongestDelay = 500 * kMillisecond;
   const auto next = std::ranges::lower_bound(changes, fault.at, {}, &FileChange::at);

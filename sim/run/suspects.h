@@ -10,7 +10,7 @@
 
 namespace mneme::sim {
 
-// Returns plans with a few of the draft's faults, the likeliest first. `failed`: the draft's run, with
+// Returns plans with a few of the draft's faults, the likeliest first. `failed` is the result of the draft's run with
 // FileSurvey::lists_changes.
 std::vector<std::vector<FaultPtr>> suspects_of(const Draft& draft, const RunResult& failed);
 

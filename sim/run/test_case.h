@@ -27,7 +27,7 @@ namespace mneme::sim {
 struct RunningTest {
   std::string framework;  // "catch2" or "gtest"
   std::string name;
-  int64_t began = 0;  // tells the repetitions of a test apart
+  int64_t began = 0;  // Distinguishes the repetitions of a test.
 };
 
 struct TestReport {
@@ -35,7 +35,7 @@ struct TestReport {
   std::string text;  // all that `sim` has printed
 };
 
-// For the macros.
+// Implements the macros below.
 TestReport simulate_in_test(const RunningTest& test, SystemKind system, const std::vector<std::string>& arguments = {});
 
 }  // namespace mneme::sim

@@ -90,8 +90,8 @@ class Operations {
 
   // Calls `one` for each operation: at its planned time, or when the previous one has returned. Skips operations that
   // are then overdue by more than WorkloadOf::pause. When faults end, the closing operations follow. `one` returns the
-  // reply as people should read it, or an error, after which the client goes on. Suspends. Never fails: the result is
-  // for the program to return.
+  // reply as people should read it, or an error, after which the client continues. Suspends. Never fails; it returns a
+  // Result so that the client's program can return it directly.
   Result<void> perform(const std::function<Result<std::string>(const Operation&)>& one) const {
     client_.perform([&](std::string_view text) { return one(Words::read<Operation>(text).value()); });
     return {};
@@ -106,7 +106,7 @@ template <class Operation>
 struct WorkloadOf {
   int64_t clients = 1;                             // machines, named c1, c2 and so on
   Duration pause = std::chrono::milliseconds(50);  // mean time from one call of a client to its next
-  // Makes up one operation, before the run begins, from the dice and the options alone.
+  // Generates one operation, before the run begins, from the dice and the options alone.
   std::function<Operation(Dice&)> draw;
   // When faults have ended, each client repeats each of these until it succeeds; otherwise the run violates
   // "liveness". Reads are a good choice, because they also show lost writes.

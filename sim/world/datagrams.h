@@ -6,7 +6,7 @@
 //     (DatagramFaults). All others keep their order.
 //   - A blocked link or a machine without power loses them. A clogged or slow link delays them.
 //   - A link holds 1,000 datagrams, as the queue of an interface does, and loses further ones.
-//   - A machine that has no socket for a datagram answers with "port unreachable", which meets the same faults.
+//   - A machine that has no socket for a datagram answers with "port unreachable", which suffers the same faults.
 // Not modelled: fragments, so a large datagram is lost no more often than a small one.
 #pragma once
 
@@ -51,7 +51,7 @@ class Datagrams {
     const uint32_t from;
     const uint32_t to;
     Link& link;
-    std::multimap<WorldTime, Packet> packets;  // by the time of arrival
+    std::multimap<WorldTime, Packet> packets;  // Keyed by the time of arrival.
     WorldTime last_in_order = 0;               // the arrival of the last packet that was not held back
     TimedCount sent;
   };
@@ -62,7 +62,7 @@ class Datagrams {
 
   World& world_;
   DatagramFaults faults_;
-  std::map<std::pair<uint32_t, uint32_t>, Lane> lanes_;  // by (from, to)
+  std::map<std::pair<uint32_t, uint32_t>, Lane> lanes_;  // Keyed by (from, to).
 };
 
 }  // namespace mneme::sim

@@ -29,7 +29,7 @@ struct Address {
   static constexpr Address v4(uint8_t a, uint8_t b, uint8_t c, uint8_t d) {
     return {{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, a, b, c, d}};
   }
-  // `packed`: 4 or 16 bytes in network order.
+  // `packed` has 4 or 16 bytes in network order.
   static Address unpack(ByteView packed);
   static Address any(Version version) { return version == Version::k4 ? v4(0, 0, 0, 0) : Address(); }
   static Address loopback(Version version);
@@ -66,17 +66,17 @@ struct Assigned {
 // Which addresses the machines have, and which machines reach each other. An empty layout gives those of
 // Address::of_machine() on one network.
 struct Layout {
-  // At least one.
+  // Returns at least one address.
   std::vector<Assigned> addresses_of(uint32_t machine, Version version) const;
   // The machine's address on the network of `other`, or else its first.
   Address address_toward(uint32_t machine, const Address& other) const;
   // The IPv4 address under which `viewer` knows the machine.
   Address address_for(uint32_t machine, uint32_t viewer) const;
-  // 0: none. The world need not have that machine.
+  // Returns the machine that has this address, or 0. The world need not have that machine.
   uint32_t machine_at(const Address& address) const;
   bool connects(uint32_t a, uint32_t b) const { return !apart.contains(std::minmax(a, b)); }
 
-  std::multimap<uint32_t, Assigned> given;        // by machine
+  std::multimap<uint32_t, Assigned> given;  // Keyed by machine.
   std::set<std::pair<uint32_t, uint32_t>> apart;  // machines without a common network, the lower first
 };
 
@@ -103,7 +103,7 @@ class Stack {
   // A request to connect has arrived. accept() follows kAdmitted at once.
   virtual Admission admit(const Flow& flow) = 0;
   virtual void accept(const Flow& flow, std::unique_ptr<MachineStream> stream) = 0;
-  // A datagram has arrived. False: no socket has its address.
+  // A datagram has arrived. Returns false if no socket has its address.
   virtual bool deliver(const Flow& flow, ByteView datagram) = 0;
   // A datagram of this process has found no socket (ICMP "port unreachable").
   virtual void bounce(const Flow& flow) = 0;

@@ -15,8 +15,8 @@ namespace mneme::sim {
 
 namespace {
 
-// The last bytes of a counted block. Other blocks have none, so they cost a real node nothing; `proof` tells the two
-// apart.
+// The last bytes of a counted block. Other blocks have no tag, so a real node pays nothing. `proof` shows whether these
+// bytes are a tag.
 struct BlockTag {
   uint64_t proof;
   uint64_t bytes : 48;
@@ -61,7 +61,8 @@ void* MemoryLedger::allocate_tagged(size_t bytes) {
   if (machine == 0 || bytes > PTRDIFF_MAX) return std::malloc(bytes);
   void* block = std::malloc(bytes + sizeof(BlockTag));
   if (block == nullptr) return nullptr;
-  const BlockTag tag{proof_of(block), (bytes + 8 + 15) / 16 * 16, machine};  // as glibc rounds a block without a tag
+  // Rounds the size as glibc would without a tag.
+  const BlockTag tag{proof_of(block), (bytes + 8 + 15) / 16 * 16, machine};
   std::memcpy(place_of_tag(block), &tag, sizeof tag);
   accounts_[machine].add(tag.bytes);
   return block;

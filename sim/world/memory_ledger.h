@@ -21,7 +21,7 @@ namespace mneme::sim {
 
 class RunTrace;
 
-// While one exists, allocations belong to no machine. The fiber must not suspend meanwhile.
+// While a NotCounted exists, allocations belong to no machine. The fiber must not suspend meanwhile.
 class NotCounted {
  public:
   NotCounted() { ++depth; }
@@ -34,16 +34,16 @@ class NotCounted {
   static inline thread_local constinit uint32_t depth = 0;
 };
 
-// A thread has at most one.
+// A thread has at most one MemoryLedger.
 class MemoryLedger {
  public:
-  // `trace` tells whose turn it is, and outlives the ledger.
+  // `trace` tells which machine is running, and must outlive the ledger.
   MemoryLedger(const RunTrace& trace, uint32_t machines);
   ~MemoryLedger();
   MemoryLedger(const MemoryLedger&) = delete;
   MemoryLedger& operator=(const MemoryLedger&) = delete;
 
-  // As malloc() and free(), which do the work. Without a ledger they do nothing else.
+  // These wrap malloc() and free(). Without a ledger they do nothing else.
   static void* allocate(size_t bytes) {
     return current != nullptr ? current->allocate_tagged(bytes) : std::malloc(bytes);
   }
@@ -74,15 +74,15 @@ class MemoryLedger {
     size_t resident = 0;  // bytes
   };
 
-  uint32_t running_machine() const;  // 0: none that is counted
+  uint32_t running_machine() const;  // Returns 0 unless a counted machine is running.
   uint64_t proof_of(const void* block) const;
   void* allocate_tagged(size_t bytes);
   void remove_tag(void* block);
 
   static inline thread_local constinit MemoryLedger* current = nullptr;
   const RunTrace& trace_;
-  const uint64_t salt_;            // differs from that of all earlier ledgers, whose blocks may still exist
-  std::vector<Account> accounts_;  // by machine
+  const uint64_t salt_;  // Differs from the salts of all earlier ledgers, whose blocks may still exist.
+  std::vector<Account> accounts_;  // Indexed by machine.
   std::vector<Mapping> mappings_;
 };
 

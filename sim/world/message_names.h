@@ -18,11 +18,12 @@ class MessageNames {
  public:
   // Names the bytes of the next call of sent().
   void announce(std::string_view name) { append(announced_, name); }
-  // `count` bytes leave, behind `ahead` bytes that are in flight already.
+  // Records that `count` bytes are sent, after `ahead` bytes that are in flight already.
   void sent(size_t ahead, size_t count) {
     if (!announced_.empty()) in_flight_.push_back({ahead, ahead + count, std::exchange(announced_, {})});
   }
-  // Returns the end of a trace line about the first `count` bytes in flight; empty if they have no names.
+  // Returns a suffix for a trace line about the first `count` bytes in flight, or an empty string if they have no
+  // names.
   std::string of_first(size_t count) const {
     std::string names;
     for (const Named& named : in_flight_)
@@ -41,10 +42,10 @@ class MessageNames {
   void forget_in_flight() { in_flight_.clear(); }
 
  private:
-  static constexpr size_t kMaxBytes = 120;  // of a list of names
+  static constexpr size_t kMaxBytes = 120;  // The maximum length of a list of names.
 
   struct Named {
-    size_t begin;  // among the bytes in flight
+    size_t begin;  // An offset into the bytes in flight.
     size_t end;
     std::string names;
   };

@@ -1,7 +1,7 @@
 // The simulated workers of one process: implements env::Workers.
 //
-// A job runs at a drawn moment, and its fiber goes on at a later one. Each delay is between 2 and 500 microseconds; now
-// and then the operating system gives the threads no core for up to 50 ms. Jobs take no time of the reactor.
+// A job runs at a drawn moment, and its fiber resumes at a later one. Each delay is between 2 and 512 microseconds.
+// Occasionally the operating system gives the threads no core for up to 50 ms. Jobs use none of the reactor's time.
 #pragma once
 
 #include <functional>

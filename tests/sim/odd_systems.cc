@@ -81,14 +81,14 @@ struct Deadlocked final : Idle {
   }
 };
 
-// The second run of --verify, which has this variable, has the same trace but another verdict.
+// The second run of --verify, which has MNEME_DISPLACEMENT set, has the same trace but another verdict.
 struct Moody final : Idle {
   Verdict judge() override {
     return std::getenv("MNEME_DISPLACEMENT") ? Verdict::violated("mood", "the second run fails") : Verdict::holds();
   }
 };
 
-// The same, but the second run has no verdict and no trace hash, like that of a guest that exceeds its CPU time.
+// The second run of --verify has no verdict and no trace hash, like that of a guest that exceeds its CPU time.
 SystemKind aborted_the_second_time() {
   SystemKind kind = sim::system<Idle>("aborted");
   kind.run = [run = kind.run](const Recipe& recipe, const RunHooks& hooks) -> Result<RunResult> {
@@ -98,7 +98,7 @@ SystemKind aborted_the_second_time() {
   return kind;
 }
 
-// The second run does not end.
+// The second run of --verify does not end.
 SystemKind stuck_the_second_time() {
   SystemKind kind = sim::system<Idle>("stuck");
   kind.run = [run = kind.run](const Recipe& recipe, const RunHooks& hooks) {

@@ -72,7 +72,7 @@ struct Flag final : System {
   bool seen_up = false;
 };
 
-// Only the summary tells which of its groups is stuck.
+// A system whose failure names the stuck group only in its summary.
 struct Groups final : System {
   static constexpr OptionSpec kOptions[] = {option("groups", 1, 99, 21, 21, "of the server")};
 
@@ -106,7 +106,9 @@ struct Files final : System {
 
   void build(Builder& b) override {
     b.servers("s", 1, [this, &b](Env& env, uint32_t) -> Result<void> {
-      if (std::exchange(has_started, true)) {
+      const bool is_restart = has_started;
+      has_started = true;
+      if (is_restart) {
         if (!env.disk.open("data/file", env::OpenMode::kRead)) b.violated("durability", "the data is gone");
       } else {
         for (const char* folder : {"data", "notes"}) TRY(env.disk.make_dir(folder));

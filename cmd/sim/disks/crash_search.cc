@@ -27,8 +27,8 @@ namespace {
 struct CrashPlace {
   std::shared_ptr<const sim::CrashPoints> points;
   size_t point;
-  size_t number;        // among all places of the seed
-  std::string earlier;  // the crash before the recovery, in words; empty: there is none
+  size_t number;  // The index among all places of the seed.
+  std::string earlier;  // Describes the crash before the recovery. Empty for a first crash.
 };
 
 std::string crash_in_words(const sim::Cue& cue, uint64_t disk_state) {
@@ -37,10 +37,10 @@ std::string crash_in_words(const sim::Cue& cue, uint64_t disk_state) {
 
 // The failures of one seed that have the same property and kind of summary.
 struct AlikeFailures {
-  CrashRun first;  // with CrashPlace::number
+  CrashRun first;  // Its `point` is a CrashPlace::number.
   std::optional<sim::Recipe> recipe;
-  SeedOutcome outcome;                           // of `first`
-  std::map<std::string, std::set<size_t>> gaps;  // the points, by the crash and the kind of change before it
+  SeedOutcome outcome;  // The outcome of `first`.
+  std::map<std::string, std::set<size_t>> gaps;  // The points, keyed by the kind of crash and of the change before it.
 };
 
 class CrashSearch {
@@ -67,21 +67,21 @@ class CrashSearch {
   int finish();
 
   const SimFlags& flags_;
-  sim::Recipe recipe_;  // with the present seed
+  sim::Recipe recipe_;  // Has the current seed.
   const Wanted& wanted_;
   const unsigned jobs_;
   const Clock::time_point begin_ = Clock::now();
   Tally tally_;
   CrashCounts counts_;
-  uint64_t hash_ = 0;                            // of all runs, in any order
-  std::map<std::string, AlikeFailures> causes_;  // of the present seed, by sim::signature_of()
-  std::set<size_t> failed_points_;               // of the present seed
-  Recoveries recoveries_;                        // of the present seed
+  uint64_t hash_ = 0;  // Combines the trace hashes of all runs, in any order.
+  std::map<std::string, AlikeFailures> causes_;  // The current seed's failures, keyed by sim::signature_of().
+  std::set<size_t> failed_points_;  // Reset for each seed.
+  Recoveries recoveries_;  // Reset for each seed.
   std::string refusal_;                          // see SeedOutcome::refused()
   bool is_healthy_ = true;
 };
 
-// False: some runs are missing.
+// Returns false if some runs were not completed.
 bool CrashSearch::run_all(size_t count, const std::function<sim::Recipe(size_t)>& recipe_of,
                           const std::function<void(SeedOutcome)>& take) {
   if (count == 0) return true;
@@ -178,7 +178,7 @@ bool CrashSearch::run_batch(std::span<const CrashPlace> batch) {
 }
 
 void CrashSearch::run_places(std::span<const CrashPlace> places) {
-  constexpr size_t kPointsPerJob = 8;  // in a batch
+  constexpr size_t kPointsPerJob = 8;  // A batch has this many points for each job.
   while (!places.empty()) {
     const std::span<const CrashPlace> batch = places.first(std::min(places.size(), kPointsPerJob * jobs_));
     if (!run_batch(batch)) return;
@@ -198,7 +198,7 @@ void CrashSearch::search_recoveries(const sim::CrashPoints& points) {
   run_places(places);
 }
 
-// `where`: lines about all crash points that have this cause.
+// `where` has lines that describe all crash points with this cause.
 void CrashSearch::add_failure(const sim::Recipe& failed, SeedOutcome outcome, const std::string& suffix,
                               std::string_view where) {
   sim::Draft draft(failed);
@@ -259,7 +259,7 @@ void CrashSearch::search_seed() {
   std::vector<CrashPlace> own;
   for (size_t point = wanted_.part.index; point < points.size(); point += wanted_.part.count)
     own.push_back({shared, point, point, ""});
-  // So a search that is stopped has seen all phases.
+  // Shuffle the points, so a search that is stopped early has seen all phases of the run.
   std::ranges::sort(own, {}, [](const CrashPlace& place) { return mix(place.point); });
   counts_.points += own.size();
   run_places(own);
@@ -277,7 +277,7 @@ int CrashSearch::finish() {
   show_progress("");
   if (!refusal_.empty()) return complain(kUsage, refusal_);
   const uint64_t runs = std::exchange(tally_.done, tally_.hashes.size());
-  tally_.properties = {};  // they count seeds, and the runs end early
+  tally_.properties = {};  // Properties count seeds, and these runs end early.
   for (const uint64_t seed : tally_.failed) tally_.inconclusive.erase(seed);
   std::vector<Problem> problems;
   problems.reserve(tally_.inconclusive.size());

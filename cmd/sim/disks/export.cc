@@ -21,7 +21,8 @@ namespace {
 std::error_code write_content(const std::filesystem::path& path, const sim::SparseBytes& content) {
   std::ofstream file(path, std::ios::binary);
   for (uint64_t end = 0; const uint64_t sector : content.written_sectors()) {
-    if (sector != std::exchange(end, sector + 1)) file.seekp(static_cast<std::streamoff>(sector * sim::kSector));
+    if (sector != end) file.seekp(static_cast<std::streamoff>(sector * sim::kSector));
+    end = sector + 1;
     file << as_text(ByteView(*content.sector(sector)));
   }
   file.close();
@@ -30,7 +31,7 @@ std::error_code write_content(const std::filesystem::path& path, const sim::Spar
   return error;
 }
 
-// All parents were made here as folders, so no link of the disk is followed.
+// The export has created all parents of `path` as folders, so no symbolic link of the simulated disk is followed.
 std::error_code write_inode(const std::filesystem::path& path, const sim::Inode& inode) {
   const mode_t mode = inode.attributes.mode;
   std::error_code error;
@@ -49,7 +50,7 @@ std::error_code write_inode(const std::filesystem::path& path, const sim::Inode&
 
 Result<std::string> export_disk(sim::Machine& machine, const std::filesystem::path& folder) {
   constexpr std::string_view kBeside = "../";         // see sim/guest/files/mirror.h
-  std::map<uint64_t, std::filesystem::path> written;  // by Inode::number
+  std::map<uint64_t, std::filesystem::path> written;  // Keyed by Inode::number.
   uint64_t files = 0, bytes = 0;
   for (const auto& [name, inode] : machine.disk().tree().cached()) {
     if (name == "..") continue;

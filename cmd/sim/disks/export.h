@@ -1,7 +1,7 @@
 // Writes the simulated disks of a stopped run as real files, for the user's own tools.
 //
 // Machine r1 gets the folder r1, with the files as its programs see them. Holes, links and modes stay. A guest's /var
-// becomes r1.var. Of a container's image, the disk has only those files that were changed.
+// becomes r1.var. For a container, the disk has only those files of the image that were changed.
 #pragma once
 
 #include <string>
@@ -12,13 +12,13 @@
 
 namespace mneme::cmd {
 
-// kInvalid: the folder has files, which an export would mix with its own.
+// Fails with kInvalid unless the folder is new or empty, because an export would mix its files with others.
 Result<void> check_export_folder(const std::string& folder);
 
-// Returns a line for each machine that has files. kIo: something cannot be written.
+// Returns a line of text for each machine that has files. Fails with kIo if a file cannot be written.
 Result<std::string> export_disks(sim::World& world, const std::string& folder);
 
-// The same for the processes of stock programs, into FOLDER/NAME.processes.
+// Like export_disks(), but writes core files of the stock programs' processes, into FOLDER/NAME.processes.
 Result<std::string> export_processes(sim::World& world, const sim::Inspector& inspector, const std::string& folder);
 
 }  // namespace mneme::cmd

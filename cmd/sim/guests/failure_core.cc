@@ -25,10 +25,10 @@ namespace fs = std::filesystem;
 constexpr size_t kMaxKeptFailures = 10;
 constexpr uint64_t kMaxKeptCoreBytes = 1 << 30;
 constexpr uint64_t kMaxBytesOfFailure = kMaxKeptCoreBytes / 2;
-constexpr std::string_view kPrefixOfFolders = "failure-";  // others are the user's, and stay
+constexpr std::string_view kPrefixOfFolders = "failure-";  // Other folders are the user's, and stay.
 constexpr char kListOfCores[] = "list";                    // a file with the paths that export_processes() has returned
 
-// Holes take no space.
+// Returns the bytes that the folder's files occupy on disk. Holes take no space.
 uint64_t space_of(const fs::path& folder) {
   uint64_t bytes = 0;
   std::error_code error;
@@ -63,7 +63,7 @@ Result<std::string> make_folder_for_cores() {
                                           all.string(), std::strerror(errno)));
 }
 
-// Returns the paths of the files of gdb commands, that of the prime suspect first.
+// Returns the paths of the files of gdb commands. The first is for the process that most likely caused the failure.
 Result<std::vector<std::string>> repeat_for_cores(const sim::Recipe& recipe, const sim::RunResult& failure,
                                                   const std::string& folder) {
   constexpr uint32_t kMachineOfTest = 1;
@@ -112,7 +112,7 @@ Result<FailureCore> write_failure_core(const sim::Recipe& recipe, const sim::Run
                                        const std::string& case_path) {
   const fs::path commands = fs::path(case_path).replace_extension(".gdb");
   std::error_code ignored;
-  fs::remove(commands, ignored);  // of an earlier failure with this name
+  fs::remove(commands, ignored);  // An earlier failure with this name may have left the file.
   const std::string folder = TRY(make_folder_for_cores());
   const Result<std::vector<std::string>> paths = repeat_for_cores(recipe, failure, folder);
   if (!paths) {

@@ -21,7 +21,8 @@ namespace mneme::cmd {
 
 namespace {
 
-// A socket's path has at most 107 bytes, and gdb's commands differ in how they quote.
+// Returns TMPDIR if it is short and plain, otherwise /tmp. A socket's path has at most 107 bytes, and gdb's commands
+// differ in how they quote.
 std::string usable_temporary_folder() {
   constexpr size_t kMaxBytes = 70;
   const std::string given = std::getenv("TMPDIR") ?: "";

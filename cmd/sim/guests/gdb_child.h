@@ -22,11 +22,12 @@ class GdbChild {
   static Result<std::unique_ptr<GdbChild>> start();
   ~GdbChild();  // removes the folder
 
-  // Only the user can enter it. Its path has no character that gdb would take for anything else.
+  // A folder that only the user can enter. Its path has no character that is special to gdb.
   const std::string& folder() const { return folder_; }
-  // Implements sim::GdbSession::connect. Negative: gdb has ended without connecting.
+  // Implements sim::GdbSession::connect. Returns a negative number if gdb has ended without connecting.
   int connect(const std::string& before, const std::string& after) const;
-  // Until gdb has ended, or at once if it was never needed. False: Ctrl-C has come before gdb began.
+  // Waits until gdb has ended, or returns at once if gdb was never needed. Returns false if Ctrl-C came before gdb
+  // began.
   bool wait();
 
  private:
@@ -34,7 +35,7 @@ class GdbChild {
 
   std::string folder_;
   int listener_ = -1;
-  int control_ = -1;  // a byte starts gdb, which holds the other end until it ends
+  int control_ = -1;  // A byte sent on this socket starts gdb, which holds the other end until it ends.
   pid_t child_ = -1;
 };
 

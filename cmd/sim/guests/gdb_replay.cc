@@ -21,17 +21,17 @@ namespace {
 
 constexpr sim::WorldTime kNoTime = INT64_MAX;
 
-// What the processes of both runs tell their parent.
+// Shared memory through which the processes of both runs report to their parent.
 struct SharedChoice {
-  uint32_t process = 0;  // 0: none fits
+  uint32_t process = 0;  // 0 if no process fits.
   uint32_t programs = 0;
   uint32_t machine = 0;
-  char text[2048] = "";       // about the choice, or why there is none
+  char text[2048] = "";  // Describes the choice, or says why there is none.
   bool is_connected = false;  // gdb has started
   bool has_quit = false;      // the user has ended the second run
 };
 
-// A stdout that the process of a run keeps, although its own is diverted.
+// A copy of stdout that the process of a run can still write to, although its own stdout is redirected.
 class Terminal {
  public:
   ~Terminal() { ::close(fd_); }
@@ -41,7 +41,7 @@ class Terminal {
   const int fd_ = ::dup(STDOUT_FILENO);
 };
 
-// `moment`: the time of GdbWish::moment.
+// `moment` is the virtual time of GdbWish::moment.
 void choose_process(std::span<const sim::GuestProcess> all, const sim::RunResult& result, const GdbWish& wish,
                     sim::WorldTime moment, SharedChoice& choice) {
   const auto is_possible = [&](const sim::GuestProcess& one) { return !wish.moment || one.is_alive_at(moment); };
@@ -89,7 +89,7 @@ SeedOutcome run_to_choose(const sim::Recipe& recipe, bool white_box, const GdbWi
   return run_in_child(copy, {.white_box = white_box});
 }
 
-// `first`: the result of the first run.
+// `first` is the result of the first run.
 SeedOutcome run_under_gdb(const sim::Recipe& recipe, bool white_box, const GdbWish& wish, const sim::RunResult& first,
                           const GdbChild& gdb, SharedChoice& choice) {
   const Terminal terminal;
@@ -127,7 +127,7 @@ SeedOutcome run_under_gdb(const sim::Recipe& recipe, bool white_box, const GdbWi
   hooks.after_event = [&](uint64_t event, uint64_t) {
     if (!guests) return;
     guests->poll_gdb();
-    // The process may not have its program yet.
+    // Stopping can fail, because the process may not have executed its program yet.
     if (moment && has_come(*moment, *world, event) &&
         guests->stop_in_gdb(fmt::format("{}, before event {}", exact_time(world->now()), event)))
       moment.reset();
@@ -146,7 +146,7 @@ int replay_in_gdb(const sim::Recipe& recipe, bool white_box, const GdbWish& wish
                   const std::function<int(const sim::RunResult&)>& print_result) {
   void* shared = ::mmap(nullptr, sizeof(SharedChoice), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   CHECK(shared != MAP_FAILED);
-  SharedChoice& choice = *new (shared) SharedChoice;  // until the exit
+  SharedChoice& choice = *new (shared) SharedChoice;  // Stays mapped until the process exits.
   const SeedOutcome first = run_to_choose(recipe, white_box, wish, choice);
   if (first.refused()) return complain(kUsage, safe_line(first.result.summary));
   if (first.crashed) return print_result(first.result);

@@ -8,11 +8,11 @@ namespace mneme::cmd {
 // Parses "QUIT", "sigquit" or "3". kInvalid: there is no such signal.
 Result<int> parse_signal(std::string_view text);
 
-// An empty name fits all.
+// An empty name fits every process.
 bool fits_name(const sim::GuestProcess& process, std::string_view name);
 // "process 19 on db1 (postgres -D db)"
 std::string describe_process(const sim::GuestProcess& process);
-// A line for each of the few busiest that `is_wanted`, with its name for the command line.
+// Returns a line for each of the few busiest processes for which `is_wanted` is true, with its name for --process.
 std::string list_processes(std::span<const sim::GuestProcess> all,
                            const std::function<bool(const sim::GuestProcess&)>& is_wanted);
 

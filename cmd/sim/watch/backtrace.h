@@ -1,4 +1,4 @@
-// The calls on a stack: recorded by a process that is about to end, and named by the process from which it was forked.
+// A stack trace. A process that is about to end records the addresses, and its parent resolves them to names.
 #pragma once
 
 #include <array>

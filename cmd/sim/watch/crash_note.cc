@@ -45,7 +45,7 @@ SharedCrashNote own_note;
 thread_local bool is_watched_thread = false;
 sim::World* watched_world = nullptr;  // dangles after the run
 std::array<struct sigaction, NSIG> replaced_actions;
-std::array<RecordedThrow, kKeptThrows> recent_throws;  // the latest first; without those of Cancelled
+std::array<RecordedThrow, kKeptThrows> recent_throws;  // The latest throw comes first. Omits fiber::Cancelled.
 const std::type_info* last_thrown = nullptr;
 std::atomic<bool> ends_at_cancelled = false;
 
@@ -71,7 +71,8 @@ void fill_note(CrashCause cause, const void* from = nullptr) {
   note.stack.record(from);
 }
 
-// After a call through a null pointer, the unwinder finds no code at which to begin. Moves it to the caller.
+// After a call through a null pointer, the unwinder finds no code at which to begin. Resets the registers to the
+// caller.
 void undo_null_call([[maybe_unused]] mcontext_t& machine) {
 #ifdef __x86_64__
   if (machine.gregs[REG_RIP] != 0) return;
@@ -127,7 +128,7 @@ void on_throw(const std::type_info& type, const void* from) {
     if (ends_at_cancelled) end_as_hung(CrashCause::kIgnoresCancel, from);
     return;
   }
-  // The process of the test never sees this one's count of failures, so no catch (...) may hide the exception.
+  // The test's own process never sees the failures that this process counts, so no catch (...) may hide the exception.
   if (type.name() == kCatch2Failure) {
     fill_note(CrashCause::kCatch2Assertion, from);
     std::fflush(stdout);
@@ -156,8 +157,9 @@ SharedCrashNote make_crash_note() {
 
 void note_crashes_in(SharedCrashNote note) {
   own_note = std::move(note);
-  if (std::exchange(is_watched_thread, true)) return;      // a branch inherits the handlers of its run
-  static std::array<std::byte, kHandlerStackBytes> stack;  // the fiber's own may be full
+  if (is_watched_thread) return;  // a branch inherits the handlers of its run
+  is_watched_thread = true;
+  static std::array<std::byte, kHandlerStackBytes> stack;  // The fiber's own stack may be full.
   const stack_t alternative{.ss_sp = stack.data(), .ss_flags = 0, .ss_size = stack.size()};
   ::sigaltstack(&alternative, nullptr);
   struct sigaction action = {};

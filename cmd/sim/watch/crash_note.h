@@ -8,7 +8,7 @@
 //   ...                                       // the child ends without a result
 //   describe_crash(*note, status, output);    // crash_report.h
 //
-// The child may have a damaged heap or hold any lock, so it only copies bytes. The parent makes sentences of them.
+// The child may have a damaged heap or hold any lock, so it only copies bytes. The parent turns them into a report.
 #pragma once
 
 #include <array>
@@ -41,14 +41,14 @@ enum class CrashCause : uint8_t {
   kNullPointer,
   kExit,
   kSanitizer,
-  kException,         // that nothing has caught
+  kException,  // An exception that nothing has caught.
   kEscapedCancelled,  // fiber::Cancelled has left a destructor
   kCatch2Assertion,
-  // Virtual time stands still (watchdog.h), and the fiber...
-  kBlocked,           // sleeps in the kernel
-  kIgnoresCancel,     // runs on although it is cancelled
-  kNeverSuspends,     // runs without a pause
-  kNeverWaitsForTime  // takes one turn after the other
+  // In the remaining cases, virtual time stands still (watchdog.h).
+  kBlocked,  // The fiber sleeps in the kernel.
+  kIgnoresCancel,  // The fiber keeps running although it is cancelled.
+  kNeverSuspends,  // The fiber runs without suspending.
+  kNeverWaitsForTime  // The fiber suspends again and again, but virtual time never advances.
 };
 
 struct CrashNote {
@@ -59,13 +59,13 @@ struct CrashNote {
   uint64_t events = 0;
   uint64_t trace_hash = 0;
   uint64_t faults = 0;
-  Duration longest_stall{};  // of those that have ended
+  Duration longest_stall{};  // The longest of the stalls that have ended (watchdog.h).
   FixedText<128> machine;
   FixedText<128> fiber;
   FixedText<512> exception_type;  // mangled
   FixedText<512> exception_text;
   Backtrace stack;
-  FixedText<size_t{256} * 1024> struck;  // RunResult::struck, each with a line break behind it
+  FixedText<size_t{256} * 1024> struck;  // The lines of RunResult::struck, each followed by a line break.
 };
 
 using SharedCrashNote = std::shared_ptr<CrashNote>;
@@ -77,10 +77,11 @@ void note_crashes_in(SharedCrashNote note);
 // Adds a hook through which the note and the watchdog find the run's world.
 sim::RunHooks watched(sim::RunHooks hooks);
 
-// For the watchdog. All may be called in a signal handler.
+// The watchdog calls the following functions. All may be called in a signal handler.
 const sim::World* running_world();  // null while no fiber runs
 void note_ended_stall(Duration length);
-[[noreturn]] void end_as_hung(CrashCause cause, const void* from = nullptr);  // `from`: see Backtrace::record()
-void end_at_next_cancelled();  // as kIgnoresCancel, with the stack of the call that throws
+[[noreturn]] void end_as_hung(CrashCause cause, const void* from = nullptr);  // For `from`, see Backtrace::record().
+// Makes the next throw of fiber::Cancelled end the process with kIgnoresCancel, and with the stack of that throw.
+void end_at_next_cancelled();
 
 }  // namespace mneme::cmd

@@ -43,7 +43,7 @@ std::string what_ended_it(const CrashNote& note, int status) {
   return fmt::format("the process ended by signal {} ({})", WTERMSIG(status), ::strsignal(WTERMSIG(status)));
 }
 
-// Empty: the summary says all that is known.
+// Returns an empty view if the summary says all that is known.
 std::string_view likely_cause(CrashCause cause, const std::vector<StackFrame>& frames) {
   const auto takes_lock = [](const StackFrame& frame) {
     return has_any_of(frame.function, {"pthread_mutex_", "pthread_rwlock_", "pthread_once", "__cxa_guard_acquire"});
@@ -82,7 +82,7 @@ std::string without_brackets(const std::string& text, char open, char close) {
   return depth == 0 ? outside : text;
 }
 
-// Leaves out parameters and what else says little: "Log::run(int)::{lambda()#1}::operator()() const" becomes
+// Leaves out parameters and other noise: "Log::run(int)::{lambda()#1}::operator()() const" becomes
 // "Log::run::{lambda#1}".
 std::string without_parameters(std::string function) {
   for (const std::string_view noise : {"(anonymous namespace)::", "::operator()", " const"})
@@ -91,11 +91,11 @@ std::string without_parameters(std::string function) {
   return without_brackets(function.substr(0, function.find(" [clone")), '(', ')');
 }
 
-// Returns the name under which the stack shows a frame; nothing: the frame only passes a call on.
+// Returns the name to show for a frame, or nullopt if the frame only passes a call on.
 std::optional<std::string> short_name(const StackFrame& frame) {
   const std::string function = without_parameters(frame.function);
   std::string name = without_brackets(function, '<', '>');
-  name.erase(0, name.rfind(' ', name.find("operator")) + 1);  // the type of the result
+  name.erase(0, name.rfind(' ', name.find("operator")) + 1);  // Drop the return type.
   const bool in_runtime = has_any_of(frame.place, {"libc.so", "libstdc++.so", "libgcc_s.so"});
   if (in_runtime && (name.empty() || has_any_of(name, {"gsignal", "_Unwind_", "__gxx_"}))) return {};
   if (has_any_of(frame.place, {"invoke.h:", "std_function.h:", "mofunc_impl.h:", "gthr-default.h:"})) return {};
@@ -109,7 +109,7 @@ std::optional<std::string> short_name(const StackFrame& frame) {
   return function.substr(begin, function.find_first_of(",>&", lambda) - begin);
 }
 
-// Ends before the simulator's calls that lead to the program.
+// Formats the stack, without the simulator's own calls that lead to the program.
 std::string stack_in_words(std::span<const StackFrame> frames) {
   std::string text;
   std::string previous;
@@ -125,14 +125,15 @@ std::string stack_in_words(std::span<const StackFrame> frames) {
   return text;
 }
 
-// Returns a sanitizer's report, which begins with its finding; empty: there is none.
+// Returns a sanitizer's report, which begins with its finding, or an empty view if the output has none.
 std::string_view sanitizer_report(std::string_view output) {
   const size_t finding = std::min(output.find("==ERROR: "), output.find(": runtime error: "));
   return finding == output.npos ? "" : output.substr(output.rfind('\n', finding) + 1, kMaxOutputBytes);
 }
 
 std::string_view end_of_output(std::string_view output) {
-  output = output.substr(0, output.find("*** Check failure stack trace"));  // glog's would displace its message
+  // glog's stack trace would push its message out of the lines that are shown.
+  output = output.substr(0, output.find("*** Check failure stack trace"));
   output.remove_prefix(output.size() - std::min(output.size(), kMaxOutputBytes));
   for (auto lines = static_cast<size_t>(std::ranges::count(output, '\n')); lines > kMaxOutputLines; --lines)
     output.remove_prefix(output.find('\n') + 1);
@@ -150,7 +151,7 @@ std::string details_of_crash(const CrashNote& note, std::string_view output) {
     text += fmt::format("likely cause: {}\n", cause);
   if (note.is_stall())
     text += fmt::format("if the code is only slow, raise --hang-after from {}\n", format_seconds(hang_limit().count()));
-  // Where within the scheduler the watchdog has met a busy wait is a matter of chance.
+  // The watchdog interrupts a busy wait at a random place in the scheduler, so omit the frames inside the scheduler.
   auto first = std::ranges::find_if(frames, [](const StackFrame& frame) {
     return has_any_of(frame.function, {"Scheduler::yield(", "Scheduler::park("});
   });
@@ -159,7 +160,7 @@ std::string details_of_crash(const CrashNote& note, std::string_view output) {
   return text;
 }
 
-// "s1, fiber 'log', at 3.077 s"; empty: unknown.
+// Returns "s1, fiber 'log', at 3.077 s", or an empty string if the place is unknown.
 std::string place_of_crash(const CrashNote& note) {
   if (note.at < 0) return note.cause == CrashCause::kUnknown ? "" : "outside all machines";
   return fmt::format("{}, fiber '{}', at {}", note.machine.view().empty() ? "the world" : note.machine.view(),

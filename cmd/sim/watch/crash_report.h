@@ -7,12 +7,12 @@
 
 namespace mneme::cmd {
 
-// Returns a failure of the property "check", "crash" or "hang". `status`: from wait(2). `output`: what the process has
-// printed.
+// Returns a failure of the property "check", "crash" or "hang". `status` comes from wait(2), and `output` is what the
+// process has printed.
 sim::RunResult describe_crash(const CrashNote& note, int status, std::string_view output);
-// True for such a result.
+// True for a result of describe_crash().
 bool is_crash(const sim::RunResult& result);
-// From now on, the results that this process makes have no stack.
+// Omits the stack trace from all later results of describe_crash() in this process.
 void omit_stacks();
 
 }  // namespace mneme::cmd

@@ -163,7 +163,7 @@ WatchdogPause::~WatchdogPause() {
 }
 
 bool is_traced() {
-  std::array<char, 1024> text{};  // the line is among the first ten
+  std::array<char, 1024> text{};  // The TracerPid line is among the first ten.
   const int file = ::open("/proc/self/status", O_RDONLY | O_CLOEXEC);
   const ssize_t size = ::read(file, text.data(), text.size());
   ::close(file);

@@ -17,11 +17,11 @@ namespace mneme::cmd {
 void add_hang_limit(CLI::App& app);
 Duration hang_limit();  // 0: none
 // Shortens the limit after a run has hung, for commands that go on to repeat that run with small changes.
-// `longest_stall`: of those in that run which have ended.
+// `longest_stall` is the longest stall in that run that has ended.
 void shorten_hang_limit(Duration longest_stall);
 
-// Both follow note_crashes_in(), and are needed again after each fork. Stalls are not watched in a run with guests,
-// because the simulator waits for their processes, which have a limit of their own.
+// Call both after note_crashes_in(), and again after each fork. Stalls are not watched in a run with guests, because
+// the simulator waits for their processes, which have a limit of their own.
 void watch_for_stalls(const sim::SystemKind& system);
 void limit_time_of_run();
 
@@ -34,7 +34,7 @@ class WatchdogPause {
   WatchdogPause& operator=(const WatchdogPause&) = delete;
 
  private:
-  unsigned seconds_left_;  // of the whole run
+  unsigned seconds_left_;  // What was left of the time limit for the whole run.
 };
 
 // True if a debugger is attached to this process.

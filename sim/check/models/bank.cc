@@ -10,14 +10,14 @@
 namespace mneme::check {
 namespace {
 
-// The accounts of a list are 0, 1 and so on.
+// Returns the balance of each account. If the result is a list, its accounts are named 0, 1 and so on.
 Data::Members balances_of(const Data& result) {
   Data::Members balances = result.members();
   for (Data& balance : result.elements()) balances.emplace_back(std::to_string(balances.size()), std::move(balance));
   return balances;
 }
 
-// Of equally frequent totals, the one that reaches that count first.
+// Returns the most frequent total. In a tie, the one that reaches that count first wins.
 __int128 usual_total(const std::vector<__int128>& totals) {
   std::map<__int128, size_t> counts;
   __int128 usual = totals.front();

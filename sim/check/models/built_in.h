@@ -25,19 +25,20 @@ namespace mneme::check {
 
 struct BuiltInModel {
   std::string name;
-  std::string consistency = {};       // empty: the model's default
-  std::optional<int64_t> total = {};  // bank: the sum of all balances; nothing: the sum that most reads have
-  bool overdrafts = false;            // bank: balances may be negative
+  std::string consistency = {};  // If empty, the model's default applies.
+  std::optional<int64_t> total = {};  // For bank: the sum of all balances. Defaults to the sum that most reads have.
+  bool overdrafts = false;  // For bank: balances may be negative.
 };
 
-// The six names above, after "register" and "kv", which are the models of sim/check/checker.h.
+// Returns "register" and "kv", which are the models of sim/check/checker.h, and then the six names above.
 std::vector<std::string_view> model_names();
 bool is_register_model(std::string_view name);
 
-// Fills in the default consistency. kInvalid: the name is unknown, or the other fields do not go with it.
+// Fills in the default consistency. Fails with kInvalid if the name is unknown, or the other fields do not fit the
+// model.
 Result<BuiltInModel> resolve(BuiltInModel model);
 
-// kInvalid: resolve() fails, or an operation does not fit the model; the message names that operation.
+// Fails with kInvalid if resolve() fails, or if an operation does not fit the model; the message names that operation.
 Result<ModelVerdict> check_built_in(const ModelHistory& history, const BuiltInModel& model, const Budget& budget = {});
 
 }  // namespace mneme::check

@@ -31,7 +31,7 @@ std::span<const ModelSpec> model_specs();
 // The operation of this name in the first model that has one; null if there is none.
 const OperationSpec* operation_named(std::string_view name);
 
-// The name of the model that the operations belong to. kInvalid: they do not tell.
+// Returns the name of the model that the operations belong to. Fails with kInvalid if they do not identify one.
 Result<std::string> model_of(const ModelHistory& history);
 
 }  // namespace mneme::check

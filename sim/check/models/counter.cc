@@ -1,5 +1,5 @@
-// A counter that begins at 0. A read has all additions that returned before its call, and may have any others that were
-// called before its return. That gives each read a least and a greatest value, also with negative amounts.
+// A counter that begins at 0. A read includes all additions that returned before its call, and may include any others
+// that were called before its return. So each read has a minimum and a maximum value, also with negative amounts.
 #include <fmt/format.h>
 
 #include <algorithm>

@@ -70,7 +70,7 @@ std::vector<Arc> arcs_on_cycles(std::span<const Arc> arcs, uint32_t nodes) {
   return inside;
 }
 
-// Searches breadth first from one node after the other.
+// Searches breadth first from each node in turn.
 class CycleSearch {
  public:
   CycleSearch(std::span<const Arc> arcs, uint32_t nodes, uint32_t first_junction)
@@ -86,8 +86,8 @@ class CycleSearch {
 
  private:
   struct Mark {
-    uint32_t start = kNoNode;  // of the last search that reached the node
-    uint32_t length = 0;       // of the path from there, in nodes that count
+    uint32_t start = kNoNode;  // The start node of the last search that reached this node.
+    uint32_t length = 0;  // The length of the path from `start`, without junctions.
     const Arc* by = nullptr;
   };
 
@@ -116,7 +116,7 @@ class CycleSearch {
 
   const Adjacency outgoing_;
   const uint32_t first_junction_;
-  std::vector<Mark> marks_;  // by node
+  std::vector<Mark> marks_;  // Indexed by node.
   std::vector<Arc> cycle_;
   uint32_t shortest_ = UINT32_MAX;  // the length of cycle_
   uint64_t followed_ = 0;

@@ -17,7 +17,7 @@ bool is_json_integer(std::string_view text) {
   return !text.empty() && text.front() != '0' && std::ranges::all_of(text, is_digit);
 }
 
-// Translates EDN that has been read once before, so it has no mistakes and a bounded depth.
+// Translates EDN to JSON. The EDN has been read once before, so it is valid and has a bounded depth.
 class JsonTranslator {
  public:
   explicit JsonTranslator(std::string_view edn) : reader_(edn) {}
@@ -33,7 +33,7 @@ class JsonTranslator {
   }
 
  private:
-  // False: the collection has no further element.
+  // Returns false if the collection has no further element.
   bool has_element() {
     (void)reader_.skip_blanks();
     const char next = reader_.rest().front();

@@ -42,11 +42,11 @@ class Data {
   bool is_null() const { return json_.starts_with('n'); }
   bool is_list() const { return json_.starts_with('['); }
   bool is_map() const { return json_.starts_with('{'); }
-  // Nothing: not a whole number of 64 bits.
+  // Returns nullopt unless the value is a whole number of 64 bits.
   std::optional<int64_t> number() const;
   // The contents of a text; the JSON of any other value.
   std::string text() const;
-  // Empty unless this is a list, or a map respectively.
+  // elements() is empty unless this is a list, and members() unless it is a map.
   std::vector<Data> elements() const;
   Members members() const;
   // Null if there is no such member.

@@ -39,7 +39,7 @@ std::vector<Arc> DependencyGraph::cycle_without_adjacent_rw() const {
 }
 
 std::vector<Dependency> DependencyGraph::cycle_at(Isolation level) const {
-  // By type of edge.
+  // The lowest level at which each type of edge counts, indexed by Dependency::Type.
   constexpr Isolation kCountsFrom[] = {Isolation::kReadUncommitted, Isolation::kReadCommitted, Isolation::kSerializable,
                                        Isolation::kStrictSerializable};
   std::vector<Arc> arcs;

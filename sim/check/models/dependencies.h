@@ -1,7 +1,7 @@
 // The graph of dependencies between transactions, and the cycles that each level of isolation forbids (Adya, "Weak
 // Consistency", 1999). An edge from A to B means that A must precede B:
 //
-//   ww  B appended behind an element of A        rw  A did not see an element of B
+//   ww  B appended after an element of A         rw  A did not see an element of B
 //   wr  B read an element of A                   rt  A returned before B was called
 //
 //   cycle          its edges                              forbidden from
@@ -34,7 +34,7 @@ struct Dependency {
 
 class DependencyGraph {
  public:
-  // Transactions are the nodes from 0.
+  // The transactions are the nodes 0 to `transactions` - 1.
   explicit DependencyGraph(uint32_t transactions) : transactions_(transactions), nodes_(transactions) {}
 
   // A node that joins edges of one type (cycles.h). No transaction may reach itself through junctions alone.
@@ -54,7 +54,7 @@ class DependencyGraph {
   std::vector<Dependency> edges_;
 };
 
-// The name in the table above.
+// Returns the cycle's name from the table above.
 std::string anomaly_of(const std::vector<Dependency>& cycle);
 
 }  // namespace mneme::check

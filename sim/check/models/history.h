@@ -23,12 +23,12 @@ struct ModelOperation {
 
   // ModelHistory sets the rest.
   Outcome outcome = Outcome::kUnknown;
-  Data result = {};         // of Outcome::kOk
+  Data result = {};  // Set only with Outcome::kOk.
   Position call = 0;        // in the order of all calls and returns
   Position ret = kForever;  // kForever if the outcome is unknown
   int64_t call_ns = kNoTime;
   int64_t return_ns = kNoTime;
-  size_t line = 0;  // of the call in its file; 0: there is no file
+  size_t line = 0;  // The line of the call in its file, or 0 if there is no file.
 
   bool ok() const { return outcome == Outcome::kOk; }
   bool failed() const { return outcome == Outcome::kFailed; }

@@ -5,7 +5,7 @@
 // operations of unknown outcome that have taken effect. Two rules hold for every model:
 //
 //  - *Dominance*: an operation of unknown outcome never has to take effect. So a configuration is dropped if an equal
-//    one was visited that had spent only a subset of those operations.
+//    one was visited in which only a subset of those operations had taken effect.
 //  - *Symmetry*: of operations that the model cannot tell apart, the one that returns first is placed first.
 //
 // Configurations are compared exactly, so a collision of hashes costs only time.
@@ -72,10 +72,10 @@ class ModelSearch {
   };
   struct Configuration {
     uint32_t state = 0;
-    Ranks open = {};         // called, and still to be placed; sorted
-    Ranks spent = {};        // of unknown outcome, and placed; sorted
-    size_t called = 0;       // so many of by_call_ are open or placed
-    Ranks choices = {};      // not tried yet; the best is the last
+    Ranks open = {};  // Operations that are called and still to be placed. Sorted.
+    Ranks spent = {};  // Operations of unknown outcome that are placed. Sorted.
+    size_t called = 0;  // The first `called` entries of by_call_ are open or placed.
+    Ranks choices = {};  // Operations not yet tried as the next one. The best is last.
     OpId placed = 0;         // the operation that led here
     size_t last_change = 0;  // the index in path_ at which `state` began
 
@@ -86,7 +86,7 @@ class ModelSearch {
     uint32_t state;
   };
 
-  // Tries the next choice, or goes back. True: all operations are placed.
+  // Tries the next choice, or backtracks. Returns true if all operations are placed.
   bool advance() {
     Configuration& from = path_.back();
     if (from.choices.empty()) {
@@ -109,7 +109,8 @@ class ModelSearch {
     return enter(std::move(next));
   }
 
-  // Opens the operations that are called before the next return, and extends the path. True: none is left.
+  // Opens the operations that are called before the next return, and extends the path. Returns true if no operation is
+  // left to place.
   bool enter(Configuration next) {
     for (; next.called < by_call_.size(); ++next.called) {
       const Rank rank = by_call_[next.called];
@@ -125,7 +126,7 @@ class ModelSearch {
     return false;
   }
 
-  // False: an earlier configuration dominates this one.
+  // Records the configuration. Returns false if an earlier one dominates it.
   bool visit(const Configuration& next) {
     Ranks key = next.open;
     key.push_back(next.state);
@@ -145,7 +146,9 @@ class ModelSearch {
     const uint64_t now = ++steps_;
     const auto offer = [&](Rank rank) {
       ++steps_;
-      if (std::exchange(offered_at_[ops_[rank].twin], now) != now) choices.push_back(rank);
+      uint64_t& offered_at = offered_at_[ops_[rank].twin];
+      if (offered_at != now) choices.push_back(rank);
+      offered_at = now;
     };
     std::ranges::for_each(at.open, offer);
     const Position next_return = ops_[at.open.front()].ret;
@@ -197,18 +200,18 @@ class ModelSearch {
 
   const HistoryPart& part_;
   NumberedStates& states_;
-  std::vector<Candidate> ops_;  // by return; then those of unknown outcome, by call
-  Ranks by_call_;               // the operations that succeeded
+  std::vector<Candidate> ops_;  // Sorted by return. Operations of unknown outcome follow, sorted by call.
+  Ranks by_call_;  // The operations that succeeded, sorted by call.
   std::vector<Configuration> path_;
-  Interner visited_;                          // open operations and state
-  std::vector<std::vector<Ranks>> spent_at_;  // by id in visited_: `spent` of each visit
-  std::vector<uint64_t> offered_at_;          // by twin: the step at which choices_of() last took one
+  Interner visited_;  // Keys made of the open operations and the state.
+  std::vector<std::vector<Ranks>> spent_at_;  // For each id in visited_, the `spent` of each visit.
+  std::vector<uint64_t> offered_at_;  // For each twin, the step at which choices_of() last offered it.
   uint64_t steps_ = 0;
-  size_t memory_ = 0;  // of path_ and spent_at_
+  size_t memory_ = 0;  // Bytes used by path_ and spent_at_.
 
   Rank furthest_ = 0;
-  std::vector<uint32_t> possible_;    // states before that return
-  std::vector<StateChange> changes_;  // the last ones of the first path that got there
+  std::vector<uint32_t> possible_;  // The states seen before the return of furthest_.
+  std::vector<StateChange> changes_;  // The last state changes on the first path that reached furthest_.
 };
 
 }  // namespace

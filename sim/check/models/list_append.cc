@@ -66,7 +66,7 @@ class ListAppendChecker {
     Txn txn;
     Data seen;
     ElementId own;       // the transaction's last append to this list before the read
-    size_t length = 0;   // of `seen`
+    size_t length = 0;  // The number of elements in `seen`.
     size_t version = 0;  // the length without the transaction's own appends
   };
   struct List {
@@ -75,7 +75,7 @@ class ListAppendChecker {
     ElementId last_appended = kNoElement;
     std::vector<Read> reads = {};
     std::vector<ElementId> order = {};
-    Txn longest_reader = 0;  // has read all of `order`
+    Txn longest_reader = 0;  // A transaction that has read all of `order`.
   };
 
   const ModelOperation& op(Txn txn) const { return part_.history[part_.ids[txn]]; }
@@ -205,8 +205,8 @@ class ListAppendChecker {
       if (!list.order.empty()) add_write_write(list.order.back(), element);
       graph_.add(read_write(junction, element));
     }
-    // A transaction that is both would reach itself through the junction. The first one gets direct edges, and any
-    // further one is a lost update.
+    // A transaction that is both such a reader and such a writer would reach itself through the junction. The first one
+    // gets direct edges, and any further one is a lost update.
     std::optional<Txn> updater;
     for (const Read& read : list.reads) {
       if (read.version < list.order.size() || read.txn == updater) continue;
@@ -298,8 +298,8 @@ class ListAppendChecker {
   const Isolation level_;
   Interner keys_;  // the id of a key is the index of its list + 1
   std::vector<List> lists_;
-  std::vector<Element> elements_;  // those of one transaction are in the order of their appends
-  std::vector<bool> committed_;    // by transaction
+  std::vector<Element> elements_;  // The elements of one transaction are in the order of their appends.
+  std::vector<bool> committed_;  // Indexed by Txn.
   DependencyGraph graph_;
   // Two transactions that read the same version and appended unread elements. Snapshot isolation forbids both orders.
   std::vector<Dependency> lost_update_;

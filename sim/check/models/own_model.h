@@ -3,7 +3,7 @@
 //   struct Tickets {
 //     using State = int64_t;   // copyable, with ==
 //     State initial() const { return 0; }
-//     // Applies `op` to `state`. False: in this state, `op` cannot happen or has another result.
+//     // Applies `op` to `state`. Returns false if, in this state, `op` cannot happen or has another result.
 //     bool step(State& state, const ModelOperation& op) const { return op.may_return(++state); }
 //     uint64_t hash(const State& state) const { return state; }
 //   };
@@ -88,7 +88,7 @@ class StatesOf final : public NumberedStates {
     size_t operator()(const State& state) const { return model->hash(state); }
   };
   using Numbers = std::unordered_map<State, uint32_t, Hash>;
-  static constexpr size_t kBytesPerEntry = 64;  // of both containers and the allocator
+  static constexpr size_t kBytesPerEntry = 64;  // The overhead of both containers and the allocator.
 
   size_t heap_bytes(const State& state) const {
     if constexpr (requires { model_.bytes(state); }) return model_.bytes(state);
@@ -106,7 +106,7 @@ class StatesOf final : public NumberedStates {
 
   const M& model_;
   Numbers numbers_;
-  std::vector<const State*> states_;  // by number
+  std::vector<const State*> states_;  // Indexed by state number.
   size_t memory_ = 0;
 };
 

@@ -19,16 +19,17 @@ struct HistoryPart {
   std::vector<OpId> succeeded(std::string_view op) const;
 };
 
-// Returns the first violation, by the names of the parts. Without one, the verdict is about all parts.
+// Checks the parts in the order of their names, and returns the first violation. Without one, the verdict is about all
+// parts.
 Result<ModelVerdict> check_parts(const ModelHistory& history, const Budget& budget,
                                  const std::function<std::string(const ModelOperation&)>& partition,
                                  const std::function<Result<ModelVerdict>(const HistoryPart&)>& check_one);
 
-// Sorts the witnesses by call. Of several with the same operation, the first stays.
+// Makes a verdict with the witnesses sorted by call. If several have the same operation, only the first stays.
 ModelVerdict violation_of(std::string anomaly, std::string summary, std::vector<Witness> witnesses);
 
-// A violation if `reader` got an element that nobody can have added by then. `added`: the first operation that adds it
-// and did not fail, or else one that failed.
+// Returns a violation if `reader` got an element that nobody can have added by then. `added` is the first operation
+// that adds the element and did not fail, or else one that failed.
 std::optional<ModelVerdict> find_unexpected(const ModelHistory& history, OpId reader, const Data& element,
                                             std::optional<OpId> added);
 

@@ -16,7 +16,7 @@
 namespace mneme::check {
 namespace {
 
-// The way of an element through the queue.
+// The operations that put an element into the queue and took it out.
 struct Passage {
   OpId in;
   std::optional<OpId> out = {};
@@ -26,9 +26,9 @@ struct Passage {
 struct Passages {
   const ModelHistory& history;
   std::map<Data, Passage> of = {};
-  Position first_unknown_take = kForever;  // the call
+  Position first_unknown_take = kForever;  // The earliest call of a dequeue or drain of unknown outcome.
 
-  // The element leaves the queue between these positions; kForever: never, or not for certain.
+  // The element leaves the queue between these positions. kForever means never, or not for certain.
   Position leaves_after(const Passage& one) const { return one.out ? history[*one.out].call : first_unknown_take; }
   Position leaves_before(const Passage& one) const { return one.out ? history[*one.out].ret : kForever; }
 };
@@ -122,7 +122,9 @@ class QueueChecker {
       const auto entry = passages_.of.find(element);
       const auto added = entry == passages_.of.end() ? std::nullopt : std::optional(entry->second.in);
       if (auto found = find_unexpected(history_, id, element, added)) return found;
-      if (const auto earlier = std::exchange(entry->second.out, id); earlier && once_) {
+      const std::optional<OpId> earlier = entry->second.out;
+      entry->second.out = id;
+      if (earlier && once_) {
         return violation_of("duplicate element",
                             fmt::format("{} was enqueued once and came out twice", element.brief()),
                             {{id, fmt::format("has {} again", element.brief())}, {*earlier}, {*added}});
@@ -160,7 +162,7 @@ class QueueChecker {
     std::vector<OpId> by_return = part_.succeeded("enqueue");
     std::ranges::sort(by_return, {}, [&](OpId id) { return history_[id].ret; });
     auto next = by_return.begin();
-    const Passage* slowest = nullptr;  // of the elements that are acknowledged so far, the last to leave
+    const Passage* slowest = nullptr;  // The last to leave among the elements that are acknowledged so far.
     for (const OpId id : part_.ids) {
       const ModelOperation& op = history_[id];
       if (op.op != "enqueue" || op.failed()) continue;

@@ -14,8 +14,8 @@ struct ListAccess {
   Data data;  // the element that is appended, or the list that was read; a read means nothing unless the outcome is ok
 };
 
-// Nothing: `op` is no txn as built_in.h describes it, or its result has other steps than its value. A transaction
-// without reads needs no result.
+// Returns nullopt if `op` is not a txn as built_in.h describes it, or if its result has other steps than its value. A
+// transaction without reads needs no result.
 std::optional<std::vector<ListAccess>> accesses_of(const ModelOperation& op);
 
 }  // namespace mneme::check

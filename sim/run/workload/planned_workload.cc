@@ -15,14 +15,14 @@ namespace {
 
 constexpr std::string_view kClosingWord = "closing";
 constexpr WorldTime kClosingRetry = 100 * kMillisecond;
-// A client's clock may drift, so the client compares it with the world's at least so often.
+// A client's clock may drift, so the client compares it with the world's at least this often.
 constexpr WorldTime kLongestSleep = 500 * kMillisecond;
 
 void sleep_until_world_time(Env& env, const World& world, WorldTime at) {
   while (world.now() < at) env.clock.sleep_for(env.scheduler, Duration(std::min(at - world.now(), kLongestSleep)));
 }
 
-// Returns whether the operation has succeeded. `planned`: as in env::TraceEvent.
+// Returns whether the operation has succeeded. `planned` becomes env::TraceEvent::planned.
 bool call_and_log(Env& env, const TextWorkload::Perform& one, const std::string& words, int64_t planned) {
   env::log_event(env.trace, {.kind = env::TraceEvent::kCall, .planned = planned}, env::Level::kInfo, "client",
                  "calls {}", words);
@@ -32,7 +32,7 @@ bool call_and_log(Env& env, const TextWorkload::Perform& one, const std::string&
   return reply.has_value();
 }
 
-// Returns the place behind the first `count` words.
+// Returns the position after the first `count` words.
 size_t end_of_words(std::string_view line, int count) {
   size_t end = 0;
   for (; count > 0; --count) end = line.find(' ', line.find_first_not_of(' ', end));

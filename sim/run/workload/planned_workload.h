@@ -17,19 +17,20 @@ namespace mneme::sim {
 
 class PlannedWorkload {
  public:
-  // Of all clients together, on average. Very long runs get longer pauses.
+  // The limit on the expected operations of all clients together. Very long runs get longer pauses.
   static constexpr int64_t kMaxOperations = 200'000;
 
   explicit PlannedWorkload(TextWorkload workload);
 
-  // Draws the operations before `until`, or reads them from `edits`. Call once. kInvalid: a written line is wrong.
+  // Draws the operations before `until`, or reads them from `edits`. Call once. Fails with kInvalid if a written line
+  // is wrong.
   Result<void> plan(uint64_t seed, WorldTime until, const PlanEdits& edits);
   // Fills in RunPlan::operations and RunPlan::clients.
   void add_to(RunPlan& plan) const;
   // The program of client `number`, from 1.
   Result<void> run_client(Env& env, uint32_t number, const Builder& run);
-  uint64_t calls() const { return calls_; }      // of all clients so far
-  uint64_t unknown() const { return unknown_; }  // of these, the ones that ended with kTimeout or kClosed
+  uint64_t calls() const { return calls_; }  // The calls of all clients so far.
+  uint64_t unknown() const { return unknown_; }  // The calls that ended with kTimeout or kClosed.
 
  private:
   struct Item {
@@ -38,7 +39,7 @@ class PlannedWorkload {
     OperationText text;
   };
   struct ClientPlan {
-    std::vector<Item> items;  // by time
+    std::vector<Item> items;  // Sorted by time.
     bool closing = false;
   };
 

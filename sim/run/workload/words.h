@@ -67,7 +67,7 @@ class Words {
     operation.describe(words);
     return std::move(words.written_);
   }
-  // kInvalid: the sentence names the first word that is wrong.
+  // Fails with kInvalid and a message that names the first wrong word.
   template <class Operation>
   static Result<Operation> read(std::string_view text) {
     Words words;
@@ -83,12 +83,12 @@ class Words {
   Words() = default;
   size_t place_among(size_t place, std::initializer_list<std::string_view> names);
   bool has_more() const;
-  std::string_view next_word();  // empty: there is none
+  std::string_view next_word();  // Returns an empty view if no word is left.
   void refuse(std::string_view found, std::string_view expected);
 
   OperationText written_;
-  std::optional<std::string_view> unread_;  // none: this object writes
-  std::string mistake_;                     // the first one
+  std::optional<std::string_view> unread_;  // The text still to read, or nullopt if this object writes.
+  std::string mistake_;  // The first error, if any.
 };
 
 }  // namespace mneme::sim

@@ -16,10 +16,11 @@ bool are_equal(const SparseBytes::Content& one, const SparseBytes::Content& othe
   return one && other ? *one == *other : one == other;
 }
 
-// The sectors whose only unsynced write has changed no byte. Databases write whole pages, so most sectors are such.
+// Returns the sectors whose only unsynced write has changed no byte. Databases write whole pages, so this applies to
+// most sectors.
 std::set<uint64_t> rewritten_sectors(const FileContent& content) {
   if (!std::ranges::all_of(content.unsynced(), &FileContent::Operation::is_write)) return {};
-  std::map<uint64_t, size_t> writes;  // by sector
+  std::map<uint64_t, size_t> writes;  // The number of writes to each sector.
   for (const FileContent::Operation& write : content.unsynced())
     for (uint64_t sector = write.first_sector(); sector < write.end_sector(); ++sector) ++writes[sector];
   std::set<uint64_t> same;
@@ -28,7 +29,7 @@ std::set<uint64_t> rewritten_sectors(const FileContent& content) {
   return same;
 }
 
-// Reads the content of only those files whose numbers are in `changed`.
+// Hashes the durable state of the tree. Reads the content of only those files whose numbers are in `changed`.
 uint64_t hash_of(const DiskTree& tree, const std::set<uint64_t>& changed) {
   uint64_t hash = 0;
   for (const auto& [path, inode] : tree.durable()) {
@@ -174,7 +175,8 @@ void FileSystem::settle(const std::shared_ptr<Inode>& inode, uint64_t size_versi
                         const std::function<bool(uint64_t page)>& may_be_newer) {
   const Persisted& certain = persisted(inode);
   const std::set<uint64_t> rewritten = script_ ? rewritten_sectors(inode->content) : std::set<uint64_t>();
-  uint64_t nth = 0;  // a sector's number would name it differently if something earlier were missing in the file
+  // Draws use this count instead of the sector's number, which shifts if earlier data is missing from the file.
+  uint64_t nth = 0;
   inode->content.settle_writes(size_version, [&](uint64_t sector, std::span<const uint64_t> writes) {
     const uint64_t oldest = certain.sector_version(sector, writes);
     if (!may_be_newer(page_of_sector(sector)) || rewritten.contains(sector)) return oldest;
@@ -245,7 +247,8 @@ void FileSystem::power_loss(uint64_t cause, std::span<const DiskSync> lies, bool
   std::optional<LossReport> report;
   if (world_.trace().recording()) report.emplace(tree_, *journal_, lies);
   LossScript script(next_loss_);
-  if (std::exchange(next_loss_, 0) != 0) script_ = &script;
+  if (next_loss_ != 0) script_ = &script;
+  next_loss_ = 0;
   const std::vector<DiskTree::Change> lost = lose(cause, loses_all);
   script_ = nullptr;
   if (report)

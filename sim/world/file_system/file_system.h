@@ -23,7 +23,7 @@ class FileSystem {
  public:
   FileSystem(World& world, uint32_t actor, FileSystemKind kind, DiskTree& tree);
 
-  // As those of DiskTree.
+  // These work like the methods of DiskTree with the same names.
   using Place = DiskTree::Place;
   std::shared_ptr<Inode> make(const Place& at, bool directory);
   std::shared_ptr<Inode> make_unnamed() { return tree_.make_unnamed(); }
@@ -35,7 +35,7 @@ class FileSystem {
   void become(const DiskTree& other);
   std::shared_ptr<Inode> adopt(const Place& at, bool directory, const SparseBytes& content);
 
-  // As those of FileContent.
+  // These work like the methods of FileContent with the same names.
   void write(const std::shared_ptr<Inode>& inode, uint64_t offset, ByteView data);
   void truncate(const std::shared_ptr<Inode>& inode, uint64_t size);
 
@@ -49,12 +49,13 @@ class FileSystem {
   void fail_sync(const DiskSync& sync, uint64_t cause);
   // Does the background work that is due. Call before looking at durable bytes.
   void catch_up();
-  // Reports the losses to the trace. `lies`: syncs that have returned without an effect. `loses_all`: nothing survives
-  // that need not.
+  // Simulates a power loss, and reports the losses to the trace. `lies` are the syncs that have returned without an
+  // effect. With `loses_all`, only what is guaranteed to be durable survives.
   void power_loss(uint64_t cause, std::span<const DiskSync> lies, bool loses_all);
   // Lets a code of loss_script.h decide the next power loss.
   void script_next_loss(uint64_t code) { next_loss_ = code; }
-  // Up to `most` states that a power loss could leave now. Changes nothing that a process or a later loss could notice.
+  // Returns up to `max_states` states that a power loss could leave now. Changes nothing that a process or a later loss
+  // could notice.
   DiskStates states_after_power_loss(size_t most);
 
  private:
@@ -74,10 +75,10 @@ class FileSystem {
   uint32_t actor_;
   bool is_ext4_;
   DiskTree& tree_;
-  std::optional<Journal> journal_;        // with kPosix only in a recorded run, for DiskLoss::ext4_keeps
-  std::map<uint64_t, Persisted> ranges_;  // with kPosix, by Inode::number: what syncs of ranges have persisted
+  std::optional<Journal> journal_;  // With kPosix, only a recorded run has a journal, for DiskLoss::ext4_keeps.
+  std::map<uint64_t, Persisted> ranges_;  // With kPosix: what syncs of ranges have persisted, keyed by Inode::number.
   uint64_t next_loss_ = 0;                // see script_next_loss()
-  LossScript* script_ = nullptr;          // of the power loss that is under way; null: the seed decides
+  LossScript* script_ = nullptr;  // Decides the power loss in progress. If null, the seed decides.
 };
 
 }  // namespace mneme::sim

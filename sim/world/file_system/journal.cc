@@ -31,7 +31,7 @@ void append_some(const FileContent& content, uint64_t operations, Persisted& per
 // Persists some of the pages without a block, each whole and as one of the first `operations` operations left it.
 void fill_some_holes(const FileContent& content, uint64_t operations, const std::set<uint64_t>& with_block,
                      Persisted& persisted, const Journal::Draw& draw) {
-  std::map<uint64_t, std::vector<uint64_t>> written;  // by page: the numbers of its writes
+  std::map<uint64_t, std::vector<uint64_t>> written;  // For each page, the numbers of its writes.
   for (uint64_t number = content.synced_operations(); number < operations; ++number) {
     const PageRange pages(content.unsynced()[number - content.synced_operations()]);
     for (uint64_t page = pages.first; page < pages.end; ++page)
@@ -192,7 +192,8 @@ void Journal::cut(const Draw& draw) {
 std::set<uint64_t> Journal::write_back_early(const std::shared_ptr<Inode>& inode, const Draw& draw) {
   const FileContent& content = inode->content;
   if (content.unsynced().empty()) return {};
-  uint64_t operations = content.operations();  // before the cut; an allocation for a later one would be lost
+  // Only operations before the cut count, because an allocation for a later one would be lost.
+  uint64_t operations = content.operations();
   bool has_begun = false;
   for (const Record& lost : running_) {
     if (lost.file != inode->number) continue;
@@ -201,7 +202,7 @@ std::set<uint64_t> Journal::write_back_early(const std::shared_ptr<Inode>& inode
       operations = std::min(operations, lost.operations - 1);
   }
   operations = std::max(operations, content.synced_operations());
-  if (!has_begun && draw(2) == 0) return {};  // as is usual on a machine with free memory
+  if (!has_begun && draw(2) == 0) return {};  // No early writeback, as is usual on a machine with free memory.
   File& file = file_of(inode);
   append_some(content, operations, file.persisted, draw);
   fill_some_holes(content, operations, file.committed, file.persisted, draw);

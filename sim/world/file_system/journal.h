@@ -4,8 +4,7 @@
 //   - Changes of names and attributes, truncations and allocations are records of one journal. A power loss keeps a
 //     prefix of the records.
 //   - A write only makes pages dirty. Writeback allocates blocks for the new ones among them, so its record carries
-//   their
-//     data and the file's new size. Writeback may happen at any time, in any order of files.
+//     their data and the file's new size. Writeback may happen at any time, in any order of files.
 //   - A page that has a block is overwritten in place, in no order with the journal, and may tear between sectors.
 //   - An append within the file's last block needs no allocation, so the new size is a record at once. A commit before
 //     the writeback leaves zeros at the end of the file.
@@ -16,7 +15,7 @@
 //   - Records are committed when the first is 5 s old. Every 5 s, files that have been dirty for 30 s are written back.
 //
 // Journal changes no file. FileSystem tells it of each change, and then applies the result or, on a POSIX disk, only
-// compares the losses with it. Timers are no events: catch_up() runs them before the next change.
+// compares the losses with it. The timers are not events of the world: catch_up() runs them before the next change.
 #pragma once
 
 #include <deque>
@@ -51,7 +50,8 @@ class Journal {
   uint64_t begin_sync(const DiskSync& sync);
   void end_sync(const DiskSync& sync);
 
-  // What survives for certain. take_advanced() returns the files whose persisted() has grown since its last call.
+  // These report what survives for certain. take_advanced() returns the files whose persisted() has grown since its
+  // last call.
   uint64_t committed_changes() const { return committed_changes_; }
   const Persisted& persisted(const std::shared_ptr<Inode>& inode) { return file_of(inode).persisted; }
   std::vector<std::shared_ptr<Inode>> take_advanced();
@@ -66,7 +66,7 @@ class Journal {
 
   // Call for a new file whose content is durable.
   void add_durable(const std::shared_ptr<Inode>& inode);
-  // Makes this copy of a journal one of the copied tree; see DiskTree::copy().
+  // Points this copy of a journal at the inodes of the copied tree; see DiskTree::copy().
   void follow_copies(const std::map<uint64_t, std::shared_ptr<Inode>>& copies);
 
  private:
@@ -76,21 +76,21 @@ class Journal {
     std::set<uint64_t> dirty;  // pages
     WorldTime dirty_since = 0;
     std::set<uint64_t> allocated;        // pages that have a block
-    std::set<uint64_t> committed;        // the same, by the committed records
-    uint64_t records_for_fsync = 0;      // up to the last one that concerns the file
-    uint64_t records_for_fdatasync = 0;  // up to the last one that is needed to read the file
+    std::set<uint64_t> committed;  // Pages that have a block according to the committed records.
+    uint64_t records_for_fsync = 0;  // The number of records up to the last one that concerns the file.
+    uint64_t records_for_fdatasync = 0;  // The number of records up to the last one that is needed to read the file.
   };
   struct Record {
     // kWrite sets only the file's time. kGrowth is a write that also extends the file within its last block.
     enum class Kind : uint8_t { kTreeChange, kTruncation, kWriteback, kWrite, kGrowth };
     Kind kind;
-    uint64_t change = 0;                // of kTreeChange: its number
-    FileRange range{};                  // that is written back, or cut off
-    std::vector<uint64_t> new_pages{};  // that kWriteback allocates
+    uint64_t change = 0;  // For kTreeChange: the number of the change.
+    FileRange range{};  // The bytes that are written back, or cut off.
+    std::vector<uint64_t> new_pages{};  // The pages that kWriteback allocates.
     // append() sets these.
     WorldTime at = 0;
     uint64_t file = 0;        // Inode::number
-    uint64_t operations = 0;  // on the file so far, including this one
+    uint64_t operations = 0;  // The number of operations on the file so far, including this one.
 
     bool is_write() const { return kind == Kind::kWrite || kind == Kind::kGrowth; }
   };
@@ -104,10 +104,10 @@ class Journal {
 
   WorldTime now_ = 0;
   WorldTime next_flush_ = kFlushEvery;
-  std::map<uint64_t, File> files_;  // by Inode::number
+  std::map<uint64_t, File> files_;  // Keyed by Inode::number.
   std::deque<Record> running_;      // not committed, oldest first
   uint64_t committed_records_ = 0;
-  uint64_t committed_changes_ = 0;  // of the tree
+  uint64_t committed_changes_ = 0;  // The number of committed changes of the tree.
   std::set<uint64_t> advanced_;     // see take_advanced()
 };
 

@@ -12,7 +12,7 @@ namespace {
 
 enum Pattern : uint8_t { kDigits = 1, kNewestFirst, kOldestFirst, kOneLost, kOneKept, kHashed };
 constexpr uint64_t kPatterns = 8;
-// Many sequences leave the same state, so the search tries so many for each state that it may return.
+// Many sequences leave the same state, so the search tries this many for each state that it may return.
 constexpr uint64_t kTriesPerState = 16;
 
 uint64_t code_of(uint64_t pattern, uint64_t argument) { return argument * kPatterns + pattern; }

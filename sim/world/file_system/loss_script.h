@@ -1,4 +1,4 @@
-// Decides what a power loss keeps in the place of the seed, so that a search can go through the states of a disk.
+// Decides, instead of the seed, what a power loss keeps, so that a search can enumerate the states of a disk.
 //
 // A power loss is a sequence of choices: how much of the journal, which size of a file, which version of a sector.
 // Later choices depend on earlier ones. Choice 0 is always the newest version. A *code* stands for a whole sequence:
@@ -30,12 +30,12 @@ class LossScript {
   // Returns a number below `alternatives`.
   uint64_t choose(uint64_t alternatives);
 
-  // The rest is for a script whose power loss is over.
+  // Call the remaining functions after the script's power loss.
   size_t choices() const { return made_.size(); }
-  // The product of the alternatives of all choices, or `most` if that is less.
+  // Returns the product of the alternatives of all choices, or `limit` if that is less.
   uint64_t combinations(uint64_t most) const;
-  // The code of the next sequence in a depth-first search that begins with kKeepsAll. 0: this was the last one.
-  // Nothing: the next code would be too large.
+  // Returns the code of the next sequence in a depth-first search that begins with kKeepsAll. Returns 0 if this was the
+  // last sequence, and nullopt if the next code would be too large.
   std::optional<uint64_t> next_code() const;
 
  private:
@@ -45,16 +45,16 @@ class LossScript {
   };
 
   uint64_t code_;
-  uint64_t digits_;         // of n, without those that are used
+  uint64_t digits_;  // The digits of n that are not used yet.
   std::vector<Made> made_;  // choices with at least two alternatives
 };
 
 struct DiskStates {
-  std::vector<uint64_t> codes;  // of power losses that leave different states; the two extremes come first
+  std::vector<uint64_t> codes;  // Each code leaves a different state. The two extremes come first.
   bool is_complete = true;      // no power loss leaves another state
 };
 
-// Finds up to `most` states. `state_after` applies the script to a copy of the disk, and returns a hash of the result.
+// Finds up to `limit` states. `state_after` applies the script to a copy of the disk, and returns a hash of the result.
 DiskStates find_disk_states(size_t most, const std::function<uint64_t(LossScript&)>& state_after);
 
 }  // namespace mneme::sim

@@ -52,7 +52,7 @@ LossReport::LossReport(const DiskTree& tree, Journal& journal, std::span<const D
 
 std::vector<DiskLoss> LossReport::losses(std::span<const DiskTree::Change> lost) const {
   const auto after = tree_.durable();
-  std::set<uint64_t> survivors{0};  // with the root
+  std::set<uint64_t> survivors{0};  // Inode 0 is the root.
   for (const auto& [path, inode] : after) survivors.insert(inode->number);
 
   std::vector<DiskLoss> all, minor;

@@ -21,7 +21,7 @@ namespace mneme::sim {
 
 class LossReport {
  public:
-  // `lies`: syncs that have returned without an effect. The tree and these syncs outlive the report.
+  // `lies` are the syncs that have returned without an effect. The tree and these syncs must outlive the report.
   LossReport(const DiskTree& tree, Journal& journal, std::span<const DiskSync> lies);
 
   // The likeliest causes of a failure come first: lost names, then lost content, then removals and attributes.
@@ -32,7 +32,7 @@ class LossReport {
   struct Before {
     std::string path;
     std::vector<uint64_t> written{};      // sectors with an unsynced write, ascending
-    std::optional<SparseBytes> cached{};  // nothing: all content was durable
+    std::optional<SparseBytes> cached{};  // Absent if all content was durable.
     SparseBytes on_ext4{};                // the content that ext4 keeps for certain
   };
 
@@ -43,8 +43,8 @@ class LossReport {
   const DiskTree& tree_;
   std::span<const DiskSync> lies_;
   uint64_t ext4_changes_;                // Journal::committed_changes()
-  std::map<uint64_t, Before> before_;    // by Inode::number
-  std::vector<std::string> file_paths_;  // before the power loss
+  std::map<uint64_t, Before> before_;  // Keyed by Inode::number.
+  std::vector<std::string> file_paths_;  // The paths of all files before the power loss.
 };
 
 }  // namespace mneme::sim

@@ -12,7 +12,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr uint64_t kMaxFileBytes = uint64_t{1} << 40;
-constexpr uint32_t kLatePpm = 500'000;  // writes that take effect when they end
+constexpr uint32_t kLatePpm = 500'000;  // The share of writes that take effect only when they end.
 
 }  // namespace
 

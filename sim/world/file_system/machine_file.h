@@ -22,9 +22,9 @@ class MachineFile final : public env::File {
   Result<void> truncate(uint64_t size_bytes) override;
   Result<uint64_t> size() override;
 
-  // The parts of these calls that take no time, for stock programs. None of them suspends.
+  // The parts of the calls above that take no time, for stock programs. None of them suspends.
   Result<size_t> read_now(uint64_t offset, std::span<uint8_t> into);
-  // How many bytes of a write succeed: at least one, and on a full disk only those that need no new page.
+  // Returns how many bytes of a write succeed: at least one, and on a full disk only those that need no new page.
   Result<size_t> admit(uint64_t offset, size_t bytes);
   Result<void> write_now(uint64_t offset, ByteView data);
   Result<void> admit_size(uint64_t size_bytes);
@@ -33,7 +33,8 @@ class MachineFile final : public env::File {
   FileContent& content() { return inode_->content; }
   Result<void> change(uint64_t offset, ByteView data);
   std::unexpected<Error> full() const;
-  Result<size_t> read_as(uint64_t nth, uint64_t offset, std::span<uint8_t> into);  // `nth`: see take_time()
+  // `nth` is the operation's number; see MachineDisk::take_time().
+  Result<size_t> read_as(uint64_t nth, uint64_t offset, std::span<uint8_t> into);
   Result<void> may_write(uint64_t offset, uint64_t bytes) const;
 
   Machine& machine_;
@@ -42,7 +43,7 @@ class MachineFile final : public env::File {
   std::shared_ptr<Inode> inode_;
   std::string path_;
   bool writable_;
-  bool was_emptied_ = false;  // by truncate()
+  bool was_emptied_ = false;  // True after truncate(0).
 };
 
 }  // namespace mneme::sim

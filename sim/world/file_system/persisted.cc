@@ -22,7 +22,7 @@ void Persisted::add_range(const FileContent& content, FileRange range, uint64_t 
     pages.end = std::min(pages.end, wanted.end);
     add_pages(pages, operations);
     if (operation.new_size == operation.old_size || operation.old_size / FileContent::kPage >= wanted.end) continue;
-    // The first step of a write behind the range's end is needed too: that step has made the hole in the range.
+    // The first step of a write beyond the range's end is needed too, because that step has made the hole in the range.
     const uint64_t first_grown = operation.growth_begin() / FileContent::kPage;
     add_size(number, std::max(pages.end, first_grown + 1) - first_grown);
   }

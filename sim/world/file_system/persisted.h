@@ -36,7 +36,7 @@ class Persisted {
   // Adds the size after the first `operations` operations and `steps` of the next one (Operation::size_steps()).
   void add_size(uint64_t operations, uint64_t steps = 0) { size_ = std::max(size_, {operations, steps}); }
 
-  // The page has at least the content that so many operations left.
+  // Returns n such that the page has at least the content that the first n operations left.
   uint64_t operations_of(uint64_t page) const;
   // The lowest choices that FileContent::settle_writes() may get.
   uint64_t size_version(const FileContent& content) const;
@@ -45,8 +45,8 @@ class Persisted {
   uint64_t whole_operations(const FileContent& content) const;
 
  private:
-  uint64_t all_pages_ = 0;              // operations
-  std::map<uint64_t, uint64_t> pages_;  // operations, by page
+  uint64_t all_pages_ = 0;  // A lower bound of operations_of() for every page.
+  std::map<uint64_t, uint64_t> pages_;  // Further lower bounds, keyed by page.
   std::pair<uint64_t, uint64_t> size_;  // see add_size()
 };
 

@@ -20,7 +20,7 @@ using Catch::StartsWith;
 
 namespace {
 
-// "0", "1" or "4" for a verdict, otherwise the error without the file's name.
+// Returns "0", "1" or "4" for a verdict, otherwise the error without the file's name.
 std::string result_of(std::string_view text, Format format = Format::kAuto, Model model = Model::kAuto) {
   const Result<CheckReport> report = run_check({.text = text, .name = "f", .model = model, .format = format});
   if (report) return std::to_string(report->exit_code);

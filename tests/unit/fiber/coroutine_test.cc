@@ -40,7 +40,7 @@ struct Coroutines : EventSource {
 
   Scheduler scheduler;
   Channel<int> channel{scheduler, 1};
-  std::shared_ptr<int> token = std::make_shared<int>();  // its copies show coroutines that exist
+  std::shared_ptr<int> token = std::make_shared<int>();  // Each coroutine holds a copy, so use_count() reveals it.
   int sum = 0;
 };
 

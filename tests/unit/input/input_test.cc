@@ -35,7 +35,7 @@ std::string repeated(std::string_view text, size_t times) {
 Texts secrets_of(std::string_view bytes) { return find_secrets(bytes).value_or(FoundSecrets{}).secrets; }
 std::string password_of(std::string_view bytes) { return find_password(bytes).value_or(FoundPassword{}).password; }
 
-// Some lines that are no secret. Most are long enough to be one.
+// Returns some lines that are not secrets. Most are long enough to be one.
 std::string decoration(Dice& dice) {
   constexpr std::string_view kLines[] = {"\n",
                                          " \t\n",
@@ -110,7 +110,7 @@ TEST_CASE("a line gives the secret that release bb8e799 reads in it, or an error
   for (const std::string& line : {"\xef\xbb\xbf" + hex, "  " + hex, hex + " \t", hex + " # old", hex + "\t#"})
     CHECK(secrets_of(line + "\r\n") == Texts{hex});
   CHECK(secrets_of("\\#" + hex + "\n" + hex + "#") == Texts{"#" + hex, hex + "#"});
-  // That release takes the first four for secrets as they stand, and skips the next three.
+  // That release accepts the first four lines as secrets, and skips the next three.
   for (const std::string& line :
        {"#" + hex, hex + " # gr\xfcn", hex + "\x01\xff", fmt::format("{0} {0}", hex), repeated("-", 40), "; " + hex,
         "// " + hex, std::string(65, '\0'), "abc" + std::string(40, '\0'), "\\#" + hex.substr(0, 30)}) {

@@ -65,7 +65,7 @@ struct Pair {
 
   const env::Address address{"m", 1};
   const env::Address nobody{"m", 2};
-  Limits limits;  // of the server
+  Limits limits;  // The server's limits.
   Env* env = nullptr;
   fiber::Scope* scope = nullptr;
   Client* client = nullptr;
@@ -112,9 +112,9 @@ struct Counted final : sim::System {
   }
 
   uint64_t requests = 0;
-  std::map<std::pair<uint32_t, int>, int> executions;  // by server and request
+  std::map<std::pair<uint32_t, int>, int> executions;  // Keyed by server and request.
   std::map<std::pair<uint32_t, int>, Outcome> outcomes;
-  static inline std::set<std::pair<Outcome, int>> seen;  // with the number of executions, in all runs
+  static inline std::set<std::pair<Outcome, int>> seen;  // Each outcome with its number of executions, over all runs.
 };
 
 }  // namespace

@@ -15,7 +15,7 @@ using Names = std::set<std::string>;
 
 struct CoreSources {
   Names commands;
-  std::map<std::string, std::string> code;  // by path below core; without rows and comments
+  std::map<std::string, std::string> code;  // Keyed by path below core. Omits rows and comments.
 };
 
 // Leaves out core/script, which cannot see rows and has lists of Lua's names.

@@ -13,7 +13,7 @@ using testing::OneMachine;
 
 namespace {
 
-// Calls `body` in a turn of the machine.
+// Calls `body` in a fiber of the machine.
 void in_process(OneMachine& one, const std::function<void()>& body) {
   CHECK(one.process([&](Env& env) -> Result<void> {
              env.scheduler.yield();
