@@ -62,7 +62,8 @@ class CacheUsers final : public RunPart {
     return {env, world_, nodes_, duration_of(KvOption::request_timeout) + 2s, client, nth, bits};
   }
 
-  // That must cause no eviction. During the faults, such a node seldom runs long enough to report its disk.
+  // A full disk must cause no eviction. During the faults, a node with a full disk seldom runs long enough to report
+  // it.
   void fill_one_disk() const {
     const std::vector<uint32_t> serving = cluster_.serving();
     if (serving.size() < 3 || map_.replication_factor() < 3) return;
@@ -161,13 +162,13 @@ class CacheUsers final : public RunPart {
     }
   }
 
-  // False: the key may have been evicted before WATCH arrived.
+  // Returns false if the key may have been evicted before WATCH arrived.
   static Result<bool> watch(Caller& watcher, const std::string& key) {
     TRY(watcher.call({"WATCH", key}));
     return TRY(insist(watcher, {"EXISTS", key})).integer == 1;
   }
 
-  // Faster than eviction, so the writes must wait for it.
+  // Writes faster than keys are evicted, so the writes must wait for eviction.
   Result<void> write_bursts(const Turn& turn, Caller& writer) const {
     constexpr uint64_t kBurst = kValuesInBound / 4;
     for (uint64_t nth = 0; nth < 2 * kValuesInBound;) {
@@ -271,10 +272,10 @@ class CacheUsers final : public RunPart {
 
   const std::function<bool()> must_succeed_;
   const std::span<const std::string_view> policies_;
-  const std::string_view policy_ = policies_[pick(policies_.size(), 31) - 1];  // of the healed cluster
+  const std::string_view policy_ = policies_[pick(policies_.size(), 31) - 1];  // The policy in the healed cluster.
   uint64_t room_ = size_of(KvOption::max_data) * limits::kKiB;
   bool has_swapped_ = false;
-  std::map<uint32_t, uint32_t> turns_;  // by client
+  std::map<uint32_t, uint32_t> turns_;  // The number of steps so far, indexed by client.
 };
 
 }  // namespace

@@ -10,12 +10,12 @@ namespace mneme::sim {
 
 class KvClientFactory {
  public:
-  // `timeout`: for a reply. `found` gets each wrong reply that a client notices itself. All references must outlive the
-  // factory, and the factory and the plans must outlive the clients.
+  // `timeout` limits the wait for a reply. `found` gets each wrong reply that a client notices itself. All references
+  // must outlive the factory, and the factory and the plans must outlive the clients.
   KvClientFactory(World& world, const KvNodes& nodes, ClientHistory& history, Duration timeout, Found found)
       : world_(world), nodes_(nodes), history_(history), timeout_(timeout), found_(std::move(found)) {}
 
-  // `number`: of the client, from 1.
+  // Clients are numbered from 1.
   std::unique_ptr<KvClientProcess> make(const PlannedClient& plan, uint32_t number) {
     const ClientParts parts{world_, nodes_, history_, plan, number, timeout_, found_};
     switch (plan.style) {
@@ -37,12 +37,12 @@ class KvClientFactory {
     return std::make_unique<KvClient>(ClientParts{world_, nodes_, history_, plan, number, timeout_, found_}, may_split);
   }
 
-  Workloads& workloads() { return workloads_; }  // those that have a client
+  Workloads& workloads() { return workloads_; }  // Only the workloads that have a client.
 
   const Options* run_options = nullptr;  // only costly clients and those with a model need them
   bool may_cross = true;                 // units may have keys of several shards, from the start
   bool may_split = true;                 // the number of shards may change
-  bool may_swap = false;                 // no client watches keys
+  bool may_swap = false;  // Set if no client watches keys, so that SWAPDB is allowed.
 
  private:
   std::unique_ptr<Workload> make_workload(ClientStyle feature) const {

@@ -9,8 +9,8 @@ PartPtr make_operator(KvFaults& faults);
 PartPtr make_idle_clients(KvCluster& cluster);
 PartPtr make_administrators(KvCluster& cluster);
 PartPtr make_setting_changes(KvCluster& cluster);
-// `must_succeed`: whether the cluster is intact enough to serve. `may_evict_any_key`: also those without a time to
-// live.
+// `must_succeed` tells whether the cluster is intact enough to serve. With `may_evict_any_key`, keys without a time to
+// live may be evicted, too.
 PartPtr make_cache_users(KvCluster& cluster, std::function<bool()> must_succeed, bool may_evict_any_key);
 PartPtr make_reshard_users(KvFaults& faults, std::function<bool()> must_succeed);
 // `must_succeed`: whether the cluster is intact enough for a backup.

@@ -162,7 +162,7 @@ class ReshardUsers final : public RunPart {
     return remove_when_copied(turn, caller, {"DEL", key_of(turn, turn.nth)});
   }
 
-  // A flush interrupts the attempt, so most turns have theirs before it.
+  // A flush interrupts the attempt, so most steps flush only before it begins.
   Result<void> flush(Turn& turn, Caller& caller) {
     if (map_.layout().staged) return {};
     TRY(caller.call({"SELECT", kFlushedDatabase}));
@@ -292,11 +292,12 @@ class ReshardUsers final : public RunPart {
                    map_.layout().staged ? "it does not end" : map_.layout().last_end.reason);
   }
 
-  // Once, when the disks have the shards of two layouts: during the copy, or right after the switch.
+  // Copies the disks once, while they have the shards of two layouts: during the copy, or right after the switch.
   void copy_for_recovery() {
     const bool is_due = pick(2, 34) == 1 ? !copied_keys_.empty() : !map_.layout().staged;
-    if (is_due && !std::exchange(has_copied_disks_, true))
-      faults_.copy_for_recovery(uint64_t{2} * pick(7, 35), pick(UINT32_MAX, 36));
+    if (!is_due || has_copied_disks_) return;
+    has_copied_disks_ = true;
+    faults_.copy_for_recovery(uint64_t{2} * pick(7, 35), pick(UINT32_MAX, 36));
   }
 
   // Each connection gets its own invalidations.
@@ -321,7 +322,8 @@ class ReshardUsers final : public RunPart {
     return not_yet("after a reshard, all nodes keep emptying the caches of their clients");
   }
 
-  static constexpr int kRiskyAttempts = 2;  // in the healed cluster
+  // The first attempts in the healed cluster, which may meet a flush or lack the barrier.
+  static constexpr int kRiskyAttempts = 2;
   static constexpr int kMaxAttempts = 12;
 
   const KvFaults& faults_;
@@ -330,9 +332,9 @@ class ReshardUsers final : public RunPart {
   WorldTime switching_until_ = 0;
   bool is_healed_ = false;
   bool has_copied_disks_ = false;
-  int attempts_ = 0;                                // in the healed cluster
-  std::set<std::string, std::less<>> copied_keys_;  // by the attempt that is under way
-  std::map<uint32_t, uint32_t> turns_;              // by client
+  int attempts_ = 0;  // Counts only the attempts in the healed cluster.
+  std::set<std::string, std::less<>> copied_keys_;  // The keys that the current attempt has copied.
+  std::map<uint32_t, uint32_t> turns_;  // The number of steps so far, indexed by client.
 };
 
 }  // namespace

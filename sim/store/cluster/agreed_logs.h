@@ -19,12 +19,12 @@ struct Execution {
   WorldTime at = 0;
   NodeId node;
   GroupId group;
-  LogIndex index;  // the entry; of a read, the replica's applied index
-  Term term;       // of the entry; of a read, of the replica
+  LogIndex index;  // The entry's index, or for a read the replica's applied index.
+  Term term;  // The entry's term, or for a read the replica's term.
   bool read = false;
 
   // Reads only.
-  uint32_t cluster_version = 0;  // of the batch
+  uint32_t cluster_version = 0;  // The version that the batch names.
   size_t begin = 0;              // the positions in the batch that were answered
   size_t end = 0;
   bool leads = false;
@@ -35,7 +35,7 @@ struct Execution {
   // Entries only.
   kv::Origin origin;
   kv::CommandMeta command;
-  uint64_t highest_sequence = 0;  // of the command's session, in the log before this command
+  uint64_t highest_sequence = 0;  // The highest number of the command's session in the log before this command.
 };
 
 // The highest index that any replica has applied, by group.
@@ -51,16 +51,16 @@ struct AgreedLogs {
     bool known = false;
     raft::EntryKind kind = raft::EntryKind::kNoop;
     std::shared_ptr<const std::string> payload;
-    uint64_t digest = 0;  // of the state after the entry; 0: not known
+    uint64_t digest = 0;  // The digest of the state after the entry; 0 if unknown.
     WorldTime at = 0;     // when the first replica applied it
-    NodeId node = {};     // of that replica
+    NodeId node = {};  // The node of the first replica.
     Term term = {};
-    bool has_locks = false;                   // the shard, after the entry
-    std::optional<kv::Lock> shard_lock = {};  // the same
-    size_t deferred = 0;                      // so many of its last units were beyond the entry's budget
+    bool has_locks = false;  // Whether the shard has locks after the entry.
+    std::optional<kv::Lock> shard_lock = {};  // The lock on the whole shard after the entry.
+    size_t deferred = 0;  // How many of the entry's last units were beyond its budget.
   };
 
-  // By group, the nodes whose replica has ever had the difference that a fault makes (difference.h).
+  // For each group, the nodes whose replica has ever had the difference that a fault makes (difference.h).
   std::map<GroupId, std::set<NodeId>> differed;
 
   LogEnds ends() const {
@@ -137,13 +137,14 @@ struct AgreedLogs {
     return all;
   }
 
-  std::map<GroupId, std::vector<Applied>> groups;  // each log by index - 1
-  std::vector<EvictedKey> evicted;                 // by time; also recorded if the oracle judges nothing
-  // By batch of reads: where it was answered.
+  std::map<GroupId, std::vector<Applied>> groups;  // Each group's log, indexed by log index - 1.
+  std::vector<EvictedKey> evicted;  // In order of time; also recorded if the oracle judges nothing.
+  // For each batch of reads, where it was answered.
   std::unordered_map<kv::Origin, std::vector<Execution>, Hash> reads;
-  // By stream and number of the command on it: each batch in which the command was proposed, and its position there.
-  // There are several if a node proposed the command again after an earlier batch was reported as not executed; if that
-  // report was wrong, the command is executed twice. Never iterated, since the order of an unordered map is arbitrary.
+  // For each stream and number of a command on it: each batch in which the command was proposed, and its position
+  // there. There are several if a node proposed the command again after an earlier batch was reported as not executed;
+  // if that report was wrong, the command is executed twice. Never iterated, since the order of an unordered map is
+  // arbitrary.
   std::unordered_map<std::pair<uint64_t, uint64_t>, std::vector<std::pair<kv::Origin, size_t>>, Hash> admitted;
 };
 

@@ -17,14 +17,14 @@ class MemoryShard : kv::ReplySink {
 
   // Applies the requests as one entry, and settles them; a refused one gets kNotDone. Returns the entry's payload.
   std::string apply(std::span<replica::Request* const> requests, int64_t wall_ms);
-  // Answers a read without an entry. kNotDone: a key is locked.
+  // Answers a read without an entry. The request gets kNotDone if a key is locked.
   void read(replica::Request& request, int64_t wall_ms);
   // Null unless the last entry has split the shard.
   std::unique_ptr<kv::StateMachine> take_child() { return std::move(child_); }
   kv::StateMachine& machine() { return *machine_; }
 
   uint32_t cluster_version = kClusterVersion;
-  int64_t log_ahead_ms = 0;  // of the wall clock
+  int64_t log_ahead_ms = 0;  // How far log time is ahead of the wall clock.
 
  private:
   void reply(size_t position, kv::Execution outcome, std::string_view reply) override;
@@ -41,7 +41,7 @@ class MemoryShard : kv::ReplySink {
 
 // A client's command, which must be valid. Copies the words.
 replica::Request client_request(const std::vector<std::string>& words, int64_t database);
-// Its reply, as a client that speaks RESP2 gets it.
+// Returns the request's reply, as a client that speaks RESP2 gets it.
 protocol::Reply reply_of_client(const replica::Request& request);
 
 }  // namespace mneme::sim

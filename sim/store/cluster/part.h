@@ -34,7 +34,7 @@ class ClusterView {
   // Whether the machine of the node runs it.
   bool serves(NodeId id) const { return nodes_.machine_of(id) != 0 && cluster_.is_serving(nodes_.machine_of(id)); }
   auto replicas_of(uint32_t n) const { return replicas_.replicas_on(nodes_.id(n)); }
-  // Null also after a crash, because the fibers that it unwinds may still change the node.
+  // The node's server. Null also after a crash, because the fibers that the crash unwinds may still change the node.
   node::Server* node_on(uint32_t n) const { return world_.machine(n).unwinding() ? nullptr : cluster_.service(n); }
 
   // Fails the run. Only the first finding counts.
@@ -51,7 +51,7 @@ class ClusterView {
   const Options& options_ = cluster_.options_;
   const KvReplicas& replicas_ = cluster_.replicas_;
   const KvShape& shape_ = replicas_.shape();
-  const shard::Map& map_ = shape_.map();  // as the meta group's log gives it
+  const shard::Map& map_ = shape_.map();  // The map according to the meta group's log.
   const KvNodes& nodes_ = cluster_.nodes_;
   const KvDamage& damage_ = cluster_.damage_;
 };
@@ -64,15 +64,15 @@ class RunPart : public ClusterView {
   virtual ~RunPart() = default;
 
   virtual void begin() {}          // the machines exist, and no node has started
-  virtual void during_faults() {}  // is cancelled when they end
+  virtual void during_faults() {}  // Cancelled when the faults end.
   virtual void before_healing() {}
   virtual void after_healing() {}  // only if the cluster answers again
   virtual void after_audit() {}
   virtual void after_cluster() {}  // all processes have ended
   virtual void end() {}            // outside of the world, also after a finding
   // These cause no events, so they do not change a run.
-  virtual void sample() {}  // once in each heartbeat interval, between the turns of the nodes' fibers
-  virtual void applied(GroupId /*group*/, const raft::Entry& /*entry*/) {}  // by any replica
+  virtual void sample() {}  // Called once in each heartbeat interval, while no fiber of a node runs.
+  virtual void applied(GroupId /*group*/, const raft::Entry& /*entry*/) {}  // Called for any replica.
   virtual void explain(RunResult& /*failure*/) const {}                     // adds to RunResult::cause
 
  protected:
@@ -85,7 +85,7 @@ class RunPart : public ClusterView {
 };
 using PartPtr = std::unique_ptr<RunPart>;
 
-// A part whose process does what faults ask for, each errand in a fiber of its own.
+// A part whose process runs the tasks that faults post to it, each in a fiber of its own.
 class ErrandRunner : public RunPart {
  public:
   using RunPart::RunPart;
@@ -96,7 +96,7 @@ class ErrandRunner : public RunPart {
     errands_.push_back(std::move(errand));
     posted_.notify_one();
   }
-  // The program of that process. Ends with the first error of an errand.
+  // The program of the part's process. Ends with the first error of a task.
   Result<void> run_errands(Env& env) {
     return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) {
       for (;; posted_.wait())

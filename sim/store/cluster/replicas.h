@@ -22,7 +22,7 @@ class KvReplicas : public replica::Observer {
   // A fault has changed the state of the node's replica (difference.h).
   virtual void made_different(NodeId node, GroupId group) = 0;
 
-  // The last view of the node's replica; null: the process has ended, or the replica has not started.
+  // The last view of the node's replica, or null if the process has ended or the replica has not started.
   virtual const raft::View* last_seen(NodeId node, GroupId group) const = 0;
   // The replicas that the node has now, by group. None while its process does not run.
   virtual std::vector<std::shared_ptr<const replica::Replica>> replicas_on(NodeId node) const = 0;

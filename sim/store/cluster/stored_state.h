@@ -21,14 +21,14 @@ Result<void> visit_stored(Machine& machine, const kv::Table& table, std::string_
 // in memory with its entry. `root` comes before the paths of the node.
 Result<void> verify_stored(Machine& machine, const kv::Table& table, const std::string& root = {});
 
-// By name and space: a hash of the value and its index entries, and the log time of the expiry, or INT64_MAX.
+// For each name and space: a hash of the value and its index entries, and the log time of the expiry, or INT64_MAX.
 using KeyHashes = std::map<std::pair<std::string, kv::Space>, std::pair<uint64_t, int64_t>>;
 Result<KeyHashes> hash_stored(Machine& machine, const kv::Table& table);
 
 struct StoredHead {
   int64_t expiry_ms = 0;  // log time; 0: none
   uint64_t version = 0;
-  uint64_t bytes = 0;  // as max-data counts them
+  uint64_t bytes = 0;  // The size that max-data counts.
   bool has_timed_fields = false;
 };
 using StoredHeads = std::map<std::pair<std::string, kv::Space>, StoredHead>;

@@ -296,12 +296,12 @@ class BackupDrill {
   Caller& connection_ = client_.caller;
   const backup::Access access_ = node_.access(env_);
   MemoryBucket bucket_;
-  uint64_t bucket_backups_ = 0;                     // that have begun
-  std::map<uint64_t, uint64_t> ids_by_generation_;  // of those that have succeeded
+  uint64_t bucket_backups_ = 0;  // Counts the backups that have begun.
+  std::map<uint64_t, uint64_t> ids_by_generation_;  // Only backups that have succeeded.
   backup::KeyChoice choice_;
-  uint64_t restored_keys_ = 0;  // by the last command that has succeeded with it
+  uint64_t restored_keys_ = 0;  // The result of the last successful restore_keys().
   bool has_backup_ = false;
-  bool has_warned_ = false;  // the last command
+  bool has_warned_ = false;  // Whether the last command has warned.
 };
 
 }  // namespace

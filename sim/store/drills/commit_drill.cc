@@ -41,7 +41,7 @@ class CommitDrill {
  private:
   using Request = replica::Request;
   using Requests = std::deque<Request>;
-  // Is called when a shard has applied a message, also if its sender no longer waits.
+  // Called when a shard has applied a message, also if its sender no longer waits.
   using Applied = std::function<Result<void>(const Request& first, bool is_late)>;
   static constexpr Duration kTimeout = 40ms;
 
@@ -177,7 +177,7 @@ class CommitDrill {
     return {};
   }
 
-  // Nothing: the transaction must begin again.
+  // Returns nullopt if the transaction must begin again.
   Result<std::optional<kv::PrivateResult>> prepare(node::CommitAttempt& transaction, const Requests& requests) {
     using Answer = node::CommitAttempt::Answer;
     kv::PrivateUnit unit{.cluster_version = kClusterVersion};
@@ -208,7 +208,7 @@ class CommitDrill {
     return std::nullopt;
   }
 
-  // False: the transaction has no effect.
+  // Returns false if the transaction has no effect.
   bool commit(node::CommitAttempt& transaction, kv::PrivateResult result, const std::shared_ptr<Requests>& requests,
               int64_t began_ms) {
     // The coordinator of a transaction that only reads does not keep its locks for a late COMMIT.
@@ -279,10 +279,10 @@ class CommitDrill {
   types::Generator generator_{tag_, draw(0, UINT32_MAX), {.has_documents = true, .release = types::kCurrent}};
   ReplyJudge judge_{
       machine_.world(), env_.tuning, tag_, {.is_private = true, .is_sharded = true, .release = types::kCurrent}};
-  const kv::Resources resources_{std::make_shared<kv::Cache>(env_.tuning)};  // of the coordinators
+  const kv::Resources resources_{std::make_shared<kv::Cache>(env_.tuning)};  // Shared by the coordinators.
   CommitShards shards_{machine_, env_.tuning};
-  CommitShards::Owners known_ = shards_.owners();  // to all senders; lags behind splits
-  fiber::Scope* scope_ = nullptr;                  // of with_network()
+  CommitShards::Owners known_ = shards_.owners();  // The owners that all senders know; lags behind splits.
+  fiber::Scope* scope_ = nullptr;  // The scope of with_network().
   fiber::Condition arrived_{env_.scheduler};
   uint64_t last_number_ = 0;
   bool has_faults_ = true;

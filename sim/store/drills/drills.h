@@ -14,7 +14,7 @@ namespace mneme::sim {
 Result<void> drill_log(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_node(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_passwords(ToolMachine& machine, uint64_t rounds);      // a part of drill_node()
-Result<void> drill_old_directory(ToolMachine& machine, uint64_t rounds);  // another
+Result<void> drill_old_directory(ToolMachine& machine, uint64_t rounds);  // Also a part of drill_node().
 Result<void> drill_backup(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_payloads(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_space(ToolMachine& machine, uint64_t rounds);

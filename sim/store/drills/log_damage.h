@@ -23,7 +23,7 @@ class LogDamage {
     bool has_peers = false;
     bool is_end_anchored = false;
   };
-  // Since the log was last opened.
+  // The damage since the log was last opened.
   struct State {
     std::optional<DiskImage> intact;  // the files before the first strike
     bool may_lose_frames = false;     // more is damaged than one of two copies
@@ -31,7 +31,7 @@ class LogDamage {
     bool has_wrong_file = false;  // an operator's mistake
   };
 
-  // The disk still has the files of another log, or none.
+  // Call while the disk still has the files of another log, or none.
   explicit LogDamage(ToolMachine& machine) : machine_(machine), foreign_(image_of(machine.disk().tree())) {}
 
   // Cuts the power, and adds damage.
@@ -71,7 +71,7 @@ class LogDamage {
     return files_.contains(anchor(copy)) && wal::decode_anchor(all_bytes_of(*files_.at(anchor(copy)))).has_value();
   }
 
-  // Newer segments are likelier. "": there is none.
+  // Newer segments are likelier. Returns "" if there is none.
   std::string pick_segment() {
     std::string chosen;
     for (const auto& [path, bytes] : files_)

@@ -28,7 +28,7 @@ struct AllowedLoss {
   bool entries = false;
   bool states = false;                // votes, checkpoints, and which replicas exist
   bool makes_suspect = false;         // after a loss, all groups must be suspect
-  std::vector<GroupId> unreplicated;  // except these, which no leader could restore
+  std::vector<GroupId> unreplicated;  // Groups that must not become suspect, because no leader could restore them.
 };
 
 class LogModel {
@@ -51,7 +51,7 @@ class LogModel {
   void acknowledge() { possible_ = {now_}; }
   const LogContents& contents() const { return now_; }
 
-  // Judges the result of a recovery, and goes on from there. kCorrupt: a violation.
+  // Judges the result of a recovery, and goes on from there. Returns kCorrupt for a violation.
   Result<void> recovered(LogContents found, const AllowedLoss& loss) {
     if (std::ranges::none_of(possible_, std::bind_front(are_equal_logs, std::cref(found))))
       TRY(judge_loss(found, loss));
@@ -102,7 +102,7 @@ class LogModel {
 
   struct Written {
     raft::Entry entry;
-    Term previous;  // of the entry before
+    Term previous;  // The term of the entry before.
   };
 
   // True if the records must stay in one frame.
@@ -220,7 +220,7 @@ class LogModel {
   Draw draw_;
   LogContents now_;
   std::vector<LogContents> possible_{now_};  // what was acknowledged, and the same with each prefix of the last batch
-  Term term_{1};                             // of new entries; rises before an index is used again
+  Term term_{1};  // The term of new entries; rises before an index is used again.
   std::map<std::tuple<GroupId, LogIndex, Term>, Written> written_;
   std::set<std::pair<GroupId, LogIndex>> checkpoints_;  // Raft never commits two entries at one index
   uint64_t checkpoint_id_ = 0;

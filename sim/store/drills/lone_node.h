@@ -17,10 +17,10 @@ namespace mneme::sim {
 class LoneNode {
  public:
   static constexpr char kDirectory[] = "node";  // must exist on the machine's disk
-  static constexpr char kPassword[] = "drill";  // of all users
+  static constexpr char kPassword[] = "drill";  // The password of all users.
   using Client = std::function<Result<void>(const Mixer::Client&)>;
 
-  // `memory_bytes`: as --max-memory; 0: none.
+  // `memory_bytes` is the value of --max-memory; 0 means no limit.
   explicit LoneNode(ToolMachine& machine, size_t memory_bytes = 0) : machine_(machine), tuning_(machine.tuning()) {
     if (machine.draw(0, 1) == 0) tuning_ = with_small_storage(tuning_, Fate(machine.draw(0, UINT32_MAX)));
     if (machine.draw(0, 3) == 0) tuning_.file_bytes = size_t{128} << machine.draw(0, 2);  // merges of many steps
@@ -29,7 +29,8 @@ class LoneNode {
     tuning_.scan_items = size_t{1} << machine.draw(0, 8);
     tuning_.remembered_creations = size_t{1} << machine.draw(0, 8);
     tuning_.waiting_reads = kRealTuning.waiting_reads;        // a lower value would refuse reads
-    tuning_.all_unsent_bytes = kRealTuning.all_unsent_bytes;  // or disconnect a subscriber
+    // Lower values of these two would disconnect a subscriber.
+    tuning_.all_unsent_bytes = kRealTuning.all_unsent_bytes;
     tuning_.unsent_bytes = kRealTuning.unsent_bytes;
     tuning_.cache_bytes = size_t{64} << machine.draw(0, 10);
     tuning_.eval_script_bytes = size_t{512} << machine.draw(0, 4);
@@ -55,7 +56,7 @@ class LoneNode {
     } else if (shape > 2) {
       config_.shards = static_cast<uint32_t>(machine.draw(2, 4));
     }
-    may_watch_flat_key_ = has_previous_version() && tuning_.packed_fields == 1;  // that hash has two fields
+    may_watch_flat_key_ = has_previous_version() && tuning_.packed_fields == 1;  // The watched hash has two fields.
     mixer_ = new_mixer();
   }
 
@@ -79,13 +80,13 @@ class LoneNode {
         if (reads >= kSlowReads) return Result<void>();
         if (call.verb == DiskCall::Verb::kRead && mix(call.kind + choice) % 8 == 0 && left-- > 0)
           sleep_for(own, 1ms * machine_.draw(1, 500));
-        // No client waits for these fibers, so whole turns may overtake them.
+        // No client waits for these fibers, so whole steps of the client may overtake them.
         const std::string_view fiber = own.scheduler.current().name();
         if (call.verb == DiskCall::Verb::kRead &&
             (fiber == "warming" ? choice % 4 != 0 : fiber == "compactions" && choice % 4 == 0 && left-- > 0))
           sleep_for(own, 1ms * (1 << machine_.draw(3, 9)));
         if (call.verb == DiskCall::Verb::kRead && fiber == "loader" && choice % 3 == 0)
-          sleep_for(own, 1ms * machine_.draw(0, 8));  // as long as a commit
+          sleep_for(own, 1ms * machine_.draw(0, 8));  // About as long as a commit takes.
         return Result<void>();
       };
       GuardedDisk directory(own, stall, kDirectory);
@@ -114,7 +115,7 @@ class LoneNode {
     return machine_.run(program, kinds);
   }
 
-  // The rest is for that client.
+  // The remaining methods are for the client that run() calls.
   backup::Access access(Env& env, const std::string& user = "default") const {
     auto log_in = [&env, user](const env::Address& address) -> Result<std::unique_ptr<env::Stream>> {
       auto stream = TRY(env.network.connect(address));
@@ -127,7 +128,7 @@ class LoneNode {
     return {.node = config_.listen, .connect = log_in, .reply_timeout = config_.request_timeout};
   }
 
-  // Does nothing on a node with one shard. The split goes on beside the next turns.
+  // Does nothing on a node with one shard. The split goes on beside the client's next steps.
   Result<void> begin_split(Caller& caller) {
     if (config_.shards == 1) return {};
     ++splits_;
@@ -241,7 +242,7 @@ class LoneNode {
   node::Config config_;
   node::Server* server_ = nullptr;
   bool may_watch_flat_key_ = false;
-  int splits_ = 0;  // that have excused no refusal yet
+  int splits_ = 0;  // Splits that have not yet excused a refusal.
   FunctionLibrary library_{machine_.world().trace(), machine_.draw(0, UINT32_MAX)};
   Mixer mixer_ = new_mixer();
 };

@@ -10,8 +10,8 @@ namespace mneme::sim {
 class MemoryBucket final : public backup::Bucket {
  public:
   std::function<Result<void>()> travel;  // may suspend; an error loses the request or its reply
-  std::function<bool()> repeats;         // true: a PUT is sent again, as after a lost reply
-  bool matches_bare_tags = false;        // and no quoted ones, as Ceph does
+  std::function<bool()> repeats;  // If this returns true, a PUT is sent again, as after a lost reply.
+  bool matches_bare_tags = false;  // If set, only tags without quotes match, as in Ceph.
   bool loses_files = false;              // each new sorted file is acknowledged, and then removed
 
   Result<Object> get(const std::string& name) override {
@@ -52,7 +52,7 @@ class MemoryBucket final : public backup::Bucket {
     }
   }
 
-  // A removal that arrives late would take the second upload.
+  // True if a file name was uploaded twice. A removal that arrives late would then delete the second upload.
   bool has_reused_name() const { return has_reused_name_; }
 
  private:

@@ -1,4 +1,4 @@
-// The drill of one node's storage and commands. In each round the node starts, and a Mixer takes some turns. Most keys
+// The drill of one node's storage and commands. In each round the node starts, and a Mixer takes some steps. Most keys
 // are only in files, so FLUSHALL and SWAPDB overtake loads, and are undone when a later command misses a key.
 //
 //   - Each reply is the model's, and a restart keeps each transaction that has its reply, and none in part.
@@ -15,7 +15,7 @@ namespace mneme::sim {
 
 Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
   constexpr uint64_t kCallKinds = 160;         // somewhat more than one process makes
-  constexpr uint64_t kMaxEvents = 1'000'000;  // of one process; a few thousand are usual
+  constexpr uint64_t kMaxEvents = 1'000'000;  // The limit for one process; a few thousand are usual.
   const size_t memory_bytes = machine.draw(0, 3) == 0 ? 128 * limits::kKiB << machine.draw(0, 6) : 0;
   LoneNode node(machine, memory_bytes);
   install(machine.disk(), {{LoneNode::kDirectory, std::nullopt}});

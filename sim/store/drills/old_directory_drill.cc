@@ -59,7 +59,7 @@ class OldDirectoryDrill {
     machine.tell(fmt::format("begins with a data directory of format {}", format_));
   }
 
-  // `kinds`: as of ToolMachine::run().
+  // See ToolMachine::run() for `kinds`.
   Result<void> run_round(uint64_t kinds) {
     const Result<void> ended = machine_.run([this](Env& env) { return run_process(env); }, kinds);
     TRY(machine_.verdict());
@@ -137,7 +137,8 @@ class OldDirectoryDrill {
   const uint32_t format_;
   Tuning tuning_ = kRealTuning;
   node::Config config_{.id = NodeId(1), .listen = {machine_.name(), 7200}};
-  std::map<std::string, std::set<std::string>> possible_;  // by key; several after a write without a reply
+  // Each key's possible values; several after a write without a reply.
+  std::map<std::string, std::set<std::string>> possible_;
   uint64_t writes_ = 0;
 };
 

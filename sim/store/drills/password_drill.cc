@@ -32,7 +32,8 @@ class PasswordDrill {
 
   Result<void> run_round() {
     for (node::Config& config : configs_) config.password = draw_password();
-    if (std::exchange(is_only_in_flags_, false)) possible_.insert("");
+    if (is_only_in_flags_) possible_.insert("");
+    is_only_in_flags_ = false;
     if (possible_.contains(""))
       for (const node::Config& config : configs_) possible_.insert(config.password);
     const Result<void> ended = machine_.run([this](Env& env) { return run_process(env); });
@@ -71,7 +72,7 @@ class PasswordDrill {
     return caller;
   }
 
-  // With what a client can read. An open node counts as accepting only the empty password.
+  // Returns the passwords with which a client can read. An open node counts as accepting only the empty password.
   Result<Candidates> accepted_by(Env& env, const node::Config& node) {
     Candidates accepted;
     for (const std::string password : kCandidates) {
@@ -131,7 +132,7 @@ class PasswordDrill {
   std::array<node::Config, 2> configs_;
   Candidates possible_{""};        // the cluster's password is one of these
   bool is_in_doubt_ = false;       // the last change has got no reply
-  bool is_only_in_flags_ = false;  // so the cluster may have none after a crash
+  bool is_only_in_flags_ = false;  // If set, the cluster may have no password after a crash.
 };
 
 }  // namespace

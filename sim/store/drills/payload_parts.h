@@ -1,7 +1,7 @@
-// Writes the lengths, strings and packed sequences of a RESTORE payload, each in a drawn one of its legal forms.
+// Writes the lengths, strings and packed sequences of a RESTORE payload, and draws one of the legal forms for each.
 //
-// A writer asks has_flaw() wherever a payload can be wrong. A first pass collects these places. A second pass with the
-// same seed writes the same payload up to a chosen place, and the flaw there.
+// A writer calls has_defect() wherever a payload can be wrong. A first pass collects these places. A second pass with
+// the same seed writes the same payload up to a chosen place, and the defect there.
 #pragma once
 
 #include "core/base/text.h"
@@ -12,8 +12,8 @@ namespace mneme::sim {
 class PayloadParts {
  public:
   struct Flaw {
-    std::string_view error;  // a part of the reply; empty: there is no flaw
-    uint64_t nth = 0;        // of the places with this error
+    std::string_view error;  // A part of the expected reply; empty if there is no defect.
+    uint64_t nth = 0;  // Selects one of the places with this error.
   };
 
   PayloadParts(uint64_t seed, Flaw flaw) : bits_(seed), flaw_(flaw) {}
@@ -41,7 +41,7 @@ class PayloadParts {
   }
 
   bool has_flaw(std::string_view error) { return places_[error]++ == flaw_.nth && error == flaw_.error; }
-  // How often has_flaw() was asked, by error.
+  // How often has_defect() was called for each error.
   const std::map<std::string_view, uint64_t>& places() const { return places_; }
 
   // These append to `out`.

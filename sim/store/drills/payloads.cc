@@ -1,7 +1,8 @@
 // The drill of DUMP and RESTORE. A writer that shares no code with the store puts a drawn value into any of
 // the encodings of core/kv/commands/dump/payload.h. The drill demands that
 //
-//   - RESTORE refuses copies of the payload that are cut short or have one flaw, names the flaw, and creates no key;
+//   - RESTORE refuses copies of the payload that are cut short or have one defect, names the defect, and creates no
+//     key;
 //   - RESTORE of the intact payload creates the value;
 //   - DUMP and a second RESTORE copy the value;
 //   - RESTORE refuses exactly those intact payloads that exceed its budget.
@@ -167,7 +168,7 @@ class DrawnPayload : public PayloadParts {
     }
     if (encoding == 13) ziplist(items);
     if (encoding == 16 || encoding == 25) listpack(items);
-    if (encoding == 22 || (encoding < 22 && draw(4) == 0)) version = 80;  // of Valkey 9
+    if (encoding == 22 || (encoding < 22 && draw(4) == 0)) version = 80;  // The RDB version of Valkey 9.
     if (encoding == 25 && has_flaw("values of type 25 in RDB version 80 are not supported")) version = 80;
     reads = fmt::format("HLEN ~a -> :{0}\nHMGET ~a {1} -> {2}\nHPEXPIRETIME ~a FIELDS {0} {1} -> [{3}]\n", names.size(),
                         as_arguments(names), as_reply(values), deadlines);
@@ -318,11 +319,11 @@ class DrawnPayload : public PayloadParts {
   }
 
   size_t unpacked_ = 0;
-  // Of a stream.
+  // The remaining members describe a stream.
   std::vector<Id> live_;
   Id last_;
   Id deleted_;           // the last deleted entry
-  std::string entries_;  // as XRANGE returns them
+  std::string entries_;  // The entries as XRANGE returns them.
 };
 
 // Adds the version and the CRC-64/Jones.
@@ -349,7 +350,7 @@ std::string draw_restore_lines(uint64_t seed, int rounds) {
     lines += restore_line(intact.out.substr(0, intact.draw(intact.out.size())), intact.version,
                           "-ERR Bad data format: the value ends too early");
     const auto any = std::next(intact.places().begin(), static_cast<ptrdiff_t>(intact.draw(intact.places().size())));
-    const auto cut = intact.places().find("Bad data format");  // has far more variants than the other flaws
+    const auto cut = intact.places().find("Bad data format");  // Has far more variants than the other defects.
     for (const auto place : {any, cut}) {
       if (place == intact.places().end()) continue;
       const DrawnPayload flawed(seed, {place->first, intact.draw(place->second)});

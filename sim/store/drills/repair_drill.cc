@@ -87,7 +87,7 @@ class DroppedLogWatch final : public replica::Observer {
                               [this](std::string rule) { broken_rule = std::move(rule); });
   }
 
-  std::string broken_rule;  // empty: none
+  std::string broken_rule;  // Empty if no rule was broken.
 
  private:
   Env*& env_;
@@ -389,10 +389,10 @@ class RepairDrill {
   Tuning tuning_;
   std::vector<node::Config> configs_;
   std::array<node::Server*, kMaxNodes> servers_{};
-  std::array<fiber::Scope*, kMaxNodes> processes_{};  // null: killed
+  std::array<fiber::Scope*, kMaxNodes> processes_{};  // Null for a node that was killed.
   LogIndex stale_index_;                               // until the third node is beyond it, its disk has little room
   uint64_t room_beside_stale_state_ = 0;
-  Env* env_ = nullptr;  // of the process
+  Env* env_ = nullptr;  // The environment of the process.
   DroppedLogWatch watch_{env_};
   uint64_t keys_ = UINT64_MAX;
   uint64_t writes_ = 0;

@@ -24,7 +24,7 @@ class SlowNetwork final : public env::Network {
    public:
     SlowStream(SlowNetwork& link, std::unique_ptr<env::Stream> inner) : link_(link), inner_(std::move(inner)) {}
 
-    // A stream pays for one read before the next, so a cancellation loses no bytes.
+    // A stream waits for the transfer time of one read only before the next read, so a cancellation loses no bytes.
     Result<size_t> read(std::span<uint8_t> into) override {
       if (link_.incoming_bytes_per_second == 0) return inner_->read(into);
       link_.sleep(paid_at_ - link_.env_.clock.now());
@@ -68,7 +68,7 @@ class SlowNetwork final : public env::Network {
   void sleep(Duration time) {
     if (time > 0s) env_.clock.sleep_for(env_.scheduler, time);
   }
-  // Returns when the bytes have passed.
+  // Returns the time at which the bytes have passed the link.
   Instant carry(size_t bytes) {
     free_at_ = std::max(free_at_, env_.clock.now()) +
                Duration(1s) * static_cast<int64_t>(bytes) / static_cast<int64_t>(incoming_bytes_per_second);

@@ -60,7 +60,7 @@ class SpaceDrill {
   static constexpr Duration kPatience = 30s;
   static constexpr uint64_t kMaxTries = 64;
   static constexpr uint64_t kKeptShare = 8;
-  static constexpr size_t kEntryBytes = 4000;  // of a value and two copies of its key
+  static constexpr size_t kEntryBytes = 4000;  // The size of a value and two copies of its key.
 
   // Compression does not shorten the text.
   static std::string noise(uint64_t seed, size_t bytes) {

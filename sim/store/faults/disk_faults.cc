@@ -50,7 +50,7 @@ class CallFault : public KvFault<> {
   }
 
  protected:
-  // Waits for one of so many kinds.
+  // The fault waits for about one in `kinds` kinds of call.
   explicit CallFault(uint64_t kinds) : highest_(UINT64_MAX / kinds) {}
   void draw_calls(const FaultDraws& d, uint64_t max_calls) {
     choice_ = d.between(0, UINT64_MAX, 6);
@@ -64,7 +64,7 @@ class CallFault : public KvFault<> {
   uint64_t choice_ = 0;
 
  private:
-  uint64_t highest_;  // of the hashes of those kinds
+  uint64_t highest_;  // The highest hash of a selected kind.
   uint64_t nth_ = 1;
 };
 
@@ -217,7 +217,7 @@ class CutFile final : public KvFault<> {
   }
 
  private:
-  uint64_t choice_ = 0;  // of the file and the size
+  uint64_t choice_ = 0;  // Chooses the file and the size.
 };
 
 class CopyForRecovery final : public KvFault<> {
@@ -254,7 +254,7 @@ class CopyForRecovery final : public KvFault<> {
  private:
   bool during_split_ = false;
   uint64_t survivors_ = 0;
-  uint64_t choice_ = 0;  // of damage to the copies, interruptions and accepted losses
+  uint64_t choice_ = 0;  // Chooses the damage to the copies, the interruptions and the accepted losses.
 };
 
 // So many rounds cost a few milliseconds.
@@ -270,7 +270,7 @@ template <const PlannedDrill& kDrill>
 class AddDrill final : public KvFault<> {
  public:
   bool draw(const FaultDraws& d) override {
-    at = 0;  // any fault ends a calm stretch, in which the cluster is held to more
+    at = 0;  // Any fault ends a calm stretch, in which the cluster must meet stricter demands.
     choice_ = d.between(0, UINT64_MAX, 5);
     rounds_ = kDrill.rounds * (d.chance(200'000, 6) ? 2 : 1);
     return true;

@@ -98,7 +98,7 @@ class ExchangeFault final : public KvFault<> {
 
   Mishap mishap_ = Mishap::kReset;
   uint32_t nth_ = 1;
-  WorldTime delay_ = 0;  // from that write to the mishap
+  WorldTime delay_ = 0;  // The time from the chosen write to the mishap.
   uint64_t bit_ = 0;     // chooses the changed bit
 };
 

@@ -16,7 +16,7 @@ constexpr uint64_t kPlanePoints = kSeedsPerRound / 2;
 // Each of 1 to 12 is the difference of two of these, modulo 13. So the 13 rotations of this set are the lines.
 constexpr std::array<uint64_t, 4> kFirstLine{0, 1, 3, 9};
 
-// One of each two seeds. Not always the even one, because sweeps may divide their seeds by remainders.
+// Selects one of each two seeds. Not always the even one, because sweeps may divide their seeds by remainders.
 bool is_scheduled(uint64_t seed) { return seed % 2 == mix(seed / 2) % 2; }
 
 bool is_on_line(uint64_t feature, uint64_t seed) {
@@ -63,7 +63,7 @@ constexpr OptionSpec kOwnRanges[] = {
 // Gives each option that the user has left open its value, in one pass. See value_of().
 class Swarm {
  public:
-  // `drawn`: an independent draw from the range of each option. The other two arguments outlive this object.
+  // `drawn` has an independent draw from the range of each option. The other two arguments outlive this object.
   Swarm(Options drawn, const Options& asked, const Fate& fate) : drawn_(std::move(drawn)), asked_(asked), fate_(fate) {}
 
   int64_t value_of(const OptionSpec& spec) const {
@@ -92,13 +92,13 @@ class Swarm {
                                [&](const FaultKind& kind) { return kind.damages_disk && asks_for(kind.count); });
   }
 
-  // The schedule is there to combine small limits, so its seeds are tight.
+  // The schedule exists to combine small limits, so its seeds are tight runs and not timed ones.
   bool draws_timed() const {
     if (asked_.asked(KvOption::timed)) return is_timed(drawn_);
     if (asks_for(lasting_faults())) return true;
     for (size_t at = 0; at < asked_.table().size(); ++at)
       if (is_limit(asked_.table()[at]) && asks_for(asked_.table()[at])) return false;
-    if (asked_.asked(WorldOption::heal_timeout)) return true;  // a question about time
+    if (asked_.asked(WorldOption::heal_timeout)) return true;  // The user is interested in timing.
     return !is_scheduled(fate_.number()) && in_percent_of_seeds(45, "timed");
   }
 
@@ -121,7 +121,7 @@ class Swarm {
   // damaged.
   bool has_minority() const { return value("nodes") >= 3 && value("copies") >= 3; }
 
-  // For the few options that follow from others.
+  // Returns a value only for the few options that follow from others.
   std::optional<int64_t> implied_value(const OptionSpec& spec) const {
     const std::string_view name = spec.name;
     const int64_t drawn = drawn_[name];
@@ -150,7 +150,7 @@ class Swarm {
     return std::nullopt;
   }
 
-  // What this seed cannot have.
+  // Whether this seed cannot have the option.
   bool is_excluded(const OptionSpec& spec) const {
     return (is_timed_ && is_limit(spec)) || (rolls_back_ && contradicts_rollback(spec)) ||
            (spec.section == "operations" && value("nodes") < 3) || (spec.name == "copies" && asks_for_damage()) ||

@@ -24,8 +24,8 @@ class KvOptions : public Options {
 // The machines that faults may strike.
 FaultTargets fault_targets(const Options& options, uint64_t damageable);
 
-// Draws the whole plan, or reads it if it is written. Store nodes are the machines from 1 on. kInvalid: what is written
-// does not fit the run.
+// Draws the whole plan, or reads it if it is written. Store nodes are the machines from 1 on. Returns kInvalid if the
+// written plan does not fit the run.
 Result<Plan> make_plan(const Fate& fate, const Options& options, const PlanEdits& edits);
 
 // Makes the rare features of runs meet. A feature is a small limit, a kind of fault, an operation of the cluster, or

@@ -38,7 +38,7 @@ struct WordKind;
 struct Part {
   enum class Form : uint8_t {
     kLiteral,
-    kWord,      // of `kind`
+    kWord,  // A word of `kind`.
     kSequence,  // all of `parts`
     kJoined,    // the same, as one word
     kChoice,    // one of `parts`, which are sequences; an optional part has an empty one last
@@ -56,7 +56,7 @@ struct Part {
 };
 
 struct Description {
-  std::string name;  // of the row, such as "client|id"
+  std::string name;  // The name of the command's row, such as "client|id".
   Part syntax;       // includes the name
   std::vector<std::string> refusals;
 
@@ -68,7 +68,7 @@ class Chooser {
  public:
   virtual size_t alternative(const Part& choice) = 0;    // an index of its parts
   virtual size_t repetitions(const Part& repeated) = 0;  // at least 1
-  // `nth`: of the innermost repetition around the part that has got past its first, from 0.
+  // `nth` counts from 0 in the innermost repetition around the part that has got past its first pass.
   virtual std::string word(const Part& part, size_t nth) = 0;
 
  protected:
@@ -80,13 +80,13 @@ struct DrawnCommand {
   std::vector<size_t> keys;  // their positions in `words`
 };
 
-// Empty: the command would take more than about `max_bytes` on the wire.
+// Returns nullopt if the command would take more than about `max_bytes` on the wire.
 [[nodiscard]] std::optional<DrawnCommand> expand(const Description& description, Chooser& chooser,
                                                  size_t max_bytes = SIZE_MAX);
 
-// kInvalid: the text breaks the notation; the message has the line.
+// Returns kInvalid if the text breaks the notation; the message has the line.
 [[nodiscard]] Result<std::vector<Description>> parse_descriptions(std::string_view text);
-// Of all commands, in the order of commands.cc. Each row has one.
+// The descriptions of all commands, in the order of commands.cc. Each row has one.
 [[nodiscard]] const std::vector<Description>& descriptions();
 
 }  // namespace mneme::sim::grammar

@@ -93,11 +93,11 @@ class GreedyChooser final : public PlainChooser {
   const bool is_bare_;
   const std::vector<Greed>& greeds_;
   const size_t text_bytes_;
-  const std::vector<size_t> counts_;  // of repetitions, for each greed
+  const std::vector<size_t> counts_;  // The number of repetitions for each greed.
   std::map<size_t, size_t> alternatives_;
 };
 
-// Empty: they exceed kMaxRequestBytes.
+// Returns no commands if they would exceed kMaxRequestBytes.
 Commands expand_copies(const Description& description, GreedyChooser& chooser) {
   const size_t copies = chooser.repetitions(description.syntax);
   Commands commands;
@@ -119,7 +119,8 @@ Commands largest_commands(const GreedyCase& one, uint64_t seed, size_t reduction
     GreedyChooser chooser(one, seed, kLongBytes >> 2 * reductions, std::move(some));
     return expand_copies(*one.description, chooser);
   };
-  // The outer one of two repetitions gives way. It grows, so few attempts are as large as the result.
+  // If two repetitions do not fit, the outer one is reduced. It grows from 1, so few attempts are as large as the
+  // result.
   const auto outer = std::ranges::find_if(counts, [](size_t count) { return count > 1; });
   if (outer == counts.end()) return with_counts(counts);
   const size_t wanted = std::exchange(*outer, 1);

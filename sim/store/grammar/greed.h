@@ -22,13 +22,14 @@ struct Greed {
     kLong,
     kExtreme,
     kShaped,
-    kCopies,  // of the whole command
+    kCopies,  // Repeats the whole command.
   };
 
   Manner manner;
   const Part* part;
   Shape shape = Shape::kSmall;
-  std::map<size_t, size_t> alternatives = {};  // that lead to the part, by the id of their choice
+  // The alternatives that lead to the part, indexed by the id of their choice.
+  std::map<size_t, size_t> alternatives = {};
 };
 
 struct GreedyCase {

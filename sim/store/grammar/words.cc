@@ -16,8 +16,8 @@ namespace {
 using Role = WordKind::Role;
 using Words = std::vector<std::string>;
 
-constexpr size_t kSmallKeys = 4;  // of each type
-constexpr size_t kLargeKeys = 2;  // of each type and other shape
+constexpr size_t kSmallKeys = 4;  // For each type.
+constexpr size_t kLargeKeys = 2;  // For each type, and each shape but kSmall.
 constexpr size_t kManyKeys = 2000;
 constexpr size_t kHeavyKeys = 400;
 constexpr size_t kHeavyBytes = 25'000;
@@ -26,7 +26,7 @@ constexpr std::string_view kLibrary =
     "#!lua name=library\nredis.register_function{function_name='stored', flags={'no-writes'}, "
     "callback=function(keys, words) return {keys, words} end}";
 
-// As DUMP and FUNCTION DUMP return it.
+// Adds the footer with which DUMP and FUNCTION DUMP end a payload.
 std::string payload_of(std::string body) {
   body.append("\x0a\0", 2);  // the version of the format
   const uint64_t checksum = kv::dump::crc64(body);
@@ -48,7 +48,7 @@ std::string compressed_string(size_t runs) {
   return "\xc3" + length_of(packed.size()) + length_of(1 + kBytesOfRun * runs) + packed;
 }
 
-// `type`: 1 for a list, 2 for a set.
+// `type` is 1 for a list, and 2 for a set.
 std::string collection_payload(char type, size_t elements) {
   std::string body = type + length_of(elements);
   for (size_t nth = 0; nth < elements; ++nth) body += length_of(std::to_string(nth).size()) + std::to_string(nth);
@@ -97,7 +97,7 @@ std::vector<WordKind> all_kinds() {
       {"degrees", Role::kFixed, {"1", "-20.5"}},
       {"distance", Role::kFixed, {"30000", "5"}},
       {"vector", Role::kFixed, {"AAAABBBB"}},
-      {"digest", Role::kFixed, {"0c476692e761732acc1caf5425f88b01c24ec7a2"}},  // of kScript
+      {"digest", Role::kFixed, {"0c476692e761732acc1caf5425f88b01c24ec7a2"}},  // The SHA-1 of kScript.
       {"node", Role::kFixed, {"1", "2"}},
       {"shard", Role::kFixed, {"2"}},
       {"newline", Role::kFixed, {"\n"}},
@@ -129,7 +129,7 @@ struct Elements {
 
   Words names;
   Words values;
-  Words members;  // of sets: the names and the long values
+  Words members;  // The members of sets: the names and the long values.
 };
 
 std::string document_of(const Elements& elements) {

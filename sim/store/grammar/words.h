@@ -24,7 +24,7 @@ enum class Shape : uint8_t {
 inline constexpr Shape kShapes[] = {Shape::kSmall, Shape::kWide, Shape::kMany, Shape::kHeavy};
 [[nodiscard]] std::string_view name_of(Shape shape);
 
-// A quarter of it, and of that again, are just below limits that are powers of two.
+// A quarter and a sixteenth of this length are just below limits that are powers of two.
 inline constexpr size_t kLongBytes = 1'000'000;
 
 struct WordKind {
@@ -34,7 +34,7 @@ struct WordKind {
     kText,    // may have any length
     kProse,   // the same, and consists of words
     kStored,  // names stored data of any shape, but is no key
-    kKey,     // of the type `name`
+    kKey,  // A key of the type `name`.
     kNewKey,
   };
 
@@ -48,10 +48,10 @@ struct WordKind {
   bool is_key() const { return role == Role::kKey || role == Role::kNewKey; }
 };
 
-// `name`: such as "score" or "@hash". Null if there is no such kind.
+// Takes a name such as "score" or "@hash". Returns null if there is no such kind.
 [[nodiscard]] const WordKind* find_kind(std::string_view name);
 
-// Letters that no compression shortens. `bytes`: at most kLongBytes.
+// Returns letters that no compression shortens. `bytes` is at most kLongBytes.
 [[nodiscard]] std::string_view long_text(size_t bytes);
 // Words that all differ.
 [[nodiscard]] std::string long_prose(size_t bytes);

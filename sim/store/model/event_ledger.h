@@ -11,7 +11,7 @@
 
 namespace mneme::sim {
 
-// Of a message on __keyspace@0__:KEY or __keyevent@0__:EVENT.
+// Parses a message on __keyspace@0__:KEY or __keyevent@0__:EVENT.
 inline types::Effect event_of(std::string_view channel, std::string message) {
   const bool is_by_key = take_until(channel, "@") == "__keyspace";
   const auto database = static_cast<int64_t>(leading_number(take_until(channel, ":")));
@@ -42,7 +42,7 @@ class EventLedger {
     return {};
   }
 
-  // Null: all events have come.
+  // Returns an event that is still due, or null if all have come.
   const types::Effect* missing() const {
     for (const auto& [name, key] : keys_)
       if (!key.due.empty()) return &key.due.front();
@@ -52,7 +52,7 @@ class EventLedger {
  private:
   struct Key {
     std::deque<types::Effect> due;
-    std::string last;  // event that has come
+    std::string last;  // The last event that has come.
   };
 
   std::map<std::pair<int64_t, std::string>, Key> keys_;

@@ -19,11 +19,11 @@ struct Finding {
   std::string summary;                    // one sentence; any further lines become the account
   std::vector<OpRecord> operations = {};  // the ones involved
   std::string account = {};               // what the nodes were doing, a line each
-  GroupId group = {};                     // in which the violation was found; 0: in none, or unknown
+  GroupId group = {};  // The group in which the violation was found; 0 if none, or unknown.
 };
 
 using Found = std::function<void(Finding)>;
-// A sentence about a violation; nothing: there is none.
+// The description of a violation, or nullopt if there is none.
 using Violation = std::optional<std::string>;
 
 // A check that can also fail for other reasons reports a violation as an error with kCorrupt.
@@ -35,7 +35,7 @@ template <class... Args>
 Result<void> demand(bool holds, fmt::format_string<Args...> otherwise, Args&&... args) {
   return holds ? Result<void>() : corrupt(otherwise, std::forward<Args>(args)...);
 }
-// The same for a check that may hold later.
+// Like corrupt(), but for a check that may hold later. The error has kUnavailable.
 template <class... Args>
 std::unexpected<Error> not_yet(fmt::format_string<Args...> sentence, Args&&... args) {
   return fail(ErrorCode::kUnavailable, fmt::format(sentence, std::forward<Args>(args)...));

@@ -158,7 +158,7 @@ Generator::Generator(std::string tag, uint64_t seed, Server server)
   if (server.has_documents && mix(~seed) % 4 == 0) families_[1] = kLastFamily;
   size_ = kSizes[below(std::size(kSizes))];
   counter_ = kFirstIds[below(std::size(kFirstIds))];
-  // Other clients have the missing ones to themselves.
+  // Other clients have the databases that are missing here to themselves.
   constexpr std::string_view kOtherDatabases[] = {"1", "2", "3", "5", "9", "15"};
   databases_[1] = kOtherDatabases[below(std::size(kOtherDatabases))];
   home_ = databases_[below(databases_.size())];
@@ -221,7 +221,7 @@ Commands Generator::draw_observed(const Row& row) {
   const auto key = std::ranges::find_if(write, [&](const auto& word) { return word.starts_with(tag_); });
   if (key == write.end() || is_sketch(*key)) return {write};
   if (write[0].starts_with('H') && !row.form.contains("FIELDS") && !row.form.contains("<fields>") &&
-      server_.release == kCurrent && below(2) == 0) {  // the same for its first field
+      server_.release == kCurrent && below(2) == 0) {  // Observes the deadline of the write's first field.
     const Words expire{"HPEXPIRE", *key, expand_rule("ms"), "FIELDS", "1", write[2]};
     return {write, expire, write, {"HPTTL", *key, "FIELDS", "1", write[2]}};
   }
@@ -294,7 +294,7 @@ Words Generator::words_of(std::string_view form, std::string_view key) {
 }
 
 void Generator::expand(std::string_view form, std::string& out) {
-  std::string_view rest;  // of the chosen alternative
+  std::string_view rest;  // The rest of the chosen alternative.
   for (size_t at = 0, seen = 0; at <= form.size();) {
     const size_t length = find_outside_brackets(form.substr(at), '|');
     if (below(++seen) == 0) rest = form.substr(at, length);

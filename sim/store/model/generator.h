@@ -22,14 +22,14 @@ class Generator {
     bool is_private = false;        // has no other client, so commands may concern all keys
     bool is_sharded = false;        // refuses these commands in transactions and scripts
     bool is_redis = false;          // does not undo scripts
-    bool has_memory_limit = false;  // so it may refuse any command
+    bool has_memory_limit = false;  // The server may refuse any command.
     bool has_documents = false;     // from the first command on
     Release release = kVersion3;
   };
   // Which times to live are drawn besides those of years.
   struct Lifetimes {
     static constexpr int64_t kLongestBriefMs = 60;
-    bool has_seconds = false;  // these outlast some turns and restarts
+    bool has_seconds = false;  // These outlast some steps and restarts.
     bool has_brief = false;    // these may end before the reply arrives
   };
   // A blocking command, and a write of one element that ends its wait.
@@ -42,18 +42,18 @@ class Generator {
   Generator(std::string tag, uint64_t seed, Server server);
   Generator(std::string tag, std::array<std::string_view, 2> families, uint64_t size);
 
-  // Turns to one of the two families. All further draws follow from `seed`.
+  // Begins a step with one of the two families. All further draws follow from `seed`.
   void begin_turn(uint64_t seed);
   uint64_t below(uint64_t count);
   // A SELECT, and some commands of any kind that need at most this access.
   Commands draw(Access most);
   // One command of the family.
   Words draw_one(Access most) { return words_of(draw_row(most, false).form); }
-  // Empty if no command of the family blocks.
+  // The result is empty if no command of the family blocks.
   Wait draw_wait(std::string_view key);
   Words read_whole(std::string_view key);  // for a key of the family
-  Commands reads_of_own_keys();            // of both families
-  // `key`: replaces the rule <key>, unless empty.
+  Commands reads_of_own_keys();  // Covers both families.
+  // Unless empty, `key` replaces the rule <key>.
   Words words_of(std::string_view form, std::string_view key = {});
 
   const std::string& tag() const { return tag_; }
@@ -62,7 +62,7 @@ class Generator {
   Set main_keys() const;  // a few forms name further ones
 
   Lifetimes lifetimes;
-  bool publishes = false;  // to <channel>
+  bool publishes = false;  // If set, some commands publish to <channel>.
 
  private:
   const Row& draw_row(Access most, bool is_generic);
@@ -76,14 +76,14 @@ class Generator {
 
   std::string tag_;
   uint64_t bits_;                 // the state of below()
-  std::vector<size_t> families_;  // places in the table of families; the first is that of this turn
+  std::vector<size_t> families_;  // Indexes into the table of families; the first is the family of this step.
   uint64_t size_;                 // about so many members are in use
   uint64_t counter_;              // rises with each <next>; for ids of streams, and for unique elements
-  bool prefers_generic_ = false;  // in this turn: commands about any key, the server or scripts
+  bool prefers_generic_ = false;  // This step prefers commands about any key, the server or scripts.
   std::string_view fixed_key_;
   Server server_;
   std::array<std::string_view, 2> databases_{"0"};
-  std::string_view home_;  // has most of the keys
+  std::string_view home_;  // The database that has most of the keys.
 };
 
 // The first words that the form can give.

@@ -12,7 +12,7 @@ namespace mneme::sim {
 
 class LateCommands {
  public:
-  // `command` has just changed the map to `map`. Returns a sentence about a violation, or nothing.
+  // `command` has just changed the map to `map`. Returns a violation, if there is one.
   Violation changed(const shard::Map& map, const shard::Command& command) {
     constexpr size_t kLastCommands = 4;
     for (const auto& [id, node] : map.nodes())
@@ -42,7 +42,7 @@ class LateCommands {
  private:
   struct Earlier {
     shard::Command command;
-    uint64_t version;  // of the map that it has made
+    uint64_t version;  // The version of the map that the command has made.
   };
 
   static Violation try_again(const shard::Map& map, const Earlier& earlier) {

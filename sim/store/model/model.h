@@ -6,7 +6,7 @@
 //   for (const Words& command : generator.draw(kWrites)) TRY(model.check(command, ask(command)));
 //   model.take_effects();              // what WATCH, caches and subscribers must learn
 //
-// kCorrupt: a reply is wrong; the message names the command and the difference.
+// A method returns kCorrupt if a reply is wrong; the message names the command and the difference.
 #pragma once
 
 #include <functional>
@@ -15,7 +15,7 @@
 
 namespace mneme::sim::types {
 
-// For people: the words, shortened.
+// Returns the words, shortened for people to read.
 std::string shown_words(const Words& command);
 
 class Model {
@@ -36,7 +36,7 @@ class Model {
   const Effects& effects() const { return state_.effects; }
   Effects take_effects() { return std::exchange(state_.effects, {}); }
 
-  // Removes what has expired. False: a deadline may have passed or not, so the next replies cannot be judged.
+  // Removes what has expired. Returns false if a deadline may have passed or not, so the next replies cannot be judged.
   [[nodiscard]] bool set_clock(const Clock& clock);
   // The keys and fields that may expire by `ms`.
   struct Expiring {
@@ -52,7 +52,7 @@ class Model {
   Commands reads_of_all(Generator& generator) const;
   // Iterates over a hash, set or sorted set with a cursor; does nothing for another key. Passes on the errors of `ask`.
   Result<void> check_scan(const std::string& key, Generator& generator, const Ask& ask) const;
-  // The same for all keys of the selected database.
+  // Like check_scan(), but for all keys of the selected database.
   Result<void> check_scan_of_keys(Generator& generator, const Ask& ask);
 
  private:

@@ -24,7 +24,7 @@ struct Seal {
   // For mneme.take and mneme.settle.
   bool admits(const Command& command) const { return attempt != 0 && command[1] == std::to_string(attempt); }
 
-  // `has_begun`: the group had slots before the command.
+  // `has_begun` tells whether the group had slots before the command.
   void apply(const Command& command, bool has_begun) {
     if (command[0] == "mneme.begin" && !has_begun && command.size() > 4)
       attempt = kv::decode_number(command[4]).value_or(0);

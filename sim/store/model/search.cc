@@ -18,7 +18,7 @@ namespace {
 constexpr std::pair<std::string_view, std::string_view> kVocabulary[] = {
     {"run", "run"}, {"running", "run"}, {"rung", "rung"}, {"cats", "cat"}, {"cat", "cat"}, {"ups", "up"}, {"up", "up"}};
 constexpr uint64_t kTags = 4;
-constexpr uint64_t kNumbers = 20;  // also of a coordinate
+constexpr uint64_t kNumbers = 20;  // The count of different numbers, also for each coordinate of a point.
 
 std::string_view stem_of(std::string_view word) {
   return std::ranges::find(kVocabulary, word, &std::pair<std::string_view, std::string_view>::first)->second;
@@ -98,7 +98,7 @@ SearchCase::Condition SearchCase::drawn_leaf(const Draw& draw) {
   if (type == 6) {
     Words phrase{drawn_word(draw), drawn_word(draw)};
     const std::string text = fmt::format("\"{}\"", fmt::join(phrase, " "));
-    if (phrase[0] == phrase[1]) phrase.pop_back();  // as in Redis, one word of a key stands for both
+    if (phrase[0] == phrase[1]) phrase.pop_back();  // As in Redis, one word of a key stands for both.
     return {text, [=](const Record& record) { return std::ranges::contains_subrange(record.text, phrase); }};
   }
   const bool is_prefix = type == 4;

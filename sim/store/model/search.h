@@ -39,7 +39,8 @@ struct Record {
   Point point{};
 };
 
-// What each key may be; several, if the outcome of a write is unknown. Nothing stands for a key outside the index.
+// The values that a key may have; several if the outcome of a write is unknown. Nullopt stands for a key outside the
+// index.
 using Candidates = std::vector<std::optional<Record>>;
 using Records = std::map<std::string, Candidates>;
 
@@ -49,7 +50,7 @@ class SearchCase {
   static SearchCase drawn(const Draw& draw);
 
   Words command(const std::string& index) const;
-  // kCorrupt: no choice among the candidates explains the reply.
+  // Returns kCorrupt if no choice among the candidates explains the reply.
   Result<void> judge(const protocol::Reply& reply, const Schema& schema, const Records& records) const;
 
  private:
@@ -62,7 +63,7 @@ class SearchCase {
   static Condition drawn_condition(const Draw& draw, int depth, int dialect);
   static Condition drawn_leaf(const Draw& draw);
   int rank_of(const Record& record) const;  // the lowest comes first
-  // Nothing: the candidate does not match.
+  // Returns the rank of each candidate, or nullopt for one that does not match.
   std::vector<std::optional<int>> ranks_of(const Candidates& candidates) const;
 
   Condition condition_;

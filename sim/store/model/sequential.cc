@@ -56,7 +56,7 @@ class Search {
  private:
   using Databases = decltype(types::State::databases);
 
-  // False: a reply differs.
+  // Returns false if a reply differs.
   static bool execute(const SequentialUnit& unit, types::State& state) {
     for (size_t at = 0; at < unit.commands.size(); ++at) {
       const types::Expected expected = expected_reply(state, unit.commands[at]);

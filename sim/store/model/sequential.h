@@ -17,14 +17,14 @@ namespace mneme::sim {
 // A command, a transaction or a script.
 struct SequentialUnit {
   size_t connection = 0;
-  std::vector<Words> commands;  // that the model knows, or RANGE over all keys
+  std::vector<Words> commands;  // Commands that the model knows, or RANGE over all keys.
   uint64_t called = 0;          // a place among all calls and returns
   uint64_t returned = UINT64_MAX;
   ClientOutcome outcome = ClientOutcome::kUnknown;
   std::vector<protocol::Reply> replies = {};  // with kOk, one for each command
 };
 
-// `units`: at most 64, in the order of their calls. All keys are absent at first, and `database` is selected.
+// Takes at most 64 units, in the order of their calls. All keys are absent at first, and `database` is selected.
 [[nodiscard]] bool is_sequential(std::span<const SequentialUnit> units, int64_t database);
 
 }  // namespace mneme::sim

@@ -13,8 +13,8 @@
 namespace mneme::sim {
 
 inline constexpr const char* kBankOverShards = "east:";  // its accounts 0, 1 and 2 have no hash tag
-inline constexpr std::string_view kCrossShardLimit =
-    "for keys of several shards";  // in the error for a transaction that is too large
+// A part of the error message for a transaction that is too large.
+inline constexpr std::string_view kCrossShardLimit = "for keys of several shards";
 
 // Removes the text up to the first separator, and the separator. Returns the former; without a separator, all text.
 inline std::string_view take_until(std::string_view& text, std::string_view separator) {
@@ -30,7 +30,7 @@ inline std::vector<std::string_view> split_at(std::string_view text, std::string
   return parts;
 }
 
-// 0: the text begins with no digit.
+// Returns 0 if the text does not begin with a digit.
 inline uint64_t leading_number(std::string_view text, int base = 10) {
   return take_whole_number<uint64_t>(text, base).value_or(0);
 }
@@ -39,7 +39,7 @@ inline std::string abridged(std::string_view text, size_t most) {
   return fmt::format("{}{}", text.substr(0, most), text.size() > most ? "..." : "");
 }
 
-// `also`: printable characters that need an escape.
+// `also` has printable characters that need an escape, too.
 inline std::string escaped(std::string_view bytes, std::string_view also = {}) {
   std::string text;
   for (const char c : bytes)

@@ -67,11 +67,12 @@ class AccountWatch final : public RunPart {
   void check_runs(uint32_t n, const replica::Storage& storage) {
     Crowding& crowding = crowdings_[n];
     const std::pair flush(uint64_t{world_.machine(n).boots()}, storage.flush_queue.ended_flushes());
-    if (std::exchange(crowding.flush, flush) != flush || !storage.flush_queue.is_flushing()) crowding.replicas.clear();
+    if (crowding.flush != flush || !storage.flush_queue.is_flushing()) crowding.replicas.clear();
+    crowding.flush = flush;
     if (!storage.flush_queue.is_flushing()) return;
     std::set<const storage::MemoryRun*> counted;  // the child of a split shares those of its parent
     size_t shards = 0;
-    size_t least_bytes = 0;  // of the runs, at any time since the first look
+    size_t least_bytes = 0;  // The runs have had at least this size since the first sample.
     for (const auto& replica : replicas_of(n)) {
       const LogIndex applied = replica->machine().applied();
       const auto& runs = replica->machine().table().contents.runs;
@@ -104,11 +105,12 @@ class AccountWatch final : public RunPart {
     };
 
     std::pair<uint64_t, uint64_t> flush;  // the process, and the flushes that it has ended
-    std::map<GroupId, Replica> replicas;  // when the crowding was first seen
+    std::map<GroupId, Replica> replicas;  // The replicas as they were when the crowding was first seen.
   };
 
-  std::map<uint32_t, Crowding> crowdings_;                     // by machine
-  std::map<uint32_t, std::pair<size_t, uint64_t>> long_logs_;  // by machine: the bytes, and how often they have changed
+  std::map<uint32_t, Crowding> crowdings_;  // Indexed by machine.
+  // For each machine: the bytes of entries that its checkpoints cover, and how often that number has changed.
+  std::map<uint32_t, std::pair<size_t, uint64_t>> long_logs_;
 };
 
 }  // namespace

@@ -27,7 +27,7 @@ namespace {
 constexpr int kServedTimeouts = 8;
 constexpr int kHungTimeouts = 6;
 constexpr int kStarvedTimeouts = 3;
-constexpr size_t kVoteBytes = 16 * limits::kKiB;  // by which votes and checkpoints may lengthen a congested queue
+constexpr size_t kVoteBytes = 16 * limits::kKiB;  // Votes and checkpoints may lengthen a congested queue by this much.
 
 // True if the fault is so bad that the node must notice it, although its disk answers.
 bool is_evident(const LastingFault& fault, Machine& machine, const node::Config& config) {
@@ -77,14 +77,14 @@ class KvAvailability final : public RunPart {
   struct Episode {
     const LastingFault* fault = nullptr;
     WorldTime begun = 0;
-    uint64_t boots = 0;                                        // of the sick machine
+    uint64_t boots = 0;  // The boot count of the sick machine.
     bool has_started = false;                                  // its node has opened its data in that boot
     std::map<std::pair<uint32_t, GroupId>, WorldTime> served;  // when each machine last served each shard
     std::map<std::pair<uint32_t, GroupId>, std::string> failure;
     std::map<std::pair<std::string_view, uint32_t>, WorldTime> absent_at;  // see lasted()
     std::optional<size_t> full_queue;        // bytes in the sick node's queue when it was first seen congested
-    std::map<GroupId, LogIndex> last_entry;  // of its replicas at that time
-    uint64_t durable_frames = 0;             // of its log
+    std::map<GroupId, LogIndex> last_entry;  // The last entries of the sick node's replicas at that time.
+    uint64_t durable_frames = 0;  // The durable frames of the sick node's log.
     std::map<GroupId, std::pair<Term, WorldTime>> leading;  // see judge_behind()
   };
 
@@ -235,8 +235,9 @@ class KvAvailability final : public RunPart {
                raft.can_take_over(voter, cluster_.tuning().caught_up_entries);
       };
       auto& [term, excused_until] = episode_.leading[group];
-      if (std::exchange(term, raft.status().term) != raft.status().term || raft.status().transfer.to)
+      if (term != raft.status().term || raft.status().transfer.to)
         excused_until = world_.now() + kPauseTimeouts * election_timeout_;
+      term = raft.status().term;
       if (raft.status().role != raft::Role::kLeader || !replica->backlog().is_behind() ||
           !server->local.peers.sickness.own().lagging || world_.machine(machine).cpu().held_until() > world_.now() ||
           std::ranges::none_of(raft.memberships().now().voters, is_fit))
@@ -276,8 +277,8 @@ class KvAvailability final : public RunPart {
         return fmt::format("leads group {}, {}", replica->group(), hangs);
       const size_t queued = replica->log_writer().waiting_bytes();
       // While only reads hang, the log goes on, and its queue is full for moments.
-      if (const uint64_t frame = replica->log_writer().durable_frames();
-          std::exchange(episode_.durable_frames, frame) != frame) {
+      if (const uint64_t frame = replica->log_writer().durable_frames(); frame != episode_.durable_frames) {
+        episode_.durable_frames = frame;
         episode_.full_queue.reset();
         episode_.last_entry.clear();
       }
@@ -296,8 +297,8 @@ class KvAvailability final : public RunPart {
   const KvFaults& faults_;
   const WorldTime election_timeout_ = time_of(KvOption::election_timeout);
   const WorldTime request_timeout_ = time_of(KvOption::request_timeout);
-  const bool has_late_timers_ = options_["rarely"] != 0;  // by BUGGIFY
-  Episode episode_;                                       // without a fault: the oracle does not judge now
+  const bool has_late_timers_ = options_["rarely"] != 0;  // BUGGIFY may delay timers.
+  Episode episode_;  // Has no fault while the oracle does not judge.
 };
 
 }  // namespace

@@ -145,7 +145,8 @@ class KvBounds final : public RunPart {
     return bytes;
   }
 
-  // Of the replicas that lead, in bytes. A single proposal may have any size, and many parts.
+  // The most uncommitted bytes of a replica that leads. The first proposal is exempt: it may have any size, and many
+  // parts.
   size_t max_uncommitted(uint32_t n) const {
     size_t most = 0;
     for (const auto& replica : replicas_of(n)) {
@@ -165,7 +166,7 @@ class KvBounds final : public RunPart {
   }
 
   KvGrowth growth_;
-  WorldTime due_ = 0;  // of the next look()
+  WorldTime due_ = 0;  // The time of the next look().
   std::map<GroupId, Repetition> repetitions_;
 };
 

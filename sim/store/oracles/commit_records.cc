@@ -36,8 +36,8 @@ class CommitRecordWatch final : public RunPart {
 
  private:
   struct Seen {
-    std::weak_ptr<const replica::Replica> replica;  // empty: it was halted, or in the middle of an entry
-    Term led;                                       // 0: it did not lead
+    std::weak_ptr<const replica::Replica> replica;  // Empty if the replica was halted, or in the middle of an entry.
+    Term led;  // The term in which the replica led; 0 if it did not.
     LogIndex last;
     std::set<kv::TransactionId> records;
   };
@@ -63,7 +63,7 @@ class CommitRecordWatch final : public RunPart {
     return false;
   }
 
-  std::map<std::pair<uint32_t, GroupId>, Seen> seen_;  // by machine
+  std::map<std::pair<uint32_t, GroupId>, Seen> seen_;  // Indexed by machine and group.
 };
 
 }  // namespace

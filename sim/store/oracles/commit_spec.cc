@@ -9,7 +9,7 @@ namespace mneme::sim {
 
 namespace {
 
-// Of what the shard with these slots must do; 0: nothing.
+// A hash of the changes that the shard with these slots must apply; 0 if there are none.
 uint64_t hash_of_changes(const kv::KeyReleases& releases, const kv::ShardReleases& shards, const shard::SlotSet& slots,
                          const shard::SlotRules& rules) {
   uint64_t sum =
@@ -48,7 +48,7 @@ struct CommitSpec::Step {
 
   bool owns(std::string_view key) const { return after.shard.slots.contains(after.shard.rules.slot_of(key)); }
 
-  // Of `messages`, the first part that may end this lock; null: none.
+  // Returns the first part of `messages` that may end this lock, or null if there is none.
   static const kv::KeyRelease* release_in(const auto& messages, std::string_view key, const kv::Lock& lock) {
     for (const auto& message : messages)
       for (const kv::KeyRelease& one : message.releases)
@@ -206,7 +206,8 @@ Violation CommitSpec::judge_unlock(const ShardUnlock& unlock) {
   const auto escalation = escalations_.find(unlock.transaction);
   if (escalation == escalations_.end()) return {};
   shard::SlotSet& owed = escalation->second.owed;
-  if (!owed.contains(unlock.slots.nth(0)) && unlock.changes == 0) return {};  // of a LOCK that has come again
+  // This unlock ends a LOCK that has come again.
+  if (!owed.contains(unlock.slots.nth(0)) && unlock.changes == 0) return {};
   const kv::CommitRecord record = kv::decode_word<kv::CommitRecord>(escalation->second.record).value();
   if (!owed.contains(unlock.slots.nth(0)) ||
       unlock.changes != hash_of_changes(record.releases, record.shards, unlock.slots, unlock.rules))

@@ -36,7 +36,7 @@ class CommitSpec {
     int64_t log_time_ms;
   };
 
-  // Once for each entry, in the order of its log. If an entry is left out, nothing is judged from then on.
+  // Call once for each entry, in the order of its log. If an entry is left out, nothing is judged from then on.
   Violation applied(GroupId group, const raft::Entry& entry, const After& after);
   Violation waits(const kv::TransactionId& transaction, GroupId participant) const;
   bool has_missed_entry() const { return has_missed_entry_; }
@@ -53,7 +53,7 @@ class CommitSpec {
   };
   struct Escalation {
     std::string record;
-    shard::SlotSet owed = shard::SlotSet::all();  // of the shards that have not applied it
+    shard::SlotSet owed = shard::SlotSet::all();  // The slots of the shards that have not applied the record.
   };
 
   struct Shard {
@@ -70,7 +70,7 @@ class CommitSpec {
     std::map<LockName, uint64_t> applied_early;
     std::optional<kv::Lock> shard_lock = {};
     shard::SlotSet slots = {};
-    std::vector<ShardUnlock> unlocked_early = {};  // as `applied_early`
+    std::vector<ShardUnlock> unlocked_early = {};  // Like `applied_early`, but for shard locks.
   };
 
   void follow_split(Shard& shard, const Step& step);
@@ -87,8 +87,8 @@ class CommitSpec {
 
   std::map<GroupId, Shard> shards_;
   std::map<LockName, uint64_t> committed_;               // the hashes of changes that are not applied yet
-  std::map<kv::TransactionId, Escalation> escalations_;  // that have a commit record
-  // False: each PREPARE of the transaction at that shard has met an older lock.
+  std::map<kv::TransactionId, Escalation> escalations_;  // Only those that have a commit record.
+  // False for a transaction and shard if each of its PREPAREs there has met an older lock.
   std::map<std::pair<kv::TransactionId, GroupId>, bool> may_wait_;
   bool has_missed_entry_ = false;
 };

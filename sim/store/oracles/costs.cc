@@ -47,7 +47,7 @@ class KvCosts final : public RunPart {
   struct Wait {
     std::weak_ptr<const replica::Replica> replica;
     LogIndex applied;
-    uint64_t work = 0;  // of its state machine, when it was first seen at that index
+    uint64_t work = 0;  // The work of its state machine when the replica was first seen at that index.
   };
 
   // A further line for a report, which tells where to look.
@@ -85,8 +85,8 @@ class KvCosts final : public RunPart {
   }
 
   const size_t budget_kib_ = size_of(KvOption::memory);
-  std::map<std::pair<uint32_t, GroupId>, Wait> waits_;  // by machine
-  std::optional<MemoryLedger> ledger_;                  // empty: the nodes have no budget
+  std::map<std::pair<uint32_t, GroupId>, Wait> waits_;  // Indexed by machine and group.
+  std::optional<MemoryLedger> ledger_;  // Empty if the nodes have no budget.
 };
 
 }  // namespace

@@ -34,7 +34,8 @@ class EvictionSpec final : public RunPart {
     size_t slots = 0;
     int rounds_with_room = 0;         // since the cluster has last had half of max-data
     raft::LogPosition next;           // the last entry that prepare() has seen
-    std::optional<StoredHeads> keys;  // before that entry; nothing: it does not evict, or a file could not be read
+    // The keys before that entry; nullopt if the entry does not evict, or a file could not be read.
+    std::optional<StoredHeads> keys;
   };
 
   static bool evicts(const raft::Entry& entry) {
@@ -106,7 +107,7 @@ class EvictionSpec final : public RunPart {
 
   std::map<GroupId, Shard> shards_;
   bool may_evict_any_key_ = false;
-  uint64_t least_bound_ = UINT64_MAX;  // with a policy; UINT64_MAX: there has been none
+  uint64_t least_bound_ = UINT64_MAX;  // The lowest max-data with a policy so far; UINT64_MAX if there has been none.
   std::set<uint32_t> have_lacked_room_;
 };
 

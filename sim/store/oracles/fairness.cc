@@ -4,7 +4,7 @@
 //
 //   - A client whose unit has held its shard for long sends nothing right afterwards.
 //   - A write to a former leader does not wait for 2 T while its node's log has the outcome. Nor does a read wait for a
-//   reply that the leader has dropped.
+//     reply that the leader has dropped.
 //   - The cache has room for the largest collection in use.
 //   - In a cluster of this release, no transaction runs without a budget, not even right after the founding.
 #include "core/service/admin/server.h"
@@ -55,14 +55,14 @@ class Fairness final : public RunPart {
  private:
   static constexpr int kWorkPerPause = 12;  // twice what the store aims at
 
-  // The last one of a client's connection.
+  // The last batch of a client's connection.
   struct Batch {
     kv::Origin origin;
     WorldTime sent_at = 0;
-    std::optional<uint64_t> first_work = {};  // of the replica, when it was first seen at this batch
-    GroupId costly_in = {};                   // until the batch is applied
+    std::optional<uint64_t> first_work = {};  // The replica's work when it was first seen at this batch.
+    GroupId costly_in = {};  // The group in which the batch is costly, until it is applied.
     WorldTime pause_until = 0;
-    Instant seen_at = {};  // by its node's clock
+    Instant seen_at = {};  // The time of the last sample, on the clock of the batch's node.
     Duration needless_wait = {};
   };
 
@@ -103,7 +103,7 @@ class Fairness final : public RunPart {
 
   bool is_held(NodeId node) const { return world_.machine(nodes_.machine_of(node)).cpu().held_until() > world_.now(); }
 
-  // Null: the forwarded call has a reason to wait.
+  // Returns why the forwarded call need not wait, or null if it has a reason to wait.
   const char* why_needless(node::Server& node, const replica::Call& call) const {
     if (const replica::Replica* replica = node.local.replicas.find(call.group);
         replica != nullptr && call.bound_to_term) {
@@ -140,8 +140,9 @@ class Fairness final : public RunPart {
 
   const KvFaults& faults_;
   const WorldTime timeout_ = time_of(KvOption::election_timeout);
-  std::map<uint64_t, Batch> batches_;                             // by connection
-  std::map<std::pair<uint32_t, uint64_t>, size_t> largest_used_;  // by machine and process, at the last sample
+  std::map<uint64_t, Batch> batches_;  // Indexed by connection.
+  // The value at the last sample, indexed by machine and process.
+  std::map<std::pair<uint32_t, uint64_t>, size_t> largest_used_;
 };
 
 }  // namespace

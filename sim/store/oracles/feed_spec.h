@@ -16,22 +16,23 @@ namespace mneme::sim {
 // All times are of the node's clock.
 class FeedSpec {
  public:
-  using Key = std::optional<std::string>;  // nothing: any key of the entry
+  using Key = std::optional<std::string>;  // Nullopt stands for any key of the entry.
 
   void changed(GroupId group, LogIndex index, Key key, Instant now) {
     unreported_.try_emplace({index, std::move(key)}, group, now);
   }
 
-  // Null: changes are lost.
+  // A null `change` says that changes are lost.
   void reported(const kv::ChangeList::Change* change) {
     if (change == nullptr || !change->key) return unreported_.clear();
     unreported_.erase({change->index, change->key});
     unreported_.erase({change->index, Key()});
   }
 
-  // Returns a sentence without its subject.
+  // Returns an error message without its subject.
   Violation confirmed(Instant time) {
-    if (std::exchange(confirmed_, time) == time) return {};
+    if (confirmed_ == time) return {};
+    confirmed_ = time;
     for (const auto& [change, applied] : unreported_)
       if (applied.second < time)
         return fmt::format("confirms the caches of its clients, but has missed that entry {} of group {} changed {}",

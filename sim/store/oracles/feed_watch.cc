@@ -11,7 +11,7 @@ namespace mneme::sim {
 namespace {
 
 std::set<FeedSpec::Key> keys_written_by(const raft::Entry& entry, const kv::Table& table) {
-  constexpr size_t kLeadingWords = 6;  // of a command, which have nearly all keys
+  constexpr size_t kLeadingWords = 6;  // The first words of a command have nearly all its keys.
   std::set<FeedSpec::Key> keys;
   for (const std::vector<std::string_view>& words : commands_of(entry))
     for (size_t at = 1; at < std::min(words.size(), kLeadingWords); ++at)
@@ -65,8 +65,8 @@ class FeedWatch final : public RunPart {
     }
   }
 
-  std::map<std::pair<uint32_t, uint64_t>, FeedSpec> specs_;  // by machine and process
-  std::map<GroupId, std::pair<LogIndex, uint64_t>> last_;    // entry of each group, with the digest of the keys
+  std::map<std::pair<uint32_t, uint64_t>, FeedSpec> specs_;  // Indexed by machine and process.
+  std::map<GroupId, std::pair<LogIndex, uint64_t>> last_;  // The last entry of each group, with the digest of the keys.
 };
 
 }  // namespace

@@ -83,10 +83,10 @@ class KeyTracer final : public RunPart {
     world_.trace().record(0, "difference", difference_, env::Level::kInfo);  // a crash leaves only the trace
   }
 
-  std::map<std::pair<GroupId, LogIndex>, Reading> readings_;                             // the first of each
+  std::map<std::pair<GroupId, LogIndex>, Reading> readings_;  // The first reading at each index.
   std::map<std::pair<uint32_t, GroupId>, std::weak_ptr<const storage::Version>> files_;  // at the last reading
-  std::map<std::string, std::string> moves_;  // by key: a sentence about its last split
-  std::string difference_;                    // the first
+  std::map<std::string, std::string> moves_;  // For each key, a description of its last split.
+  std::string difference_;  // The first difference.
   int64_t budget_ = world_.trace().recording() && cluster_.white_box ? 200'000 : 0;  // keys still to be read
 };
 

@@ -97,9 +97,9 @@ class LogJudge {
   // reads see the same state, so every order is right that contradicts neither real time nor a connection. The order in
   // which they were sent is one; that of the calls may not be.
   struct Place {
-    LogIndex index;  // the entry; of a read, the applied index at which it was served
+    LogIndex index;  // The entry's index, or for a read the applied index at which it was served.
     bool read = false;
-    uint64_t position = 0;  // in its batch; of a read, OpRecord::sent_order
+    uint64_t position = 0;  // The position in the batch, or for a read OpRecord::sent_order.
     size_t record = 0;      // index of the OpRecord
     auto operator<=>(const Place&) const = default;
   };
@@ -245,7 +245,7 @@ class LogJudge {
   std::optional<Finding> judge_order(std::vector<Place> places) {
     std::ranges::sort(places);
     check::CommitOrder order;
-    std::map<uint64_t, size_t> last_of_stream;  // by connection: the record that was placed last
+    std::map<uint64_t, size_t> last_of_stream;  // For each connection, the record that was placed last.
     for (const Place& place : places) {
       const OpRecord& record = records_[place.record];
       // An operation with an unknown outcome may be executed after later ones of the same connection.
@@ -277,7 +277,7 @@ class LogJudge {
   std::vector<bool> placed_ = std::vector<bool>(records_.size());  // records that have a place in an order
   std::vector<types::Array> answers_{records_.size()};             // the model's reply for each execution or repetition
   std::map<GroupId, KvModel> models_;
-  std::map<size_t, std::vector<Executed>> repeated_;  // by record, if OpRecord::repeats: its executions in logs
+  std::map<size_t, std::vector<Executed>> repeated_;  // The executions in logs of each record with OpRecord::repeats.
   std::set<size_t> uncertain_;     // reads that were executed several times; the client got one of the replies
   std::optional<Finding> expiry_;  // the first read that found a key after its expiry
   std::vector<size_t> order_;      // see LogVerdict

@@ -22,7 +22,7 @@ struct LogVerdict {
   std::vector<size_t> order;
 };
 
-// `max_sessions`: as in the nodes' Tuning. Tells `lifetimes` of the splits in the logs.
+// `max_sessions` is the value in the nodes' Tuning. Tells `lifetimes` of the splits in the logs.
 LogVerdict judge_by_logs(const std::vector<OpRecord>& records, const AgreedLogs& logs, KvLifetimes& lifetimes,
                          size_t max_sessions);
 

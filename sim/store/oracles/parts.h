@@ -7,7 +7,7 @@
 namespace mneme::sim {
 
 PartPtr make_availability(KvFaults& faults);
-// `largest_value`: of the plan, in bytes.
+// `largest_value` is the size of the plan's largest value, in bytes.
 PartPtr make_bounds(KvCluster& cluster, KvOracle& oracle, uint64_t largest_value);
 PartPtr make_catch_up_watch(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_claims(KvCluster& cluster, KvOracle& oracle);
@@ -20,14 +20,14 @@ PartPtr make_feed_watch(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_forward_watch(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_key_tracer(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_monitor(KvCluster& cluster);
-// `has_trouble`: whether a fault lasts, or a node is down.
+// `has_trouble` tells whether a fault lasts, or a node is down.
 PartPtr make_neighbours(KvCluster& cluster, std::function<bool()> has_trouble);
 PartPtr make_reshard_spec(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_targets(KvCluster& cluster, KvOracle& oracle);
 PartPtr make_upgrade(KvCluster& cluster);
 PartPtr make_wiretap(KvCluster& cluster);
 
-// See claims/recount.cc. `items`: how many it has looked at.
+// See claims/recount.cc. `items` counts the items that recount() has looked at.
 struct Recounted {
   std::optional<Finding> finding;
   size_t items;

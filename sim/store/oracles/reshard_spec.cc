@@ -18,7 +18,7 @@ class ReshardSpec final : public RunPart {
 
  private:
   struct Shard {
-    LogIndex index;  // of the last entry
+    LogIndex index;  // The index of the last entry.
     uint64_t layout = 0;
     Seal seal;
     uint64_t key_digest = 0;

@@ -38,11 +38,12 @@ class KvUpgrade final : public RunPart {
  private:
   // A command that changes nothing, and needs the version after that of the founders.
   Words new_command() const {
-    if (!rules_of_founders(options_).imports_exclude_writers) return {"MNEME.IMPORT", "END", "1"};  // there is none
+    // No import is open.
+    if (!rules_of_founders(options_).imports_exclude_writers) return {"MNEME.IMPORT", "END", "1"};
     return {"JSON.GET", "absent document", R"($[?(@.tags[*]!="keep")])"};
   }
 
-  // Through all nodes in turn.
+  // Sends new_command() through all nodes in turn.
   Result<void> try_new_commands(Env& env) const {
     const Words command = new_command();
     for (uint32_t nth = 0;; ++nth) {

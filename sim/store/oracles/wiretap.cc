@@ -24,7 +24,7 @@ class Wiretap final : public RunPart {
   }
 
  private:
-  static constexpr size_t kHandshakeBytes = protocol::kGreetingBytes + protocol::kMaxAnswerBytes;  // at most
+  static constexpr size_t kHandshakeBytes = protocol::kGreetingBytes + protocol::kMaxAnswerBytes;  // An upper bound.
   static constexpr size_t kJudgedBytes = 4 * limits::kKiB;  // a connection keeps its peer version
   // A frame's header has up to 7 zero bytes in a row, and random bytes beside it.
   static constexpr std::string_view kZeros{"\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 14};
@@ -43,7 +43,8 @@ class Wiretap final : public RunPart {
     if (heard->second > kJudgedBytes) heard_bytes_.erase(heard);
   }
 
-  std::map<std::pair<uint64_t, uint32_t>, size_t> heard_bytes_;  // by connection and sender, while it is judged
+  // Indexed by connection and sender, while the connection is judged.
+  std::map<std::pair<uint64_t, uint32_t>, size_t> heard_bytes_;
 };
 
 }  // namespace

@@ -6,8 +6,8 @@
 namespace mneme::sim {
 
 // Raises the drawn timeouts to what an operator would choose for the run's disks and links, and keeps the drift of
-// clocks within what leases allow for. Given values stay. kInvalid: leases and drift are given, and are not safe
-// together.
+// clocks within what leases allow for. Given values stay. Returns kInvalid if leases and drift are given, and are not
+// safe together.
 Result<void> derive_timeouts(Options& drawn, const Options& asked);
 
 }  // namespace mneme::sim

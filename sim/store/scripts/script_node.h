@@ -88,7 +88,7 @@ class ScriptNode final : private env::Trace {
   uint32_t number() const { return machine_.actor(); }
   env::Address address() const { return {machine_.name(), config_.listen.port}; }
   const node::Config& config() const { return config_; }
-  const node::Server* server() const { return server_; }  // null: the node does not run
+  const node::Server* server() const { return server_; }  // Null if the node does not run.
   DiskState& disk() { return machine_.disk(); }
 
  private:
@@ -122,21 +122,23 @@ class ScriptNode final : private env::Trace {
   KvOracle* oracle_;
   node::Config config_;
   node::Server* server_ = nullptr;
-  size_t first_line_ = 0;  // of the last process
+  size_t first_line_ = 0;  // The first line that the last process has logged.
   std::vector<HeldPlace> holds_;
 };
 
-// `flags`: as in "--join n1,n2:7000 --rack a". kInvalid: one is unknown.
+// `flags` looks like "--join n1,n2:7000 --rack a". Returns kInvalid if a flag is unknown.
 Result<node::Config> script_config(uint32_t machine, std::string_view flags);
 
-// `limits`: as in "reply_bytes=100 packed_fields"; one without a value gets its real value. kInvalid: one is unknown.
+// `limits` looks like "reply_bytes=100 packed_fields"; a limit without a value gets its real value. Returns kInvalid if
+// a limit is unknown.
 Result<void> set_limits(Tuning& tuning, std::string_view limits);
 
 // Prices decide whether a script in the log has an effect, so every build must charge the same, whatever its cache
 // holds. No reply shows a price. So each script here ends by wasting a given amount of work: it must succeed if it
 // wastes the exact rest of its budget, and fail if it wastes one step more.
 //
-// `step`: "lua" or "commands", the price, and the script. Suspends. kCorrupt names the true price.
+// `step` has "lua" or "commands", the price, and the script. Suspends. If the price is wrong, returns kCorrupt with the
+// true one.
 Result<void> check_price(RespConnection& node, std::string_view step);
 
 }  // namespace mneme::sim

@@ -146,7 +146,7 @@ class ScriptRun {
     return verb == "restart" || verb == "crash" ? has_not_ended(node) : Result<void>();
   }
 
-  // The steps that cannot fail. False: this is none of them.
+  // Makes one of the steps that cannot fail. Returns false if `verb` is none of them.
   bool change(Text verb, ScriptNode& node, Text rest) {
     if (verb == "restart") {
       node.start(node.config());
@@ -328,7 +328,7 @@ class ScriptRun {
   Result<void> wait_until(const ScriptNode& node, Text otherwise, const std::function<bool()>& holds) {
     return repeat(node, [&] { return expect(holds(), node, otherwise); });
   }
-  // Until an attempt succeeds or fails with kCorrupt, the node has ended, or the time is up.
+  // Repeats `attempt` until it succeeds or fails with kCorrupt, the node has ended, or the time is up.
   Result<void> repeat(const ScriptNode& node, const Attempt& attempt) {
     const WorldTime deadline = world_.now() + kScriptStepTimeout;
     for (WorldTime pause = 10 * kMillisecond;; pause = std::min(2 * pause, kLongestScriptPoll)) {
@@ -346,10 +346,10 @@ class ScriptRun {
   KvOracle oracle_{[this](const Finding& finding) { found(finding.summary); }, standard_.shards};
   std::vector<ScriptLine> lines_;
   std::deque<ScriptNode> nodes_;
-  std::optional<ToolMachine> client_;                   // of the steps
+  std::optional<ToolMachine> client_;  // Runs the clients of the steps.
   std::optional<Waits> waits_;                          // from the first hold on
   std::vector<std::pair<uint32_t, uint32_t>> blocked_;  // machines
-  uint64_t writes_ = 0;                                 // of serves()
+  uint64_t writes_ = 0;  // Counts the calls of serves().
   std::optional<Finding> finding_;
 };
 

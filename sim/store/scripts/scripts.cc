@@ -17,7 +17,7 @@ std::vector<const Script*> scripts_in(std::string_view folder) {
 }  // namespace
 
 void add_scripts_of_file(std::string_view text, std::vector<Script>& scripts) {
-  size_t line = 0;  // with which `text` begins; line 0 has the path
+  size_t line = 0;  // The number of the line with which the next section begins; line 0 has the path.
   std::optional<Script> prologue;
   for (std::string_view section : split_at(text, "\n== ")) {
     const size_t first = std::exchange(line, line + 1 + std::ranges::count(section, '\n'));

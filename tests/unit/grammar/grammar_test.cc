@@ -19,7 +19,7 @@ bool needs_description(const kv::CommandSpec& row) {
   return !row.is(kv::kInternal) && !std::holds_alternative<std::monostate>(row.execute);
 }
 
-// Empty: there is none.
+// Returns how the description contradicts its row, or "" if it does not.
 std::string contradiction_of(const Description& description) {
   const kv::CommandSpec* row = node::commands().find(description.name);
   if (row == nullptr || !needs_description(*row)) return "clients have no such command";

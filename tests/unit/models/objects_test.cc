@@ -180,7 +180,7 @@ TEST_CASE("the checker of a bank accepts exactly the balances that some transfer
 }
 
 TEST_CASE("the search under a user's model agrees with brute force over all keys at once") {
-  using Holders = std::array<uint32_t, 2>;  // by key: the client + 1
+  using Holders = std::array<uint32_t, 2>;  // For each key, the holding client + 1.
   const Subject<Holders> locks{[](Dice& dice, int) {
                                  return ModelOperation{.op = dice.one_in(2) ? "lock" : "unlock",
                                                        .key = dice.one_in(4) ? "a" : "b"};

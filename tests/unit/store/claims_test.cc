@@ -11,7 +11,7 @@ using namespace mneme::sim;
 
 namespace {
 
-// "property: summary"; empty: the run passes.
+// Returns "property: summary", or "" if the run passes.
 std::string finding_of(const ExternalNode& node) {
   Recipe recipe = kv_recipe(1);
   for (auto [name, value] : {std::pair("nodes", "3"),
@@ -203,7 +203,7 @@ TEST_CASE("one append or entry beyond a bound is found", "[claims]") {
 TEST_CASE("a queue to a peer may exceed its bound by one message, and by pings", "[claims]") {
   using enum protocol::FrameType;
   constexpr size_t kBound = 100;
-  protocol::PeerFrameWriter writer(protocol::FrameKey{.encrypts = false});  // as readable as a queue
+  protocol::PeerFrameWriter writer(protocol::FrameKey{.encrypts = false});  // A queue to a peer is not encrypted.
   std::string frames;
   writer.put(frames, kRaft, std::string(kBound - protocol::kFrameHeaderBytes, '\0'));
   writer.put(frames, kForwardReply, std::string(500, '\1'));  // the next frame continues it

@@ -11,7 +11,7 @@ using namespace mneme::sim;
 
 namespace {
 
-// Runs a single node for a second. kTimeout: it has not ended by itself.
+// Runs a single node for a second. Returns kTimeout if the node has not ended by itself.
 Error end_of_node(ToolMachine& machine, const GuardedDisk::Guard& guard) {
   const Result<void> ended = machine.run([&](Env& own) {
     GuardedDisk disk(own, guard);

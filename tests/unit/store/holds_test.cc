@@ -27,7 +27,7 @@ TEST_CASE("a held fiber waits while the others of its process run, and a crash e
   for (const Strategy strategy : {Strategy::kFifo, Strategy::kRandom}) {
     World world(1, {.schedule = {.strategy = strategy}}, nullptr);
     Machine& machine = world.add_machine("n1", {});
-    std::map<std::string, uint64_t> places;  // by path
+    std::map<std::string, uint64_t> places;  // Indexed by path.
     uint64_t held = 0;
     Waits waits(world, 1, [&](const Wait& wait) {
       if (wait.path.empty() || !places.emplace(wait.path, wait.place).second) return;

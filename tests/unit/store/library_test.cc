@@ -14,7 +14,7 @@ using namespace mneme::sim;
 
 namespace {
 
-// `text`: a part of the reply, or of the reason why there is none.
+// `text` is a part of the reply, or of the reason why there is none.
 Result<void> expect_answer(client::Client& client, const std::vector<std::string_view>& command,
                            client::Outcome outcome, std::string_view text) {
   const client::Answer answer = client.call(command);

@@ -141,7 +141,9 @@ class OddServer {
       }
       // A numbered command is answered together with its number, so the library cannot close the connection between.
       if (heard_.size() > 1 && heard_.back() == "SESSION") continue;
-      if (!unsent_.empty() && !stream.write(as_bytes(std::exchange(unsent_, {})))) return;
+      if (unsent_.empty()) continue;
+      const std::string replies = std::exchange(unsent_, {});
+      if (!stream.write(as_bytes(replies))) return;
     }
   }
 

@@ -5,7 +5,7 @@
 
 namespace mneme::sim {
 
-// Empty: the process has succeeded.
+// Returns the error message of the process, or "" if it has succeeded.
 inline std::string error_of_process(const Tuning& tuning, const Machine::Program& program) {
   World world(1, {}, nullptr);
   Result<void> result;

@@ -15,7 +15,7 @@ using namespace mneme::sim;
 
 namespace {
 
-using Replies = std::map<std::string, std::string>;  // by the name of the command; the others get +OK
+using Replies = std::map<std::string, std::string>;  // Indexed by the name of the command; other commands get +OK.
 using Operation = std::function<Result<void>(Turn&, Caller&)>;
 
 constexpr uint32_t kMachines[] = {1};
@@ -34,7 +34,7 @@ void answer(env::Stream& stream, const Replies& replies) {
     }
 }
 
-// The first error of some hundred turns, which is enough for the rare draws.
+// The first error of some hundred steps, which is enough for the rare draws.
 std::string first_error(const Replies& replies, const Operation& operation) {
   KvOptions options;
   REQUIRE(options.set("nodes", "1").has_value());

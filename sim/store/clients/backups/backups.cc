@@ -119,8 +119,8 @@ class KvBackups final : public RunPart {
     nodes.reserve(target_config_.cluster.size());
     for (const auto& member : target_config_.cluster) nodes.push_back(member.address);
     Rival rival(saved, std::move(nodes), draw(0, UINT32_MAX));
-    bool has_connected = false;                   // the restore, which is about to check that the cluster is empty
-    const bool waits_for_keys = draw(0, 1) == 0;  // the rival, so it cannot prevent the restore
+    bool has_connected = false;  // Set when the restore connects, just before it checks that the cluster is empty.
+    const bool waits_for_keys = draw(0, 1) == 0;  // A rival that starts after the first keys cannot stop the restore.
     const auto head_start = static_cast<WorldTime>(waits_for_keys ? 0 : draw(0, 1'000'000ULL << draw(0, 7)));
     const backup::SendOptions sending{.window_bytes = 1ULL << draw(8, 16)};
     auto program = [&, change = draw(0, 3), shards = fmt::to_string(draw(1, 4))](Env& env) -> Result<void> {
@@ -150,7 +150,8 @@ class KvBackups final : public RunPart {
     // A restore that does not call itself incomplete must leave no shard closed.
     const bool is_open = fails_with(restored, ErrorCode::kClosed) ||
                          (!restored && restored.error().message.contains("the restore is incomplete"));
-    if (is_open) world_.sleep_for(access.reply_timeout.count());  // for its last command, which may be BEGIN
+    // The last command of the restore, which may be BEGIN, can still be under way.
+    if (is_open) world_.sleep_for(access.reply_timeout.count());
     return checker_.run([&](Env& env) -> Result<void> {
       backup::RemoteCluster cluster(env, access);
       TRY(cluster.retry([&] { return cluster.open(); }));
@@ -288,16 +289,16 @@ class KvBackups final : public RunPart {
 
   const std::function<bool()> must_succeed_;
   const AgreedLogs* logs_ = cluster_.white_box && !cluster_.external_node ? &replicas_.logs() : nullptr;
-  ToolMachine tool_{world_, cluster_.scope(), "backup", cluster_.tuning()};      // its disk is the folder
-  ToolMachine checker_{world_, cluster_.scope(), "checker", cluster_.tuning()};  // saves the restored cluster
+  ToolMachine tool_{world_, cluster_.scope(), "backup", cluster_.tuning()};  // Its disk is the backup folder.
+  ToolMachine checker_{world_, cluster_.scope(), "checker", cluster_.tuning()};  // Backs up the restored cluster.
   std::vector<Machine*> targets_;
   node::Config target_config_;
-  Result<void> target_end_;    // an error: one of those nodes has ended by itself
-  uint64_t max_keep_ = 0;     // 0: no backup has --keep
-  uint64_t reports_ = 0;       // of progress, by the running process
-  uint64_t fatal_report_ = 0;  // that process crashes soon after this one; 0: none
+  Result<void> target_end_;  // An error if one of the target nodes has ended by itself.
+  uint64_t max_keep_ = 0;  // The largest --keep of a backup; 0 if none has that flag.
+  uint64_t reports_ = 0;  // Progress reports of the running process.
+  uint64_t fatal_report_ = 0;  // The process crashes soon after this report; 0 means never.
   backup::Progress progress_;
-  // Of the last backup that has succeeded; nothing: none has. The folder must not be older.
+  // The ends of the logs when the last successful backup began, if there was one. The folder must not be older.
   std::optional<LogEnds> promised_;
 };
 

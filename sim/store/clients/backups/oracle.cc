@@ -20,7 +20,7 @@ int64_t unix_minus_log_ms(const kv::Summary& summary) {
   return summary.restore_mark.attempt != 0 ? summary.restore_mark.wall_minus_log_ms : summary.wall_minus_log_ms;
 }
 
-// Leaves out the fields that have a deadline, and passes each to `on_timed`. 0: there are no others.
+// Hashes a key's value without the fields that have a deadline, which go to `on_timed`. Returns 0 if no field is left.
 Result<uint64_t> hash_of_saved(backup::ShardReader& reader, const backup::SavedKey& key, int64_t to_unix_ms,
                                const std::function<void(std::string_view name, kv::TimedValue)>& on_timed) {
   if (kv::is_whole_string(key.value.kind)) return xxh3(key.value.bytes, static_cast<uint64_t>(key.value.kind));

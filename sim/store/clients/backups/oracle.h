@@ -18,16 +18,17 @@ Result<void> judge_backup(const backup::Catalogue& catalogue, const AgreedLogs& 
 // The data of a backup, in a form that does not depend on shards, files or log time.
 struct BackupContents {
   struct Key {
-    uint64_t hash = 0;      // of the type and the value
+    uint64_t hash = 0;  // Covers the type and the value.
     int64_t expiry_ms = 0;  // Unix time; 0: never
     bool operator==(const Key&) const = default;
   };
-  std::map<std::pair<int, std::string>, Key> keys;  // by database and name
-  std::map<std::string, size_t> loaded_scripts;     // by SHA-1 or entry of a library: the shards that know it
-  std::set<std::string> scripts_to_restore;  // of those: the scripts of any shard, and the libraries of the first
+  std::map<std::pair<int, std::string>, Key> keys;  // Indexed by database and name.
+  // For each script's SHA-1 or library's entry, the number of shards that have it.
+  std::map<std::string, size_t> loaded_scripts;
+  std::set<std::string> scripts_to_restore;  // The loaded scripts of all shards, and the libraries of the first shard.
   backup::Catalogue catalogue;
 };
-// Of the backup on Env::disk. The accounts of kBankOverShards must have their total. Suspends.
+// Reads the backup on Env::disk, and checks that the accounts of kBankOverShards add up to 0. Suspends.
 Result<BackupContents> read_contents(Env& env);
 
 // `restored`: a backup of the cluster into which `saved` was restored. It must be equal, except for expired keys.

@@ -28,7 +28,7 @@ uint64_t Rival::below(uint64_t count) {
   return Fate::scale(choice_, count);
 }
 
-// Each way that a write can take to two keys. The last reply tells its outcome.
+// Draws a way to write two keys: MSET, a transaction or a script. The last reply tells the outcome.
 std::vector<Words> Rival::draw_write(const std::string& first, const std::string& second) {
   constexpr char kScript[] = "redis.call('set', ARGV[1], ARGV[3]) return redis.call('set', ARGV[2], ARGV[3])";
   if (first == second) return {{"SET", first, value_}};

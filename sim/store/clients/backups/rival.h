@@ -17,16 +17,16 @@ namespace mneme::sim {
 
 class Rival {
  public:
-  // `choice`: decides all its draws, and its value.
+  // `choice` seeds all draws of the rival, and is part of the value that it writes.
   Rival(const BackupContents& saved, std::vector<env::Address> nodes, uint64_t choice);
 
   void write(Env& env);  // suspends
   void stop() { is_stopped_ = true; }
-  // kCorrupt: a violation. Also the errors of the cluster. Suspends.
+  // Returns kCorrupt for a violation, or an error of the cluster. Suspends.
   Result<void> judge(backup::RemoteCluster& cluster) const;
 
  private:
-  // Of all writes to a key, the highest counts.
+  // A key keeps the highest outcome of all writes to it.
   enum class Outcome : uint8_t { kRefused, kUnknown, kAcknowledged };
 
   uint64_t below(uint64_t count);

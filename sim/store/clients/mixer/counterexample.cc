@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::string_view kScriptHeading = "these commands fail without any fault, as a script:\n";
 
-// Of a command that ends with any number of members, the words of each; otherwise 0.
+// Returns the words per member if the command ends with any number of members, and otherwise 0.
 size_t words_per_member(std::string_view name) {
   constexpr std::pair<std::string_view, size_t> kVariadic[] = {
       {"PFADD", 1},  {"SADD", 1},   {"SREM", 1}, {"HDEL", 1}, {"ZREM", 1},  {"LPUSH", 1}, {"RPUSH", 1},
@@ -109,8 +109,10 @@ std::string as_script(const SentCommands& commands, const std::string& last_repl
   int64_t database = 0;
   for (int64_t ms = commands[0].at_ms; const SentCommand& command : commands) {
     if (command.at_ms > ms) lines += fmt::format("  sleep {}\n", command.at_ms - std::exchange(ms, command.at_ms));
-    if (std::exchange(database, command.database) != command.database)
+    if (command.database != database) {
+      database = command.database;
       lines += fmt::format("  SELECT {} -> {}\n", database, is_atomic ? "..." : "+OK");
+    }
     lines += ' ';
     for (const std::string& word : command.words)
       lines += word.empty() ? " ''" : ' ' + escaped(word, types::kSignsOfScripts);
@@ -186,7 +188,7 @@ std::string script_in(std::string_view explanation) {
 
 std::string history_of_keys(std::span<const SentCommand> commands, std::string_view tag, types::Set keys) {
   constexpr size_t kMaxWrites = 10;
-  constexpr size_t kMaxBytes = 90;  // of each
+  constexpr size_t kMaxBytes = 90;  // The limit for each write shown.
   const bool wants_all = keys.empty();
   const std::string heading = fmt::format("the last writes{}{}:\n", wants_all ? "" : " to ", fmt::join(keys, ", "));
   std::string lines;

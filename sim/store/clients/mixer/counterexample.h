@@ -21,15 +21,15 @@ namespace mneme::sim {
 struct SentCommand {
   types::Words words;
   int64_t database = 0;
-  int64_t at_ms = 0;        // of the world
-  bool has_effect = false;  // by the model
+  int64_t at_ms = 0;  // World time.
+  bool has_effect = false;  // According to the model.
 };
 using SentCommands = std::vector<SentCommand>;
 
 // The first command with a wrong reply.
 struct WrongReply {
   size_t at = 0;
-  std::string pattern;  // of the right one
+  std::string pattern;  // Describes the right reply.
 };
 using Replay = std::function<std::optional<WrongReply>(const SentCommands&)>;
 
@@ -40,9 +40,9 @@ SentCommands shrink_commands(SentCommands commands, const Replay& replay);
 // Returns several lines. The last of `commands` has got a wrong reply. All keys begin with `tag`.
 std::string explain_wrong_reply(const SentCommands& commands, std::string_view tag, const Tuning& tuning,
                                 types::Release release);
-// The script in such an explanation, as a file for tests/golden/scripts; empty: there is none.
+// Returns the script in a result of explain_wrong_reply(), as a file for tests/golden/scripts, or "" if it has none.
 std::string script_in(std::string_view explanation);
-// The last writes to these keys, and to those from which they have got their values.
+// The last writes to `keys`, and to the keys from which their values came.
 std::string history_of_keys(std::span<const SentCommand> commands, std::string_view tag, types::Set keys);
 
 }  // namespace mneme::sim

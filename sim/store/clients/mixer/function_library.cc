@@ -8,7 +8,7 @@ namespace {
 
 constexpr std::string_view kVersionError = "needs cluster version";
 
-// False: some shard has refused, and others may have made the change.
+// Returns false if a shard has refused the change. Other shards may then have made it.
 Result<bool> is_done_everywhere(Caller& caller, const Words& command) {
   const protocol::Reply reply = TRY(caller.call(command, {.error = ""}));
   if (!is_error(reply)) return true;

@@ -19,7 +19,7 @@ class FunctionLibrary {
 
   // Replaces, deletes, lists or calls the library, or tries a change that must be refused.
   Result<void> use(Caller& caller);
-  // Calls it in some shard, unless it was never loaded.
+  // Calls the library in some shards, unless it was never loaded.
   Result<void> check(Caller& caller);
   // Restores a dump, which must give all shards the same edition. No other client may change a library meanwhile.
   Result<void> check_dump(Caller& caller);
@@ -27,7 +27,7 @@ class FunctionLibrary {
   types::Commands with_functions(types::Commands commands) const;
 
  private:
-  static constexpr int64_t kAbsent = 0;  // an edition
+  static constexpr int64_t kAbsent = 0;  // The edition of a library that is not loaded.
 
   uint64_t below(uint64_t count);
   std::string code_of(int64_t edition) const;

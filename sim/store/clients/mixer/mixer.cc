@@ -12,7 +12,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr Caller::Expected kAnyError{.error = ""};  // the model judges errors, too
-constexpr Duration kUsualTurn = 4s;                 // at most, on a node alone
+constexpr Duration kUsualTurn = 4s;  // The longest that a step usually takes if the mixer is alone.
 constexpr int64_t kBriefMs = types::Generator::Lifetimes::kLongestBriefMs;
 
 }  // namespace
@@ -53,7 +53,7 @@ Result<void> Mixer::pipeline(Caller& caller, const types::Commands& commands) {
 }
 
 Result<void> Mixer::write_plainly(Caller& caller, const types::Commands& commands) {
-  TRY(caller.call({"EXISTS", marker()}));  // a shard that is down then costs no keys
+  TRY(caller.call({"EXISTS", marker()}));  // If the shard is down, this fails before the keys become unknown.
   is_lost_ = true;
   TRY(pipeline(caller, commands));
   is_lost_ = false;
@@ -110,7 +110,7 @@ Result<void> Mixer::catch_up(const Client& client) {
       judge_.ran_since(exec_sent_ms_, /*is_transaction=*/true);
       for (const Words& command : unanswered_) judge_.execute(command);
     }
-    is_lost_ = judge_.has_new_eviction();  // perhaps of the marker
+    is_lost_ = judge_.has_new_eviction();  // The evicted key may be the marker.
     unanswered_.clear();
   }
   judge_.take_evictions();
@@ -137,7 +137,7 @@ void Mixer::pass_near_deadlines(Env& env, Duration near) {
   }
 }
 
-// --- A turn
+// --- A step
 
 Result<void> Mixer::turn(const Client& client, uint64_t bits) {
   generator_.begin_turn(fold(seed_, bits));
@@ -150,7 +150,7 @@ Result<void> Mixer::turn(const Client& client, uint64_t bits) {
              expires = uses(Feature::kBriefLives, is_alone() ? 4 : 6) && uses_transactions_ && !client.is_at_rest;
   const OpenCaller connect = [&]() -> Result<Caller> {
     Caller caller = TRY(client.connect());
-    caller.may_lose_session = !is_alone();  // to other clients
+    caller.may_lose_session = !is_alone();  // Other clients' sessions may displace this one.
     if (is_limited && !forbidden_)
       TRY(caller.call({"ACL", "SETUSER", "limited", "on", "nopass", "+@all", "&*", types::kLimitedKeys}));
     if (is_limited) TRY(caller.call({"AUTH", "limited", "any"}));
@@ -178,7 +178,7 @@ Result<void> Mixer::write_among_witnesses(Writer& writer, bool tracks, bool expi
   if (!witnesses.empty() && !scene.is_undisturbed() && generator_.below(2) == 0)
     sleep_for(env, 1ms * (64 << generator_.below(6)));
   judge_.take_evictions();
-  // In a short series, a single command changes the key, so no other hides what that one fails to announce.
+  // In a short series, a single command changes the key, so no other command hides a missing notification.
   max_writes_ = !witnesses.empty() && generator_.below(2) == 0 ? 2 + generator_.below(5) : SIZE_MAX;
   judge_.model.limit_user(forbidden_.has_value());
   TRY(write_somehow(writer, expires));
@@ -343,7 +343,7 @@ Result<void> Mixer::write_twice(Writer& writer, const types::Commands& commands,
                 "a session repeats {} as {}", in_one_line(first.last_reply()), in_one_line(second.last_reply()));
 }
 
-// The same for single commands.
+// Like write_twice(), but for single commands.
 Result<void> Mixer::write_numbered(Writer& writer, const types::Commands& commands) {
   Caller& caller = writer.caller;
   is_lost_ = true;

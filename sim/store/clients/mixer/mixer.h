@@ -1,20 +1,21 @@
 // Sends generated commands to a few keys of its own, and compares every reply with the model (model/model.h).
 //
-// A turn is a series of commands that may write, then a pipeline of reads. Both mix types, databases and scripts. Each
-// mixer has some of the features below (swarm testing), and each turn uses some of these together. So a limited
-// user may rename a hash whose fields then expire, while one connection caches that key and another watches it.
+// A step is a series of commands that may write, then a pipeline of reads. Both mix types, databases and scripts. Each
+// mixer has some of the features below (swarm testing), and each step uses some of these together. So a limited user
+// may rename a hash whose fields then expire, while one connection caches that key and another watches it.
 //
 //   TRY(mixer.catch_up(client));
-//   if (!mixer.is_lost()) TRY(mixer.turn(client, bits));
+//   if (!mixer.is_lost()) TRY(mixer.step(client, bits));
 //
 // The model must know what was executed, so most mixers write in transactions with a marker:
 //
 //   WATCH marker;  MULTI;  the commands;  HSET marker done 7;  EXEC
 //
 // If the reply is lost, catch_up() changes the marker, so the transaction can no longer be executed. The field `done`
-// then tells whether it was. The other mixers write in plain pipelines, and are lost after a lost reply.
+// then tells whether it was. The other mixers write in plain pipelines, so a lost reply leaves their keys unknown.
 //
-// All methods with a Client or Caller suspend, and return the errors of caller.h. The process may be killed in any.
+// All methods with a Client or Caller suspend, and return the errors of caller.h. The process may be killed in any of
+// them. A mixer is "alone" if it is the only client of a single node (Server::is_private).
 #pragma once
 
 #include "sim/store/clients/mixer/function_library.h"
@@ -27,7 +28,7 @@ class Mixer {
   struct Client {
     Env& env;
     Caller& caller;
-    OpenCaller connect;       // opens a further connection; within a turn always to the same node
+    OpenCaller connect;  // Opens a further connection; within a step always to the same node.
     bool is_at_rest = false;  // the faults of a cluster have ended
   };
   enum class Feature : uint8_t {
@@ -41,11 +42,11 @@ class Mixer {
     kSession,  // sends each transaction or command twice
     kBriefLives,
     kTrackingWriter,  // the connection that writes has CLIENT TRACKING
-    kEvents,          // only alone or at rest
-    kLivesOfSeconds,  // only alone
+    kEvents,  // Only if the mixer is alone or the faults have ended.
+    kLivesOfSeconds,  // Only if the mixer is alone.
   };
 
-  static constexpr const char* kRefusal = "EXEC was refused";  // the message of such an error
+  static constexpr const char* kRefusal = "EXEC was refused";  // The error message if EXEC returns null.
 
   // `library` outlives the mixer. See ReplyJudge for the other arguments.
   Mixer(World& world, const Tuning& tuning, FunctionLibrary& library, const std::string& tag, uint64_t seed,
@@ -57,9 +58,10 @@ class Mixer {
   // True if the state of the keys cannot be known any more.
   bool is_lost() const { return is_lost_ || judge_.is_blind(); }
   std::string last_writes() const { return judge_.last_writes(); }                     // several lines, for a failure
-  std::string other_database() { return generator_.words_of("<other database>")[0]; }  // besides 0
+  std::string other_database() { return generator_.words_of("<other database>")[0]; }  // A database other than 0.
   void follow_evictions(const std::vector<EvictedKey>& evicted) { judge_.evicted = &evicted; }
-  // Must succeed after an error, and unless alone, before each other call. kUnavailable: a key has not expired yet.
+  // Brings the model up to date. Must succeed after each error and, unless the mixer is alone, before each other call.
+  // Returns kUnavailable if a key has not expired yet.
   Result<void> catch_up(const Client& client);
   Result<void> turn(const Client& client, uint64_t bits);
   // `commands` begin with a SELECT.
@@ -68,23 +70,23 @@ class Mixer {
   // Reads everything.
   Result<void> audit(const Client& client);
 
-  std::optional<Feature> preferred;  // is used in every turn
+  std::optional<Feature> preferred;  // A feature that every step uses.
   bool may_delay_waiters = false;    // a split, barrier or abandoned lock may hold any waiter up
   Duration event_delay = 1s;         // see Scene
 
  private:
-  using BesideExec = std::function<Result<void>()>;  // is called shortly before or after EXEC is sent
+  using BesideExec = std::function<Result<void>()>;  // Called shortly before or after EXEC is sent.
   struct Extras {
     BesideExec beside_exec;
     Words before_multi;
   };
-  // The connection that writes in one turn. Its user, its session and its tracking are drawn independently.
+  // The connection that writes in one step. Its user, its session and its tracking are drawn independently.
   struct Writer {
     const Client& client;
     Caller& caller;
     OpenCaller connect;     // opens a further connection of the same user
-    Words resume = {};      // the command that binds a connection to its session; empty: it has none
-    uint64_t sequence = 0;  // in that session
+    Words resume = {};  // The command that binds a connection to the writer's session; empty without one.
+    uint64_t sequence = 0;  // The last sequence number in the session.
   };
 
   bool has(Feature feature) const;
@@ -120,11 +122,12 @@ class Mixer {
   types::Generator generator_;
   ReplyJudge judge_;
   bool uses_transactions_;
-  size_t max_writes_ = SIZE_MAX;             // in a series of this turn
-  std::optional<types::Commands> forbidden_;  // if the writer's user is limited: what draw_writes() has held back
-  std::span<const WitnessPtr> witnesses_;     // of the running turn
+  size_t max_writes_ = SIZE_MAX;  // The limit for each series of writes in this step.
+  // Set if the writer's user is limited: the commands that draw_writes() has held back.
+  std::optional<types::Commands> forbidden_;
+  std::span<const WitnessPtr> witnesses_;  // The witnesses of the running step.
   uint64_t transactions_ = 0;
-  types::Commands unanswered_;  // of the last transaction, while its outcome is unknown
+  types::Commands unanswered_;  // The commands of the last transaction, while its outcome is unknown.
   int64_t exec_sent_ms_ = 0;
   bool is_lost_ = false;
 };

@@ -8,8 +8,8 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr int64_t kRoundingMs = 2;        // of log time, at each start of a node
-constexpr int64_t kBetweenShardsMs = 20;  // a transaction takes the clocks of two shards for equal within this
+constexpr int64_t kRoundingMs = 2;  // The rounding error of log time at each start of a node.
+constexpr int64_t kBetweenShardsMs = 20;  // A transaction treats two shards' clocks as equal within this margin.
 
 types::Access access_of(const types::Words& command) { return types::rows_by_name().at(command[0])->access; }
 
@@ -51,8 +51,10 @@ void ReplyJudge::ran_since(int64_t sent_ms, bool is_transaction) {
   clock_ = {.now = {types::Range{sent_ms, now_ms()}.widened(error_ms), is_transaction ? ++transactions_ : 0},
             .wall_error_ms = error_ms + kv::kMaxWallDeviationMs,
             .move_error_ms = server_.is_sharded ? now_ms() - sent_ms + kBetweenShardsMs : 0};
-  if (!model.set_clock(clock_) && !std::exchange(is_blind_, true))
+  if (!model.set_clock(clock_) && !is_blind_) {
+    is_blind_ = true;
     world_->trace().note(Probe::excused_ambiguous_replies);
+  }
 }
 
 Result<void> ReplyJudge::record(const types::Words& command, const protocol::Reply& reply) {

@@ -24,7 +24,7 @@ class ReplyJudge {
       : world_(&world), tuning_(tuning), tag_(std::move(tag)), server_(server) {}
 
   int64_t now_ms() const;  // since the Unix epoch
-  // By how much the store's log time may differ from that.
+  // The maximum difference between the store's log time and now_ms().
   int64_t clock_error_ms() const;
   void ran_since(int64_t sent_ms, bool is_transaction = false);
   const types::Clock& clock() const { return clock_; }
@@ -41,7 +41,7 @@ class ReplyJudge {
   std::string last_writes() const { return history_of_keys(sent_, tag_, {}); }
 
   types::Model model;
-  const std::vector<EvictedKey>* evicted = nullptr;  // of all clients; null: no key is ever evicted
+  const std::vector<EvictedKey>* evicted = nullptr;  // The evicted keys of all clients; null if no key is ever evicted.
 
  private:
   Result<void> record(const types::Words& command, const protocol::Reply& reply);

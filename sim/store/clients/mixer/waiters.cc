@@ -8,8 +8,9 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr Duration kTimeToArrive = 600ms;  // of a waiter at the leader, also after a slow read
-constexpr Duration kLongestPop = 6s;       // on a node alone, whose waiters may renew their places only later
+constexpr Duration kTimeToArrive = 600ms;  // The time that a waiter needs to reach the leader, even after a slow read.
+// The limit on a private node, whose waiters may renew their places in the queue only after a delay.
+constexpr Duration kLongestPop = 6s;
 
 class BlockedClient {
  public:
@@ -22,7 +23,7 @@ class BlockedClient {
     return caller_.send({wait_.blocks});
   }
 
-  // Ends the wait through another connection, unless it draws that the client only closes its own.
+  // Ends the wait through another connection. Sometimes does nothing, so that the client only closes its connection.
   Result<void> leave() {
     const Words command = scene_.generator.words_of(fmt::format("|CLIENT KILL ID {0}|CLIENT UNBLOCK {0} [ERROR]", id_));
     if (command.empty()) return {};

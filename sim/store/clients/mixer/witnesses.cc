@@ -72,7 +72,7 @@ class KeyWatcher final : public Witness {
   types::Generator& generator_ = scene_.generator;
   Caller watcher_;
   const std::string key_ = generator_.words_of("<key>")[0];
-  std::map<int64_t, bool> existed_;  // by watched database
+  std::map<int64_t, bool> existed_;  // Whether the key existed at WATCH, indexed by database.
 };
 
 // Subscribes `listener` to invalidations, and returns a form of the command that sends them there.
@@ -82,10 +82,11 @@ Result<std::string> redirect_to(Caller& listener) {
   return fmt::format("CLIENT TRACKING ON REDIRECT {} [NOLOOP] ", id);
 }
 
-// Sends such a command. False: the node has no room for a prefix.
+// Sends the CLIENT TRACKING command `on`. Returns false if the node has no room for a prefix.
 Result<bool> begin_tracking(Caller& reader, Caller& listener, const Words& on) {
   const Result<protocol::Reply> reply = reader.call(on, {.error = "OOM"});
-  if (is_corrupt(reply)) TRY(listener.call({"PING"}));  // a connection that has failed is no target
+  // The error is no violation if the listener's connection has failed.
+  if (is_corrupt(reply)) TRY(listener.call({"PING"}));
   if (!reply) return std::unexpected(reply.error());
   return !is_error(*reply);
 }
@@ -98,7 +99,7 @@ class KeyCache final : public Witness {
 
   Result<void> begin() {
     types::Generator& generator = scene_.generator;
-    TRY(reader_.call({"PING"}));  // so the listener's id is one of this process
+    TRY(reader_.call({"PING"}));  // Proves that the node has not restarted since the reader connected.
     listener_.emplace(TRY(scene_.connect()));
     on_ = generator.words_of(TRY(redirect_to(*listener_)) +
                              "(||OPTIN|OPTOUT|BCAST PREFIX (<tag>|<own key> [PREFIX <tag>a]))");
@@ -343,12 +344,12 @@ class RevokedUser final : public Witness {
  private:
   const Scene& scene_;
   Caller user_;
-  const std::string name_ = fmt::format("revoked{}", user_.id());  // of a key and of a channel
+  const std::string name_ = fmt::format("revoked{}", user_.id());  // The name of both a key and a channel.
   const Words first_ = scene_.generator.words_of("(|P|S)SUBSCRIBE <key>|(BLPOP <key> 0|MULTI|LLEN <key>)", name_);
   const Words read_{"LINDEX", name_, "0"};
 };
 
-// Its user may read only a database in which nobody writes.
+// A tracking client whose user may read only a database in which nobody writes.
 class ForeignCache final : public Witness {
  public:
   ForeignCache(const Scene& scene, Caller reader) : scene_(scene), reader_(std::move(reader)) {}

@@ -67,8 +67,9 @@ Result<void> judge_recovery(const OldCluster& old, const node::recover::Report& 
                             const std::map<GroupId, ShardContents>& started) {
   uint16_t next_slot = 0;
   for (const ShardReport& shard : report.shards) {
-    if (std::exchange(next_slot, shard.slots.end) != shard.slots.begin)
+    if (shard.slots.begin != next_slot)
       return corrupt("the recovered shard {} does not begin where the previous one ends", shard.group);
+    next_slot = shard.slots.end;
     TRY(judge_verdict(old, shard));
     if (started.contains(shard.group) != (shard.verdict != ShardVerdict::kUnavailable))
       return corrupt("the recovered shard {} must have a replica unless it is reported as unavailable", shard.group);

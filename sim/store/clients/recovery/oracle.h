@@ -23,7 +23,7 @@ struct ShardContents {
   LogIndex applied;
   shard::SlotSet slots;
   uint64_t keys = 0;
-  uint64_t digest = 0;  // of the keys
+  uint64_t digest = 0;  // Covers only the keys.
   uint64_t sessions = 0;
 
   static ShardContents of(const kv::StateMachine& machine);
@@ -38,13 +38,13 @@ struct OldCluster {
     bool is_reliable = false;
     uint64_t layout = 0;  // see core/shard/layout.h
   };
-  std::vector<Replica> replicas;  // that were running
+  std::vector<Replica> replicas;  // Only the replicas that were running.
   LogEnds applied;                // empty if a disk may have lost entries silently
   std::set<GroupId> with_reliable_majority;
-  std::set<uint64_t> layouts;  // those that the survivors and their maps may take for the live one
+  std::set<uint64_t> layouts;  // The layouts that the survivors and their maps may take for the live one.
 };
 
-// `started`: the shards as the new nodes have loaded them. kCorrupt: a violation.
+// `started` has the shards as the new nodes have loaded them. Returns kCorrupt for a violation.
 Result<void> judge_recovery(const OldCluster& old, const node::recover::Report& report,
                             const std::map<GroupId, ShardContents>& started);
 

@@ -65,7 +65,7 @@ class RecoveredCluster final : replica::Observer, ClusterView {
   const std::map<GroupId, ShardContents>& first_loaded() const { return started_; }
 
  private:
-  // Only files of the log and of checkpoints. Returns the path; "": nothing was replaced.
+  // Replaces only a file of the log or of a checkpoint. Returns its path, or "" if nothing was replaced.
   static std::string replace_any_file(DiskImage& image, const DiskImage& foreign, uint64_t choice) {
     std::string path = pick_file(image, choice);
     for (const auto& [other, bytes] : foreign) {
@@ -90,7 +90,7 @@ class RecoveredCluster final : replica::Observer, ClusterView {
           },
           [this](Result<void> ended) {
             ends_ = std::move(ended);
-            client_.interrupt(1);  // it would wait in vain
+            client_.interrupt(1);  // The client would wait in vain.
           });
     }
     Result<void> used = client_.run([&](Env& env) { return use_shards(env, writes); });
@@ -131,7 +131,7 @@ class RecoveredCluster final : replica::Observer, ClusterView {
   node::Config config_;
   std::map<NodeId, Machine*> machines_;
   std::map<GroupId, ShardContents> started_;
-  Result<void> ends_;  // an error: since the last start, a node has ended or has loaded wrong files
+  Result<void> ends_;  // An error if a node has ended or has loaded wrong files since the last start.
 };
 
 }  // namespace mneme::sim

@@ -15,7 +15,7 @@ namespace {
 
 struct SurvivingDisks {
   std::map<NodeId, DiskImage> images;
-  bool is_damaged = false;  // any of them
+  bool is_damaged = false;  // True if any of the images is damaged.
   bool accepts_losses = false;
   OldCluster old;
 };
@@ -24,12 +24,12 @@ namespace recover = node::recover;
 
 constexpr uint64_t kRecoveryCallKinds = 110;  // about as many as one recovery makes
 constexpr char kOldDirectory[] = "old";       // a copy of a survivor that is not recovered
-constexpr char kNewDirectory[] = "new";       // of a node that has not joined
+constexpr char kNewDirectory[] = "new";  // The directory of a node that has not joined.
 constexpr char kStrayDirectory[] = "wal/lost+found";
 constexpr uint64_t kMaxInterruptions = 4;
-constexpr uint64_t kJournalCallKinds = 60;  // of a recovery that has only to apply its journals
+constexpr uint64_t kJournalCallKinds = 60;  // Likewise, for a recovery that has only to apply its journals.
 
-// Not founded if the file is missing or damaged.
+// Returns an identity that is not founded if the file is missing or damaged.
 node::Identity identity_in(const DiskImage& image, const std::string& file = "identity") {
   if (!image.contains(file)) return {};
   return node::decode_identity(all_bytes_of(*image.at(file))).value_or(node::Identity());
@@ -48,7 +48,7 @@ bool damage_end_of_log(DiskImage& image) {
   return false;
 }
 
-// Empty if the file is damaged.
+// Returns an empty map if the file is damaged.
 shard::Map map_in(const SparseBytes& file) {
   constexpr size_t kHeader = 16, kChecksum = 8;  // see core/cluster/map_cache.cc
   const Bytes bytes = all_bytes_of(file);
@@ -198,7 +198,7 @@ class RecoveryDrill {
     });
   }
 
-  // A directory with a journal is good for nothing but a repetition.
+  // A directory with a journal must be refused by everything except a repetition of the recovery.
   Result<void> check_interrupted() {
     for (const std::string& name : directories_) {
       if (!tool_.disk().contains(name + "/recovery")) continue;
@@ -256,7 +256,7 @@ class KvRecoveries final : public RunPart {
     faults.copy_for_recovery = std::bind_front(&KvRecoveries::copy, this);
   }
 
-  // `machines`: bit n stands for machine n. Leaves out those that are no members yet.
+  // Bit n of `machines` stands for machine n. Leaves out machines that are not members yet.
   void copy(uint64_t machines, uint64_t choice) {
     if (cluster_.external_node) return;
     SurvivingDisks disks{.accepts_losses = choice % 2 == 0};
@@ -269,7 +269,7 @@ class KvRecoveries final : public RunPart {
       const bool gets_damage = mix(fold(choice, n)) % 4 == 0;
       if (gets_damage)
         world_.trace().record(n, "fault", "the copy of this file is damaged: " + damage_any_file(image, choice + n));
-      // The same on all survivors, so that entries are lost.
+      // All survivors get this damage together, so that entries are lost.
       const bool loses_tail = !gets_damage && mix(choice) % 6 == 0 && damage_end_of_log(image);
       if (gets_damage || loses_tail || damage_.is_damaged(n) || !damage_.damaged_files(n).empty())
         disks.is_damaged = true;

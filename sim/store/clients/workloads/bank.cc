@@ -152,7 +152,7 @@ class Bank final : public Workload {
   }
 
   const std::span<const char* const> names_;
-  std::string sha_;  // of kTransferLua; empty until a SCRIPT LOAD is acknowledged
+  std::string sha_;  // The SHA-1 of kTransferLua; empty until a SCRIPT LOAD is acknowledged.
 };
 
 }  // namespace

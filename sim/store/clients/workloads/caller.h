@@ -21,7 +21,7 @@ class Caller {
  public:
   struct Expected {
     std::optional<std::string_view> error = {};  // an error reply that contains this text is a result
-    Duration wait = {};                          // for which the command may block, besides the timeout
+    Duration wait = {};  // How long the command may block, in addition to the timeout.
   };
 
   // `env` and `world` must outlive the caller.
@@ -46,7 +46,7 @@ class Caller {
     return {};
   }
 
-  // The same with EXEC. Returns one reply for each command, or null if a watched key has changed.
+  // Like queue(), followed by EXEC. Returns one reply for each command, or null if a watched key has changed.
   Result<protocol::Reply> transact(const std::vector<Words>& commands) {
     TRY(queue(commands));
     protocol::Reply reply = TRY(call({"EXEC"}));
@@ -90,8 +90,8 @@ class Caller {
   uint64_t sent() const { return connection_.sent(); }           // commands so far
   const std::string& last_reply() const { return last_reply_; }  // in RESP2; empty if the last call got none
 
-  bool may_lack_memory = false;   // so OOM is no violation
-  bool may_lose_session = false;  // so EXPIRED is none, but leaves the outcome unknown
+  bool may_lack_memory = false;  // If set, OOM is no violation.
+  bool may_lose_session = false;  // If set, EXPIRED is no violation, but leaves the outcome unknown.
 
  private:
   bool is_refusal_for_space(std::string_view reply) const {
@@ -115,7 +115,7 @@ inline ClientOutcome outcome_of(const Result<protocol::Reply>& reply) {
   return reply ? ClientOutcome::kOk : is_refused(reply) ? ClientOutcome::kFailed : ClientOutcome::kUnknown;
 }
 
-// For a blocking command with this timeout; 0: it has none.
+// What to expect of a blocking command with this timeout; 0 means that it has none.
 inline Caller::Expected blocking_for(uint64_t timeout_ms) {
   constexpr Duration kLongerThanAnyRun = std::chrono::hours(100);
   return {.wait = timeout_ms == 0 ? kLongerThanAnyRun : std::chrono::milliseconds(timeout_ms)};
@@ -139,7 +139,7 @@ inline Result<std::vector<protocol::Reply>> take_messages(Caller& subscriber) {
   return messages;
 }
 
-// Those of the cluster version that the caller's node knows.
+// Returns the rules of the cluster version that the caller's node knows.
 inline Result<Rules> rules_at(Caller& caller) {
   TRY(caller.call({"INFO", "consensus"}));
   std::string_view info = caller.last_reply();
@@ -147,7 +147,7 @@ inline Result<Rules> rules_at(Caller& caller) {
   return rules_of(std::max(static_cast<uint32_t>(leading_number(info)), kLeastPeerClusterVersion));
 }
 
-// By the node's own clock.
+// Returns the node's uptime by its own clock.
 inline Result<int64_t> uptime_s(Caller& caller) {
   constexpr std::string_view kField = "uptime_in_seconds:";
   const std::string info = TRY(caller.call({"INFO", "server"})).text;

@@ -1,7 +1,7 @@
 // Clients watch, list and kill named connections through other nodes (property "connections").
 //
-// A monitor sees each command of its node. A list has only the connections that pass its filters, and at rest all of
-// them. A connection that is reported as killed answers no more.
+// A monitor sees each command of its node. A list has only the connections that pass its filters, and all of those once
+// the faults have ended. A connection that is reported as killed answers no more.
 #include <fmt/format.h>
 
 #include "core/store/probes.h"
@@ -61,7 +61,7 @@ class Connections final : public Workload {
     return corrupt("a monitor has missed {}", wanted);
   }
 
-  // False: the connection was not found, as if its node were silent.
+  // Returns false if the connection was not found, as happens when its node is silent.
   static Result<bool> list_and_kill(Turn& turn, Caller& caller, NamedConnection& named) {
     const std::pair<Words, bool> filters[] = {{{"TYPE", "normal"}, true},    {{"TYPE", "pubsub"}, false},
                                               {{"USER", "default"}, true},   {{"NOT-USER", "default"}, false},

@@ -72,7 +72,7 @@ class ConsumerGroup final : public Workload {
  private:
   static constexpr const char* kStream = "{events}";
   static constexpr const char* kGroup = "workers";
-  static constexpr const char* kField = "job";  // the only one of an entry
+  static constexpr const char* kField = "job";  // The only field of an entry.
   struct Entry {
     std::string id;
     std::string job;
@@ -121,8 +121,8 @@ class ConsumerGroup final : public Workload {
   }
 
   JobLedger ledger_;
-  std::map<std::string, size_t> places_;  // of the jobs, in the order in which XADD has acknowledged them
-  bool has_group_ = false;                // a reply has said so
+  std::map<std::string, size_t> places_;  // Each job's position in the order in which XADD has acknowledged them.
+  bool has_group_ = false;  // True once a reply has shown that the group exists.
 };
 
 }  // namespace

@@ -81,11 +81,12 @@ class Costly final : public Workload {
 
  private:
   static constexpr uint64_t kMaxRepeats = 150;  // so many long values take five times the budget
-  static constexpr size_t kSets = 24;            // of four long values each: more than three times the budget
+  static constexpr size_t kSets = 24;  // Each has four long values, so all take more than three times the budget.
   static constexpr uint64_t kMaxConnections = 64;
-  static constexpr uint64_t kMaxRounds = 4;  // of a crowd
+  static constexpr uint64_t kMaxRounds = 4;  // The limit for write_in_crowd().
   static constexpr size_t kMembers = 32;
-  static constexpr size_t kLargestSet = 3;  // has seven long values, nearly a quarter of the memory
+  // The set with this number has seven long values, nearly a quarter of the memory.
+  static constexpr size_t kLargestSet = 3;
   static constexpr int64_t kSmallKeys = 800;
   static constexpr char kMark = 1;  // a byte whose last bit is set
 
@@ -96,10 +97,11 @@ class Costly final : public Workload {
     std::string tag;
     std::set<size_t> marked;  // bytes of the long value that are kMark for certain
     int64_t done = 0;         // units that were acknowledged
-    int64_t possible = 0;     // those, and units with an unknown outcome
-    size_t sets = 0;          // that exist for certain
-    size_t long_members = 0;  // the same
-    size_t strings = 0;       // the same
+    int64_t possible = 0;  // Acknowledged units, and units with an unknown outcome.
+    // How many sets, long members and whole strings exist for certain.
+    size_t sets = 0;
+    size_t long_members = 0;
+    size_t strings = 0;
     bool has_small_keys = false;
   };
 
@@ -139,7 +141,7 @@ class Costly final : public Workload {
       TRY(check_errors(TRY(caller.receive(command[0], {.error = "", .wait = 20s}))));
     return {};
   }
-  // As a transaction or a pipeline, with or without a write that sends reads through the log.
+  // Sends the commands as a transaction or a pipeline, with or without a write that forces reads through the log.
   static Result<void> send_in_any_way(Turn& turn, Caller& caller, Client& client, std::vector<Words> commands) {
     const uint64_t way = turn.draw(4);
     if (way == 0) return transact(caller, client, std::move(commands));
@@ -238,7 +240,7 @@ class Costly final : public Workload {
     return send_in_any_way(turn, caller, client, std::move(commands));
   }
 
-  // The same in one set with long members: the search for an absent member loads its neighbour.
+  // Like visit_sets(), but in one set with long members: the search for an absent member loads its neighbour.
   Result<void> visit_long_members(Turn& turn, Caller& caller, Client& client) const {
     const std::string key = client.key("members");
     for (; client.long_members < kMembers / 2; ++client.long_members)
@@ -298,7 +300,7 @@ class Costly final : public Workload {
     const Words command{"EVAL", fmt::format("loadstring(('or '):rep({}))", words), "1", client.tag};
     std::vector<Words> commands = repeated(turn, command);
     if (!has_budgets_) return send_pipeline(caller, commands);
-    if (turn.draw(3) == 0) {  // the same for the scripts themselves, which no cache has
+    if (turn.draw(3) == 0) {  // Puts the words into the scripts themselves, which are then in no cache.
       std::string comment = "--";
       for (uint64_t i = 0; i < words; ++i) comment += " or";
       for (Words& one : commands) one[1] = comment + std::to_string(turn.draw(1'000'000));
@@ -384,7 +386,7 @@ class Costly final : public Workload {
   }
 
   const size_t value_bytes_;
-  const size_t whole_bytes_;  // of the longest string without chunks
+  const size_t whole_bytes_;  // The length of the longest string without chunks.
   const bool has_budgets_;
   const bool has_real_blocks_;
   std::map<uint32_t, Client> clients_;
@@ -393,7 +395,7 @@ class Costly final : public Workload {
 }  // namespace
 
 uint64_t longest_costly_value(const Options& options) {
-  constexpr uint64_t kValuesInMemory = 29;  // as of 8 MiB in 230
+  constexpr uint64_t kValuesInMemory = 29;  // The ratio of an 8 MiB value to 230 MiB of memory.
   if (options[KvOption::costly] == 0) return 0;
   return static_cast<uint64_t>(options[KvOption::memory]) * limits::kKiB / kValuesInMemory;
 }

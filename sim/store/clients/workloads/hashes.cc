@@ -65,7 +65,7 @@ class OwnHashes final : public Workload {
     bool is_lost = false;
   };
 
-  std::map<std::pair<uint32_t, uint64_t>, std::optional<Hashes>> hashes_;  // by client
+  std::map<std::pair<uint32_t, uint64_t>, std::optional<Hashes>> hashes_;  // Two for each client.
 };
 
 }  // namespace

@@ -42,7 +42,7 @@ class JobLedger {
     return demand(!std::exchange(jobs_[job].removed, true), "job {} was removed twice", job);
   }
 
-  // `jobs`: all that the store holds at one moment.
+  // `jobs` is everything that the store holds at one moment.
   Result<void> check_stored(const std::vector<std::string>& jobs) const {
     std::set<std::string_view> stored;
     for (const std::string& job : jobs) {
@@ -77,7 +77,8 @@ class JobLedger {
   }
 
   std::map<std::string, Job> jobs_;
-  std::map<std::string, size_t> removals_in_doubt_;  // by job: under way, or with an unknown outcome
+  // For each job, the removals that are under way or have an unknown outcome.
+  std::map<std::string, size_t> removals_in_doubt_;
 };
 
 }  // namespace mneme::sim

@@ -170,13 +170,13 @@ class KeysOfClient {
     return is_error(reply) ? Result<void>() : check_listed("a script's listing", {keys.begin(), keys.end()});
   }
 
-  // `in_turn`: COUNT is a fraction of all keys, so a scan that starts again on each node does not end. If a call fails,
-  // the next node gets the same cursor.
+  // With `in_turn`, the calls go to the nodes in turn. COUNT is then a fraction of all keys, so a scan that starts
+  // again on each node does not end. If a call fails, the next node gets the same cursor.
   Result<void> scan(const Turn& turn, bool in_turn) {
     constexpr int kMaxPages = 10'000;
     constexpr int kPagesPerCount = 16;
     constexpr int kMaxFailures = 4;
-    constexpr int kMaxRepeats = 32;  // of one key; only a split of its shard may repeat a key
+    constexpr int kMaxRepeats = 32;  // The limit for each key. Only a split of its shard may repeat a key.
     std::map<std::string, int> returned;
     std::set<std::string> listed;
     std::string cursor = "0";
@@ -210,7 +210,7 @@ class KeysOfClient {
   }
 
   const std::string prefix_;
-  uint32_t asked_nodes_ = 0;  // by ask_next_node()
+  uint32_t asked_nodes_ = 0;  // Counts the calls of ask_next_node().
   std::map<std::string, Exists> keys_{{prefix_ + "never", Exists::kNo}};
 };
 
@@ -231,7 +231,7 @@ class KeyspaceWorkload final : public Workload {
   }
 
  private:
-  std::map<uint32_t, KeysOfClient> keys_;  // by client
+  std::map<uint32_t, KeysOfClient> keys_;  // Indexed by client.
 };
 
 }  // namespace

@@ -19,7 +19,7 @@ namespace mneme::sim {
 
 namespace {
 
-// Its arguments are commands, each of four words with empty ones at the end.
+// A script whose arguments are commands, each padded with empty words to four words.
 constexpr const char* kCommandsLua = R"(local replies = {}
 for at = 1, #ARGV, 4 do
   replies[#replies + 1] = redis.call(unpack(ARGV, at, at + (ARGV[at + 2] == '' and 1 or ARGV[at + 3] == '' and 2 or 3)))
@@ -35,7 +35,7 @@ struct KeyAccess {
   }
 
   std::string key;
-  uint64_t element = 0;  // 0: it reads
+  uint64_t element = 0;  // The number to append, or 0 for a read.
 };
 using KeyAccesses = std::vector<KeyAccess>;
 
@@ -47,7 +47,7 @@ std::vector<int64_t> elements_in(const protocol::Reply& reply) {
   return elements;
 }
 
-// `replies`: one for each access; null for the call.
+// `replies` has one reply for each access, or is null for the invocation.
 check::Data transaction_of(const KeyAccesses& accesses, const protocol::Reply* replies) {
   std::vector<check::Data> steps;
   for (size_t at = 0; at < accesses.size(); ++at) {

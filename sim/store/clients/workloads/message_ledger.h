@@ -3,7 +3,8 @@
 // message that was published after its subscription was confirmed.
 //
 //   ledger.publishing(message, publisher, in_unit, topic);  PUBLISH;  ledger.acknowledged(message) or refused(message);
-//   SUBSCRIBE;  ledger.subscribed(subscriber, topic);  ledger.received(subscriber, message);  ledger.owed(subscriber);
+//   SUBSCRIBE;  ledger.subscribed(subscriber, topic);  ledger.received(subscriber, message);
+//   ledger.pending(subscriber);                      // the subscriber waits for these
 //   ledger.check_committed(messages);                // when all clients have ended
 //
 // Publishers and subscribers are connections. Each error is a violation, with the code kCorrupt.
@@ -17,8 +18,8 @@ namespace mneme::sim {
 
 class MessageLedger {
  public:
-  // `in_unit`: a transaction or script publishes the message, and also stores it. `topic`: the message is owed to
-  // subscribers of this topic; empty: to none.
+  // `in_unit` means that a transaction or script publishes the message, and also stores it. The message must reach the
+  // subscribers of `topic`; if `topic` is empty, it need not reach anyone.
   void publishing(const std::string& message, uint64_t publisher, bool in_unit, std::string_view topic = {}) {
     const Message state{
         .publisher = publisher, .order = in_order_.size(), .topic = std::string(topic), .in_unit = in_unit};
@@ -26,7 +27,7 @@ class MessageLedger {
   }
 
   void acknowledged(const std::string& message) { messages_.at(message).acknowledged = true; }
-  void committed(const std::string& message) { messages_.at(message).committed = true; }  // as a read has shown
+  void committed(const std::string& message) { messages_.at(message).committed = true; }  // A read has shown it.
 
   void subscribed(uint64_t subscriber, std::string_view topic) {
     subscribers_[subscriber] = {.topic = std::string(topic), .first = in_order_.size()};
@@ -36,7 +37,7 @@ class MessageLedger {
   std::vector<std::string> owed(uint64_t subscriber) const {
     return awaited(subscriber, [](const Message& one) { return one.acknowledged || one.committed; });
   }
-  // The messages that are owed to the subscriber if their unit has committed.
+  // The messages that the subscriber must still get if their unit has committed.
   std::vector<std::string> in_doubt(uint64_t subscriber) const {
     return awaited(subscriber, [](const Message& one) {
       return one.in_unit && !one.acknowledged && !one.committed && !one.refused;
@@ -69,7 +70,7 @@ class MessageLedger {
     return {};
   }
 
-  // `stored`: the messages that units have stored. This decides about units whose outcome was unknown.
+  // `stored` has the messages that units have stored, which shows whether units with an unknown outcome have committed.
   Result<void> check_committed(const std::vector<std::string>& stored) const {
     const std::set<std::string_view> committed(stored.begin(), stored.end());
     for (const auto& [message, state] : messages_)
@@ -86,17 +87,17 @@ class MessageLedger {
 
   struct Message {
     uint64_t publisher = 0;
-    size_t order = 0;  // among all messages
+    size_t order = 0;  // The position among all messages.
     std::string topic;
     bool in_unit = false;
     bool acknowledged = false;
     bool committed = false;
     bool refused = false;
-    bool received = false;  // by any subscriber
+    bool received = false;  // True if any subscriber has got it.
   };
   struct Subscriber {
     std::string topic;
-    size_t first = 0;  // the order of the first message that is owed
+    size_t first = 0;  // The order of the first message that the subscriber must get.
     std::set<std::string> received;
   };
 
@@ -114,7 +115,7 @@ class MessageLedger {
   std::map<std::string, Message> messages_;
   std::vector<std::string> in_order_;
   std::map<uint64_t, Subscriber> subscribers_;
-  std::map<std::pair<uint64_t, uint64_t>, std::string> last_received_;  // by subscriber and publisher
+  std::map<std::pair<uint64_t, uint64_t>, std::string> last_received_;  // Indexed by subscriber and publisher.
 };
 
 }  // namespace mneme::sim

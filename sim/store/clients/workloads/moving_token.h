@@ -8,7 +8,7 @@ namespace mneme::sim {
 
 class MovingToken {
  public:
-  // Only if the run evicts no keys. Suspends.
+  // Call only if the run evicts no keys. Suspends.
   Result<void> act(Turn& turn);
 
  private:
@@ -19,7 +19,7 @@ class MovingToken {
   uint64_t token_ = 0;  // after a write with an unknown outcome, the client takes another one
   bool is_placed_ = false;
   bool has_index_ = false;
-  uint64_t moves_ = 0;  // so far; the key's name has that number
+  uint64_t moves_ = 0;  // The number of moves so far, which is part of the key's name.
 };
 
 }  // namespace mneme::sim

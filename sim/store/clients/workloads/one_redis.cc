@@ -2,8 +2,8 @@
 //
 // Each race begins with two empty databases, and model/sequential.h judges all its replies together. A unit is a
 // command, a transaction or a script, and on some connections it has a number in a session. After a race with an
-// unknown outcome the workload moves on to other databases, because that unit may still arrive. It first raises their
-// number.
+// unknown outcome the workload moves on to other databases, because that unit may still arrive. Each race first raises
+// the number of databases with CONFIG SET.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -186,7 +186,7 @@ class Race {
   Result<void> exchange(Caller& caller, size_t connection, const std::vector<Unit>& pipeline, bool is_numbered) {
     const size_t first = units_.size();
     std::vector<Words> commands;
-    std::vector<size_t> ends;  // of each unit's commands
+    std::vector<size_t> ends;  // Where each unit's commands end.
     for (const Unit& unit : pipeline) {
       if (is_numbered) commands.push_back({"SESSION", "SEQ", std::to_string(++numbers_)});
       std::ranges::move(commands_to_send(unit), std::back_inserter(commands));
@@ -209,7 +209,7 @@ class Race {
     return {};
   }
 
-  // `reply`: null after a refusal.
+  // `reply` is null after a refusal.
   Result<void> conclude(SequentialUnit& record, const Unit& unit, const protocol::Reply* reply) {
     --open_units_;
     record.returned = ++events_;
@@ -235,7 +235,7 @@ class Race {
   const bool swaps_;
   std::vector<SequentialUnit> units_;
   std::vector<std::string> story_;
-  size_t open_units_ = 0;  // that were sent, and have no outcome
+  size_t open_units_ = 0;  // Units that were sent and have no outcome yet.
   uint64_t events_ = 0;
   uint64_t values_ = 0;
   uint64_t numbers_ = 0;
@@ -271,7 +271,7 @@ class OneRedis final : public Workload {
  private:
   const bool may_cross_;
   const bool swaps_;
-  std::vector<int64_t> free_databases_;  // each with the one after it
+  std::vector<int64_t> free_databases_;  // The first database of each free pair.
   size_t races_ = 0;
 };
 

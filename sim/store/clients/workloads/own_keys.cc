@@ -1,5 +1,5 @@
-// Each client has a Mixer, and takes new keys when that is lost. The keys of some mixers have no hash tag, so their
-// transactions, scripts and commands on several keys span shards.
+// Each client has a Mixer, and takes new keys when the state of its keys becomes unknown. The keys of some mixers have
+// no hash tag, so their transactions, scripts and commands on several keys span shards.
 #include <fmt/format.h>
 
 #include "core/base/hash.h"
@@ -46,7 +46,10 @@ class OwnKeys final : public Workload {
       TRY(owner.mixer && !owner.mixer->is_lost() ? owner.mixer->audit(client) : owner.library.check(caller));
     }
     if (has_memory_limit_) return {};  // the nodes may refuse writes
-    if (!std::exchange(has_gone_on_, true)) TRY(go_on(turn, client));
+    if (!has_gone_on_) {
+      has_gone_on_ = true;
+      TRY(go_on(turn, client));
+    }
     for (auto& [number, owner] : owners_) TRY(owner.library.check_dump(caller));
     // The same in each attempt; otherwise a mode that works would hide one that does not.
     const uint64_t mode = turn.world.fate().draw(Choice::kClient, turn.client, 31);
@@ -80,7 +83,7 @@ class OwnKeys final : public Workload {
     if (style_ == ClientStyle::kFunctions) mixer.preferred = Mixer::Feature::kFunctions;
   }
 
-  // Some promises hold only without faults, so the audit adds a few turns on the same keys.
+  // Some promises hold only without faults, so the audit adds a few steps on the same keys.
   Result<void> go_on(Turn& turn, const Mixer::Client& client) {
     constexpr size_t kTurns = 16;
     for (auto& [number, owner] : owners_)
@@ -95,7 +98,7 @@ class OwnKeys final : public Workload {
   const bool has_memory_limit_;
   const bool has_documents_;
   bool has_gone_on_ = false;
-  std::map<uint32_t, Owner> owners_;  // by client
+  std::map<uint32_t, Owner> owners_;  // Indexed by client.
 };
 
 }  // namespace

@@ -28,7 +28,7 @@ struct Contender {
 
   bool increments() const { return kind <= Kind::kPlain; }
 
-  // Sends all but the last command, and returns that.
+  // Sends all but the last command, and returns the last.
   Result<Words> prepare(const std::string& counter) {
     if (kind == Kind::kScript) return Words{"EVAL", kTakeNumberLua, "1", counter, name};
     if (kind == Kind::kPlain) return Words{"INCR", counter};
@@ -43,7 +43,7 @@ struct Contender {
     return Words{"EXEC"};
   }
 
-  // Returns the number that it has got; 0: none.
+  // Returns the number that the contender has got, or 0 if it has none.
   Result<int64_t> receive() {
     const protocol::Reply reply = TRY(caller.receive("a unit on a hot key", {.error = name}));
     const bool is_pair = reply.elements.size() == 2 && reply.elements[1].text == name;
@@ -89,7 +89,8 @@ class Rivals final : public Workload {
     for (const std::string& library : unconfirmed_libraries_)
       if (TRY(editions_of(caller, library)).size() > 1)
         return not_yet("the shards have different editions of {}", library);
-    if (has_memory_limit_ || std::exchange(has_compared_, true)) return {};
+    if (has_memory_limit_ || has_compared_) return {};
+    has_compared_ = true;
     const Tuning& tuning = turn.env.tuning;
     TRY(demand_same_results(turn, machines, tuning));
     // Each unit that waits for a lock takes one of these places, and a lowered limit leaves none for the holder.
@@ -99,7 +100,7 @@ class Rivals final : public Workload {
   }
 
  private:
-  // To the same node until the next draw.
+  // Connects to the same node until the next draw.
   Result<Caller> connect(const Turn& turn) const {
     Caller caller = TRY(turn.connect_anywhere());
     TRY(caller.call({"SELECT", kRivalsDatabase}));
@@ -176,7 +177,7 @@ class Rivals final : public Workload {
     return editions;
   }
 
-  const Options* options_;  // null: the nodes are real
+  const Options* options_;  // Null if the nodes are real.
   const bool may_cross_;
   const bool has_memory_limit_;
   bool has_compared_ = false;

@@ -1,5 +1,5 @@
-// Checks that a cluster at rest gives the results of one shard where faults would blur them: times, SWAPDB beside other
-// commands for all shards, and what a script may cost. Part of rivals.cc.
+// Checks that a cluster without faults gives the results of one shard where faults would blur them: times, SWAPDB
+// beside other commands for all shards, and what a script may cost. Part of rivals.cc.
 #pragma once
 
 #include "sim/store/clients/workloads/workload.h"
@@ -13,7 +13,7 @@ inline constexpr const char* kKeysOverSlots[] = {"{b}", "{c}", "{d}", "{a}"};  /
 Result<void> race(Caller& first, const Words& of_first, Caller& second, const Words& of_second,
                   std::optional<std::string_view> error = {});
 
-// Once in a run. Suspends.
+// Call once in a run. Suspends.
 Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const Tuning& of_nodes);
 
 // Lines up clients for one key, with work for two of the node's timeouts. None may be told of an outage. Suspends.

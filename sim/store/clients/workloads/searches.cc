@@ -61,7 +61,7 @@ class RecordsOfClient {
  private:
   struct Key {
     Candidates candidates{std::nullopt};
-    WorldTime written_from = 0;  // the last write took effect between these
+    WorldTime written_from = 0;  // The last write took effect between this time and `written_by`.
     WorldTime written_by = 0;
     bool expires = false;
     bool is_retired = false;
@@ -150,7 +150,7 @@ class RecordsOfClient {
     return reply.transform([](const protocol::Reply&) {});
   }
 
-  // `began`: when the search was sent that these evictions may concern.
+  // `began` is when the search was sent that these evictions may concern.
   void take_evictions(const Turn& turn, WorldTime began) {
     const std::vector<EvictedKey>& all = turn.nodes.evicted_keys();
     for (; seen_evictions_ < all.size(); ++seen_evictions_) {
@@ -180,9 +180,9 @@ class RecordsOfClient {
   const searches::Schema schema_;
   const uint64_t size_;  // about so many keys are in use
   const bool may_cross_;
-  bool has_begun_ = false;  // the cluster's version has search
+  bool has_begun_ = false;  // Set once the cluster's version supports search.
   bool has_index_ = false;
-  uint64_t indexes_ = 0;  // that were dropped, or may have been
+  uint64_t indexes_ = 0;  // The number of indexes that were dropped, or may have been.
   uint64_t writes_ = 0;
   size_t seen_evictions_ = 0;
   std::map<std::string, Key> keys_;
@@ -207,8 +207,8 @@ class Searches final : public Workload {
 
  private:
   const bool may_cross_;
-  std::map<uint32_t, RecordsOfClient> records_;  // by client
-  std::map<uint32_t, MovingToken> tokens_;       // the same
+  std::map<uint32_t, RecordsOfClient> records_;  // Indexed by client.
+  std::map<uint32_t, MovingToken> tokens_;  // Indexed by client.
 };
 
 }  // namespace

@@ -14,7 +14,7 @@ constexpr const char* kMayWriteLua = "pcall(redis.call, ARGV[1], KEYS[1]) return
 constexpr uint64_t kFormsOfRead = 5;
 
 Result<protocol::Reply> read_pair(Caller& reader, uint64_t form, const std::string& a, const std::string& b) {
-  // A node tries a script less often outside the log after that has failed, so each pair has its own.
+  // A node tries a script less often outside the log after such an attempt has failed, so each pair has its own script.
   const auto own = [&](const char* source) { return fmt::format("{} -- {}", source, b); };
   switch (form) {
     case 0: return reader.call({"MGET", a, b});
@@ -145,7 +145,10 @@ Result<void> check_leaders_settle(const Turn& turn, Caller& writer) {
   for (Instant planned_at = turn.env.clock.now(); turn.env.clock.now() < planned_at + kQuietTime;
        sleep_for(turn.env, 200ms)) {
     TRY(writer.call({"SET", "steady", "1"}));
-    if (std::exchange(seen, plans()) != plans()) planned_at = turn.env.clock.now();
+    if (plans() != seen) {
+      seen = plans();
+      planned_at = turn.env.clock.now();
+    }
     TRY(demand(seen - at_first < kMaxPlans, "one client writes steadily, and the leaders still move after {} plans",
                kMaxPlans));
   }

@@ -1,11 +1,11 @@
 // Clients publish to a channel and subscribe to it, by name, by pattern and as a shard channel (property
 // "subscribers").
 //
-// Messages come from plain commands, transactions and scripts, also from such as must fail. If the nodes publish
+// Messages come from plain commands, transactions and scripts, including some that must fail. If the nodes publish
 // keyspace events, those of SET count as messages, too. A MessageLedger judges what arrives. Under any faults, a
-// subscriber stays until it has all that it is owed, or its connection fails; release() reports one that still waits.
-// Without faults no subscriber may be disconnected. The audit demands delivery from each node to each node, and
-// that each counts all subscribers.
+// subscriber stays until it has all its pending messages, or its connection fails; release() reports one that still
+// waits. Without faults no subscriber may be disconnected. The audit demands delivery from each node to each node, and
+// that each node counts all subscribers.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -111,8 +111,8 @@ class Subscribers final : public Workload {
                                     {"PSUBSCRIBE", "news{?}", "PUBLISH", nullptr},
                                     {"SSUBSCRIBE", kChannel, "SPUBLISH", "SHARDNUMSUB"}};
   static constexpr Form kEvents{"SUBSCRIBE", "__keyevent@0__:set", "SET", nullptr};
-  static constexpr std::string_view kKeyPrefix = "told{";  // of the keys whose events are judged
-  static constexpr uint64_t kTags = 4;                     // of those keys
+  static constexpr std::string_view kKeyPrefix = "told{";  // Begins the keys whose events are judged.
+  static constexpr uint64_t kTags = 4;  // The number of hash tags among those keys.
   enum class Way : uint8_t { kCommand, kTransaction, kScript, kAcrossShards };
   static constexpr Way kWays[] = {Way::kCommand, Way::kTransaction, Way::kScript};
 
@@ -132,7 +132,7 @@ class Subscribers final : public Workload {
     return TRY(rules_at(caller)).numbered_messages && promised_.insert(caller.id()).second;
   }
 
-  // The last reply must end with that number. A node that is silent for a moment is not counted.
+  // The last reply must end with the number `subscribers`. A node that is silent for a moment is not counted.
   static Result<void> check_count(const Caller& caller, std::string_view command, size_t subscribers) {
     if (caller.last_reply().ends_with(fmt::format(":{}\r\n", subscribers))) return {};
     return not_yet("{} gives {} for {} subscribers", command, in_one_line(caller.last_reply()), subscribers);
@@ -163,7 +163,7 @@ class Subscribers final : public Workload {
     return note_outcome(key, caller.call({"SET", key, "1"}));
   }
 
-  // Listens for a drawn time, and then until the messages have come that were owed at its end.
+  // Listens for a drawn time, and then until all messages have come that were pending at the end of that time.
   Result<void> stay(Turn& turn, Caller& subscriber) {
     constexpr Duration kPause = 200ms;
     for (uint64_t left = uint64_t{1} << turn.draw(7); left > 0 && !is_releasing_; --left) {

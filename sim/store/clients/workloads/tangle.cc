@@ -1,8 +1,9 @@
-// Checks that competing groups do not stall a cluster at rest. Part of rivals.cc.
+// Checks that competing groups of transactions that share a commit do not stall a cluster without faults. Part of
+// rivals.cc.
 //
 // Clients move numbers between random pairs of a few keys, so the groups of several nodes give way and begin again. A
 // group that then has fewer members leaves reservations behind, which block their keys for 100 ms. That is hundreds of
-// commits on real nodes, but only a few on simulated disks, so the check asks for the cause and not for the time.
+// commits on real nodes, but only a few on simulated disks, so the check looks for the cause and not for the delay.
 
 #include "core/store/probes.h"
 #include "sim/store/clients/workloads/same_results.h"

@@ -77,7 +77,7 @@ class WorkQueue final : public Workload {
     std::string pop;
     bool is_among_others = false;
     JobLedger ledger = {};
-    std::set<std::string> waiting = {};  // acknowledged, and perhaps not delivered
+    std::set<std::string> waiting = {};  // Jobs that were acknowledged, and perhaps not delivered.
   };
 
   static Result<void> submit(Turn& turn, Caller& caller, Queue& queue, size_t count) {
@@ -98,7 +98,8 @@ class WorkQueue final : public Workload {
     return error_of(reply);
   }
 
-  // A null says that the queue was empty at some moment of the call. `earlier`: jobs that were acknowledged before it.
+  // A null reply says that the queue was empty at some moment of the call. `earlier` has the jobs that were
+  // acknowledged before the call.
   static Result<void> check_null(const Turn& turn, Caller& caller, const Queue& queue,
                                  const std::set<std::string>& earlier) {
     if (earlier.empty()) return {};
@@ -108,7 +109,7 @@ class WorkQueue final : public Workload {
     return {};
   }
 
-  // Waits for one job, and finishes it. `timeout_ms`: 0 is none.
+  // Waits for one job, and finishes it. A `timeout_ms` of 0 means no timeout.
   static Result<void> work(const Turn& turn, Caller& caller, Queue& queue, uint64_t timeout_ms) {
     Words command = queue.is_among_others ? Words{queue.pop, "urgent", queue.key, "idle"} : Words{queue.pop, queue.key};
     if (queue.keeps_started()) command.insert(command.end(), {queue.started(), "LEFT", "RIGHT"});

@@ -7,7 +7,7 @@
 //
 //   act(), attend()   during the faults, one call for each planned operation
 //   release()         when faults and plans have ended, while blocked clients still wait
-//   audit()           when all clients have ended and the cluster is at rest
+//   audit()           when all clients have ended and the cluster has settled
 //
 // All four suspend, and return the errors of caller.h; kCorrupt is a violation of property(). The audit repeats the
 // last two until they succeed. A process may be killed in any call, so a workload notes a write before it sends the
@@ -39,7 +39,7 @@ struct Turn {
   }
   uint32_t any_machine() const;  // may change when a node joins or leaves
   Result<Caller> connect_anywhere() const { return connect(any_machine()); }
-  // For a workload that may be in any database. All its connections in one run get the same.
+  // For a workload that may run in any database. All its connections in one run get the same database.
   Result<void> select_database_of(std::string_view workload, Caller& caller) const;
   client::Answer call_library(const Words& command) const;  // only in act(), and if Workload::uses_library()
 
@@ -48,15 +48,15 @@ struct Turn {
   const KvNodes& nodes;
   Duration timeout;  // for a reply
   uint32_t client;   // from 1
-  uint32_t nth;      // of the client's operations
+  uint32_t nth;  // The position among the client's operations.
   uint64_t bits;     // the state of draw()
-  uint32_t key = 0;  // of the planned operation
+  uint32_t key = 0;  // The key of the planned operation.
   client::Client* library = nullptr;
 };
 
 class Workload {
  public:
-  using Machines = std::span<const uint32_t>;  // those whose nodes serve; at least one
+  using Machines = std::span<const uint32_t>;  // The machines whose nodes serve; at least one.
 
   virtual ~Workload() = default;
   virtual const char* property() const = 0;
@@ -64,7 +64,7 @@ class Workload {
   virtual Result<void> act(Turn& turn, Caller& caller) = 0;
   // An operation that waits for others, with a fiber and a connection of its own.
   virtual Result<void> attend(Turn& turn, Caller& caller) { return act(turn, caller); }
-  // False: all operations go to act(), so those of one client never overlap.
+  // If this returns false, all operations go to act(), so those of one client never overlap.
   virtual bool attends() const { return true; }
   virtual bool uses_library() const { return false; }
   // Gives work to the clients that are blocked. Fails as long as there are any.
@@ -74,25 +74,25 @@ class Workload {
 
 using Workloads = std::map<ClientStyle, std::unique_ptr<Workload>>;
 
-// Each is described in its file. `history` must outlive the workload. `may_cross`: some of its units have keys of
-// several shards.
+// Each workload is described in its file. `history` must outlive the workload. With `may_cross`, some of its units have
+// keys of several shards. `options` is null if the nodes are real, of any release.
 std::unique_ptr<Workload> make_collections(ClientHistory& history);
 std::unique_ptr<Workload> make_work_queue(bool may_cross);
 std::unique_ptr<Workload> make_bank(bool may_cross);
 std::unique_ptr<Workload> make_consumer_group();
 std::unique_ptr<Workload> make_subscribers(const Options* options = nullptr,
-                                           bool may_cross = false);  // null: real nodes
+                                           bool may_cross = false);
 std::unique_ptr<Workload> make_connections();
 std::unique_ptr<Workload> make_own_keys(ClientStyle style, const Options& options, bool may_cross);
 std::unique_ptr<Workload> make_list_append();
 std::unique_ptr<Workload> make_hashes();
 std::unique_ptr<Workload> make_keyspace();
-std::unique_ptr<Workload> make_rivals(const Options* options, bool may_cross);  // null: real nodes of any release
+std::unique_ptr<Workload> make_rivals(const Options* options, bool may_cross);
 std::unique_ptr<Workload> make_searches(bool may_cross);
 std::unique_ptr<Workload> make_costly(const Options& options);
-// `swaps`: no other workload runs, whose WATCH a SWAPDB would abort.
+// Set `swaps` only if no other workload runs, whose WATCH a SWAPDB would abort.
 std::unique_ptr<Workload> make_one_redis(bool may_cross, bool swaps);
-// Of tangle.cc. Once in a run. Suspends.
+// See tangle.cc. Call once in a run. Suspends.
 Result<void> demand_whole_groups(Turn& turn, Workload::Machines machines, const Options& options);
 uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no client sends costly commands
 
@@ -103,7 +103,8 @@ size_t count_blocked(const Turn& turn, Workload::Machines machines, std::string_
 // Sends a command that replies 1 if it has removed the job, and tells the ledger. Suspends.
 Result<void> remove_job(Caller& caller, JobLedger& ledger, const std::string& job, const Words& command);
 
-// `accounts`: the reply to an MGET of a bank's three accounts; missing ones count as 0. kCorrupt: their total is not 0.
+// `accounts` is the reply to an MGET of a bank's three accounts; missing ones count as 0. Returns kCorrupt if their
+// total is not 0.
 Result<void> check_total(const protocol::Reply& accounts, std::string_view bank);
 
 // Lua that exceeds the memory budget of a script, so that the script must end with an error and without any effect.

@@ -19,14 +19,14 @@ namespace mneme::sim {
 
 struct DiskCall {
   enum class Verb : uint8_t {
-    kOpen,  // three that read a file
+    kOpen,  // This verb and the next two read a file.
     kSize,
     kRead,
-    kCreate,  // four that may need space
+    kCreate,  // This verb and the next three may need space.
     kMakeDirectory,
     kWrite,
     kRename,
-    kOpenForWriting,  // the others
+    kOpenForWriting,
     kTruncate,
     kSync,
     kSyncDirectory,
@@ -36,18 +36,18 @@ struct DiskCall {
   };
   Verb verb;
   const std::string& path;
-  uint64_t offset = 0;  // these two: of kRead
+  uint64_t offset = 0;  // `offset` and `bytes` are set only for kRead.
   uint64_t bytes = 0;
   uint64_t kind = 0;
 
   bool reads_file() const { return verb <= Verb::kRead; }
   bool needs_space() const { return verb >= Verb::kCreate && verb <= Verb::kRename; }
   std::string text() const;  // "renaming map.tmp"
-  // As Linux reports EIO, ENOSPC and ENOMEM. `code`: kIo, kNoSpace or kUnavailable.
+  // Returns an error as Linux reports EIO, ENOSPC or ENOMEM. `code` is kIo, kNoSpace or kUnavailable.
   std::unexpected<Error> failure(ErrorCode code) const;
 };
 
-// Outlives its files.
+// Must outlive its files.
 class GuardedDisk final : public env::Disk {
  public:
   using Guard = std::function<Result<void>(const DiskCall&)>;  // may suspend only before a read
@@ -87,7 +87,7 @@ class GuardedDisk final : public env::Disk {
   Env base_;
   Guard guard_;
   std::string root_;
-  std::map<uint64_t, uint64_t> previous_;  // the hash of a call, by the hash of its fiber's name
+  std::map<uint64_t, uint64_t> previous_;  // For each hash of a fiber's name, the hash of its last call.
 };
 
 // Equal for paths that differ only in decimal or hexadecimal numbers.

@@ -24,8 +24,8 @@ class ToolMachine {
         ended_(world.scheduler()) {}
 
   // Runs a process to its end, and suspends. Interrupts it at one of the first `kinds` kinds of call, if it makes so
-  // many. kClosed: it has crashed, or has returned an error after a failed call. If the caller is cancelled, the
-  // process runs on.
+  // many. Returns kClosed if the process has crashed, or has returned an error after a failed call. If the caller is
+  // cancelled, the process runs on.
   Result<void> run(Machine::Program program, uint64_t kinds = 0) {
     process_ = {.nth_kind = kinds == 0 ? 0 : draw(1, kinds)};
     if (kinds != 0 && draw(0, 3) == 0) process_.reads_left = draw(1, uint64_t{16} << draw(0, 4));
@@ -91,10 +91,10 @@ class ToolMachine {
 
  private:
   struct Process {
-    uint64_t nth_kind = 0;         // to be interrupted, from 1; 0: none
+    uint64_t nth_kind = 0;  // Which kind of call to interrupt, counted from 1; 0 for none.
     uint64_t reads_left = 0;       // if not 0, the last of so many reads fails instead
-    std::set<uint64_t> kinds;      // so far
-    std::optional<uint64_t> kind;  // the nth of them
+    std::set<uint64_t> kinds;  // The kinds of call so far.
+    std::optional<uint64_t> kind;  // The kind to interrupt, once the process has reached it.
     bool has_failed_call = false;
     bool has_written = false;
     std::optional<Result<void>> result;

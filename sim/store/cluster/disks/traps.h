@@ -9,7 +9,7 @@ namespace mneme::sim {
 
 class DiskTraps {
  public:
-  // Nothing: the trap waits on. Otherwise it has sprung, and the call fails with the error, if there is one.
+  // Returns nullopt to keep waiting. Otherwise the trap has sprung, and the call fails with the error, if there is one.
   using Trap = std::function<std::optional<Result<void>>(uint32_t machine, const DiskCall&)>;
 
   void lay(Trap trap) { laid_.push_back(std::move(trap)); }
@@ -44,7 +44,8 @@ class DiskTraps {
 
  private:
   std::vector<Trap> laid_;
-  std::multimap<uint32_t, Error> sprung_;  // by machine, for its last process; a path as the message stands for damage
+  // The errors that traps have caused in each machine's last process. Damage is kCorrupt with the path as its message.
+  std::multimap<uint32_t, Error> sprung_;
 };
 
 }  // namespace mneme::sim

@@ -27,10 +27,10 @@ class Conflict : public ClusterView {
     bool by_operator;
     std::string_view needs;  // seeds in which this option is 0 do not draw the kind; empty: all do
     uint32_t weight;         // in draws
-    uint64_t longest_ms;     // after which it is given up
+    uint64_t longest_ms;  // The conflict is given up after this time.
     bool (Conflict::*is_possible)() const;
     bool (Conflict::*run)();
-    std::string_view uses = {};  // names of fibers
+    std::string_view uses = {};  // The names of the fibers that the conflict needs.
   };
 
   static std::span<const Kind> kinds() {
@@ -52,7 +52,7 @@ class Conflict : public ClusterView {
     return kKinds;
   }
 
-  // With the replica of `group` on the fiber's machine. `choice` selects nodes.
+  // The conflict concerns the replica of `group` on the fiber's machine. `choice` selects nodes.
   Conflict(const Kind& kind, KvFaults& run, const fiber::Fiber& fiber, GroupId group, uint64_t choice)
       : ClusterView(run.cluster()), kind_(kind), run_(run), fiber_(fiber), group_(group), choice_(mix(choice)) {}
 
@@ -62,18 +62,18 @@ class Conflict : public ClusterView {
   GroupId group() const { return group_; }
   bool is_possible() const { return (this->*kind_.is_possible)(); }
 
-  // Whether it could begin now: the groups have leaders, and no other operation is in its way.
+  // Whether the conflict could begin now: the groups have leaders, and no other operation is in its way.
   bool is_ready() const {
     if (!is_possible() || !is_led(group_)) return false;
     if (kind_.by_operator) return is_led(shard::kMetaGroup) && !shard()->pending();
     return view(machine_) && view(machine_)->leader;
   }
 
-  // Whether it cannot end while this fiber of the node is held.
+  // Whether the conflict cannot end while this fiber of the node is held.
   bool uses(const fiber::Fiber& fiber) const { return kind_.uses.contains(fiber.name()); }
 
-  // Suspends a fiber of the world until the operation has ended. False: the time is up, or the process has crashed. The
-  // fiber must be held meanwhile.
+  // Suspends a fiber of the world until the operation has ended. Returns false if the time is up, or the process has
+  // crashed. The node's fiber must be held meanwhile.
   bool run_for(WorldTime longest) {
     deadline_ = world_.now() + longest;
     if (!wait_until([this] { return is_ready(); })) return false;
@@ -244,7 +244,7 @@ class Conflict : public ClusterView {
 
   NodeId node() const { return nodes_.id(machine_); }
   uint32_t leader() const { return nodes_.leader_of(group_); }  // a machine; 0: none
-  // Null if there is none. Valid until the next suspension.
+  // The machine's view of the group, or null if it has none. Valid until the next suspension.
   const raft::View* view(uint32_t machine) const { return nodes_.last_seen(machine, group_); }
 
   const replica::Replica* replica() const {
@@ -255,7 +255,8 @@ class Conflict : public ClusterView {
 
   const shard::Shard* shard() const { return map_.shard(group_); }
 
-  // Another running node, with a replica of the group or without; 0: there is none.
+  // Returns another running node that has a replica of the group if `member`, and otherwise has none; 0 if no node
+  // fits.
   NodeId other_node(bool member) const {
     std::vector<NodeId> fitting;
     for (const uint32_t machine : cluster_.serving()) {

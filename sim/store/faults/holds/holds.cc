@@ -24,7 +24,7 @@ namespace {
 constexpr uint64_t kPlacesAtFiles = 32;
 constexpr uint64_t kPlacesElsewhere = 96;
 constexpr uint64_t kPlacesToJoin = 8;
-constexpr size_t kMaxConflicts = 2;  // of different groups; with more, conflicts would hardly ever end
+constexpr size_t kMaxConflicts = 2;  // The conflicts are in different groups. With more, they would hardly ever end.
 constexpr WorldTime kHoldRetryPause = 20 * kMillisecond;
 constexpr WorldTime kSparedAfterHold = 500 * kMillisecond;  // so that the fiber gets to the end of its work
 
@@ -44,7 +44,7 @@ bool is_selected(const Wait& wait, uint64_t choice, uint64_t places) {
   return wait.place * choice < UINT64_MAX / places * (is_young(wait.fiber) && !wait.path.empty() ? 3 : 1);
 }
 
-// 2 for "group-2/checkpoint-7" and "sorted/group-2-15"; 0: the file belongs to no group.
+// Returns 2 for "group-2/checkpoint-7" and "sorted/group-2-15", and 0 if the file belongs to no group.
 GroupId group_in_path(std::string_view path) {
   constexpr std::string_view kBefore = "group-";
   const size_t at = path.find(kBefore);
@@ -101,7 +101,7 @@ class HoldAmbush final : public KvFault<Ambush> {
   bool at_file = true;  // waits for a fiber that works on a file of a group
 
  private:
-  size_t conflict_ = 0;  // its place in Conflict::kinds()
+  size_t conflict_ = 0;  // An index into Conflict::kinds().
 };
 
 class KvHolds final : public RunPart {
@@ -121,8 +121,11 @@ class KvHolds final : public RunPart {
         held_.clear();
       });
       for (;; changed_.wait())
-        for (auto held = held_.begin(); held != held_.end(); ++held)
-          if (!std::exchange(held->begun, true)) scope.spawn("conflict", [this, held] { run_conflict(held); });
+        for (auto held = held_.begin(); held != held_.end(); ++held) {
+          if (held->begun) continue;
+          held->begun = true;
+          scope.spawn("conflict", [this, held] { run_conflict(held); });
+        }
     });
   }
 
@@ -139,7 +142,7 @@ class KvHolds final : public RunPart {
  private:
   struct Laid {
     std::shared_ptr<const HoldAmbush> ambush;
-    WorldTime retry_at = 0;  // after its conflict was not possible
+    WorldTime retry_at = 0;  // When to try again after the conflict was not possible.
   };
   struct Held {
     std::vector<uint64_t> fibers;  // their ids; the first has sprung the ambush
@@ -166,7 +169,7 @@ class KvHolds final : public RunPart {
     }
   }
 
-  // `group`: 0 if the fiber's group is not known.
+  // `group` is 0 if the fiber's group is not known.
   bool try_to_join(const Wait& wait, GroupId group, Held& held) {
     if (!is_selected(wait, mix(held.ambush->choice + 1), kPlacesToJoin)) return false;
     if (held.conflict.uses(wait.fiber) || (!group && std::ranges::count(kVitalFibers, wait.fiber.name()) > 0))
@@ -232,7 +235,7 @@ class KvHolds final : public RunPart {
   std::list<Held> held_;
   std::vector<uint64_t> released_;  // the fibers of the last hold
   WorldTime released_at_ = 0;
-  fiber::Condition changed_{world_.scheduler()};  // a fiber is held
+  fiber::Condition changed_{world_.scheduler()};  // Notified when a fiber is held.
 };
 
 std::span<const FaultKind> kv_hold_kinds() {

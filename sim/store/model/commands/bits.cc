@@ -10,7 +10,7 @@ namespace {
 
 using Int128 = __int128;
 
-// Padded with zeros to whole bytes that have at least `least` bits.
+// Returns the bits of the string at `at`, padded with zeros to whole bytes that have at least `least` bits.
 std::string digits_of(Call& c, size_t at, size_t least = 0) {
   std::string digits;
   for (const char byte : c.text(at)) digits += std::bitset<8>(static_cast<uint8_t>(byte)).to_string();
@@ -79,7 +79,7 @@ Expected combine_digits(Call& c) {
   return result.size() / 8;
 }
 
-// `at`: of GET, SET or INCRBY.
+// `at` is the position of GET, SET or INCRBY.
 Expected access_field(Call& c, size_t at, std::string_view overflow) {
   const bool is_signed = c[at + 1][0] == 'i';
   const size_t width = std::stoul(c[at + 1].substr(1));

@@ -33,9 +33,8 @@ class Call {
   // An option that sets no bound if it is 0 or missing.
   int64_t bound(std::string_view name) const { return option(name, 0) == 0 ? INT64_MAX : option(name, 0); }
 
-  Stored* stored(size_t at) {
-    return keys.contains(words_[at]) ? &keys[words_[at]] : nullptr;
-  }  // null: the key is missing
+  // Null if the key is missing.
+  Stored* stored(size_t at) { return keys.contains(words_[at]) ? &keys[words_[at]] : nullptr; }
   // Null if the key is missing or has another type; the latter sets `wrong_type`.
   template <class T>
   T* find(size_t at) {
@@ -55,9 +54,9 @@ class Call {
   std::string text(size_t at) { return find<std::string>(at) != nullptr ? open<std::string>(at) : ""; }
   // Replaces a key of any type, unless `wrong_type` is set.
   void store(size_t at, Stored::Value value, Deadline deadline = {});
-  // The same with the event of a command such as SINTERSTORE, for which an empty result deletes the key.
+  // Like store(), with the event of a command such as SINTERSTORE, for which an empty result deletes the key.
   void store_result(size_t at, Stored::Value value, std::string event);
-  bool erase(size_t at, std::string event = "del");  // false: the key is missing
+  bool erase(size_t at, std::string event = "del");  // Returns false if the key is missing.
 
   // Adds an event, after `new` if this command has created the key. execute() adds `del` for an emptied collection.
   Effect& notify(size_t at, std::string event);
@@ -66,7 +65,7 @@ class Call {
   std::string lower_name() const;
 
   State& state;
-  Keys& keys;                   // of the selected database
+  Keys& keys;  // The keys of the selected database.
   const protocol::Reply& seen;  // the store's reply, only for commands that may choose; null if the reply was lost
   bool wrong_type = false;      // the reply must be WRONGTYPE, whatever the function returns
 
@@ -83,10 +82,10 @@ enum Access : uint8_t {
   kReads,
   kWrites,
   kChooses,  // only the reply tells what the command has written
-  kBlocks,   // unless in a transaction
+  kBlocks,  // Blocks, unless it is in a transaction.
 };
 
-// The servers that have a row. Each has more than the one before.
+// The servers that have a row. Each has more commands than the one before.
 enum Release : uint8_t { kVersion3, kRedis70, kCurrent };
 
 struct Row {
@@ -98,7 +97,7 @@ struct Row {
 };
 using Rows = std::span<const Row>;
 
-// In these, the first row reads the whole value.
+// In each of these tables, the first row reads the whole value.
 Rows string_rows();
 Rows bit_rows();
 Rows hash_rows();
@@ -122,7 +121,7 @@ inline bool is_sketch(std::string_view key) { return key.contains("sketch"); }  
 
 // The first row of each command, by name.
 const std::map<std::string, const Row*, std::less<>>& rows_by_name();
-// Executes a command of these rows, and returns the reply that it must get. `seen`: as in Call.
+// Executes a command of these rows, and returns the reply that it must get. See Call for `seen`.
 Expected execute(State& state, const Words& command, const protocol::Reply& seen = {});
 // Removes the keys and fields that have certainly expired at `ms`.
 void expire(State& state, int64_t ms);
@@ -136,17 +135,18 @@ inline constexpr char kRunCommandsLua[] =
     "end "
     "if ARGV[1] == 'fails' then redis.call('nonsense') elseif ARGV[1] == 'greedy' then ('x'):rep(2^30) end return r";
 
-// The commands of such a script; none for any other command.
+// Returns the commands of a call of kRunCommandsLua, and none for any other command.
 std::vector<Words> commands_in(std::span<const std::string> script);
 
 // Whether `position` lies between two indexes into `size` elements. Negative indexes count from the end.
 bool is_between(int64_t position, int64_t size, int64_t first, int64_t last);
-// The same for strings, in which a last index before the beginning counts as 0. Returns the part [begin, end).
+// Like is_between(), but for strings, in which a last index before the beginning counts as 0. Returns the part [begin,
+// end).
 std::pair<size_t, size_t> part_of_string(int64_t size, int64_t first, int64_t last);
 // Applies the option LIMIT offset count.
 List limited(const Call& c, const List& all);
 inline Array array_of(const List& list) { return {list.begin(), list.end()}; }
-Pairs pairs_of(const Stored::Value& value);  // of a hash, set or sorted set
+Pairs pairs_of(const Stored::Value& value);  // Takes a hash, set or sorted set.
 std::string number_text(double number);
 
 // Both add to the number in `text` and return the reply.
@@ -165,7 +165,7 @@ Expected remove_members(Call& c) {
   return removed;
 }
 
-// The position of the key from which a command such as BLPOP or ZMPOP pops; 0: there is none.
+// The position of the key from which a command such as BLPOP or ZMPOP pops, or 0 if there is none.
 template <class T>
 size_t key_to_pop(Call& c) {
   for (size_t at = 1; at < c.size() && !c.wrong_type; ++at)

@@ -22,7 +22,7 @@ struct Range {
 
 struct Moment {
   Range ms;
-  uint64_t transaction = 0;  // from whose time this one is computed; 0: none
+  uint64_t transaction = 0;  // The transaction from whose time this one is computed; 0 if none.
 
   bool is_tied_to(const Moment& other) const { return transaction != 0 && transaction == other.transaction; }
   Moment operator+(int64_t later_ms) const { return {{ms.least + later_ms, ms.most + later_ms}, transaction}; }
@@ -33,7 +33,7 @@ struct Moment {
   bool operator==(const Moment&) const = default;
 };
 
-using Deadline = std::optional<Moment>;  // nothing: never
+using Deadline = std::optional<Moment>;  // Nullopt means never.
 
 // No clock fault comes near this error, and generated times to live that must outlast a run are ten times as long.
 inline constexpr int64_t kLargestClockErrorMs = 10'000'000'000;
@@ -41,8 +41,8 @@ inline constexpr int64_t kLargestClockErrorMs = 10'000'000'000;
 // When a command runs.
 struct Clock {
   Moment now;
-  int64_t wall_error_ms = kLargestClockErrorMs;  // of times of day, and of the idle times in streams
-  int64_t move_error_ms = 0;                     // that a deadline gains when its value gets a key of another shard
+  int64_t wall_error_ms = kLargestClockErrorMs;  // The error of times of day, and of the idle times in streams.
+  int64_t move_error_ms = 0;  // The error that a deadline gains when its value gets a key of another shard.
 };
 
 }  // namespace mneme::sim::types

@@ -7,7 +7,7 @@ namespace mneme::sim::types {
 
 // The deadline for the number at `at`. `unit` is an option such as EX or PXAT, or a command such as HPEXPIREAT.
 Moment deadline_from(const Call& c, std::string_view unit, size_t at);
-// That of the option EX, PX, EXAT or PXAT.
+// The deadline of the option EX, PX, EXAT or PXAT, if the command has one.
 Deadline deadline_option(const Call& c);
 // Generated times are either clearly in the future, or at most 1.
 bool has_passed(const Call& c, const Moment& deadline);
@@ -19,7 +19,7 @@ bool certainly_differ(const Deadline& a, const Deadline& b);
 Range change_deadline(Call& c, Deadline& deadline, const Moment& wanted);
 // The reply of TTL, HPEXPIRETIME and their relatives.
 Expected shown_deadline(const Call& c, const Deadline& deadline);
-// The value under another key.
+// Returns the value as it is under another key, with its deadlines widened by Clock::move_error_ms.
 Stored moved(const Call& c, Stored stored);
 
 }  // namespace mneme::sim::types

@@ -89,7 +89,12 @@ Expected put(Call& c) {
   Json root = document != nullptr ? Json::parse(document->text) : Json();
   const Places places = places_at(root, c[2]);
   if (document != nullptr && c.has(places.empty() ? "XX" : "NX")) return {};
-  for (const Place& place : places) c.name_has("MERGE") ? root[place].merge_patch(given) : void(root[place] = given);
+  for (const Place& place : places) {
+    if (c.name_has("MERGE"))
+      root[place].merge_patch(given);
+    else
+      root[place] = given;
+  }
   if (places.empty()) {
     if (c[2].contains('*')) return Expected::error("ERR wrong static path");
     if (c[2].ends_with(']')) return Expected::error("ERR array index out of range");
@@ -108,9 +113,17 @@ Expected erase(Call& c) {
   const Places places = places_at(root, c[2]);
   for (const Place& place : places | std::views::reverse) {
     Json& parent = root[place.parent_pointer()];
-    parent.is_array() ? parent.erase(std::stoul(place.back())) : void(parent.erase(place.back()));
+    if (parent.is_array())
+      parent.erase(std::stoul(place.back()));
+    else
+      parent.erase(place.back());
   }
-  if (!places.empty()) root.empty() ? void(c.erase(1, "json.del")) : save(c, root);
+  if (!places.empty()) {
+    if (root.empty())
+      c.erase(1, "json.del");
+    else
+      save(c, root);
+  }
   return places.size();
 }
 
@@ -123,7 +136,7 @@ Expected for_matches(Call& c, bool (Json::*has_type)() const noexcept, bool writ
   bool has_found = false;
   for (const Place& place : places_at(root, c[2])) {
     const bool fits = (root[place].*has_type)();
-    const bool pops_nothing = c.name_has("POP") && root[place].empty();  // which is no write
+    const bool pops_nothing = c.name_has("POP") && root[place].empty();  // Popping from an empty array is no write.
     replies.push_back(fits ? change(root[place]) : Expected());
     has_found |= fits && !pops_nothing;
   }
@@ -166,7 +179,7 @@ Expected pop_element(Call& c) {
   });
 }
 
-// Its first index is not negative, and its last one is -1 or not negative.
+// In generated commands, the first index is not negative, and the last one is -1 or not negative.
 Expected trim(Call& c) {
   return for_matches(c, &Json::is_array, true, [&](Json& array) {
     Json kept = Json::array();

@@ -36,7 +36,7 @@ Degrees degrees_of(double score) {
   return halve_ranges([&](int number, size_t, double) { return (static_cast<uint64_t>(score) >> number & 1) != 0; });
 }
 
-// From the chord between the two points.
+// Computes the distance from the chord between the two points.
 double kilometres_between(Degrees a, Degrees b) {
   const auto point = [](Degrees degrees) {
     const double longitude = degrees[0] * std::numbers::pi / 180, latitude = degrees[1] * std::numbers::pi / 180;

@@ -8,7 +8,7 @@ namespace mneme::sim::types {
 
 namespace {
 
-// Of the hash at position 1. For a key of another type they stay empty, because its hash is.
+// The field deadlines of the hash at position 1. They stay empty for a key of another type, whose hash is empty.
 std::map<std::string, Moment>& field_deadlines(Call& c) {
   c.open<Hash>(1);
   return c.stored(1)->field_deadlines;

@@ -33,7 +33,8 @@ Expected expire_key(Call& c) {
 }
 
 Expected persist_key(Call& c) {
-  if (c.stored(1) == nullptr || !std::exchange(c.stored(1)->deadline, {})) return 0;
+  if (c.stored(1) == nullptr || !c.stored(1)->deadline) return 0;
+  c.stored(1)->deadline.reset();
   c.notify(1, "persist");
   return 1;
 }

@@ -40,7 +40,10 @@ Expected set_scores(Call& c) {
     if (std::isnan(score)) return Expected::error("ERR resulting score is not a number");
     if (!is_new && ((gt && score <= old) || (lt && score >= old))) continue;
     set[member] = score;
-    if ((is_new || score != old) && !std::exchange(has_changed, true)) c.notify(1, adds ? "zincr" : "zadd");
+    if ((is_new || score != old) && !has_changed) {
+      has_changed = true;
+      c.notify(1, adds ? "zincr" : "zadd");
+    }
     if (adds) return number_text(score);
     if (is_new || (ch && score != old)) ++count;
   }
@@ -70,7 +73,7 @@ std::partial_ordering compare_to_bound(const SortedSet::value_type& member, cons
   return member.first <=> bound.substr(1);
 }
 
-// `at`: of the first bound.
+// `at` is the position of the first bound.
 List members_in_range(const Call& c, const SortedSet& set, size_t at) {
   auto says = [&](std::string_view word) { return c.name_has(word) || c.has(word); };
   const bool by_name = says("BYLEX") || c[0] == "ZLEXCOUNT", by_score = says("BYSCORE") || c[0] == "ZCOUNT";

@@ -1,5 +1,5 @@
-// The model of streams and their consumer groups. Scripts have generated ids, the estimates
-// entries-read and lag, and exact times.
+// The model of streams and their consumer groups. It leaves generated ids, the estimates entries-read and lag, and
+// exact times to the named scripts.
 #include <algorithm>
 
 #include "sim/store/model/commands/call.h"
@@ -8,7 +8,7 @@ namespace mneme::sim::types {
 
 namespace {
 
-// Also reads "-" and "+", and skips a "(". `sequence`: for an id that has none.
+// Also reads "-" and "+", and skips a "(". An id without a sequence number gets `sequence`.
 Stream::Id id_of(const std::string& text, uint64_t sequence = 0) {
   if (text == "-") return {0, 0};
   if (text == "+") return {UINT64_MAX, UINT64_MAX};
@@ -122,7 +122,7 @@ Expected read_streams(Call& c) {
 
 using Deliveries = std::map<Stream::Id, Stream::Delivery>;
 
-// `at`: of the key. Null: the key or the group is missing.
+// `at` is the position of the key. Returns null if the key or the group is missing.
 Stream::Group* find_group(Call& c, size_t at, const std::string& name) {
   auto* stream = c.find<Stream>(at);
   return stream != nullptr && stream->groups.contains(name) ? &stream->groups[name] : nullptr;

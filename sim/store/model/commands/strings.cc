@@ -61,10 +61,13 @@ Expected get_and_change(Call& c) {
   Expected old = c.text(1);
   const Deadline deadline = deadline_option(c);
   const bool differs = certainly_differ(c.stored(1)->deadline, deadline);
-  if (c[0] == "GETDEL" || (deadline && has_passed(c, *deadline)))
+  if (c[0] == "GETDEL" || (deadline && has_passed(c, *deadline))) {
     c.erase(1, deadline ? "expired" : "del");
-  else if (c.size() > 2 && (std::exchange(c.stored(1)->deadline, deadline) || deadline))
-    c.notify(1, deadline ? "expire" : "persist").changes_key = differs;
+  } else if (c.size() > 2) {
+    const bool had_deadline = c.stored(1)->deadline.has_value();
+    c.stored(1)->deadline = deadline;
+    if (had_deadline || deadline) c.notify(1, deadline ? "expire" : "persist").changes_key = differs;
+  }
   return old;
 }
 
@@ -92,7 +95,10 @@ Expected add_to_string(Call& c) {
 
 Expected common_length(Call& c) {
   const std::string a = c.text(1), b = c.text(2);
-  if (std::exchange(c.wrong_type, false)) return Expected::error("ERR The specified keys must contain string values");
+  if (c.wrong_type) {
+    c.wrong_type = false;
+    return Expected::error("ERR The specified keys must contain string values");
+  }
   std::vector<int> lengths(b.size() + 1);  // for the part of `a` so far, and each beginning of `b`
   for (const char byte : a) {
     const std::vector<int> before = lengths;

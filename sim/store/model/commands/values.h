@@ -52,14 +52,14 @@ struct Stored {
 
   Value value;
   Deadline deadline;
-  std::map<std::string, Moment> field_deadlines;  // of the fields of a hash that expire
+  std::map<std::string, Moment> field_deadlines;  // Only for the fields of a hash that expire.
 
   bool operator==(const Stored&) const = default;
   const char* type() const {
     return std::array{"string", "hash", "list", "set", "zset", "stream", "ReJSON-RL"}[value.index()];
   }
 
-  // Removes the fields that have certainly expired at `ms`. False: the key is gone.
+  // Removes the fields that have certainly expired at `ms`. Returns false if the key is gone.
   bool expire(int64_t ms) {
     const size_t lost = std::erase_if(field_deadlines, [&](const auto& field) {
       return field.second.ms.most <= ms && std::get<Hash>(value).erase(field.first) > 0;
@@ -75,14 +75,14 @@ struct Effect {
   int64_t database = 0;
   std::string key;
   std::string event;        // the keyspace notification; empty for FLUSHDB and SWAPDB, which cause none
-  bool changes_key = true;  // so WATCH and CLIENT TRACKING must notice
+  bool changes_key = true;  // If set, WATCH and CLIENT TRACKING must notice.
   bool is_by_time = false;
 };
 
 struct Effects {
   std::vector<Effect> all;  // in order
-  Words messages;           // that were published
-  bool are_known = true;    // false: the model could not tell whether a command has had an effect
+  Words messages;  // The published messages.
+  bool are_known = true;  // False if the model could not tell whether a command has had an effect.
   bool has_replaced_database = false;
 };
 
@@ -91,10 +91,10 @@ struct State {
   std::map<int64_t, Keys> databases;
   Clock clock;
   Effects effects;
-  bool has_script = false;       // the one that SCRIPT LOAD loads
-  bool may_have_script = false;  // EVAL has run it, and may forget it
+  bool has_script = false;  // Whether the server has the one script that generated SCRIPT LOADs load.
+  bool may_have_script = false;  // EVAL has run that script, and the server may have forgotten it.
   int64_t selected = 0;
-  bool has_old_replies = false;  // as Redis 7.0 and cluster version 3
+  bool has_old_replies = false;  // Replies are those of Redis 7.0 and cluster version 3.
   bool is_limited = false;       // the user has kLimitedKeys
 };
 

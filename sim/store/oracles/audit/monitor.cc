@@ -313,7 +313,7 @@ class KvMonitor final : public RunPart {
  private:
   struct Scrape {
     uint64_t boots = 0;
-    Instant at;  // by the node's clock
+    Instant at;  // The time on the node's clock.
     MetricSeries series;
     std::map<GroupId, std::weak_ptr<const replica::Replica>> voters;
   };

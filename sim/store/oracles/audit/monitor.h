@@ -17,16 +17,17 @@ namespace mneme::sim {
 // A node's metrics by series, such as mneme_disk_used_bytes{part="wal"}. Seconds become microseconds.
 using MetricSeries = std::map<std::string, uint64_t, std::less<>>;
 
-// kCorrupt: the text is malformed, a histogram contradicts itself, or a counter is below its value in `before`.
+// Returns kCorrupt if the text is malformed, a histogram contradicts itself, or a counter is below its value in
+// `before`.
 Result<MetricSeries> parse_metrics(std::string_view text, const MetricSeries& before = {});
 
 // Compares the metrics, INFO, MNEME.STATUS and its views of the slots with the node's state. Returns the metrics.
 Result<MetricSeries> check_shown_state(const node::Server& server, const MetricSeries& before = {});
 
-// Whether most voters count, in both halves of a joint configuration.
+// Whether `counts` holds for a majority of the voters, in both halves of a joint configuration.
 bool has_majority(const shard::Shard& shard, const std::function<bool(NodeId)>& counts);
 
-// kCorrupt names the reply that differs.
+// Returns kCorrupt, with the name of the reply, if a view of the slots is wrong.
 Result<void> check_slot_views(const node::Topology& topology);
 
 }  // namespace mneme::sim

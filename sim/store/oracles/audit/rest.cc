@@ -113,7 +113,7 @@ class KvRest : public ClusterView {
     if (!balanced) return {};
     // Leaders report sizes only roughly, hence the margin.
     const auto too_large = size_of(KvOption::split_above) * limits::kKiB * 5 / 4;
-    const bool is_only_shard = shard.slots.size() == kSlots;  // which never splits by itself
+    const bool is_only_shard = shard.slots.size() == kSlots;  // The only shard never splits by itself.
     for (const auto& replica : replicas_.replicas_on(shard.last_report.leader))
       if (replica->group() == shard.group() && replica->machine().bytes_used() > too_large && shard.slots.size() > 1 &&
           !is_only_shard && cluster_.serving().size() > 1)
@@ -132,7 +132,7 @@ class KvRest : public ClusterView {
 
   // A replica must move if a node without one is in a rack with at least two fewer. A node without a rack is alone.
   Violation crowded_rack(const shard::Shard& shard) const {
-    std::map<std::string, size_t> replicas;  // by rack
+    std::map<std::string, size_t> replicas;  // Indexed by rack.
     size_t most = 0;
     for (const shard::Member& member : shard.configuration())
       if (const std::string& rack = map_.node(member.replica.node)->rack; !rack.empty())
@@ -144,8 +144,8 @@ class KvRest : public ClusterView {
     return {};
   }
 
-  // A sentence about files that a running node keeps for a group of which it has no replica, if there are any. Skips
-  // nodes with a damaged log: they may not know any more which replicas they had.
+  // Describes files that a running node keeps for a group of which it has no replica, if there are any. Skips nodes
+  // with a damaged log: they may not know any more which replicas they had.
   Violation left_files() const {
     for (uint32_t n = 1; n <= nodes_.size(); ++n) {
       Machine& machine = world_.machine(n);
@@ -160,7 +160,7 @@ class KvRest : public ClusterView {
     return {};
   }
 
-  // Not after damage: a node keeps the files of replicas that its log has lost.
+  // Returns 0 after damage, because a node keeps the files of replicas that its log has lost.
   size_t unused_files(uint32_t n) const {
     if (damage_.is_damaged(n)) return 0;
     std::set<uint64_t> used;
@@ -220,7 +220,7 @@ class KvRest : public ClusterView {
          {"fibers", world_.scheduler().fibers_of(n), own_fibers(cluster_.config(n)) + waiting + peers + streams}});
   }
 
-  // A sentence if a replica has kept a difference from the majority (cluster/difference.h).
+  // Reports a replica that has kept a difference from the majority (cluster/difference.h).
   Violation outvoted_replica(GroupId group) const {
     if (!replicas_.logs().differed.contains(group) || !map_.rules().is_newest()) return {};
     std::map<NodeId, int64_t> times;  // the only part of the state that may differ

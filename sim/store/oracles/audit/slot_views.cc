@@ -94,7 +94,7 @@ class SlotViews {
                        members_.size(), leaders.size(), map_.version(), epoch(topology_.self));
   }
 
-  // For the shard's first slot.
+  // Returns the expected MOVED error for the shard's first slot.
   std::string redirection(const shard::Shard& shard) const {
     const env::Address leader = address(shard.last_report.leader);
     return leader.port == 0 ? "none" : fmt::format("MOVED {} {}:{}", shard.slots.nth(0), leader.host, leader.port);

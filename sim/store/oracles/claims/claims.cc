@@ -62,7 +62,9 @@ class MachineClaims : public ClusterView {
     for (const auto& link : server->local.peers.connections.links()) {
       if (link->outbox.bytes() <= most) continue;
       const std::string frames = link->outbox.frames();
-      if (std::exchange(checked_queues_[link->node], frames.size()) == frames.size()) continue;
+      size_t& checked_size = checked_queues_[link->node];
+      if (checked_size == frames.size()) continue;
+      checked_size = frames.size();
       if (const auto wrong = check_peer_queue(frames, most)) report("queue growth", *wrong);
     }
   }
@@ -77,7 +79,7 @@ class MachineClaims : public ClusterView {
     recount_at_ = world_.now() + kRecountPause + static_cast<int64_t>(items) * kRecountPausePerItem;
   }
 
-  // `predicate`: a sentence without its subject.
+  // `predicate` is an error message without its subject, which is the node.
   void report(const char* property, const std::string& predicate, GroupId group = {}) const {
     if (node())
       cluster_.found({.property = property, .summary = fmt::format("n{} {}", number_, predicate), .group = group});
@@ -85,9 +87,12 @@ class MachineClaims : public ClusterView {
 
  private:
   void note_process() {
-    if (std::exchange(boots_, machine_.boots()) == machine_.boots()) return;
+    if (boots_ == machine_.boots()) return;
+    boots_ = machine_.boots();
     const DiskTree& tree = machine_.disk().tree();
-    if (std::exchange(root_, tree.find("")) != tree.find("") || damage_.has_lied(number_)) {
+    const bool is_new_disk = root_ != tree.find("");
+    root_ = tree.find("");
+    if (is_new_disk || damage_.has_lied(number_)) {
       obligations_ = {};
       replicas_.clear();
     }
@@ -96,12 +101,12 @@ class MachineClaims : public ClusterView {
 
   Machine& machine_;
   const uint32_t number_;
-  std::shared_ptr<Inode> root_;  // of the disk to which the obligations belong
+  std::shared_ptr<Inode> root_;  // The root of the disk to which the obligations belong.
   NodeObligations obligations_;
   std::map<std::pair<GroupId, ReplicaId>, RaftObligations> replicas_;
   uint64_t boots_ = 0;  // names the process to which `disk_` belongs
   std::optional<Durability> disk_;
-  std::map<NodeId, size_t> checked_queues_;  // their sizes then
+  std::map<NodeId, size_t> checked_queues_;  // The size of each peer's queue when it was last checked.
   WorldTime recount_at_ = 0;
 };
 
@@ -129,10 +134,18 @@ class ReplicaClaims final : public replica::RaftObserver {
   }
   void stepped() override {
     tell<&RaftObserver::stepped>();
-    if (!std::exchange(transferee_, replica_.raft().status().transfer.to) && transferee_) check_transfer();
-    if (std::exchange(has_sent_, false)) machine_.check_queues();
+    const ReplicaId previous_transferee = transferee_;
+    transferee_ = replica_.raft().status().transfer.to;
+    if (!previous_transferee && transferee_) check_transfer();
+    if (has_sent_) {
+      has_sent_ = false;
+      machine_.check_queues();
+    }
     // In any other step, the specification allows no new claim.
-    if (std::exchange(has_stored_, false)) machine_.check_disk([this](const Durability& disk) { return check(disk); });
+    if (has_stored_) {
+      has_stored_ = false;
+      machine_.check_disk([this](const Durability& disk) { return check(disk); });
+    }
   }
 
  private:
@@ -158,8 +171,10 @@ class ReplicaClaims final : public replica::RaftObserver {
 
   Violation check(const Durability& disk) {
     const raft::HardState vote = replica_.raft().status().hard_durable;
-    if (std::exchange(checked_vote_, vote) != vote)
+    if (vote != checked_vote_) {
+      checked_vote_ = vote;
       if (auto wrong = disk.check_vote(replica_)) return wrong;
+    }
     return disk.check_entries(replica_, replica_.raft().log().persisted() <= recovered_);
   }
 
@@ -171,7 +186,7 @@ class ReplicaClaims final : public replica::RaftObserver {
   bool has_stored_ = false;  // in the present step
   bool has_sent_ = false;
   ReplicaId transferee_;               // after the last step
-  std::pair<Term, Instant> transfer_;  // when the last one began
+  std::pair<Term, Instant> transfer_;  // The term and time in which the last transfer began.
 };
 
 class ClusterClaims final : public RunPart {

@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kMapHeaderBytes = 16;  // see core/cluster/map_cache.h
 constexpr size_t kMapChecksumBytes = 8;
 
-// 0: the path of another file.
+// Returns 0 if the path is not that of a segment.
 uint64_t segment_of_path(std::string_view path) {
   return wal::segment_of_name(path.substr(path.find('/') + 1)).value_or(0);
 }
@@ -205,7 +205,8 @@ Violation Durability::check_manifest(const std::string& path, const std::shared_
 // --- The node
 
 Violation Durability::check_node() {
-  if (std::exchange(was_ready_, node_.local.ready) != node_.local.ready) {
+  if (was_ready_ != node_.local.ready) {
+    was_ready_ = node_.local.ready;
     if (node_.local.ready && !unopened_.empty() && knows_log())
       return fmt::format("has started without its replica of group {}", unopened_.begin()->value);
     if (auto wrong = check_identity()) return wrong;
@@ -235,7 +236,9 @@ Violation Durability::check_map() {
   if (node_.local.ready && node_.local.map.version() < obligations_.map_version && !is_damaged("map"))
     return fmt::format("has version {} of the shard map, but had saved version {}", node_.local.map.version(),
                        obligations_.map_version);
-  if (std::exchange(checked_map_version_, saved) == saved || is_damaged("map")) return {};
+  if (saved == checked_map_version_) return {};
+  checked_map_version_ = saved;
+  if (is_damaged("map")) return {};
   if (node_.local.ready) obligations_.map_version = saved;
   const Bytes bytes = durable_bytes(find_durable(tree_, "map"));
   if (constexpr size_t kAround = kMapHeaderBytes + kMapChecksumBytes; bytes.size() > kAround) {

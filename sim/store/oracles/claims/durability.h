@@ -13,8 +13,8 @@
 //   talks to other nodes                its incarnation; once it is ready, its whole identity in both files
 //   counts a shard map as saved         that version or a later one
 //
-// A claim is excused only if a fault has damaged the file that it is about, or if the disk has lied.
-// The functions return a sentence without its subject, such as "counts entry 7 of group 2 as stored, but ...".
+// A claim is excused only if a fault has damaged the file that it is about, or if the disk has lied. The functions
+// return an error message without its subject, such as "counts entry 7 of group 2 as stored, but ...".
 #pragma once
 
 #include <map>
@@ -39,19 +39,19 @@ struct NodeObligations {
 
 class Durability {
  public:
-  // All references outlive the last call. `damaged`: see KvDamage::damaged_files().
+  // All references outlive the last call. See KvDamage::damaged_files() for `damaged`.
   Durability(const node::Server& node, const DiskTree& tree, const std::vector<std::string>& damaged,
              NodeObligations& obligations)
       : node_(node), tree_(tree), damaged_(damaged), obligations_(obligations) {}
 
   Violation started(const replica::Replica& replica);
-  // `is_recovered`: the last stored entry may be from an earlier process.
+  // With `is_recovered`, the last stored entry may be from an earlier process.
   Violation check_entries(const replica::Replica& replica, bool is_recovered) const;
   Violation check_vote(const replica::Replica& replica) const;
   Violation after_effect(DiskState::Effect effect, std::string_view path);
-  // Identity and shard map. Cheap while neither changes.
+  // Checks the identity and the shard map. Cheap while neither changes.
   Violation check_node();
-  // The log's own account of its end and of the segments that it needs. Call it between the turns of fibers.
+  // Checks the log's own account of its end and of the segments that it needs. Call it while no fiber of the node runs.
   Violation check_log() const;
 
  private:
@@ -72,9 +72,9 @@ class Durability {
   std::optional<DurableLog> log_;  // from the start of the first replica on, when recovery is over
   uint64_t first_written_ = 0;     // the first segment to which this process appends
   std::set<GroupId> unopened_;     // groups that the log had then, and whose replicas have not started yet
-  std::optional<bool> was_ready_;  // when the identity was last checked
+  std::optional<bool> was_ready_;  // Whether the node was ready when its identity was last checked.
   uint64_t checked_map_version_ = 0;
-  std::map<uint64_t, std::vector<storage::FileInfo>> manifests_;  // by inode: the files that it names
+  std::map<uint64_t, std::vector<storage::FileInfo>> manifests_;  // For each manifest's inode, the files that it names.
   std::set<uint64_t> durable_files_;                              // numbers of sorted files that were found durable
 };
 

@@ -14,7 +14,7 @@
 
 namespace mneme::sim {
 
-// The file or directory that `path` names after such a power loss; null: none.
+// The file or directory that `path` names after such a power loss, or null if there is none.
 inline std::shared_ptr<Inode> find_durable(const DiskTree& tree, std::string_view path) {
   std::shared_ptr<Inode> inode = tree.find("");
   while (!path.empty()) {
@@ -26,7 +26,7 @@ inline std::shared_ptr<Inode> find_durable(const DiskTree& tree, std::string_vie
   }
   return inode;
 }
-// Its content then; empty if `file` is null.
+// The file's content after such a power loss; empty if `file` is null.
 inline Bytes durable_bytes(const std::shared_ptr<Inode>& file) {
   return file ? all_bytes_of(file->content.durable()) : Bytes();
 }
@@ -44,11 +44,11 @@ class DurableLog {
     bool suspect = false;
     raft::LogPosition checkpoint;
     uint64_t checkpoint_id = 0;  // 0: none
-    wal::Origin origin;          // of a split child without a checkpoint
-    LogIndex first{1};           // of `entries`; follows the checkpoint unless a segment is missing
+    wal::Origin origin;  // Set for a split child without a checkpoint.
+    LogIndex first{1};  // The index of the first of `entries`; follows the checkpoint unless a segment is missing.
     std::deque<Entry> entries;
 
-    // As an entry, or in the checkpoint.
+    // Whether the group has the position as an entry, or in its checkpoint.
     bool holds(raft::LogPosition entry) const {
       if (entry.index < checkpoint.index || entry == checkpoint) return true;
       const uint64_t place = entry.index.value - first.value;
@@ -95,7 +95,7 @@ class DurableLog {
   }
 
   const std::map<GroupId, uint32_t>& removed() const { return removed_; }  // the highest removed generations
-  uint64_t sequence() const { return sequence_; }                          // of the last frame
+  uint64_t sequence() const { return sequence_; }  // The number of the last frame.
 
  private:
   struct Cursor {

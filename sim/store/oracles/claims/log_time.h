@@ -27,8 +27,8 @@ struct SentLogTimes {
   int64_t highest_ms = 0;
 };
 
-// For a replica that has just started. `clock`: the machine's, not the one that the node was given. All references
-// outlive the observer. `violated` gets a sentence without its subject.
+// Create it for a replica that has just started. `clock` is the machine's, not the one that the node was given. All
+// references outlive the observer. `violated` gets an error message without its subject.
 class LogTimeObserver final : public replica::RaftObserver {
  public:
   using LogTime = replica::LogTime;
@@ -66,7 +66,9 @@ class LogTimeObserver final : public replica::RaftObserver {
   }
 
   void stepped() override {
-    if (!std::exchange(has_led_, leads()) && !leads()) return;  // the next message shows a wrong time
+    const bool led_before = has_led_;
+    has_led_ = leads();
+    if (!led_before && !leads()) return;  // The next message shows a wrong time.
     const Instant now = fresh_at_ = clock_.now();
     if (!leads()) return expect(last_.read(now), now, "after leading");
     if (led_ == status_.term)
@@ -99,7 +101,7 @@ class LogTimeObserver final : public replica::RaftObserver {
 
  private:
   using Range = std::pair<int64_t, int64_t>;
-  static constexpr int64_t kMaxJumpMs = 500;  // of a leader's time; see docs/store/GUARANTEES.md
+  static constexpr int64_t kMaxJumpMs = 500;  // The limit for a leader's time; see docs/store/GUARANTEES.md.
 
   bool leads() const { return status_.role == raft::Role::kLeader; }
   LogTime known(Instant now) const { return real_.known(now); }
@@ -121,19 +123,21 @@ class LogTimeObserver final : public replica::RaftObserver {
 
   // The replica takes over the group's time between its election and its first Ready.
   void check_election(Instant now) {
-    if (std::exchange(elected_in_, status_.term) != status_.term) {
+    if (elected_in_ != status_.term) {
+      elected_in_ = status_.term;
       stamped_ = log_.last();
       least_ms_ = std::max(last_stamps().log_time_ms, replica_.machine().table().log_time_ms());
     }
     const LogTime before = last_.known(now);
     const int64_t own = last_.read(now), raised = std::max(own, least_ms_);
     expect(announcing_ || real_.read(now) != own ? raised : own, now, "after its election");
-    if (!std::exchange(announcing_, false)) return;
+    if (!announcing_) return;
+    announcing_ = false;
     led_ = status_.term;
     require(before.ms != 0 || known(now).begun == led_, "leads with a log time of its own, but does not say so");
   }
 
-  // Those of the last entry that has any.
+  // The time stamps of the last entry that has any.
   kv::BatchHeader last_stamps() const {
     for (LogIndex index = log_.last(); index >= log_.first(); index = index.prev())
       if (const raft::Entry& entry = log_.at(index); entry.kind == raft::EntryKind::kData)
@@ -159,7 +163,7 @@ class LogTimeObserver final : public replica::RaftObserver {
   const env::Clock& clock_;
   SentLogTimes& sent_;
   std::function<void(std::string)> violated_;
-  replica::LogClock last_ = real_;  // when it was last found right
+  replica::LogClock last_ = real_;  // A copy of the clock from when it was last found right.
   Instant fresh_at_;                // the replica has neither led nor received a fresh time since then
   bool has_led_ = false;            // after the last step
   Term elected_in_;

@@ -1,4 +1,4 @@
-// Checks the messages between nodes. Each check gives a sentence without its subject.
+// Checks the messages between nodes. Each check gives an error message without its subject.
 #pragma once
 
 #include <fmt/format.h>
@@ -75,7 +75,8 @@ class AppendObserver final : public replica::RaftObserver {
 
   void sending(const raft::Message& m) override {
     if (m.entries.empty()) return;
-    if (std::exchange(term_, m.term) != m.term) {
+    if (m.term != term_) {
+      term_ = m.term;
       unanswered_.clear();
       acknowledged_.clear();
     }
@@ -106,12 +107,13 @@ class AppendObserver final : public replica::RaftObserver {
   const size_t max_inflight_;
   std::function<void(std::string)> violated_;
   Term term_;
-  std::map<ReplicaId, std::deque<LogIndex>> unanswered_;  // by follower: the last index of each append of term_
+  // For each follower, the last index of each unanswered append of term_.
+  std::map<ReplicaId, std::deque<LogIndex>> unanswered_;
   std::map<ReplicaId, LogIndex> acknowledged_;
   std::map<ReplicaId, LogIndex> snapshots_;  // the last one that was sent, until an append follows it
 };
 
-// `frames`: the queue to a peer. Returns a violation if a message was added while the queue had more than
+// `frames` is the queue to a peer. Returns a violation if a message was added while the queue had more than
 // `max_bytes`. Pings are exempt: they say that a node is full, and only one is added in each heartbeat interval.
 inline Violation check_peer_queue(std::string_view frames, size_t max_bytes) {
   using protocol::FrameType;

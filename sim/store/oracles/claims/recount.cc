@@ -1,8 +1,7 @@
 // Adds up again what a node keeps running sums of, and compares each result with the sum and with its bound.
 //
 // A node decides by these sums when to evict, flush and refuse, so a wrong one shows to clients only after days.
-// Recount reads private members (core/store/recount.h) and changes nothing. Use it between the turns of the node's
-// fibers.
+// Recount reads private members (core/store/recount.h) and changes nothing. Use it while no fiber of the node runs.
 
 #include "core/kv/table/demand.h"
 #include "sim/store/oracles/growth.h"
@@ -18,7 +17,7 @@ constexpr size_t kAroundSubscription = 256;
 
 class Recount {
  public:
-  // `is_at_rest`: no fiber holds memory of its own, and eviction has had its time.
+  // `is_at_rest` promises that no fiber holds memory of its own, and that eviction has had its time.
   Recount(const node::Server& node, bool is_at_rest)
       : node_(node), tuning_(node.local.env.tuning), is_at_rest_(is_at_rest) {
     if (!node.local.ready) return;
@@ -29,9 +28,9 @@ class Recount {
     count_peers();
   }
 
-  // The first one. Its property is "account" for a wrong sum, and "resources" for an exceeded bound.
+  // The first finding. Its property is "account" for a wrong sum, and "resources" for an exceeded bound.
   const std::optional<sim::Finding>& finding() const { return finding_; }
-  size_t items() const { return items_; }  // that were looked at
+  size_t items() const { return items_; }  // How many items were looked at.
 
  private:
   void count_replica(const replica::Replica& replica) {
@@ -306,7 +305,7 @@ class Recount {
   const bool is_at_rest_;
   std::optional<sim::Finding> finding_;
   size_t items_ = 0;
-  // Of all tables so far.
+  // Sums over all tables so far.
   size_t heap_bytes_ = 0;
   size_t records_ = 0;
   size_t clean_records_ = 0;
