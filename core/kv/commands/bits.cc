@@ -102,7 +102,7 @@ Result<int64_t> count_ones(const StringValue& value, Args words, Meter& meter) {
 
 bool has_only_start(Args args) { return args.size() == 3; }
 
-// Redis 7.0 looks at the key first. `words`: the range.
+// Checks the range in `words` before the key is read, as Valkey does. Redis 7.0 looks at the key first.
 Result<void> check_bit_range(Args words, const Store& store, bool is_unit_first) {
   if (!store.rules->valkey_replies) return {};
   if (words.size() > 3) return rejected(kSyntaxError);
@@ -121,7 +121,7 @@ Result<void> count_bits(Args args, Reading& reading, std::string& out) {
   return {};
 }
 
-// `end`: the range has no such bit.
+// Returns the position of the first bit in [begin, end) that equals `bit`, or `end` if there is none.
 size_t first_position(bool bit, const StringValue& value, size_t begin, size_t end) {
   const uint8_t without_bit = bit ? 0 : UINT8_MAX;
   size_t position = end;
@@ -182,7 +182,7 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
   const auto [shortest, longest] = std::ranges::minmax(sources, {}, &StringValue::size);
 
   // The result begins as the neutral element; NOT is XOR with ones. Short sources count as padded with zeros.
-  store.meter.borrow(3 * longest.size);  // with the stored result, so that one beyond the budget fails at once
+  store.meter.borrow(3 * longest.size);  // Includes the stored result, so a result beyond the budget fails at once.
   store.meter.expect(work_of_keeping(longest.size));
   std::string& result = store.meter.make_buffer(longest.size);
   const size_t ones = is("and") || is("not") ? shortest.size : 0;
@@ -219,7 +219,7 @@ class BitEditor {
   void set(size_t bit, bool to) {
     if (get(bit) != to) byte_at(bit / 8).now ^= mask_of(bit);
   }
-  // What has changed, if the string must have at least `size` bytes. The views are into this object.
+  // Returns the changes as patches, which also extend the string to at least `size` bytes. They point into this object.
   std::vector<StringPatch> patches(size_t size) {
     std::vector<StringPatch> all;
     changed_.reserve(bytes_.size());
@@ -305,7 +305,7 @@ struct FieldAccess {
   int64_t argument = 0;
   Overflow overflow = Overflow::kWrap;
 
-  // Returns the reply; nothing after an overflow with FAIL.
+  // Returns the number for the reply, or nullopt after an overflow with FAIL.
   std::optional<int64_t> apply(BitEditor& bytes) const {
     const int64_t old = field.load(bytes);
     if (verb == Verb::kGet) return old;
@@ -330,14 +330,17 @@ struct FieldAccesses {
       meter.reserve(touched * kBytesOfMember);
       meter.check();
       const std::optional<int64_t> reply = access.apply(bytes);
-      reply ? put_integer(out, *reply) : put_null(out);
+      if (reply)
+        put_integer(out, *reply);
+      else
+        put_null(out);
     }
   }
 };
 
 Result<FieldAccesses> parse_accesses(const Store& store, Args args) {
   FieldAccesses accesses;
-  FieldAccess access;  // its overflow carries over to the next one
+  FieldAccess access;  // An OVERFLOW option stays in effect for the later accesses.
   for (size_t at = 2; at < args.size(); ++at) {
     if (has_option(args, at, "overflow", 1)) {
       access.overflow = TRY(parse_overflow(args[++at]));

@@ -15,7 +15,7 @@ namespace mneme::kv {
 using namespace protocol;
 
 namespace {
-constexpr size_t kLeastFieldBytes = 6;  // in a reply
+constexpr size_t kLeastFieldBytes = 6;  // The shortest field in a reply.
 
 // Visits the fields from a rank on, and then those before it. For a hash in which some ranks have expired fields.
 void visit_ring(const CollectionView& view, size_t rank, const CollectionView::Visitor& visitor) {
@@ -58,12 +58,12 @@ void count_fields_of(Type type, Args args, Reading& reading, std::string& out) {
   put_integer(out, static_cast<int64_t>(count));
 }
 
-// By Floyd's algorithm. The drawn ranks are bits in words, of which only those in use exist.
 size_t values_of_count(Args args, size_t otherwise) {
   if (!equals_ignoring_case(args[args.size() - 2], "count")) return otherwise;
   return static_cast<size_t>(parse_integer(args.back()).value_or(-1));
 }
 
+// Uses Floyd's algorithm. The drawn ranks are kept in a sparse bitmap of 64-bit words.
 std::vector<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter) {
   meter.borrow(count * kBytesOfMember);
   std::map<size_t, uint64_t> words;

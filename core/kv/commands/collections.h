@@ -9,7 +9,7 @@
 
 namespace mneme::kv {
 
-// `source` is a Store or a Reading. Nothing, and an error reply: the key has another type.
+// Returns nullopt and appends an error reply if the key has another type. `source` is a Store or a Reading.
 template <class Source>
 std::optional<CollectionView> collection_of(Source& source, std::string_view key, Type type, std::string& out) {
   std::optional<CollectionView> view = source.collection(key, type);
@@ -24,10 +24,11 @@ inline bool is_full(const Store& store, const CollectionView& view) {
 bool may_grow(const Store& store, const CollectionView& view, std::string& out);
 bool is_short_name(std::string_view name, std::string& out);
 
-// True if the head shows that all names and values are too many for a reply, so nothing needs to be read.
+// True if the collection's size alone shows that its names and values exceed a reply, so none needs to be read.
 bool exceeds_reply(const Store& store, const CollectionView& view);
 
-// For CommandTraits::max_values: each field at most once; or as many as a last option COUNT says, and `otherwise`.
+// For CommandTraits::max_values. all_values() is for commands that may return every field, each at most once. The other
+// two return the n of a final "COUNT n", or `otherwise` without that option.
 inline size_t all_values(Args /*args*/) { return SIZE_MAX; }
 size_t values_of_count(Args args, size_t otherwise);
 template <size_t otherwise>
@@ -35,7 +36,7 @@ size_t counted_values(Args args) {
   return values_of_count(args, otherwise);
 }
 
-// `count` different ranks below `size`.
+// Draws `count` different ranks below `size`, in ascending order. `pick` is the random seed.
 std::vector<size_t> distinct_ranks(size_t count, size_t size, uint64_t pick, Meter& meter);
 
 // COMMAND key. Loads no large collection.
@@ -67,15 +68,16 @@ void erase_fields(Args args, Store& store, std::string& out) {
 // How a reply shows the fields of a type.
 struct FieldForm {
   Type type;
-  std::string_view option;  // that asks random_fields() for the values, such as "withscores"
-  void (*put_value)(std::string& out, std::string_view value) = nullptr;  // null: the type has no values
+  std::string_view option;  // The option that asks random_fields() for the values, such as "withscores".
+  void (*put_value)(std::string& out, std::string_view value) = nullptr;  // Null if the type has no values.
 };
 
 // COMMAND key [count [OPTION]]. A negative count allows repetitions.
 void random_fields(Args args, Reading& reading, std::string& out, const FieldForm& form);
+// True if the arguments of a scan include NOVALUES or NOSCORES.
+bool scans_only_names(Args args);
 // COMMAND key cursor [MATCH pattern] [COUNT n] [NOVALUES | NOSCORES]. The cursor is a position (collection_view.h), so
 // any replica can continue.
-bool scans_only_names(Args args);
 void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm& form);
 
 }  // namespace mneme::kv

@@ -1,4 +1,4 @@
-// The commands between databases.
+// MOVE and SWAPDB, the commands that involve two databases.
 #include "core/kv/commands/databases.h"
 
 #include <utility>

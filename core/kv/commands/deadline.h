@@ -30,7 +30,7 @@ inline bool to_deadline(int64_t& ms, Unit unit, bool absolute, const Store& stor
 
 enum class TimeForm : uint8_t { kLeftSeconds, kLeftMs, kAtSeconds, kAtMs };
 
-// As TTL and its relatives reply; -1 for never.
+// Converts an expiry in log time to the number with which TTL and its relatives reply; -1 for never.
 inline int64_t shown_expiry(int64_t expire_at_ms, TimeForm form, const Reading& reading) {
   if (expire_at_ms == 0) return -1;
   expire_at_ms = reading.store.clock.true_time(expire_at_ms);
@@ -55,7 +55,7 @@ struct ExpireConditions {
   }
 };
 
-// NX, XX, GT and LT. False, and an error reply: the words are wrong.
+// Parses NX, XX, GT and LT. Returns false and appends an error reply if the words are invalid.
 inline bool parse_conditions(Args words, ExpireConditions& c, std::string& out) {
   for (std::string_view word : words) {
     if (equals_ignoring_case(word, "nx")) {

@@ -10,11 +10,11 @@ namespace mneme::kv {
 
 using Decimal = __int128;  // in units of 10^-17, the last digit that Redis writes
 
-// Parses "-1.5", "+.5", "2e3", "inf" and the like. Nothing for other text, hexadecimal numbers included.
+// Parses "-1.5", "+.5", "2e3", "inf" and the like. Returns nullopt for other text, hexadecimal numbers included.
 [[nodiscard]] std::optional<Decimal> parse_decimal(std::string_view text);
-// False from about 4 * 10^20 on.
+// Magnitudes from about 4 * 10^20 on count as infinite.
 [[nodiscard]] bool is_finite(Decimal number);
-// Nothing if one of the numbers or their sum is not finite.
+// Returns nullopt if one of the numbers or their sum is not finite.
 [[nodiscard]] std::optional<std::string> sum_as_text(Decimal a, Decimal b);
 
 }  // namespace mneme::kv

@@ -24,14 +24,14 @@ constexpr int64_t kConditionFailed = 0;
 constexpr int64_t kDeadlineChanged = 1;
 constexpr int64_t kFieldDeleted = 2;
 
-// The words from `first` up to FIELDS; all of them if that is missing.
+// Returns the words from `first` up to FIELDS, or none if FIELDS is missing.
 Args options_before_fields(Args args, size_t first) {
   size_t end = first;
   while (end + 1 < args.size() && !equals_ignoring_case(args[end], "fields")) ++end;
   return args.subspan(first, end + 1 < args.size() ? end - first : 0);
 }
 
-// The words behind the FIELDS at `at` and its count.
+// Returns the words that follow "FIELDS count", which begins at args[at].
 Result<Args> listed_fields(Args args, size_t at, size_t words_of_field = 1, std::string_view error = kWrongFieldCount) {
   if (!has_option(args, at, "fields", 1)) return rejected(error);
   const int64_t count = TRY(checked_integer(args[at + 1]));
@@ -56,12 +56,12 @@ Result<CollectionView> checked_hash(Source& source, std::string_view key) {
   return *hash;
 }
 
-// Changes the deadlines of existing fields, and notifies of that in the end.
+// Changes the deadlines of existing fields. notify() then sends one keyspace event for all of them.
 class DeadlineChanger {
  public:
   DeadlineChanger(Store& store, std::string_view key) : store_(store), key_(key) {}
 
-  // `old_ms`: the field's deadline. Without a new deadline it persists.
+  // `old_ms` is the field's current deadline. Without `deadline_ms`, the field becomes persistent.
   int64_t change(std::string_view name, int64_t old_ms, std::optional<int64_t> deadline_ms) {
     if (!deadline_ms && old_ms == 0) return kNoDeadline;
     if (deadline_ms && *deadline_ms <= store_.log_time_ms()) {
@@ -128,7 +128,7 @@ Result<void> show_deadlines(Args args, Reading& reading, std::string& out) {
   return {};
 }
 
-// Of HGETEX and HSETEX. Each is one of the alternatives, in lower case, or empty.
+// The options of HGETEX and HSETEX. Each string is empty, or one of its listed alternatives in lower case.
 struct FieldOptions {
   std::string_view expiry;     // ex, px, exat, pxat; persist or keepttl
   std::string_view if_key;     // nx, xx
@@ -170,14 +170,17 @@ Result<void> get_and_expire_fields(Args args, Store& store, std::string& out) {
   const CollectionView hash = TRY(checked_hash(store, args[1]));
   const std::optional<int64_t> deadline_ms = TRY(options.deadline(args, store));
 
-  // The whole reply comes first, so that one that is too long changes nothing.
+  // The whole reply is built first, so a command whose reply is too long changes nothing.
   const bool deletes = deadline_ms && *deadline_ms <= store.log_time_ms();
   std::set<std::string_view> deleted;
   const ReplyBound bound(store, out);
   put_array(out, names.size());
   for (const std::string_view name : names) {
     const std::optional<std::string_view> value = hash.find(name);
-    value && (!deletes || deleted.insert(name).second) ? put_bulk(out, *value) : put_null(out);
+    if (value && (!deletes || deleted.insert(name).second))
+      put_bulk(out, *value);
+    else
+      put_null(out);
     TRY(check_reply_size(out, bound));
   }
   std::string unused;

@@ -11,14 +11,17 @@ using namespace protocol;
 
 namespace {
 
-// The hash of the command's key. Nothing, and an error reply: the key has another type.
+// Returns the hash at the command's key. Returns nullopt and appends an error reply if the key has another type.
 template <class Source>
 std::optional<CollectionView> hash_of(Args args, Source& source, std::string& out) {
   return collection_of(source, args[1], Type::kHash, out);
 }
 
 void put_field_value(std::string& out, std::optional<std::string_view> value) {
-  value ? put_bulk(out, *value) : put_null(out);
+  if (value)
+    put_bulk(out, *value);
+  else
+    put_null(out);
 }
 
 void get_field(Args args, Reading& reading, std::string& out) {
@@ -83,7 +86,10 @@ void set_fields(Args args, Store& store, std::string& out) {
   for (size_t i = 2; i < args.size(); i += 2)
     added += store.set_field(args[1], Type::kHash, args[i], args[i + 1]) ? 1 : 0;
   store.notify(EventClass::kHash, "hset", args[1]);
-  counts ? put_integer(out, added) : put_ok(out);
+  if (counts)
+    put_integer(out, added);
+  else
+    put_ok(out);
 }
 
 void set_field_if_new(Args args, Store& store, std::string& out) {

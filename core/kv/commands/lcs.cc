@@ -109,7 +109,10 @@ Result<void> common_subsequence(Args args, Reading& reading, std::string& out) {
     put_matches(out, std::move(matches), options);
     put_bulk(out, "len");
   }
-  options.indexes || options.only_length ? put_number(out, common.size()) : put_bulk(out, common);
+  if (options.indexes || options.only_length)
+    put_number(out, common.size());
+  else
+    put_bulk(out, common);
   return {};
 }
 

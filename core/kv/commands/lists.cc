@@ -61,7 +61,10 @@ void get_list_element(Args args, Reading& reading, std::string& out) {
   const std::optional<int64_t> index = parse_integer(args[2]);
   if (!index) return put_error(out, kNotAnInteger);
   const std::optional<FieldView> field = field_at_index(*list, *index);
-  field ? put_bulk(out, field->value) : put_null(out);
+  if (field)
+    put_bulk(out, field->value);
+  else
+    put_null(out);
 }
 
 void get_list_range(Args args, Reading& reading, std::string& out) {
@@ -79,9 +82,9 @@ void get_list_range(Args args, Reading& reading, std::string& out) {
 struct ListSearch {
   int64_t rank = 1;
   std::optional<size_t> count;       // 0: all matches
-  std::optional<size_t> length = 0;  // of the part that is searched; 0: the whole list
+  std::optional<size_t> length = 0;  // MAXLEN: how many elements are searched. 0 means the whole list.
 
-  // Returns the text of an error.
+  // Returns an error message if the options are invalid.
   std::optional<std::string_view> parse(Args options) {
     for (; options.size() >= 2; options = options.subspan(2)) {
       if (equals_ignoring_case(options[0], "rank")) {

@@ -11,7 +11,7 @@ using namespace protocol;
 namespace {
 
 std::string_view string_encoding(Reading& reading, std::string_view key, size_t size) {
-  constexpr size_t kMaxEmbeddedBytes = 44;  // as in Redis
+  constexpr size_t kMaxEmbeddedBytes = 44;  // Redis's limit.
   if (size > kMaxEmbeddedBytes) return "raw";
   return parse_integer(reading.find(key).value_or(Value()).bytes) ? "int" : "embstr";
 }
@@ -38,12 +38,18 @@ std::string_view encoding_of(Reading& reading, std::string_view key, const Head&
 
 void get_encoding(Args args, Reading& reading, std::string& out) {
   const std::optional<Head> head = reading.head(args[2]);
-  head ? put_bulk(out, encoding_of(reading, args[2], *head)) : put_null(out);
+  if (head)
+    put_bulk(out, encoding_of(reading, args[2], *head));
+  else
+    put_null(out);
 }
 
 template <int64_t number>
 void get_constant(Args args, Reading& reading, std::string& out) {
-  reading.head(args[2]) ? put_integer(out, number) : put_null(out);
+  if (reading.head(args[2]))
+    put_integer(out, number);
+  else
+    put_null(out);
 }
 
 void get_frequency(Args args, Reading& reading, std::string& out) {

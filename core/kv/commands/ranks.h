@@ -36,7 +36,7 @@ struct IndexRange {
 inline constexpr std::string_view kNegativeCount = "ERR value is out of range, must be positive";
 inline constexpr std::string_view kNoKeysCounted = "ERR numkeys should be greater than 0";
 
-// Nothing: the text is no integer, or is below `least`.
+// Returns nullopt if the text is not an integer, or is below `least`.
 [[nodiscard]] std::optional<size_t> parse_size_from(int64_t least, std::string_view text);
 
 // For CommandTraits::max_values.
@@ -46,10 +46,10 @@ size_t values_of_index_range(Args args);  // COMMAND key start stop
 using PutField = void (*)(std::string& out, FieldView field);
 inline void put_field_name(std::string& out, FieldView field) { protocol::put_bulk(out, field.name); }
 
-// Appends fields to a reply. False: the reply got too long, and an error has replaced it.
+// Appends fields to a reply. Returns false if the reply got too long; an error has then replaced it.
 bool put_ranks(std::string& out, ReplyBound bound, const CollectionView& view, Ranks ranks, Direction direction,
                PutField put);
-// `view` is that of `key`.
+// `view` must be the collection at `key`.
 void erase_ranks(Store& store, std::string_view key, CollectionView view, Ranks ranks);
 
 // How a pop command replies.
@@ -61,7 +61,7 @@ struct PopForm {
 // Removes the first `count` fields in the given direction, unless they do not fit into a reply.
 void pop_ranks(Store& store, std::string_view key, const CollectionView& view, Direction direction, size_t count,
                PopForm form, std::string& out);
-// The same for the first of the keys that exists; a null array if none does.
+// Like pop_ranks(), for the first of the keys that exists. Replies with a null array if none does.
 void pop_first_key(Store& store, Args keys, Type type, Direction direction, size_t count, PopForm form,
                    std::string& out);
 

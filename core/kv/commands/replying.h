@@ -18,7 +18,7 @@ namespace mneme::kv {
 // `text` is the whole error, with its prefix. Words of the client in it must pass through quoted_word().
 [[nodiscard]] std::unexpected<Error> rejected(std::string_view text);
 [[nodiscard]] std::string quoted_word(std::string_view word);
-// The same for an error that is encoded as a reply already.
+// Like rejected(), for an error that is already encoded as a reply.
 [[nodiscard]] std::unexpected<Error> rejected_as(std::string_view reply);
 // For a sub-command with wrong options. `container` is in upper case.
 [[nodiscard]] std::unexpected<Error> rejected_subcommand(std::string_view container, Args args);
@@ -45,7 +45,8 @@ class WorkLimit {
 };
 
 inline void put_number(std::string& out, uint64_t number) { protocol::put_integer(out, static_cast<int64_t>(number)); }
-// For an aggregate whose size is known only after its elements, which start at `begin`. `put`: such as put_array.
+// Inserts the header of an aggregate whose size is known only after its elements, which start at `begin`. `put` is a
+// function such as put_array.
 void insert_header(std::string& out, size_t begin, void (*put)(std::string&, size_t), size_t size);
 
 // `Source` is Reading or Store.

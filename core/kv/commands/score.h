@@ -59,7 +59,8 @@ enum class OutOfRange : uint8_t { kRefuse, kRound };
 // zero byte ends the text, and the empty text is 0.
 [[nodiscard]] std::optional<double> parse_loose_score(std::string_view text, OutOfRange out_of_range);
 
-// A score as Valkey 9.1 prints it: "3", "0.1", "1e+20", "-inf". `is_old`: as Redis 7.0, with 17 significant digits.
+// A score as Valkey 9.1 prints it: "3", "0.1", "1e+20", "-inf". With `is_old`, as Redis 7.0 does: 17 significant
+// digits.
 class ScoreText {
  public:
   explicit ScoreText(double score, bool is_old = false);

@@ -22,7 +22,7 @@ using Found = std::optional<std::string_view>;
 struct SortOptions {
   bool descending = false;
   bool as_text = false;
-  bool keeps_order = false;  // a pattern of BY has no star
+  bool keeps_order = false;  // True if a pattern of BY has no star, so nothing is sorted.
   size_t offset = 0;
   size_t count = SIZE_MAX;  // a negative argument becomes a count that no collection has
   std::string_view by = "#";
@@ -86,7 +86,7 @@ class Sorter {
     }
     return results;
   }
-  size_t result_bytes() const { return result_bytes_; }  // at least those of the reply
+  size_t result_bytes() const { return result_bytes_; }  // An upper bound on the bytes of the results in a reply.
 
  private:
   struct Item {
@@ -103,7 +103,7 @@ class Sorter {
         options_.keeps_order && options_.descending ? Direction::kBackward : Direction::kForward;
     const Ranks wanted = Ranks{0, size}.part(direction, options_.offset, options_.count);
     reading_.store.meter.borrow((options_.keeps_order ? wanted.size() : size) * kBytesOfMember);
-    // In advance, so that a command with too many lookups fails before it has loaded any of their keys.
+    // Lookups are charged in advance, so a command with too many fails before it has loaded any of their keys.
     const auto has_key = [](std::string_view pattern) { return pattern.contains('*'); };
     const auto gets = static_cast<size_t>(std::ranges::count_if(options_.gets, has_key));
     const size_t weights = !options_.keeps_order && has_key(options_.by) ? size : 0;
@@ -163,7 +163,7 @@ class Sorter {
     return {};
   }
 
-  // Sets key_, and returns the field; empty: the pattern names a string.
+  // Sets key_, and returns the name of the hash field, or "" if the pattern names a string.
   std::string_view make_key(std::string_view pattern, size_t star, std::string_view element) {
     const size_t arrow = pattern.find("->", star);
     const bool has_field = arrow != std::string_view::npos && arrow + 2 < pattern.size();
@@ -175,7 +175,7 @@ class Sorter {
     return has_field ? pattern.substr(arrow + 2) : "";
   }
 
-  // Announces the keys of many items, at the first of them.
+  // At every look_ahead_keys-th item, tells the store which keys the next items will need (Store::expect).
   void expect_keys(std::string_view pattern, std::span<const Item> items, const Item& item) {
     const size_t step = reading_.store.tuning->look_ahead_keys;
     const auto first = static_cast<size_t>(&item - items.data());
@@ -196,7 +196,7 @@ class Sorter {
     if (key_.size() > limits::kMaxKeyBytes) return std::nullopt;
     if (!reading_.store.serves(key_)) return rejected(sentence_of(reading_.store.refusal = {Refusal::kCrossSlot}));
     reading_.store.meter.spend_aside(kWorkOfComputedKey);                      // charged by select()
-    if (Lane* lane = reading_.store.meter.lane()) lane->throw_if_cancelled();  // a read has lost its arguments then
+    if (Lane* lane = reading_.store.meter.lane()) lane->throw_if_cancelled();  // A cancelled read's arguments are gone.
     reading_.next_key();
     if (!field.empty()) return reading_.collection(key_, Type::kHash).value_or(CollectionView()).find(field);
     const std::optional<Value> value = reading_.find(key_);
@@ -204,7 +204,8 @@ class Sorter {
   }
 
   static constexpr uint64_t kPriceOfComparison = 8;
-  static constexpr ptrdiff_t kMaxExpectedPatterns = 2;  // of GET; their values are in memory before they count
+  // Keys are announced for only this many GET patterns, because their values are in memory before they are charged.
+  static constexpr ptrdiff_t kMaxExpectedPatterns = 2;
 
   Reading& reading_;
   SortOptions options_;
@@ -218,7 +219,12 @@ Result<void> sort_and_reply(Args args, Reading& reading, std::string& out) {
   const std::deque<Found> results = TRY(sorter.run(args[1]));
   put_array(out, results.size());
   out.reserve(out.size() + sorter.result_bytes());
-  for (const Found& found : results) found ? put_bulk(out, *found) : put_null(out);
+  for (const Found& found : results) {
+    if (found)
+      put_bulk(out, *found);
+    else
+      put_null(out);
+  }
   return {};
 }
 

@@ -1,4 +1,4 @@
-// A stable sort during which a unit in a lane can pause (core/kv/meter.h).
+// A stable sort during which a unit in the slow lane can pause (core/kv/meter.h).
 #pragma once
 
 #include <algorithm>
@@ -9,8 +9,8 @@
 
 namespace mneme::kv {
 
-// Each library makes other comparisons, so they are not counted. Instead the function sorts short stretches, and merges
-// them pairwise.
+// The number of comparisons differs between standard libraries, so the meter does not count them. Instead the function
+// sorts short stretches, merges them pairwise, and charges each of these steps by its length.
 template <class Item, class Less>
 void sort_in_steps(std::vector<Item>& items, Meter& meter, Less less) {
   constexpr size_t kStretch = 16;

@@ -1,7 +1,8 @@
 // The commands that a node puts into transactions or around reads: those behind WATCH, and PUBLISH.
 //
-//   mneme.watch key ...           replies with a token: slots epoch u64, log index u64, for each key whether it exists
-//   u8 mneme.unchanged key token     before all other commands of a transaction; aborts it if the key has changed
+//   mneme.watch key ...           replies with a token: slots epoch u64, log index u64, and for each key a u8 that
+//                                 says whether it exists
+//   mneme.unchanged key token     precedes all other commands of a transaction; aborts it if the key has changed
 //   mneme.steady token key ...    replies 1 if none of the keys has changed
 //
 // A shard keeps nothing for a watching client, so a change of leader does not disturb it. A split child has a log of
@@ -45,7 +46,7 @@ void check_token(Args args, RunningUnit& unit, std::string& out) {
   const bool has_changed = unit.copies != nullptr ? unit.copies->has_watched_key_changed() ||
                                                         (args[2].ends_with('\1') && !unit.table.head(args[1]))
                                                   : has_changed_since(unit.table, args[1], args[2]);
-  // After a miss, the later commands run to gather their own misses.
+  // If a key must be loaded first, the later commands still run, to find the keys that they need as well.
   unit.is_aborted = has_changed && !unit.must_wait();
   protocol::put_ok(out);
 }

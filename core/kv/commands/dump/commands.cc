@@ -11,7 +11,8 @@ namespace {
 
 constexpr uint64_t kOldRestoredBytes = 16 * limits::kMiB;  // Tuning::restored_bytes of cluster version 3
 
-// The size in the head counts more for each element than a payload takes.
+// For a collection, the size in the head counts more bytes per element than a payload takes, so it is only a first
+// test.
 bool is_too_long_to_dump(Reading& reading, std::string_view key, const Head& head) {
   if (head.size <= reading.store.tuning->reply_bytes) return false;
   if (is_string(head.kind) || type_of(head.kind) == Type::kDocument || !reading.store.rules->long_values) return true;
@@ -34,7 +35,7 @@ Result<void> dump_key(Args args, Reading& reading, std::string& out) {
 struct RestoreOptions {
   bool replaces = false;
   bool is_absolute = false;
-  std::optional<KeyUse> use;  // of IDLETIME or FREQ
+  std::optional<KeyUse> use;  // Set by IDLETIME or FREQ.
 };
 
 Result<RestoreOptions> parse_restore_options(Args words) {
@@ -63,7 +64,7 @@ Result<RestoreOptions> parse_restore_options(Args words) {
   return options;
 }
 
-// Returns log time; nothing: the key never expires.
+// Returns the expiry in log time, or nullopt if the key never expires.
 Result<std::optional<int64_t>> parse_restored_expiry(std::string_view text, bool is_absolute, const Store& store) {
   int64_t ms = TRY(checked_integer(text));
   if (ms < 0) return rejected("ERR Invalid TTL value, must be >= 0");

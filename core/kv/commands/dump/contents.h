@@ -15,19 +15,19 @@ namespace mneme::kv::dump {
 struct StreamContents {
   struct Entry {
     streams::EntryId id;
-    size_t first_word = 0;  // in Contents::words
+    size_t first_word = 0;  // An index into Contents::words.
     size_t words = 0;
   };
   struct Consumer {
     std::string_view name;
     int64_t seen_ms = 0;
-    std::optional<int64_t> active_ms = seen_ms;  // nothing: it has had no entry
+    std::optional<int64_t> active_ms = seen_ms;  // Empty if the consumer has never received an entry.
   };
   struct Pending {
-    streams::EntryId id;  // its entry may be deleted
+    streams::EntryId id;  // The entry with this id may have been deleted.
     int64_t delivered_ms = 0;
     uint64_t deliveries = 0;
-    size_t consumer = 0;  // in Group::consumers
+    size_t consumer = 0;  // An index into Group::consumers.
   };
   struct Group {
     std::string_view name;
@@ -42,17 +42,18 @@ struct StreamContents {
   std::vector<Group> groups;
 };
 
-// The views refer to kept text, or to the payload or store from which the contents were read.
+// The views point to text stored with keep(), or into the payload or store from which the contents were read.
 class Contents {
  public:
   explicit Contents(Type of_type = Type::kString) : type(of_type) {}
   Contents(Contents&&) = default;  // no copies: their views would refer to the original
 
   Type type;
-  // The string or document; the elements or members; of a hash or stream, fields and values in turn.
+  // The text of a string or document; the elements of a list; the members of a set or sorted set; or the alternating
+  // fields and values of a hash or stream.
   std::vector<std::string_view> words;
-  std::vector<double> scores;      // of a sorted set, one for each word
-  std::vector<int64_t> deadlines;  // of a hash, one for each field, or none. Unix times; 0: never
+  std::vector<double> scores;  // For a sorted set: one score for each word.
+  std::vector<int64_t> deadlines;  // For a hash: empty, or one Unix time for each field. 0 means never.
   StreamContents stream;
 
   Args words_of(const StreamContents::Entry& entry) const { return Args(words).subspan(entry.first_word, entry.words); }

@@ -38,7 +38,7 @@ class CborReader {
   enum Major : uint8_t { kUnsigned, kNegative, kBytes, kText, kArray, kMap, kTag, kSimple };
   struct Header {
     uint8_t major = 0;
-    size_t bytes = 0;  // of the argument
+    size_t bytes = 0;  // The size of the argument after the first byte.
     uint64_t argument = 0;
   };
 
@@ -107,7 +107,7 @@ class CborReader {
   }
 
   Result<void> add_value(size_t depth) {
-    constexpr std::string_view kSimpleValues[] = {"false", "true", "null"};  // from 20 on
+    constexpr std::string_view kSimpleValues[] = {"false", "true", "null"};  // CBOR's simple values 20 to 22.
     const Header item = TRY(header());
     switch (item.major) {
       case kUnsigned: return add(std::to_string(item.argument));
@@ -134,7 +134,7 @@ Result<json::Parsed> parse_document(std::string_view source, Meter* meter) {
   meter->expect(kWorkOfParsedByte * source.size());
   meter->charge(kWorkOfParsedByte * source.size());
   json::Charges charges(*meter, kNewestRules);
-  json::Temporary result(charges);  // until it is a word of the contents
+  json::Temporary result(charges);  // Counts the parsed text until it becomes a word of the contents.
   result.add(source.size());
   return json::parse(source, charges);
 }
@@ -157,7 +157,10 @@ Result<void> read_module_value(Input& in) {
   std::string_view source = TRY(in.string());
   for (uint64_t item = TRY(in.length()); item != kEndOfModule; item = TRY(in.length())) {
     if (format != 2) return malformed("bytes follow the document");
-    item == kStringOfModule ? void(TRY(in.string())) : void(TRY(in.length()));
+    if (item == kStringOfModule)
+      TRY(in.string());
+    else
+      TRY(in.length());
   }
   if (format == 4) source = in.contents.keep(TRY(CborReader(source, in).read()));
   Result<json::Parsed> parsed = parse_document(source, in.meter_for_parsing());

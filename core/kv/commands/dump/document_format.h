@@ -13,9 +13,9 @@ namespace mneme::kv::dump {
 
 // `payload` begins with its Encoding.
 [[nodiscard]] bool is_document(std::string_view payload);
-// Behind Encoding::kModule. The contents get one word: compact text (core/kv/json/text.h).
+// Reads the value that follows Encoding::kModule. The contents get one word: compact JSON (core/kv/json/text.h).
 Result<void> read_module_value(Input& in);
-// In version 3, which all releases of both modules read.
+// Writes format version 3, which all releases of both modules read.
 void put_document(std::string& out, std::string_view text);
 
 }  // namespace mneme::kv::dump

@@ -23,7 +23,7 @@ std::string size_suffix(size_t size, SizeSuffix form) {
   return suffix;
 }
 
-// Also accepts the suffix without that group, as Redis 8.8 and Valkey 9.1 write it.
+// Also accepts a suffix without the extra zero group, as Redis 8.8 and Valkey 9.1 write it.
 Result<void> skip_size_suffix(ByteCursor& in, size_t size) {
   uint64_t stated = TRY(in.byte());
   for (int groups = 1; stated < size && groups < 5; ++groups) stated = stated << 7 | (TRY(in.byte()) & 0x7fU);

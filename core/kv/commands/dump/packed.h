@@ -23,6 +23,8 @@ namespace mneme::kv::dump {
 
 enum class Packing : uint8_t { kIntset, kListpack, kZiplist };
 
+// Reads the items of an intset, listpack or ziplist.
+//
 //   PackedReader items = TRY(PackedReader::open(in, Packing::kListpack));   // takes the next string of `in`
 //   while (!items.at_end()) use(TRY(items.word()));
 //   TRY(items.finish());
@@ -34,9 +36,9 @@ class PackedReader {
 
   bool at_end() const { return items_.rest().empty(); }
   Result<Item> next();
-  Result<std::string_view> word();  // makes text of an integer
+  Result<std::string_view> word();  // Converts an integer to text.
   Result<int64_t> integer();
-  // Checks that all items were read, and that the header has their number.
+  // Checks that all items were read, and that their number matches the header.
   Result<void> finish() const;
 
  private:
@@ -50,9 +52,9 @@ class PackedReader {
   Contents* contents_;
   Packing packing_;
   ByteCursor items_;
-  std::optional<uint64_t> count_;  // by the header
+  std::optional<uint64_t> count_;  // The number of items that the header states, if known.
   uint64_t read_ = 0;
-  size_t item_bytes_ = 0;  // intset: of each item; ziplist: of the previous one
+  size_t item_bytes_ = 0;  // In an intset, the size of each item; in a ziplist, that of the previous item.
 };
 
 // Servers disagree on the size behind an item of 2^14 - 1, 2^21 - 1 or 2^28 - 1 bytes, and each reads only its own

@@ -122,7 +122,7 @@ Result<void> read_value(Input& in, uint16_t version) {
     case kHash: return read_sequence(in, Type::kHash, read_string);
     case kHashZiplist: return read_packed(in, Type::kHash, Packing::kZiplist);
     case kHashListpack: return read_packed(in, Type::kHash, Packing::kListpack);
-    case kExpiringHashListpack:  // stays the encoding when no field expires any more
+    case kExpiringHashListpack:  // Redis keeps this encoding even when no field has an expiry.
       TRY(in.bytes(8));
       return read_packed(in, Type::kHash, Packing::kListpack, /*has_expiries=*/true);
     case kExpiringHash:
@@ -178,7 +178,7 @@ Result<void> check_checksum(std::string_view payload, const Budget& budget) {
 Result<Contents> decode_in_parts(std::string_view payload, size_t part_bytes, const TakePart& take) {
   if (payload.size() < kFooterBytes) return malformed("the value ends too early");
   const size_t footer = payload.size() - kFooterBytes;
-  Budget budget{.limit = limits::kMaxStringBytes};  // of one part, or of the groups of a stream
+  Budget budget{.limit = limits::kMaxStringBytes};  // Applies to each part, and to the groups of a stream.
   Input in(payload.substr(0, footer), budget);
   in.part_bytes = part_bytes;
   in.take = [&](const Contents& part) -> Result<void> {

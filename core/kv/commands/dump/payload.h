@@ -52,19 +52,20 @@ struct Budget {
   static constexpr uint64_t kItemBytes = 32;
   static constexpr uint64_t kWorkOfByte = 4;  // see core/kv/work.h
 
-  uint64_t limit = 0;                                // for each of the next two
-  uint64_t decompressed = 0;                         // bytes
-  uint64_t unpacked = 0;                             // bytes of all words, and kItemBytes for each word and other item
-  size_t string_bytes = limits::kMaxValueBytes;      // of a value that is a string
-  size_t member_bytes = limits::kMaxArgumentBytes;   // of a member of a set or sorted set
-  size_t element_bytes = limits::kMaxArgumentBytes;  // of any other word of a collection
+  uint64_t limit = 0;         // Bounds `decompressed` and `unpacked`, each on its own.
+  uint64_t decompressed = 0;  // bytes
+  uint64_t unpacked = 0;      // The bytes of all words, plus kItemBytes for each word and other item.
+  // The max sizes of a string value, a member of a set or sorted set, any other word of a collection, a stream entry.
+  size_t string_bytes = limits::kMaxValueBytes;
+  size_t member_bytes = limits::kMaxArgumentBytes;
+  size_t element_bytes = limits::kMaxArgumentBytes;
   size_t entry_bytes = limits::kMaxStreamEntryBytes;
-  Meter* meter = nullptr;        // if not null, decode() may throw or suspend
-  bool allows_deadlines = true;  // of fields
+  Meter* meter = nullptr;  // If set, decode() may throw or suspend.
+  bool allows_deadlines = true;  // Whether hash fields may have a time to live.
   bool allows_documents = true;
-  bool charges_parsing = false;  // of documents, to `meter`
+  bool charges_parsing = false;  // Whether the parsing of documents is charged to `meter`.
 
-  // Tells the meter that so many bytes were handled, and that `new_bytes` of memory were taken.
+  // Tells the meter that `bytes` were processed, and that `new_bytes` of memory were allocated.
   void step(uint64_t bytes, uint64_t new_bytes = 0) const {
     if (meter == nullptr) return;
     meter->spend_unpriced(kWorkOfByte * bytes);
@@ -80,15 +81,15 @@ struct Budget {
 //   kTooLarge     the value exceeds the budget or a limit
 Result<Contents> decode(std::string_view payload, Budget& budget);
 
-// The same in little memory, however large the value is. take() gets its words, scores and entries, about `part_bytes`
-// at a time; the words of a string are its pieces. The result has the rest: the type, and a stream's extent and groups.
-// The checksum is left to check_checksum(), and a name may occur in two parts.
+// Like decode(), but needs little memory, however large the value is. take() gets the words, scores and entries, about
+// `part_bytes` at a time; a string arrives in chunks, one word each. The result has the rest: the type, and a stream's
+// extent and groups. The caller must call check_checksum(). A name that occurs in two parts is not detected.
 using TakePart = std::function<Result<void>(const Contents& part)>;
 Result<Contents> decode_in_parts(std::string_view payload, size_t part_bytes, const TakePart& take);
 Result<void> check_checksum(std::string_view payload, const Budget& budget = {});
 
-// For Redis 7.0 and later; a hash with deadlines only for Valkey 9. Compresses nothing, because
-// the output of LZF may differ between replicas.
+// Returns a payload that Redis 7.0 and later can read; only Valkey 9 reads that of a hash with deadlines. Compresses
+// nothing, because the output of LZF may differ between replicas.
 [[nodiscard]] std::string encode(const Contents& contents);
 
 inline constexpr size_t kFooterBytes = 10;

@@ -124,7 +124,8 @@ Result<void> Input::pass_piece(std::string_view piece) {
   return end_element(/*are_last=*/true);
 }
 
-// liblzf needs room for the whole output, although a repetition reaches back only 8 KiB.
+// Decompresses LZF in chunks. liblzf would need room for the whole output, although a repetition reaches back only 8
+// KiB.
 //
 //   000nnnnn                      n + 1 literal bytes follow
 //   nnnddddd [mmmmmmmm] dddddddd  n + m + 2 bytes are repeated from the distance d + 1; m only if n is 7

@@ -18,7 +18,7 @@ void put_string(std::string& out, std::string_view text);
 [[nodiscard]] std::unexpected<Error> malformed(std::string_view why);
 // `what` is a plural: "hash fields with a time to live".
 [[nodiscard]] std::unexpected<Error> not_supported(std::string_view what);
-// Names must differ from each other, and have at most `max_bytes`. `what`: such as "member".
+// Fails if two names are equal, or if one exceeds `max_bytes`. `what` names them in the error, such as "member".
 Result<void> check_names(Args names, std::string_view what, const Budget& budget = {},
                          size_t max_bytes = limits::kMaxKeyBytes);
 Result<void> check_size(size_t bytes, size_t limit, std::string_view what);
@@ -36,7 +36,7 @@ class ByteCursor {
   Result<uint64_t> little_endian(size_t count);
   Result<int64_t> signed_little_endian(size_t count);
   Result<uint64_t> length() { return length_from(TRY(byte())); }
-  Result<uint64_t> length_from(uint8_t first);  // whose first byte is taken already
+  Result<uint64_t> length_from(uint8_t first);  // Reads the rest of a length after its first byte.
 
  private:
   std::string_view rest_;
@@ -53,19 +53,20 @@ class Input : public ByteCursor {
   Meter* meter_for_parsing() const { return budget_.charges_parsing ? budget_.meter : nullptr; }
   // Call for each item that takes memory.
   Result<void> spend(size_t bytes);
-  Result<void> spend_on_bytes(size_t bytes);  // that are no item of their own
+  Result<void> spend_on_bytes(size_t bytes);  // For bytes that are not an item of their own.
   Result<void> add_word(std::string_view word) { return add_word(word, budget_.element_bytes); }
   Result<void> add_word(std::string_view word, size_t max_bytes);
-  size_t max_entry_bytes() const { return budget_.entry_bytes; }  // of a stream
+  size_t max_entry_bytes() const { return budget_.entry_bytes; }  // The max size of a stream entry.
 
-  // Between two elements: passes the words on, if there is a `take` and they are enough or `are_last`.
+  // Call between two elements. If `take` is set, passes the words to it once they reach `part_bytes`, or if `are_last`.
   Result<void> end_element(bool are_last = false);
-  // Both read a value that is a string. The second passes it on in pieces.
+  // Both read a value that is a string. pass_string() passes it to `take` in chunks.
   Result<void> read_whole_string();
   Result<void> pass_string();
 
   Contents contents;
-  TakePart take;  // both only for decode_in_parts()
+  // These two are set only by decode_in_parts().
+  TakePart take;
   size_t part_bytes = 0;
 
  private:

@@ -143,7 +143,7 @@ Result<Contents> contents_of(Reading& reading, std::string_view key, Type type) 
 
 Result<void> store_contents(Store& store, std::string_view key, const Contents& contents, int64_t expire_at_ms) {
   if (contents.type == Type::kString) {
-    store.erase(key);  // for the event `new`, as in Redis
+    store.erase(key);  // Erasing first causes the event `new`, as in Redis.
     store.put(key, {.bytes = contents.words[0], .expire_at_ms = expire_at_ms});
     return {};
   }

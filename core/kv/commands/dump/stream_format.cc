@@ -82,7 +82,9 @@ class NodeReader {
 
   Result<void> add_entry(const StreamContents::Entry& entry) {
     streams::Extent& seen = in_.contents.stream.extent;
-    if (entry.id <= std::exchange(seen.last_id, entry.id)) return malformed("the ids of the stream do not ascend");
+    const EntryId previous_id = seen.last_id;
+    seen.last_id = entry.id;
+    if (entry.id <= previous_id) return malformed("the ids of the stream do not ascend");
     size_t stored_bytes = streams::encoded(entry.words).size();
     for (const std::string_view word : in_.contents.words_of(entry))
       stored_bytes += streams::encoded(word.size()).size() + word.size();
@@ -106,12 +108,12 @@ Result<void> read_node(Input& in) {
 }
 
 Result<void> read_extent(Input& in, Encoding encoding) {
-  const streams::Extent seen = in.contents.stream.extent;  // of the entries
+  const streams::Extent seen = in.contents.stream.extent;  // Computed from the entries that were read.
   streams::Extent& extent = in.contents.stream.extent;
   extent.length = extent.entries_added = TRY(in.length());
   extent.last_id = TRY(read_id(in));
   if (encoding >= Encoding::kStream2) {
-    TRY(read_id(in));  // the first id, which the entries tell
+    TRY(read_id(in));  // Skips the first id, which is known from the entries.
     extent.max_deleted_id = TRY(read_id(in));
     extent.entries_added = TRY(in.length());
   }

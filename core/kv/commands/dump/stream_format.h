@@ -20,10 +20,11 @@
 namespace mneme::kv::dump {
 
 Result<void> read_stream(Input& in, Encoding encoding);
-// In Encoding::kStream2, with SizeSuffix::kPadded.
+// Writes Encoding::kStream2, with SizeSuffix::kPadded.
 void put_stream(std::string& out, const Contents& contents);
-// The same in parts. The caller writes the number of nodes before them.
-size_t put_stream_nodes(std::string& out, const Contents& entries, SizeSuffix suffix);  // returns how many
+// These two write a stream in parts. The caller writes the number of nodes before them.
+// Returns the number of nodes that it wrote.
+size_t put_stream_nodes(std::string& out, const Contents& entries, SizeSuffix suffix);
 void put_stream_end(std::string& out, const StreamContents& stream);
 
 }  // namespace mneme::kv::dump

@@ -56,10 +56,16 @@ Result<void> get_places(Args args, Reading& reading, std::string& out) {
   const CollectionView set = TRY(places_in(reading, args[1]));
   put_array(out, args.size() - 2);
   for (const std::string_view name : args.subspan(2)) {
-    if (const std::optional<Place> place = find_place(set, name))
-      as_geohash ? put_bulk(out, geohash_of(*place)) : put_coordinates(out, *place);
-    else
-      as_geohash ? put_null(out) : put_null_array(out);
+    if (const std::optional<Place> place = find_place(set, name)) {
+      if (as_geohash)
+        put_bulk(out, geohash_of(*place));
+      else
+        put_coordinates(out, *place);
+    } else if (as_geohash) {
+      put_null(out);
+    } else {
+      put_null_array(out);
+    }
   }
   return {};
 }
@@ -71,7 +77,10 @@ Result<void> get_distance(Args args, Reading& reading, std::string& out) {
   const CollectionView set = TRY(places_in(reading, args[1]));
   const std::optional<Place> from = find_place(set, args[2]);
   const std::optional<Place> to = find_place(set, args[3]);
-  from&& to ? put_distance(out, distance_between(*from, *to) / metres_per_unit) : put_null(out);
+  if (from && to)
+    put_distance(out, distance_between(*from, *to) / metres_per_unit);
+  else
+    put_null(out);
   return {};
 }
 

@@ -13,7 +13,7 @@ namespace mneme::kv::geo {
 
 namespace {
 
-constexpr uint64_t kWorkOfPlace = 128;  // that is tested; see core/kv/work.h
+constexpr uint64_t kWorkOfPlace = 128;  // For each place that is tested; see core/kv/work.h.
 constexpr uint64_t kWorkOfCorner = 4;
 
 Result<double> parse_number(std::string_view text, std::string_view error) {
@@ -169,7 +169,7 @@ class QueryParser {
   Given origin_ = Given::kNothing;
   Given shape_ = Given::kNothing;
   Place centre_;
-  double width_ = 0;  // or the radius
+  double width_ = 0;  // For a circle, the radius.
   double height_ = 0;
   std::vector<Place> corners_;
 };

@@ -16,16 +16,16 @@ Result<Place> parse_place(Args words);
 Result<double> parse_metres_per_unit(std::string_view unit);
 [[nodiscard]] std::string fixed_text(double number, int decimals);
 
-// Which command it is.
+// The command whose arguments are parsed.
 enum class Syntax : uint8_t { kRadius, kRadiusOfMember, kSearch, kSearchAndStore };
 
 struct Query {
-  // `set`: the one that is searched; empty if it does not exist.
+  // `set` is the sorted set to search; it is empty if the key does not exist.
   static Result<Query> parse(Args args, Syntax syntax, bool may_store, const CollectionView& set);
 
-  std::optional<Area> area;  // nothing: the set does not exist
+  std::optional<Area> area;  // Empty if the set does not exist.
   double metres_per_unit = 1;
-  std::optional<Direction> order;  // by distance
+  std::optional<Direction> order;  // How to sort the results by distance, if at all.
   size_t count = SIZE_MAX;
   bool takes_any = false;  // the first `count` places will do, not only the nearest
   bool with_distance = false;

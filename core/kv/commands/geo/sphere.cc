@@ -42,11 +42,11 @@ double odd_series(double x, std::span<const double> terms) {
   return x + x * sum;
 }
 
-// For -3/2 pi to 3/2 pi.
+// x must lie between -3/2 pi and 3/2 pi.
 double sine(double x) { return odd_series(x > kPi / 2 ? kPi - x : x < -kPi / 2 ? -kPi - x : x, kSineTerms); }
 double cosine(double x) { return sine(kPi / 2 - std::abs(x)); }
 
-// Beyond -1 and 1, the value at that end.
+// Clamps x to [-1, 1].
 double arc_sine(double x) {
   const double size = std::min(std::abs(x), 1.0);
   const double angle = size <= 0.5 ? odd_series(size, kArcSineTerms)
@@ -234,7 +234,7 @@ std::vector<Area::Cell> Area::cells() const {
       if (y < 0 || y >= rows.steps() || rows.start_of(y) > north || rows.start_of(y + 1) < south ||
           columns.start_of(x) > east || columns.start_of(x + 1) < west)
         continue;
-      const uint64_t bits = interleaved(x & (columns.steps() - 1), y);  // the columns go round
+      const uint64_t bits = interleaved(x & (columns.steps() - 1), y);  // The columns wrap around.
       const int shift = 2 * (kFinestLevel - level);
       if (const Cell cell{bits << shift, (bits + 1) << shift}; std::ranges::count(cells, cell) == 0)
         cells.push_back(cell);

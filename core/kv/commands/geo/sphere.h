@@ -19,7 +19,7 @@ struct Place {
   double longitude = 0;
   double latitude = 0;
 
-  bool is_valid() const;  // the poles are not: latitudes end where the Web Mercator projection does
+  bool is_valid() const;  // Latitudes end where the Web Mercator projection does, so the poles are invalid.
 };
 
 [[nodiscard]] uint64_t score_of(Place place);
@@ -40,13 +40,14 @@ class Area {
   size_t corners() const { return corners_.size(); }
   bool contains(Place place) const;
 
-  // At most nine cells, [begin, end) each, which have all places of the area. That of the centre is the first.
+  // A range of scores, [begin, end).
   struct Cell {
     uint64_t begin = 0;
     uint64_t end = 0;
 
     bool operator==(const Cell&) const = default;
   };
+  // Returns at most nine cells that together cover the area. The centre's cell comes first.
   std::vector<Cell> cells() const;
 
  private:
@@ -56,9 +57,9 @@ class Area {
 
   Shape shape_;
   Place centre_;
-  double half_width_;  // in metres, as the next
+  double half_width_;  // Both are in metres.
   double half_height_;
-  Place reach_;  // no place of the area differs more from the centre
+  Place reach_;  // The max difference, in degrees, between the centre and a place of the area.
   std::vector<Place> corners_;
 };
 

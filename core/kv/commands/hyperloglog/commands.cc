@@ -50,7 +50,8 @@ Result<void> add_elements(Args args, Store& store, std::string& out) {
   return {};
 }
 
-// The budget must not depend on whether this replica has the note, so the estimate is always paid for.
+// Returns the estimate, and caches it in the value's note. The estimate is charged even if it was cached, because the
+// budget must not depend on whether this replica has the note.
 Result<int64_t> noted_estimate(const StringValue& value, Meter& meter) {
   const uint64_t price = kWorkOfSketchByte * value.size;
   meter.spend(0, price);

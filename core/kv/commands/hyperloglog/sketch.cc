@@ -56,7 +56,8 @@ uint64_t group_at(std::string_view dense, size_t at) {
   return load_le<uint32_t>(bytes) | uint64_t{load_le<uint16_t>(bytes + 4)} << 32;
 }
 
-// Of the registers 0, 2, 4 and 6 of two groups. The bit above a register survives the subtraction unless `a` is less.
+// Returns the pairwise maxima of the registers 0, 2, 4 and 6 of two groups. The bit above a register survives the
+// subtraction unless the register of `a` is less.
 uint64_t greater_of_even(uint64_t a, uint64_t b) {
   constexpr uint64_t kEven = 0x03f'03f'03f'03f, kAbove = 0x040'040'040'040;
   const uint64_t survivors = (((a & kEven) | kAbove) - (b & kEven)) & kAbove;
@@ -191,7 +192,7 @@ void Sketch::merge(const Sketch& other) {
   for (const Register one : other.sparse_) raise(one);
   if (!other.is_dense()) return;
   make_dense();
-  // The compiler would read the addresses of the strings again after each store.
+  // Local copies; otherwise the compiler would reload the addresses of the strings after each store.
   char* const merged = dense_.data();
   const std::string_view added = other.dense_;
   for (size_t at = 0; at < kDenseSize; at += kGroupBytes) {

@@ -32,7 +32,7 @@ class Sketch {
   static Result<Sketch> decode(std::string_view bytes);
   std::string encode() const;
 
-  // False: no register has changed.
+  // Returns false if no register has changed.
   bool add(std::string_view element);
   void merge(const Sketch& other);
   // The same number on every machine, and the same as in Redis.
@@ -50,9 +50,9 @@ class Sketch {
   Result<void> decode_runs(std::string_view runs);
   std::string encode_runs() const;
 
-  // At most one of them has elements.
-  std::vector<Register> sparse_;  // the registers that are not zero, by index
-  std::string dense_;             // as stored
+  // At most one of these two has elements.
+  std::vector<Register> sparse_;  // The registers that are not zero, sorted by index.
+  std::string dense_;  // The registers in the stored dense form.
 };
 
 }  // namespace mneme::kv::hyperloglog

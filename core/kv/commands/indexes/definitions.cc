@@ -61,7 +61,8 @@ uint32_t version_of_restored_index(Args /*args*/) { return first_version_with(&R
 
 void erase_index(Args args, RunningUnit& unit, std::string& out) {
   std::string entry = std::string(kEntryPrefix).append(args[1]);
-  if (!unit.scripts.all().contains(entry)) return put_error(out, "Unknown Index name");  // Redis OM compares all of it
+  // Redis OM compares the whole error message.
+  if (!unit.scripts.all().contains(entry)) return put_error(out, "Unknown Index name");
   unit.scripts.erase(std::move(entry));
   put_ok(out);
 }
@@ -76,7 +77,7 @@ void list_indexes(Args /*args*/, RunningUnit& unit, std::string& out) {
   }
 }
 
-// A node puts its indexes in the place of this function (Cache::begin_search).
+// A placeholder. A node answers with its search indexes instead of this function (Cache::begin_search).
 void lack_indexes(Args /*args*/, Listing& /*listing*/, std::string& out) {
   put_error(out, "ERR indexes are searched only outside the log");
 }

@@ -9,7 +9,7 @@ namespace mneme::kv::indexes {
 
 namespace {
 
-// Those that both RediSearch and Snowball 2.2 have.
+// The languages that both RediSearch and Snowball 2.2 support.
 constexpr std::string_view kLanguages[] = {"arabic",     "armenian",   "basque",   "catalan", "danish",  "dutch",
                                            "english",    "finnish",    "french",   "german",  "greek",   "hindi",
                                            "hungarian",  "indonesian", "irish",    "italian", "nepali",  "norwegian",
@@ -36,7 +36,7 @@ Result<VectorOptions> parse_vector(WordReader& in) {
     } else if (vector.uses_graph && pairs.take("ef_runtime")) {
       vector.search_breadth = TRY(pairs.integer("EF_RUNTIME", 1, INT32_MAX));
     } else if (pairs.take("initial_cap") || pairs.take("block_size")) {
-      TRY(pairs.integer("a capacity", 0, INT64_MAX));  // says only when to allocate, which happens for each vector
+      TRY(pairs.integer("a capacity", 0, INT64_MAX));  // Ignored: memory is allocated for each vector.
     } else {
       return unsupported_option(pairs.next());
     }
@@ -46,7 +46,7 @@ Result<VectorOptions> parse_vector(WordReader& in) {
   return vector;
 }
 
-// False: the next word is no option, so it begins another attribute.
+// Returns false if the next word is not an option, so it begins another attribute.
 Result<bool> parse_attribute_option(WordReader& in, Attribute& attribute) {
   using enum Attribute::Type;
   if (attribute.type != kVector && in.take("sortable")) {

@@ -36,12 +36,12 @@ struct Attribute {
   static constexpr std::string_view kTypeNames[] = {"TAG", "NUMERIC", "TEXT", "VECTOR"};
 
   std::string source;  // the field of a hash, or a path
-  std::string name;    // in queries
+  std::string name;  // The name that queries use.
   json::Path path;     // only for documents
   Type type = Type::kTag;
   bool is_sortable = false;
   bool sorts_with_case = false;  // UNF
-  bool is_searchable = true;     // no NOINDEX
+  bool is_searchable = true;  // False with NOINDEX.
   bool is_case_sensitive = false;
   std::optional<char> separator;
   bool stems = true;
@@ -53,16 +53,15 @@ struct Schema {
   bool is_on_documents = false;
   std::vector<std::string> prefixes;  // sorted, and none begins with another
   std::string language = "english";
-  std::optional<std::vector<std::string>> stop_words;  // nothing: the default ones
+  std::optional<std::vector<std::string>> stop_words;  // Without a value, the default stop words apply.
   double score = 1;
   std::vector<Attribute> attributes;
 
-  std::optional<size_t> find(std::string_view name) const;  // a place in `attributes`
+  std::optional<size_t> find(std::string_view name) const;  // Returns an index into `attributes`.
 };
 
-// `words` follow the name. Errors are replies.
-// Without `rules`, it accepts all that any release has stored: a path has the meaning of the newest rules that admit
-// it.
+// Parses the arguments of FT.CREATE that follow the name. Errors are replies. Without `rules`, accepts every definition
+// that any release has stored; a path then has the meaning of the newest rules that admit it.
 [[nodiscard]] Result<Schema> parse_schema(Args words, const Rules* rules = nullptr);
 [[nodiscard]] std::unexpected<Error> unsupported_option(std::string_view word);
 [[nodiscard]] std::unexpected<Error> no_such_index(std::string_view name);
@@ -75,7 +74,7 @@ struct Definition {
 };
 inline constexpr std::string_view kEntryPrefix = "index:";
 [[nodiscard]] std::vector<Definition> all_definitions(const ScriptTable::Scripts& entries);  // sorted by name
-// FLUSHALL, and FLUSHDB of database 0, do this as in Redis.
+// Called by FLUSHALL, and by FLUSHDB of database 0, as in Redis.
 void erase_definitions(ScriptTable& table);
 
 }  // namespace mneme::kv::indexes

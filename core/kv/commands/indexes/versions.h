@@ -1,5 +1,5 @@
-// Recognises the definitions and searches that could end a node of the last release, which does not count their
-// memory. They need the next cluster version (core/service/routing/version_gate.h).
+// Recognises the definitions and searches that could make a node of the last release run out of memory, because that
+// release does not count what they allocate. They need the next cluster version (core/service/routing/version_gate.h).
 #pragma once
 
 #include "core/kv/script_table.h"
@@ -10,7 +10,7 @@ namespace mneme::kv::indexes {
 // For CommandTraits::find_version of FT.CREATE and FT.SEARCH.
 [[nodiscard]] uint32_t version_of_definition(Args args);
 [[nodiscard]] uint32_t version_of_search(Args args);
-// About what such a node takes for the indexes of one shard while they are empty, after this FT.CREATE.
+// Estimates the memory that a node of the last release needs for the empty indexes of one shard, after this FT.CREATE.
 [[nodiscard]] size_t old_bytes_of_empty_indexes(const ScriptTable& scripts, Args args);
 
 }  // namespace mneme::kv::indexes

@@ -36,12 +36,12 @@ class WordReader {
     if (number && *number >= 0 && std::isfinite(*number)) return *number;
     return rejected(fmt::format("ERR {} must be a number that is not negative", what));
   }
-  // A count, and so many words.
+  // Takes a count, and then that many words.
   Result<Args> counted(std::string_view what) {
     const size_t count = TRY(integer(fmt::format("the count of {}", what), 0, std::max<size_t>(rest_.size(), 1) - 1));
     return std::exchange(rest_, rest_.subspan(count)).first(count);
   }
-  // The place of the next word among `lower_case`.
+  // Takes the next word, and returns its index in `lower_case`.
   Result<size_t> choice(std::string_view what, std::initializer_list<std::string_view> lower_case) {
     return choice(what, Args(lower_case));
   }

@@ -73,7 +73,10 @@ Result<void> pop_elements(Args args, Store& store, std::string& out) {
   const auto change = [&](Editor& editor, Text array, int64_t size, size_t, std::string& reply) -> Result<Text> {
     const int64_t place = nearest_index(index, size);
     const std::optional<Child> element = editor.document().child(array, static_cast<size_t>(place));
-    element ? put_bulk(reply, editor.document().printed(element->value)) : put_null(reply);
+    if (element)
+      put_bulk(reply, editor.document().printed(element->value));
+    else
+      put_null(reply);
     return element ? editor.splice(array, splice_of(place, place + 1)) : array;
   };
   return update_arrays(args, store, "json.arrpop", /*moves_elements=*/true, change, out);

@@ -13,7 +13,8 @@ using namespace protocol;
 
 namespace {
 
-// Appends the first match, or with `is_list` an array of all. False: the first is wanted, and there is none.
+// Appends the first match, or with `is_list` an array of all matches. Returns false if the first match is wanted and
+// there is none.
 Result<bool> print_matches(const Document& document, const Path& path, bool is_list, std::string& text) {
   const Matches matches = TRY(matches_of(path, document));
   if (!is_list) {
@@ -36,7 +37,7 @@ Result<void> put_with_spacing(std::string_view text, const Spacing& spacing, Sto
   meter.spend(0, kWorkOfSpacedByte * size);
   meter.charge(kWorkOfSpacedByte * size);
   if (size > store.max_reply_bytes()) {
-    meter.charge(2 * store.max_reply_bytes());  // as too_long() does
+    meter.charge(2 * store.max_reply_bytes());  // The same charge as in too_long().
     return rejected(kReplyTooLong);
   }
   meter.expect(kWorkOfSpacedByte * size);
@@ -45,7 +46,8 @@ Result<void> put_with_spacing(std::string_view text, const Spacing& spacing, Sto
   return {};
 }
 
-// An object with a member for each path. The caller has paid for parsing them, and holds none.
+// Prints an object with a member for each path. The caller has been charged for parsing the paths, but has not kept the
+// results.
 Result<void> print_paths(const Document& document, Args paths, bool are_lists, const Rules& rules, std::string& text) {
   std::set<std::string_view> named;
   for (const std::string_view name : paths) {
@@ -67,7 +69,7 @@ Result<void> get_values(Args args, Reading& reading, std::string& out) {
   reserve_path(std::ranges::max(args.subspan(1), {}, &std::string_view::size).size(), store);
   Spacing spacing;
   std::vector<std::string_view> paths;
-  Path only{.is_old = true, .rules = store.rules};  // if there are not several
+  Path only{.is_old = true, .rules = store.rules};  // The parsed path, unless there are several.
   bool are_lists = false;
   for (size_t at = 2; at < args.size(); ++at) {
     std::string_view* const option = has_option(args, at, "indent")    ? &spacing.indent
@@ -128,7 +130,8 @@ std::string_view type_of_value(Text value) {
 
 using PutValue = std::function<Result<void>(const Document& document, Text value, std::string& out)>;
 
-// COMMAND key [path]: a list, or for an old path the first value. False, and no reply: that or the key does not exist.
+// COMMAND key [path]. Replies with a list of all matches, or with the first match of an old path (Path::is_old).
+// Returns false and appends nothing if the key does not exist, or if an old path has no match.
 Result<bool> put_any(Args args, Reading& reading, const PutValue& put, std::string& out) {
   const Path path = TRY(path_at(args, 2, reading.store));
   const CollectionView pieces = TRY(pieces_of(reading, args[1]));
@@ -136,7 +139,10 @@ Result<bool> put_any(Args args, Reading& reading, const PutValue& put, std::stri
   const Document document(pieces, reading.store.meter, *reading.store.rules);
   Matches matches = TRY(matches_of(path, document));
   if (path.is_old && matches.empty()) return false;
-  path.is_old ? matches.resize(1) : put_array(out, matches.size());
+  if (path.is_old)
+    matches.resize(1);
+  else
+    put_array(out, matches.size());
   const ReplyBound bound(reading, out);
   for (const Match& match : matches) {
     document.charges().spend(kWorkOfVisit);
@@ -208,7 +214,11 @@ Result<void> get_sizes(Args args, Reading& reading, std::string& out) {
   };
   if (TRY(put_any(args.subspan(1), reading, put, out))) return {};
   if (reading.head(args[2])) return rejected(kNoPath);
-  TRY(path_at(args, 3, reading.store)).is_old ? put_integer(out, 0) : put_array(out, 0);
+  const bool is_old_path = TRY(path_at(args, 3, reading.store)).is_old;
+  if (is_old_path)
+    put_integer(out, 0);
+  else
+    put_array(out, 0);
   return {};
 }
 

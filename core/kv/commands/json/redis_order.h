@@ -7,11 +7,12 @@
 
 namespace mneme::kv::json {
 
-// JSON.ARRINSERT, ARRPOP and ARRTRIM answer an old path for the array that Redis changes last. Nothing: no match is
-// one.
+// For an old path, JSON.ARRINSERT, ARRPOP and ARRTRIM reply about the array that Redis changes last. Returns the index
+// of that match, or nullopt if no match is an array.
 [[nodiscard]] std::optional<size_t> last_changed_array(const Document& document, const Matches& matches);
 
-// Errors are replies.
+// These three refuse a command whose result would differ from that of Redis. Errors are replies.
+//
 // For an element that is selected twice, JSON.DEL in Redis also removes its successor.
 Result<void> check_removal(const Document& document, const Matches& matches);
 // JSON.MERGE in Redis patches an outer match first, and so may change what an inner one names.

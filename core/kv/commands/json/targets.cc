@@ -124,7 +124,12 @@ void put_updates(std::span<const std::string> replies, const Path& path, std::st
     return;
   }
   protocol::put_array(out, replies.size());
-  for (const std::string& reply : replies) reply.empty() ? protocol::put_null(out) : void(out += reply);
+  for (const std::string& reply : replies) {
+    if (reply.empty())
+      protocol::put_null(out);
+    else
+      out += reply;
+  }
 }
 
 Result<void> finish(Editor& editor, Store& store, std::string_view key, std::string_view event) {

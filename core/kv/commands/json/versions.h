@@ -1,5 +1,5 @@
-// For CommandTraits::find_version. Keeps those paths out of a cluster with nodes of the last release on which these
-// nodes would select other values, disagree among themselves, stall, or run out of memory.
+// For CommandTraits::find_version. With some paths, nodes of the last release would select other values, disagree among
+// themselves, stall, or run out of memory. Such paths need a newer cluster version.
 #pragma once
 
 #include "core/kv/text.h"

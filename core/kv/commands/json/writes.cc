@@ -14,7 +14,7 @@ using namespace protocol;
 namespace {
 
 enum class Condition : uint8_t { kNone, kIfAbsent, kIfPresent };
-// Returns what replaces an old value. That is empty if the member is new.
+// Returns the replacement for an old value. `old` is empty if the member is new.
 using Combine = Text (*)(Editor& editor, Text old, Text given);
 
 Text replaced(Editor& editor, Text /*old*/, Text given) { return editor.stored(given); }
@@ -46,7 +46,7 @@ class Writes {
  public:
   explicit Writes(Store& store) : store_(store) {}
 
-  // COMMAND ... key path json. False: nothing has changed.
+  // `words` begins with "key path json". Returns false if nothing has changed.
   Result<bool> put(Args words, Condition condition, Combine combine) {
     constexpr uint64_t kBytesOfEditor = 512;
     charges_of(store_).reserve(kBytesOfEditor);
@@ -127,7 +127,10 @@ Result<void> put_one(Args args, Store& store, Condition condition, Combine combi
   Writes writes(store);
   const bool has_changed = TRY(writes.put(args.subspan(1), condition, combine));
   TRY(writes.finish(event));
-  has_changed ? put_ok(out) : put_null(out);
+  if (has_changed)
+    put_ok(out);
+  else
+    put_null(out);
   return {};
 }
 
@@ -155,7 +158,10 @@ Result<void> set_values(Args args, Store& store, std::string& out) {
   for (size_t at = 1; at < args.size(); at += 3)
     are_all_set &= TRY(writes.put(args.subspan(at), Condition::kNone, replaced));
   TRY(writes.finish("json.mset"));
-  are_all_set ? put_ok(out) : put_null(out);
+  if (are_all_set)
+    put_ok(out);
+  else
+    put_null(out);
   return {};
 }
 
@@ -171,7 +177,7 @@ size_t count_outermost(const Matches& matches, bool counts_repeats, Meter& meter
   return count;
 }
 
-// JSON.DEL key [path]. The key goes with the last member of its root.
+// JSON.DEL key [path]. Removing the last member of the root deletes the key.
 Result<void> erase_values(Args args, Store& store, std::string& out) {
   if (args.size() > 3) return rejected(kSyntaxError);
   const Path path = TRY(path_at(args, 2, store));
@@ -252,8 +258,12 @@ Result<void> compute(Args args, Store& store, std::string& out) {
   put_versions(out);
   put_bulk(out, path.is_old ? text : "[" + text + "]");
   put_array(out, numbers.size());
-  for (const std::string& number : numbers)
-    number.empty() ? put_null(out) : put_json_number(out, Number::of(number), *store.rules);
+  for (const std::string& number : numbers) {
+    if (number.empty())
+      put_null(out);
+    else
+      put_json_number(out, Number::of(number), *store.rules);
+  }
   return {};
 }
 
@@ -261,7 +271,10 @@ Result<void> toggle(Args args, Store& store, std::string& out) {
   const Path path = TRY(path_at(args, 2, store));
   const auto change = [&](Editor&, Text value, size_t, std::string& reply) -> Result<Text> {
     const Text other = value == "true" ? "false" : "true";
-    path.is_old ? put_bulk(reply, other) : put_integer(reply, other == "true" ? 1 : 0);
+    if (path.is_old)
+      put_bulk(reply, other);
+    else
+      put_integer(reply, other == "true" ? 1 : 0);
     return other;
   };
   put_updates(TRY(update(store, args[1], path, {Form::kBoolean, "json.toggle", "not a bool", change})), path, out);

@@ -37,7 +37,7 @@ namespace {
 
 constexpr std::string_view kAttemptNotOpen = "REFUSED this attempt to restore has ended, or another one has begun";
 
-// 0: the text is no positive number.
+// Returns 0 if the text is not a positive number.
 uint64_t restore_number(std::string_view text) {
   return static_cast<uint64_t>(std::max<int64_t>(parse_integer(text).value_or(0), 0));
 }

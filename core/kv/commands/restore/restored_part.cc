@@ -18,7 +18,8 @@ bool is_stored_content(const Table& table, Kind kind, Args content) {
   return content.empty();
 }
 
-// False, and an error reply: the collection is full. A repetition adds nothing, so it is not refused.
+// Returns false and appends an error reply if the collection is full. A repeated command adds nothing, so it is not
+// refused.
 bool put_restored_fields(Table& table, std::string_view key, Kind kind, Args fields, int64_t to_log_ms,
                          std::string& out) {
   const Type type = type_of(kind);

@@ -9,16 +9,16 @@ namespace mneme::kv {
 struct RestoredPart {
   std::string_view key;
   Kind kind;
-  int64_t to_log_ms;     // from the times in the command
+  int64_t to_log_ms;  // Added to the times in the command to get log time.
   int64_t expire_at_ms;  // in log time
   Args content;
 
   bool has_expired(const Table& table) const { return expire_at_ms != 0 && expire_at_ms <= table.log_time_ms(); }
 };
 
-// kInvalid, with the text of an error reply.
+// Fails with kInvalid; the message is the text of an error reply.
 Result<RestoredPart> parse_restored_part(const Table& table, Args args, int64_t to_log_ms);
-// False, and an error reply: the collection is flat, and full.
+// Returns false and appends an error reply if a flat collection (the old stored form) is full.
 bool put_restored_part(Table& table, const RestoredPart& part, std::string& out);
 
 }  // namespace mneme::kv

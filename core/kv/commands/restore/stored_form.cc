@@ -88,7 +88,8 @@ std::string_view shifted_value(Kind kind, FieldView field, int64_t by_ms, std::s
   const uint64_t serial = value.number();
   const int64_t time_ms = clamped_sum(value.time_ms(), by_ms, -kMaxStreamTimeMs, kMaxStreamTimeMs);
   buffer = streams::encoded(serial, time_ms);
-  const uint64_t third = value.number();  // deliveries, or the time of a consumer's last one
+  // A pending entry's number of deliveries, or the time of a consumer's last delivery.
+  const uint64_t third = value.number();
   if (section == streams::Section::kPending || third == 1)
     streams::append_part(buffer, third);
   else if (third != 0)

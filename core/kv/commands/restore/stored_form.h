@@ -19,12 +19,12 @@ struct TimedValue {
   int64_t deadline_ms = 0;
   std::string_view value;
 
-  static TimedValue decode(std::string_view bytes);  // of a well-formed field
+  static TimedValue decode(std::string_view bytes);  // `bytes` must be the value of a well-formed field.
   std::string encoded() const;
 };
 
-// Visits the fields of a value that is no whole string, until the visitor fails. Suspends, and uses `layers`, only if
-// the value is large. Also the errors of ValueReader.
+// Visits the fields of any value but a string stored whole, until the visitor fails. Suspends, and uses `layers`, only
+// if the value is large. Returns the error of the visitor or of ValueReader.
 Result<void> visit_stored_form(const storage::Layers& layers, Space space, uint16_t slot, const Value& value,
                                storage::Pace& pace, const ValueReader::Visitor& visitor);
 
@@ -37,8 +37,8 @@ Result<void> visit_stored_form(const storage::Layers& layers, Space space, uint1
 // The reply to MNEME.RESTORE KEY. Only with kYes has the key changed.
 enum class KeyRestored : int8_t { kExpired = -1, kNo = 0, kYes = 1 };
 
-// A restored collection may have so many times the usual limit, because a command that begins below the limit may end
-// above it, and a full stream still delivers its entries.
+// A restored collection may be this many times the usual limit, because a command that begins below the limit may end
+// above it, and deliveries still add pending entries to a full stream.
 inline constexpr uint64_t kRestoredExcess = 2;
 
 }  // namespace mneme::kv

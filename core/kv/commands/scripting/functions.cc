@@ -20,9 +20,9 @@ using namespace protocol;
 
 namespace {
 
-constexpr uint8_t kLibraryOpcode = 0xf5;  // before each library's code, in RDB files and in FUNCTION DUMP
+constexpr uint8_t kLibraryOpcode = 0xf5;  // Precedes each library's code, in RDB files and in FUNCTION DUMP.
 
-// As replying<>, for a function that appends nothing if it fails.
+// Like replying<>, for a function that takes a RunningUnit and appends nothing if it fails.
 template <Result<void> (*function)(Args, RunningUnit&, std::string&)>
 void reply_of_unit(Args args, RunningUnit& unit, std::string& out) {
   const ReplyBound bound(unit.table, out);
@@ -30,10 +30,10 @@ void reply_of_unit(Args args, RunningUnit& unit, std::string& out) {
   too_long(out, bound);
 }
 
-// A library differs from the script with the same text.
+// The name in the interpreter's cache. A library must not share its entry with a script of the same text.
 std::string cache_name_of(std::string_view sha) { return std::string(sha) + " library"; }
 
-// For a command that goes through all entries of libraries.
+// Charges a command that goes through all entries of the ScriptTable.
 void pay_for_entries(RunningUnit& unit) {
   unit.table.meter.spend(kWorkOfMember * unit.scripts.all().size());
   unit.table.meter.check();
@@ -60,10 +60,10 @@ Result<CompiledLibrary> compile_library(std::string_view code, RunningUnit& unit
   return library;
 }
 
-// What becomes of the libraries that exist.
+// What happens to the existing libraries when new ones are installed.
 enum class Policy : uint8_t { kAppend, kReplace, kFlush };
 
-// Adds all of the libraries, or none. `quote`: around a name in an error.
+// Adds all of the libraries, or none. `quote` surrounds a library's name in an error message.
 Result<void> install(std::span<const CompiledLibrary> libraries, Policy policy, RunningUnit& unit,
                      std::string_view quote = "") {
   ScriptTable& table = unit.scripts;
@@ -136,7 +136,10 @@ void put_function(std::string& out, const StoredFunction& function) {
   put_bulk(out, "name");
   put_bulk(out, function.name);
   put_bulk(out, "description");
-  function.description ? put_bulk(out, *function.description) : put_null(out);
+  if (function.description)
+    put_bulk(out, *function.description);
+  else
+    put_null(out);
   put_bulk(out, "flags");
   put_set(out, std::popcount(function.flags));
   for (size_t bit = 0; bit < script::Function::kFlagNames.size(); ++bit)
@@ -185,7 +188,7 @@ Result<void> list_libraries(Args args, RunningUnit& unit, std::string& out) {
   return {};
 }
 
-// No function runs while a shard executes another command.
+// FUNCTION STATS. running_script is always null, because no function runs while a shard executes another command.
 Result<void> count_libraries(Args /*args*/, RunningUnit& unit, std::string& out) {
   pay_for_entries(unit);
   put_map(out, 2);

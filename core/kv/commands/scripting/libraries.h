@@ -17,7 +17,7 @@
 
 namespace mneme::kv {
 
-// The views of both are valid until their entry is replaced.
+// The views in these two structs are valid until their entry is replaced.
 struct StoredLibrary {
   std::string_view name;
   std::string_view sha;
@@ -26,7 +26,7 @@ struct StoredLibrary {
 
 struct StoredFunction {
   uint32_t position = 0;
-  uint8_t flags = 0;  // as in script::Function
+  uint8_t flags = 0;  // The bits of script::Function::flags.
   std::string_view library;
   std::string_view name;
   std::optional<std::string_view> description;
@@ -40,8 +40,9 @@ struct StoredFunction {
 [[nodiscard]] std::vector<StoredLibrary> all_libraries(const ScriptTable::Scripts& entries);
 [[nodiscard]] std::vector<StoredFunction> all_functions(const ScriptTable::Scripts& entries);
 
-// Neither the library nor one of the functions may exist.
+// The library and all of its functions must be new.
 void add_library(ScriptTable& table, const StoredLibrary& library, const std::vector<script::Function>& functions);
-void erase_libraries(ScriptTable& table, const std::set<std::string, std::less<>>& names);  // with its functions
+// Also erases their functions.
+void erase_libraries(ScriptTable& table, const std::set<std::string, std::less<>>& names);
 
 }  // namespace mneme::kv

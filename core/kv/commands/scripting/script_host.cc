@@ -45,7 +45,10 @@ void select_in_script(Args args, RunningUnit& unit, std::string& out) {
 }
 
 void echo_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
-  args.size() == 1 ? put_simple(out, "PONG") : put_bulk(out, args[1]);
+  if (args.size() == 1)
+    put_simple(out, "PONG");
+  else
+    put_bulk(out, args[1]);
 }
 
 // All replicas must give the same reply, so it has only constants and the script's time.
@@ -66,7 +69,7 @@ void info_in_script(Args args, RunningUnit& unit, std::string& out) {
   put_verbatim(out, "txt", text);
 }
 
-// No replica has the effects of a script before it has ended.
+// WAIT and WAITAOF reply with 0, because no replica has the effects of a script before it has ended.
 void wait_in_script(Args args, RunningUnit& /*unit*/, std::string& out) {
   out += args.size() == 3 ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
 }
@@ -78,7 +81,8 @@ void publish_in_script(Args args, bool is_sharded, RunningUnit& unit, std::strin
   unit.table.meter.spend(work);
 }
 
-// For a command that runs on a full disk. Such a write returns the elements that it has taken, or their number.
+// Judges by the reply of a command that ran on a full disk: a write that removes data returns the elements that it has
+// removed, or their number.
 bool has_removed_data(const CommandSpec& spec, std::string_view reply) {
   constexpr std::string_view kNothing[] = {"-", "+", "_", ":0", "$-1", "*-1", "*0", "~0"};
   return spec.is(kWrite) && !spec.is(kMayExpire) &&
@@ -107,7 +111,7 @@ uint64_t budget_of_script(const Meter& meter) {
 
 const ScriptHost::Vocabulary ScriptHost::kNewestVocabulary{kAlsoInScripts, kOfConnections, kAbsentCommands, kOfNode};
 
-// A quarter of the unit's budget, because the reply of a command and the result lie beside the heap.
+// The heap gets a quarter of the unit's budget, because the reply of a command and the result lie outside the heap.
 script::RunLimits ScriptHost::limits_in(const RunningUnit& unit) {
   const size_t share = std::min<size_t>(budget_of_script(unit.table.meter) / 4, unit.table.tuning->script_heap_bytes);
   const size_t heap = std::max(share, script::kHeapBytes);
@@ -122,7 +126,7 @@ ScriptHost::ScriptHost(RunningUnit& unit, bool may_write, script::RunLimits limi
       may_add_(!unit.is_on_full_disk) {
   unit.table.footprint = &footprint_;
   if (allowed.result_bytes > script::kMaxResultBytes) unit.table.script_reply_bytes = allowed.result_bytes;
-  // There, each further attempt costs round trips.
+  // On a coordinator's private copies of the keys, each further attempt costs round trips.
   if (unit.table.is_private) calls_after_miss_ = 256;
   // Unreadable permissions allow nothing.
   if (!unit.permissions.empty()) permissions_ = acl::Permissions::parse(unit.permissions).value_or(acl::Permissions());
@@ -134,7 +138,7 @@ bool ScriptHost::has_run_too_long() const { return unit_.table.meter.work() - wo
 uint64_t ScriptHost::allowed_work() const {
   constexpr uint64_t kWorkForByte = 1024;
   const Table& table = unit_.table;
-  constexpr uint64_t kWorkForBudgetByte = 12;  // as in core/replica/unit_budget.h
+  constexpr uint64_t kWorkForBudgetByte = 12;  // The same rate as in core/replica/unit_budget.h.
   const uint64_t for_data =
       std::min(kWorkForByte * max_data_bytes_, kWorkForBudgetByte * budget_of_script(table.meter));
   return table.tuning->script_total_work + for_data;
@@ -192,7 +196,8 @@ void ScriptHost::read_outside_log(const CommandSpec& spec, Args args, std::strin
   unit_.obstacle = {Refusal::kDeferred};
 }
 
-// Appends no reply if a listing must be made first, at an obstacle, or for lack of room.
+// Appends no reply if a listing must be made first, if the command meets a lock or needs other shards, or if the disk
+// is full.
 void ScriptHost::execute(Args args, std::string& reply) {
   const size_t begin = reply.size();
   const CommandSpec* spec = find(args, reply);

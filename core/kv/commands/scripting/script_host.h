@@ -1,17 +1,17 @@
 // Executes the commands that one run of a script calls.
 //
-// If a command needs a key that is only in files, the unit is undone and the script runs again. Until then the script
-// may go on for as many commands as it has called already, with the key absent and without effects. That finds more
-// missing keys, so a script over n cold keys usually runs log n times and not n times. If
-// the runs take long all the same, the unit restarts in a lane (lane.h).
+// If a command needs a key that is only in files, the unit is undone and the script runs again. Before that, the script
+// may go on for as many commands as it has already called; the key counts as absent, and the commands have no effect.
+// This finds more missing keys, so a script over n cold keys usually runs log n times and not n times. If the runs
+// still take long, the unit restarts in the slow lane (lane.h).
 //
-// On a full disk, a script may add data only after it has removed some, as a worker does that takes a job and notes it
-// as active, or if it has the flag allow-oom. Otherwise the script is abandoned and undone.
+// On a full disk, a script may add data only if it has the flag allow-oom, or after it has removed some data, like a
+// worker that pops a job and records it as active. Otherwise the script is abandoned and undone.
 //
 // Replicas would differ in their replies to commands such as PUBSUB NUMSUB. So a script that calls one runs on the
 // client's node, like a script that needs other shards (core/kv/transactions/private_run.h).
 //
-// The virtual functions differ for the entries of old logs (core/kv/old/old_script_host.h).
+// The entries of old logs use a subclass, which overrides the virtual functions (core/kv/old/old_script_host.h).
 #pragma once
 
 #include "core/kv/acl/permissions.h"
@@ -39,43 +39,46 @@ class ScriptHost : public script::Host {
   Permission check(Args args) override;
   bool spend(uint64_t lua_work) override;
 
-  bool lacks_room() const { return lacks_room_; }  // the script was abandoned for a full disk
+  bool lacks_room() const { return lacks_room_; }  // True if the script was abandoned because the disk is full.
 
-  virtual std::string error_of_overrun() const;  // after the host has abandoned the script
+  virtual std::string error_of_overrun() const;  // The error message for a script that exceeded its budget of work.
 
   const script::RunLimits allowed;
-  std::optional<ScriptReads> reads;  // nothing: nobody wants to know
+  std::optional<ScriptReads> reads;  // Set only if the caller wants to know which keys the script reads.
 
  protected:
-  // What scripts may call beside the commands of the store, and how they learn of a wrong call.
+  // The commands that scripts may call beside those of the store, and the error messages for invalid calls.
   struct Vocabulary {
-    std::span<const CommandSpec> own_rows;             // commands of connections that scripts have, too
-    std::span<const std::string_view> of_connections;  // the other ones, which are refused
-    std::span<const std::string_view> absent;          // commands that Mneme lacks, which are refused likewise
-    std::span<const std::string_view> of_node;         // that the client's node answers, if their rows allow it
+    std::span<const CommandSpec> own_rows;             // Connection commands that scripts may call, too.
+    std::span<const std::string_view> of_connections;  // The other connection commands, which are refused.
+    std::span<const std::string_view> absent;          // Commands that Mneme lacks, which are refused likewise.
+    std::span<const std::string_view> of_node;         // Commands that the client's node answers, if their rows allow.
     protocol::CommandBounds bounds = protocol::kLargestCommand;
     std::string_view wrong_arity = kWrongArityFromScript;
     std::string_view unknown = kUnknownFromScript;
   };
-  // Add to the lists only at their ends, because older versions have the beginnings.
+  // Only append to the lists, because older cluster versions use prefixes of them.
   static const Vocabulary kNewestVocabulary;
 
-  static constexpr int64_t kScanPageKeys = 4096;  // each page may repeat the script, but unpack() must take it
+  // Keys per page of SCAN. Pages are large because each may make the script run again, but must fit into Lua's
+  // unpack().
+  static constexpr int64_t kScanPageKeys = 4096;
 
   static script::RunLimits limits_in(const RunningUnit& unit);
   ScriptHost(RunningUnit& unit, bool may_write, script::RunLimits limits);
   virtual bool is_over_budget() const { return has_run_too_long(); }
   virtual bool has_run_too_long() const;
-  // Null, and an error reply: scripts have no such command.
+  // Returns null and appends an error reply if scripts have no such command.
   virtual const CommandSpec* find(Args args, std::string& error) const;
-  virtual std::string_view refusal_of(const CommandSpec& spec, Args args) const;  // empty: none
-  virtual void run(const CommandSpec& spec, Args args, std::string& reply);       // after all checks
+  // Returns an error message, or "" if the script may call the command.
+  virtual std::string_view refusal_of(const CommandSpec& spec, Args args) const;
+  virtual void run(const CommandSpec& spec, Args args, std::string& reply);  // Called after all checks have passed.
 
   void list(const CommandSpec& spec, Args args, std::string& reply);
 
   RunningUnit& unit_;
   Vocabulary vocabulary_ = kNewestVocabulary;
-  const uint64_t work_before_;  // of the meter, when the script began
+  const uint64_t work_before_;  // Meter::work() when the script began.
   ValueSet footprint_;
 
  private:
@@ -90,9 +93,9 @@ class ScriptHost : public script::Host {
   bool may_write_;
   bool may_add_;
   bool lacks_room_ = false;
-  std::optional<acl::Permissions> permissions_;  // nothing: everything is allowed
-  uint64_t max_data_bytes_ = 0;                 // that the unit has written, or one command has returned
-  size_t calls_after_miss_ = 16;                 // that the script may still make
+  std::optional<acl::Permissions> permissions_;  // Without a value, everything is allowed.
+  uint64_t max_data_bytes_ = 0;  // The max of the bytes that the unit has written and the longest reply of a command.
+  size_t calls_after_miss_ = 16;  // How many commands the script may still call once a key is missing.
 };
 
 }  // namespace mneme::kv

@@ -20,7 +20,7 @@ namespace {
 constexpr std::string_view kUnknownScript = "NOSCRIPT No matching script. Please use EVAL.";
 constexpr size_t kShaDigits = 40;
 
-// `sha` may have any case. Null: the shard does not know the script.
+// `sha` may be in either case. Returns null if the shard does not know the script.
 const ScriptTable::Scripts::value_type* find_script(const ScriptTable& scripts, std::string_view sha) {
   if (sha.size() != kShaDigits || !ScriptTable::is_script(sha)) return nullptr;
   char lower[kShaDigits];
@@ -47,7 +47,7 @@ void eval_source(Args args, RunningUnit& unit, std::string& out) {
   script::Invocation invocation{.sha = sha, .source = args[1], .seed = unit.table.pick, .dialect = dialect_of(unit)};
   if (!parse_invocation(args, invocation, out)) return;
   if (unit.reader != nullptr && !unit.scripts.all().contains(sha))
-    return put_error(out, kUnknownScript);  // only an entry can store it
+    return put_error(out, kUnknownScript);  // A new script can be stored only by a log entry.
   const auto traits = compile_script(sha, args[1], unit, out);
   if (!traits) return;
   unit.remember_script(sha, args[1]);
@@ -60,7 +60,7 @@ void eval_known(Args args, RunningUnit& unit, std::string& out) {
   if (args[1].size() == kShaDigits && !parse_invocation(args, invocation, out)) return;
   const auto* known = find_script(unit.scripts, args[1]);
   if (known == nullptr && unit.may_cross_shards() && args[1].size() == kShaDigits)
-    unit.obstacle = {Refusal::kNeedsOtherShards};  // may be elsewhere
+    unit.obstacle = {Refusal::kNeedsOtherShards};  // Another shard may know the script.
   if (known == nullptr) return put_error(out, kUnknownScript);
   invocation.sha = known->first;
   invocation.source = *known->second.source;
@@ -85,7 +85,10 @@ void has_scripts(Args args, RunningUnit& unit, std::string& out) {
 
 void show_script(Args args, RunningUnit& unit, std::string& out) {
   const auto* known = find_script(unit.scripts, args[2]);
-  known != nullptr ? put_bulk(out, *known->second.source) : put_error(out, "NOSCRIPT No matching script.");
+  if (known != nullptr)
+    put_bulk(out, *known->second.source);
+  else
+    put_error(out, "NOSCRIPT No matching script.");
 }
 
 void flush_scripts(Args args, RunningUnit& unit, std::string& out) {
@@ -124,8 +127,8 @@ void borrow_for_compilation(std::string_view source, RunningUnit& unit) {
     unit.table.meter.borrow(kBytesForSourceByte * std::min<size_t>(source.size(), script::kMaxCompiledBytes));
 }
 
-// Whether a script must be compiled depends on the node's cache. So a unit pays once for each of its scripts, and again
-// when they are more than a cache holds.
+// Whether a script must be compiled depends on the node's cache, but the charge must not. So a unit pays once for each
+// of its scripts, and pays again when its scripts together exceed the size of the cache.
 void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& unit) {
   const script::Compilation costs = unit.lua.last_compilation();
   Meter& meter = unit.table.meter;
@@ -158,7 +161,7 @@ void run_script(script::Invocation& invocation, script::Traits traits, bool read
   const ReplyReport report(unit.table.meter, out, host.allowed.result_bytes);
   const script::Ending ending = unit.lua.run(invocation, host, out);
   unit.lacks_writes = unit.must_wait();
-  unit.table.refusal = {};  // one of its commands may have been refused, but the script has run
+  unit.table.refusal = {};  // One of its commands may have been refused, but the script itself has run.
   if (ending == script::Ending::kReturned) {
     if (host.reads) host.reads->wrap_reply(begin, out);
     return;

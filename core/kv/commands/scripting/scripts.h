@@ -9,9 +9,9 @@
 
 namespace mneme::kv {
 
-// Fills in the keys and the arguments. False, and an error reply: the number of keys is wrong.
+// Fills in the keys and the arguments. Returns false and appends an error reply if the number of keys is wrong.
 bool parse_invocation(Args args, script::Invocation& invocation, std::string& out);
-// Tells the meter of the interpreter's last compilation. May suspend.
+// Charges the interpreter's last compilation to the meter. May suspend.
 void pay_for_compilation(std::string_view sha, bool has_succeeded, RunningUnit& unit);
 void run_script(script::Invocation& invocation, script::Traits traits, bool read_only, RunningUnit& unit,
                 std::string& out);

@@ -35,7 +35,7 @@ struct SetOperand {
   }
 };
 
-constexpr uint64_t kBytesOfOperand = 192;  // for the meter
+constexpr uint64_t kBytesOfOperand = 192;  // The memory that the meter is charged for each key.
 
 // Infinity times 0, and the sum of both infinities, count as 0.
 double zero_if_nan(double score) { return std::isnan(score) ? 0 : score; }
@@ -46,7 +46,7 @@ class Combination {
   Combination(Meter& meter, Type type, SetOperation operation, SetResult result)
       : meter_(meter), type_(type), operation_(operation), result_(result) {}
 
-  // Reads the arguments and finds the operands. False: appends an error reply.
+  // Parses the arguments and finds the operands. Returns false and appends an error reply if that fails.
   bool prepare(Args args, Reading& reading, std::string& out) {
     const std::optional<Args> keys = parse_keys(args, out);
     if (!keys) return false;
@@ -106,7 +106,7 @@ class Combination {
     return std::nullopt;
   }
 
-  // Returns the text of an error.
+  // Returns an error message if the options are invalid.
   std::optional<std::string_view> parse_options(Args options) {
     const bool weighs = operation_ != SetOperation::kDifference && result_ != SetResult::kCounted;
     for (size_t at = 0; at < options.size(); ++at) {
@@ -134,7 +134,7 @@ class Combination {
     return std::nullopt;
   }
 
-  // False: a key has another type. The commands of sorted sets take sets too.
+  // Returns false if a key has another type. The commands of sorted sets accept sets, too.
   bool find_operands(Args keys, Reading& reading) {
     for (size_t i = 0; i < keys.size(); ++i) {
       std::optional<CollectionView> view = reading.collection(keys[i], type_);
@@ -158,7 +158,7 @@ class Combination {
   }
 
   uint64_t least_work() const {
-    constexpr uint64_t kWorkOfOperand = kWorkOfVisit + kWorkOfMember;  // for each of its members that is used
+    constexpr uint64_t kWorkOfOperand = kWorkOfVisit + kWorkOfMember;  // For each member of an operand that is used.
     const auto [smallest, largest] = std::ranges::minmax(operands_, {}, &SetOperand::size);
     if (operation_ == SetOperation::kDifference) return operands_[0].size * kWorkOfOperand;
     if (operation_ == SetOperation::kIntersection) return limit_ == 0 ? smallest.size * kWorkOfOperand : 0;
@@ -173,7 +173,7 @@ class Combination {
     return (aggregate_ == Aggregate::kMin ? score < total : score > total) ? score : total;
   }
 
-  // For each lookup in a MemberTable, and each member of a result. `members`: that these have now.
+  // Charges one lookup in a MemberTable, or one member of a result. `members` is how many are now held in memory.
   void count_member(size_t members) const {
     meter_.spend_unpriced(kWorkOfMember);
     meter_.borrow(members * kBytesOfMember);
@@ -221,8 +221,12 @@ class Combination {
       if (excluded.find(field.name) == nullptr) excluded.add({field.name});
       return true;
     };
-    for (const SetOperand& other : std::span(operands_).subspan(1))
-      other.size < operands_[0].size ? other.visit(exclude) : searched.push_back(&other.view);
+    for (const SetOperand& other : std::span(operands_).subspan(1)) {
+      if (other.size < operands_[0].size)
+        other.visit(exclude);
+      else
+        searched.push_back(&other.view);
+    }
     std::vector<ScoredMember> members;
     operands_[0].visit([&](FieldView field) {
       const auto has_it = [&](const CollectionView* view) {
@@ -244,7 +248,7 @@ class Combination {
   std::vector<SetOperand> operands_;
   Aggregate aggregate_ = Aggregate::kSum;
   bool with_scores_ = false;
-  size_t limit_ = 0;  // of the members that are counted; 0: none
+  size_t limit_ = 0;  // LIMIT: counting stops at this many members. 0 means no limit.
 };
 
 template <Type type, SetOperation operation, SetResult result = SetResult::kReturned>

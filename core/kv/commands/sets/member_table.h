@@ -1,6 +1,7 @@
 // Distinct members in the order of their addition, with an index by name.
 //
-// It has two allocations. std::unordered_map would have one for each member, and freeing a million cannot pause.
+// The table needs only two allocations. std::unordered_map would have one for each member, and a unit cannot pause
+// while it frees a million of them.
 #pragma once
 
 #include <bit>
@@ -17,14 +18,14 @@ class MemberTable {
   explicit MemberTable(size_t expected = 0) { members_.reserve(expected); }
 
   size_t size() const { return members_.size(); }
-  // Null: there is none. Valid until a member is added.
+  // Returns null if there is no such member. The pointer is valid until a member is added.
   ScoredMember* find(std::string_view name) {
     const uint32_t hash = hash_of(name);
     for (size_t at = hash; place(at).number != 0; ++at)
       if (place(at).hash == hash && members_[place(at).number - 1].name == name) return &members_[place(at).number - 1];
     return nullptr;
   }
-  // The name must be new. `is_indexed`: find() may be called with it.
+  // The name must be new. With `is_indexed` false, find() will not find the member.
   void add(ScoredMember member, bool is_indexed = true) {
     members_.push_back(member);
     if (!is_indexed) return;
@@ -36,7 +37,7 @@ class MemberTable {
  private:
   struct Place {
     uint32_t hash = 0;
-    uint32_t number = 0;  // of the member, from 1; 0: the place is free
+    uint32_t number = 0;  // The member's index + 1, or 0 if the place is free.
   };
 
   static uint32_t hash_of(std::string_view name) { return static_cast<uint32_t>(xxh3(name)); }
@@ -47,12 +48,13 @@ class MemberTable {
     place(at) = added;
   }
   void grow() {
-    for (const Place old : std::exchange(places_, std::vector<Place>(2 * std::bit_ceil(size()))))
+    const std::vector<Place> old_places = std::exchange(places_, std::vector<Place>(2 * std::bit_ceil(size())));
+    for (const Place old : old_places)
       if (old.number != 0) index(old);
   }
 
   std::vector<ScoredMember> members_;
-  std::vector<Place> places_ = std::vector<Place>(16);  // a power of two
+  std::vector<Place> places_ = std::vector<Place>(16);  // The size is a power of two.
 };
 
 }  // namespace mneme::kv

@@ -18,11 +18,11 @@ struct ScoreForm {
   void (*put_score)(std::string& out, std::string_view stored);
   void (*put_score_as_string)(std::string& out, std::string_view stored);
   PutField put_name_and_score;
-  PutField put_pair;  // the same in an array
+  PutField put_pair;  // Appends the name and the score as an array of two.
 };
 [[nodiscard]] const ScoreForm& score_form(const Store& store);
 
-// False, and an error reply: the name is too long, or it is new and the collection is full.
+// Returns false and appends an error reply if the name is too long, or if it is new and the collection is full.
 bool may_hold_member(const Store& store, const CollectionView& view, std::string_view name, std::string& out);
 
 // Replaces `key` by a set or sorted set, and replies with its size. The names may be bytes of the old value.

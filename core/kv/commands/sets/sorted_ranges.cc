@@ -16,7 +16,8 @@ namespace {
 enum class RangeBy : uint8_t { kIndex, kScore, kName };
 enum class RangeBound : uint8_t { kLower, kUpper };
 
-// The number of members below a bound such as "1.5", or "(1.5", which excludes that score. Nothing: it is malformed.
+// Returns the number of members below a bound such as "1.5", or "(1.5", which excludes that score. Returns nullopt if
+// the bound is malformed.
 std::optional<size_t> rank_of_score_bound(const CollectionView& set, std::string_view text, RangeBound bound) {
   const bool excludes = text.starts_with('(');
   const std::optional<double> score = parse_loose_score(text.substr(excludes ? 1 : 0), OutOfRange::kRound);
@@ -25,7 +26,7 @@ std::optional<size_t> rank_of_score_bound(const CollectionView& set, std::string
   return set.lower_bound({"", SortableBytes(SortableBytes::decode(encode_score(*score)) + (is_above_equals ? 1 : 0))});
 }
 
-// The same for "-", "+", "[name" and "(name".
+// Like rank_of_score_bound(), for the bounds "-", "+", "[name" and "(name".
 std::optional<size_t> rank_of_name_bound(const CollectionView& set, std::string_view text, RangeBound bound) {
   const size_t size = set.size();
   if (text == "-") return 0;
@@ -53,11 +54,12 @@ struct RangeQuery {
   std::optional<Direction> direction;
   bool may_return_scores = true;
   bool with_scores = false;
-  // Of LIMIT. A negative number counts as a huge one: such an offset skips all members, and such a count takes all.
+  // The arguments of LIMIT. A negative number counts as a huge one: such an offset skips all members, and such a count
+  // takes all.
   size_t offset = 0;
   size_t count = SIZE_MAX;
 
-  // Returns the text of an error.
+  // Returns an error message if the options are invalid.
   std::optional<std::string_view> parse_options(Args options) {
     for (size_t at = 0; at < options.size(); ++at) {
       const auto is = [&](std::string_view name) { return equals_ignoring_case(options[at], name); };
@@ -113,7 +115,7 @@ struct RangeQuery {
   }
 };
 
-// `fixed` is what the command's name says: the first members of RangeQuery.
+// `fixed` initialises the first members of RangeQuery with the options that the command's name implies.
 template <auto... fixed>
 void get_sorted_range(Args args, Reading& reading, std::string& out) {
   RangeQuery query{fixed...};
@@ -135,7 +137,10 @@ size_t values_of_sorted_range(Args args) {
 template <RangeBy by>
 void count_sorted_range(Args args, Reading& reading, std::string& out) {
   const auto range = RangeQuery{by}.select(args.subspan(1), reading);
-  range ? put_integer(out, static_cast<int64_t>(range->ranks.size())) : put_error(out, range.error());
+  if (range)
+    put_integer(out, static_cast<int64_t>(range->ranks.size()));
+  else
+    put_error(out, range.error());
 }
 
 template <RangeBy by>

@@ -17,7 +17,7 @@ constexpr size_t kDefaultTrimLimit = 100 * kTrimBatchEntries;
 // The options MAXLEN, MINID and LIMIT of XADD and XTRIM.
 class Trimming {
  public:
-  // Consumes an option at the front of `words`. False: there is none.
+  // Consumes an option at the front of `words`. Returns false if there is none.
   Result<bool> take_option(Args& words) {
     if (words.size() < 2) return false;
     const bool by_length = equals_ignoring_case(words[0], "maxlen");
@@ -79,7 +79,7 @@ class Trimming {
   std::optional<size_t> max_length_;
   std::optional<EntryId> min_id_;
   bool approximate_ = false;
-  std::optional<size_t> limit_;  // of the entries that one command removes; 0: none
+  std::optional<size_t> limit_;  // The max number of entries that one command removes. 0 means no limit.
 };
 
 // The ids that XADD may give to the entry, of which it takes the least that is still free.

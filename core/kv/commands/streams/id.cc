@@ -11,7 +11,7 @@ namespace mneme::kv::streams {
 namespace {
 
 constexpr std::string_view kInvalidId = "ERR Invalid stream ID specified as stream command argument";
-constexpr size_t kMaxIdBytes = 127;  // as in Redis
+constexpr size_t kMaxIdBytes = 127;  // Redis's limit.
 
 // Unlike other integers, the parts of an id may begin with blanks, a plus sign and zeros.
 Result<uint64_t> parse_part(std::string_view text) {

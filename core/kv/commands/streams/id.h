@@ -18,12 +18,12 @@ struct EntryId {
   uint64_t sequence = 0;
 
   auto operator<=>(const EntryId&) const = default;
-  // Nothing at the ends of the range of ids.
+  // Both return nullopt at the end of the range of ids.
   std::optional<EntryId> next() const;
   std::optional<EntryId> previous() const;
 };
 
-inline constexpr EntryId kMinId;  // no entry has it
+inline constexpr EntryId kMinId;  // No entry has this id.
 inline constexpr EntryId kMaxId{UINT64_MAX, UINT64_MAX};
 
 // Includes both ends; empty if first > last.

@@ -16,7 +16,10 @@ std::string& under(std::string& out, std::string_view name) {
 }
 
 void put_if_known(std::string& out, std::optional<uint64_t> number) {
-  number ? put_number(out, *number) : put_null(out);
+  if (number)
+    put_number(out, *number);
+  else
+    put_null(out);
 }
 
 Result<Stream> open_for_xinfo(Args args, Reading& reading) {
@@ -25,7 +28,7 @@ Result<Stream> open_for_xinfo(Args args, Reading& reading) {
   return stream;
 }
 
-// The number of entries that the group has yet to deliver, if the counters tell.
+// The number of entries that the group has yet to deliver, or nullopt if it cannot be computed from the counters.
 std::optional<uint64_t> lag_of(const Group& group, const Extent& extent, bool is_old) {
   const bool has_gap =
       is_old ? extent.has_gap_from(group.last_delivered) : extent.has_deletion_from(group.last_delivered);
@@ -92,7 +95,7 @@ Result<void> describe_consumers(Args args, Reading& reading, std::string& out) {
 // The reply of XINFO STREAM FULL.
 struct FullDescription {
   const Stream& stream;
-  size_t count;  // at most so many entries in each list
+  size_t count;  // The max number of entries in each list.
   int64_t wall_minus_log_ms;
   bool has_old_form;
   std::string& out;
@@ -172,9 +175,15 @@ Result<void> describe_stream(Args args, Reading& reading, std::string& out) {
   put_number(under(out, "groups"), stream.groups().size());
   const Ranks ranks = stream.entry_ranks();
   put_bulk(out, "first-entry");
-  ranks.size() > 0 ? put_entry(out, stream.entry_at(ranks.begin)) : put_null(out);
+  if (ranks.size() > 0)
+    put_entry(out, stream.entry_at(ranks.begin));
+  else
+    put_null(out);
   put_bulk(out, "last-entry");
-  ranks.size() > 0 ? put_entry(out, stream.entry_at(ranks.end - 1)) : put_null(out);
+  if (ranks.size() > 0)
+    put_entry(out, stream.entry_at(ranks.end - 1));
+  else
+    put_null(out);
   return {};
 }
 

@@ -34,7 +34,8 @@ template <class T>
 std::vector<T> decode_all(const CollectionView& fields, std::string_view prefix,
                           T (*decode)(std::string_view, std::string_view)) {
   std::vector<T> all;
-  // Apart from size(): the unit can pause in either call, and compilers evaluate arguments in different orders.
+  // A statement of its own: the unit can pause in both lower_bound() and size(), and compilers evaluate arguments in
+  // different orders.
   const size_t begin = fields.lower_bound({prefix, {}});
   fields.visit_ranks(begin, fields.size(), Direction::kForward, Viewed::kUntilWritten, [&](FieldView field) {
     if (!field.name.starts_with(prefix)) return false;
@@ -205,7 +206,7 @@ void WritableStream::erase_oldest(size_t count) {
   renew_view();
 }
 
-// Precedes the removal, while the last entry still tells the last id.
+// Call before the removal, while last_id() can still be read from the last entry.
 void WritableStream::count_removed(size_t entries, EntryId deleted_id) {
   const Header old = header();
   put_header({last_id(), std::max(old.max_deleted_id, deleted_id), old.removed_entries + entries, old.last_serial});
@@ -285,7 +286,7 @@ void WritableStream::erase_pending(const Group& group, const Pending& pending) {
   erase(encoded(Section::kOwnership, pending.owner, pending.id));
 }
 
-// Not asked for deliveries, so consumers can empty a stream that is full.
+// Deliveries skip this check, so consumers can empty a stream that is full.
 Result<void> WritableStream::check_growth() const {
   if (std::string reply; is_limited_ && !may_grow(store_, fields_, reply)) return rejected_as(reply);
   return {};

@@ -24,17 +24,17 @@ struct StreamEntry {
   std::string_view content;  // the fields and values, encoded
 };
 
-// What is known of a stream as a whole.
+// The counters and ids that describe a stream as a whole.
 struct Extent {
   uint64_t length = 0;
-  uint64_t entries_added = 0;  // ever
+  uint64_t entries_added = 0;  // Includes the entries that have since been removed.
   EntryId first_id;            // kMinId without entries
   EntryId last_id;             // new entries must have greater ids
-  EntryId max_deleted_id;      // by XDEL; trimming does not count
+  EntryId max_deleted_id;  // The greatest id that XDEL has deleted; trimming does not count.
 
   // Whether XDEL may have left a gap between the entries, at or after `id`.
   bool has_gap_from(EntryId id) const { return length > 0 && max_deleted_id >= std::max(first_id, id); }
-  // The same also if the gap has been trimmed since. Entries are not counted across it.
+  // Like has_gap_from(), but also true if the gap has since been trimmed. Entries cannot be counted across a gap.
   bool has_deletion_from(EntryId id) const { return length > 0 && max_deleted_id != kMinId && max_deleted_id >= id; }
   // The number of entries that were ever added up to `id`. Known only at the two ends of the stream.
   std::optional<uint64_t> added_through(EntryId id) const;
@@ -51,7 +51,7 @@ struct Consumer {
   std::string name;
   uint64_t serial = 0;
   int64_t seen_ms = 0;               // log time
-  std::optional<int64_t> active_ms;  // of its last delivery or claim; nothing: it has had none
+  std::optional<int64_t> active_ms;  // The time of its last delivery or claim, if it has had one.
 };
 
 // An entry that was delivered and is not acknowledged.
@@ -88,7 +88,7 @@ class Stream {
   std::vector<Group> groups() const;  // sorted by name
   std::optional<Consumer> consumer(const Group& group, std::string_view name) const;
   std::vector<Consumer> consumers(const Group& group) const;  // sorted by name
-  std::string_view owner_of(const Pending& pending) const;    // the consumer's name
+  std::string_view owner_of(const Pending& pending) const;  // Returns the consumer's name.
 
   Ranks pending_ranks(const Group& group, const Interval& ids = {}) const;
   Ranks pending_ranks(const Consumer& consumer, const Interval& ids = {}) const;
@@ -118,9 +118,9 @@ class WritableStream : public Stream {
   // For a caller that has checked the size of all its writes, and must not fail between them.
   void ignore_collection_limit() { is_limited_ = false; }
 
-  // `id` is greater than last_id(). `words`: fields and values in turn.
+  // `id` must be greater than last_id(). `words` has fields and values in turn.
   Result<void> append(EntryId id, Args words);
-  bool erase_entry(EntryId id);  // false: there is no such entry
+  bool erase_entry(EntryId id);  // Returns false if there is no such entry.
   void erase_oldest(size_t count);
   // Sets last_id, entries_added and max_deleted_id.
   void put_extent(const Extent& extent);
@@ -130,15 +130,15 @@ class WritableStream : public Stream {
   void put_group(const Group& group);
   void erase_group(const Group& group);
 
-  // The group has no consumer of this name.
+  // The group must not yet have a consumer of this name.
   Result<Consumer> add_consumer(const Group& group, std::string_view name, int64_t seen_ms,
                                 std::optional<int64_t> active_ms);
-  // Finds or creates the consumer, and notes that it was seen now. `is_active`: it gets an entry.
+  // Finds or creates the consumer, and records that it was seen now. `is_active` says that it receives an entry.
   Result<Consumer> meet_consumer(const Group& group, std::string_view name, bool is_active = false);
   // Returns the number of pending entries that are erased with the consumer.
   size_t erase_consumer(const Group& group, const Consumer& consumer);
 
-  // `pending.owner` is the owner so far.
+  // `pending.owner` must be the previous owner, or 0.
   void put_pending(const Group& group, const Pending& pending, const Consumer& new_owner);
   void erase_pending(const Group& group, const Pending& pending);
 
@@ -159,7 +159,7 @@ class WritableStream : public Stream {
   bool is_limited_ = true;
 };
 
-// The errors for a missing group: of XGROUP and XINFO, which have found the key, and of the other commands.
+// The errors for a missing group. The first is for XGROUP and XINFO, which know that the key exists.
 [[nodiscard]] std::unexpected<Error> no_such_group(std::string_view key, std::string_view group);
 [[nodiscard]] std::unexpected<Error> no_such_key_or_group(std::string_view key, std::string_view group,
                                                           std::string_view suffix = {});
