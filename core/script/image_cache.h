@@ -13,9 +13,9 @@ namespace mneme::script {
 struct CompiledScript {
   std::string sha;
   Traits traits;
-  std::string image;                // the heap just before a run
-  uint64_t work = 0;                // of its compilation
-  std::vector<Function> functions;  // of a library
+  std::string image;  // A copy of Lua's heap just before a run.
+  uint64_t work = 0;  // The cost of the compilation.
+  std::vector<Function> functions;  // Only a library has functions.
 };
 
 // A returned script is valid until the next add().

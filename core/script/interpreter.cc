@@ -1,6 +1,6 @@
-// Every compilation begins with a copy of one heap, which has only the libraries. Every run begins with a copy of the
-// heap that its compilation left. In that heap, Lua's stack holds the error handler and the script's function; for a
-// library, in its place a thread whose stack has the registered functions.
+// Every compilation begins with a copy of one heap, which has only the built-in libraries. Every run begins with a copy
+// of the heap that its compilation left. In that heap, Lua's stack holds the error handler and the script's function.
+// For a library of FUNCTION LOAD, it holds the error handler and a thread whose stack has the registered functions.
 #include "core/script/interpreter.h"
 
 #include <fmt/core.h>
@@ -20,7 +20,8 @@ namespace {
 constexpr int kHandlerIndex = 1;
 constexpr const char* kChunkName = "@user_script";
 constexpr const char* kLibraryChunkName = "@user_function";
-constexpr uint64_t kLibraryWork = Interpreter::kDefaultWork / 4;  // to compile it and to run its code
+// The budget for compiling a library and running its code.
+constexpr uint64_t kLibraryWork = Interpreter::kDefaultWork / 4;
 constexpr size_t kKeptBufferBytes = 64 * limits::kKiB;
 
 // The handler of errors that the script does not catch. Returns {text, place}; the place may be nil.
@@ -163,7 +164,7 @@ class Interpreter::Engine {
       free_long_buffers();
       pop_reply(lua, state_.run.resp, state_.digits, out);
     });
-    host.spend(sandbox_.take_work());  // the script has ended anyway
+    host.spend(sandbox_.take_work());  // The result is ignored, because the script has ended anyway.
     return stop;
   }
 
@@ -182,7 +183,7 @@ class Interpreter::Engine {
     }
   }
 
-  // Runs the code of a library, which is on top of the stack. False: an error is there instead.
+  // Runs the code of a library, which is on top of the stack. Returns false if that fails, with the error on the stack.
   bool register_functions(lua_State* lua, std::vector<Function>& functions) {
     state_.run = {.functions = &functions, .callbacks = lua_newthread(lua)};
     lua_insert(lua, -2);
@@ -268,7 +269,8 @@ Ending Interpreter::run(const Invocation& invocation, Host& host, std::string& o
           .find_or_compile(invocation.sha, invocation.source, invocation.function.has_value(), last_compilation_, out);
   if (script == nullptr) return Ending::kReturned;
   const size_t size_before = out.size();
-  // The host may suspend, so the run takes the engine with it. Another run then makes a second one, which ends here.
+  // The host may suspend, so the run takes the engine out of engine_. A concurrent run then creates a second engine,
+  // which is destroyed when this run puts its own back.
   struct Borrowed {
     std::unique_ptr<Engine>& place;
     std::unique_ptr<Engine> engine = std::move(place);

@@ -37,13 +37,14 @@ class Host {
   virtual bool spend(uint64_t /*work*/) { return true; }
 };
 
-// Log entries of cluster version 3 must replay as they ran, down to the addresses of Lua's tables.
+// Selects the behaviour of Lua's libraries. Log entries of cluster version 3 must replay as they ran, down to the
+// addresses of Lua's tables.
 enum class Dialect : uint8_t {
   kRedis70,
   kValkey,  // has the global `server` and functions, and prints numbers with the fewest digits
 };
 
-// What a library has registered.
+// A function that a library has registered.
 struct Function {
   static constexpr std::array<std::string_view, 5> kFlagNames{"no-writes", "allow-oom", "allow-stale", "no-cluster",
                                                               "allow-cross-slot-keys"};
@@ -55,12 +56,15 @@ struct Function {
   uint8_t flags = 0;  // one bit for each of kFlagNames
 };
 
-// Of one run. The defaults are the least, and hold for all entries before cluster version 5.
+// The limits of one run. The defaults are the lowest limits, and apply to all log entries before cluster version 5.
 struct RunLimits {
-  size_t heap_bytes = kHeapBytes;  // below 2 GiB
+  size_t heap_bytes = kHeapBytes;  // Must be below 2 GiB.
   size_t result_bytes = kMaxResultBytes;
-  bool renews_work = false;            // after each command, so the Interpreter's work only ends loops that call none
-  bool host_prices_arguments = false;  // otherwise the work of one run allows less than the longest argument
+  // If true, the Interpreter's work budget starts anew after each command, so it ends only loops that call no command.
+  bool renews_work = false;
+  // If true, the host charges for the bytes of a command's arguments, and Lua only for copying them. Otherwise the work
+  // budget of a run would not cover the longest allowed argument.
+  bool host_prices_arguments = false;
 };
 
 struct Invocation {
@@ -68,17 +72,18 @@ struct Invocation {
   std::string_view source;
   std::span<const std::string_view> keys;
   std::span<const std::string_view> arguments;
-  uint64_t seed = 0;  // of math.random
+  uint64_t seed = 0;  // The seed of math.random.
   Dialect dialect = Dialect::kRedis70;
-  // If set, `source` is a library, whose function at this position is called. Its `sha` must differ from the script's.
+  // If set, `source` is a library, and its function at this position is called. `sha` must then differ from that of a
+  // script with the same text.
   std::optional<size_t> function;
   RunLimits limits = {};
 };
 
 enum class Ending : uint8_t {
-  kReturned,    // also with an error of the script, whose effects stay, as in Redis
-  kOverBudget,  // the reply is an error, and the caller undoes the effects
-  kAbandoned,   // by the host; there is no reply
+  kReturned,  // The script returned or raised an error. Its effects stay in both cases, as in Redis.
+  kOverBudget,  // The reply is an error, and the caller undoes the effects.
+  kAbandoned,  // The host abandoned the script. There is no reply.
 };
 
 // What a first line such as `#!lua flags=no-writes` declares.
@@ -91,7 +96,7 @@ struct Traits {
 // What a script costs before it runs. Only `was_cached` differs between replicas.
 struct Compilation {
   uint64_t work = 0;
-  size_t image_bytes = 0;  // each run copies them; 0: the script is invalid
+  size_t image_bytes = 0;  // The size of the heap image, which each run copies. 0 if the script is invalid.
   bool was_cached = false;
 };
 
@@ -99,7 +104,7 @@ struct Compilation {
 // run in a second heap.
 class Interpreter {
  public:
-  // For one run, in units of about one Lua instruction (vm/costs.h).
+  // The work budget of one run, in units of about one Lua instruction (vm/costs.h).
   static constexpr uint64_t kDefaultWork = 100'000'000;
 
   Interpreter();
@@ -107,17 +112,18 @@ class Interpreter {
   Interpreter(uint64_t work, size_t cache_bytes);
   ~Interpreter();
 
-  // Returns nothing, and appends an error reply, if `source` is no valid script. Cheap for a script in the cache.
+  // Returns nullopt and appends an error reply if `source` is not a valid script. Cheap for a script in the cache.
   std::optional<Traits> compile(std::string_view sha, std::string_view source, std::string& error_reply,
                                 Dialect dialect = Dialect::kRedis70);
-  // The same for a library, whose code it runs. The result is valid until the next call of the interpreter.
+  // Like compile(), for a library. Runs the library's code, and returns the functions that it registers, or null. The
+  // result is valid until the next call of the interpreter.
   const std::vector<Function>* compile_library(std::string_view sha, std::string_view source, std::string& error_reply);
   // Compiles the script if necessary, runs it, and appends one canonical reply.
   Ending run(const Invocation& invocation, Host& host, std::string& out);
 
-  const Compilation& last_compilation() const { return last_compilation_; }  // of compile()
-  void forget_compiled();                                                    // frees that memory
-  size_t cached_bytes() const;                                               // of compiled scripts
+  const Compilation& last_compilation() const { return last_compilation_; }
+  void forget_compiled();  // Empties the cache of compiled scripts.
+  size_t cached_bytes() const;  // The size of that cache.
 
  private:
   class Engine;
@@ -125,7 +131,7 @@ class Interpreter {
 
   uint64_t work_;
   size_t cache_bytes_;
-  size_t heap_capacity_ = kHeapBytes;  // the most that a run has been allowed
+  size_t heap_capacity_ = kHeapBytes;  // The largest heap that any run has been allowed.
   Compilation last_compilation_;
   std::unique_ptr<Engine> engine_;
 };

@@ -10,7 +10,7 @@ namespace mneme::search {
 
 namespace {
 
-// The places of the words of a request.
+// The positions of a request's arguments.
 constexpr size_t kIndexAt = 1;
 constexpr size_t kPermissionsAt = 2;
 constexpr size_t kRestAt = 3;
@@ -38,7 +38,7 @@ void put_part(std::string& out, std::string_view head, const ResultsWriter* resu
 
 void put_lost(std::string& out) { put_part(out, Part().encoded_head()); }
 
-// Why an index that is not ready cannot answer. `read_keys`: by its build.
+// The error message of an index that is not ready. `read_keys` is how many keys its build has read.
 std::string absence_of(const IndexRoom::Claim& claim, const IndexHost& host, uint64_t read_keys, uint64_t keys) {
   if (claim.lacks_room())
     return fmt::format(
@@ -51,7 +51,7 @@ std::string absence_of(const IndexRoom::Claim& claim, const IndexHost& host, uin
   return fmt::format("{}; one shard has read {} of its {} keys so far", kStillBuilding, read_keys, keys);
 }
 
-// One request of one shard, from its read index on.
+// Answers one request on one shard, once the request's read index is applied.
 struct Answer {
   void operator()(kv::Args args, kv::Listing& listing, std::string& out) const;
   Result<void> answer_in_time(kv::Args args, kv::Listing& snapshot, std::string& out) const;
@@ -67,9 +67,9 @@ struct Answer {
   std::shared_ptr<FedIndex> index;
   std::shared_ptr<const FedIndex::Step> step;
   std::shared_ptr<SearchQueue::Standing> standing;
-  std::optional<uint64_t> search;      // its id, if it has rounds
-  std::optional<kv::Listing> earlier;  // the snapshot, unless this is the first round
-  uint64_t keys = 0;                   // of the shard
+  std::optional<uint64_t> search;  // The id of the search, if it has rounds.
+  std::optional<kv::Listing> earlier;  // The snapshot of the first round; empty in that round itself.
+  uint64_t keys = 0;  // The number of keys in the shard.
   Instant arrived = host.env.clock.now();
 };
 
@@ -93,7 +93,7 @@ Result<void> Answer::answer(kv::Args args, const IndexAt& at, std::string& out) 
     put_part(out, {}, &own.results());
     return {};
   }
-  constexpr size_t kMemoryOfRoundByte = 5;  // once it is decoded
+  constexpr size_t kMemoryOfRoundByte = 5;  // The memory that each byte of a round takes once it is decoded.
   const WorkingMemory::Block of_round(at.source.memory, kMemoryOfRoundByte * args[kRestAt].size());
   const Round round = Round::decode(args[kRestAt]).value();
   Part part = TRY(own.answer(round));
@@ -147,11 +147,11 @@ void Answer::operator()(kv::Args args, kv::Listing& listing, std::string& out) c
   std::optional<kv::Listing> again = earlier;
   if (again) again->pace = listing.pace;
   kv::Listing& snapshot = again ? *again : listing;
-  // The reader repeats the request when log time has passed that.
+  // If an indexed key has expired by now, the reader repeats the request when log time has passed that expiry.
   snapshot.expiry_due = step->view && step->view->first_due_ms != 0 && step->view->first_due_ms <= snapshot.now_ms;
   Result<void> answered;
   if (!step->view) {
-    snapshot.error = index->error();  // so the request is repeated, with a new index
+    snapshot.error = index->error();  // An error makes the request repeat, with a new index.
     answered = absence();
   } else if (!snapshot.expiry_due) {
     answered = answer_in_time(args, snapshot, out);

@@ -5,7 +5,7 @@
 
 namespace mneme::search {
 
-// For kv::Cache::begin_search: is called between two entries, and does not suspend. The result does.
+// For kv::Cache::begin_search. Call it between two log entries. It does not suspend, but the returned function does.
 [[nodiscard]] kv::Cache::Search begin_answer(kv::Table& table, kv::Args args, IndexHost& host);
 
 }  // namespace mneme::search

@@ -60,7 +60,7 @@ void BuildGuard::load() {
   }
 }
 
-// True: the file is out of date.
+// Returns true if the file is out of date.
 bool BuildGuard::update_trials(const std::map<std::string, bool>& indexes, bool has_replayed) {
   const Instant now = env_.clock.now();
   bool has_changed = false;
@@ -92,7 +92,7 @@ bool BuildGuard::update_trials(const std::map<std::string, bool>& indexes, bool 
     next_suspect->is_counted = true;
     has_changed = true;
   }
-  // Until then, the log may still bring the definition of an index that the file names.
+  // Until the log is replayed, it may still bring the definition of an index that the file names.
   if (has_replayed)
     has_changed |= std::erase_if(trials_, [&](const auto& one) { return !on_trial.contains(one.first); }) > 0;
   return has_changed;

@@ -1,7 +1,8 @@
 // Finds an index whose build ends the process, and lets the node start without it.
 //
 // An index is *on trial* from the beginning of its build until it is ready and the node has replayed its log. Before a
-// trial, the guard counts a death for the index in the file `builds`, which it takes back afterwards:
+// trial, the guard adds one to the index's count of process deaths in the file `builds`; after the trial, it subtracts
+// that again:
 //
 //   start 1   builds a and b, and dies       the file has (a, 1), (b, 1)
 //   start 2   the same                       (a, 2), (b, 2); from now on these two are built one at a time
@@ -27,7 +28,7 @@
 namespace mneme::search {
 
 inline constexpr char kBuildsFile[] = "builds";
-// The content of that file. `deaths`: by the hash of an index's name.
+// Returns the content of that file. `deaths` is keyed by the hash of an index's name.
 [[nodiscard]] std::string encode_deaths(const std::map<uint64_t, uint32_t>& deaths);
 
 class BuildGuard {
@@ -40,21 +41,21 @@ class BuildGuard {
   // `env` outlives this object.
   BuildGuard(Env& env, Duration election_timeout) : env_(env), election_timeout_(election_timeout) {}
 
-  // Whether a shard may begin to build the index now. One without keys needs no trial, unless a process has died.
+  // Whether a shard may begin to build the index now. A shard without keys needs no trial, unless a process has died.
   bool allows(std::string_view name, bool has_keys) const;
   std::optional<Pause> pause_of(std::string_view name) const;
 
-  // Begins and ends trials. `indexes`: by name, whether one is ready on all shards; without those that are given up.
-  // True: allows() has changed. Suspends.
+  // Begins and ends trials. `indexes` says for each name whether that index is ready on all shards, and leaves out the
+  // indexes that are given up. Returns true if the results of allows() have changed. Suspends.
   bool review(const std::map<std::string, bool>& indexes, bool has_replayed);
-  // For an orderly end, which is no death. Suspends.
+  // Call at an orderly shutdown, which must not count as a death. Suspends.
   void close();
 
  private:
   struct Trial {
-    uint32_t deaths = 0;      // of earlier processes
-    bool is_counted = false;  // the file has one more
-    bool is_allowed = false;  // the same, and the file is written
+    uint32_t deaths = 0;  // How many earlier processes died during a trial of the index.
+    bool is_counted = false;  // The file counts one more death, for the current trial.
+    bool is_allowed = false;  // The trial is counted and the file is written, so the build may begin.
     std::optional<Instant> paused_until;
   };
 
@@ -64,8 +65,8 @@ class BuildGuard {
 
   Env& env_;
   const Duration election_timeout_;
-  std::map<uint64_t, Trial> trials_;  // by the hash of the name
-  std::set<uint64_t> announced_;      // pauses that the log has told of
+  std::map<uint64_t, Trial> trials_;  // Keyed by the hash of the index's name.
+  std::set<uint64_t> announced_;  // The indexes whose pause has been logged.
   bool is_loaded_ = false;
   bool is_closed_ = false;
   bool is_saving_ = false;

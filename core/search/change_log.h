@@ -18,7 +18,7 @@
 
 namespace mneme::search {
 
-// Sorted, and none begins with another.
+// Key prefixes. They are sorted, and none begins with another.
 using Prefixes = std::span<const std::string>;
 
 class ChangeLog {
@@ -44,12 +44,12 @@ class ChangeLog {
   };
   using Batches = std::vector<std::shared_ptr<const Batch>>;
 
-  // `gauge` has the bytes of all batches, as long as these exist.
+  // `gauge` counts the bytes of all batches that still exist.
   explicit ChangeLog(storage::Gauge gauge) : gauge_(std::move(gauge)) {}
 
-  // True: this is the first key of a batch.
+  // Returns true if this is the first key of a batch.
   bool add(std::string_view key);
-  // The position behind all keys so far.
+  // Closes the open batch, and returns the position after it.
   uint64_t end();
   // Appends the batches from `position` on that have a key with one of the prefixes, and moves `position` to the end.
   void take(uint64_t& position, Prefixes prefixes, Batches& batches);
@@ -57,9 +57,9 @@ class ChangeLog {
 
  private:
   const storage::Gauge gauge_;
-  std::shared_ptr<Batch> open_;  // null: no key has changed since end()
+  std::shared_ptr<Batch> open_;  // Null if no key has changed since end().
   Batches closed_;
-  uint64_t first_ = 0;  // the position of the first one of these
+  uint64_t first_ = 0;  // The position of closed_[0].
 };
 
 }  // namespace mneme::search

@@ -9,7 +9,7 @@ namespace {
 
 size_t bytes_of_empty(const kv::indexes::Schema& schema) {
   constexpr size_t kBytesOfStep = 2 * limits::kKiB;  // with its snapshot, and the list of steps
-  constexpr size_t kBytesOfPrefix = 80;              // in the table's set of them
+  constexpr size_t kBytesOfPrefix = 80;  // A prefix in the table's set of prefixes.
   size_t bytes = sizeof(FedIndex) + kBytesOfStep + Index::empty_bytes(schema);
   for (const std::string& prefix : schema.prefixes) bytes += kBytesOfPrefix + heap_bytes_of(prefix.size());
   return bytes;
@@ -17,7 +17,8 @@ size_t bytes_of_empty(const kv::indexes::Schema& schema) {
 
 }  // namespace
 
-// A cancellation leaves the index half changed. That happens only when the node stops.
+// Gives one fiber exclusive access to the index. A cancellation leaves the index half changed, but happens only when
+// the node stops.
 class FedIndex::Turn {
  public:
   explicit Turn(FedIndex& index) : index_(index) {
@@ -77,7 +78,7 @@ bool FedIndex::goes_on(const Reading& reading) {
   return !share.is_discarded();
 }
 
-// `value`: null if the caller has not read the key.
+// Updates the index for one key. `value` is null if the caller has not read the key yet.
 void FedIndex::read(Reading& reading, std::string_view key, const kv::Value* value) {
   IndexRoom& room = *host_.room;
   const size_t bytes_before = share.bytes();
@@ -125,7 +126,7 @@ void FedIndex::run_first_step(storage::Pace& pace) {
   WorkingMemory::Holder memory(host_.step_memory);
   Reading reading{step, own, {step.snapshot, memory}};
   if (goes_on(reading)) index.purge_unseen(own);
-  if (!share.is_ready()) own.grow(0);  // even an empty index may not fit
+  if (!share.is_ready()) own.grow(0);  // Checks the limit, because even an empty index may not fit.
   read_changes(reading);
   if (!share.is_ready() && goes_on(reading)) build(reading);
   if (goes_on(reading) && share.is_ready()) step.view = index.view();
@@ -167,7 +168,7 @@ void FedIndex::build(Reading& reading) {
 
 bool FedIndex::work_a_little(storage::Pace& pace) {
   const Turn turn(*this);
-  // There may always be a step, as under constant writes, so the graphs get their share, too.
+  // Under constant writes there is always a step to run, so each call also works on the graphs.
   bool has_worked = !steps_.empty();
   if (has_worked) run_first_step(pace);
   if (!share.is_ready() || share.is_discarded()) return has_worked;

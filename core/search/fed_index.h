@@ -1,11 +1,11 @@
-// Keeps one index of one replica up to date, without any work in apply but noting the names of changed keys.
+// Keeps one index of one replica up to date. Applying a log entry only records the names of the changed keys.
 //
 // The index advances in *steps*. A step has a snapshot of the shard, and the keys that have changed since the step
 // before. Running it reads those keys from the snapshot, so afterwards the index has exactly the snapshot's state. A
-// search adds a step when its read index is applied, and takes the View behind that step:
+// search adds a step when its read index is applied, and takes the View that results from that step:
 //
 //   entries    ... 41 42 | 43 44 45 | 46 ...
-//   steps               A           B          A: of the background, B: of a search
+//   steps               A           B          A: added by background work, B: added by a search
 //
 // A new index is *built* a few thousand keys in each step, in the order of the keys. Until then it answers no search.
 #pragma once
@@ -24,29 +24,31 @@ class FedIndex {
     kv::Listing snapshot;
     ChangeLog::Batches changes;
     bool has_run = false;
-    std::optional<Index::View> view;  // nothing: the index was not ready
+    std::optional<Index::View> view;  // Empty if the index was not ready.
   };
 
-  // `host` outlives each call but that of the destructor. `log_position`: the end of the table's ChangeLog.
+  // `host` must outlive every call except the destructor. `log_position` is the end of the table's ChangeLog.
   FedIndex(IndexHost& host, const std::shared_ptr<IndexRoom::Claim>& claim, uint64_t log_position);
 
   const std::shared_ptr<const Blueprint> blueprint;
   IndexRoom::Share share;
   Index index;
 
-  // These three are called between two entries.
+  // Call these three between two log entries.
   void take_changes(ChangeLog& log) { log.take(log_position_, index.schema.prefixes, changes_); }
-  bool needs_step(const kv::Table& table) const;  // for the changes that it has taken
+  bool needs_step(const kv::Table& table) const;  // Call take_changes() first.
   std::shared_ptr<const Step> add_step(kv::Table& table, ChangeLog& log);
 
   // These suspend. run_until() gives up at the deadline if another fiber is still changing the index.
   void run_until(const Step& step, storage::Pace& pace, Instant deadline);
-  bool work_a_little(storage::Pace& pace);  // on steps, retired ids or graphs. False: there was nothing to do
+  // Runs a step, purges retired ids, or extends graphs. Returns false if there was nothing to do.
+  bool work_a_little(storage::Pace& pace);
   Ids candidates(size_t attribute, const Vector& query, size_t count, size_t breadth, const Ids& within);
   size_t bytes_of_dividing(size_t indexes, storage::Pace& pace) const;  // see Index
-  void free_memory(storage::Pace& pace);  // when the share is discarded, and no search uses the index any more
+  void free_memory(storage::Pace& pace);  // Call when the share is discarded and no search uses the index any more.
 
-  const std::optional<Error>& error() const { return error_; }  // of a file; the share is discarded
+  // The error of reading a file, if any. The share is then discarded.
+  const std::optional<Error>& error() const { return error_; }
   uint64_t built_keys() const { return built_keys_; }
   uint64_t unlinked_vectors();
 
@@ -68,12 +70,13 @@ class FedIndex {
   IndexHost& host_;
   std::optional<Error> error_;
   uint64_t log_position_;
-  ChangeLog::Batches changes_;               // since the last step was added
-  std::deque<std::shared_ptr<Step>> steps_;  // that have not ended
-  bool is_in_turn_ = false;                  // a fiber changes the index, or uses its graphs
+  ChangeLog::Batches changes_;  // The changes since the last step was added.
+  std::deque<std::shared_ptr<Step>> steps_;  // The steps that have not finished.
+  bool is_in_turn_ = false;  // True while a fiber changes the index or uses its graphs.
   fiber::Condition turn_ended_{host_.env.scheduler};
-  size_t next_prefix_ = 0;  // the build goes on there,
-  std::string next_key_;    // and with this key or a later one
+  // The build continues in this prefix of the schema, with this key or a later one.
+  size_t next_prefix_ = 0;
+  std::string next_key_;
   uint64_t built_keys_ = 0;
 };
 

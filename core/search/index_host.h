@@ -11,18 +11,18 @@ class FedIndex;
 
 struct IndexHost {
   Env& env;
-  const kv::Longest& longest;  // of the node's cache
+  const kv::Longest& longest;  // Upper bounds on the sizes of stored entries, from the node's cache.
   BuildGuard guard;
   SearchQueue searches;
   const std::shared_ptr<IndexRoom> room = std::make_shared<IndexRoom>(env, searches.longest_search);
   // For the keys that steps read. A search may wait for a step while it holds memory, so steps have their own.
   WorkingMemory step_memory{env};
-  const storage::Gauge change_bytes = std::make_shared<size_t>(0);  // of all ChangeLogs
+  const storage::Gauge change_bytes = std::make_shared<size_t>(0);  // The bytes of all ChangeLogs.
   // Any other owner of an index is a fiber that uses it.
   std::list<std::shared_ptr<FedIndex>> indexes;
 
-  bool has_work = false;    // for the background
-  bool is_awaited = false;  // a search waits for that work
+  bool has_work = false;  // True if background work is pending.
+  bool is_awaited = false;  // True if a search waits for that work.
   fiber::Condition woken{env.scheduler};
 
   void wake() {

@@ -7,7 +7,7 @@ namespace mneme::search {
 
 namespace {
 
-// An attempt fills the room and empties the cache, so hopeless ones take a small part of the time.
+// An attempt fills the room and empties the cache, so these pauses keep hopeless attempts to a small part of the time.
 constexpr Duration kFirstRetryPause = 1s;
 constexpr Duration kLongestRetryPause = 5min;
 constexpr int kPausesForAttempt = 4;
@@ -41,7 +41,7 @@ void IndexRoom::Share::set_ready() {
 void IndexRoom::Share::discard() {
   is_discarded_ = true;
   room_->has_garbage.notify_all();
-  room_->freed_.notify_all();  // its own step may be waiting there
+  room_->freed_.notify_all();  // The share's own step may be waiting in make_room().
 }
 
 size_t IndexRoom::garbage_bytes() const {
@@ -142,7 +142,7 @@ void IndexRoom::give_up(Claim& claim) {
              kv::quoted_word(claim.name), limit / limits::kMiB);
   }
   Shortage& shortage = *claim.shortage;
-  // The most of all attempts, so that indexes that fail together do not revive each other for ever.
+  // Keeps the max of all attempts, so that indexes that fail together do not make each other retry for ever.
   shortage.room = std::max(shortage.room, limit - std::min(limit, bytes_ - own));
   shortage.data_bytes = conditions_.data_bytes;
   const Duration attempt = was_ready ? Duration() : now - claim.begun_at;
@@ -176,7 +176,7 @@ bool IndexRoom::note_change(std::string_view key) {
   return was_blamed;
 }
 
-// True: the claim may try again.
+// Returns true if the claim may try again.
 bool IndexRoom::review_shortage(Claim& claim) {
   if (claim.is_ready && claim.shortage) {
     env::log(env_.trace, env::Level::kNotice, "search", "the index {} fits again", kv::quoted_word(claim.name));

@@ -21,7 +21,7 @@ void OpenSearches::keep_snapshot(uint64_t search, const FedIndex::Step& step, co
   const auto found = searches_.find(search);
   if (found == searches_.end() || found->second.search.step.get() != &step) return;
   found->second.search.snapshot = snapshot;
-  found->second.search.snapshot->pace = {};  // it refers to the fiber of this round
+  found->second.search.snapshot->pace = {};  // The pace refers to the fiber of this round.
 }
 
 const OpenSearch* OpenSearches::use(uint64_t search, Instant now) {

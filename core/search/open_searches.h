@@ -16,7 +16,7 @@ struct OpenSearch {
   std::weak_ptr<FedIndex> index;
   std::shared_ptr<const FedIndex::Step> step;
   std::shared_ptr<SearchQueue::Standing> standing;
-  std::optional<kv::Listing> snapshot;  // of the same entry as the step, once the first round runs
+  std::optional<kv::Listing> snapshot;  // Set when the first round runs. It is of the same log entry as the step.
 };
 
 class OpenSearches {
@@ -28,16 +28,16 @@ class OpenSearches {
     std::vector<uint64_t> late;      // applied after the current snapshot
   };
 
-  // Right behind `entry`. Replaces an earlier snapshot of the search.
+  // Call right after `entry` is applied. Replaces an earlier snapshot of the search.
   void open(uint64_t search, OpenSearch state, LogIndex entry, Instant now);
   // Has no effect if the search was closed or opened again since it got that step.
   void keep_snapshot(uint64_t search, const FedIndex::Step& step, const kv::Listing& snapshot);
-  // Null: the search is closed, or this replica has given it up.
+  // Returns null if the search is closed, or if this replica has given it up.
   const OpenSearch* use(uint64_t search, Instant now);
-  Transactions transactions_of(uint64_t search) const;  // which is open
-  // `may_open_again`: frees only the snapshot, and watches the transactions for a moment longer.
+  Transactions transactions_of(uint64_t search) const;  // The search must be open.
+  // With `may_open_again`, frees only the snapshot, and keeps recording transactions for a moment longer.
   void close(uint64_t search, bool may_open_again);
-  // Closes the searches that no round has used for so long, and those whose index is gone.
+  // Closes the searches that no round has used for too long, and those whose index is gone.
   void close_unused(Instant now, Duration longest_search);
 
   bool is_empty() const { return searches_.empty(); }
@@ -57,7 +57,7 @@ class OpenSearches {
 
   std::map<uint64_t, Watched> searches_;
   std::deque<uint64_t> transactions_;
-  uint64_t forgotten_ = 0;  // the position of the first one
+  uint64_t forgotten_ = 0;  // The position of transactions_[0].
 };
 
 }  // namespace mneme::search

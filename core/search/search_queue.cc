@@ -8,7 +8,8 @@ namespace {
 
 // A slice takes about 0.1 ms. So the levels begin at about 6, 50 and 400 ms, and the last has the rest.
 constexpr uint64_t kSlicesOfLevels[] = {64, 512, 4096};
-// A longer slice is a pause of the whole process, which must stop no short search.
+// A slice that takes longer than longest_search divided by this is a pause of the whole process. The excess extends the
+// deadline, because such a pause must not stop a short search.
 constexpr int kLeastSlicesInTime = 64;
 
 size_t level_of(const SearchQueue::Standing& standing) {
@@ -83,7 +84,7 @@ void SearchQueue::Run::leave_long_runs() {
   queue_.choose_long_search();
 }
 
-// The large holder may be a long search, which must get to run.
+// WorkingMemory's large holder may be a long search, which must get to run while this one waits.
 Instant SearchQueue::Run::begin_wait_for_memory() {
   if (queue_.runs_ - standing_.runs >= queue_.max_waiting_runs()) throw Stop::kCrowded;
   leave_long_runs();

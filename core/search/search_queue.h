@@ -7,9 +7,9 @@
 //   }
 //
 // Short searches run side by side. A search becomes *long* after some milliseconds of work, on all shards together.
-// Only one long search runs at a time: among those that have done about the least work, the oldest. So a search
-// waits for no much longer one. If the long ones would leave the short ones no fibers or no memory, the last is
-// refused.
+// Only one long search runs at a time: the oldest among those that have done about the least work. So no search waits
+// for a much longer one. If the long searches would leave no fibers or no memory for the short ones, the last one in
+// this order is refused.
 #pragma once
 
 #include <list>
@@ -25,10 +25,10 @@ class SearchQueue {
  public:
   enum class Stop : uint8_t { kLate, kCrowded, kUnwanted };
 
-  // What the parts of one search share.
+  // The state that all shards' parts of one search share.
   struct Standing {
     uint64_t number = 0;  // in the order of arrival
-    uint64_t slices = 0;  // of work so far (core/storage/pace.h)
+    uint64_t slices = 0;  // The time slices of work so far (core/storage/pace.h).
     size_t runs = 0;
     bool is_refused = false;
   };
@@ -53,9 +53,9 @@ class SearchQueue {
     Standing& standing_;
     storage::Pace& pace_;
     const std::function<bool()> is_wanted_;
-    std::function<void()> earlier_;  // Pace::after_slice
+    std::function<void()> earlier_;  // The previous Pace::after_slice, which the destructor restores.
     Instant deadline_;
-    std::optional<Instant> slice_began_;  // nothing: the run has waited during this slice
+    std::optional<Instant> slice_began_;  // Empty if the run has waited during this slice.
     bool is_long_ = false;
   };
 
@@ -65,7 +65,7 @@ class SearchQueue {
   const Duration longest_search;
   WorkingMemory memory;
 
-  // `search`: its id in all rounds; nothing: its parts cannot be told apart from other searches.
+  // `search` is the id that all rounds of a search share. Without an id, each call returns a new Standing.
   std::shared_ptr<Standing> standing_of(std::optional<uint64_t> search);
 
  private:

@@ -18,7 +18,8 @@ Ids named_in(kv::Args keys, const Index& index, storage::Pace& pace) {
   return ids;
 }
 
-// What parse_search() usually takes at its peak. Its bound on a query's tree also bounds that.
+// The memory that parse_search() usually takes at its peak. The parser's bound on a query's tree also bounds that
+// memory.
 size_t bytes_of_parsing(kv::Args words) {
   constexpr size_t kBytesOfQueryByte = 160;
   constexpr size_t kBytesOfOptionWord = 96;
@@ -47,8 +48,8 @@ Result<void> ShardSearch::parse(kv::Args words, std::string_view permissions) {
   if (bytes <= expected) {
     held_.shrink(expected - bytes);
   } else if (!held_.try_grow(bytes - expected)) {
-    // A word may be about many fields, or repeat a parameter. Many searches may wait, so this one waits without its
-    // tree.
+    // The tree can be larger than expected: a word may list many fields, or repeat a parameter. Many searches may be
+    // waiting for memory, so this one frees its tree while it waits.
     query_ = {};
     held_.grow(bytes - expected);
     query_ = TRY(parse_search(words, at_.index.schema, at_.index.language));
@@ -73,7 +74,7 @@ ScoreStatistics ShardSearch::own_statistics() {
   return statistics;
 }
 
-// With KNN, the candidates for the nearest.
+// Returns the ids that match. With KNN, returns the candidates for the nearest ones.
 Result<Ids> ShardSearch::matches() {
   // For one list of the ids, or for the bitmaps of a few levels of conditions.
   const WorkingMemory::Block of_ids(at_.source.memory, at_.view.ids->size() * sizeof(Id));
@@ -106,7 +107,7 @@ Result<void> ShardSearch::write_hits(Ranking& ranking, std::span<const Ranking::
   return {};
 }
 
-// Only the only shard knows which hits the offset skips.
+// Only for a shard that has all slots, because no other shard knows which hits the offset skips.
 Result<void> ShardSearch::write_page(Ranking& ranking, Ranking::Best best) {
   ResultsHead& head = writer_.results.head;
   const bool is_by_distance = query_.sorted_by.empty()

@@ -14,7 +14,7 @@
 
 namespace mneme::search {
 
-// The ids whose keys a user may read. `permissions`: empty if everything is allowed.
+// Returns the ids whose keys a user may read. `permissions` is empty if everything is allowed.
 [[nodiscard]] Result<Ids> permitted(Ids ids, std::string_view permissions, const Index& index, storage::Pace& pace);
 
 class ShardSearch {

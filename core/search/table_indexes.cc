@@ -115,7 +115,8 @@ void TableIndexes::note_change(kv::Space space, std::string_view key) {
   if (host_.room->note_change(key)) host_.wake();
   if (!is_indexed(key)) return;
   if (changes_.add(key)) host_.wake();
-  // Writes cannot wait for the indexes. If they outrun these so far, new builds need less memory than the names.
+  // Writes cannot wait for the indexes. If the indexes fall too far behind, they are rebuilt, which needs less memory
+  // than the names of all changed keys.
   if (*host_.change_bytes <= host_.room->limit / 4) return;
   discard_all();
   host_.wake();

@@ -13,29 +13,30 @@ class TableIndexes final : public kv::IndexFeed {
  public:
   struct Slot {
     std::shared_ptr<IndexRoom::Claim> claim;
-    std::weak_ptr<FedIndex> last;  // the host owns it
+    std::weak_ptr<FedIndex> last;  // The latest index of this slot. The IndexHost owns it.
 
-    std::shared_ptr<FedIndex> index() const;  // null: there is none, or it is discarded
+    std::shared_ptr<FedIndex> index() const;  // Returns null if there is no index, or if it is discarded.
   };
-  using Slots = std::map<std::string_view, Slot>;  // by the names in their claims
+  using Slots = std::map<std::string_view, Slot>;  // Keyed by views of the names in the claims.
 
   explicit TableIndexes(IndexHost& host) : host_(host), changes_(host.change_bytes) {}
   ~TableIndexes() override { discard_all(); }
   TableIndexes(const TableIndexes&) = delete;
   TableIndexes& operator=(const TableIndexes&) = delete;
 
-  // Null: the table has no definitions.
+  // Returns null if the table has no definitions.
   static const TableIndexes* of(const kv::Table& table) { return static_cast<TableIndexes*>(table.index_feed.get()); }
   const Slots& slots() const { return slots_; }
 
-  // The next four are called between two entries, and update() first. It gives the table a slot for each definition.
+  // Call the next four between two log entries, and update() first. It gives the table a slot for each definition.
   static std::shared_ptr<TableIndexes> update(kv::Table& table, IndexHost& host);
-  // The index of that slot, which may be new. Null: it is not admitted now.
+  // Returns the index of that slot, which it may create, or null if the room or the guard does not admit it now.
   std::shared_ptr<FedIndex> provide(std::string_view name, const kv::Table& table);
   std::shared_ptr<const FedIndex::Step> add_step(FedIndex& index, kv::Table& table) {
     return index.add_step(table, changes_);
   }
-  // Adds the steps that are due, and begins builds, whose effort it subtracts. False: the effort was used up first.
+  // Adds the steps that are due, and begins builds, whose cost it subtracts from `effort`. Returns false if `effort`
+  // ran out first.
   bool add_steps(kv::Table& table, int64_t& effort);
 
   OpenSearches open_searches;
@@ -44,7 +45,7 @@ class TableIndexes final : public kv::IndexFeed {
   void note_transaction(uint64_t transaction, std::string_view key) override;
 
  private:
-  // Which keys the indexes are about.
+  // Identifies the set of keys that the indexes cover. If it changes, they are rebuilt.
   struct Origin {
     uint64_t lineage = 0;
     kv::Space space = 0;
@@ -65,7 +66,7 @@ class TableIndexes final : public kv::IndexFeed {
   std::optional<uint64_t> library_changes_;
   Slots slots_;
   ChangeLog changes_;
-  std::set<std::string, std::less<>> prefixes_;  // of all indexes; none begins with another
+  std::set<std::string, std::less<>> prefixes_;  // The prefixes of all indexes. None begins with another.
   size_t indexes_in_prefixes_ = 0;
   uint64_t last_transaction_ = 0;
 };

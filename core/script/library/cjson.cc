@@ -8,7 +8,8 @@ namespace mneme::script {
 
 namespace {
 
-// A function for settings changes those for which it has an argument, and returns the values of all.
+// Checks the arguments of a settings function such as cjson.encode_max_depth, which changes the settings for which it
+// has an argument, and returns the values of all.
 JsonSettings& settings_for(lua_State* lua, int arguments) {
   luaL_argcheck(lua, lua_gettop(lua) <= arguments, arguments + 1, "found too many arguments");
   lua_settop(lua, arguments);

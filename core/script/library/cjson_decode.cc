@@ -47,7 +47,7 @@ class JsonDecoder {
     fail(lua_, "Expected %s but found %s at character %d", expected_, found, static_cast<int>(at_ + 1));
   }
 
-  // Names the next token in an error.
+  // Raises an error that names the next token.
   [[noreturn]] void unexpected(const char* expected) {
     expected_ = expected;
     const size_t begin = at_;
@@ -56,7 +56,7 @@ class JsonDecoder {
     refuse(found);
   }
 
-  // Returns the name of the token. Raises an error for any other token.
+  // Pushes a scalar, and returns the name of its token type. Raises an error for any other token.
   const char* push_scalar() {
     const char first = peek();
     switch (first) {
@@ -205,7 +205,7 @@ class JsonDecoder {
   const JsonSettings& settings_;
   std::string_view text_;
   size_t at_ = 0;
-  const char* expected_ = "";  // for errors
+  const char* expected_ = "";  // What the next token should be, for error messages.
   TextBuilder unescaped_;
 };
 

@@ -54,7 +54,7 @@ struct JsonEncoder {
     out.add('"');
   }
 
-  // 0 if the table becomes an object.
+  // Returns 0 if the table is encoded as an object.
   int array_length() const {
     const auto [keys, highest, has_other_keys] = shape_of_table(lua);
     if (has_other_keys || highest > INT32_MAX) return 0;

@@ -153,7 +153,8 @@ int cmsgpack_pack(lua_State* lua) {
   return 1;
 }
 
-// Returns the offset behind the values, or -1 at the end, and then the values. With 0 and 0, returns only all values.
+// Returns to Lua the offset after the values (-1 at the end of the input), and then the values. If `limit` and `offset`
+// are both 0, unpacks all values and returns no offset.
 int unpack_values(lua_State* lua, int limit, int offset) {
   const std::string_view input = text_at(lua, 1);
   const auto size = static_cast<int>(input.size());

@@ -14,12 +14,13 @@ struct RunState {
   Host* host = nullptr;
   uint64_t random = 0;   // the state of math.random
   Resp resp = Resp::k2;  // set by redis.setresp
-  // Only while a library's code runs, which has no host: what it has registered, and a stack with these functions.
+  // Set only while a library's code runs, which has no host: the registered functions, and a Lua stack with their
+  // callbacks.
   std::vector<Function>* functions = nullptr;
   lua_State* callbacks = nullptr;
 };
 
-// The memory of redis.call. Only the capacity is used again after a call.
+// Buffers for redis.call. They are kept between calls only to reuse their capacity.
 struct CallBuffers {
   std::vector<std::string_view> args;
   std::string reply, translated;
@@ -29,13 +30,14 @@ struct LibraryState {
   RunState run;
   CallBuffers buffers;
   Dialect dialect = Dialect::kRedis70;
-  int digits = 0;  // of numbers in commands and replies; see NumberText
+  int digits = 0;  // The precision of numbers in commands and replies; see NumberText.
 };
 
-void open_standard(lua_State* lua, RunState& run);  // Lua's own, without access to the system; must come first
+// Lua's standard libraries, without access to the system. Call it first.
+void open_standard(lua_State* lua, RunState& run);
 void open_patterns(lua_State* lua);                 // string.find, match, gmatch and gsub
 void open_redis(lua_State* lua, LibraryState& state);
-void open_server(lua_State* lua, RunState& run);  // what Dialect::kValkey adds
+void open_server(lua_State* lua, RunState& run);  // The additions of Dialect::kValkey.
 // As in Valkey, the code of a library sees only a part of the table `server`, and its functions see all globals. Call
 // the first with that code on top of the stack, and the second when it has run.
 void restrict_globals(lua_State* lua);

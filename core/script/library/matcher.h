@@ -32,7 +32,7 @@ class Matcher {
   static constexpr size_t kPosition = SIZE_MAX - 1;
   struct Capture {
     size_t begin;
-    size_t size;  // or kOpen, or kPosition for ()
+    size_t size;  // The length, or kOpen while the capture is unfinished, or kPosition for ().
   };
 
   // These match all of `rest`, the remaining pattern, at the offset `at` of the subject.

@@ -16,7 +16,7 @@ namespace {
   raise_table(lua);
 }
 
-// Fills `args` from the stack. Returns an error, or "".
+// Fills state.buffers.args from the stack. Returns an error message, or "".
 std::string_view read_command(lua_State* lua, LibraryState& state) {
   const bool is_old = state.dialect == Dialect::kRedis70;
   std::vector<std::string_view>& args = state.buffers.args;
@@ -89,7 +89,7 @@ int redis_sha1hex(lua_State* lua) {
   return 1;
 }
 
-// If not, pushes an error.
+// Returns false and pushes an error table unless the only argument is a string.
 bool has_one_string(lua_State* lua) {
   if (lua_gettop(lua) == 1 && lua_type(lua, 1) == LUA_TSTRING) return true;
   push_error_table(lua, "ERR wrong number or type of arguments");

@@ -11,7 +11,7 @@ namespace mneme::script {
 
 namespace {
 
-constexpr int kSlotsPerLevel = 8;                                 // of Lua's stack, for one level of nesting
+constexpr int kSlotsPerLevel = 8;  // The slots of Lua's stack that one level of nesting needs.
 constexpr size_t kMaxResultDepth = protocol::kMaxReplyDepth - 1;  // EXEC adds a level
 constexpr size_t kMaxLineText = limits::kMaxInlineBytes - 1;
 
@@ -151,7 +151,7 @@ struct LuaToReply {
     put_array(depth + 1);
   }
 
-  // Other nodes refuse a big number that is none, so such a text becomes a bulk string, as it does in RESP2.
+  // Other nodes refuse a big number that is not numeric, so such a text becomes a bulk string, as it does in RESP2.
   void put_big_number() const {
     const std::string_view text = top_text();
     const std::string_view digits = text.substr(text.starts_with('-') || text.starts_with('+') ? 1 : 0);
@@ -177,7 +177,7 @@ struct LuaToReply {
     return false;
   }
 
-  // The header is inserted afterwards, because a collection may take entries out of a weak table at any time.
+  // The header is inserted afterwards, because a garbage collection may remove entries from a weak table at any time.
   void insert_header(size_t at, char type, int count) const {
     charge(cost::of_copying(out.size() - at));
     std::string header;

@@ -13,7 +13,7 @@ namespace mneme::script {
 namespace {
 
 constexpr size_t kMaxFunctionsOfLibrary = 1024;
-constexpr size_t kMaxFunctionTextBytes = 4096;  // of a name or description
+constexpr size_t kMaxFunctionTextBytes = 4096;  // The limit for a function's name, and for its description.
 
 // The places of the arguments on the stack, whichever way they were given.
 enum Registered : uint8_t { kNameAt = 1, kCallbackAt, kDescriptionAt, kFlagsAt };
@@ -162,7 +162,7 @@ void open_server(lua_State* lua, RunState& run) {
   lua_setglobal(lua, "os");
 }
 
-// The metatable waits below the code on the stack.
+// Leaves the metatable of the code's environment below the code on the stack, for release_globals().
 void restrict_globals(lua_State* lua) {
   lua_newtable(lua);
   lua_getfield(lua, LUA_REGISTRYINDEX, kLoadingGlobals);

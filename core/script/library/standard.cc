@@ -24,7 +24,7 @@ int base_pcall(lua_State* lua) {
   return lua_gettop(lua);
 }
 
-// Lua's own overflows an int (CVE-2025-46817).
+// Replaces Lua's unpack, which overflows an int (CVE-2025-46817).
 int base_unpack(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   const int first = luaL_optint(lua, 2, 1);
@@ -46,7 +46,7 @@ int base_loadstring(lua_State* lua) {
   return Sandbox::current().load(lua, source, luaL_optstring(lua, 2, lua_tostring(lua, 1))) ? 1 : nil_and_error(lua);
 }
 
-// Reads all pieces first, so no script runs inside the parser.
+// Reads all chunks first, so no script runs inside the parser.
 int base_load(lua_State* lua) {
   const char* name = luaL_optstring(lua, 2, "=(load)");
   luaL_checktype(lua, 1, LUA_TFUNCTION);

@@ -100,7 +100,7 @@ uint64_t twos_complement(double number) {
 
 int struct_pack(lua_State* lua) {
   StructFormat format(lua);
-  lua_pushnil(lua);  // is read in place of a missing argument
+  lua_pushnil(lua);  // This nil is read in place of a missing argument.
   TextBuilder out(lua);
   int index = 2;
   while (const auto field = format.next()) {

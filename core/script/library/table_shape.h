@@ -7,11 +7,11 @@ namespace mneme::script {
 
 struct TableShape {
   int64_t keys = 0;
-  int64_t highest = 0;  // of the keys that are positive integers
+  int64_t highest = 0;  // The greatest key that is a positive integer.
   bool has_other_keys = false;
 };
 
-// Of the table on top of the stack.
+// Examines the table on top of the stack.
 inline TableShape shape_of_table(lua_State* lua) {
   TableShape shape;
   for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {

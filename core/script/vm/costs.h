@@ -13,7 +13,7 @@ namespace mneme::script {
 inline constexpr size_t kHeapBytes = 64 * limits::kMiB;
 inline constexpr size_t kMaxCompiledBytes = 8 * limits::kMiB;
 inline constexpr size_t kMaxResultBytes = 32 * limits::kMiB;  // the reply of a script
-inline constexpr int kMaxNesting = 1000;                      // of JSON, MessagePack, and the choices of a pattern
+inline constexpr int kMaxNesting = 1000;  // The max depth of JSON, of MessagePack, and of backtracking in a pattern.
 
 namespace cost {
 
@@ -24,7 +24,8 @@ inline constexpr uint64_t kValue = 10;       // encoded or decoded
 inline constexpr uint64_t kNumberText = 60;  // printing a fraction
 inline constexpr uint64_t kError = 100;
 inline constexpr uint64_t kCommand = 150;
-inline constexpr uint64_t kArgumentByte = 2;  // of a command; high, because the store may keep the byte
+// Each byte of a command's arguments. High, because the store may keep the byte.
+inline constexpr uint64_t kArgumentByte = 2;
 inline constexpr uint64_t kDigest = 200;
 inline constexpr uint64_t kTranscendental = 1000;
 

@@ -14,7 +14,7 @@ namespace mneme::script {
 
 namespace {
 
-constexpr uint32_t kResidentHeapBytes = 2 * limits::kMiB;  // stay mapped between runs
+constexpr uint32_t kResidentHeapBytes = 2 * limits::kMiB;  // This much stays mapped between runs.
 
 char* map_near(char* hint, size_t bytes) {
   void* mapped = ::mmap(hint, bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
@@ -116,7 +116,7 @@ void Heap::coalesce() {
       edges[edge / kGranule / 64] ^= uint64_t{1} << (edge / kGranule % 64);
     }
   }
-  uint32_t begin = 0;  // of the hole whose end comes next; 0: none
+  uint32_t begin = 0;  // The start of the hole whose end comes next, or 0.
   for (size_t word = 0; word < edges.size(); ++word) {
     for (uint64_t bits = edges[word]; bits != 0; bits &= bits - 1) {
       const auto edge = static_cast<uint32_t>((word * 64 + std::countr_zero(bits)) * kGranule);

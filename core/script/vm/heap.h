@@ -17,15 +17,15 @@ namespace mneme::script {
 
 class Heap {
  public:
-  explicit Heap(size_t capacity = kHeapBytes);  // of addresses
+  explicit Heap(size_t capacity = kHeapBytes);  // Reserves `capacity` bytes of address space.
   ~Heap();
   Heap(const Heap&) = delete;
   Heap& operator=(const Heap&) = delete;
 
   const size_t capacity;
-  size_t limit = kHeapBytes;  // at most the capacity
+  size_t limit = kHeapBytes;  // Must not exceed the capacity.
 
-  // As lua_Alloc: allocates if old_size is 0, and frees if new_size is 0. Returns null if there is no room.
+  // Works like lua_Alloc: allocates if old_size is 0, and frees if new_size is 0. Returns null if there is no room.
   void* resize(void* block, size_t old_size, size_t new_size);
   // Joins neighbouring holes. Freeing does not, so call this after a garbage collection.
   void coalesce();
@@ -52,7 +52,7 @@ class Heap {
 
   void* allocate(uint32_t size);
   void release(uint32_t offset, uint32_t size);
-  void make_writable();  // up to top_
+  void make_writable();  // Makes the pages up to top_ writable.
   void add_hole(uint32_t offset, uint32_t size);
   uint32_t take_hole(int bin);
   Hole& hole_at(uint32_t offset) const { return *reinterpret_cast<Hole*>(base_ + offset); }
@@ -60,7 +60,7 @@ class Heap {
   char* base_;
   uint32_t frozen_ = 0;
   uint32_t top_ = kGranule;
-  uint32_t writable_ = 0;  // at least the highest top_ since pages were returned
+  uint32_t writable_ = 0;  // The end of the writable pages; at least the highest top_ since trim().
   uint32_t used_ = 0;
   std::array<uint32_t, 32> bins_{};  // bin n lists the holes of at least 2^n and less than 2^(n+1) bytes
   uint32_t filled_bins_ = 0;         // one bit for each bin that is not empty

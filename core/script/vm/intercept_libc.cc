@@ -86,8 +86,8 @@ int compare(const char* a, const char* b) {
   return static_cast<uint8_t>(a[same]) - static_cast<uint8_t>(b[same]);
 }
 
-// The collector searches the __mode of every table. Lua's own strings, for which a compiler may leave out the call, are
-// free.
+// Charges for long strings, because the collector searches the __mode of every table. Short strings are free: for Lua's
+// own constants, a compiler may leave out the call.
 const char* find_byte(const char* text, int byte) {
   constexpr size_t kFreeBytes = 256;
   if (const size_t size = std::strlen(text); size > kFreeBytes) charge(cost::of_copying(size));

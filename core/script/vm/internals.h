@@ -8,8 +8,8 @@
 
 static_assert(std::string_view(LUA_RELEASE) == "Lua 5.1.5" && sizeof(void*) == 8);
 
-// Behind a declaration: calls of `symbol` that leave one of Lua's source files go to the declared function instead. For
-// the rest of the program, `symbol` keeps its meaning. lua.cmake arranges this.
+// Put after a function's declaration. Calls of `symbol` that leave one of Lua's source files then go to the declared
+// function. For the rest of the program, `symbol` keeps its meaning. lua.cmake arranges this.
 #define INTERCEPTS(symbol) asm("__wrap_" #symbol)
 
 namespace mneme::script {
@@ -17,7 +17,7 @@ namespace abi {
 
 // The bytes and a 0 follow. Equal strings are one object.
 struct String {
-  String* next;  // in the same bucket
+  String* next;  // The next string in the same bucket.
   uint8_t type, color, keyword;
   uint32_t hash;
   size_t size;
@@ -35,7 +35,7 @@ struct Value {
 
 struct Node {
   Value value, key;
-  Node* next;  // with the same hash
+  Node* next;  // The next node in the collision chain.
 };
 
 struct Table {

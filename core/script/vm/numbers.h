@@ -25,13 +25,14 @@ inline int64_t to_int64(double number) {
 
 inline bool is_int64(double number) { return static_cast<double>(to_int64(number)) == number; }
 
-// A number as printf's "%.*g" writes it. Only inside a sandbox, which is charged.
+// A number as printf's "%.*g" writes it. Use it only inside a sandbox, because it charges for the work.
 class NumberText {
  public:
   static constexpr int kLuaDigits = 14;
   static constexpr int kExactDigits = 17;
 
-  static constexpr int kFewestDigits = 0;  // that give the same number; not printf's form
+  // Asks for the fewest digits that parse back to the same number. The result is not in printf's form.
+  static constexpr int kFewestDigits = 0;
 
   NumberText(double number, int digits) {
     charge(cost::kValue);

@@ -14,7 +14,7 @@ namespace {
 
 constexpr int kArrayBits = 26;  // Lua's MAXBITS
 
-// 0: the key cannot be in an array.
+// Returns 0 if the key cannot be in a table's array part.
 uint32_t array_index_of(const abi::Value& key) {
   const bool fits = key.type == LUA_TNUMBER && key.number >= 1 && key.number <= 1 << kArrayBits;
   const auto index = fits ? static_cast<uint32_t>(key.number) : 0;

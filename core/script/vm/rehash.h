@@ -8,7 +8,8 @@
 
 namespace mneme::script {
 
-// The first node of the key's chain. `mask`: the number of nodes minus 1; not 0. The key is no NaN.
+// The index of the first node of the key's chain. `mask` is the number of nodes minus 1, and must not be 0. The key
+// must not be NaN.
 uint32_t main_position(const abi::Value& key, uint32_t mask);
 
 // The collisions that luaH_set() will meet while it rehashes the table for this key; 0 if it will not rehash.

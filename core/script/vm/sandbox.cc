@@ -19,7 +19,8 @@ namespace context = boost::context::detail;
 
 // Lua nests at most 225 C calls, and the innermost one at most kMaxNesting small frames.
 constexpr size_t kSandboxStackBytes = 4 * limits::kMiB;
-constexpr int kInstructionsPerHook = 64;  // a new coroutine counts from 0, but its memory costs as much
+// A new coroutine starts this count at 0, so it gets up to this many free instructions, but its memory costs as much.
+constexpr int kInstructionsPerHook = 64;
 constexpr size_t kMinGarbageBytes = 512 * limits::kKiB;
 constexpr int kStringBuckets = 512;  // enough that a short run does not enlarge the table of strings
 
@@ -114,7 +115,7 @@ void Sandbox::begin_slice() {
   work_left_ -= slice_;
 }
 
-// `work` is charged, too.
+// Charges `work`, begins a new slice, and reports to the host.
 void Sandbox::end_slice(uint64_t work) {
   if (work > work_left_ + slice_left_) stop(Stop::kOutOfWork);
   work_left_ = work_left_ + slice_left_ - work;

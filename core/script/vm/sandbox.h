@@ -31,14 +31,14 @@ class Sandbox {
   // The sandbox that this thread has entered. Calls from Lua to the C library have no other way to find it.
   static Sandbox& current() { return *current_; }
 
-  // `host`: hears of the work (Host::spend()); may be null.
+  // `host` is told of the work through Host::spend(). It may be null.
   template <class Body>
   Stop enter(uint64_t work, Host* host, Body body) {
     return enter(work, host, &body, [](void* erased, lua_State* lua) { (*static_cast<Body*>(erased))(lua); });
   }
-  // The work that no host has heard of, since the last call or enter().
+  // Returns the work since enter() or the last call that has not been reported to a host.
   uint64_t take_work() { return std::exchange(slice_, slice_left_) - slice_left_ + std::exchange(unreported_, 0); }
-  uint64_t work_left() const { return work_left_ + slice_left_; }  // of the budget of enter()
+  uint64_t work_left() const { return work_left_ + slice_left_; }  // The rest of the budget given to enter().
   std::string_view image() const { return heap_.image(); }
   void restore(std::string_view image, const RunLimits& allowed = {});
   const RunLimits& allowed() const { return allowed_; }
@@ -76,7 +76,7 @@ class Sandbox {
   bool is_read_only(const void* table) const { return heap_.is_frozen(table) && !sets_global_; }
   // Pops a value into an existing global variable, although the globals are read-only.
   void set_global(const char* name);
-  // As luaL_loadbuffer, but takes no bytecode. True: pushed the function; false: pushed the error.
+  // Like luaL_loadbuffer, but refuses bytecode. Pushes the function and returns true, or the error and returns false.
   bool load(lua_State* lua, std::string_view source, const char* name);
   void collect_garbage(lua_State* lua);
   bool is_collection_due() const { return heap_.used_bytes() >= collect_at_; }
@@ -84,11 +84,12 @@ class Sandbox {
  private:
   friend struct SandboxEntry;
   using ErasedBody = void (*)(void*, lua_State*);
+  // A call that outside() hands to the stack of enter()'s caller.
   struct Errand {
     void* argument = nullptr;
-    void (*run)(void*) = nullptr;  // null: there is none
+    void (*run)(void*) = nullptr;  // Null if no call is pending.
   };
-  static constexpr uint64_t kSliceWork = 1 << 14;  // between two calls of Host::spend()
+  static constexpr uint64_t kSliceWork = 1 << 14;  // The work between two calls of Host::spend().
 
   Stop enter(uint64_t work, Host* host, void* argument, ErasedBody body);
   void* resume(void* registers, const fiber::Stack& stack, void* argument);
@@ -105,14 +106,14 @@ class Sandbox {
   lua_State* lua_ = nullptr;  // the main thread, which lies in the heap
   Host* host_ = nullptr;
   RunLimits allowed_;
-  uint64_t budget_ = 0;  // of enter()
-  uint64_t renewed_work_ = 0;
-  uint64_t work_left_ = 0;  // after the current slice
+  uint64_t budget_ = 0;  // The work given to enter().
+  uint64_t renewed_work_ = 0;  // The work that end_command() has given back to the budget.
+  uint64_t work_left_ = 0;  // The budget that remains after the current slice.
   uint64_t slice_ = 0;
   uint64_t slice_left_ = 0;
-  uint64_t unreported_ = 0;  // beside that of the current slice
+  uint64_t unreported_ = 0;  // Work that the host has not been told of, without that of the current slice.
   Errand errand_;
-  size_t collect_at_ = SIZE_MAX;  // used bytes of the heap
+  size_t collect_at_ = SIZE_MAX;  // A garbage collection is due when the heap has this many used bytes.
   size_t code_bytes_ = 0;         // estimates the size of the largest function, or of its name
   bool sets_global_ = false;
   Stop stop_ = Stop::kNone;

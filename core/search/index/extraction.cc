@@ -11,7 +11,7 @@ namespace {
 using kv::indexes::Attribute;
 namespace json = kv::json;
 
-// With the case folding of Unicode, in which "Maß" and "MASS" are equal. Bytes that are no UTF-8 stay.
+// Applies Unicode case folding, which makes "Maß" and "MASS" equal. Bytes that are not UTF-8 stay as they are.
 void append_folded(std::string& out, std::string_view text) {
   while (!text.empty()) {
     utf8proc_int32_t character = 0;
@@ -127,7 +127,7 @@ bool visit_values(StoredKey& key, const Attribute& attribute, const ValueVisitor
 }
 
 std::string sorting_text(std::string_view value, const Attribute& attribute) {
-  std::string text = "=";  // so an empty value comes first, and differs from a missing one
+  std::string text = "=";  // The prefix makes an empty value differ from a missing one, and sort first.
   text.reserve(1 + value.size());
   // As in Redis, only a SORTABLE attribute ignores case.
   if (attribute.is_sortable && !attribute.sorts_with_case && !attribute.is_case_sensitive)

@@ -10,9 +10,9 @@
 namespace mneme::search {
 
 struct Footprint {
-  size_t& of_index;
-  size_t& of_node;  // all its indexes
-  size_t limit;     // for `of_node`
+  size_t& of_index;  // The bytes of this index.
+  size_t& of_node;   // The bytes of all indexes of the node.
+  size_t limit;      // The bound on `of_node`.
   storage::Pace& pace;
   // Called above the limit; may suspend. Returns the limit from now on, or 0 if this index must stop growing.
   std::function<size_t()> make_room = [] { return 0; };
@@ -31,10 +31,10 @@ struct Footprint {
   }
   bool is_exceeded() const { return limit == 0; }
 
-  static constexpr size_t kEffortOfEntry = 256;  // in the bytes of a Pace
+  static constexpr size_t kEffortOfEntry = 256;  // The work of adding or removing one entry, in bytes of storage::Pace.
 };
 
-// What a string takes outside of itself.
+// The bytes that a std::string of this length allocates.
 constexpr size_t heap_bytes_of(size_t length) { return length < 16 ? 0 : length + 16; }
 
 }  // namespace mneme::search

@@ -46,8 +46,9 @@ void fit_locks(AnyNodes& nodes) {
   }
 }
 
-// One search. It waits mostly for memory. The library's own asks for one vector after the other, and cannot see
-// through our pointers. This one asks for all neighbours of a node at once, which takes two thirds of the time.
+// One search of the graph, which mostly waits for memory. The library's own search loads one vector after the other,
+// and cannot prefetch through our pointers. This one prefetches all neighbours of a node at once, and so takes two
+// thirds of the time.
 class Walk {
  public:
   Walk(const Nodes& nodes, const Metric& metric, const double* query) : nodes_(nodes), metric_(metric), query_(query) {}
@@ -76,7 +77,7 @@ class Walk {
   }
 
  private:
-  using Found = std::pair<double, Node>;  // with its distance
+  using Found = std::pair<double, Node>;  // A distance and its node.
 
   const double* vector_of(Node node) const { return pointer_at(nodes_.getDataByInternalId(node)); }
   bool is_new(Node node) { return std::exchange(seen_->mass[node], seen_->curV) != seen_->curV; }

@@ -1,8 +1,8 @@
 // A hierarchical navigable small world (Malkov and Yashunin, 2016), from hnswlib. It finds near vectors without
 // looking at all, and misses a few.
 //
-// The graph has only pointers to the vectors. A removed node stays as a signpost until its id is put again, so its
-// vector must stay until then. No two calls may overlap, but a job (core/env/workers.h) may make them.
+// The graph has only pointers to the vectors. Searches still pass through a removed node until its id is put again, so
+// its vector must stay until then. No two calls may overlap, but a job (core/env/workers.h) may make them.
 #pragma once
 
 #include <memory>
@@ -17,12 +17,12 @@ class Graph {
   static constexpr size_t kEmptyBytes = 3 << 20;  // the library's locks
   static size_t bytes_of_node(const kv::indexes::VectorOptions& options) { return 160 + 12 * options.neighbours; }
 
-  explicit Graph(const Metric& metric);  // which outlives this object
+  explicit Graph(const Metric& metric);  // `metric` must outlive this object.
   ~Graph();
 
-  void put(Id id, const double* vector);  // the id is new, or was removed
-  void remove(Id id);                     // it is in the graph
-  // From the farthest to the nearest. The graph is not empty, and `count` is not 0.
+  void put(Id id, const double* vector);  // The id must be new, or have been removed.
+  void remove(Id id);  // The id must be in the graph.
+  // Returns up to `count` near ids, from the farthest to the nearest. The graph must not be empty, nor `count` 0.
   std::vector<Id> nearest(const double* vector, size_t count);
 
  private:

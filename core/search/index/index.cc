@@ -139,7 +139,7 @@ std::optional<std::string> Index::key_due_by(int64_t log_time_ms) const {
   return key_of(by_due_.begin()->second);
 }
 
-// In the lists by id, which never shrink.
+// The memory that one id takes in the lists that are indexed by id, which never shrink.
 size_t Index::bytes_of_id() const {
   size_t bytes = sizeof(Entry) + 3 * sizeof(Id);
   for (const Attribute& attribute : schema.attributes)
@@ -191,7 +191,7 @@ Id Index::add(std::string_view key, const Values& values, Footprint& footprint) 
   return id;
 }
 
-// False: the value is flawed, or there is no room.
+// Returns false if the value is invalid, or if there is no room.
 bool Index::add_value(Id id, size_t attribute, std::string_view value, Footprint& footprint) {
   auto& content = own_part(attribute, footprint).content;
   if (auto* numbers = std::get_if<Numbers>(&content)) {

@@ -25,15 +25,15 @@ struct Blueprint {
   const kv::indexes::Schema schema;
   const Tuning& tuning;
   const Language language{schema};
-  // These stand for the attributes of which an index has no value yet.
+  // Empty stand-ins for the attributes for which an index has no value yet.
   const Terms no_terms{nullptr};
   const Numbers no_numbers{tuning.bucket_numbers};
 };
 
 class Index {
  public:
-  explicit Index(const Blueprint& blueprint);  // which outlives this object
-  // Of an index without keys, which no Footprint has counted.
+  explicit Index(const Blueprint& blueprint);  // `blueprint` must outlive this object.
+  // The memory of an index without keys. No Footprint counts these bytes.
   static size_t empty_bytes(const kv::indexes::Schema& schema);
 
   const kv::indexes::Schema& schema;
@@ -41,22 +41,22 @@ class Index {
 
   // Like visit_values(). May be called twice for an attribute. After an exception, only purge_all() may follow.
   using Values = std::function<bool(size_t attribute, const ValueVisitor& visitor)>;
-  // As in RediSearch, a key with a value that does not fit its attribute is *flawed*, and in no view.
+  // As in RediSearch, a key with a value that does not fit its attribute is *invalid*, and is in no view.
   Id put(std::string_view key, const Values& values, Footprint& footprint);
   void erase(std::string_view key, Footprint& footprint);
-  // When the key with this id must be read again; 0: only after a write.
+  // Sets the log time at which the key must be read again, because it or a field expires. 0 means only after a write.
   void set_due(Id id, int64_t due_ms, Footprint& footprint);
   std::optional<std::string> key_due_by(int64_t log_time_ms) const;
   void purge_unseen(Footprint& footprint);
   bool has_unseen() const { return !frozen_.empty() && frozen_.front().ids.expired(); }
-  void purge_all(Footprint& footprint);  // so that the destructor is short. No view is left
+  void purge_all(Footprint& footprint);  // Empties the index, so that the destructor is quick. No view may be left.
 
   struct View {
     std::shared_ptr<const Ids> ids;
-    uint64_t words = 0;        // in the TEXT attributes of these
-    uint64_t length = 0;       // the sum of their length_of()
-    uint64_t flawed_keys = 0;  // that are left out
-    int64_t first_due_ms = 0;  // 0: none
+    uint64_t words = 0;        // The number of words in the TEXT attributes of these keys.
+    uint64_t length = 0;       // The sum of their length_of().
+    uint64_t flawed_keys = 0;  // The number of invalid keys, which are not in `ids`.
+    int64_t first_due_ms = 0;  // The earliest time of set_due(), or 0.
   };
   View view() const;
 
@@ -73,17 +73,17 @@ class Index {
   // The rest is for ids of a view.
   const std::string& key_of(Id id) const { return entries_[id].place->first; }
   uint64_t length_of(Id id) const { return entries_[id].length; }  // the sum of frequency_of() over its words
-  // By length_of(), with other ids than those of the view. An element may go at the next pause.
+  // Groups ids by length_of(). Also has ids that are not in the view. An element may be erased during the next pause.
   const std::map<uint64_t, Ids>& ids_by_length() const { return by_length_; }
-  // For a TAG or TEXT that is SORTABLE. Empty: the key lacks it.
+  // For a TAG or TEXT that is SORTABLE. Returns "" if the key lacks the attribute.
   std::string_view sorting_text_of(Id id, size_t attribute) const;
   using Keys = std::multimap<std::string, Id, std::less<>>;
-  const Keys& keys() const { return keys_; }  // with other ids than those of the view
+  const Keys& keys() const { return keys_; }  // Also has ids that are not in the view.
 
  private:
   struct Entry {
     Keys::iterator place;
-    uint64_t hash = 0;  // of its values
+    uint64_t hash = 0;  // A hash of the key's indexed values.
     int64_t due_ms = 0;
     uint64_t length = 0;
     uint32_t words = 0;
@@ -94,7 +94,7 @@ class Index {
     explicit Part(std::in_place_type_t<Content> type, const auto&... arguments) : content(type, arguments...) {}
 
     std::variant<Terms, Numbers, Vectors> content;
-    std::deque<std::string> sorting_texts;  // by id
+    std::deque<std::string> sorting_texts;  // Indexed by id.
   };
   // Ids that views had when the index changed, and those that were retired afterwards.
   struct Frozen {
@@ -115,11 +115,11 @@ class Index {
   size_t bytes_of_id() const;
 
   const Blueprint& blueprint_;
-  std::vector<std::unique_ptr<Part>> parts_;  // by attribute; null until a key has a value for it
+  std::vector<std::unique_ptr<Part>> parts_;  // Indexed by attribute; null until a key has a value for it.
   Keys keys_;
-  std::deque<Entry> entries_;  // by id
+  std::deque<Entry> entries_;  // Indexed by id.
   std::vector<Id> free_ids_;
-  std::shared_ptr<Ids> ids_ = std::make_shared<Ids>();  // the current ones, without the flawed
+  std::shared_ptr<Ids> ids_ = std::make_shared<Ids>();  // The current ids, without those of invalid keys.
   std::deque<Frozen> frozen_;                           // the oldest first
   std::set<std::pair<int64_t, Id>> by_due_;
   std::map<uint64_t, Ids> by_length_;

@@ -13,7 +13,7 @@
 
 namespace mneme::search {
 
-// The length, and behind it the bytes of the floats or doubles.
+// Element 0 is the vector's Euclidean length. The bytes of its floats or doubles follow.
 using Vector = std::vector<double>;
 
 class Metric {
@@ -25,7 +25,7 @@ class Metric {
 
   const kv::indexes::VectorOptions& options() const { return options_; }
 
-  // Empty: the bytes have another size, or a number or the length is not finite.
+  // Returns an empty Vector if the bytes have the wrong size, or if a number or the length is not finite.
   Vector vector_of(std::string_view bytes) const {
     if (bytes.size() != options_.bytes()) return {};
     Vector vector(size());
@@ -34,10 +34,11 @@ class Metric {
     return std::isfinite(vector[0]) ? vector : Vector();
   }
 
-  // The doubles of a Vector.
+  // The number of doubles in a Vector.
   size_t size() const { return 1 + (options_.bytes() + sizeof(double) - 1) / sizeof(double); }
 
-  // Equal for two vectors that have the same distance from any other. 0: all numbers are 0. Takes data().
+  // Returns a hash that is equal for two vectors that have the same distance from any other, or 0 if all numbers are 0.
+  // Takes the data() of a Vector.
   uint64_t identity_of(const double* vector) const {
     // A cosine ignores the length. The rounding hides the errors of dividing by that length.
     constexpr double kSteps = 65'536;
@@ -53,7 +54,7 @@ class Metric {
     return is_zero ? 0 : identity | 1;
   }
 
-  // Asks for both ends, which often lie in different pages. The processor finds the rest by itself.
+  // Prefetches both ends, which often lie in different pages. The processor prefetches the rest by itself.
   void prefetch(const double* vector) const {
     __builtin_prefetch(vector);
     const size_t last = options_.dimensions / (options_.has_doubles ? 1 : 2);

@@ -6,7 +6,7 @@ namespace mneme::search {
 
 namespace {
 
-constexpr size_t kBytesOfValue = 64;  // in the key's list, in its bucket, and in that one's bitmap
+constexpr size_t kBytesOfValue = 64;  // In the key's list, in a bucket, and in the bucket's bitmap.
 
 }  // namespace
 
@@ -47,7 +47,8 @@ void Numbers::append(Id id, double value, Footprint& footprint) {
 
 void Numbers::remove(Id id, Footprint& footprint) {
   if (id >= by_id_.size()) return;
-  for (const double value : std::exchange(by_id_[id], {})) {
+  const std::vector<double> values = std::exchange(by_id_[id], {});
+  for (const double value : values) {
     const Entry entry{value, id};
     const auto bucket = std::prev(buckets_.upper_bound(entry));
     std::vector<Entry>& entries = bucket->second.entries;
@@ -64,7 +65,7 @@ std::span<const double> Numbers::values_of(Id id) const {
   return id < by_id_.size() ? by_id_[id] : std::span<const double>();
 }
 
-// At least the entries in the range, or `enough`.
+// Returns an upper bound on the entries in the range, but stops counting at `enough`.
 size_t Numbers::estimate(const NumberRange& range, size_t enough) const {
   size_t entries = 0;
   for (auto bucket = std::prev(buckets_.upper_bound({range.least, 0}));
@@ -74,7 +75,8 @@ size_t Numbers::estimate(const NumberRange& range, size_t enough) const {
 }
 
 Ids Numbers::find(const NumberRange& range, const Ids& within, storage::Pace& pace) const {
-  constexpr size_t kEntriesForLookup = 16;  // that a union takes in the time in which one key's values are tested
+  // Testing the values of one key takes as long as a union takes for this many entries.
+  constexpr size_t kEntriesForLookup = 16;
   constexpr size_t kBucketsAtOnce = 128;
   Ids found;
   if (const size_t effort = within.size() * kEntriesForLookup; estimate(range, effort) >= effort) {
@@ -84,7 +86,7 @@ Ids Numbers::find(const NumberRange& range, const Ids& within, storage::Pace& pa
     }
     return found;
   }
-  // Buckets may split or go during a pause, so each round seeks again.
+  // Buckets may be split or erased during a pause, so each iteration seeks again.
   for (Entry from{range.least, 0};; pace.spend(kBucketsAtOnce * bucket_entries_)) {
     std::vector<const Ids*> whole;
     std::vector<Id> single;

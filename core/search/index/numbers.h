@@ -29,7 +29,7 @@ class Numbers {
  public:
   explicit Numbers(size_t bucket_entries);
 
-  void append(Id id, double value, Footprint& footprint);  // no NaN
+  void append(Id id, double value, Footprint& footprint);  // `value` must not be NaN.
   void remove(Id id, Footprint& footprint);
 
   // Both are for ids of a View (index.h).
@@ -44,7 +44,7 @@ class Numbers {
 
     void rebuild_ids();
   };
-  using Buckets = std::map<Entry, Bucket>;  // by their lower bounds; the first is below all entries
+  using Buckets = std::map<Entry, Bucket>;  // Keyed by lower bound. The first bound is below all entries.
 
   size_t estimate(const NumberRange& range, size_t enough) const;
   void split(Bucket& bucket);

@@ -8,7 +8,7 @@ constexpr size_t kBytesOfOccurrence = 20;  // in the key's list, which doubles, 
 constexpr size_t kBytesOfBitmap = 160;
 constexpr size_t kMinStemmedBytes = 4;  // MINSTEMLEN of RediSearch
 
-// Returns the effort, in the bytes of a Pace.
+// Returns the effort, in bytes of storage::Pace.
 size_t add_ids(const Terms::Posting& posting, const Ids& within, Ids& found) {
   constexpr size_t kIdsForByte = 4;
   if (!posting.many) {
@@ -102,7 +102,7 @@ void Terms::visit(const TermPattern& pattern, const std::function<size_t(const T
     pace.spend(term == dictionary_.end() ? Footprint::kEffortOfEntry : visitor(*term));
     return;
   }
-  // Terms may go during a pause, so each round seeks again.
+  // Terms may be erased during a pause, so each iteration seeks again.
   for (std::optional<std::string> from = pattern.kind == TermPattern::Kind::kPrefix ? pattern.text : ""; from;) {
     size_t effort = Footprint::kEffortOfEntry;
     const std::string first = *std::exchange(from, std::nullopt);
@@ -130,7 +130,7 @@ size_t Terms::bytes_of_dividing(size_t indexes, storage::Pace& pace) const {
   constexpr size_t kTermsAtOnce = 256;
   const auto count = static_cast<double>(indexes);
   double bytes = 0;
-  // Terms may go during a pause, so each round seeks again.
+  // Terms may be erased during a pause, so each iteration seeks again.
   for (std::string from;; pace.spend(kTermsAtOnce * Footprint::kEffortOfEntry)) {
     auto term = dictionary_.lower_bound(from);
     for (size_t left = kTermsAtOnce; left > 0 && term != dictionary_.end(); --left, ++term) {

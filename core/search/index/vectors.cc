@@ -112,7 +112,7 @@ void Vectors::unlink(Id id, const Stored& vector, Footprint& footprint) {
 
 bool Vectors::has_work() const { return is_hollow() || unlinked() > 0; }
 
-// Searches would mostly pass removed nodes, whose vectors also take memory.
+// For a graph whose nodes are mostly removed: searches would spend their time on these, and their vectors take memory.
 void Vectors::drop_graph(Footprint& footprint) {
   graph_.reset();
   unlinked_ |= std::exchange(linked_, {});
@@ -153,8 +153,8 @@ void Vectors::link_some(const env::Workers& workers, Footprint& footprint) {
   }
 }
 
-// The keys of `within` on the nearest nodes. Nothing: so many nodes have too few, because the filter prefers distant
-// vectors.
+// Returns the keys of `within` on the nearest nodes. Returns nullopt if the nearest `nodes` nodes have fewer than
+// `count` such keys, because the filter prefers distant vectors.
 std::optional<Ids> Vectors::nearest_in_graph(const Vector& query, size_t count, size_t nodes, const Ids& within) {
   Ids chosen;
   for (const Id near : graph_->nearest(query.data(), nodes) | std::views::reverse) {

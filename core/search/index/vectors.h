@@ -19,7 +19,7 @@ namespace mneme::search {
 
 class Vectors {
  public:
-  // `least_linked`: fewer vectors get no graph.
+  // With fewer than `least_linked` vectors, no graph is built.
   Vectors(const kv::indexes::VectorOptions& options, size_t least_linked)
       : metric(options), least_linked_(least_linked) {}
 
@@ -30,10 +30,10 @@ class Vectors {
   void remove(Id id, Footprint& footprint);
   // Improves the graph for a few milliseconds. Suspends.
   void link_some(const env::Workers& workers, Footprint& footprint);
-  // Some of `within`, which probably has the `count` nearest ones. `breadth`: EF_RUNTIME.
+  // Returns a subset of `within` that probably includes the `count` nearest keys. `breadth` is EF_RUNTIME.
   Ids candidates(const Vector& query, size_t count, size_t breadth, const Ids& within);
 
-  bool has_work() const;  // for link_some()
+  bool has_work() const;  // Whether link_some() has anything to do.
   size_t unlinked() const { return has_enough_for_graph() ? unlinked_.size() : 0; }
   // For an id that candidates() has returned. May suspend.
   double distance(Id id, const Vector& query, storage::Pace& pace) const;
@@ -72,12 +72,12 @@ class Vectors {
   Ids unlinked_;
   Ids with_zeros_;             // linked keys that have a vector of zeros
   std::vector<Id> to_link_;    // may also have ids that are no longer unlinked
-  size_t linked_of_last_ = 0;  // so many vectors of the last key in `to_link_` are linked
+  size_t linked_of_last_ = 0;  // How many vectors of the last key in `to_link_` are linked.
 
   std::unique_ptr<Graph> graph_;
-  std::deque<Node> nodes_;              // by their ids in the graph
+  std::deque<Node> nodes_;  // Indexed by the node's id in the graph.
   std::map<uint64_t, Id> by_identity_;  // the nodes that have an owner; see Metric::identity_of()
-  std::vector<Id> removed_nodes_;       // the others
+  std::vector<Id> removed_nodes_;  // The nodes without an owner, which can be reused.
 };
 
 }  // namespace mneme::search

@@ -20,12 +20,12 @@ namespace mneme::search {
 [[nodiscard]] constexpr bool is_control(char c) { return static_cast<uint8_t>(c) < ' ' || c == '\x7f'; }
 [[nodiscard]] bool separates_words(char c);
 
-[[nodiscard]] std::string_view without_spaces(std::string_view text);  // at both ends
+[[nodiscard]] std::string_view without_spaces(std::string_view text);  // Trims both ends.
 // Texts and tags end at their first zero byte.
 [[nodiscard]] constexpr std::string_view before_null(std::string_view text) { return text.substr(0, text.find('\0')); }
-// Of Unicode. Bytes that are no UTF-8 stay.
+// Follows Unicode. Bytes that are not UTF-8 stay as they are.
 [[nodiscard]] std::string in_lower_case(std::string_view text);
-// Until the visitor returns false.
+// Visits the words until the visitor returns false.
 void for_each_word(std::string_view text, const std::function<bool(std::string word)>& visitor);
 
 // How often one word counts in a score, if its attribute has this WEIGHT; and how often its stem counts.

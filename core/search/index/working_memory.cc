@@ -9,7 +9,7 @@ bool WorkingMemory::Holder::try_grow(size_t bytes) {
   if (memory_.large_ != this && memory_.shared_in_use() + bytes > memory_.shared_bytes) {
     if (memory_.large_ != nullptr) return false;
     memory_.large_ = this;
-    memory_.freed_.notify_all();  // its bytes no longer count as shared
+    memory_.freed_.notify_all();  // The large holder's bytes do not count as shared, so others may fit.
   }
   bytes_ += bytes;
   memory_.bytes_ += bytes;

@@ -16,14 +16,14 @@ namespace mneme::search {
 
 class WorkingMemory {
  public:
-  // Thrown at a holder that cannot get its memory.
+  // Thrown when a holder cannot get its memory.
   struct Lack {
-    bool is_final = false;  // it needs more than `large_bytes`; otherwise it has waited until its deadline
+    bool is_final = false;  // True if the holder needs more than `large_bytes`, false if its wait has timed out.
   };
 
   class Holder {
    public:
-    explicit Holder(WorkingMemory& memory) : memory_(memory) {}  // which outlives this object
+    explicit Holder(WorkingMemory& memory) : memory_(memory) {}  // `memory` must outlive this object.
     ~Holder() { CHECK(bytes_ == 0); }
     Holder(const Holder&) = delete;
     Holder& operator=(const Holder&) = delete;
@@ -44,7 +44,7 @@ class WorkingMemory {
     size_t bytes_ = 0;
   };
 
-  // Some of a holder's bytes, until it is destroyed.
+  // Holds some bytes for a holder until the block is destroyed.
   class Block {
    public:
     explicit Block(Holder& holder, size_t bytes = 0) : holder_(holder) { grow(bytes); }

@@ -11,7 +11,7 @@ namespace {
 
 using Sort = Condition::Sort;
 
-// Ignores the weights of the two, but not those of their operands.
+// Ignores the weights of `a` and `b`, but not those of their operands.
 std::partial_ordering compare(const Condition& a, const Condition& b) {
   const auto own = [](const Condition& one) { return std::tie(one.sort, one.patterns, one.range, one.attributes); };
   if (const std::partial_ordering order = own(a) <=> own(b); order != 0) return order;

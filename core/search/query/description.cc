@@ -86,8 +86,9 @@ Result<Description> Description::merged(kv::Args parts) {
   return all;
 }
 
-// Version 4 of node-redis finds the values by their places, so the names of RediSearch 2.4 come first, in its order.
-// Those about its own structures have no value. Later versions throw if a null stands for a real number.
+// Version 4 of node-redis finds the values by position, so the fields of RediSearch 2.4 come first, in its order. The
+// fields about RediSearch's own data structures have no value: null, or NaN for a real number, because later versions
+// of node-redis throw at a null there.
 Result<void> Description::put_reply(std::string& out, std::string_view name, bool is_resp3) const {
   const kv::indexes::Definition stored{name, std::make_shared<const std::string>(definition)};
   const kv::indexes::Schema schema = TRY(kv::indexes::parse_schema(stored.words()));

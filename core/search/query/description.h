@@ -10,7 +10,7 @@
 namespace mneme::search {
 
 struct Description {
-  std::string definition;  // as it is stored (core/kv/commands/indexes/schema.h)
+  std::string definition;  // The stored form (core/kv/commands/indexes/schema.h).
   uint64_t keys = 0;
   uint64_t flawed_keys = 0;
   uint64_t words = 0;

@@ -1,4 +1,4 @@
-// Writes the hits of one shard, and reads their content. It asks for the memory of each byte before it copies it.
+// Writes the hits of one shard, and reads their content. It reserves the memory for each byte before copying that byte.
 //
 // Errors are replies. All functions may suspend, and may throw what the pace or the memory does.
 #pragma once
@@ -10,11 +10,11 @@ namespace mneme::search {
 
 class HitWriter {
  public:
-  // `query` and `at` outlive this object. It also holds the memory for one copy of its results.
+  // `query` and `at` must outlive this object. The writer also reserves the memory for one copy of its results.
   HitWriter(const Query& query, const IndexAt& at) : query_(query), at_(at), held_(at.source.memory) {}
 
   Result<void> add_hit(Id id, std::string_view nearness, std::string_view rank, double score);
-  Result<void> add_content(Id id);  // to the last hit
+  Result<void> add_content(Id id);  // Adds the key's content to the last hit.
 
   ResultsWriter results;
 

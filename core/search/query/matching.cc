@@ -65,7 +65,7 @@ bool has_in_a_row(Id id, std::span<const TermPattern> words, std::span<const siz
   const auto text = std::views::join(parts);
   for (auto first = text.begin(); first != text.end(); ++first) {
     size_t matched = 0;
-    // The word number n of the phrase is at most n places behind the first.
+    // Word n of the phrase is at most n positions after the first.
     auto next = first;
     for (size_t place = 0; place <= matched && next != text.end() && *next != nullptr; ++place, ++next) {
       const std::string& term = (*next)->first;

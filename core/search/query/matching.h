@@ -5,17 +5,18 @@
 
 namespace mneme::search {
 
-// `within` has only ids of a view. Besides the result, it holds at most two such sets for each level of the condition.
+// `within` must have only ids of a view. Besides the result, the function holds at most two sets of that size for each
+// level of the condition.
 [[nodiscard]] Ids matches_of(const Condition& condition, const Index& index, const Ids& within, storage::Pace& pace);
 
-// The ids among `within` that have such a term in one of the attributes.
+// The ids among `within` that have a term matching the pattern in one of the attributes.
 [[nodiscard]] Ids with_term(const TermPattern& pattern, std::span<const size_t> attributes, const Index& index,
                             const Ids& within, storage::Pace& pace);
 
 [[nodiscard]] std::vector<size_t> text_attributes_of(const kv::indexes::Schema& schema);
 
-// True if the key has the words in a row. As in Redis, all its `text_attributes` are one text for this, and one word of
-// the key may stand for equal neighbours in the phrase.
+// True if the key has the words in a row. As in Redis, all its `text_attributes` count as one text, and one word of the
+// key may match several equal words that are adjacent in the phrase.
 [[nodiscard]] bool has_in_a_row(Id id, std::span<const TermPattern> words, std::span<const size_t> text_attributes,
                                 const Index& index, storage::Pace& pace);
 

@@ -29,7 +29,7 @@ Result<void> parse_parameters(kv::Args words, QuerySyntax& syntax) {
   return {};
 }
 
-// FILTER attribute least most
+// FILTER attribute min max
 Result<Condition> parse_filter(WordReader& in, const kv::indexes::Schema& schema) {
   const std::string_view name = TRY(in.word("FILTER"));
   const std::optional<size_t> attribute = schema.find(name);

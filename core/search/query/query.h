@@ -12,8 +12,10 @@ struct Condition {
 
   Sort sort = Sort::kAll;
   std::vector<Condition> operands;
-  std::vector<size_t> attributes;     // of a term, phrase or range, ascending; one of them must match
-  std::vector<TermPattern> patterns;  // of a term: sorted, and one must match; of a phrase: its words
+  // For a term, phrase or range: the attributes, ascending. One of them must match.
+  std::vector<size_t> attributes;
+  // For a term: sorted patterns, one of which must match. For a phrase: its words.
+  std::vector<TermPattern> patterns;
   NumberRange range;
   size_t weight = 1;  // how often it counts in a score
 };
@@ -28,7 +30,7 @@ struct Nearest {
   size_t attribute = 0;
   Vector vector;
   size_t breadth = 0;
-  std::string name;  // of the distance in the reply
+  std::string name;  // The name of the distance in the reply.
 };
 
 struct Returned {
@@ -41,13 +43,13 @@ struct Query {
   Condition condition;
   std::optional<Nearest> nearest;
   std::optional<kv::Args> keys;                   // INKEYS
-  std::optional<std::vector<Returned>> returned;  // nothing: the whole value
-  std::string_view sorted_by;                     // empty: by distance or score
+  std::optional<std::vector<Returned>> returned;  // RETURN. Without it, the reply has the whole value.
+  std::string_view sorted_by;  // SORTBY. If empty, hits are sorted by distance or score.
   bool is_descending = false;
   bool shows_scores = false;
   size_t offset = 0;
   size_t count = 10;
-  size_t bytes = 0;  // at least the memory that this object holds
+  size_t bytes = 0;  // An upper bound on the memory that this object holds.
 
   bool shows_content() const { return !returned || !returned->empty(); }
 };
@@ -61,11 +63,11 @@ struct QuerySyntax {
   std::map<std::string_view, std::string_view> parameters;
 };
 
-// Errors of all three are replies. `words` begin with the query.
+// The errors of these three functions are replies. `words` begins with the query.
 [[nodiscard]] Result<Query> parse_search(kv::Args words, const kv::indexes::Schema& schema, const Language& language);
 // Fills in the condition and `nearest`, and adds their memory to `bytes`.
 [[nodiscard]] Result<void> parse_query_text(std::string_view text, const QuerySyntax& syntax,
                                             const kv::indexes::Schema& schema, const Language& language, Query& query);
-[[nodiscard]] Result<double> parse_bound(std::string_view text);  // of a range; it may be infinite
+[[nodiscard]] Result<double> parse_bound(std::string_view text);  // Parses a bound of a range, which may be infinite.
 
 }  // namespace mneme::search

@@ -17,7 +17,7 @@ struct QueryToken {
     kParameter,    // $text
     kField,        // @text
     kSign,         // one of ( ) [ ] { } | : ; - * " => or, behind a field, a comparison
-    kUnsupported,  // the text names the feature, with "is" or "are"
+    kUnsupported,  // The text names the feature and ends with "is" or "are", for an error message.
   };
 
   Type type = Type::kEnd;
@@ -44,7 +44,7 @@ class QueryLexer {
   size_t end_of_quoted(size_t from) const;
   size_t end_of_field(size_t from) const;
 
-  // Both move on only if they return a token.
+  // Both advance offset_ only if they return a token.
   std::optional<QueryToken> take_term();
   std::optional<QueryToken> take_other();
   QueryToken take(QueryToken::Type type, size_t begin, size_t end);

@@ -25,22 +25,22 @@ using kv::indexes::Attribute;
 using Kind = TermPattern::Kind;
 using Sort = Condition::Sort;
 using Type = QueryToken::Type;
-// Nothing: it had only stop words, so it drops out of the condition around it.
+// Empty if the clause had only stop words; it then drops out of the condition around it.
 using Clause = std::optional<Condition>;
 
-constexpr size_t kBytesOfCondition = 256;  // also of a pattern
+constexpr size_t kBytesOfCondition = 256;  // Also charged for a pattern.
 constexpr size_t kMaxTreeBytes = 32 * limits::kMiB;
 constexpr size_t kMaxNesting = 48;  // bounds the stack
 
-// The TEXT attributes that words are about.
+// The TEXT attributes in which words are searched.
 struct Scope {
   std::vector<size_t> attributes;  // ascending
-  bool is_named = false;           // by '@', and not only by INFIELDS
+  bool is_named = false;  // True if '@' names the attributes, and not only INFIELDS.
 };
 
 // What a clause is the operand of.
 enum class Within : uint8_t {
-  kParentheses,  // or the whole query
+  kParentheses,  // Also for the whole query.
   kNegation,
   kField,
   kIntersection,
@@ -127,7 +127,7 @@ class QueryParser {
     return error(fmt::format("expected {}", what));
   }
 
-  // A short text can stand for a large tree: a word is about all fields of its scope, and a parameter may be repeated.
+  // A short text can stand for a large tree: a word lists all fields of its scope, and a parameter may be repeated.
   Result<void> grow(size_t bytes) {
     tree_bytes_ += bytes;
     if (tree_bytes_ <= kMaxTreeBytes) return {};
@@ -237,7 +237,7 @@ class QueryParser {
     return Condition{.sort = sort, .attributes = std::move(attributes), .patterns = std::move(patterns)};
   }
 
-  // Redis finds nothing for a shorter one.
+  // Redis finds nothing for a prefix of fewer than two bytes.
   Result<void> check_prefix(std::string_view prefix) const {
     return prefix.size() >= 2 ? Result<void>() : unsupported("prefixes of fewer than two letters are");
   }
@@ -289,7 +289,7 @@ class QueryParser {
     return leaf(sort, scope.attributes, std::move(words));
   }
 
-  // Behind the first quote.
+  // Begins after the opening quote.
   Result<Clause> phrase_of_first_dialect(const Scope& scope) {
     std::vector<TermPattern> words;
     while (!take("\"")) {
@@ -329,7 +329,7 @@ class QueryParser {
     return expected(fmt::format("a {} field before this", Attribute::kTypeNames[std::to_underlying(type)]));
   }
 
-  // At '@'.
+  // Begins at '@'.
   Result<Clause> field(const Scope& outer) {
     ++named_fields_;
     std::vector<size_t> named{TRY(take_attribute())};
@@ -374,7 +374,7 @@ class QueryParser {
     return expected("':' or a comparison");
   }
 
-  // At '['.
+  // Begins at '['.
   Result<Clause> range(size_t attribute) {
     if (schema_.attributes[attribute].type == Attribute::Type::kVector) return unsupported("VECTOR_RANGE is");
     TRY(demand_type(attribute, Attribute::Type::kNumeric));
@@ -388,7 +388,7 @@ class QueryParser {
     return Condition{.sort = Sort::kRange, .attributes = {attribute}, .range = range};
   }
 
-  // A prefix, or terms that stand for the tag with one blank between each two.
+  // Parses a prefix, or several terms, which are joined by single blanks into one tag.
   Result<TermPattern> tag() {
     TRY(grow(kBytesOfCondition));
     if (next_.is_prefix) {
@@ -411,7 +411,7 @@ class QueryParser {
     return pattern;
   }
 
-  // At '{'.
+  // Begins at '{'.
   Result<Clause> tags(size_t attribute) {
     TRY(demand_type(attribute, Attribute::Type::kTag));
     take();
@@ -430,7 +430,7 @@ class QueryParser {
     return leaf(Sort::kTerm, {attribute}, std::move(patterns));
   }
 
-  // Behind "=>": [KNN count @name $vector [EF_RUNTIME n] [AS name]]
+  // Begins after "=>": [KNN count @name $vector [EF_RUNTIME n] [AS name]]
   Result<Nearest> nearest() {
     if (next_.is("{")) return unsupported("attributes in braces are");
     TRY(demand("["));
@@ -471,7 +471,7 @@ class QueryParser {
   const QuerySyntax& syntax_;
   const kv::indexes::Schema& schema_;
   const Language& language_;
-  size_t named_fields_ = 0;  // so far
+  size_t named_fields_ = 0;  // The number of '@' clauses so far.
   size_t nesting_ = 0;
   size_t tree_bytes_ = 0;
 };

@@ -23,7 +23,7 @@ std::string rank_of_text(std::string_view text, bool is_descending) {
   rank.append(1, '\0').append(text);
   if (!is_descending) return rank;
   for (char& byte : std::span(rank).subspan(1)) byte = static_cast<char>(~byte);
-  rank += "\xff\xff";  // a text comes after those that begin with it
+  rank += "\xff\xff";  // In descending order, a text comes after the longer ones that begin with it.
   return rank;
 }
 
@@ -76,7 +76,8 @@ size_t Ranking::bytes_of(const Ranked& hit) const {
   return ResultsWriter::kBytesOfHit + hit.order.size() + index_.key_of(hit.id).size();
 }
 
-// If many keys match, the first ones are soon found among all keys. Nothing: that would take too long.
+// Returns the `count` matches with the lowest keys by walking all keys in order, which is fast if many keys match.
+// Returns nullopt if that would take too long.
 std::optional<Ids> Ranking::first_by_key(const Ids& matches, size_t count) {
   constexpr size_t kMaxSteps = 32'768;  // without a pause
   size_t steps = std::min(matches.size(), kMaxSteps);
@@ -90,7 +91,8 @@ std::optional<Ids> Ranking::first_by_key(const Ids& matches, size_t count) {
   return count == 0 ? std::optional(std::move(first)) : std::nullopt;
 }
 
-// If the shortest matches are the best: some matches among which the wanted ones are. Nothing: ranking all is faster.
+// For queries whose shortest matches score best: returns a subset of the matches that includes the wanted ones. Returns
+// nullopt if ranking all matches is faster.
 std::optional<Ids> Ranking::first_by_length(const Ids& matches, const Wanted& wanted) {
   constexpr size_t kMatchesForStep = 16;
   constexpr size_t kIdsForByte = 4;
@@ -128,13 +130,13 @@ Ranking::Best Ranking::first_by(const auto& order_of, const Ids& matches, const 
     return order != 0 ? order < 0 : index_.key_of(a.id) < index_.key_of(b.id);
   };
   Best best;
-  std::vector<Ranked>& heap = best.hits;  // the last one is on top
+  std::vector<Ranked>& heap = best.hits;  // The worst hit is on top.
   size_t bytes = 0;
   std::optional<Ranked> first_dropped;  // a later hit must not take its place, even if it is shorter
   const WorkingMemory::Block of_ids(at_.source.memory, matches.size() * sizeof(Id));
   const std::vector<Id> ids = matches.list();
   for (size_t at = 0; at < ids.size(); ++at) {
-    // Keys lie all over the memory, and decide between equal ranks.
+    // Keys break ties between equal ranks and are scattered in memory, so they are prefetched.
     constexpr size_t kFetched = 32;
     if (at % kFetched == 0)
       for (const Id id : std::span(ids).subspan(at) | std::views::take(kFetched))

@@ -1,4 +1,4 @@
-// Puts the matches of one shard in order. A *rank* is memory that sorts as the reply does.
+// Puts the matches of one shard in order. A *rank* is a byte string that sorts in the order of the reply.
 //
 // All functions may suspend, and may throw what the pace or the memory does.
 #pragma once
@@ -7,7 +7,7 @@
 
 namespace mneme::search {
 
-// The index as of the snapshot. That gets the errors of files, and `expiry_due`.
+// An index as of a snapshot. The snapshot, in `source`, receives the errors of files and `expiry_due`.
 struct IndexAt {
   Index& index;
   const Index::View& view;
@@ -24,13 +24,13 @@ class Ranking {
   struct Wanted {
     Order order = Order::kRank;
     size_t count = 0;
-    size_t max_bytes = 0;  // as ResultsWriter counts them; the first hit may have more
-    // Only hits behind this order and key.
+    size_t max_bytes = 0;  // Counted as in ResultsWriter. The first hit may exceed it.
+    // If set, only hits that sort after this order and key are wanted.
     std::optional<std::pair<std::string_view, std::string_view>> after;
   };
   struct Best {
     std::vector<Ranked> hits;  // in their order
-    bool is_cut = false;       // by `max_bytes`
+    bool is_cut = false;  // True if `max_bytes` has cut off further hits.
   };
 
   // Whether the query uses scores, and these depend on the keys of all shards.

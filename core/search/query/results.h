@@ -42,16 +42,16 @@ struct BasicHit {
 using HitView = BasicHit<std::string_view>;
 using Hit = BasicHit<std::string>;
 
-// Collects hits in small blocks, so it never has more than their bytes.
+// Collects hits in small blocks, so it needs hardly more memory than their bytes.
 class ResultsWriter {
  public:
-  static constexpr size_t kBytesOfHit = 24;   // beside its texts
-  static constexpr size_t kBytesOfField = 8;  // the same
+  static constexpr size_t kBytesOfHit = 24;  // The encoded size of a hit, without its texts.
+  static constexpr size_t kBytesOfField = 8;  // The encoded size of a field, without its name and value.
 
   void add_hit(std::string_view key, std::string_view nearness, std::string_view rank, double score);
-  void add_field(std::string_view name, std::string_view value);  // to the last hit
+  void add_field(std::string_view name, std::string_view value);  // Adds a field to the last hit.
 
-  size_t size() const;  // of the encoding
+  size_t size() const;  // The size of the encoding.
   void append_to(std::string& out) const;
 
   ResultsHead head;
@@ -59,17 +59,17 @@ class ResultsWriter {
  private:
   std::deque<char> hits_;
   uint64_t count_ = 0;
-  size_t field_count_at_ = 0;  // of the last hit
+  size_t field_count_at_ = 0;  // The offset of the last hit's number of fields.
   uint32_t field_count_ = 0;
 };
 
 class ResultsReader {
  public:
-  explicit ResultsReader(std::string_view bytes);  // which outlive this object
+  explicit ResultsReader(std::string_view bytes);  // `bytes` must outlive this object.
 
-  // Nothing: at the end, or at malformed bytes.
+  // Returns nullopt at the end, or at malformed bytes.
   std::optional<HitView> next();
-  // kCorrupt: the bytes that were read so far are malformed.
+  // Fails with kCorrupt if the bytes that were read so far are malformed.
   Result<void> check() const;
 
   ResultsHead head;
@@ -85,7 +85,7 @@ struct Page {
   ResultsHead head;
   std::vector<Hit> hits;
 
-  // In the canonical form (core/protocol/reply.h), but for one version.
+  // Appends a reply in the canonical form (core/protocol/reply.h), but shaped for only one version of RESP.
   void put_reply(std::string& out, bool is_resp3) const;
 };
 

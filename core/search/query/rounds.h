@@ -7,8 +7,7 @@
 //   round   a shard                                   and replies with
 //   open    takes a snapshot, and keeps it            its statistics if scores need them; otherwise as for rank
 //   rank    ranks by the statistics of all shards     its best hits without content, up to a number of bytes. This
-//   round
-//                                                     is repeated until the page is known, so no offset is too deep
+//                                                     round repeats until the page is known, so no offset is too deep
 //   read    reads the keys of the page that it has    their content
 //
 // So the layout changes neither scores nor limits. A shard that has all slots usually finishes in the first round.
@@ -42,19 +41,19 @@ struct Round {
 
   Kind kind = Kind::kOpen;
   uint64_t search = 0;     // a random number, the same in all rounds
-  uint64_t max_bytes = 0;  // of a shard's hits; it sends at least one
-  // For kRank: the earlier rounds have brought so many hits of all shards, the last with this order and key.
+  uint64_t max_bytes = 0;  // Bounds the hits that a shard sends, but it sends at least one.
+  // For kRank: how many hits of all shards the earlier rounds have brought, and the order and key of the last one.
   uint64_t known_hits = 0;
   std::string last_order;
   std::string last_key;
   ScoreStatistics statistics;
   // For kRead.
   std::vector<std::string_view> keys;
-  bool closes = false;      // no further round follows,
-  bool is_checked = false;  // unless this one shows that a transaction is torn
+  bool closes = false;  // True if no further round follows, unless `is_checked` finds a torn transaction.
+  bool is_checked = false;  // True if the replies to this round are checked for torn transactions.
 
   std::string encoded() const;
-  static std::optional<Round> decode(std::string_view bytes);  // which outlive the result
+  static std::optional<Round> decode(std::string_view bytes);  // `bytes` must outlive the result.
 };
 
 // Names a state of a shard.
@@ -68,21 +67,21 @@ struct Snapshot {
 struct Part {
   enum class Kind : uint8_t {
     kLost,        // this replica does not have the snapshot, so the search must open again
-    kStatistics,  // without hits
-    kSomeHits,    // `max_bytes` has cut them off
-    kAllHits,     // that can matter for the page
-    kPage,        // of the only shard, with content; the search is closed
+    kStatistics,  // Only statistics, without hits.
+    kSomeHits,  // The best hits; `max_bytes` has cut off the others.
+    kAllHits,  // All hits that can matter for the page.
+    kPage,  // The page with its content, from the only shard. The search is closed.
   };
 
   Kind kind = Kind::kLost;
   Snapshot snapshot;
-  LogIndex watched_from;               // `included` is complete from this entry on
+  LogIndex watched_from;  // The list of included transactions is complete from this entry on.
   std::vector<uint64_t> transactions;  // for kOpen the included ones, otherwise the late ones
   ScoreStatistics statistics;
   std::string_view results;  // the rest of the bytes
 
   std::string encoded_head() const;                    // without the results
-  static Result<Part> decode(std::string_view bytes);  // which outlive the result
+  static Result<Part> decode(std::string_view bytes);  // `bytes` must outlive the result.
 };
 
 }  // namespace mneme::search

@@ -28,7 +28,8 @@ constexpr size_t kMaxExpansionsOfPrefix = 1024;
 constexpr size_t kMaxExpansionsOfQuery = 8192;
 constexpr size_t kMaxExpansionBytes = 256;
 
-// The other names are those of name_of(), and for the terms of a prefix that of the prefix followed by the term.
+// Two names in ScoreStatistics. A term's name is name_of() its hash. A term that a prefix matches has the prefix's
+// name, followed by the term.
 constexpr char kKeys[] = "keys";
 constexpr char kLength[] = "length";
 
@@ -216,7 +217,7 @@ uint64_t Scorer::Addresses::bit_of(const Terms::Term* term) {
   return uint64_t{1} << (std::bit_cast<uintptr_t>(term) * kGoldenRatio >> (64 - kBitsOfShift));
 }
 
-// The terms of a view's keys stay where they are. So if another term goes, none of them gets its address.
+// The terms of a view's keys keep their addresses. So if another term is erased, none of them can get its address.
 void Scorer::add_addresses(const TermPattern& pattern, uint64_t hash, size_t attribute) {
   const double weight = index_.schema.attributes[attribute].weight;
   const uint64_t frequency = pattern.kind == Kind::kStem ? stem_frequency_of(weight) : frequency_of(weight);

@@ -29,10 +29,10 @@ namespace mneme::search {
 // Numbers that the scores of one query depend on, with names. Those of several shards are added name by name.
 using ScoreStatistics = std::map<std::string, uint64_t>;
 
-// False: all hits have the same score on any shard, so no statistics are needed.
+// Returns false if all hits have the same score on any shard, so no statistics are needed.
 [[nodiscard]] bool needs_statistics(const Condition& condition, const kv::indexes::Schema& schema);
-// Those of this shard. Names are binary. There is one of 8 bytes for each term of the query that a key has, and there
-// are at most 8,192 of up to 264 bytes for all its prefixes.
+// Returns the statistics of this shard. Names are binary: one of 8 bytes for each term of the query that a key has, and
+// at most 8,192 of up to 264 bytes for the terms that its prefixes match.
 [[nodiscard]] ScoreStatistics score_statistics(const Condition& condition, const Index& index, const Index::View& view,
                                                storage::Pace& pace);
 
@@ -44,10 +44,10 @@ class Scorer {
          std::function<void(size_t bytes)> take_memory);
 
   bool is_constant() const { return mean_length_ == 0; }
-  // `id` is of a view, and meets the condition. The result is finite.
+  // `id` must be in a view, and meet the condition. The result is finite.
   double score_of(Id id) const;
 
-  // True: a score follows from the length of the hit, and does not grow with it.
+  // True if a score follows from the length of the hit alone, and does not grow with it.
   bool needs_only_length() const { return nodes_.empty(); }
   double score_of_length(uint64_t length) const;
 
@@ -69,18 +69,18 @@ class Scorer {
     std::vector<Prefix> prefixes;
     bool is_certain = false;  // every hit meets it
   };
-  // The wanted terms in the dictionary of one attribute. Keys are searched for their addresses, which is far faster
-  // than reading each term. An address is never followed, and their order decides nothing.
+  // The wanted terms in the dictionary of one attribute. A key's terms are compared with these by address, which is far
+  // faster than reading each term. An address is never dereferenced, and the order of addresses affects no result.
   struct Addresses {
     struct Entry {
       const Terms::Term* term;
       uint64_t hash;
-      uint64_t frequency;  // of one occurrence
+      uint64_t frequency;  // How much one occurrence counts.
     };
     static uint64_t bit_of(const Terms::Term* term);
 
-    std::vector<Entry> entries;  // by address
-    uint64_t bits = 0;           // of these
+    std::vector<Entry> entries;  // Sorted by address.
+    uint64_t bits = 0;  // The union of the entries' bit_of(): a small Bloom filter.
   };
   // A wanted term in one attribute of the key that is being scored.
   struct Found {
@@ -90,7 +90,7 @@ class Scorer {
 
     auto operator<=>(const Found&) const = default;
   };
-  using Score = std::optional<double>;  // nothing: the key does not meet the condition
+  using Score = std::optional<double>;  // Empty if the key does not meet the condition.
 
   void add_certain(const Condition& condition, double weight, const ScoreStatistics& statistics);
   Node node_of(const Condition& condition, const ScoreStatistics& statistics);
@@ -110,19 +110,19 @@ class Scorer {
   const std::function<void(size_t)> take_memory_;
   uint64_t keys_ = 0;
   double mean_length_ = 0;
-  size_t max_expansions_ = 0;  // of each prefix
+  size_t max_expansions_ = 0;  // The max number of terms of one prefix that have a score.
   std::vector<size_t> text_attributes_;
 
   double certain_rarity_ = 0;                   // the sum for `*` and the tags that every hit has
   std::vector<std::pair<Node, double>> nodes_;  // the other parts that every hit meets, with their weights
-  std::set<uint64_t> wanted_;                   // the terms of these
-  std::map<size_t, Addresses> addresses_;       // by attribute
+  std::set<uint64_t> wanted_;  // The hashes of the terms in nodes_.
+  std::map<size_t, Addresses> addresses_;  // Keyed by attribute.
   // For the hash of each prefix, the rarity of its first terms.
   std::map<uint64_t, std::map<std::string, double, std::less<>>> expansions_;
 
   // About the key that is being scored.
   mutable std::vector<Found> found_;  // sorted
-  mutable double damping_ = 0;        // grows with its length
+  mutable double damping_ = 0;  // Grows with the key's length.
 };
 
 }  // namespace mneme::search

@@ -9,7 +9,7 @@ namespace mneme::search {
 
 namespace {
 
-// The first of them fails at any late transaction.
+// The first attempt fails at any late transaction, because the included ones are not known yet.
 constexpr size_t kAttemptsWithoutLocks = 4;
 
 // The next hit of one shard.
@@ -61,7 +61,7 @@ bool WholeSearch::is_torn(const Parts& parts) const {
                              [&](const Part& part) { return std::ranges::any_of(part.transactions, may_be_included); });
 }
 
-// Nothing: the attempt has failed.
+// Sends a later round. Returns nullopt if the attempt has failed.
 Result<std::optional<WholeSearch::Parts>> WholeSearch::follow(const Round& round) {
   Parts parts = TRY(ask(round, /*locks=*/false));
   if (std::ranges::contains(parts, Part::Kind::kLost, &Part::kind) ||
@@ -84,8 +84,8 @@ Result<void> WholeSearch::add_to_page(const HitView& hit) {
   return {};
 }
 
-// Takes hits in their order, as long as no shard can have a better one that it has not sent. False: the page needs
-// further hits.
+// Takes hits in their order, as long as no shard can have a better one that it has not sent. Returns false if the page
+// needs further hits.
 Result<bool> WholeSearch::merge(const Parts& parts) {
   std::vector<ResultsReader> readers;
   readers.reserve(parts.size());
@@ -135,7 +135,7 @@ void WholeSearch::cut_nearest() {
   hits.resize(std::min<uint64_t>(page.head.count, hits.size()));
 }
 
-// Also without content there is one such round, which checks the snapshots and frees them.
+// There is at least one kRead round even if the reply has no content, because it checks the snapshots and frees them.
 Result<bool> WholeSearch::read_content() {
   std::span<Hit> rest = page.head.shows_content ? std::span(page.hits) : std::span<Hit>();
   do {

@@ -1,4 +1,4 @@
-// Makes one page of the parts of all shards, on the client's node. rounds.h has the protocol.
+// Merges the parts of all shards into one page, on the client's node. rounds.h has the protocol.
 //
 //   WholeSearch search(shards, options);
 //   while (!TRY(search.run())) ...   // pause, or give up
@@ -14,10 +14,10 @@ namespace mneme::search {
 class SearchedShards {
  public:
   virtual ~SearchedShards() = default;
-  // Returns the parts, in the same order each time. They are valid until the next call. `round`: null below cluster
-  // version 7. `locks`: the shards take their snapshots while all are locked. Suspends.
+  // Returns the parts, in the same order each time. They are valid until the next call. `round` is null below cluster
+  // version 7. With `locks`, the shards take their snapshots while all are locked. Suspends.
   virtual Result<std::vector<std::string_view>> ask(const Round* round, bool locks) = 0;
-  // The page has so many bytes now.
+  // Reports that the page has grown to `bytes`.
   virtual Result<void> hold(size_t bytes) = 0;
   virtual uint64_t new_search_id() = 0;
 };
@@ -27,14 +27,14 @@ class WholeSearch {
   struct Options {
     bool has_rounds = true;
     size_t bytes_of_part = 0;  // Round::max_bytes
-    size_t bytes_of_keys = 0;  // in one round that reads
+    size_t bytes_of_keys = 0;  // The bytes of keys at which a kRead round is full.
   };
 
   // `shards` and `pace` outlive this object.
   WholeSearch(SearchedShards& shards, const Options& options, storage::Pace& pace)
       : shards_(shards), options_(options), pace_(pace) {}
 
-  // False: a shard has lost its snapshot. Errors are replies. Suspends.
+  // Returns false if a shard has lost its snapshot. Errors are replies. Suspends.
   Result<bool> run();
 
   Page page;
@@ -58,12 +58,14 @@ class WholeSearch {
   size_t torn_attempts_ = 0;
   bool was_torn_ = false;
   uint64_t id_ = 0;
-  std::vector<Snapshot> first_snapshots_;  // of this id, by shard; empty: the next attempt needs a new id
+  // Each shard's first snapshot under id_. If empty, the next attempt needs a new id.
+  std::vector<Snapshot> first_snapshots_;
 
   // About the current attempt.
   std::vector<Snapshot> snapshots_;
   bool needs_check_ = false;
-  std::optional<std::set<uint64_t>> included_;  // nothing: any transaction may be
+  // The transactions that the snapshots include. Without a value, any transaction may be included.
+  std::optional<std::set<uint64_t>> included_;
   Round ranking_;                               // the next round that ranks
   size_t page_bytes_ = 0;
 };

@@ -33,7 +33,7 @@ struct Rig final : Host {
   }
 
   Interpreter interpreter;
-  // Of the last run:
+  // The results of the last run:
   Ending ending = Ending::kReturned;
   size_t calls = 0;
   std::vector<std::string> last_command;

@@ -20,7 +20,7 @@ struct Cloud {
     return metric.vector_of({reinterpret_cast<const char*>(numbers.data()), sizeof numbers});
   }
 
-  // Of a hundred queries.
+  // The share of the true nearest vectors that the graph finds, over a hundred queries.
   double recall(size_t breadth) {
     constexpr size_t kQueries = 100;
     size_t hits = 0;

@@ -20,7 +20,7 @@ inline Words split(std::string_view text) {
 }
 
 struct Library {
-  // `schema`: the arguments of FT.CREATE behind the name.
+  // `schema` has the arguments of FT.CREATE after the name.
   explicit Library(std::string_view schema)
       : blueprint(kv::indexes::parse_schema(split(schema)).value(), kRealTuning) {}
 

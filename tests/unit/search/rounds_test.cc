@@ -22,7 +22,7 @@ std::string some_part() {
   return bytes;
 }
 
-// The keys of the hits; nothing if the part is malformed.
+// The keys of the hits, or nullopt if the part is malformed.
 std::optional<std::string> keys_in(std::string_view bytes) {
   const Result<Part> part = Part::decode(bytes);
   if (!part) return std::nullopt;

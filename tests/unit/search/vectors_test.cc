@@ -16,7 +16,7 @@ struct Collection {
       : vectors({.uses_graph = true, .dimensions = kLength, .metric = metric, .neighbours = 8, .building_breadth = 64},
                 1) {}
 
-  // Of length 1, as embeddings are; so the zero vector is nearer to each than most others.
+  // Draws a vector of length 1, as embeddings are, so the zero vector is nearer to it than most others.
   std::vector<float> draw() {
     std::vector<float> numbers(kLength);
     float sum = 0;
@@ -72,7 +72,7 @@ TEST_CASE("zero vectors and equal ones hide no other key from a graph", "[search
   size_t found = 0;
   for (const auto& [id, numbers] : ordinary) {
     const Ids near = keys.near(numbers);
-    REQUIRE(near.size() < ordinary.size());  // so the graph has answered
+    REQUIRE(near.size() < ordinary.size());  // Shows that the graph has answered.
     found += near.contains(id) ? 1 : 0;
   }
   CHECK(found >= ordinary.size() * 98 / 100);
