@@ -15,7 +15,7 @@ using mneme::cmd::NodeHeap;
 using mneme::sim::MemoryLedger;
 
 #ifdef __SANITIZE_THREAD__
-// A node with a race ends, which every test notices.
+// A data race ends the node, so every test notices it.
 extern "C" const char* __tsan_default_options() { return "halt_on_error=1"; }
 #elif !MNEME_ADDRESS_SANITIZER
 // The library's other forms, for arrays and without exceptions, call these.
@@ -27,7 +27,10 @@ extern "C" const char* __tsan_default_options() { return "halt_on_error=1"; }
 }
 [[gnu::noinline]] void operator delete(void* block) noexcept {
   NodeHeap* const heap = NodeHeap::of_process;
-  heap != nullptr ? heap->release(block) : MemoryLedger::release(block);
+  if (heap != nullptr)
+    heap->release(block);
+  else
+    MemoryLedger::release(block);
 }
 [[gnu::noinline]] void operator delete(void* block, size_t /*bytes*/) noexcept { operator delete(block); }
 #endif
@@ -40,7 +43,7 @@ decltype(::madvise) real_madvise asm("__real_madvise"), counted_madvise asm("__w
 
 [[gnu::used]] void* counted_mmap(void* hint, size_t bytes, int protection, int flags, int file, off_t offset) noexcept {
   void* address = real_mmap(hint, bytes, protection, flags, file, offset);
-  // The machines of a world share one pool of stacks.
+  // Stacks are not counted, because the machines of a world share one pool of them.
   if (address != MAP_FAILED && (flags & (MAP_ANONYMOUS | MAP_STACK)) == MAP_ANONYMOUS)
     MemoryLedger::mapped(address, bytes);
   return address;

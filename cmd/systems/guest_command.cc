@@ -48,7 +48,7 @@ void remove_old_values(const fs::path& folder) {
       fs::remove(at->path(), ignored);
 }
 
-// After an error the file is missing, as it is on another machine.
+// Errors are ignored: the file is then missing, as it would be on another machine.
 void save_values(const fs::path& path, const Texts& variables) {
   std::error_code ignored;
   fs::create_directories(path.parent_path(), ignored);
@@ -94,7 +94,7 @@ std::string definition_of(const sim::guest::Test& test, const Texts& names, cons
       toml_list(test.hidden));
 }
 
-// Nothing: it is no list of texts.
+// Returns nullopt if the node is not a list of strings.
 std::optional<Texts> texts_of(toml::node_view<const toml::node> node) {
   if (!node.is_array()) return {};
   Texts texts;
@@ -105,7 +105,7 @@ std::optional<Texts> texts_of(toml::node_view<const toml::node> node) {
   return texts;
 }
 
-// For the names of cases: the program, and its first argument that is no option.
+// Returns the name for the test's cases: the program, and its first argument that is not an option.
 [[maybe_unused]] std::string name_of_test(const Texts& arguments) {
   constexpr size_t kMaxBytes = 60;
   std::string name = fs::path(arguments.front()).stem();
@@ -118,7 +118,7 @@ std::optional<Texts> texts_of(toml::node_view<const toml::node> node) {
 
 Result<sim::Recipe> recipe_of([[maybe_unused]] const sim::guest::Test& test, [[maybe_unused]] std::string definition) {
 #ifdef __x86_64__
-  static std::list<sim::SystemKind> systems;  // recipes point to them
+  static std::list<sim::SystemKind> systems;  // Static, because recipes point to these.
   sim::SystemKind& system = systems.emplace_back(sim::guest::system_of(test));
   Texts words;
   std::ranges::transform(test.arguments, std::back_inserter(words), shell_word);
@@ -138,7 +138,7 @@ bool is_case(const fs::path& path) {
   return std::getline(file, first) && first == "# mneme case";
 }
 
-// True unless the folder has files of the user. The other files of a case have names that begin as its own does.
+// True unless the folder has files of the user. The names of a case's other files begin with the stem of the case file.
 bool has_only_cases(const fs::path& folder) {
   std::error_code error;
   Texts names, stems;
@@ -152,7 +152,8 @@ bool has_only_cases(const fs::path& folder) {
   });
 }
 
-// A test that lists its folder must not see these appear, or its failure would not repeat.
+// Returns the output paths to hide from the test. A test that lists its folder must not see them appear, or its failure
+// would not repeat.
 Texts outputs_of(const SimFlags& flags) {
   Texts outputs;
   std::error_code ignored;
@@ -161,7 +162,7 @@ Texts outputs_of(const SimFlags& flags) {
   return outputs;
 }
 
-// As execvp() searches.
+// Checks that the program exists, searching as execvp() does.
 Result<void> check_program(const std::string& name) {
   std::string folders = name.contains('/') ? "" : std::getenv("PATH") ?: "/bin:/usr/bin";
   std::istringstream list(folders + ":");
@@ -202,7 +203,8 @@ int run_test(const SimFlags& flags, const Texts& command, const Harness& harness
     return complain(kUsage, possible.error().message);
   save_values(path_of_values(values), test.environment);
   const int exit = run_seeds(flags, *recipe, harness);
-  if (exit != kViolated && exit != kDiverged) fs::remove(path_of_values(values), error);  // no case names them
+  // No case refers to the values.
+  if (exit != kViolated && exit != kDiverged) fs::remove(path_of_values(values), error);
   return exit;
 }
 

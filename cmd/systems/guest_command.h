@@ -7,10 +7,9 @@
 //   variables = ["HOME", "PATH"]
 //   values = "5f0c1d9a33e2b871"
 //
-// Cases are passed on, and the environment of a CI job has secrets. So a case has only the names of the variables.
-// Their values stay for 30 days in a file that only the user can read,
-// $XDG_STATE_HOME/mneme/environments/5f0c1d9a33e2b871. Where that file is missing, the variables have the values that
-// they have there.
+// Cases get shared, and the environment of a CI job has secrets. So a case has only the names of the variables. Their
+// values stay for 30 days in a file that only the user can read, $XDG_STATE_HOME/mneme/environments/5f0c1d9a33e2b871.
+// If that file is missing, the variables take their values from the current environment.
 #pragma once
 
 #include "cmd/sim/harness.h"

@@ -63,7 +63,8 @@ Result<void> GuestReader::read_yield_points(const toml::table& programs) {
     const toml::array* list = node.as_array();
     if (!list || !list->is_homogeneous<int64_t>() || list->size() > kMaxAddresses)
       return wrong(node, fmt::format("write yield_at.PROGRAM = [ADDRESS], with 1 to {} addresses", kMaxAddresses));
-    auto& addresses = yield_points_[std::string(name.str().substr(0, kMaxNameBytes))];  // as Linux shortens the name
+    // Linux truncates the name of a program in the same way.
+    auto& addresses = yield_points_[std::string(name.str().substr(0, kMaxNameBytes))];
     for (const toml::node& address : *list) addresses.push_back(static_cast<uint64_t>(address.value_or(int64_t{0})));
   }
   return {};

@@ -1,6 +1,6 @@
 // Reads values and programs from the tables of a scenario of stock programs (guest_scenario.h).
 //
-// All errors are kInvalid, and name file and line. A key that is missing gives the argument `missing`, or nothing.
+// All errors are kInvalid, and name file and line. A missing key gives the argument `missing`, or an empty value.
 #pragma once
 
 #include "cmd/input/toml_file.h"
@@ -10,36 +10,37 @@ namespace mneme::cmd {
 
 class GuestReader {
  public:
-  using Texts = std::map<std::string, std::string>;  // by name
+  using Texts = std::map<std::string, std::string>;  // Maps names to texts.
   static constexpr int64_t kMaxServers = 60;
 
-  // Reads what all programs depend on: the names of the servers, `mounts`, `strict` and `yield_at`. `where` names
-  // the file.
+  // Reads the settings that all programs depend on: the names of the servers, `mounts`, `strict` and `yield_at`.
+  // `where` is the path of the file.
   static Result<GuestReader> open(const std::string& where, const toml::table& file);
-  // For the clients of servers that a Compose file has described.
+  // Creates a reader for the clients of a Compose file, whose servers are already known.
   GuestReader(std::string where, const std::vector<sim::guest::Server>& servers);
 
   std::unexpected<Error> wrong(const toml::node& node, std::string_view what) const;
-  // Null: there is no such section. `keys`: all that it may have; empty: any.
+  // Returns null if there is no such section. `keys` lists the allowed keys; an empty list allows any.
   Result<const toml::table*> section(const toml::table& table, std::string_view name,
                                      const std::vector<std::string_view>& keys) const;
   Result<std::string> text(const toml::table& table, std::string_view key, std::string_view missing = "") const;
   Result<bool> flag(const toml::table& table, std::string_view key, bool missing) const;
-  // From 1 to `highest`.
+  // Reads a whole number from 1 to `highest`.
   Result<int64_t> number(const toml::table& table, std::string_view key, int64_t missing, int64_t highest) const;
   Result<std::vector<std::string>> texts(const toml::table& table, std::string_view key) const;
-  // Fills in the placeholders for this machine; 0: for none.
+  // Reads a table of texts, and fills in the placeholders of `machine`. With 0, only those such as {r1.ip} are filled
+  // in.
   Result<Texts> named_texts(const toml::table& table, std::string_view key, uint32_t machine = 0);
-  // The content of a file whose path is relative to the scenario's. `copies` count against the limit of all texts.
+  // Reads a file whose path is relative to the scenario. Its size times `copies` counts against the limit of all texts.
   Result<std::string> file_beside(const toml::node& node, const std::string& path, size_t copies);
 
-  // The command `line`, with the files and variables that the table gives to this machine; 0: admin1.
+  // Returns the command `line`, with the files and variables that the table gives to this machine. Machine 0 is admin1.
   Result<sim::guest::Program> program(const toml::table& table, const std::string& line, uint32_t machine = 0);
 
   const std::vector<std::string>& servers() const { return servers_; }  // names, from machine 1 on
   const std::string& group_of(uint32_t machine) const { return groups_[machine - 1]; }
   const std::string& where() const { return where_; }
-  // The machines in a list of names. The name of a group stands for all its machines.
+  // Reads a list of names, and returns their machines. The name of a group stands for all its machines.
   Result<std::vector<uint32_t>> servers_in(const toml::table& table, std::string_view key) const;
 
  private:
@@ -57,20 +58,21 @@ class GuestReader {
   bool strict_ = false;
   sim::guest::YieldPoints yield_points_;
   std::vector<std::string> servers_;
-  std::vector<std::string> groups_;  // of these
+  std::vector<std::string> groups_;  // The group of each entry in servers_.
   Texts addresses_;                  // placeholders such as r1.ip
-  size_t text_bytes_ = 0;            // of all programs so far
+  size_t text_bytes_ = 0;  // The total size of all programs' texts so far.
 };
 
-// Reads the section [clients]. The scenario has its servers.
+// Reads the section [clients]. `scenario.servers` must be filled in.
 Result<void> read_guest_clients(GuestReader& reader, const toml::table& file, sim::guest::Scenario& scenario);
-// Reads the section [properties]. The scenario has its clients, too.
+// Reads the section [properties]. `scenario.servers` and `scenario.clients` must be filled in.
 Result<void> read_guest_properties(GuestReader& reader, const toml::table& file, sim::guest::Scenario& scenario);
 
-// Lets faults strike only these servers, and others that earlier calls have named. kInvalid: faults spare one of them.
+// Lets faults strike only these servers, and those named in earlier calls. Fails with kInvalid if one of them is spared
+// from faults.
 Result<void> aim_faults_at(const std::vector<uint32_t>& machines, sim::guest::Scenario& scenario);
-// False for the keys of the section [faults] that say how the kinds of faults strike. A section with only such keys
-// leaves the usual kinds on.
+// False for the keys of the section [faults] that only configure faults, and do not name a kind of fault. A section
+// with only such keys leaves the default kinds enabled.
 inline bool may_name_fault(std::string_view key) { return key != "targets" && key != "long_outage"; }
 
 // Reads all parts of the file that describe stock programs. Errors begin with `where`.

@@ -49,7 +49,7 @@ bool file_mentions_setup_complete(const HostFd& found) {
   return mentions;
 }
 
-// The host's own programs do not count: some have the SDK, and say nothing.
+// Ignores the host's own programs, because some contain the SDK but never send the message.
 bool may_send(const sim::guest::Program& program, std::set<ino_t>& examined) {
   const sim::guest::Command& command = program.command;
   std::string text = command.line;

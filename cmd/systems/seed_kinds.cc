@@ -11,12 +11,12 @@ namespace mneme::cmd {
 namespace {
 
 struct SeedKind {
-  std::string_view name;  // of a scenario
-  uint64_t seeds = 0;     // in each round
+  std::string_view name;  // The name of a scenario.
+  uint64_t seeds = 0;  // How many seeds of each round get this kind.
 };
 
-// A cluster draws all that the kinds without seeds have, so these only run on request. docs/internals/DETECTION.md
-// lists the shares.
+// The kinds without seeds run only on request, because the kind "cluster" can draw everything that they do.
+// docs/internals/DETECTION.md lists the shares.
 constexpr SeedKind kSeedKinds[] = {
     {"cluster", 27},  {"applications"},     {"subscribers"},    {"loans"},    {"sessions"},        {"small_memory"},
     {"backups"},      {"large_values"},     {"transactions"},   {"joined"},   {"sick", 3},         {"costly", 3},
@@ -29,7 +29,7 @@ constexpr SeedKind kSeedKinds[] = {
 int64_t kind_of_seed(uint64_t seed) {
   std::vector<int64_t> round;
   for (int64_t kind = 0; kind < std::ssize(kSeedKinds); ++kind) round.insert(round.end(), kSeedKinds[kind].seeds, kind);
-  constexpr uint64_t kFirstRound = 2;  // makes clusters of the seeds 1 and 7, which the manual replays
+  constexpr uint64_t kFirstRound = 2;  // Gives the kind "cluster" to seeds 1 and 7, which the manual replays.
   const uint64_t number = kFirstRound + (seed - 1) / round.size();
   for (size_t at = 1; at < round.size(); ++at) std::swap(round[at], round[mix(fold(number, at)) % (at + 1)]);
   return round[(seed - 1) % round.size()];

@@ -10,13 +10,14 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMaxPolled = 65'536;  // descriptors of one call
+constexpr size_t kMaxPolled = 65'536;  // The max number of descriptors in one call.
 
 Instant after_milliseconds(Call& c, int timeout) {
   return timeout < 0 ? kNever : c.after(std::chrono::milliseconds(timeout));
 }
 
-// Each poll costs a stop. So a thread that does nothing but poll with a timeout of 0 waits a little for an event.
+// Each poll costs a ptrace stop. So a thread that does nothing but poll with a timeout of 0 waits a little for an
+// event.
 Instant not_too_soon(Call& c, Instant deadline) {
   constexpr uint32_t kFreePolls = 100;
   constexpr Duration kStep = 200ns, kLongest = 200us;
@@ -30,8 +31,8 @@ bool is_bad_timeout(Call& c, uint64_t address) { return address != 0 && !is_vali
 // Sets the `revents` of the guest's descriptors.
 Waited wait_for_any(Call& c, std::span<pollfd> wanted, Instant deadline, uint64_t mask) {
   std::vector<HostFd> copies;
-  std::vector<pollfd> polled;    // by Linux
-  std::vector<pollfd*> origins;  // of those
+  std::vector<pollfd> polled;  // The descriptors that Linux polls.
+  std::vector<pollfd*> origins;  // The entry of `wanted` for each entry of `polled`.
   std::vector<std::pair<pollfd*, const Socket*>> simulated;
   for (pollfd& one : wanted) {
     one.revents = 0;
@@ -101,7 +102,10 @@ int64_t select_call(Call& c) {
   const uint64_t mask = plain || c[5] == 0 ? 0 : c.get<uint64_t>(c[5]);
   const Waited waited = wait_for_selected(c, fds, deadline, mask);
   const Duration left = deadline - c.after(0ns);
-  plain ? c.put(c[4], timeval_of(left)) : c.put(c[4], timespec_of(left));
+  if (plain)
+    c.put(c[4], timeval_of(left));
+  else
+    c.put(c[4], timespec_of(left));
   if (waited == Waited::kSignal) return c.interrupted(mask);
   if (std::ranges::count(fds, POLLNVAL, &pollfd::revents) > 0) return -EBADF;
   for (size_t set = 0; set < 3; ++set) {
@@ -122,12 +126,13 @@ int64_t control_epoll(Call& c) {
   const auto wanted = c.as_int(1) == EPOLL_CTL_DEL ? epoll_event{} : c.get<epoll_event>(c[3]);
   if (c.bad_address()) return -EFAULT;
   const int64_t result = c.kernel.sockets->watch(c.fd(c.as_int(0)), c.as_int(1), c.as_int(2), status, wanted);
-  // No instance has the placeholder either, and Linux also checks that the first argument is an instance.
+  // Let Linux answer instead of ENOENT: no epoll instance has the socket's placeholder descriptor either, and Linux
+  // also checks that the first argument is an epoll instance.
   return result == -ENOENT ? kNative : result;
 }
 
 int64_t wait_for_epoll(Call& c) {
-  constexpr int kMaxEvents = 256;  // the others stay for the next call
+  constexpr int kMaxEvents = 256;  // Further events stay for the next call.
   const bool has_timespec = c.number == SYS_epoll_pwait2;
   if (has_timespec && is_bad_timeout(c, c[3])) return -EINVAL;
   const HostFd epoll = c.fd(c.as_int(0));

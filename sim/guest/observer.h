@@ -1,4 +1,4 @@
-// Follows the threads of a guest for a person (inspection/watcher.h). The run is the same with and without one.
+// Follows the threads of a guest for a person (inspection/watcher.h). A run is the same with and without an observer.
 //
 // The functions may block in real time, and never suspend a fiber.
 #pragma once
@@ -16,12 +16,12 @@ class Observer {
   virtual ~Observer() = default;
 
   // The thread is about to execute the instruction under a breakpoint (machine/traps.h). Any stall there is over.
-  // True: the observer has held the thread, so its time limits begin anew.
+  // Returns true if the observer has held the thread up; the thread's time limits then begin anew.
   virtual bool before_instruction(Thread& thread) = 0;
   // The thread is about to run until its next stop.
   virtual void before_resume(Kernel& kernel, Thread& thread) = 0;
-  // The thread has reached a stop other than a breakpoint. True: it would not have stopped without the observer.
-  // Threads of an observed guest also stop at exit_group().
+  // The thread has reached a stop other than a breakpoint. Returns true if the thread would not have stopped without
+  // the observer. Threads of an observed guest also stop at exit_group().
   virtual bool takes_stop(Kernel& kernel, Thread& thread, Stop stop) = 0;
   virtual void before_stall(Thread& thread, Duration time) = 0;
   // The thread is about to repeat the cycle in which it spins (machine/spin.h), which no breakpoint may interrupt.

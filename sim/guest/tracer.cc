@@ -18,20 +18,20 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr int64_t kWatchEveryMs = 10;  // of real time
+constexpr int64_t kWatchEveryMs = 10;  // The watchdog's interval, in real time.
 constexpr int64_t kFirstInterruptMs = 10;
 constexpr int kNoStatus = -1;
 
-// The present turn, shared with the signal handler.
+// The state of the current time slice, shared with the signal handler.
 struct Watched {
-  std::atomic<pid_t> process = 0;  // that runs now; 0: none
-  std::atomic<pid_t> thread = 0;   // of that process
+  std::atomic<pid_t> process = 0;  // The process that is running, or 0.
+  std::atomic<pid_t> thread = 0;  // The awaited thread of that process.
   std::atomic<bool> interruptible = false;
-  int status = 0;                         // of waitpid(), which may have returned just before the handler runs
+  int status = 0;  // The status of waitpid(), which may have returned just before the handler runs.
   std::map<pid_t, int>* early = nullptr;  // Tracer::early_
-  std::atomic<int64_t> ticks = 0;         // times that the handler has seen it run
-  std::atomic<int64_t> cpu_ms = 0;        // its CPU time at the first tick
-  std::atomic<int64_t> user_ms = 0;       // the part of that outside of the kernel
+  std::atomic<int64_t> ticks = 0;  // How often the handler has seen the thread run.
+  std::atomic<int64_t> cpu_ms = 0;  // The process's CPU time at the first tick.
+  std::atomic<int64_t> user_ms = 0;  // The user time at the first tick.
   std::atomic<int64_t> busy_ms = 0;       // see Tracer::busy_ms()
   std::atomic<bool> overran = false;
 } watched;

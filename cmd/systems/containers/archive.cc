@@ -46,7 +46,8 @@ Result<void> read_entries(archive* reader, const OnEntry& on_entry) {
   for (archive_entry* entry = nullptr;;) {
     const int status = archive_read_next_header(reader, &entry);
     if (status == ARCHIVE_EOF) return {};
-    if (status != ARCHIVE_OK && status != ARCHIVE_WARN) return error_of(reader);  // it warns of names beyond ASCII
+    // ARCHIVE_WARN is accepted, because libarchive warns of names that are not ASCII.
+    if (status != ARCHIVE_OK && status != ARCHIVE_WARN) return error_of(reader);
     if (!TRY(on_entry(without_outer_slashes(archive_entry_pathname(entry) ?: ""), entry, content))) return {};
   }
 }
@@ -80,7 +81,7 @@ Result<void> read_archive(const ByteSource& source, const OnEntry& on_entry) {
   return read_entries(reader.get(), on_entry);
 }
 
-// `docker save` writes a layer that it has written before as a link.
+// Follows links, because `docker save` writes a repeated layer as a link to its first copy.
 Result<bool> read_member(const std::string& holder, const std::string& path,
                          const std::function<Result<void>(const ByteSource&)>& use) {
   constexpr int kMaxLinks = 4;
@@ -98,7 +99,8 @@ Result<bool> read_member(const std::string& holder, const std::string& path,
     if (is_found) TRY(use(content));
     return false;
   };
-  for (int links = 0; links <= kMaxLinks && std::exchange(is_link, false); ++links) {
+  for (int links = 0; links <= kMaxLinks && is_link; ++links) {
+    is_link = false;
     const ArchiveReader reader = new_reader();
     if (archive_read_open_filename(reader.get(), holder.c_str(), kPieceBytes) != ARCHIVE_OK)
       return error_of(reader.get());

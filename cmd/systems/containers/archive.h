@@ -12,14 +12,15 @@ struct archive_entry;
 
 namespace mneme::cmd {
 
-// Returns the next bytes, which are valid until the next call; none at the end.
+// Returns the next chunk, which is valid until the next call. An empty chunk marks the end.
 using ByteSource = std::function<Result<std::string_view>()>;
 // Returns whether to go on to the next entry. `path` has no "./" or "/" at its beginning, and no "/" at its end.
 using OnEntry = std::function<Result<bool>(const std::string& path, archive_entry* entry, const ByteSource& content)>;
 
 Result<void> read_archive(const ByteSource& source, const OnEntry& on_entry);
 
-// Passes on a file that lies in the archive or folder `holder`, and returns whether there is one.
+// Calls `use` with the content of the file `path` in the archive or folder `holder`. Returns false if there is no such
+// file.
 Result<bool> read_member(const std::string& holder, const std::string& path,
                          const std::function<Result<void>(const ByteSource&)>& use);
 

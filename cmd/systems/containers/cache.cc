@@ -13,7 +13,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// No program can set the time of a file's last change.
+// Returns a hash that changes when the file changes. It uses the ctime, because no program can set that.
 uint64_t stamp_of(const fs::path& path) {
   struct stat status {};
   ::stat(path.c_str(), &status);
@@ -21,7 +21,7 @@ uint64_t stamp_of(const fs::path& path) {
                           status.st_ctim.tv_nsec));
 }
 
-// Nothing: looking at all files would take too long.
+// Returns nullopt if the tree has so many files that looking at all of them would take too long.
 std::optional<uint64_t> stamp_of_tree(const fs::path& path) {
   constexpr size_t kMaxFiles = 100'000;
   uint64_t sum = stamp_of(path), files = 0;

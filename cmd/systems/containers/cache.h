@@ -7,7 +7,7 @@
 
 namespace mneme::cmd {
 
-// Makes this folder of the cache, and returns its absolute path.
+// Creates the subfolder `name` of the cache, and returns its absolute path.
 Result<std::filesystem::path> cache_folder(std::string_view name);
 
 // Returns Scenario::kept_disks for a Compose file. The name is a hash of all that a first start can depend on: this

@@ -21,15 +21,15 @@ constexpr size_t kMaxMachines = 60;
 constexpr size_t kMaxHooks = 20;
 constexpr const char* kTestFolder = "/opt/antithesis/test/v1";
 
-// The keys of a service, with a blank before and behind each.
+// Lists of the keys of a service. Each key has a blank before and after it.
 constexpr std::string_view kHonouredKeys =
     " build command configs container_name depends_on deploy entrypoint env_file environment extra_hosts healthcheck"
     " hostname image init links networks post_start profiles restart scale secrets stop_signal tmpfs ulimits user"
     " volumes working_dir ";
-constexpr std::string_view kKeysWithoutMeaning =  // in a simulation
+constexpr std::string_view kKeysWithoutMeaning =  // These mean nothing in a simulation.
     " annotations attach develop expose label_file labels logging platform ports pull_policy pull_refresh_after"
     " stdin_open tty ";
-constexpr std::string_view kIgnoredKeys =  // each gets a remark
+constexpr std::string_view kIgnoredKeys =  // Each of these is ignored with a remark.
     " blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_shares cpus "
     "cpuset cpu_rt_period cpu_rt_runtime credential_spec device_cgroup_rules isolation"
     " dns dns_opt dns_search domainname external_links group_add mac_address mem_limit mem_reservation"
@@ -151,7 +151,7 @@ class ComposeParser {
   Result<sim::guest::Command> command_of(const Yaml& service, const Image& image) {
     constexpr uint64_t kUsualDescriptors = 4096, kMaxDescriptors = 65'536;
     sim::guest::Command command;
-    const bool has_entrypoint = service.find("entrypoint") != nullptr;  // it cancels the image's command
+    const bool has_entrypoint = service.find("entrypoint") != nullptr;  // An entrypoint cancels the image's command.
     command.arguments = has_entrypoint ? TRY(reader_.command(service, "entrypoint")) : image.entrypoint;
     std::erase(command.arguments, "");
     const std::vector<std::string> rest =
@@ -269,7 +269,7 @@ class ComposeParser {
   struct Alias {
     std::string service;
     std::string name;
-    std::string network = {};  // on which the name is known; empty: on all
+    std::string network = {};  // The network on which the name is known, or empty for all networks.
   };
 
   Result<std::vector<Alias>> aliases_in(const Yaml& service) {
@@ -324,7 +324,8 @@ class ComposeParser {
 
   Result<void> connect_services(const Yaml& services) {
     constexpr size_t kMaxAliases = 1000;
-    std::map<std::pair<uint32_t, std::string>, std::set<std::string>> aliases;  // their networks
+    // The networks on which each alias of a machine is known.
+    std::map<std::pair<uint32_t, std::string>, std::set<std::string>> aliases;
     std::vector<const Yaml*> of_machines;
     for (sim::guest::Server& server : servers_) {
       const Yaml& service = *services.find(server.group);
@@ -425,8 +426,8 @@ class ComposeParser {
   const Yaml& top_;
   const std::function<decltype(find_image)>& find_;
   ComposeFile file_;
-  std::vector<sim::guest::Server>& servers_;  // of file_
-  std::vector<const Yaml*> checks_;           // for read_checks()
+  std::vector<sim::guest::Server>& servers_;  // Refers into file_.
+  std::vector<const Yaml*> checks_;  // The nodes to pass to read_checks().
 };
 
 }  // namespace

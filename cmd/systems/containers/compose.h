@@ -7,7 +7,7 @@
 namespace mneme::cmd {
 
 struct ComposeFile {
-  // As for --set; from the key x-mneme.
+  // An option under the key x-mneme. Name and value are the same as for --set.
   struct Option {
     std::string place;  // "WHERE:LINE: "
     std::string name;
@@ -19,7 +19,7 @@ struct ComposeFile {
   bool lists_faults = false;
 };
 
-// `where`: the path of the file. kInvalid: the sentence names file and line.
+// `where` is the path of the file. Errors are kInvalid, and their messages name file and line.
 Result<ComposeFile> read_compose(const std::string& where, std::string_view text,
                                  const std::function<decltype(find_image)>& find = find_image);
 

@@ -6,7 +6,7 @@
 namespace mneme::cmd {
 
 // Maps are merged, lists are joined, and commands and texts replaced. The tags !reset and !override remove and replace
-// any value. Of two variables with one name, or two volumes with one target, the reader takes the later.
+// any value. If two variables have the same name, or two volumes the same target, ComposeReader takes the later one.
 void merge_compose(Yaml& top, Yaml later);
 
 }  // namespace mneme::cmd

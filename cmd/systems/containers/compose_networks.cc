@@ -44,13 +44,13 @@ class NetworksReader {
     for (uint32_t other = 1; other < machine; ++other)
       if (std::ranges::none_of(networks_[other - 1], [&](const auto& network) { return own.contains(network.first); }))
         layout_.apart.emplace(other, machine);
-    constexpr size_t kMaxAddresses = 32;  // of one machine
+    constexpr size_t kMaxAddresses = 32;  // Per machine.
     for (size_t nth = 0; const auto& [name, key] : own)
       if (++nth <= kMaxAddresses) join(machine, key, find_below(service, {"networks", key, "ipv4_address"}));
   }
 
   ip::Layout finish() && {
-    constexpr uint32_t kMaxMachines = 64;  // with the clients
+    constexpr uint32_t kMaxMachines = 64;  // Includes the clients' machines.
     constexpr ip::Assigned kSpareSubnet{ip::Address::v4(198, 18, 0, 0), 24};
     for (const auto& [machine, subnet] : waiting_) assign_next(machine, subnet);
     for (uint32_t machine = 1; machine <= kMaxMachines; ++machine)
@@ -96,7 +96,7 @@ class NetworksReader {
 
   ComposeReader& reader_;
   const Yaml& top_;
-  std::vector<std::map<std::string, std::string>> networks_;  // by machine, from 0
+  std::vector<std::map<std::string, std::string>> networks_;  // Indexed by machine number minus 1.
   std::vector<std::pair<uint32_t, ip::Assigned>> waiting_;    // machines that need any address of a subnet
   std::set<ip::Address> taken_;
   ip::Layout layout_;
@@ -107,7 +107,7 @@ Result<std::string> line_of_host(ComposeReader& reader, const Yaml& node, const 
                                  std::string address) {
   if (address.starts_with('[') && address.ends_with(']')) address = address.substr(1, address.size() - 2);
   if (address == "host-gateway") {
-    address = "172.17.0.1";  // as under Docker
+    address = "172.17.0.1";  // Docker's usual gateway address.
     reader.remarks.insert(reader.place_of(node) + "nothing answers at host-gateway in the simulation");
   }
   in6_addr bytes{};

@@ -166,7 +166,7 @@ Result<void> ComposeReader::add_file(const Yaml& entry, const LookUpVariable& lo
   return {};
 }
 
-// "NAME=value", or "NAME" for the value that this process has.
+// Returns "NAME=value", or just "NAME" if the value is to come from variable().
 Result<std::string> ComposeReader::text_of_variable(const Yaml& item) {
   if (item.kind == Yaml::Kind::kNull) return item.key;
   if (item.key.empty()) return text(item);

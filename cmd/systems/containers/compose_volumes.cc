@@ -13,7 +13,7 @@ namespace {
 namespace fs = std::filesystem;
 using sim::guest::Volume;
 
-// A copy is made at each start of a machine.
+// Bounds on a writable bind mount, because it is copied at each start of its machine.
 constexpr uint64_t kMaxCopiedBytes = 64 << 20, kMaxCopiedFiles = 5000;
 
 struct Mount {
@@ -106,7 +106,8 @@ struct VolumeUse {
   Volume* volume;
 };
 
-// `given`: the name of a volume, or a path. Names differ in more than their numbers, which crash points ignore.
+// `given` is the name of a volume, or a path. The results differ in more than their digits, because crash points ignore
+// the numbers in paths.
 std::string unique_name(const std::string& given, std::set<std::string>& taken) {
   constexpr size_t kMaxBytes = 64;
   std::string base = (fs::path(given) / "").parent_path().filename().string().substr(0, kMaxBytes);
@@ -119,7 +120,8 @@ std::string unique_name(const std::string& given, std::set<std::string>& taken) 
   return name;
 }
 
-// The home should be the main writer, because the volume has the faults of its disk.
+// Makes the volume shared. Its home machine should be the main writer, because the volume gets the faults of that
+// machine's disk.
 void share(const std::vector<VolumeUse>& users, const std::string& name,
            const std::vector<sim::guest::Server>& servers) {
   std::set<uint32_t> one_shots;
@@ -147,7 +149,8 @@ bool is_hidden(const Volume& volume, const std::vector<Volume>& all) {
          });
 }
 
-// True if the volume lies in a read-only folder of the host that has nothing to mount it on. `all`: parents first.
+// True if the volume lies in a read-only folder of the host that has no mount point for it. `all` is sorted with
+// parents first.
 bool lacks_mount_point(const Volume& volume, const std::vector<Volume>& all) {
   const Volume* parent = nullptr;
   for (const Volume& outer : all)
@@ -157,7 +160,7 @@ bool lacks_mount_point(const Volume& volume, const std::vector<Volume>& all) {
          !fs::exists(parent->source + volume.target.substr(parent->target.size()), ignored);
 }
 
-// Keeps shared volumes, because other machines may have their home here.
+// Keeps all shared volumes, because this machine may be the home of a volume that others use.
 void drop_unmountable(sim::guest::Server& server, std::set<std::string>& remarks) {
   std::vector<Volume>& volumes = server.program.command.container->volumes;
   std::vector<Volume> kept;
@@ -196,7 +199,7 @@ Result<std::vector<Volume>> read_volumes(ComposeReader& reader, const Yaml& top,
 }
 
 void settle_volumes(std::vector<sim::guest::Server>& servers, std::set<std::string>& remarks) {
-  std::map<std::string, std::vector<VolumeUse>> uses;  // by Volume::name
+  std::map<std::string, std::vector<VolumeUse>> uses;  // Keyed by Volume::name.
   for (uint32_t machine = 1; machine <= servers.size(); ++machine)
     for (Volume& volume : servers[machine - 1].program.command.container->volumes)
       if (!volume.name.empty()) uses[volume.name].push_back({machine, &volume});

@@ -13,7 +13,7 @@ namespace mneme::cmd {
 
 namespace {
 
-// The fields of the line in /etc/passwd or /etc/group that has this name or number; none: there is no such line.
+// Returns the fields of the line in /etc/passwd or /etc/group that has this name or number, or an empty vector.
 std::vector<std::string> account_in(const Image& image, const char* path, const std::string& name) {
   constexpr size_t kFields = 7;
   const sim::guest::HostFd file = open_in_root(sim::guest::HostFd(::open(image.folder.c_str(), O_PATH)), path);

@@ -24,7 +24,7 @@ namespace {
 namespace fs = std::filesystem;
 using Json = nlohmann::json;
 
-// These give an empty value if the JSON has something else.
+// These accessors return an empty value if the JSON lacks the field or has another type.
 const Json& field_of(const Json& object, const char* name) {
   static const Json kNull;
   return object.contains(name) ? object[name] : kNull;
@@ -46,7 +46,7 @@ std::string short_name_of(std::string name) {
   return name.contains(':') ? name : name + ":latest";
 }
 
-// Null: there is no such file.
+// Returns JSON null if there is no such file.
 Result<Json> json_in(const std::string& holder, const std::string& path) {
   constexpr size_t kMaxBytes = 4 << 20;
   constexpr int kMaxDepth = 16;
@@ -104,8 +104,8 @@ Result<Json> images_in_layout(const fs::path& holder) {
   return images;
 }
 
-// The manifest of `docker save`, with each configuration in place of its path. Reading a compressed archive takes long,
-// so the result is kept.
+// Returns the manifest of `docker save`, with each configuration in place of its path. Reading a compressed archive is
+// slow, so the result is cached.
 Result<Json> images_in(const fs::path& holder) {
   constexpr size_t kMaxImages = 200;
   struct stat status {};
@@ -142,7 +142,8 @@ Result<void> unpack(const fs::path& holder, const Json& layers, const fs::path& 
   return {};
 }
 
-// The folder gets its name last, so that it is whole, also if two processes unpack the image at once.
+// Returns the folder of the unpacked image. The folder is renamed into place last, so it is complete even if two
+// processes unpack the image at once.
 Result<fs::path> unpacked(const fs::path& holder, const Json& image) {
   const Json content = {field_of(image, "Config"), field_of(image, "Layers")};
   fs::path folder = TRY(cache_folder("images")) /
@@ -198,7 +199,8 @@ std::vector<fs::path> holders_for(const fs::path& beside) {
   return holders;
 }
 
-// A release has the script beside the program. In the repository, users run it from the top.
+// Returns the path of script/image. A release installs it with the program; in the repository, users run it from the
+// top folder.
 std::string image_script() {
   std::error_code failed;
   const fs::path installed =
@@ -226,7 +228,7 @@ Error in_holder(const fs::path& holder, const Error& error) {
 struct TaggedImage {  // NOLINT(bugprone-exception-escape): only if memory is exhausted
   fs::path holder;
   Json image;
-  bool is_exact;  // the registry is the wanted one, too
+  bool is_exact;  // True if the registry in the tag matches, too.
 };
 
 Result<Image> only_image_of(std::vector<TaggedImage> found) {

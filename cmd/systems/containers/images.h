@@ -12,20 +12,20 @@
 namespace mneme::cmd {
 
 struct Image {
-  std::string folder;  // with its files
+  std::string folder;  // The folder with the image's unpacked files.
   std::vector<std::string> entrypoint = {};
   std::vector<std::string> command = {};
   std::vector<std::string> environment = {};  // "NAME=value"
   std::string directory = {};
   std::string user = {};
-  std::vector<std::string> health_test = {};  // as the key `test` of a Compose file has it
-  int64_t start_period = 0;                   // of that test, in nanoseconds
+  std::vector<std::string> health_test = {};  // The health check, in the form of a Compose file's key `test`.
+  int64_t start_period = 0;  // The health check's start period, in nanoseconds.
   std::string stop_signal = {};
 };
 
-// `name`: such as "etcd:3.5", of an image in the folder "images" below `beside`, or in a folder of $MNEME_IMAGES. It
-// may also be the path of an archive or layout, from `beside`. kNotFound: the sentence has the command that saves the
-// image.
+// Finds the image `name`, such as "etcd:3.5", in the folder "images" below `beside`, or in a folder of $MNEME_IMAGES.
+// `name` may also be the path of an archive or layout, relative to `beside`. The message of a kNotFound error shows the
+// command that saves the image.
 Result<Image> find_image(const std::string& name, const std::filesystem::path& beside);
 
 }  // namespace mneme::cmd

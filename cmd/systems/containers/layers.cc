@@ -23,13 +23,13 @@ std::pair<std::string, std::string> folder_and_name(const std::string& path) {
 
 bool leads_upwards(const std::string& path) { return ("/" + path + "/").contains("/../"); }
 
-// Does not follow a link in the last part.
+// Does not follow a symbolic link in the last component of the path.
 void remove_whole(const std::string& real) {
   std::error_code ignored;
   std::filesystem::remove_all(real, ignored);
 }
 
-// False: errno has the cause. Zeros become holes.
+// Returns false, with the cause in errno, if writing fails. Chunks of zeros become holes.
 Result<bool> write_content(const HostFd& file, const ByteSource& content) {
   off_t size = 0;
   for (std::string_view piece; !(piece = TRY(content())).empty(); size += std::ssize(piece))
@@ -43,7 +43,7 @@ Result<bool> write_content(const HostFd& file, const ByteSource& content) {
 
 HostFd open_in_root(const HostFd& root, const std::string& path) {
   const open_how how{.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-  for (;;)  // EAGAIN: something was renamed anywhere on the host
+  for (;;)  // EAGAIN means that a rename happened somewhere on the host.
     if (HostFd file(::syscall(SYS_openat2, root.get(), ("/" + path).c_str(), &how, sizeof how));
         file || errno != EAGAIN)
       return file;

@@ -11,7 +11,8 @@
 
 namespace mneme::cmd {
 
-inline constexpr uint64_t kMaxImageBytes = uint64_t{16} << 30;  // of an archive, and of the files in all layers
+// Bounds the size of an archive, and the total size of the files in all layers.
+inline constexpr uint64_t kMaxImageBytes = uint64_t{16} << 30;
 inline constexpr uint64_t kMaxImageFiles = 2'000'000;
 
 // Opens with O_PATH, and follows links as if `root` were the root directory.
@@ -19,10 +20,10 @@ sim::guest::HostFd open_in_root(const sim::guest::HostFd& root, const std::strin
 
 class Unpacker {
  public:
-  // `folder` exists and is empty. `on_progress` receives the bytes so far.
+  // `folder` must exist and be empty. `on_progress` receives the number of bytes unpacked so far.
   Unpacker(const std::string& folder, std::function<void(uint64_t)> on_progress);
 
-  // The lowest layer comes first. kInvalid: the sentence does not name the image.
+  // Call this for the lowest layer first. Errors are kInvalid, and their messages do not name the image.
   Result<void> add_layer(const ByteSource& layer);
 
  private:
@@ -32,7 +33,7 @@ class Unpacker {
 
   const sim::guest::HostFd root_;
   const std::function<void(uint64_t)> on_progress_;
-  std::set<std::string> of_layer_;  // the paths of the present layer so far, and their parents
+  std::set<std::string> of_layer_;  // The paths of the current layer so far, and their parents.
   uint64_t bytes_ = 0;
   uint64_t files_ = 0;
 };

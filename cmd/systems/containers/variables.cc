@@ -12,7 +12,7 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kMaxValueBytes = 128 << 10;  // Linux passes no longer argument or variable
+constexpr size_t kMaxValueBytes = 128 << 10;  // Linux's limit for one argument or variable.
 
 std::string take_name(std::string_view& text) {
   const auto is_in_name = [](char c) { return c == '_' || is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z'); };
@@ -127,7 +127,7 @@ Result<std::string> with_variables(std::string_view text, const LookUpVariable& 
 
 Result<Variables> parse_variables(std::string_view where, std::string_view text, const LookUpVariable& look_up,
                                   const Variables& earlier) {
-  constexpr size_t kMaxBytes = 16 << 20;  // of all values
+  constexpr size_t kMaxBytes = 16 << 20;  // Bounds all values together.
   Variables variables;
   const auto known = [&](const std::string& name) {
     const std::optional<std::string> outer = look_up(name);
@@ -179,7 +179,7 @@ Result<SplitCommand> split_command(std::string_view line) {
   std::vector<std::string> words;
   bool is_in_word = false;
   char quote = '\0';
-  char end_of_substitution = '\0';  // its text stays in one word
+  char end_of_substitution = '\0';  // The text of a command substitution stays in one word.
   for (size_t at = 0; at < line.size(); ++at) {
     const char c = line[at];
     const bool is_bare = !quote && !end_of_substitution;
@@ -191,7 +191,8 @@ Result<SplitCommand> split_command(std::string_view line) {
       is_in_word = false;
       continue;
     }
-    if (!std::exchange(is_in_word, true)) words.emplace_back();
+    if (!is_in_word) words.emplace_back();
+    is_in_word = true;
     if (c == '\\' && at + 1 < line.size() && quote != '\'') {
       const char next = line[++at];
       words.back() += next == 'n' ? '\n' : next == 't' ? '\t' : next;

@@ -11,8 +11,8 @@
 
 namespace mneme::cmd {
 
-using Variables = std::map<std::string, std::string>;  // by name
-// Nothing: the variable is not set.
+using Variables = std::map<std::string, std::string>;  // Maps names to values.
+// Returns nullopt if the variable is not set.
 using LookUpVariable = std::function<std::optional<std::string>(const std::string& name)>;
 
 // Replaces $$, $NAME, ${NAME}, and ${NAME-TEXT} with one of - :- + :+ ? :? as in a shell. A variable that is not set is
@@ -20,7 +20,7 @@ using LookUpVariable = std::function<std::optional<std::string>(const std::strin
 Result<std::string> with_variables(std::string_view text, const LookUpVariable& look_up);
 
 // Parses lines such as NAME=value, `export NAME="a $B"` and NAME='text'. An error begins with "WHERE:LINE: ".
-// Values may use what look_up() knows, else earlier lines, else `earlier`.
+// A variable in a value is looked up with look_up(), then in earlier lines, then in `earlier`.
 Result<Variables> parse_variables(std::string_view where, std::string_view text, const LookUpVariable& look_up,
                                   const Variables& earlier = {});
 // The same for `format: raw`, in which a value is the rest of its line.
@@ -28,7 +28,7 @@ Variables parse_raw_variables(std::string_view text, const LookUpVariable& look_
 
 struct SplitCommand {
   std::vector<std::string> words;
-  std::string dropped;  // the text from the first operator of a shell on, such as "&& b"
+  std::string dropped;  // The text from the first shell operator on, such as "&& b".
 };
 // Splits at blanks, and removes quotes and backslashes as Compose does.
 Result<SplitCommand> split_command(std::string_view line);

@@ -46,7 +46,7 @@ class YamlReader {
   struct Size {
     size_t values = 0;
     size_t bytes = 0;
-    size_t depth = 0;  // the greatest so far
+    size_t depth = 0;  // The max depth so far.
   };
 
   std::unexpected<Error> wrong(size_t line, std::string_view what) const {

@@ -9,29 +9,31 @@
 namespace mneme::cmd {
 
 inline constexpr size_t kMaxYamlDepth = 64;
-inline constexpr size_t kMaxYamlValues = 200'000;  // these two count each use of an alias
+inline constexpr size_t kMaxYamlValues = 200'000;  // This limit and the next count each use of an alias.
 inline constexpr size_t kMaxYamlTextBytes = 16 << 20;
 
 struct Yaml {
   enum class Kind : uint8_t { kNull, kText, kList, kMap };
   enum class Tag : uint8_t { kNone, kReset, kOverride };
 
-  const Yaml* find(std::string_view name) const;  // null: this is no map, lacks the key, or its value is null
+  // Returns null if this is not a map, lacks the key, or the key's value is null.
+  const Yaml* find(std::string_view name) const;
 
   Kind kind = Kind::kNull;
   size_t line = 1;
-  std::string key = {};   // of a value in a map
-  std::string text = {};  // also of numbers and booleans
+  std::string key = {};  // Set if this is a value in a map.
+  std::string text = {};  // Numbers and booleans are kept as text, too.
   std::vector<Yaml> items = {};
   bool is_plain = false;  // text without quotes and tag
   Tag tag = Tag::kNone;
-  uint8_t file = 0;  // 0: the first; see compose_merge.h
+  uint8_t file = 0;  // The index of the source file, from 0; see compose_merge.h.
 };
 
-// `text` comes from read_text(), and has one document. kInvalid: "WHERE:LINE: the mistake".
+// `text` comes from read_text(), and must have one document. Errors are kInvalid, in the form "WHERE:LINE: the
+// mistake".
 Result<Yaml> parse_yaml(std::string_view where, std::string_view text, uint8_t file = 0);
 
-// What Compose makes of plain text where any type is allowed: "1.10" becomes "1.1", "010" "8", and "True" "true".
+// Converts plain text as Compose does where any type is allowed: "1.10" becomes "1.1", "010" "8", and "True" "true".
 std::string as_typed_text(const std::string& plain);
 
 }  // namespace mneme::cmd

@@ -9,12 +9,12 @@ namespace mneme::sim::guest {
 
 class Assertions {
  public:
-  static constexpr size_t kMax = 100'000;  // different ones
+  static constexpr size_t kMax = 100'000;  // The max number of distinct assertions.
 
   // `counts` outlives this object.
   explicit Assertions(std::vector<AssertionCount>& counts) : counts_(counts) {}
 
-  // False: it is one too many.
+  // Returns false if there are more than kMax distinct assertions.
   bool add(const AssertionCount& one) {
     const auto [known, is_new] = places_.try_emplace({one.message, one.kind}, counts_.size());
     if (is_new) counts_.push_back({one.message, one.kind});
@@ -27,7 +27,7 @@ class Assertions {
 
  private:
   std::vector<AssertionCount>& counts_;
-  std::map<std::pair<std::string, std::string>, size_t> places_;  // in counts_, by message and kind
+  std::map<std::pair<std::string, std::string>, size_t> places_;  // Maps message and kind to an index in counts_.
 };
 
 }  // namespace mneme::sim::guest

@@ -1,7 +1,7 @@
-// What the library for the SDKs of Antithesis (library.cc) and the simulator (calls.h) agree on.
+// The interface between the library for the SDKs of Antithesis (library.cc) and the simulator (calls.h).
 //
-// The library asks through a system call that Linux has never implemented. Its coverage calls count down a number in
-// the page of the vdso, which the simulator draws anew whenever a thread runs, so only few of them stop.
+// The library sends requests through a system call that Linux has never implemented. Its coverage calls count down a
+// number in the vdso's page, which the simulator draws anew whenever a thread runs, so few of them stop the thread.
 #pragma once
 
 #include <sys/syscall.h>
@@ -16,7 +16,7 @@ inline constexpr char kSdkOutputFolder[] = "/dev/.mneme/output";
 inline constexpr char kSdkOutputFile[] = "/dev/.mneme/output/sdk.jsonl";
 
 inline constexpr long kSdkCall = SYS_tuxcall;
-// The first argument of that call. The comments name the others.
+// The first argument of kSdkCall. The comments name the further arguments.
 enum class SdkRequest : uint8_t {
   kMessage,     // the address and size of a JSON object
   kSwitch,      // none: other threads may run now

@@ -43,7 +43,7 @@ void may_switch() {
   if (shared && --shared->coverage_calls <= 0) ask(guest::SdkRequest::kSwitch);
 }
 
-size_t edges = 0;  // of all modules so far
+size_t edges = 0;  // The number of edges in all modules so far.
 
 }  // namespace
 
@@ -65,7 +65,7 @@ uint64_t fuzz_get_random() {
 // Returns the number of the module's first edge.
 size_t init_coverage_module(size_t count, const char* /*symbol_file*/) { return (edges += count) - count; }
 
-// True: the program is to call again at this edge.
+// Returns true, which tells the program to call again at this edge.
 bool notify_coverage(size_t /*edge*/) { return may_switch(), true; }
 
 // NOLINTBEGIN(clang-diagnostic-reserved-identifier): compilers call these names
@@ -77,7 +77,7 @@ void __sanitizer_cov_trace_pc_guard(uint32_t* /*guard*/) { may_switch(); }
 void __sanitizer_cov_trace_pc() { may_switch(); }
 // NOLINTEND(clang-diagnostic-reserved-identifier)
 
-// `stack`: the number of arguments, and these.
+// The program's main function. `stack` points to argc, which argv follows.
 [[gnu::used, gnu::visibility("hidden")]] void mneme_stop_faults(const char* const* stack) {
   constexpr char kUsage[] = "usage: $ANTITHESIS_STOP_FAULTS SECONDS\n";
   constexpr long kMaxSeconds = 1'000'000;

@@ -13,7 +13,7 @@ std::string as_short_line(std::string text, size_t max_bytes) {
   const auto is_control = [](unsigned char c) { return c < ' '; };
   std::ranges::replace_if(text, is_control, ' ');
   if (text.size() <= max_bytes) return text;
-  while ((text[max_bytes] & 0xc0) == 0x80) --max_bytes;  // within a character
+  while ((text[max_bytes] & 0xc0) == 0x80) --max_bytes;  // Do not cut within a UTF-8 character.
   return text.substr(0, max_bytes) + "...";
 }
 
@@ -75,7 +75,7 @@ Result<SdkMessage> parse_assertion(const nlohmann::json& fields) {
 }  // namespace
 
 Result<SdkMessage> parse_sdk_message(std::string_view json) {
-  constexpr int kMaxDepth = 32;  // of what is kept, because printing recurses
+  constexpr int kMaxDepth = 32;  // Deeper values are dropped, because printing recurses.
   if (json.size() > kMaxSdkMessageBytes)
     return fail(ErrorCode::kInvalid, fmt::format("is larger than the limit of {} MiB", kMaxSdkMessageBytes >> 20));
   const auto keeps = [](int depth, auto, auto&) { return depth <= kMaxDepth; };

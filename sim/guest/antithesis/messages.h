@@ -21,12 +21,13 @@ struct SdkMessage {
   bool is_violation() const { return assertion.times_false > 0 && assertion.kind != "sometimes"; }
 
   Kind kind = Kind::kOther;
-  AssertionCount assertion = {};  // without counts, it only declares the assertion
+  AssertionCount assertion = {};  // If both counts are 0, the message only declares the assertion.
   std::string place = {};         // "FILE:LINE in FUNCTION"; may be empty
   std::string details = {};       // JSON; may be empty
 };
 
-// The texts of the result are short, and have no line breaks. kInvalid: the sentence lacks its subject: "is no JSON".
+// The texts of the result are short, and have no line breaks. Errors are kInvalid, and their messages lack a subject,
+// as in "is no JSON".
 Result<SdkMessage> parse_sdk_message(std::string_view json);
 
 }  // namespace mneme::sim::guest

@@ -103,7 +103,7 @@ void TestTemplate::start_drivers(fiber::Scope& scope) {
   }
 }
 
-// Is cancelled when all have ended.
+// The caller's scope cancels this wait when all commands have ended.
 void TestTemplate::wait_for_drivers() {
   const WorldTime limit = launcher_.time_limit("setup_timeout");
   launcher_.wait_for(env_, limit);

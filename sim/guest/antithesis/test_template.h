@@ -4,8 +4,8 @@
 //   during them         one singleton_driver_, or any parallel_driver_ and serial_driver_; beside these, anytime_
 //   after them          one eventually_, when all others are killed; or one finally_, if all others have completed
 //
-// A command that ends with an exit code other than 0 fails the run. Each that starts must complete in some seed.
-// All functions are for admin1, and suspend. Those that return a Verdict return a violation.
+// A command that ends with an exit code other than 0 fails the run. Each command that starts must complete in some
+// seed. All functions run on admin1, and suspend. A Verdict that they return is always a violation.
 #pragma once
 
 #include <list>
@@ -45,7 +45,7 @@ class TestTemplate {
 
   Env& env_;
   Launcher& launcher_;
-  std::map<std::string_view, std::vector<Placed>> commands_;  // by prefix
+  std::map<std::string_view, std::vector<Placed>> commands_;  // Keyed by prefix.
   std::list<const Placed*> running_;
   std::optional<Verdict> hang_;
   uint64_t draws_ = 0;

@@ -14,7 +14,8 @@ namespace {
 
 constexpr Site kClientChoice = named_site("resp client");
 constexpr int kMaxRedirections = 8;
-constexpr int64_t kPauseInOvertimeNs = 500 * kMillisecond;  // so a long outage costs little; also in helper.py
+// A longer pause in overtime keeps a long outage cheap. helper.py has the same value.
+constexpr int64_t kPauseInOvertimeNs = 500 * kMillisecond;
 
 }  // namespace
 

@@ -14,13 +14,13 @@ int64_t percent_of_new_keys(const Scenario& scenario);
 
 class BuiltInClient {
  public:
-  // `number`: from 1. The references outlive this object.
+  // `number` counts from 1. The references outlive this object.
   BuiltInClient(Env& env, uint32_t number, const Scenario& scenario, Launcher& launcher, PrintedHistory& history)
       : env_(env), number_(number), scenario_(scenario), launcher_(launcher), history_(history) {}
 
   // Suspends until it is cancelled.
   [[noreturn]] void work();
-  // Reads the keys from a node that accepts a write. False: an operation has failed. Suspends.
+  // Reads the keys from a node that accepts a write. Returns false if an operation fails. Suspends.
   bool read_back(const std::vector<std::string>& keys);
   // Reads the keys from this node, and follows its redirections. Adds nothing to the history. Suspends.
   Result<std::vector<std::string>> values_at(const env::Address& node, const std::vector<std::string>& keys);
@@ -36,7 +36,7 @@ class BuiltInClient {
   const Scenario& scenario_;
   Launcher& launcher_;
   PrintedHistory& history_;
-  std::optional<env::Address> node_;  // that has answered last; nothing: take a random one
+  std::optional<env::Address> node_;  // The node that answered last. If empty, the client picks a random one.
   std::map<env::Address, std::unique_ptr<env::Stream>> streams_;
 };
 

@@ -1,7 +1,7 @@
 // Runs the clients of a scenario, built-in ones or programs, and judges what they have seen.
 //
-// admin1 calls the functions with an Env in their order. Each suspends, and returns a violation of
-// "liveness" if the clients do not succeed in time.
+// admin1 calls the functions that take an Env, in the order of their declarations. Each suspends, and returns a
+// violation of "liveness" if the clients do not succeed in time.
 #pragma once
 
 #include <set>
@@ -22,14 +22,15 @@ class Clients {
 
   // Starts the clients, and waits for the first operation that succeeds.
   std::optional<Verdict> begin(Env& env);
-  // After the healing: waits until each client that still runs has succeeded again, and so have reads and writes.
+  // Call this after the healing. Waits until each client that still runs has succeeded again, and so have reads and
+  // writes. Then stops the clients.
   std::optional<Verdict> stop_after_progress(Env& env);
   // Lets c1 read all keys with an acknowledged write, if the clients can do that.
   std::optional<Verdict> read_back(Env& env);
-  // Waits until each of ClientGroup::asked has given c1 the same values for some of these keys.
+  // Waits until all servers in ClientGroup::asked have given c1 the same values for a sample of the written keys.
   std::optional<Verdict> wait_for_agreement(Env& env);
 
-  // After the run. kInvalid: the programs have printed no valid history.
+  // Call this after the run. Fails with kInvalid if the programs have printed no valid history.
   Result<Verdict> judge() const;
 
  private:
@@ -42,7 +43,7 @@ class Clients {
   std::optional<Verdict> ask_each_server(Env& env);
   Exit run_with_keys(Env& env, Command command, const std::vector<std::string>& keys,
                      const Console::OnLine& on_line = {});
-  // `on_line`: empty to add the lines to the history.
+  // If `on_line` is empty, the program's lines are added to the history.
   Exit run_program(Env& env, uint32_t client, Command command, const Console::OnLine& on_line = {});
   bool all_have_ended() const { return ended_.size() == group_.count; }
   bool can_read_back() const { return group_.programs.empty() || group_.read_back; }

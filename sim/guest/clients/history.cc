@@ -11,7 +11,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-// Null: the field is missing, or no text.
+// Returns null if the field is missing or not a string.
 const std::string* text_field(const nlohmann::json& object, const char* name) {
   return object.contains(name) ? object[name].get_ptr<const std::string*>() : nullptr;
 }

@@ -21,13 +21,14 @@ namespace mneme::sim::guest {
 
 class PrintedHistory {
  public:
-  // When the newest of some operations was called, and the newest of those that succeeded; -1: there is none.
+  // The call times of the newest operation in a group, and of the newest one that succeeded. -1 means that there is
+  // none.
   struct Activity {
     WorldTime called = -1;
     WorldTime succeeded = -1;
   };
 
-  // kInvalid: the line is malformed.
+  // Fails with kInvalid if the line is malformed.
   Result<void> add(uint32_t client, std::string_view line, WorldTime now);
   std::string jsonl() const;
 
@@ -36,7 +37,7 @@ class PrintedHistory {
   const Activity& writes() const { return writes_; }
   WorldTime last_success() const { return std::max(reads_.succeeded, writes_.succeeded); }
   bool is_waiting(uint32_t client) const { return open_.contains(client); }
-  // The call of the newest operation that has read a whole set, or has found a queue empty; -1: there is none.
+  // The call time of the newest operation that has read a whole set or found a queue empty, or -1 if there is none.
   WorldTime last_full_read() const { return last_full_read_; }
   bool has_queue() const { return has_queue_; }
   size_t size() const { return operations_.size(); }
@@ -46,14 +47,14 @@ class PrintedHistory {
 
  private:
   struct Key {
-    WorldTime written = INT64_MAX;  // the first acknowledgement
-    WorldTime read = -1;            // the call of the newest successful get
+    WorldTime written = INT64_MAX;  // The time of the first acknowledged write.
+    WorldTime read = -1;  // The call time of the newest successful get.
   };
   Activity& activity_of(std::string_view op);
   void succeeded(uint32_t client, std::string_view op, const std::string* key, WorldTime called, WorldTime now);
 
   std::vector<std::string> operations_;  // lines of jsonl
-  std::map<uint32_t, size_t> open_;      // by client: its last call, if that has not ended
+  std::map<uint32_t, size_t> open_;  // The index in operations_ of each client's last call, if that has not ended.
   uint64_t positions_ = 0;
   std::map<uint32_t, Activity> clients_;
   Activity reads_;

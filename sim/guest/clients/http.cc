@@ -102,7 +102,8 @@ Result<KeyReply> redirection_to(std::string_view location, const env::Address& n
   return reply;
 }
 
-// Nothing: the place is missing, or holds null or false. A list or an object gives the whole body.
+// Returns the text at the JSON pointer `place`, or nullopt if that is missing, null or false. A list or an object gives
+// the whole body.
 Result<std::optional<std::string>> text_at(const std::string& body, const std::string& place) try {
   const nlohmann::json document = nlohmann::json::parse(body);
   const nlohmann::json::json_pointer pointer(place);

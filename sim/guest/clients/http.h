@@ -8,18 +8,19 @@
 
 namespace mneme::sim::guest {
 
-// In path, body and headers, {key}, {value}, {key.base64} and {value.base64} are replaced. A place in a JSON reply is a
-// JSON pointer (RFC 6901), such as "/kvs/0/value".
+// In path, body and headers, {key}, {value}, {key.base64} and {value.base64} are replaced. `error` and `value` are JSON
+// pointers (RFC 6901) into the reply, such as "/kvs/0/value".
 struct HttpCall {
   std::string method;
   std::string path;
   std::string body = {};
   std::map<std::string, std::string> headers = {};
   std::vector<int64_t> refused = {};  // statuses that mean "certainly not done"
-  std::string error = {};             // a place; if it holds something, the call has failed in spite of its status
-  // Of a read:
+  std::string error = {};  // If the reply has something here, the call has failed in spite of its status.
+  // The remaining fields are only for reads.
   std::vector<int64_t> absent = {};       // statuses that mean "no such key"
-  std::optional<std::string> value = {};  // a place, which is empty for an absent key; nothing: the whole body
+  // Where the reply has the value; it has nothing there if the key is absent. If unset, the whole body is the value.
+  std::optional<std::string> value = {};
   bool base64 = false;                    // the value is encoded
 };
 

@@ -24,7 +24,7 @@ class LossFinder {
  public:
   struct Loss {
     const check::Operation* write;
-    const check::Operation* read;  // the first that missed the write
+    const check::Operation* read;  // The first read that missed the write.
   };
 
   explicit LossFinder(const check::History& history) {
@@ -33,7 +33,12 @@ class LossFinder {
       events[op.call] = &op;
       if (op.outcome == check::Outcome::kOk) events[op.ret] = &op;
     }
-    for (const auto& [position, op] : events) position == op->call ? called(*op) : returned(*op);
+    for (const auto& [position, op] : events) {
+      if (position == op->call)
+        called(*op);
+      else
+        returned(*op);
+    }
   }
 
   using KeyAndValue = std::pair<check::KeyId, check::ValueId>;
@@ -64,9 +69,12 @@ class LossFinder {
       losses.try_emplace({op.key, *written_value(*write)}, Loss{write, &op});
   }
 
-  std::map<check::KeyId, const check::Operation*> newest_;   // the acknowledged write that was called last
-  std::map<check::Position, const check::Operation*> owed_;  // by the call of a read: newest_ at that moment
-  std::map<KeyAndValue, check::Position> written_until_;     // the last return of such a write that has been called
+  // For each key, the acknowledged write that was called last.
+  std::map<check::KeyId, const check::Operation*> newest_;
+  // Maps the call position of each read to the write that it must see: its key's entry in newest_ at that moment.
+  std::map<check::Position, const check::Operation*> owed_;
+  // For each key and value, the latest return among the writes of that value that have been called so far.
+  std::map<KeyAndValue, check::Position> written_until_;
 };
 
 Evidence evidence_of(const check::History& history, const check::Operation& op) {

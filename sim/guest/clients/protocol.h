@@ -10,17 +10,17 @@ namespace mneme::sim::guest {
 
 struct KeyRequest {
   std::string key;
-  std::optional<std::string> value = {};  // nothing: a read
+  std::optional<std::string> value = {};  // Empty for a read.
   env::Address node = {};
-  std::string redirection = {};  // KeyReply::redirection of the node before
+  std::string redirection = {};  // KeyReply::redirection from the previous node.
 };
 
 struct KeyReply {
   enum class Kind : uint8_t { kDone, kRefused, kUnknown, kRedirected };  // kRefused, kRedirected: certainly not done
 
   Kind kind = Kind::kUnknown;
-  std::string text = {};                  // for people, unless kDone
-  std::optional<std::string> value = {};  // of a read; nothing: the key is absent
+  std::string text = {};  // A description for people; unused with kDone.
+  std::optional<std::string> value = {};  // The result of a read; empty if the key is absent.
   env::Address next = {};                 // kRedirected: the node to ask
   std::string redirection = {};           // kRedirected: what the protocol needs for asking there
   bool closes = false;                    // the node takes no other request on this connection

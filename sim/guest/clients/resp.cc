@@ -9,7 +9,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-// The errors by which Redis and others say that they have not executed a command.
+// The error codes with which Redis and others say that they have not executed a command.
 constexpr std::string_view kRespRefusals[] = {"READONLY", "LOADING",     "MASTERDOWN", "NOREPLICAS", "MISCONF",
                                               "OOM",      "CLUSTERDOWN", "TRYAGAIN",   "NOAUTH",     "DENIED"};
 

@@ -1,4 +1,4 @@
-// What the system calls about files share with each other, and with those for descriptors of any kind (calls_io.cc).
+// Helpers that the system calls about files share with each other, and with the calls for any descriptor (calls_io.cc).
 #pragma once
 
 #include <sys/uio.h>
@@ -13,15 +13,15 @@ std::span<const CallKind> file_sync_calls();
 std::span<const CallKind> file_attribute_calls();
 std::span<const CallKind> extended_attribute_calls();
 
-// Of pread(), pwrite() and their variants; nothing for other calls.
+// Returns the offset argument of pread(), pwrite() and their variants, or nullopt for other calls.
 std::optional<off_t> given_offset(const Call& call);
 // Answer read(), write() and their variants for a regular file that is open for this access.
 int64_t read_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers);
 int64_t write_file(Call& call, const HostFd& fd, const struct stat& status, std::span<const iovec> buffers,
                    std::string_view bytes);
 
-// Answers open() for a named pipe of the guest's own, which may wait for the other end. `flags`: the argument with
-// these.
+// Answers open() for one of the guest's own named pipes, and may wait for the other end. `flags` is the index of the
+// argument that has the flags.
 int64_t open_named_pipe(Call& call, const HostFd& pipe, size_t flags);
 
 // Answers bind() for a Unix socket, which may add a name to a directory.

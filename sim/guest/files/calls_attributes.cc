@@ -33,7 +33,7 @@ int64_t ns_of_file_time(timespec time) {
 // Hides what differs between runs: the numbers of devices, pipes and sockets, and real times. The files of the host
 // and of an image keep their time of modification, which Python compares with that in its compiled files.
 void hide_host(const Kernel& kernel, struct stat& status) {
-  constexpr dev_t kFirstDevice = 0xf000;  // that of /proc
+  constexpr dev_t kFirstDevice = 0xf000;  // The device number that /proc shows.
   const auto& own = kernel.own_devices;
   const bool is_file = S_ISREG(status.st_mode) || S_ISDIR(status.st_mode) || S_ISLNK(status.st_mode);
   const auto device = std::ranges::find(own, status.st_dev);
@@ -74,7 +74,7 @@ int64_t status_by_name(Call& c, uint64_t address) {
   return error != 0 ? error : show_status(c, address, c.get<struct stat>(address));
 }
 
-// Needs no rights, so the simulator can save the guest a stop.
+// fstat() needs no permissions, so the simulator answers it itself, which saves the guest a ptrace stop.
 int64_t status_by_descriptor(Call& c, uint64_t address) {
   const HostFd fd = c.fd(c.as_int(0));
   if (!fd) return -EBADF;
@@ -92,7 +92,7 @@ int64_t status_at(Call& c) {
 // Links such as /proc/self/fd/3 and /proc/self/ns/net show a number of the host: "socket:[93127]". It becomes the
 // inode number that hide_host() gives these files.
 int64_t read_link_call(Call& c) {
-  const size_t at = c.number == SYS_readlinkat ? 1 : 0;  // of the path among the arguments
+  const size_t at = c.number == SYS_readlinkat ? 1 : 0;  // The index of the path among the arguments.
   const std::string path = c.text(c[at]);
   // realpath() asks about each part of a path, so most calls end here.
   if (path.starts_with('/') && !is_digit(path.back()) && !path.contains("/ns/")) return kNative;
@@ -110,7 +110,7 @@ int64_t read_link_call(Call& c) {
   return shown_size;
 }
 
-// Stops only in a Workplace.
+// This call reaches the simulator only in a Workplace.
 int64_t list_directory(Call& c) {
   const int64_t size = c.execute();
   const struct stat status = c.fd(c.as_int(0)).status();
@@ -145,14 +145,15 @@ int64_t file_system_status(Call& c) {
 
 // --- Setting
 
-using NewTimes = std::array<timespec, 2>;  // of access and modification, as utimensat() takes them
+using NewTimes = std::array<timespec, 2>;  // The access and modification times, as utimensat() takes them.
 constexpr NewTimes kSameTimes{{{0, UTIME_OMIT}, {0, UTIME_OMIT}}};
 
 // Executes a call that sets the mode or the times of the file.
 int64_t change_attributes(Call& c, const HostFd& file, const NewTimes& times = kSameTimes) {
   c.kernel.mirror.adopt(file);
   if (const int64_t error = c.execute()) return error;
-  if (c.kernel.command.workplace) c.kernel.mirror.adopt(file);  // the copy of a hard link has a new number
+  // The overlay's copy of a hard link has a new inode number.
+  if (c.kernel.command.workplace) c.kernel.mirror.adopt(file);
   const struct stat status = file.status();
   const FileAttributes* before = c.kernel.mirror.attributes_of(status);
   if (!before) return 0;

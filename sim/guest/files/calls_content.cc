@@ -14,13 +14,13 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kSentAtOnce = 64 * limits::kKiB;  // by sendfile(); an empty pipe takes as much
+constexpr size_t kSentAtOnce = 64 * limits::kKiB;  // The chunk size of sendfile(). An empty pipe takes this many bytes.
 
 // One read or write of a regular file.
 struct FileTransfer {
   const HostFd& fd;
   const struct stat& status;
-  std::optional<off_t> offset;  // nothing: the descriptor's position, which then advances
+  std::optional<off_t> offset;  // If unset, the transfer uses and advances the descriptor's position.
 
   off_t begin() const { return offset ? *offset : ::lseek(fd.get(), 0, SEEK_CUR); }
   void ends_at(off_t end) const {
@@ -39,7 +39,7 @@ bool is_misaligned(int flags, off_t offset, std::span<const iovec> buffers) {
   return (flags & O_DIRECT) && bits % kSector != 0;
 }
 
-// Reads up to `most` bytes into `bytes`. Returns 0, or the error.
+// Reads up to `max_bytes` into `bytes`. Returns 0, or the error.
 int64_t read_content(Call& c, const FileTransfer& from, off_t offset, size_t most, Bytes& bytes) {
   bytes.resize(std::min(most, static_cast<size_t>(std::max<off_t>(from.status.st_size - offset, 0))));
   const auto file = c.kernel.mirror.find(from.status);
@@ -55,7 +55,7 @@ void take_read_time(Call& c, const struct stat& status, uint64_t bytes) {
     c.kernel.mirror.take_time("read", file->path, MachineDisk::Kind::kRead, bytes);
 }
 
-// `flags`: those of open(). Suspends.
+// `flags` are the flags of open(). Suspends.
 int64_t write_content(Call& c, const FileTransfer& to, off_t offset, std::string_view bytes, int flags) {
   Mirror& mirror = c.kernel.mirror;
   const auto file = mirror.find(to.status);
@@ -171,7 +171,7 @@ int64_t allocate_space(Call& c) {
 int64_t map_file(Call& c) {
   if (c[3] & MAP_ANONYMOUS) return kNative;
   const HostFd fd = c.fd(c.as_int(4));
-  if (!(c[3] & MAP_SHARED)) {  // stops only for code
+  if (!(c[3] & MAP_SHARED)) {  // A private mapping reaches the simulator only if it is executable.
     const int64_t address = c.execute();
     if (address < 0) return address;
     const auto begin = static_cast<uint64_t>(address);

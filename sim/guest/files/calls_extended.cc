@@ -1,4 +1,5 @@
-// System calls about extended attributes. The simulator keeps those of users, within the one block that ext4 has.
+// System calls about extended attributes. The simulator keeps those named "user.*", up to the one block that ext4 has
+// for them.
 #include <linux/limits.h>
 #include <sys/xattr.h>
 

@@ -24,10 +24,11 @@ bool is_named_pipe(const HostFd& file) {
   return S_ISFIFO(file.status().st_mode) && (::fstatfs(file.get(), &system) != 0 || system.f_type != PIPEFS_MAGIC);
 }
 
-// On the disk. Leaves room for one more name, because restore() needs whole paths.
+// The max length of a path on the simulated disk. Leaves room for one more name, because restore() needs whole paths.
 constexpr size_t kMaxPathBytes = PATH_MAX - 2 * NAME_MAX;
 
-// The error would puzzle the user; see machine/host_view.h.
+// Executes the call. In a Workplace, EOVERFLOW gets a remark, because it would puzzle the user; see
+// machine/host_view.h.
 int64_t execute_change(Call& c) {
   const int64_t result = c.execute();
   if (result == -EOVERFLOW && c.kernel.command.workplace)
@@ -63,12 +64,13 @@ int64_t file_created(Call& c, const HostFd& file, int flags) {
     touch(c, status, FileAccess::kCreation);
     return 0;
   }
-  const std::filesystem::path path = read_link(file.link());  // the given one may end in a symbolic link
+  // The path that the guest gave may end in a symbolic link.
+  const std::filesystem::path path = read_link(file.link());
   const HostFd parent = open_in_guest(c, path.parent_path());
   return name_added(c, parent, mirror.path_in(parent, path.filename()), status, FileAccess::kCreation);
 }
 
-// `at`: the place of the path among the arguments; the flags follow it, except in creat().
+// `at` is the index of the path among the arguments. The flags follow it, except in creat().
 int64_t open_file(Call& c, int directory, size_t at) {
   const int flags = c.number == SYS_creat ? O_CREAT | O_TRUNC | O_WRONLY : c.as_int(at + 1);
   const std::string given = absolute_path(c, directory, c.text(c[at]));
@@ -95,11 +97,12 @@ int64_t open_file(Call& c, int directory, size_t at) {
                                        DirectoryEntry(c, {c[at], directory}).on_disk);
   if (c.kernel.machine.disk().failures.full && !found && (flags & O_CREAT))
     if (const int64_t error = c.kernel.mirror.admit_growth(DirectoryEntry(c, {c[at], directory}).parent)) return error;
-  c.kernel.mirror.find_closes();  // before the new descriptor hides one
+  c.kernel.mirror.find_closes();  // Look now, because the new descriptor would hide an earlier close of the file.
   const int64_t fd = execute_change(c);
   const HostFd file = c.fd(fd);
   if (!S_ISREG(file.status().st_mode)) return fd;
-  if (c.kernel.command.workplace && found) c.kernel.mirror.adopt(file);  // the copy of a hard link has a new number
+  // The overlay's copy of a hard link has a new inode number.
+  if (c.kernel.command.workplace && found) c.kernel.mirror.adopt(file);
   int64_t error = 0;
   if (!found || (flags & O_TMPFILE) == O_TMPFILE)
     error = file_created(c, file, flags);
@@ -149,7 +152,7 @@ int64_t rename_file(Call& c, PathArgument old_path, PathArgument new_path, int f
   if (flags & RENAME_WHITEOUT) return -EINVAL;
   const DirectoryEntry from(c, old_path), to(c, new_path);
   const struct stat moved = from.adopt(c.kernel.mirror), replaced = to.adopt(c.kernel.mirror);
-  // As on any overlay. restore() expects these directories at their places.
+  // Like any overlay, refuse to rename a directory of the lower layer. restore() expects these at their original paths.
   for (const struct stat& status : {moved, flags & RENAME_EXCHANGE ? replaced : moved})
     if (const auto file = c.kernel.mirror.find(status); file && file->inode->directory && file->inode->is_adopted)
       return -EXDEV;

@@ -12,10 +12,10 @@ namespace mneme::sim::guest {
 
 namespace {
 
-// The file of a call whose first argument is a descriptor. Nothing: Linux can answer the call.
+// Returns the file of a call whose first argument is a descriptor, or nullopt if Linux can answer the call.
 std::optional<Mirror::File> file_to_sync(Call& c) {
   const HostFd fd = c.fd(c.as_int(0));
-  if (S_ISDIR(fd.status().st_mode)) c.kernel.mirror.adopt(fd);  // its sync commits the journal
+  if (S_ISDIR(fd.status().st_mode)) c.kernel.mirror.adopt(fd);  // The sync of a directory commits the journal.
   return fd.flags() & O_PATH ? std::nullopt : c.kernel.mirror.find(fd.status());
 }
 

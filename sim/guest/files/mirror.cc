@@ -266,8 +266,11 @@ int64_t Mirror::write(const File& file, const HostFd& real, uint64_t offset, std
 int64_t Mirror::resize(const File& file, const HostFd& real, uint64_t size,
                        const std::function<int64_t()>& resize_real) {
   if (const int64_t error = errno_of(open_simulated(file).admit_size(size))) return error;
-  const bool is_resized = std::cmp_equal(real.status().st_size, size);  // as by O_TRUNC
-  is_resized ? after_real_change("truncation", file.path) : will_change("truncation", file.path);
+  const bool is_resized = std::cmp_equal(real.status().st_size, size);  // O_TRUNC has resized the real file already.
+  if (is_resized)
+    after_real_change("truncation", file.path);
+  else
+    will_change("truncation", file.path);
   if (const int64_t error = resize_real()) return error;
   FileAttributes& attributes = file.inode->attributes;
   if (size <= file.inode->content.size()) attributes.reserved = std::min(attributes.reserved, size);
@@ -318,7 +321,7 @@ int64_t Mirror::sync_all() {
   int64_t result = 0;
   for (const Part& part : parts_) {
     part.folder.unseen.find_all();
-    std::set<uint64_t> changed;  // by Inode::number
+    std::set<uint64_t> changed;  // Holds values of Inode::number.
     for (const DiskTree::Change& change : part.folder.disk.tree().unsynced())
       changed.insert(change.entries.empty() ? change.subject->number : change.entries[0].directory->number);
     std::map<uint64_t, File> by_number;

@@ -1,5 +1,5 @@
-// Keeps a guest's files and the simulated disk of its machine alike. The disk has /data, and /var as the path "../var".
-// That of a container has its root. Each shared volume is a further part, which may lie on another disk.
+// Keeps a guest's files and the simulated disk of its machine alike. The disk holds /data, and /var under the path
+// "../var". A container's disk holds its root. Each shared volume is a further part, which may lie on another disk.
 //
 // Guests work on real files in a tmpfs, so that paths, rights, mmap and locks need no simulation. Each change is also
 // made on the simulated disk, which answers reads and supplies latency, errors, times, and what a power loss leaves
@@ -13,8 +13,9 @@
 //
 // The files that the sandbox supplies, such as those of an image, reach the disk only when they are about to change.
 //
-// Paths are those of env::Disk, and lead through no symbolic link. Results are those of system calls: -errno after an
-// error. Only take_time() and the syncs suspend, and a change before which a crash strikes (sim/faults/cues.h).
+// Paths are those of env::Disk, and contain no symbolic link. Results are those of system calls: -errno after an error.
+// Only take_time() and the syncs suspend, except that a change suspends if a crash strikes just before it
+// (sim/faults/cues.h).
 #pragma once
 
 #include <list>
@@ -38,11 +39,13 @@ class Mirror {
   ~Mirror();
 
   bool has(const struct stat& status) const { return part_with(status) != nullptr; }
-  // Nothing: the file is not on the disk yet, or has lost its last name.
+  // Returns nullopt if the file is not on the disk yet, or has lost its last name.
   std::optional<File> find(const struct stat& status) const;
-  // Call before the guest changes a real file or its name. The file may get another number.
+  // Puts a file that the sandbox supplied onto the simulated disk. Call before the guest changes a real file or its
+  // name. The file may get another inode number.
   void adopt(const HostFd& file);
-  // The path of a name in this directory, which it adopts. Nothing: the directory is not on the disk.
+  // Adopts the directory, and returns the disk's path for `name` in it. Returns nullopt if the directory is not on the
+  // disk.
   std::optional<std::string> path_in(const HostFd& directory, const std::string& name);
   // Null for files of the host and of an image. Valid until the next change.
   FileAttributes* attributes_of(const struct stat& status);
@@ -50,12 +53,12 @@ class Mirror {
   void find_closes();
 
   bool has_shared_volumes() const { return parts_.size() > 1; }
-  // Call before the guest changes a real name, or opens with O_TRUNC. The real files of a shared volume outlive a
-  // kill, so their crash points lie here.
+  // Call before the guest changes a real name, or opens with O_TRUNC. The real files of a shared volume outlive a kill,
+  // so their crash points must come before the real change.
   void before_real_change(std::string_view what, const std::optional<std::string>& path);
   // Call when the guest has changed real names. If the disk is full, added() removes the new name again and fails.
   int64_t added(const std::string& path, const struct stat& status);
-  // Call before added() for a hard link, which an overlay may give another number than its original.
+  // Call before added() for a hard link, because an overlay may give the link another inode number than its original.
   void linked(const struct stat& original, const struct stat& link);
   void added_unnamed(const struct stat& status);
   // `status` and `replaced` are from before the call.
@@ -106,11 +109,13 @@ class Mirror {
   MirroredFolder own_;
   std::list<MachineDisk> disks_of_homes_;
   std::vector<Part> parts_;          // own_ comes last
-  std::shared_ptr<Inode> stand_in_;  // for private files; made at the first sync
+  std::shared_ptr<Inode> stand_in_;  // Represents all private files in syncs. Created at the first sync.
   std::set<dev_t> writable_devices_;
   std::set<std::string> read_paths_;  // only for the trace
-  std::vector<HostFd> adopted_;       // an overlay keeps the number of a copied file only while that is in use
-  std::map<std::pair<dev_t, ino_t>, FileAttributes> others_;  // of files that find() lacks; never iterated
+  // Kept open, because an overlay keeps the inode number of a copied file only while the file is in use.
+  std::vector<HostFd> adopted_;
+  // The attributes of the files that find() does not know. Never iterated.
+  std::map<std::pair<dev_t, ino_t>, FileAttributes> others_;
 };
 
 }  // namespace mneme::sim::guest

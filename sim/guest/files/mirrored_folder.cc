@@ -48,7 +48,7 @@ void create_real(const HostFd& data, const char* path, const Inode& inode) {
 
 void rewrite_real(const HostFd& data, const char* path, const Inode& inode) {
   ::fchmodat(data.get(), path, 0600, 0);
-  // Linux refuses to open a program that runs, and then nothing has changed its content.
+  // Linux refuses to open a running program for writing. In that case nothing can have changed its content.
   if (const HostFd real(::openat(data.get(), path, O_WRONLY | O_TRUNC | O_NOFOLLOW)); real)
     copy_to(real, inode.content.cached());
 }
@@ -71,7 +71,7 @@ void restore(MirroredFolder& folder, bool has_var) {
   const HostFd& data = folder.real;
   const std::shared_ptr<Inode> root = folder.disk.tree().find(folder.path);
   const auto former = std::exchange(folder.files, {{data.status().st_ino, {root, folder.path}}});
-  std::map<uint64_t, std::string> first_names;  // by Inode::number
+  std::map<uint64_t, std::string> first_names;  // Keyed by Inode::number.
   remove_former_names(data, "", *root);
   auto all = folder.disk.tree().cached();
   std::erase_if(all, [&](const auto& one) {

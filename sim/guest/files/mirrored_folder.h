@@ -24,20 +24,20 @@ struct MirroredFolder {
         unseen(clock, disk.file_system()) {}
 
   bool contains(const std::string& on_disk) const { return path.empty() || (on_disk + '/').starts_with(path + '/'); }
-  // The path from `real` of a file below this folder.
+  // Converts the disk's path of a file below this folder to a path relative to `real`.
   const char* relative(const std::string& on_disk) const { return &on_disk[path.empty() ? 0 : path.size() + 1]; }
 
   DiskState& disk;
-  const std::string path;  // on that disk; empty: its root
+  const std::string path;  // The folder's path on `disk`; empty for the root.
   const HostFd real;
   const dev_t device;
-  std::map<ino_t, MirroredFile> files;  // the numbers of an image's files depend on the host
+  std::map<ino_t, MirroredFile> files;  // Keyed by real inode number, which for an image's files depends on the host.
   UnseenChanges unseen;
 };
 
-// Writes the folder's files as real ones, and fills MirroredFolder::files. No guest runs meanwhile. Of the real files
-// that are there, those stay that the disk has never adopted, and those of an earlier call get their new content.
-// `has_var`: the paths that begin with "../" belong to the disk's root, too.
+// Writes the folder's files as real files, and fills MirroredFolder::files. No guest runs meanwhile. Existing real
+// files stay if the disk has never adopted them; files from an earlier call get their new content. If `has_var`, the
+// paths that begin with "../" belong to the disk's root, too.
 void restore(MirroredFolder& folder, bool has_var = false);
 
 // Adds a real file, or a directory without its files, as DiskTree::adopt() does.

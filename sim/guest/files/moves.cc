@@ -14,7 +14,7 @@ dev_t device_on_host(const HostFd& folder) {
   return status.st_dev;
 }
 
-// Follows no symbolic link, which could lead to the host's files. False: something was not copied.
+// Follows no symbolic link, because a link could lead to the host's files. Returns false if something was not copied.
 bool copy_with_times(PrivateFiles& files, const std::filesystem::path& from, const std::filesystem::path& to,
                      dev_t device) {
   struct stat status {};
@@ -41,7 +41,7 @@ bool copy_with_times(PrivateFiles& files, const std::filesystem::path& from, con
   return true;
 }
 
-// Also folders that may not be written, such as those of Go's modules.
+// Also removes read-only folders, such as those of Go's modules.
 void remove_tree(const std::filesystem::path& path) {
   namespace fs = std::filesystem;
   std::error_code ignored;

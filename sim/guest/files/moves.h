@@ -1,8 +1,8 @@
 // Renames that the host would allow, but the overlays of a Workplace refuse with EXDEV: from one overlay to another,
 // and of a directory of the host. The simulator copies the files, and removes the originals.
 //
-// No thread runs meanwhile, so the move looks atomic. But the files get new numbers, and open descriptors keep the
-// originals.
+// No thread runs meanwhile, so the move looks atomic. But the files get new inode numbers, and open descriptors still
+// refer to the originals.
 #pragma once
 
 #include "sim/guest/files/paths.h"

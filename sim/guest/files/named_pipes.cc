@@ -7,7 +7,7 @@ namespace {
 
 bool has_other_end(const HostFd& end, bool writes) {
   if (writes) return (end.ready(POLLOUT) & POLLERR) == 0;
-  char byte = 0;  // an empty pipe without a writer is at its end
+  char byte = 0;  // Reading an empty pipe without a writer gives end of file.
   return end.ready(POLLIN) != 0 || (::read(end.get(), &byte, 1) < 0 && errno == EAGAIN);
 }
 
@@ -18,10 +18,11 @@ int64_t open_named_pipe(Call& call, const HostFd& pipe, size_t flags) {
   const bool waits = access != O_RDWR && (call[flags] & (O_NONBLOCK | O_PATH)) == 0, writes = access == O_WRONLY;
   if (waits) call.arguments[flags] |= O_NONBLOCK;
   const int64_t fd = [&] {
-    const HostFd reader(waits && writes ? ::open(pipe.link().c_str(), O_RDONLY | O_NONBLOCK) : -1);  // or ENXIO
+    // Without a reader, a non-blocking open for writing would fail with ENXIO.
+    const HostFd reader(waits && writes ? ::open(pipe.link().c_str(), O_RDONLY | O_NONBLOCK) : -1);
     return call.execute();
   }();
-  call.kernel.readiness.look();  // before this end can be closed again
+  call.kernel.readiness.look();  // Let waiters see this end before it can be closed again.
   if (fd < 0 || !waits) return fd;
   const HostFd end = call.fd(fd);
   bool has_met = false;

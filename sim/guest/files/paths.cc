@@ -16,7 +16,7 @@ int64_t open_below_root(Call& call, const std::string& path, uint64_t flags, uin
   for (;;) {
     const int64_t fd =
         or_errno(::syscall(SYS_openat2, root, &path[is_inside ? changed->path.size() : 0], &how, sizeof how));
-    if (fd != -EAGAIN) return fd;  // EAGAIN: something was renamed anywhere on the host
+    if (fd != -EAGAIN) return fd;  // EAGAIN means that a rename happened somewhere on the host.
   }
 }
 
@@ -28,7 +28,7 @@ HostFd open_by_guest(Call& call, PathArgument path, uint64_t flags) {
   return file;
 }
 
-// The path borrows the memory below the thread's stack. No thread runs before the old bytes are back.
+// The path is written temporarily below the thread's stack. No thread runs before the old bytes are restored.
 HostFd open_text_by_guest(Call& call, int directory, const std::string& path) {
   Tracee& tracee = call.thread.tracee;
   Bytes saved(path.size() + 1);

@@ -16,21 +16,23 @@ struct PathArgument {
 // For calls such as unlinkat(): arguments `at` and `at` + 1.
 inline PathArgument path_at(const Call& call, size_t at) { return {call[at + 1], call.as_int(at)}; }
 
-// Opens with O_PATH; none: there is no such file. `flags`: AT_SYMLINK_NOFOLLOW and AT_EMPTY_PATH.
+// Opens with O_PATH. The result is empty if there is no such file. `flags` may have AT_SYMLINK_NOFOLLOW and
+// AT_EMPTY_PATH.
 HostFd locate(Call& call, PathArgument path, int flags = 0);
 // True if the absolute path names nothing, and has no symbolic link. Executes no call.
 bool is_plainly_missing(Call& call, const std::string& path);
 
-// A name in a directory, which need not exist.
+// A name in a directory. The name need not exist.
 struct DirectoryEntry {
   DirectoryEntry(Call& call, PathArgument path) : DirectoryEntry(call, path.directory, call.text(path.address)) {}
   DirectoryEntry(Call& call, int directory, std::string text);
-  struct stat status() const;  // at present, and of a symbolic link itself; all zeros: there is no such name
-  struct stat adopt(Mirror& mirror) const;  // the same after Mirror::adopt()
+  // Returns the current status, without following a symbolic link. All zeros if there is no such name.
+  struct stat status() const;
+  struct stat adopt(Mirror& mirror) const;  // Calls Mirror::adopt() for the file, and then returns status().
 
-  HostFd parent;  // none: not found
+  HostFd parent;  // Empty if the directory was not found.
   std::string name;
-  std::optional<std::string> on_disk;  // the path on the simulated disk; nothing: it is elsewhere
+  std::optional<std::string> on_disk;  // The path on the simulated disk; unset if the entry is elsewhere.
 };
 
 }  // namespace mneme::sim::guest

@@ -13,7 +13,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-// Of a file that the guest has not changed. A copy has the time of modification of its original.
+// For a file that the guest has not changed. An overlay's copy has the modification time of its original.
 void hide_real_times(struct stat& status) {
   if (S_ISDIR(status.st_mode)) status.st_mtim = {kEpochMs / 1000, 0};
   if (S_ISDIR(status.st_mode) || !(status.st_ino & kOfLowerLayer)) status.st_ctim = status.st_mtim;
@@ -24,7 +24,8 @@ int64_t ns_of_real_time(timespec time) {
   return std::clamp<int64_t>(time.tv_sec, INT32_MIN, UINT32_MAX) * 1'000'000'000 + time.tv_nsec;
 }
 
-// Does the overlay's work for a file whose owner or group the guest's namespace does not know.
+// Copies a file up in place of the overlay, which cannot do so if the guest's namespace does not know the owner or
+// group.
 void replace_by_own_copy(const HostFd& root, const HostFd& file, const struct stat& status) {
   constexpr const char* kTemporary = ".mneme-copy";
   const std::filesystem::path path = read_link(file.link());
@@ -84,7 +85,7 @@ void PrivateFiles::will_change(const HostFd& file) {
     copied_.emplace_back(::open(file.link().c_str(), O_PATH));
 }
 
-// JavaScript has exact numbers only up to 2^53.
+// New numbers start at 2^52, because JavaScript has exact integers only up to 2^53.
 ino_t PrivateFiles::shown_number(dev_t device, ino_t real) {
   constexpr ino_t kFirstNewNumber = ino_t{1} << 52;
   const Key key = key_of(device, real);

@@ -72,13 +72,15 @@ void remove_lost_files(MirroredFolder& folder, const HostFd& directory, const st
   }
 }
 
-// The other files keep their identity, so the descriptors and working directories of a user that goes on stay valid.
+// Rewrites the real files from the disk. Files that were not lost keep their identity, so the descriptors and working
+// directories of a surviving user stay valid.
 void write_anew(MirroredFolder& folder) {
   remove_lost_files(folder, folder.real, folder.path);
   restore(folder);
 }
 
-// Otherwise the sandbox would make a mount point or working directory of which the disk knows nothing.
+// Creates `inner` on the disk and as real files. Otherwise the sandbox would create a mount point or working directory
+// of which the disk knows nothing.
 void make_path(MirroredFolder& folder, const std::filesystem::path& inner, bool is_file) {
   std::filesystem::path path = folder.path;
   for (const std::filesystem::path& name : inner.lexically_normal()) {
@@ -166,7 +168,10 @@ void SharedVolumes::fill(SharedVolume& volume, const HostFd& source) {
     if (!disk.contains(path)) disk.file_system().adopt(disk.tree().place(path), true, {});
   if (source) copy_files(source, disk, volume.folder.path);
   if (is_new) volume.records.clear();
-  is_new ? write_anew(volume.folder) : restore(volume.folder);
+  if (is_new)
+    write_anew(volume.folder);
+  else
+    restore(volume.folder);
 }
 
 void SharedVolumes::watch(Env& env, const std::function<void()>& look) {

@@ -9,8 +9,8 @@
 //   nothing unsynced        the other users go on
 //   unsynced changes        all users lose power, and so does the home
 //
-// A user with tests is the exception. It stands for an observer outside of that host, so it goes on and sees what the
-// volume has lost. The files that it has changed itself are its records, and lose nothing.
+// A user with test commands is the exception. It stands for an observer outside that host, so it goes on and sees what
+// the volume has lost. The files that it has changed itself are its records, and lose nothing.
 //
 // Only watch() suspends.
 #pragma once
@@ -28,11 +28,12 @@ struct SharedVolume {
 
   MirroredFolder folder;
   const uint32_t home;
-  const uint32_t servers;                                   // as for SharedVolumes
+  const uint32_t servers;  // Faults spare the machines with higher numbers.
   std::set<uint32_t> users = {};                            // machines that have it mounted
   std::set<uint32_t> writers = {};                          // machines that have changed it
-  bool has_channels = false;                                // Unix sockets or named pipes
-  std::map<uint64_t, std::shared_ptr<Inode>> records = {};  // by number: what spared machines have changed
+  bool has_channels = false;  // True if the volume has had Unix sockets or named pipes.
+  // The inodes that spared machines have changed, keyed by Inode::number.
+  std::map<uint64_t, std::shared_ptr<Inode>> records = {};
 };
 
 class SharedVolumes {
@@ -40,14 +41,14 @@ class SharedVolumes {
   // Faults spare the machines beyond the first `servers`.
   SharedVolumes(World& world, uint32_t servers) : world_(world), servers_(servers) {}
 
-  // Call before the container starts. kUnsupported: Linux refuses the mount.
+  // Call before the container starts. Fails with kUnsupported if Linux refuses the mount.
   Result<void> provide(const Container& container);
   SharedVolume& at(const std::string& name) { return *volumes_.at(name); }
   // Where the sandbox finds the real files.
   static std::string real_path_of(const std::string& name);
 
-  // Runs in a fiber of each user, and calls `look`: other machines may have made its descriptors ready. Suspends until
-  // it is cancelled.
+  // Runs in a fiber of each user of a volume. Calls `look` periodically, because other machines may have made the
+  // user's descriptors ready. Suspends until it is cancelled.
   void watch(Env& env, const std::function<void()>& look);
   // Calls `cut_power` for this server, and for all that lose power with it.
   void lose_power(uint32_t server, const std::function<void(uint32_t)>& cut_power);
@@ -57,7 +58,7 @@ class SharedVolumes {
 
   World& world_;
   const uint32_t servers_;
-  std::map<std::string, std::unique_ptr<SharedVolume>> volumes_;  // by name
+  std::map<std::string, std::unique_ptr<SharedVolume>> volumes_;  // Keyed by Volume::name.
 };
 
 }  // namespace mneme::sim::guest

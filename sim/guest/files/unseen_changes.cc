@@ -11,7 +11,8 @@ namespace {
 constexpr uint64_t kSmallFileBytes = 256 * limits::kKiB;
 constexpr uint64_t kComparedBytes = 64 * limits::kKiB;  // at a time
 
-// A copy of the guest's descriptor would keep its locks and its right to write. The file's mode may forbid reading.
+// Opens the file anew, because a copy of the guest's descriptor would keep its locks and its write access. The file's
+// mode may forbid reading, so it is changed temporarily.
 HostFd open_for_reading(const HostFd& file) {
   const std::string link = file.link();
   const mode_t mode = file.status().st_mode;

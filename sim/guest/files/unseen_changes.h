@@ -4,7 +4,8 @@
 //   - The close of a file that was truncated to size 0, at which ext4 writes the file back. Linux grants a read lease
 //     only on a file that nobody has open for writing.
 //
-// Mirror asks whenever the order matters. A timer asks too, so that writeback also reaches the files of an idle guest.
+// Mirror checks for these whenever the order matters. So does a timer, so that writeback also reaches an idle guest's
+// files.
 // Nothing here suspends.
 #pragma once
 
@@ -19,10 +20,10 @@ class UnseenChanges : private fiber::Timer {
  public:
   static constexpr Duration kLookEvery = 2s;  // well below Journal::kCommitAfter
 
-  // `clock`: for the timer; null: the caller calls find_all() so often.
+  // `clock` drives the timer. If it is null, the caller must call find_all() every kLookEvery.
   UnseenChanges(env::Clock* clock, FileSystem& file_system);
 
-  // `writable`: the mapping already has PROT_WRITE, which mprotect() can add to the others.
+  // `writable` says that the mapping has PROT_WRITE already. mprotect() can add it to the other mappings later.
   void mapped(const std::shared_ptr<Inode>& inode, const HostFd& real, bool writable);
   void emptied(const std::shared_ptr<Inode>& inode, const HostFd& real);
   void forget(const Inode& inode);
@@ -42,7 +43,7 @@ class UnseenChanges : private fiber::Timer {
     HostFd real;            // for reading
     bool writable = false;  // see mapped()
   };
-  using WatchedFiles = std::map<uint64_t, Watched>;  // by Inode::number
+  using WatchedFiles = std::map<uint64_t, Watched>;  // Keyed by Inode::number.
 
   Watched& watch(WatchedFiles& files, const std::shared_ptr<Inode>& inode, const HostFd& real);
   void keep_timer();

@@ -26,7 +26,7 @@ struct MappedRange {
 
 // gdb takes unchanged pages from the files. The first page of a file has its build id.
 std::vector<MappedRange> ranges_to_dump(pid_t process) {
-  constexpr uint64_t kMaxBytes = uint64_t{8} << 30;  // more is a sparse reserve, such as a sanitizer's
+  constexpr uint64_t kMaxBytes = uint64_t{8} << 30;  // A larger mapping is a sparse reservation, such as a sanitizer's.
   std::vector<MappedRange> ranges;
   std::ifstream lines(fmt::format("/proc/{}/smaps", process));
   for (std::string line; std::getline(lines, line);) {
@@ -68,7 +68,7 @@ void add_notes_of_thread(Bytes& notes, const Thread& thread, int signal) {
   add_note(notes, NT_FPREGSET, packed(vector_registers_of(thread)));
 }
 
-// Pages of zeros become holes. False: the others do not fit into `room`.
+// Pages of zeros become holes. Returns false if the other pages do not fit into `room`.
 bool copy_memory(const Thread& thread, const MappedRange& range, const HostFd& core, uint64_t offset, uint64_t& room) {
   std::array<uint8_t, PAGE_SIZE> page{};
   for (uint64_t at = 0; at < range.end - range.begin; at += page.size()) {
@@ -96,7 +96,8 @@ HostFd write_core(const Thread& thread, const std::vector<MappedRange>& ranges, 
   for (const MappedRange& range : ranges) {
     const uint64_t size = range.end - range.begin;
     append_record(head, {}, packed(Elf64_Phdr{PT_LOAD, PF_R | PF_W, offset, range.begin, 0, size, size, PAGE_SIZE}), 1);
-    if (!copy_memory(thread, range, core, std::exchange(offset, offset + size), room)) return {};
+    if (!copy_memory(thread, range, core, offset, room)) return {};
+    offset += size;
   }
   append_record(head, {}, notes, 1);
   const bool is_written = ::pwrite(core.get(), head.data(), head.size(), 0) == std::ssize(head) &&
@@ -139,7 +140,7 @@ Result<std::string> CoreFile::save(const CoreExport& how) const {
   TRY(files_.save(folder, uses_host(how)));
   TRY(save_copy(core_, folder / (name_ + ".core")));
   fs::create_symlink(files_.path_of_program(uses_host(how)), folder / (name_ + ".exe"),
-                     ignored);  // so no guest's text reaches gdb
+                     ignored);  // With this link, no text from a guest reaches gdb's commands.
   std::string path = folder / (name_ + ".gdb");
   std::ofstream commands(path);
   commands << fmt::format("cd {0}\nset sysroot {2}\nfile ./{1}.exe\ncore-file ./{1}.core\n",

@@ -13,13 +13,13 @@ namespace mneme::sim::guest {
 
 class CoreFile {
  public:
-  // Copies the memory, so the process may end afterwards. gdb selects `thread`. `status`: of waitpid(), with which the
-  // process is about to end; 0: it goes on.
+  // Copies the memory, so the process may end afterwards. gdb selects `thread`. `status` is the waitpid() status with
+  // which the process is about to end, or 0 if it goes on.
   CoreFile(Kernel& kernel, const Thread& thread, int status, uint64_t max_bytes);
 
-  // The space that save() takes on a disk. UINT64_MAX: the memory had more than `max_bytes`, so it cannot be saved.
+  // Returns the disk space that save() needs, or UINT64_MAX if the memory exceeded `max_bytes` and cannot be saved.
   uint64_t bytes_to_save(const CoreExport& how) const;
-  // Returns the path of the commands for gdb. kIo: a file cannot be written.
+  // Returns the path of the command file for gdb. Fails with kIo if a file cannot be written.
   Result<std::string> save(const CoreExport& how) const;
 
  private:

@@ -13,17 +13,17 @@ class Inspection {
   Inspection();
   ~Inspection();
 
-  // For the next guest of this machine.
+  // Adds the hooks for the next guest of this machine.
   void add_hooks(Machine& machine, Hooks& hooks);
 
-  // Null: no guest runs there.
+  // Returns null if no guest runs on the machine.
   Kernel* kernel_of(uint32_t machine) const { return kernels_.contains(machine) ? kernels_.at(machine) : nullptr; }
   // These two implement Inspector.
   std::string threads_of(uint32_t machine) const;
   GuestInspector* guests() const;
 
  private:
-  std::map<uint32_t, Kernel*> kernels_;  // of the running guests
+  std::map<uint32_t, Kernel*> kernels_;  // The kernel of each running guest.
   const std::unique_ptr<Watcher> watcher_;
 };
 

@@ -36,7 +36,7 @@ std::optional<Elf64_Phdr> find_segment(const Thread& thread, uint64_t headers, u
   return {};
 }
 
-// With their addresses. That of the program comes first.
+// Returns all link maps with their addresses. The program's own comes first.
 std::vector<std::pair<uint64_t, link_map>> link_maps_from(const Thread& thread, uint64_t address) {
   std::vector<std::pair<uint64_t, link_map>> all;
   for (; address != 0 && all.size() < kMaxLibraries; address = reinterpret_cast<uint64_t>(all.back().second.l_next))

@@ -1,5 +1,5 @@
-// Reads the registers and the memory of a stopped thread as its program sees them, and what Linux and the dynamic
-// linker keep there. Only observes. The guest may have overwritten anything.
+// Reads the registers and the memory of a stopped thread as its program sees them, and the tables that Linux and the
+// dynamic linker keep in that memory. Only observes. The guest may have overwritten anything.
 #pragma once
 
 #include <elf.h>
@@ -24,20 +24,20 @@ class ProcessImage {
     uint64_t bias = 0;
     uint64_t dynamic_section = 0;
   };
-  // Those that have a file. Empty until the dynamic linker has begun.
+  // Returns the libraries that have a file. The list is empty until the dynamic linker has begun.
   std::vector<Library> libraries() const;
-  // The path of the dynamic linker; empty: the program is static.
+  // Returns the path of the dynamic linker, or an empty string if the program is static.
   std::string interpreter() const;
   uint64_t entry() const { return given(AT_ENTRY); }
   uint64_t first_link_map() const;
-  // The address of the thread's block of thread-local variables for this library or program. Nothing: it has none.
+  // Returns the address of the thread's block of thread-local variables for this library or program, or nullopt.
   std::optional<uint64_t> thread_local_block(uint64_t link_map) const;
 
   const std::string auxiliary_vector;
 
  private:
   uint64_t given(uint64_t type) const;
-  // The address of the program's segment of this type; 0: there is none.
+  // Returns the address of the program's segment of this type, or 0 if there is none.
   uint64_t segment(uint32_t type) const;
 
   const Thread& thread_;

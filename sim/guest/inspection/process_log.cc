@@ -45,11 +45,13 @@ const GuestProcess& ProcessLog::note_turn(Kernel& kernel, const Thread& thread) 
                     .began = now()});
   }
   GuestProcess& noted = all_[living.number - 1];
-  if (std::exchange(living.has_new_program, false) && !process.program.empty()) {  // or it is a copy of the simulator
+  // A process without a program is still a copy of the simulator.
+  if (living.has_new_program && !process.program.empty()) {
     noted.program = process.program;
     noted.command_line = command_line_of(process);
     noted.is_runner = is_runner(process);
   }
+  living.has_new_program = false;
   noted.turns = process.turns;
   return noted;
 }
@@ -62,7 +64,7 @@ void ProcessLog::note_exec(const Thread& thread) {
 }
 
 uint32_t ProcessLog::cause_of(const Living& living, int code) const {
-  constexpr uint64_t kSoon = 200;  // turns
+  constexpr uint64_t kSoon = 200;  // time slices
   const GuestProcess& parent = all_[living.number - 1];
   if (living.failed.empty()) return parent.number;
   if (parent.is_runner) {
@@ -99,7 +101,8 @@ void ProcessLog::note_end(const Process& process) {
   constexpr size_t kMaxFailedChildren = 4;
   if (!living_.contains(process.id)) return;
   GuestProcess& noted = all_[living_.at(process.id).number - 1];
-  if (*process.status != 0 && noted.failure.empty()) note_failure(process, *process.status);  // as after SIGKILL
+  // For example, after SIGKILL.
+  if (*process.status != 0 && noted.failure.empty()) note_failure(process, *process.status);
   noted.ended = now();
   living_.erase(process.id);
   const std::shared_ptr<Process> parent = process.parent.lock();
@@ -130,7 +133,7 @@ std::set<uint32_t> ProcessLog::suspects() const {
   std::set<uint32_t> numbers;
   for (const auto& [machine, ignored] : machines_) numbers.merge(last_failures(machine));
   for (const auto& [id, living] : living_) {
-    numbers.insert(all_[living.number - 1].cause);  // it has failed, and not yet ended
+    numbers.insert(all_[living.number - 1].cause);  // Set if the process has failed, but not yet ended.
     for (const FailedChild& child : living.failed) numbers.insert(all_[child.number - 1].cause);
   }
   return numbers;

@@ -1,7 +1,7 @@
 // The program and the libraries of a process, for gdb. They may lie in an image, or have been built in the guest.
 //
-// save() puts them below FOLDER/root, at their paths in the guest, which suits `set sysroot`. With
-// `uses_host`, those that the host has too are not copied. That saves space, and gdb finds their pretty printers.
+// save() puts them below FOLDER/root, at their paths in the guest, which suits `set sysroot`. With `uses_host`, files
+// that the host also has are not copied. That saves space, and gdb finds their pretty printers.
 #pragma once
 
 #include <filesystem>
@@ -15,7 +15,7 @@ class ProgramFiles {
   // Opens the files, so the guest may end afterwards.
   ProgramFiles(Kernel& kernel, const Thread& thread);
 
-  // Leaves out the files that are there. kIo: a file cannot be written.
+  // Skips files that the folder has already. Fails with kIo if a file cannot be written.
   Result<void> save(const std::filesystem::path& folder, bool uses_host) const;
   uint64_t bytes_to_save(const std::filesystem::path& folder, bool uses_host) const;
   // Where gdb finds a file of the guest: an absolute path of the host, or one within the folder.
@@ -29,11 +29,11 @@ class ProgramFiles {
   bool is_on_host(const std::string& path) const;
 
   bool is_container_;
-  std::string program_;                  // its path in the guest
-  std::map<std::string, HostFd> files_;  // by their paths in the guest
+  std::string program_;  // The program's path in the guest.
+  std::map<std::string, HostFd> files_;  // Keyed by path in the guest.
 };
 
-// Keeps the holes. Only the user can read the copy. kIo: it cannot be written.
+// Copies a file, and keeps its holes. Only the user can read the copy. Fails with kIo if it cannot be written.
 Result<void> save_copy(const HostFd& from, const std::filesystem::path& path);
 
 }  // namespace mneme::sim::guest

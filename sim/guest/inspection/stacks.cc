@@ -18,7 +18,7 @@ constexpr size_t kMaxFrames = 24;
 
 struct Frame {
   std::string function;
-  std::string file;  // the source or, without a line, the program or library
+  std::string file;  // The source file; if `line` is 0, the program or library.
   int line = 0;
 
   bool is_of_system() const {
@@ -35,7 +35,7 @@ struct Frame {
   }
 };
 
-// Without parameters, the arguments of templates, and the version of a symbol.
+// Strips parameters, template arguments and the symbol version from a name.
 std::string short_name(std::string name) {
   constexpr std::string_view kAnonymous = "(anonymous namespace)::";
   for (size_t at; (at = name.find(kAnonymous)) != name.npos;) name.erase(at, kAnonymous.size());
@@ -58,11 +58,11 @@ class Unwinder {
   Unwinder(Kernel& kernel, const Thread& thread) : tracee_(thread.tracee) {
     std::string last;
     for (const Mapping& mapping : read_mappings(tracee_.id())) {
-      if (mapping.offset != 0 || !mapping.path.starts_with('/') || std::exchange(last, mapping.path) == mapping.path)
-        continue;
+      if (mapping.offset != 0 || !mapping.path.starts_with('/') || mapping.path == last) continue;
+      last = mapping.path;
       const HostFd file = open_regular_file(kernel.root(), mapping.path);
       const char* path = mapping.path.c_str();
-      const int copy = ::dup(file.get());  // the module owns it
+      const int copy = ::dup(file.get());  // On success, libdw owns this descriptor.
       if (file && !::dwfl_report_elf(session_.get(), path, path, copy, mapping.begin, false)) ::close(copy);
     }
     ::dwfl_report_end(session_.get(), nullptr, nullptr);

@@ -10,10 +10,10 @@ namespace mneme::sim::guest {
 
 // The innermost frames first, such as "add (flaky.cc:31)" or "pthread_join (libc.so.6)".
 std::vector<std::string> describe_stack(Kernel& kernel, const Thread& thread);
-// Without the frames in the libraries and headers of the system, unless it has no others.
+// The same without frames in the system's libraries and headers, unless the stack has no other frames.
 std::vector<std::string> describe_own_stack(Kernel& kernel, const Thread& thread);
 bool has_own_frame(Kernel& kernel, const Thread& thread);
-// The first of those. Empty: there is none.
+// Returns the first frame of describe_own_stack(), or an empty string.
 std::string describe_place(Kernel& kernel, const Thread& thread);
 // The name of a global variable, or else "the memory at 0x...".
 std::string describe_variable(Kernel& kernel, const Thread& thread, uint64_t address);

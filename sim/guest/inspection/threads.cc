@@ -87,9 +87,10 @@ std::string command_line_of(const Process& process) {
 }
 
 std::string describe_threads(Kernel& kernel) {
-  std::map<pid_t, std::string> processes;  // by their ids in the guest
+  std::map<pid_t, std::string> processes;  // Keyed by process id in the guest.
   for (Thread& thread : kernel.threads()) {
-    if (thread.tracee.ended() || thread.process->program.empty()) continue;  // or it is still a copy of the simulator
+    // A process without a program is still a copy of the simulator.
+    if (thread.tracee.ended() || thread.process->program.empty()) continue;
     std::string& text = processes[thread.process->id_in_guest];
     if (text.empty())
       // In a test, arguments may be secrets from the environment, and this text goes into reports for CI.

@@ -9,7 +9,7 @@
 namespace mneme::sim::guest {
 
 std::string describe_threads(Kernel& kernel);
-// The parts of these lines behind the names.
+// These two return the parts of the lines above that follow the thread's name and the process's id.
 std::string describe_activity(Kernel& kernel, Thread& thread);
 std::string command_line_of(const Process& process);
 

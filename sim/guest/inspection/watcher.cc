@@ -56,7 +56,7 @@ bool Watcher::takes_stop(Kernel& kernel, Thread& thread, Stop stop) {
   return std::ranges::count(unstopped_calls(kernel.command), SYS_exit_group) > 0;
 }
 
-// `status`: as waitpid() will report it.
+// `status` is the status that waitpid() will report.
 void Watcher::before_failure(Kernel& kernel, Thread& thread, int status) {
   if (is_debugged(thread)) debugger_->before_failure(thread, status);
   const GuestProcess* failed = log_->note_failure(*thread.process, status);

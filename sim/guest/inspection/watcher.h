@@ -12,7 +12,7 @@ namespace mneme::sim::guest {
 
 class Watcher final : public GuestInspector, private Observer {
  public:
-  // `kernels`: of the running guests, by machine; outlives this object.
+  // `kernels` maps machine numbers to the kernels of the running guests, and outlives this object.
   explicit Watcher(const std::map<uint32_t, Kernel*>& kernels) : kernels_(kernels) {}
 
   void add_hooks(Machine& machine, Hooks& hooks);
@@ -41,10 +41,11 @@ class Watcher final : public GuestInspector, private Observer {
 
   const std::map<uint32_t, Kernel*>& kernels_;
   GuestWatch watch_{};
-  std::optional<ProcessLog> log_;          // from watch() on
-  std::map<uint32_t, CoreFile> cores_;     // by GuestProcess::number, of those in ProcessLog::suspects()
-  std::optional<GdbSession> session_;      // until its program begins
-  std::optional<gdb::Debugger> debugger_;  // from then until the process ends
+  std::optional<ProcessLog> log_;  // Set by watch().
+  // The core files of the processes in ProcessLog::suspects(), keyed by GuestProcess::number.
+  std::map<uint32_t, CoreFile> cores_;
+  std::optional<GdbSession> session_;  // Set until the session's program begins.
+  std::optional<gdb::Debugger> debugger_;  // Set from the start of the session's program until its process ends.
   WorldTime held_until_ = 0;
 };
 

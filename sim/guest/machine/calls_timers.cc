@@ -12,11 +12,11 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMaxPosixTimers = 10'000;  // of a process
+constexpr size_t kMaxPosixTimers = 10'000;  // Per process.
 
 itimerspec setting_of(const GuestTimer& timer) { return {timespec_of(timer.interval()), timespec_of(timer.left())}; }
 
-// A relative timer does not follow jumps, even if it is one of the wall clock.
+// A relative timer does not follow clock jumps, even if it is on the wall clock.
 void start_timer(Call& c, GuestTimer& timer, ClockKind clock, bool absolute, Duration first, Duration interval) {
   if (first != 0ns && clock == ClockKind::kCpu) leniency::note(c.kernel.machine, leniency::kCpuTimers);
   if (first == 0ns)
@@ -110,7 +110,7 @@ int64_t set_timerfd(Call& c) {
 
 // --- POSIX timers
 
-// `thread`: as the simulator sees it; 0: any thread of the process.
+// `thread` is an id as the simulator sees it, or 0 for any thread of the process.
 void notify(Kernel& kernel, Process& process, int id, pid_t thread, const sigevent& event, uint64_t count) {
   PosixTimer& timer = process.timers.at(id);
   const Thread* receiver = kernel.find_thread(thread != 0 ? thread : process.id);
@@ -203,7 +203,10 @@ int64_t read_timerfd(Call& call, const HostFd& fd, TimerFd& file) {
   if (const int64_t error = call.wait_for(fd, POLLIN)) return error;
   const uint64_t expirations = std::exchange(file.expirations, 0);
   file.set_readable(false);
-  if (std::exchange(file.cancelled, false)) return -ECANCELED;
+  if (file.cancelled) {
+    file.cancelled = false;
+    return -ECANCELED;
+  }
   call.put(call[1], expirations);
   return sizeof expirations;
 }

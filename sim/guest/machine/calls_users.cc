@@ -22,7 +22,8 @@ int64_t get_all_ids(Call& c) {
   return c.put(c[0], ids.real), c.put(c[1], ids.effective), c.put(c[2], ids.saved), 0;
 }
 
-// Programs check that they cannot become root again. But setpriv(1) changes its group after its user.
+// Refuses as Linux does, because programs check that they cannot become root again. But group ids can always be
+// changed, because setpriv(1) changes its group after its user.
 int64_t change_ids(Process& process, Identity& ids, Identity wanted) {
   const bool is_free = process.user.effective == 0 || &ids == &process.group;
   for (const uint32_t id : {wanted.real, wanted.effective, wanted.saved})
@@ -32,7 +33,7 @@ int64_t change_ids(Process& process, Identity& ids, Identity wanted) {
   return 0;
 }
 
-// As setuid(), setreuid() and setresuid() do with so many arguments.
+// Answers setuid(), setreuid() or setresuid(), or its variant for groups, for 1, 2 or 3 arguments respectively.
 template <Identity Process::*kWhose, int kArguments>
 int64_t set_ids(Call& c) {
   Process& process = *c.thread.process;
@@ -45,7 +46,7 @@ int64_t set_ids(Call& c) {
   return change_ids(process, process.*kWhose, {others, id(0), others});
 }
 
-// Linux still checks the path. `kAt`: the argument with the user; that with the group follows.
+// Changes no owner, but lets Linux check the path. `kAt` is the index of the argument with the user; the group follows.
 template <size_t kAt>
 int64_t change_owner(Call& c) {
   c.arguments[kAt] = c.arguments[kAt + 1] = kSameId;

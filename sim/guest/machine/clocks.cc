@@ -17,7 +17,8 @@ ClockKind kind_of_clock(clockid_t clock) {
     case CLOCK_BOOTTIME: return ClockKind::kMonotonic;
     case CLOCK_PROCESS_CPUTIME_ID:
     case CLOCK_THREAD_CPUTIME_ID: return ClockKind::kCpu;
-    default: return clock < 0 ? ClockKind::kCpu : ClockKind::kInvalid;  // negative: of a certain process or thread
+    // A negative id names the CPU clock of a given process or thread.
+    default: return clock < 0 ? ClockKind::kCpu : ClockKind::kInvalid;
   }
 }
 

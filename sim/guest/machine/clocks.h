@@ -31,13 +31,13 @@ class Clocks {
 
   // Call before a thread runs.
   void update();
-  // The time of the wall clock since the Unix epoch, or else that of the monotonic clock.
+  // Returns the wall clock's time since the Unix epoch for kWall, and otherwise the monotonic clock's time.
   Duration now(ClockKind kind);
-  // The same, as a read by a guest: advances the clocks, and may suspend.
+  // Like now(), but for a read by a guest: advances the clocks, and may suspend.
   Duration read(ClockKind kind);
   // Suspends for this much of the world's time, which passes even if a fault stops the machine's clock.
   void spend(Duration time) { steady_.sleep_for(env_.scheduler, time); }
-  int64_t& free_reads() { return shared_->free_reads; }  // of the thread that runs
+  int64_t& free_reads() { return shared_->free_reads; }  // The counter of the running thread; see vdso.h.
   bool has_running_timer() const;
   void set_coverage_calls(int64_t count) { shared_->coverage_calls = count; }
 
@@ -53,21 +53,21 @@ class Clocks {
   std::vector<GuestTimer*> timers_;  // oldest first
 };
 
-// Behind alarm(), POSIX timers, timerfds and waits until a time of day.
+// Implements alarm(), POSIX timers, timerfds and waits until a time of day.
 class GuestTimer : private fiber::Timer {
  public:
   explicit GuestTimer(Clocks& clocks);
   ~GuestTimer();
 
-  // `due`: a time of that clock; the timer follows its jumps. A timer on CPU time never expires, because computing
-  // takes no time. `interval`: 0 to expire once.
+  // `due` is a time on the clock `kind`, and the timer follows that clock's jumps. A timer on CPU time never expires,
+  // because computing takes no time. With an `interval` of 0, the timer expires once.
   void set(ClockKind kind, Duration due, Duration interval = {});
   void stop(Duration interval = {});
   bool runs() const { return kind_ != ClockKind::kInvalid; }
-  Duration left() const;  // 0: stopped
+  Duration left() const;  // Returns 0 if the timer is stopped.
   Duration interval() const { return interval_; }
 
-  // Neither may suspend or destroy a timer. `count`: of the expirations since the last call.
+  // Neither callback may suspend or destroy a timer. `count` is the number of expirations since the last call.
   std::function<void(uint64_t count)> expired;
   std::function<void()> after_wall_jump;  // may be empty
 
@@ -77,7 +77,7 @@ class GuestTimer : private fiber::Timer {
   fiber::TimerQueue& queue() const;
 
   Clocks& clocks_;
-  ClockKind kind_ = ClockKind::kInvalid;  // kInvalid: stopped
+  ClockKind kind_ = ClockKind::kInvalid;  // kInvalid while the timer is stopped.
   Duration due_{};
   Duration interval_{};
 };

@@ -10,7 +10,7 @@ class Console {
  public:
   using OnLine = std::function<void(std::string_view)>;
 
-  // `name`: begins each line; may be empty. `on_line`: receives the lines of standard output as they are; may be empty.
+  // `name` is the prefix of each line. `on_line` receives the lines of standard output unchanged. Both may be empty.
   Console(Env& env, const Hooks& hooks, const std::string& name, OnLine on_line)
       : env_(env), hooks_(hooks), prefix_(name.empty() ? "" : name + ": "), on_line_(std::move(on_line)) {}
 

@@ -17,7 +17,8 @@ int64_t EventPipe::open(Call& call, uint64_t flags) {
 }
 
 bool EventPipe::set_readable(bool readable) {
-  if (std::exchange(readable_, readable) == readable) return false;
+  if (readable_ == readable) return false;
+  readable_ = readable;
   char byte = 0;
   if (readable) return ::write(writing_.get(), &byte, 1) == 1;
   return ::read(HostFd(::open(writing_.link().c_str(), O_RDONLY | O_NONBLOCK)).get(), &byte, 1) == 1;

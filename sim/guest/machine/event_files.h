@@ -21,7 +21,7 @@ class EventPipe {
   // True if the guest's descriptor with this status is the reading end.
   bool is(const struct stat& status) const { return status.st_dev == device_ && status.st_ino == inode_; }
   bool is_closed() const { return !writing_ || writing_.ready(0) != 0; }
-  // Returns whether that is a change.
+  // Returns true if the state has changed.
   bool set_readable(bool readable);
 
  private:
@@ -37,7 +37,7 @@ struct TimerFd : EventPipe {
   GuestTimer timer;
   const ClockKind clock;
   uint64_t expirations = 0;  // since the last read
-  bool cancelled = false;    // by a jump of the wall clock, with TFD_TIMER_CANCEL_ON_SET
+  bool cancelled = false;  // Set by a jump of the wall clock, with TFD_TIMER_CANCEL_ON_SET.
 };
 
 struct SignalFd : EventPipe {
@@ -55,7 +55,7 @@ class EventFiles {
     files_.remove_if([](const File& file) { return file.is_closed(); });
     return files_.emplace_back(arguments...);
   }
-  // Null: there is none. The result is valid as long as a copy of the guest's descriptor is open.
+  // Returns null if there is no such file. The result is valid as long as a copy of the guest's descriptor is open.
   File* find(const struct stat& status) {
     for (File& file : files_)
       if (file.is(status)) return &file;

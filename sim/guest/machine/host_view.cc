@@ -23,11 +23,11 @@ using Paths = std::set<std::string>;  // absolute
 constexpr const char* kSourceOfView = "mneme-host-view";  // marks the mounts
 constexpr const char* kRoomForChanges = "size=8g,mode=755";
 // These bound the time that each seed needs to begin.
-constexpr size_t kMaxRebuiltEntries = 32;   // of a folder that leads to no likely place
-constexpr size_t kMaxOverlays = 64;         // after which no further such folder is rebuilt
-constexpr off_t kMaxCopiedBytes = 1 << 20;  // of one file; a larger one is read-only
+constexpr size_t kMaxRebuiltEntries = 32;  // For a folder that leads to no likely place.
+constexpr size_t kMaxOverlays = 64;  // With this many overlays, only folders that lead to a likely place are rebuilt.
+constexpr off_t kMaxCopiedBytes = 1 << 20;  // A larger file is mounted read-only instead of copied.
 
-// Those of the paths that lie below a folder other than "/".
+// Returns the paths that lie below `folder`, which must not be "/".
 auto paths_below(const Paths& paths, const std::string& folder) {
   return std::ranges::subrange(paths.lower_bound(folder + '/'), paths.lower_bound(folder + char{'/' + 1}));
 }
@@ -65,7 +65,7 @@ void copy_attributes(const std::string& path, const struct stat& status, const s
   ::chmod(copy.c_str(), mode);
 }
 
-// For a project that several users share.
+// Adds the writable folders below `folder`. A project that several users share needs this.
 void add_writable_folders(const std::string& folder, Paths& places) {
   constexpr size_t kMaxPlaces = 2000;
   for (std::deque<std::string> left = {folder}; !left.empty() && places.size() < kMaxPlaces; left.pop_front())
@@ -156,7 +156,8 @@ class HostView {
       make_way(path, fs::path(hidden).parent_path(), upper);
       ::mknod((upper + hidden.substr(path.size())).c_str(), S_IFCHR, 0);  // the overlay's mark of a removed file
     }
-    const HostFd lower(::open(path.c_str(), O_PATH));  // a path may have commas and colons
+    // Named by descriptor, because a path may have commas and colons.
+    const HostFd lower(::open(path.c_str(), O_PATH));
     const std::string options =
         fmt::format("lowerdir={},upperdir={},workdir={},userxattr,xino=on", lower.link(), upper, work);
     return ::mount(kSourceOfView, ("root" + path).c_str(), "overlay", MS_NOSUID | MS_NODEV, options.c_str()) == 0;

@@ -20,7 +20,7 @@ struct Mapping {
   std::string file_name() const { return path.substr(path.rfind('/') + 1); }
 };
 
-// `task`: a process or thread, as the simulator sees it. Ascending.
+// Returns the mappings in ascending order. `task` is the id of a process or thread as the simulator sees it.
 std::vector<Mapping> read_mappings(pid_t task);
 
 // The bytes of a file, for as long as this object lives; empty after an error.
@@ -36,7 +36,7 @@ class FileView {
   std::string_view bytes_;
 };
 
-// All zeros if the bytes end before it does.
+// Reads a T at `offset`. Returns all zeros if `bytes` ends before the T does.
 template <class T>
 T struct_at(std::string_view bytes, uint64_t offset) {
   T value{};

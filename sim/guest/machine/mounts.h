@@ -13,7 +13,7 @@ inline constexpr int kChannel = 3;  // the descriptor with which the new process
 // Unless `done`, tells the simulator what has failed, and ends the new process.
 void require(bool done, std::string_view what);
 void write_text(const std::string& path, std::string_view text);
-// With its parents.
+// Creates missing parents, too.
 void make_folder(const std::filesystem::path& path);
 
 // These two copy a file or folder, with the mounts beneath it, for attach().

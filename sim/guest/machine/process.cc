@@ -13,7 +13,8 @@ std::string status_of_task(pid_t id) { return read_proc(fmt::format("/proc/{}/st
 std::string name_of_task(pid_t id) { return field_of_status(status_of_task(id), "Name"); }
 
 pid_t id_in_guest_of(pid_t id) {
-  const std::string ids = field_of_status(status_of_task(id), "NSpid");  // that of the innermost namespace comes last
+  // The id in the innermost namespace comes last.
+  const std::string ids = field_of_status(status_of_task(id), "NSpid");
   return static_cast<pid_t>(std::strtol(&ids[ids.rfind('\t') + 1], nullptr, 10));
 }
 

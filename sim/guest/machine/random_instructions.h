@@ -2,8 +2,9 @@
 //
 // Most virtual machines cannot hide these instructions from a program, and no setting makes them trap. So the simulator
 // finds them in programs and libraries as these are mapped, and replaces one byte of each in the process's memory.
-// Their three bytes also occur within other instructions and in data. They count only in a section of code, if decoders
-// that begin at most earlier bytes arrive there, and if the code then tests whether the instruction has succeeded.
+// Their three bytes also occur within other instructions and in data. So a match counts only if it is in a code
+// section, if decoding from the majority of some earlier offsets arrives at it, and if the code then tests whether the
+// instruction has succeeded.
 #pragma once
 
 #include "sim/guest/host_fd.h"

@@ -20,7 +20,7 @@ namespace fs = std::filesystem;
 constexpr const char* kOwnFolder = "dev/.mneme";
 constexpr const char* kUnusedDisk = "dev/.mneme/disk";  // the files of a workplace are not mirrored
 
-// A file or folder, on its way into the new root.
+// A file or folder that is to be added to the new root.
 struct Tree {
   fs::path at;
   HostFd mount;
@@ -95,7 +95,7 @@ std::vector<Tree> trees_of_host(const Command& command) {
   return trees;
 }
 
-// These three mount the new root at "root", and return its writable parts. "disk" is there.
+// These three mount the new root at "root", and return its writable parts. The first two need a tmpfs at "disk".
 std::vector<Tree> begin_machine() {
   mount_new("tmpfs", "root", "mode=755");
   ::mkdir("disk/data", 0700);
@@ -132,7 +132,7 @@ bool is_in_other_mount(const fs::path& path) {
   return folder && folder.status().st_dev != HostFd(::open("/", O_PATH)).status().st_dev;
 }
 
-// Other machines may see the folder of this file.
+// Mounts a private copy over the file, because other machines may see the file's folder.
 void attach_copy(const Tree& file) {
   const fs::path cover = kOwnFolder / ("copies" / file.at);
   copy_tree(file.mount.link(), fs::file_status(fs::file_type::regular), cover);
@@ -153,7 +153,7 @@ void add_tree(const Tree& tree) {
 
 }  // namespace
 
-// The trees are added only in the new root, from which no link of an image leads to the host's files.
+// The trees are added only after pivot_root(), so no symbolic link in an image can lead to the host's files.
 void make_root(const Command& command, const std::map<std::string, std::string>& files) {
   const std::optional<Container>& container = command.container;
   require(::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0, "cannot make mounts private");

@@ -12,7 +12,7 @@
 //   /tmp, /run                     empty at each start, but for this program as /run/bin/mneme
 //   /usr, /etc, /opt, /bin, ...    the host's, read-only; so are Command::mounts
 //
-// The root of a container is an overlay of such a tmpfs over its image. That of `mneme test` has all files of the
+// The root of a container is an overlay of such a tmpfs over its image. The root for `mneme test` has all files of the
 // host (host_view.h).
 #pragma once
 
@@ -24,8 +24,8 @@ namespace mneme::sim::guest {
 // `files`: see system_files().
 void make_root(const Command& command, const std::map<std::string, std::string>& files);
 
-// For the simulator: a folder of each file system in which the guest can write. That of the disk comes first.
-// Lacks those of host_view.h.
+// For the simulator: returns one folder of each file system in which the guest can write, starting with the one that
+// mirrors the disk. The file systems of host_view.h are not included.
 std::vector<std::string> writable_folders(const Command& command);
 
 }  // namespace mneme::sim::guest

@@ -24,7 +24,8 @@ uint64_t signal_set_in(const std::string& status, std::string_view name) {
   return std::strtoull(field_of_status(status, name).c_str(), nullptr, 16);
 }
 
-// Linux queues even these for a traced thread. Process 1 gets no signal for which it has no handler.
+// Returns the signals that the process ignores; Linux queues even these for a traced thread. Process 1 ignores every
+// signal for which it has no handler.
 uint64_t ignored_by(const Process& process) {
   constexpr uint64_t kByDefault = bit_of(SIGCHLD) | bit_of(SIGURG) | bit_of(SIGWINCH) | bit_of(SIGCONT);
   const std::string status = status_of_task(process.id);
@@ -32,7 +33,7 @@ uint64_t ignored_by(const Process& process) {
          ((process.id_in_guest == 1 ? ~uint64_t{0} : kByDefault) & ~signal_set_in(status, "SigCgt"));
 }
 
-// Fills in what the simulator could not send, and hides real time. False: nothing has changed.
+// Fills in what the simulator could not send, and hides real time. Returns false if `info` is unchanged.
 bool complete(Process& process, siginfo_t& info) {
   if (info.si_signo == SIGCHLD && info.si_code > 0) {
     info.si_utime = info.si_stime = 0;
@@ -118,7 +119,8 @@ void Signals::stop(Thread& thread) {
 
 // Linux queues SIGCONT for a traced thread even without a handler. A SIGSTOP that follows takes its place.
 void Signals::wait_while_stopped(Thread& thread) {
-  if (!std::exchange(thread.has_stopped, false)) return;
+  if (!thread.has_stopped) return;
+  thread.has_stopped = false;
   Process& process = *thread.process;
   thread.is_waiting = true;
   kernel_.readiness.wait(

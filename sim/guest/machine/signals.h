@@ -18,12 +18,12 @@ struct Process;
 
 constexpr uint64_t bit_of(int signal) { return uint64_t{1} << (signal - 1); }
 
-// What is known about one thread.
+// The cached signal state of one thread.
 struct SignalState {
   uint64_t own = 0;                      // pending for this thread
   uint64_t shared = 0;                   // pending for its process
   uint64_t blocked = 0;                  // only known if a signal is pending
-  std::optional<uint64_t> ignored = {};  // nothing: not asked yet
+  std::optional<uint64_t> ignored = {};  // Unset until Linux has been asked.
   uint64_t events = 0;                   // Process::signal_events when Linux was asked
   uint64_t turns = 0;                    // Process::turns at that time
 };
@@ -38,16 +38,18 @@ class Signals {
   static bool has_handler(const Process& process, int signal);
   // True if the process dies when this signal is delivered.
   static bool is_fatal(const Process& process, const siginfo_t& info);
-  // True if a signal ends the thread's wait. `blocked`: during that wait; nothing: the thread's own set.
+  // True if a signal ends the thread's wait. `blocked` is the signal mask during that wait; by default, the thread's
+  // own.
   bool interrupts(Thread& thread, std::optional<uint64_t> blocked = {});
-  // Takes one of these signals from the queues of a thread that stands at a call. Nothing: none is pending.
+  // Takes one of these signals from the queues of a thread that is stopped at a call. Returns nullopt if none is
+  // pending.
   static std::optional<siginfo_t> take(Thread& thread, uint64_t wanted);
   // Call when the thread stands at Stop::kSignal.
   void before_delivery(Thread& thread);
 
   // Call when the thread stands at Stop::kStopped.
   void stop(Thread& thread);
-  // Suspends from then on until SIGCONT.
+  // If stop() was called for the thread, suspends until SIGCONT.
   void wait_while_stopped(Thread& thread);
 
   // Makes those signalfds readable for which a signal is pending. Cheap if nothing has changed.

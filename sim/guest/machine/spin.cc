@@ -28,9 +28,9 @@ uint64_t hash_of_pages(const Tracee& tracee, const HostFd& page_map, uint64_t fi
   return hash;
 }
 
-// The lengths of the cycles found so far, by the addresses of their instructions. A long cycle is otherwise searched
-// only after a long time, and Go's collector enters the same one again and again. When a cycle is found changes nothing
-// in a run, so all guests and runs share this table.
+// Maps the address of each instruction in a known cycle to the cycle's length. Without this, a long cycle is searched
+// for only after a long time, and Go's collector enters the same one again and again. The moment at which a cycle is
+// found changes nothing in a run, so all guests and runs share this table.
 std::map<uint64_t, size_t>& known_cycles() {
   static std::map<uint64_t, size_t> lengths;
   return lengths;
@@ -71,7 +71,7 @@ bool Spin::record_lap(size_t max_instructions) {
 }
 
 bool Spin::find(size_t max_instructions) {
-  constexpr int kMaxLaps = 4;  // of the registers, in one cycle of the memory
+  constexpr int kMaxLaps = 4;  // The registers may repeat this often during one cycle of the memory.
   if (const auto known = known_cycles().find(tracee_.registers().rip); known != known_cycles().end())
     max_instructions = std::max(max_instructions, known->second);
   if (!record_lap(max_instructions)) return false;  // the usual end, which saves reading the memory

@@ -1,4 +1,4 @@
-// Stops a thread that spins at a place that is the same in every run, so that other threads can run.
+// Stops a spinning thread at a place that is the same in every run, so that other threads can run.
 //
 // A real timer interrupts a thread that computes for long (Stop::kBusy), at an instruction that differs between runs.
 // The simulator then executes single instructions. If registers and memory return to an earlier state, the thread is in
@@ -15,20 +15,21 @@
 
 namespace mneme::sim::guest {
 
-// Of all writable memory. Nothing: there is too much of it.
+// Hashes all writable memory. Returns nullopt if there is too much of it.
 std::optional<uint64_t> hash_of_memory(const Tracee& tracee);
 
 class Spin {
  public:
   explicit Spin(Tracee& tracee) : tracee_(tracee) {}
 
-  // True if the thread is in a cycle of at most so many instructions, and now stands at the cycle's beginning.
+  // True if the thread is in a cycle of at most `max_instructions`. The thread is then at the cycle's beginning.
   bool find(size_t max_instructions);
   // After find(), when other threads have run: true if the thread is still in the cycle, and at its beginning again.
   bool continues();
-  // After either has returned false: the stop that the thread has reached meanwhile; Stop::kBusy: none.
+  // After find() or continues() has returned false: the stop that the thread has reached meanwhile, or Stop::kBusy if
+  // none.
   Stop stop() const { return stop_; }
-  // After find() has returned false: an instruction that the outermost function has executed; 0: none.
+  // After find() has returned false: the address of an instruction that the outermost function has executed, or 0.
   uint64_t loop_address() const;
 
  private:
@@ -36,7 +37,7 @@ class Spin {
   bool record_lap(size_t max_instructions);
 
   Tracee& tracee_;
-  std::vector<Tracee::Place> cycle_;  // after each instruction
+  std::vector<Tracee::Place> cycle_;  // The thread's place after each instruction.
   Stop stop_ = Stop::kBusy;
 };
 

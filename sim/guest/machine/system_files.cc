@@ -73,7 +73,7 @@ constexpr NamedText kProcTexts[] = {
     {"sys/vm/zone_reclaim_mode", "0"},
 };
 
-// In the folder of a process or thread.
+// These tables are for the folder of a process or thread.
 constexpr std::string_view kRealTaskFiles[] = {"",        "exe",     "cwd",  "root",   "fd",           "task",
                                                "cmdline", "environ", "comm", "limits", "oom_score_adj"};
 constexpr NamedText kTaskTexts[] = {
@@ -110,7 +110,7 @@ std::string uuid_of(uint64_t seed) {
 std::string list_of_processors(uint32_t count) { return count == 1 ? "0" : fmt::format("0-{}", count - 1); }
 std::string mask_of_processors(uint32_t count) { return fmt::format("{:x}", (uint64_t{1} << count) - 1); }
 
-// Each is a core of its own, in one package.
+// Each processor is a core of its own, and all are in one package.
 void add_processors(std::map<std::string, std::string>& files, uint32_t count) {
   const std::string all = list_of_processors(count);
   const auto add = [&](const std::string& name, const auto& text) {
@@ -221,7 +221,8 @@ std::string text_about_task(Kernel& kernel, const Thread& thread, std::string_vi
          "voluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n";
 }
 
-// Adds the host's names for its loopback. The user may be known only to a directory service, which no guest reaches.
+// Adds the host's names for its loopback addresses. Also adds the user and group, which may be known only to a
+// directory service that no guest can reach.
 void add_names_of_host(std::map<std::string, std::string>& files) {
   const auto text_of = [](const char* path) { return HostFd(::open(path, O_RDONLY)).content(); };
   std::istringstream hosts(text_of("/etc/hosts"));
@@ -242,7 +243,7 @@ std::string take_folder(std::string_view& path) {
   return first;
 }
 
-// Nothing: the real file will do.
+// Returns nullopt if the real file will do.
 std::optional<std::string> text_in_proc(Call& c, std::string_view name) {
   if (name.empty()) return {};
   std::string_view rest = name;
@@ -252,7 +253,7 @@ std::optional<std::string> text_in_proc(Call& c, std::string_view name) {
     take_folder(rest);
     task = take_folder(rest);
   }
-  if (task == "1" && !c.kernel.command.is_process_one()) {  // a copy of the simulator
+  if (task == "1" && !c.kernel.command.is_process_one()) {  // This process 1 is a copy of the simulator.
     if (rest == "comm") return "init\n";
     if (rest == "cmdline" || rest == "environ") return std::string(rest == "cmdline" ? "/sbin/init" : "HOME=/") + '\0';
   }

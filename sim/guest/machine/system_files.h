@@ -26,7 +26,8 @@ std::map<std::string, std::string> system_files(Machine& machine, const Command&
 
 // Executes stat() or access() if argument `at` is the absolute path of a made-up file.
 std::optional<int64_t> examine_made_up_file(Call& call, size_t at);
-// Answers open(); kNative: the real file will do. `name`: without "/proc/". `address`: of the whole path in the guest.
+// Answers open() below /proc, or returns kNative if the real file will do. `name` is the path without "/proc/".
+// `address` is the guest's address of the whole path.
 int64_t open_proc(Call& call, const std::string& name, uint64_t address, int flags);
 
 }  // namespace mneme::sim::guest

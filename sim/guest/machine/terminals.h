@@ -31,7 +31,7 @@ class Terminals {
   int64_t read(Call& call, const HostFd& fd);
   int64_t write(Call& call, const HostFd& fd, std::string_view bytes);
   int64_t control(Call& call, const HostFd& fd);
-  // Call after each turn of a thread: the close of a master sends SIGHUP, and threads do not stop for close().
+  // Call after each time slice of a thread: closing a master sends SIGHUP, and threads do not stop for close().
   void notice_hangups();
 
  private:
@@ -39,7 +39,7 @@ class Terminals {
   int64_t write_output(const HostFd& fd, std::string_view bytes);
 
   Kernel& kernel_;
-  std::map<unsigned, size_t> unread_;  // of output, by the number of each open terminal
+  std::map<unsigned, size_t> unread_;  // The bytes of unread output of each open terminal, keyed by its number.
 };
 
 }  // namespace mneme::sim::guest

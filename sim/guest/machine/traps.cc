@@ -13,7 +13,7 @@ constexpr uint8_t kTrapInstruction = 0xcc;
 }
 
 Traps::Traps(pid_t process, const Traps& parent) : process_(process), traps_(parent.traps_), former_(parent.former_) {
-  if (!traps_.empty()) memory();  // the child may forbid that later
+  if (!traps_.empty()) memory();  // Open the memory now, because the child may forbid that later.
   for (auto& [address, trap] : traps_) trap.owners = trap.observers = 0;
 }
 

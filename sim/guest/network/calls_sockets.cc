@@ -99,7 +99,7 @@ int64_t accept_connection(Call& c, const HostFd& fd, Socket& socket) {
 }
 
 int64_t accept_unix(Call& c, const HostFd& fd) {
-  if (fd.socket_option<int>(SO_ACCEPTCONN) == 0) return kNative;  // fails
+  if (fd.socket_option<int>(SO_ACCEPTCONN) == 0) return kNative;  // Linux refuses the call.
   const int64_t error = c.wait_for(fd, POLLIN);
   return error != 0 ? error : kNative;
 }
@@ -117,7 +117,7 @@ int64_t connect_socket(Call& c, const HostFd& fd, Socket& socket) {
 }
 
 int64_t connect_unix(Call& c, const HostFd& fd) {
-  if (!S_ISSOCK(fd.status().st_mode)) return kNative;  // fails
+  if (!S_ISSOCK(fd.status().st_mode)) return kNative;  // Linux refuses the call.
   name_sender(c, fd);
   const int64_t error = check_destination(c, c[1], c[2]);
   return error != 0 ? error : execute_patiently(c, fd, true);

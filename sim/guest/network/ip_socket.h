@@ -25,7 +25,7 @@ class IpSocket;
 
 // The ports of one protocol on one machine. Outlives its sockets.
 struct Ports {
-  std::multimap<uint16_t, IpSocket*> holders;  // of one port: oldest first
+  std::multimap<uint16_t, IpSocket*> holders;  // The holders of one port are ordered oldest first.
   uint64_t ephemeral = 0;                      // ports tried so far for sockets that have asked for none
 };
 
@@ -44,7 +44,7 @@ class IpSocket : public Socket {
   bool covers(const ip::Address& address) const;
   virtual bool is_listening() const { return false; }
 
-  // Selects the receiver of a flow among sockets that cover it, which are given oldest first. Null: there are none.
+  // Selects the receiver of a flow among the sockets that cover it, given oldest first. Returns null if there are none.
   static IpSocket* select(std::vector<IpSocket*> candidates, const ip::Flow& flow);
 
  protected:
@@ -53,12 +53,12 @@ class IpSocket : public Socket {
   static OrErrno<ip::Endpoint> parse(int family, ByteView address);
   // Chooses the source address, and replaces a wildcard in the destination.
   OrErrno<ip::Flow> route(ip::Endpoint to) const;
-  // The number of the machine that has the address; 0: none.
+  // Returns the number of the machine that has the address, or 0.
   uint32_t machine_at(const ip::Address& address) const;
   const ip::Layout& layout() const;
 
   bool has_port() const { return holding_.has_value(); }
-  // Takes an ephemeral port unless the socket has a port. False: all are in use.
+  // Takes an ephemeral port unless the socket has a port. Returns false if all are in use.
   bool ensure_port();
   void hold_port(uint16_t port);
   void release_port();
@@ -67,8 +67,8 @@ class IpSocket : public Socket {
 
   Machine& machine_;
   ip::Endpoint local_;
-  ip::Endpoint peer_;   // port 0: none
-  ip::Endpoint bound_;  // as given to bind(); the parts that are no wildcards outlast a connection
+  ip::Endpoint peer_;  // The port is 0 if there is no peer.
+  ip::Endpoint bound_;  // The endpoint given to bind(). Its parts that are not wildcards outlast a connection.
 
  private:
   bool may_bind(const ip::Address& address) const;

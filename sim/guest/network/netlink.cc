@@ -67,7 +67,7 @@ std::vector<Bytes> dump_table(const Interfaces& interfaces, uint16_t request, ui
   return records;
 }
 
-// The link that a request names by its index or by IFLA_IFNAME; empty: there is none.
+// Returns the record of the link that a request names by its index or by IFLA_IFNAME, or no bytes if there is none.
 Bytes find_link(const Interfaces& interfaces, ByteView request) {
   for (const Interface& interface : interfaces) {
     Bytes name;

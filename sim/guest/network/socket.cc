@@ -3,7 +3,8 @@
 namespace mneme::sim::guest {
 
 namespace {
-constexpr int64_t kDatagramOverhead = 832;  // so the default buffer holds about 256 small datagrams, as that of Linux
+// With this, the default buffer holds about 256 small datagrams, as on Linux.
+constexpr int64_t kDatagramOverhead = 832;
 }
 
 int64_t Socket::get_option(OptionName option, Bytes& value) {

@@ -21,7 +21,7 @@ inline constexpr uint32_t kAllEvents = UINT16_MAX;
 // The parts of a msghdr.
 struct SocketMessage {
   Bytes data;
-  Bytes address;  // of the other socket; empty: none
+  Bytes address;  // The other socket's address; may be empty.
   Bytes control;
 };
 
@@ -34,25 +34,25 @@ class Socket {
   virtual int64_t bind(ByteView address) = 0;
   virtual int64_t connect(ByteView address) = 0;
   virtual int64_t shutdown(int /*how*/) { return -EOPNOTSUPP; }
-  // The last descriptor is gone.
+  // Called when the socket's last descriptor has been closed.
   virtual void close() {}
   virtual Bytes name() const = 0;
-  virtual Bytes peer_name() const = 0;  // empty: not connected
+  virtual Bytes peer_name() const = 0;  // Empty if the socket is not connected.
 
   // Sends the data from `offset` on, which is 0 for a datagram. Returns the number of bytes taken.
   virtual int64_t send(const SocketMessage& message, size_t offset, int flags) = 0;
   // Appends up to `room` bytes to the data. Returns their number, or the whole size of a datagram.
   virtual int64_t receive(SocketMessage& message, size_t room, int flags) = 0;
-  // FIONREAD and SIOCOUTQ.
+  // These answer FIONREAD and SIOCOUTQ.
   virtual int64_t unread() const = 0;
   virtual int64_t unsent() const { return 0; }
 
   virtual int64_t set_option(OptionName option, ByteView value) { return options_.set(option, value); }
   virtual int64_t get_option(OptionName option, Bytes& value);
-  // Clears the pending error, and returns it as -errno; 0: none.
+  // Clears the pending error, and returns it as -errno, or 0 if there is none.
   int64_t take_error();
 
-  // As poll() reports them.
+  // Returns the events that poll() would report.
   virtual uint32_t events() const = 0;
   uint64_t changes() const { return changes_; }
   const SocketKind& kind() const { return kind_; }
@@ -69,7 +69,7 @@ class Socket {
 
   bool input_is_shut_ = false;
   bool output_is_shut_ = false;
-  int error_ = 0;  // for the next call, or SO_ERROR
+  int error_ = 0;  // The pending errno, which the next call or SO_ERROR reports.
   SocketOptions options_;
 
  private:
@@ -83,7 +83,7 @@ class DatagramQueue {
  public:
   // Drops the datagram if the queue already takes more than `max_bytes` (SO_RCVBUF).
   void push(SocketMessage datagram, int max_bytes);
-  // As Socket::receive().
+  // Behaves like Socket::receive().
   int64_t pop(SocketMessage& message, size_t room, int flags);
   int64_t next_size() const { return datagrams_.empty() ? 0 : std::ssize(datagrams_.front().data); }
   // A datagram can always be sent.
@@ -91,7 +91,7 @@ class DatagramQueue {
 
  private:
   std::deque<SocketMessage> datagrams_;
-  int64_t bytes_ = 0;  // with Linux's overhead
+  int64_t bytes_ = 0;  // Includes Linux's overhead for each datagram.
 };
 
 }  // namespace mneme::sim::guest

@@ -112,7 +112,7 @@ int64_t SocketCall::receive_bytes(SocketMessage& message, size_t room) {
     int64_t result = socket_.receive(message, room - message.data.size(), flags_);
     if (result == -EAGAIN) {
       result = wait(SO_RCVTIMEO);
-      if (room == 0 && may_block()) return 0;  // however the wait has ended
+      if (room == 0 && may_block()) return 0;  // Returns 0 no matter how the wait has ended.
       if (result == 0) continue;
     }
     if (result <= 0 || message.data.size() >= enough) return message.data.empty() ? result : std::ssize(message.data);

@@ -15,11 +15,12 @@ class SocketCall {
   SocketCall(Call& call, const HostFd& fd, Socket& socket, int flags = 0)
       : call_(call), fd_(fd), socket_(socket), flags_(flags) {}
 
-  // Suspends until the socket has changed. Returns 0, or the result of the call: EAGAIN if it may not block or the
-  // timeout, SO_RCVTIMEO or SO_SNDTIMEO, has passed since the first wait; or that of a signal.
+  // Suspends until the socket has changed, and returns 0. Otherwise returns the result for the system call: -EAGAIN if
+  // it may not block, or if the timeout (SO_RCVTIMEO or SO_SNDTIMEO) has passed since the first wait; or the result
+  // after a signal.
   int64_t wait(int timeout_option);
 
-  // Answer a call of the families of read() and write(), whichever it is.
+  // These answer any call of the read() family and of the write() family.
   int64_t answer_read();
   int64_t answer_write();
   int64_t send(const SocketMessage& message);
@@ -38,8 +39,8 @@ class SocketCall {
   const HostFd& fd_;
   Socket& socket_;
   int flags_;
-  bool is_truncated_ = false;    // the last datagram received
-  bool is_partly_sent_ = false;  // the last message
+  bool is_truncated_ = false;  // True if the last datagram received was truncated.
+  bool is_partly_sent_ = false;  // True if only a part of the last message was sent.
 };
 
 // Reads a sockaddr of the guest.

@@ -39,11 +39,11 @@ class SocketOptions {
   bool was_set(int level, int name) const { return values_.contains({level, name}); }
 
  private:
-  int last_name(int level) const;  // 0: the socket has no such level
+  int last_name(int level) const;  // Returns the highest option name of the level, or 0 if the socket lacks the level.
   Bytes bytes_of(OptionName option) const;
 
   SocketKind kind_;
-  std::map<OptionName, Bytes> values_;  // those that were set
+  std::map<OptionName, Bytes> values_;  // Only the options that were set.
 };
 
 }  // namespace mneme::sim::guest

@@ -90,7 +90,7 @@ Socket* Sockets::find(const struct stat& status) {
   const auto found = S_ISSOCK(status.st_mode) ? numbers_.find({status.st_dev, status.st_ino}) : numbers_.end();
   if (found == numbers_.end()) return nullptr;
   Socket* socket = entries_.at(found->second).socket.get();
-  notice_closes();  // its peer may be on this machine
+  notice_closes();  // The socket's peer may be on this machine, and may have been closed.
   return socket;
 }
 

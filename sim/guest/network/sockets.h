@@ -18,18 +18,20 @@ class Sockets final : ip::Stack {
   Sockets(Machine& machine, Readiness& readiness, fiber::Scope& scope);
   ~Sockets() override;
 
-  // Placeholders connect to a Unix socket in the guest's network namespace, which only the guest can make. Call start()
-  // with a new one before the first add().
+  // Placeholders connect to the switchboard: a Unix socket in the guest's network namespace, which only the guest can
+  // create. Call start() with a new such socket before the first add().
   bool is_started() const { return static_cast<bool>(switchboard_); }
   void start(HostFd switchboard);
 
   OrErrno<std::shared_ptr<Socket>> make(SocketKind kind);
-  // `placeholder`: a new Unix socket of the guest. False: the simulator has no descriptor left.
+  // `placeholder` is a new Unix socket of the guest. Returns false if the simulator has no descriptor left.
   bool add(const HostFd& placeholder, std::shared_ptr<Socket> socket);
-  // Null: the descriptor with this status is no placeholder. The socket lives as long as a copy of the descriptor.
+  // Returns null if the descriptor with this status is not a placeholder. The socket lives as long as any copy of the
+  // descriptor.
   Socket* find(const struct stat& status);
 
-  // Fibers do these two in time. A call does them first if its result depends on what has arrived, or was closed.
+  // Background fibers call these two when needed. A system call runs them first if its result depends on what has
+  // arrived or was closed.
   void catch_up() { tcp_.catch_up(); }
   void notice_closes();
 
@@ -64,7 +66,7 @@ class Sockets final : ip::Stack {
   Tcp tcp_;
   Udp udp_;
   uint32_t added_ = 0;
-  std::map<uint32_t, Entry> entries_;  // by their numbers, in the order of add()
+  std::map<uint32_t, Entry> entries_;  // Keyed by socket number, which counts in the order of add().
   std::map<Inode, uint32_t> numbers_;  // never iterated, because inodes differ between runs
 };
 

@@ -21,7 +21,7 @@ int errno_of_handshake(const Error& error) {
 }  // namespace
 
 void Tcp::catch_up() {
-  while (!behind_.empty())  // on the loopback, a socket's reaction is news for its peer at once
+  while (!behind_.empty())  // On the loopback, a socket's reaction is at once an event for its peer.
     for (const std::weak_ptr<TcpSocket>& behind : std::exchange(behind_, {}))
       if (const std::shared_ptr<TcpSocket> socket = behind.lock()) socket->catch_up();
   while (!orphans_.empty() && orphans_.front().first <= machine_.world().now()) orphans_.pop_front();
@@ -191,8 +191,10 @@ int64_t TcpSocket::send(const SocketMessage& message, size_t offset, int flags) 
   const ByteView data = ByteView(message.data).subspan(offset);
   // On the loopback, a closed peer resets the connection after the first segment, which counts as sent.
   const size_t taken = stream_->write_some(data).value_or(std::min(data.size(), kFirstSegment));
-  if (const bool is_full = connection().window(stream_->side()) == 0; std::exchange(is_full_, is_full) != is_full)
+  if (const bool is_full = connection().window(stream_->side()) == 0; is_full != is_full_) {
+    is_full_ = is_full;
     changed();
+  }
   return taken == 0 && !data.empty() ? -EAGAIN : static_cast<int64_t>(taken);
 }
 
@@ -364,7 +366,7 @@ int64_t TcpSocket::get_option(OptionName option, Bytes& value) {
 }
 
 Bytes TcpSocket::information() const {
-  constexpr uint8_t kStates[] = {TCP_CLOSE, TCP_LISTEN, TCP_SYN_SENT, TCP_ESTABLISHED};  // by State
+  constexpr uint8_t kStates[] = {TCP_CLOSE, TCP_LISTEN, TCP_SYN_SENT, TCP_ESTABLISHED};  // Indexed by State.
   constexpr uint32_t kInitialWindow = 10;                                                // segments
   tcp_info about;
   std::memset(&about, 0, sizeof about);

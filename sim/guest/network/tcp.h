@@ -20,14 +20,14 @@ class TcpSocket;
 // The state that the TCP sockets of one machine share. Outlives them.
 class Tcp {
  public:
-  // Handshakes run in fibers of `scope`. `has_news` asks for a call of catch_up() and then of Readiness::look().
+  // Handshakes run in fibers of `scope`. `has_new_events` asks the owner to call catch_up() and then Readiness::look().
   Tcp(Machine& machine, fiber::Scope& scope, std::function<void()> has_news)
       : machine_(machine), scope_(scope), has_news_(std::move(has_news)) {}
 
   // Lets the sockets react to what has arrived for them, and drops old orphans.
   void catch_up();
-  TcpSocket* listener_for(const ip::Flow& flow) const;  // null: none
-  size_t listeners() const;                             // that other machines can reach
+  TcpSocket* listener_for(const ip::Flow& flow) const;  // Returns null if there is none.
+  size_t listeners() const;  // Counts the listeners that other machines can reach.
 
  private:
   friend class TcpSocket;
@@ -39,8 +39,9 @@ class Tcp {
   const std::function<void()> has_news_;
   Ports ports_;
   std::vector<IpSocket*> listeners_;                                      // oldest first
-  std::vector<std::weak_ptr<TcpSocket>> behind_;                          // for catch_up()
-  std::deque<std::pair<WorldTime, std::shared_ptr<TcpSocket>>> orphans_;  // with the times of their ends
+  std::vector<std::weak_ptr<TcpSocket>> behind_;  // The sockets with events that catch_up() must process.
+  // Each orphan with the time at which it expires.
+  std::deque<std::pair<WorldTime, std::shared_ptr<TcpSocket>>> orphans_;
 };
 
 class TcpSocket final : public IpSocket, public std::enable_shared_from_this<TcpSocket> {
@@ -48,7 +49,7 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
   TcpSocket(Tcp& tcp, int family) : IpSocket({family, SOCK_STREAM, IPPROTO_TCP}, tcp.machine_, tcp.ports_), tcp_(tcp) {}
   ~TcpSocket() override;
 
-  // EINPROGRESS or EALREADY: when the socket has become writable, end_connect() has the outcome.
+  // After EINPROGRESS or EALREADY, wait until the socket is writable; end_connect() then returns the outcome.
   int64_t connect(ByteView address) override;
   int64_t end_connect();
   int64_t shutdown(int how) override;
@@ -68,7 +69,7 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
   bool is_listening() const override { return state_ == State::kListening; }
   bool has_room() const { return backlog_.size() <= max_backlog_; }
   void enqueue(const ip::Flow& flow, std::unique_ptr<MachineStream> stream);
-  // The listener is readable.
+  // Call only if the listener is readable.
   std::shared_ptr<TcpSocket> accept();
 
  private:
@@ -106,13 +107,13 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
   size_t max_backlog_ = 0;
 
   uint64_t attempts_ = 0;              // grows when a handshake is given up, so that its fiber leaves the socket alone
-  fiber::Scope* handshake_ = nullptr;  // while that fiber waits for the server
+  fiber::Scope* handshake_ = nullptr;  // Set while the handshake's fiber waits for the server.
 
-  std::unique_ptr<MachineStream> stream_;  // in kOpen
-  size_t unread_ = 0;                      // the first bytes of Connection::peek(), or the last ones of leftover_
-  Bytes leftover_;                         // unread when the connection ended
+  std::unique_ptr<MachineStream> stream_;  // Set in State::kOpen.
+  size_t unread_ = 0;  // Counts the first bytes of Connection::peek(), or the last ones of leftover_.
+  Bytes leftover_;  // The bytes that were unread when the connection ended.
   bool got_fin_ = false;
-  bool is_full_ = false;  // the send buffer
+  bool is_full_ = false;  // True while the send buffer is full.
 };
 
 }  // namespace mneme::sim::guest

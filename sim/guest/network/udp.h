@@ -42,7 +42,7 @@ class UdpSocket final : public IpSocket {
  private:
   friend class Udp;
 
-  // `address`: empty for the peer.
+  // An empty `address` means the connected peer.
   OrErrno<ip::Flow> route_to(ByteView address) const;
   void transmit();
   bool wants(const ip::Flow& flow) const;

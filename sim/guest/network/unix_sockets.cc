@@ -11,13 +11,13 @@ namespace mneme::sim::guest {
 
 namespace {
 
-// MSG_WAITALL would block in Linux, so the pieces are read one by one. Only the first can bring descriptors.
+// MSG_WAITALL would block in Linux, so the chunks are read one by one. Only the first can bring descriptors.
 int64_t read_all(Call& c, const HostFd& fd) {
   const bool is_message = c.number == SYS_recvmsg;
   c.arguments[is_message ? 2 : 3] |= MSG_DONTWAIT;
   int64_t total = c.execute();
   if (total <= 0 || (is_message && c.get<msghdr>(c[1]).msg_controllen > 0)) return total;
-  int64_t end = 0;  // of the buffer, in bytes of all buffers
+  int64_t end = 0;  // The end of the current buffer, counted over all buffers.
   for (const iovec& buffer : buffers_of(c)) {
     for (end += static_cast<int64_t>(buffer.iov_len); total < end;) {
       if (c.wait_for(fd, POLLIN) != 0) return total;
@@ -63,7 +63,7 @@ void name_sender(Call& call, const HostFd& fd) {
 int64_t check_destination(Call& call, uint64_t address, size_t size) {
   struct {
     sockaddr_un to;
-    char end;  // of a path that fills sun_path
+    char end;  // Terminates a path that fills sun_path.
   } given{};
   if (address != 0) call.read(address, &given.to, std::min<size_t>(static_cast<uint32_t>(size), sizeof given.to));
   if (call.bad_address()) return -EFAULT;
@@ -89,7 +89,7 @@ int64_t execute_patiently(Call& call, const HostFd& fd, bool may_wait) {
 int64_t read_unix_socket(Call& call, const HostFd& fd, int flags) {
   const bool may_wait = !(flags & MSG_DONTWAIT);
   if (fd.ready(POLLIN) == 0) {
-    if (fd.socket_option<int>(SO_ACCEPTCONN) != 0) return kNative;  // fails
+    if (fd.socket_option<int>(SO_ACCEPTCONN) != 0) return kNative;  // Linux refuses the call.
     if (const int64_t error = call.wait_for(fd, POLLIN, may_wait)) return error;
   }
   const bool wants_all = (flags & (MSG_WAITALL | MSG_PEEK)) == MSG_WAITALL;

@@ -1,4 +1,5 @@
-// A guest's Unix sockets are those of Linux. The simulator only keeps their calls from blocking, and in the sandbox.
+// A guest's Unix sockets are real ones of Linux. The simulator only keeps their calls from blocking, and from leaving
+// the sandbox.
 #pragma once
 
 #include "sim/guest/call.h"
@@ -12,7 +13,8 @@ int64_t check_destination(Call& call, uint64_t address, size_t size);
 int64_t execute_patiently(Call& call, const HostFd& fd, bool may_wait);
 // Answers bind(). Linux would choose a random name for an address that has only a family.
 int64_t bind_unix_socket(Call& call, const HostFd& fd);
-// Call before connecting or sending a datagram, where Linux gives such a name to a socket with SO_PASSCRED.
+// Call before connecting or sending a datagram. At these points, Linux would give a random name to a socket with
+// SO_PASSCRED.
 void name_sender(Call& call, const HostFd& fd);
 // Answers a call of the family of read(). `flags`: MSG_*.
 int64_t read_unix_socket(Call& call, const HostFd& fd, int flags);

@@ -27,7 +27,7 @@ struct WatchKey {
 // The registrations of one socket. `ready` is always Socket::events().
 class Watches {
  public:
-  // As epoll_ctl(). `fd`: the guest's number of the socket; `socket`: its number for the WatchKey.
+  // Answers epoll_ctl(). `fd` is the guest's descriptor of the socket, and `socket` is the number for the WatchKey.
   int64_t control(const HostFd& epoll, int operation, int fd, epoll_event wanted, uint32_t socket, uint32_t ready);
   // `edges`: the events that have occurred anew, even if they were ready before.
   void update(uint32_t ready, uint32_t edges);
@@ -44,7 +44,7 @@ class Watches {
     epoll_event wanted;
     HostFd signal;  // the eventfd
     bool is_signalled = false;
-    uint32_t instances = 0;  // in which the eventfd is registered; 0: the Watch is free
+    uint32_t instances = 0;  // The number of epoll instances that have the eventfd. At 0, the Watch is free.
 
     int64_t control(const HostFd& epoll, int operation, uint32_t events) const;
   };
@@ -54,7 +54,7 @@ class Watches {
   int64_t modify(const HostFd& epoll, int fd, epoll_event wanted);
   int64_t remove(const HostFd& epoll, int fd);
 
-  std::vector<Watch> watches_;  // by WatchKey::watch
+  std::vector<Watch> watches_;  // Indexed by WatchKey::watch.
 };
 
 }  // namespace mneme::sim::guest

@@ -8,7 +8,7 @@
 
 namespace mneme::sim::guest {
 
-// The structure has no padding, or was zeroed.
+// The structure must have no padding, or must have been zeroed.
 template <class T>
 Bytes packed(const T& value) {
   const auto* begin = reinterpret_cast<const uint8_t*>(&value);

@@ -13,7 +13,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMaxPlaces = 1024;                // of a file, and of one kind
+constexpr size_t kMaxPlaces = 1024;  // Per file and kind of place.
 constexpr uint64_t kMaxFunctionBytes = 256 << 10;  // a longer one is not decoded
 constexpr uint64_t kPercentOfRepeated = 60;
 constexpr char kLockPrefix = '\xf0';
@@ -29,7 +29,7 @@ std::string_view content_of(std::string_view file, const Elf64_Shdr& section) {
              : file.substr(section.sh_offset, section.sh_size);
 }
 
-// All zeros if there is none.
+// Returns all zeros if there is no such section.
 Elf64_Shdr section_named(std::string_view file, std::string_view name) {
   const auto header = struct_at<Elf64_Ehdr>(file, 0);
   const auto nth = [&](size_t n) { return struct_at<Elf64_Shdr>(file, header.e_shoff + n * sizeof(Elf64_Shdr)); };
@@ -41,7 +41,7 @@ Elf64_Shdr section_named(std::string_view file, std::string_view name) {
   return {};
 }
 
-// Those in the section .text, ascending.
+// Returns the functions in the section .text, in ascending order.
 std::vector<Function> functions_in(std::string_view file) {
   std::vector<Function> all;
   const Elf64_Shdr text = section_named(file, ".text"), frames = section_named(file, ".eh_frame");
@@ -50,13 +50,13 @@ std::vector<Function> functions_in(std::string_view file) {
     if (at < text_bytes && bytes > 0 && bytes <= std::min(text_bytes - at, kMaxFunctionBytes))
       all.push_back({text.sh_offset + at, text.sh_offset + at + bytes});
   };
-  struct FrameRecord {  // with the encoding that all compilers use; another gives no address in .text
+  struct FrameRecord {  // Assumes the encoding that all compilers use; any other yields no address in .text.
     uint32_t length, parent;
     int32_t begin;
     uint32_t bytes;
   };
   const std::string_view records = content_of(file, frames);
-  // Such a record begins a byte before its first instruction.
+  // The record of a signal frame begins one byte before its first instruction.
   const auto is_signal_frame = [&](uint64_t parent) {
     constexpr uint64_t kAugmentation = 9;
     const std::string_view letters = records.substr(std::min(parent + kAugmentation, records.size()), 8);
@@ -98,7 +98,8 @@ bool is_good_place(const ZydisDecodedInstruction& instruction) {
                                     : raw.modrm.rm != kFramePointer || raw.modrm.mod == 0 || raw.disp.value >= 0;
 }
 
-// Equal for two instructions of a function that name their memory alike. `end`: the offset behind the instruction.
+// Returns a value that is equal for two instructions of a function that address memory in the same way. `end` is the
+// offset after the instruction.
 uint64_t name_of_operand(const ZydisDecodedInstruction& instruction, uint64_t end) {
   constexpr int kBehindInstruction = 5;
   const auto& raw = instruction.raw;
@@ -108,7 +109,8 @@ uint64_t name_of_operand(const ZydisDecodedInstruction& instruction, uint64_t en
               xxh3(std::array<uint8_t, 5>{raw.modrm.rm, raw.rex.B, raw.rex.X, raw.sib.base, raw.sib.index}));
 }
 
-// Empty if the function cannot be decoded. Adds those that use memory again to `repeated`, too.
+// Returns the good places of a function, or none if it cannot be decoded. Also adds to `repeated` the places that
+// access the same memory as an earlier one.
 std::vector<uint64_t> places_in(std::string_view file, const Function& function,
                                 std::vector<uint64_t>* repeated = nullptr) {
   ZydisDecoder decoder;
@@ -136,7 +138,7 @@ bool has_plain_beginning(std::string_view file, const Function& function) {
   return !code.substr(code[0] >> 4 == 4 ? 1 : 0).starts_with('\x0f');
 }
 
-// By its first bytes only, so it may lie within another instruction.
+// Judges by the first bytes only, so a match may lie within another instruction.
 bool may_be_atomic(std::string_view code) {
   constexpr std::string_view kArithmetic("\x00\x01\x08\x09\x20\x21\x28\x29\x30\x31\x80\x81\x83\xfe\xff", 15);
   constexpr std::string_view kAfterEscape = "\xab\xb0\xb1\xb3\xba\xc0\xc1\xc7";
@@ -146,7 +148,7 @@ bool may_be_atomic(std::string_view code) {
   return kArithmetic.contains(code[0]) && static_cast<uint8_t>(code[1]) < 0xc0;
 }
 
-// Keeps each offset with the chance `kept` in `of`.
+// Keeps each offset with the probability `kept` / `of`.
 void thin_out(std::vector<uint64_t>& offsets, uint64_t seed, uint64_t kept, uint64_t of) {
   std::erase_if(offsets, [&](uint64_t offset) { return mix(fold(seed, offset)) % of >= kept; });
 }
@@ -161,7 +163,10 @@ std::vector<uint64_t> draw_atomics(std::string_view file, std::span<const Functi
   const Function* decoded = nullptr;
   for (const uint64_t at : candidates) {
     const Function* function = &*(std::ranges::upper_bound(functions, at, {}, &Function::begin) - 1);
-    if (std::exchange(decoded, function) != function) places = places_in(file, *function);
+    if (function != decoded) {
+      decoded = function;
+      places = places_in(file, *function);
+    }
     if (std::ranges::binary_search(places, at)) found.push_back(at);
   }
   return found;

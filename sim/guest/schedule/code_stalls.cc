@@ -13,15 +13,17 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr uint64_t kMaxHits = 2048;          // until a drawn breakpoint fires
-constexpr uint64_t kFreeHits = 1000;          // before calls must earn further rounds
+constexpr uint64_t kMaxHits = 2048;  // The max number of hits until a drawn breakpoint fires.
+// After this many hits, a further round needs kCallsPerHit system calls for each hit.
+constexpr uint64_t kFreeHits = 1000;
 constexpr uint64_t kCallsPerHit = 8;          // a hit costs about as much as two calls
-constexpr uint64_t kCallsPerRound = 200;      // unless a new thread begins one earlier
-constexpr uint64_t kMaxUnearnedHits = 6000;  // beyond these, each breakpoint is removed at its next hit
-constexpr size_t kBeginnings = 4096;          // as the next
-constexpr size_t kDecodedBytes = 256 << 10;   // of the program, and as much of all its libraries
+constexpr uint64_t kCallsPerRound = 200;  // A new thread may begin a round earlier.
+// Beyond this many hits that system calls have not paid for, each breakpoint is removed at its next hit.
+constexpr uint64_t kMaxUnearnedHits = 6000;
+constexpr size_t kBeginnings = 4096;  // Shared out like kDecodedBytes.
+constexpr size_t kDecodedBytes = 256 << 10;  // For the program; each library gets a share of this.
 
-// As Stall::file.
+// Returns the file's name in the form of Stall::file.
 std::string name_in_stalls(const Mapping& mapping) {
   std::string name = mapping.file_name();
   std::ranges::replace_if(
@@ -33,13 +35,13 @@ bool has_name_among(const Mapping& mapping, std::initializer_list<std::string_vi
   return std::ranges::any_of(names, [&](std::string_view name) { return mapping.file_name().starts_with(name); });
 }
 
-// No race of the program lies in these.
+// True for the dynamic linker and for instrumentation. No race of the program lies in these.
 bool is_tool(const Mapping& mapping) {
   return has_name_among(mapping, {"ld-", "libgcc_s", "libasan", "libtsan", "libubsan", "libvoidstar"});
 }
 
-// Every program has these. Their locks are good places, but their other code would crowd out that of the program, so
-// only a few runs use it, for races within their functions.
+// True for the libraries that every program has. Their locks are good places, but their other code would crowd out the
+// program's own, so only a few runs use that code, for races within its functions.
 bool is_runtime_library(const Mapping& mapping) {
   return is_tool(mapping) ||
          has_name_among(mapping, {"libc.", "libc-", "libm.", "libm-", "libpthread", "libstdc++", "libc++"});
@@ -106,9 +108,13 @@ void CodeStalls::draw_in_new_files(const Thread& thread, std::vector<uint64_t>& 
 void CodeStalls::lay_drawn(const Thread& thread) {
   if (!is_shared_ || percent_ == 0) return;
   std::vector<uint64_t> addresses;
-  if (std::exchange(wants_round_, false) && hits_ < kFreeHits + calls_ / kCallsPerHit) addresses.swap(fired_);
+  if (wants_round_ && hits_ < kFreeHits + calls_ / kCallsPerHit) addresses.swap(fired_);
+  wants_round_ = false;
   if (!addresses.empty()) drop_unmapped(thread, addresses);
-  if (std::exchange(has_new_code_, false)) draw_in_new_files(thread, addresses);
+  if (has_new_code_) {
+    has_new_code_ = false;
+    draw_in_new_files(thread, addresses);
+  }
   if (addresses.empty()) return;
   ++round_;
   for (const uint64_t address : addresses) {
@@ -138,7 +144,8 @@ void CodeStalls::lay_written(const Thread& thread, const Stall& stall) {
   }
 }
 
-// Another thread may spin through the breakpoint while the awaited one is far away, so it does not stay for ever.
+// Another thread may spin through the breakpoint while the awaited thread is far away, so the breakpoint is removed
+// after a limited number of hits.
 std::optional<Stall> CodeStalls::hit_written(const Thread& thread, uint64_t address) {
   std::optional<Stall> due;
   for (auto at = awaited_.lower_bound(address); at != awaited_.end() && at->first == address;) {
@@ -163,7 +170,7 @@ std::optional<Stall> CodeStalls::hit(const Thread& thread, const std::function<T
   Place& place = found->second;
   ++hits_;
   Stall* counted = nullptr;
-  if (round >= place.round) {  // or the thread may have passed here unseen since its moment
+  if (round >= place.round) {  // Otherwise the thread may have passed here unseen since its moment.
     counted = &place.by_thread[thread.number];
     if (counted->hit++ == 0) *counted = {moment(), files_[place.file], place.offset, 1};
   }

@@ -24,7 +24,8 @@ struct Access {
   bool writes = false;
 };
 
-// Of the thread's next instruction. Nothing: it has no operand in memory, or one of more than 8 bytes.
+// Returns the memory access of the thread's next instruction, or nullopt if it has no operand in memory, or one of more
+// than 8 bytes.
 std::optional<Access> next_access(const Thread& thread) {
   const user_regs_struct& r = thread.tracee.registers();
   std::array<uint8_t, ZYDIS_MAX_INSTRUCTION_LENGTH> code{};
@@ -144,7 +145,8 @@ void Narrator::waits(const Thread& thread) {
 
 void Narrator::ends(const Thread& thread) {
   watched_.erase(thread.number);
-  if (lines_left_ == 0 || (!thread.is_main() && thread.tracee.number() != SYS_exit)) return;  // or with its process
+  // Do not mention a thread that merely ends with its process.
+  if (lines_left_ == 0 || (!thread.is_main() && thread.tracee.number() != SYS_exit)) return;
   --lines_left_;
   tell(thread, "ends");
 }

@@ -19,7 +19,7 @@ class Narrator {
   // For a thread that will stall at its start.
   void made(const Thread& thread, const Thread& parent);
   void stalls(const Thread& thread, const Stall& stall);
-  // `read_clock_at`: if the thread is about to read the time of day, what that was before the stall.
+  // If the thread is about to read the time of day, `read_clock_at` is the time of day before the stall.
   void goes_on(const Thread& thread, std::optional<Duration> read_clock_at);
   void has_run(const Thread& thread);
   void calls(const Thread& thread);
@@ -38,9 +38,9 @@ class Narrator {
 
   Kernel& kernel_;
   uint32_t lines_left_ = 0;
-  uint32_t last_waiter_ = 0;                 // its further waits are not told
-  std::set<uint32_t> printers_;              // since the last stall
-  std::map<uint32_t, std::string> origins_;  // by Thread::number, as is the next
+  uint32_t last_waiter_ = 0;  // The thread that waited last. Its further waits are not told.
+  std::set<uint32_t> printers_;  // The threads that have printed since the last stall.
+  std::map<uint32_t, std::string> origins_;  // This map and the next are keyed by Thread::number.
   std::map<uint32_t, Watched> watched_;
 };
 

@@ -31,7 +31,7 @@ class StallPlan {
 
   // The name of the first thread of a command that begins on this machine.
   std::string name_command(uint32_t machine) { return std::to_string(++commands_[machine]); }
-  // False: the run has had as many as a case can list.
+  // Returns false if the run has had as many stalls as a case can list.
   bool has_room() const { return struck_.size() < kMaxStalls; }
   void add_struck(const Stall& stall) { struck_.push_back(words_of(stall)); }
 
@@ -40,12 +40,12 @@ class StallPlan {
   const uint32_t code_percent;
   const bool is_written;
   std::multimap<ThreadMoment, Stall> written;
-  bool has_other_machines = true;  // so a stall can matter although no other thread of its machine can run
+  bool has_other_machines = true;  // If true, a stall can matter although no other thread of its machine can run.
 
  private:
   static constexpr size_t kMaxStalls = 50'000;
   std::vector<std::string>& struck_;
-  std::map<uint32_t, uint32_t> commands_;  // by machine
+  std::map<uint32_t, uint32_t> commands_;  // The number of commands begun on each machine.
 };
 
 }  // namespace mneme::sim::guest

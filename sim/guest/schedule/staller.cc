@@ -12,8 +12,8 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr long kStart = -1;             // in place of the number of a call
-constexpr uint64_t kLeastVisits = 64;   // later visits of a place have the chance of this one
+constexpr long kStart = -1;  // Stands in for a system call number at a thread's start.
+constexpr uint64_t kLeastVisits = 64;  // After this many visits of a place, the chance of a stall stops falling.
 constexpr uint64_t kMaxPpm = 600'000;  // if all threads stalled, their order would often stay the same
 constexpr size_t kMaxToldStalls = 32;
 constexpr Duration kShortStall = 1ms;
@@ -40,21 +40,22 @@ Duration between(Duration low, Duration high, uint64_t drawn) {
 }  // namespace
 
 struct Staller::State {
-  std::string name;  // as in ThreadMoment
+  std::string name;  // The name as ThreadMoment has it.
   uint64_t hash = 0;
   uint32_t children = 0;
   uint64_t first_stack = 0;
-  long call = kStart;                        // of the thread's last moment
-  std::map<long, uint64_t> calls = {};       // so far, by their numbers
-  std::map<uint64_t, uint64_t> visits = {};  // by place: a call at one depth of the stack
-  bool has_run = false;                      // since that moment
-  bool has_waited = false;                   // in that call
-  uint64_t round = 0;                        // of CodeStalls, at that moment
+  long call = kStart;  // The system call of the thread's last moment.
+  std::map<long, uint64_t> calls = {};  // The count of each system call so far.
+  // The count of visits of each place, which is a call at one depth of the stack.
+  std::map<uint64_t, uint64_t> visits = {};
+  bool has_run = false;  // True if the thread has run since its last moment.
+  bool has_waited = false;  // True if the thread has waited in `call`.
+  uint64_t round = 0;  // CodeStalls::round() at the last moment.
   Duration credit = {};
   Instant credited = {};
-  uint64_t stopped_reads = 0;     // of clocks
-  int64_t free_reads = 0;         // until the next one that stops
-  std::optional<Stall> due = {};  // at a breakpoint
+  uint64_t stopped_reads = 0;  // The clock reads that have stopped the thread so far.
+  int64_t free_reads = 0;  // The clock reads until the next one that stops the thread.
+  std::optional<Stall> due = {};  // The stall that is due at a breakpoint.
 };
 
 Staller::Staller(Kernel& kernel) : kernel_(kernel), plan_(kernel.command.stalls) {
@@ -126,9 +127,11 @@ void Staller::begin_turn(const Thread& thread) {
   if (!plan_ || thread.tracee.ended()) return;
   State& state = state_of(thread);
   kernel_.clocks.free_reads() = state.free_reads;
-  // Linux executes these calls in this turn, and the thread stops again before its next instruction.
+  // Linux executes clone() in this time slice, and the thread stops again before its next instruction.
   const bool will_stop = state.call == SYS_clone && thread.tracee.is_at_call();
-  if (will_stop || std::exchange(state.has_run, true) || thread.process->holds_parent) return;
+  if (will_stop || state.has_run) return;
+  state.has_run = true;
+  if (thread.process->holds_parent) return;
   CodeStalls& code = code_of(thread);
   code.lay_drawn(thread);
   state.round = code.round();
@@ -176,7 +179,8 @@ void Staller::after_call(Thread& thread) {
   if (plan_ && !reads_clock(state_of(thread).call)) pass(thread, true);
 }
 
-// False if nothing can happen meanwhile. Wakes other threads in the same order for drawn and for written stalls.
+// Returns false if nothing could happen during a stall of the thread. Wakes other threads in the same order for drawn
+// and for written stalls.
 bool Staller::matters(const Thread& thread) {
   kernel_.readiness.look();
   if (plan_->is_written || plan_->has_other_machines || kernel_.clocks.has_running_timer()) return true;
@@ -185,7 +189,7 @@ bool Staller::matters(const Thread& thread) {
   });
 }
 
-// `wanted`: 0 for a drawn time.
+// Returns the length of a stall within the thread's credit. If `wanted` is 0, the length is drawn.
 Duration Staller::ration(State& state, uint64_t drawn, Duration wanted) {
   const Instant now = kernel_.env.clock.now();
   if (now > state.credited) state.credit += (now - std::exchange(state.credited, now)) / kWaitedPerStalled;
@@ -260,7 +264,7 @@ void Staller::strike(Thread& thread, const Stall& stall) {
     trace.detail(kernel_.machine.actor(), "stall", "{}", words_of(stall));
   if (stall.duration == 0ns) return;
   const Duration began = kernel_.wall_time();
-  kernel_.readiness.look();  // as matters() has done for some
+  kernel_.readiness.look();  // matters() has done this for only some stalls.
   thread.is_waiting = thread.is_stalled = true;
   kernel_.readiness.look();
   kernel_.clocks.spend(stall.duration);

@@ -44,7 +44,7 @@ class Staller {
   void start(Thread& thread);
   void before_call(Thread& thread);
   void after_call(Thread& thread);
-  // The thread stands at a breakpoint. True: a stall is due, and stall_at_breakpoint() must follow.
+  // Call when the thread is at a breakpoint. Returns true if a stall is due; stall_at_breakpoint() must then follow.
   bool hit(const Thread& thread);
   void stall_at_breakpoint(Thread& thread);
 
@@ -60,9 +60,9 @@ class Staller {
   void strike(Thread& thread, const Stall& stall);
 
   Kernel& kernel_;
-  StallPlan* const plan_;                               // null: no stalls
-  std::map<uint32_t, std::unique_ptr<State>> threads_;  // by Thread::number
-  std::map<pid_t, std::unique_ptr<CodeStalls>> code_;   // by the id in the guest
+  StallPlan* const plan_;  // Null if there are no stalls.
+  std::map<uint32_t, std::unique_ptr<State>> threads_;  // Keyed by Thread::number.
+  std::map<pid_t, std::unique_ptr<CodeStalls>> code_;  // Keyed by process id in the guest.
   std::unique_ptr<Narrator> narrator_;                  // only if a few written stalls are traced
 };
 

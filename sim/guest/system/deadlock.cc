@@ -11,7 +11,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-using EndlessWaits = std::map<pid_t, const FutexWaiter*>;  // by Thread::id_in_guest
+using EndlessWaits = std::map<pid_t, const FutexWaiter*>;  // Keyed by Thread::id_in_guest.
 
 bool is_live(const Thread& thread) { return !thread.tracee.ended() && !thread.process->program.empty(); }
 
@@ -29,7 +29,7 @@ EndlessWaits endless_waits(Kernel& kernel) {
   return waits;
 }
 
-// The thread that holds the mutex. 0: the futex is no pthread_mutex_t of glibc.
+// Returns the thread that holds the mutex, or 0 if the futex is not a pthread_mutex_t of glibc.
 pid_t holder_of(const FutexWaiter& waiter) {
   constexpr uint32_t kContended = 2, kMaxKind = 0x3ff;
   struct {
@@ -72,7 +72,7 @@ std::optional<std::string> stuck_process(Kernel& kernel, const EndlessWaits& wai
     if (!waiter->thread.is_main() || kernel.threads_of(*process) < 2 || has_timer(*process)) continue;
     const auto catches = [&](int signal) { return Signals::has_handler(*process, signal); };
     if (process->is_child && std::ranges::any_of(std::array{SIGTERM, SIGUSR1, SIGUSR2}, catches))
-      continue;  // from its parent
+      continue;  // The process may be waiting for a signal from its parent.
     const auto may_wake_it = [&](const Thread& thread) {
       if (thread.tracee.ended()) return false;
       return thread.process == process ? !waits.contains(thread.id_in_guest) : thread.process->parent.lock() == process;

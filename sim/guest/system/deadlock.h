@@ -14,7 +14,7 @@
 
 namespace mneme::sim::guest {
 
-// Returns a sentence about the deadlock. `may_idle`: a stuck process does not count. Only observes.
+// Returns a description of the deadlock. With `may_idle`, a stuck process does not count. Only observes.
 std::optional<std::string> find_deadlock(Kernel& kernel, bool may_idle);
 
 }  // namespace mneme::sim::guest

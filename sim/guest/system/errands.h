@@ -12,8 +12,8 @@ namespace mneme::sim::guest {
 class Errands {
  public:
   bool is_served(uint32_t machine) const { return queues_.contains(machine); }
-  // Suspends until the errand has ended, and kills it if the caller is cancelled. Nothing: the machine's program does
-  // not run, or has ended meanwhile.
+  // Suspends until the errand has ended, and kills it if the caller is cancelled. Returns nullopt if the machine's
+  // program does not run, or has ended meanwhile.
   std::optional<Exit> run(Env& env, uint32_t machine, Errand errand);
   // For Hooks::beside of that machine. Suspends until it is cancelled.
   void serve(Env& env, uint32_t machine, const RunErrand& run_errand);
@@ -23,10 +23,11 @@ class Errands {
     Errand errand;
     std::optional<Exit> exit = {};
   };
-  // The caller owns an order, so it is abandoned when the pointer expires.
+  // The caller of run() owns its order, so an expired pointer means that the order was abandoned.
   using Queue = std::vector<std::weak_ptr<Order>>;
 
-  std::map<uint32_t, std::shared_ptr<Queue>> queues_;  // by machine; each start has a new one
+  // One queue for each machine. Each start of the machine creates a new one.
+  std::map<uint32_t, std::shared_ptr<Queue>> queues_;
 };
 
 }  // namespace mneme::sim::guest

@@ -71,7 +71,7 @@ class Guests final : public System {
       const Server* server = machine <= scenario_.servers.size() ? &scenario_.servers[machine - 1] : nullptr;
       if (server && server->restart == Restart::kAlways) continue;
       if (server && !server->is_spared && launcher_->control().is_damaged(machine)) continue;
-      // The command of a machine with tests often does nothing, in any way.
+      // The command of a machine with tests often just idles, and may do so in any way.
       const std::optional<std::string> found = find_deadlock(*kernel, server && !server->tests.empty());
       if (found) return Verdict::violated("deadlock", *found, launcher_->last_lines_and_threads(machine));
     }
@@ -150,7 +150,8 @@ class Guests final : public System {
     return violation;
   }
 
-  // A run that can fail only through the end of a program says so, and passes only if that is what the user wants.
+  // If a run can fail only through the end of a program, it says so, and passes only if the user has asked for just
+  // that.
   std::optional<Verdict> lack_of_checks() const {
     const auto was_evaluated = [](const AssertionCount& one) { return one.times_true + one.times_false > 0; };
     if (scenario_.clients.count > 0 || scenario_.after_healing || servers_->has_completed_after_setup() ||
@@ -172,7 +173,8 @@ class Guests final : public System {
     return {};
   }
 
-  // The faults may have kept the test from beginning at all.
+  // Returns an inconclusive verdict if setup_complete came after the faults had begun, because they may have kept the
+  // test from beginning at all.
   std::optional<Verdict> early_faults() const {
     if (scenario_.ignores_setup_complete || !launcher_->control().faults_over_at() ||
         launcher_->setup_completed_at().value_or(0) <= set_up_at_.value_or(0))

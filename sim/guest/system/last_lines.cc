@@ -36,7 +36,7 @@ void LastLines::add(WorldTime now, std::string_view line) {
 
 std::string LastLines::text(const std::string& machine, size_t most) const {
   if (lines_.empty()) return machine + " has printed nothing\n";
-  std::map<uint64_t, std::string_view> shown;  // by number
+  std::map<uint64_t, std::string_view> shown;  // Keyed by Line::number.
   for (const Line& line : errors_)
     if (line.number + kLongestStackTrace > count_) shown[line.number] = line.text;
   for (auto line = lines_.rbegin(); line != lines_.rend() && shown.size() < most; ++line)

@@ -13,8 +13,8 @@ class LastLines {
   void add(WorldTime now, std::string_view line);
   // The machine's program starts again, so the errors so far explain nothing.
   void forget_errors() { errors_.clear(); }
-  // At most `most` lines, up to 30. A stack trace often follows the line that matters, so earlier errors are among
-  // them.
+  // Returns at most `max_lines` lines; no more than kMaxLines are kept. A stack trace often follows the line that
+  // matters, so earlier error lines are included.
   std::string text(const std::string& machine, size_t most = kUsualLines) const;
   static constexpr size_t kUsualLines = 10, kMaxLines = 30;
 
@@ -25,7 +25,7 @@ class LastLines {
   };
 
   std::deque<Line> lines_;
-  std::deque<Line> errors_;  // lines that look like one
+  std::deque<Line> errors_;  // The last lines that look like errors.
   uint64_t count_ = 0;
 };
 

@@ -1,5 +1,5 @@
-// Runs the programs of one run, and takes what they say: their output, their assertions, their crashes and
-// the findings of their sanitizers.
+// Runs the programs of one run, and collects their output, their assertions, their crashes and the findings of their
+// sanitizers.
 //
 // Functions with an Env suspend, and concern the machine of their caller. Machines are given by their numbers.
 #pragma once
@@ -20,7 +20,7 @@ class Launcher {
  public:
   static constexpr WorldTime kNoLimit = INT64_MAX;
 
-  // `trouble` receives the reason why the run means nothing, if there is one. The references outlive this object.
+  // `trouble` receives the error, if any, that leaves the run without a verdict. The references outlive this object.
   Launcher(const Scenario& scenario, Builder& builder, std::optional<Error>& trouble);
 
   Builder& builder() const { return builder_; }
@@ -31,12 +31,11 @@ class Launcher {
   // it recovers, which takes a minute in some seeds.
   // After a long outage, backoff() is added too.
   WorldTime time_limit(std::string_view option) const;
-  // How long the next attempt of TCP, or of a program, may still be away when a long outage is over. Their pauses
-  // double.
+  // After a long outage, how long it may take until TCP or a program tries again, because their pauses double.
   WorldTime backoff() const;
 
   Result<void> write_files(Env& env, const Program& program);
-  // Like run_guest(); fills in the hooks that are empty. After trouble, suspends until the run ends.
+  // Like run_guest(); fills in the hooks that are empty. After give_up(), suspends until the run ends.
   Exit run(Env& env, Command command, const std::function<void(std::string_view)>& on_line = {},
            const std::function<void()>& wait_for_stop = {});
   // Repeats the program until it succeeds. If that takes longer than `limit`, returns a violation of the property.
@@ -68,7 +67,8 @@ class Launcher {
   std::string how_to_set(std::string_view key, std::string_view value) const;
   // The system calls that the simulator has answered, on all machines.
   uint64_t calls() const { return calls_; }
-  const std::map<uint32_t, Kernel*>& kernels() const { return kernels_; }  // of the running guests, by machine
+  // Returns the kernel of each machine whose guest is running.
+  const std::map<uint32_t, Kernel*>& kernels() const { return kernels_; }
   // When a program first said that the setup is complete.
   std::optional<WorldTime> setup_completed_at() const { return setup_completed_at_; }
 
@@ -90,9 +90,9 @@ class Launcher {
   RunControl& control_;
   std::optional<Error>& trouble_;
   std::optional<Tracer> tracer_;  // made with the first guest: System::build() is also called for a plan, without a run
-  std::optional<SharedVolumes> shared_volumes_;   // likewise
-  std::map<uint32_t, LastLines> lines_;           // by machine
-  std::map<uint32_t, std::string> acknowledged_;  // by machine
+  std::optional<SharedVolumes> shared_volumes_;  // Also made with the first guest.
+  std::map<uint32_t, LastLines> lines_;  // Keyed by machine number.
+  std::map<uint32_t, std::string> acknowledged_;  // The content of kAcknowledgedFile on each machine.
   std::map<uint32_t, Kernel*> kernels_;
   uint64_t calls_ = 0;
   std::optional<WorldTime> setup_completed_at_;

@@ -10,8 +10,8 @@ namespace {
 
 constexpr WorldTime kTimeToFinish = 5000 * kMillisecond;  // a service may listen before it has made all its files
 
-// Tests and one-shot services must run in each seed, and so must a service that may leave state in the memory of
-// another.
+// True if the service may take part in the preparation. Tests and one-shot services must run in each seed, and so must
+// a service that may leave state in the memory of another.
 bool may_start_once(const Scenario& scenario, uint32_t machine) {
   const Server& server = scenario.servers[machine - 1];
   bool is_service = server.health.has_value();
@@ -35,7 +35,8 @@ class Preparation final : public System {
     launcher_.emplace(scenario_, b, trouble_);
     servers_.emplace(scenario_, *launcher_, nullptr);
     launcher_->control().delay_faults([this] { return is_done_; });
-    b.clients("c", scenario_.clients.count, [](Env&, uint32_t) { return Result<void>(); });  // admin1 keeps its address
+    // The clients do nothing, but admin1 thus keeps its address.
+    b.clients("c", scenario_.clients.count, [](Env&, uint32_t) { return Result<void>(); });
     b.clients("admin", 1, [this](Env& env, uint32_t) -> Result<void> {
       if (auto violation = prepare(env)) launcher_->control().report(std::move(*violation));
       servers_->release();

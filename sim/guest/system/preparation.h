@@ -16,11 +16,12 @@
 namespace mneme::sim::guest {
 
 bool needs_preparation(const Scenario& scenario);
-// The scenario for the preparation of a Compose file, in which the other services have no command. Nothing: no service
-// takes part.
+// Returns the scenario for the preparation of a Compose file, in which the services that take no part have no command.
+// Returns nullopt if no service takes part.
 std::optional<Scenario> first_start_of(const Scenario& scenario);
 
-// Takes the system calls of a first start, and of a start with its disks. Measured time would not repeat.
+// Decides from the numbers of system calls of a first start and of a start with its disks. Measured times would differ
+// between runs.
 bool pays_to_keep(uint64_t first_calls, uint64_t later_calls);
 
 // A run that succeeds stores its disks. The arguments are those of make_guests().

@@ -6,7 +6,7 @@
 //                                   u64 count of the sectors that are not all zeros, and for each: u64 number, content
 //
 // A directory's adopted names follow its attributes, and those of the root follow the remarks. A saved file ends with
-// the XXH3 of all before.
+// the XXH3 of all preceding bytes.
 #include "sim/guest/system/prepared_disks.h"
 
 #include <fmt/format.h>
@@ -85,7 +85,7 @@ std::string image_of(const DiskTree& tree, const std::set<std::string>& remarks)
 DiskTree tree_of(Reader in) {
   DiskTree tree;
   tree.find("")->adopted_names = take_texts(in);
-  std::map<uint64_t, std::shared_ptr<Inode>> inodes;  // by their numbers in the image
+  std::map<uint64_t, std::shared_ptr<Inode>> inodes;  // Keyed by inode number in the image.
   for (; !in.at_end(); tree.commit(UINT64_MAX)) {
     const DiskTree::Place place = tree.place(std::string(in.blob()));
     std::shared_ptr<Inode>& inode = inodes[in.u64()];

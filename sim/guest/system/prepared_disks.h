@@ -17,7 +17,7 @@ namespace mneme::sim::guest {
 
 class PreparedDisks {
  public:
-  // The wall clocks of the preparation are so much behind, so that no file is from the future.
+  // The wall clocks of the preparation are this far behind, so that no file seems to come from the future.
   static constexpr int64_t kAgeMs = 3'600'000;
 
   PreparedDisks();
@@ -25,8 +25,8 @@ class PreparedDisks {
   // Calls `prepare` unless some process has stored the disks. Blocks while another process is in this call. Returns
   // whether the disks are there now.
   bool fill_once(const std::function<void()>& prepare);
-  // Stores what processes see on the disks of machines 1, 2..., and the remarks of their run. kNoSpace: memory is
-  // short.
+  // Stores what processes see on the disks of machines 1, 2..., and the remarks of their run. Fails with kNoSpace if
+  // memory is short.
   Result<void> store(const std::vector<const DiskTree*>& disks, const std::set<std::string>& remarks);
   // Makes the machine's stored files the durable content of its disk, and repeats the remarks. No effect if nothing is
   // stored.
@@ -38,7 +38,7 @@ class PreparedDisks {
 
   // A failure is harmless, and is not reported. Removes the least recently used files of the folder.
   void save(const std::string& path) const;
-  // For `prepare` of fill_once(). False: the file is missing or damaged.
+  // For `prepare` of fill_once(). Returns false if the file is missing or damaged.
   bool load(const std::string& path);
 
  private:

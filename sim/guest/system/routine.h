@@ -20,11 +20,12 @@ class Routine {
   void process_ended(WorldTime lifetime);
 
   bool has_restarted() const { return first_lifetime_ >= 0; }
-  // The running process has made all steps of the routine twice.
+  // True if the running process has made all steps of the routine twice.
   bool is_resumed() const;
-  // It repeats something that the first process did too, or anything if that had no time to show a routine.
+  // True if the running process repeats a step that the first process made too. If the first process had no time to
+  // show a routine, any repeated step counts.
   bool seems_resumed() const;
-  uint64_t acts() const { return acts_; }  // of the running process
+  uint64_t acts() const { return acts_; }  // Counts the acts of the running process.
 
  private:
   using Step = std::pair<Act, std::string>;
@@ -33,7 +34,7 @@ class Routine {
     uint64_t last = 0;  // the number of the newest act
   };
 
-  std::map<Step, Count> steps_;  // of the running process
+  std::map<Step, Count> steps_;  // The steps of the running process.
   uint64_t acts_ = 0;
   std::set<Step> first_steps_;
   std::set<Step> routine_;

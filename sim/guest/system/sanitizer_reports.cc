@@ -45,7 +45,7 @@ std::string headline_in(std::string_view line) {
   return std::string(line.substr(0, line.find(' ')).ends_with("Sanitizer:") ? line : "");
 }
 
-// 0: the report is about no signal.
+// Returns the signal that the report is about, or 0.
 int signal_in(std::string_view headline) {
   constexpr std::pair<std::string_view, int> kSignals[] = {
       {"SEGV", SIGSEGV}, {"stack-overflow", SIGSEGV}, {"BUS", SIGBUS},  {"FPE", SIGFPE},
@@ -81,7 +81,7 @@ void SanitizerReports::observe(const Call& call) {
 }
 
 void SanitizerReports::begin(const Call& call) {
-  constexpr size_t kLeastBytes = 18;  // of a first line
+  constexpr size_t kLeastBytes = 18;  // A shorter write cannot be the first line of a report.
   if (call[2] < kLeastBytes) return;
   const std::string text = written_text(call, kMaxHeadlineBytes);
   const size_t first = std::min(text.find_first_not_of('\n'), text.size());
@@ -97,7 +97,7 @@ void SanitizerReports::begin(const Call& call) {
   writer_ = call.thread.number;
   descriptor_ = call[0];
   add(call);
-  if (headline_.contains(": runtime error: ")) finish();  // by default, this report has no end of its own
+  if (headline_.contains(": runtime error: ")) finish();  // By default, this report has no end marker.
 }
 
 void SanitizerReports::add(const Call& call) {
@@ -110,7 +110,8 @@ void SanitizerReports::add(const Call& call) {
 }
 
 void SanitizerReports::finish() {
-  if (writer_ == 0 || std::exchange(is_finished_, true)) return;
+  if (writer_ == 0 || is_finished_) return;
+  is_finished_ = true;
   if (!text_.ends_with('\n')) text_ += '\n';
   size_t end = 0;
   for (size_t line = 0; line < kShownReportLines && end < text_.size(); ++line) end = text_.find('\n', end) + 1;

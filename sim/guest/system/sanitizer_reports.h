@@ -8,8 +8,8 @@
 //   ...
 //   write(2, "SUMMARY: AddressSanitizer: heap-use-after-free pool.cc:10 in main\n")
 //
-// The same text counts for nothing from a process that has no sanitizer. A sanitizer's report of a signal such as
-// SIGSEGV is a crash (Hooks::on_crash), and no finding.
+// The same text is ignored if it comes from a process that has no sanitizer. A sanitizer's report of a signal such as
+// SIGSEGV counts as a crash (Hooks::on_crash), not as a finding.
 #pragma once
 
 #include "sim/guest/command.h"
@@ -34,7 +34,7 @@ class SanitizerReports {
   void finish();
 
   const std::function<void(Verdict)> on_finding_;
-  uint32_t writer_ = 0;  // Thread::number; 0: no report has begun
+  uint32_t writer_ = 0;  // The Thread::number of the report's writer, or 0 if no report has begun.
   uint64_t descriptor_ = 0;
   std::string program_;  // "m1: worker"
   std::string headline_;

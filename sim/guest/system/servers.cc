@@ -11,7 +11,7 @@
 
 namespace mneme::sim::guest {
 
-constexpr size_t kShownServers = 3;  // in a report
+constexpr size_t kShownServers = 3;  // The max number of servers in a report.
 
 Servers::Servers(const Scenario& scenario, Launcher& launcher, const PreparedDisks* disks)
     : scenario_(scenario),
@@ -24,17 +24,19 @@ Servers::Servers(const Scenario& scenario, Launcher& launcher, const PreparedDis
       serve_spared(env, processes_[at]);
       return {};
     };
-    server.is_spared ? launcher.control().client(server.name, program)
-                     : launcher.control().server(server.name, program);
-    const bool is_left_out =
-        scenario.is_compose_file && server.program.command.arguments.empty();  // of the preparation
+    if (server.is_spared)
+      launcher.control().client(server.name, program);
+    else
+      launcher.control().server(server.name, program);
+    // A service that takes no part in the preparation has no command (first_start_of()).
+    const bool is_left_out = scenario.is_compose_file && server.program.command.arguments.empty();
     processes_.push_back({.server = &server, .has_started = is_left_out, .is_completed = is_left_out});
   }
 }
 
 // --- On the servers' machines
 
-// All at once, because a machine may use a shared volume on the disk of another.
+// Installs all disks at once, because a machine may use a shared volume on the disk of another.
 void Servers::install_disks() const {
   const auto first_start = static_cast<FirstStart>(launcher_.builder().option("first_start"));
   if (!disks_ || (scenario_.is_compose_file && first_start != FirstStart::kOnce)) return;
@@ -45,7 +47,9 @@ void Servers::install_disks() const {
 Result<void> Servers::serve(Env& env, Process& process) {
   Machine& machine = launcher_.builder().own_machine();
   if (std::ranges::none_of(processes_, &Process::machine)) install_disks();
-  if (!std::exchange(process.machine, &machine) && !disks_) machine.jump_wall(-PreparedDisks::kAgeMs);
+  const bool is_first_boot = process.machine == nullptr;
+  process.machine = &machine;
+  if (is_first_boot && !disks_) machine.jump_wall(-PreparedDisks::kAgeMs);
   if (!process.has_started) wait_for_dependencies(env, *process.server);
   if (!process.is_completed) {
     const bool is_new_disk = machine.disk().tree().find("")->entries.empty();
@@ -65,7 +69,7 @@ Result<void> Servers::serve(Env& env, Process& process) {
   return {};
 }
 
-// The run neither restarts nor ends such a machine.
+// The run neither restarts nor ends a machine that faults spare, so this function does both.
 void Servers::serve_spared(Env& env, Process& process) {
   constexpr Duration kRestartPause = 500ms;
   const auto work = [&] {
@@ -143,7 +147,7 @@ bool Servers::is_damaged(const Process& process) const {
   return !process.server->is_spared && process.machine && launcher_.control().is_damaged(process.machine->actor());
 }
 
-// `what`: the program has done, for a remark.
+// `what` says what the program has done, for a remark.
 bool Servers::fault_explains(const Process& process, std::string_view what) {
   if (process.server->restart == Restart::kNever || !(process.is_prepared || disks_)) return false;
   if (is_damaged(process)) return true;
@@ -156,7 +160,7 @@ bool Servers::fault_explains(const Process& process, std::string_view what) {
   return true;
 }
 
-// `key`: of the scenario, which would allow what has happened.
+// `key` is the key of the scenario that would allow what has happened.
 std::string Servers::lack_of_excuse(const Process& process, std::string_view key) const {
   const std::optional<WorldTime> over = launcher_.control().faults_over_at();
   if (process.server->restart == Restart::kNever || !(process.is_prepared || disks_)) return "";
@@ -313,7 +317,7 @@ void Servers::end_first_start() const {
 
 std::optional<Verdict> Servers::wait_for_recovery(Env& env) {
   constexpr WorldTime kLeastUptime = 1000 * kMillisecond;  // many programs listen before they read their files
-  constexpr WorldTime kLoopTime = 5000 * kMillisecond;     // for the pause before a restart, and a slower start
+  constexpr WorldTime kLoopTime = 5000 * kMillisecond;  // Covers the pause before a restart, and a slower start.
   for (const Process& one : processes_)
     if (is_damaged(one) && one.server->program.command.container) leniency::note(*one.machine, leniency::kImages);
   const std::optional<WorldTime> over = launcher_.control().faults_over_at();

@@ -4,8 +4,8 @@
 // was over less than `recovery` ago, the disk has returned an error to this process, or the disk is damaged for good.
 // Then the program is started again, as by systemd. The same holds for a child process that crashes.
 //
-// Starts. A server must listen for TCP connections before the faults and after them if Server::listens says so. Without
-// that word, it must listen if a server of its group does so at the end of the setup. It must also print
+// Starts. A server must listen for TCP connections before the faults and after them if Server::listens says so. If that
+// field is unset, the server must listen if one of its group does so at the end of the setup. It must also print
 // Server::ready, and pass its health check. If nothing shows that it has recovered from a restart, the run goes on
 // until it is back at its routine (routine.h).
 #pragma once
@@ -18,11 +18,11 @@ namespace mneme::sim::guest {
 
 class Servers {
  public:
-  // Declares the machines. `disks`: what they have at their first start; null: this run is the preparation
+  // Declares the machines. `disks` is their content at their first start, or null if this run is the preparation
   // (preparation.h). All arguments outlive this object.
   Servers(const Scenario& scenario, Launcher& launcher, const PreparedDisks* disks);
 
-  // The rest is for admin1. Functions with an Env suspend. Those that return a Verdict return a violation.
+  // The other functions are for admin1. Those with an Env suspend. A Verdict that they return is a violation.
 
   // Gives the servers a few seconds to listen, and runs the programs in order.
   std::optional<Verdict> set_up(Env& env, const std::vector<Program>& programs);
@@ -33,7 +33,8 @@ class Servers {
   void end_setup() { is_set_up_ = true; }
   // Waits after the healing until all servers are back, and a crash loop would have shown.
   std::optional<Verdict> wait_for_recovery(Env& env);
-  // After all other checks: waits for the servers of which these have shown nothing. The result may be inconclusive.
+  // Call after all other checks. Waits for the servers whose recovery no check has shown. The result may be
+  // inconclusive.
   std::optional<Verdict> wait_for_routines(Env& env);
   // Call last: ends the machines that faults spare.
   void release() { is_released_ = true; }
@@ -43,7 +44,7 @@ class Servers {
   std::optional<Verdict> none_started() const;
   // The output of the first few servers, for Verdict::details.
   std::string last_lines() const;
-  // The same with their threads, for those without tests.
+  // The same with their threads, for the servers without tests.
   std::string threads() const;
   // True if a service has ended with exit code 0 after the setup, as a test in a container of its own does.
   bool has_completed_after_setup() const { return has_completed_after_setup_; }
@@ -61,10 +62,10 @@ class Servers {
     bool is_shut_down = false;
     bool has_started = false;
     bool is_completed = false;
-    size_t errands_done = 0;      // of Server::after_first_start
-    bool has_said_ready = false;  // of the newest process, like the next two
+    size_t errands_done = 0;  // How many of Server::after_first_start are done.
+    bool has_said_ready = false;  // This field and the next two describe the machine's newest process.
     WorldTime started_at = 0;
-    uint64_t disk_errors = 0;  // before it
+    uint64_t disk_errors = 0;  // The disk's count of errors before that process started.
     Routine routine = {};
     std::optional<WorldTime> failed_uptime = {};  // the longest life of a process that has failed during the setup
   };
@@ -81,11 +82,12 @@ class Servers {
   Result<void> judge_end(Process& process, const Exit& exit);
   static bool listens(const Process& process);
   bool is_damaged(const Process& process) const;
-  // Suspends until the health check passes; false: it has not within `limit`.
+  // Suspends until the health check passes. Returns false if it has not passed within `limit`.
   bool becomes_healthy(Env& env, const Process& process, WorldTime limit);
   std::optional<Verdict> wait_for_health(Env& env, WorldTime limit);
   std::optional<Verdict> wait_for_steadiness(Env& env, WorldTime limit);
-  // Waits until `holds` is true of all servers. Returns one of which it is false after `limit`, or null.
+  // Waits until `holds` is true for all servers, and returns null. After `limit`, returns a server for which it is
+  // false.
   const Process* wait_for_all(Env& env, WorldTime limit, const std::function<bool(const Process&)>& holds);
   Verdict not_started(const Process& process, std::string_view what) const;
 
@@ -93,7 +95,7 @@ class Servers {
   Launcher& launcher_;
   const PreparedDisks* const disks_;
   const bool only_prepare_;                  // the preparation needs no running server
-  std::vector<Process> processes_;           // by machine, from 0
+  std::vector<Process> processes_;  // Indexed by machine number minus 1.
   std::optional<WorldTime> excused_uptime_;  // the longest life of a process whose end a fault has explained
   bool is_set_up_ = false;
   bool has_completed_after_setup_ = false;

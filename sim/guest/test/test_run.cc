@@ -86,7 +86,8 @@ class TestRun final : public System {
  private:
   static constexpr uint32_t kMachine = 1;
 
-  // The midnight after the next, so that no file seems to come from the future in any time zone.
+  // Starts the wall clock before the midnight after the next, so that no file seems to come from the future in any time
+  // zone.
   void set_clocks(Machine& machine) const {
     const auto midnight = std::chrono::milliseconds((test_.date + std::chrono::days(2)).time_since_epoch());
     const int64_t start_ms = midnight.count() - launcher_->builder().option("before_midnight");
@@ -122,7 +123,8 @@ class TestRun final : public System {
     WorldTime active_at = 0;
     const auto is_deadlocked = [&] {
       Kernel* kernel = launcher_->inspection.kernel_of(kMachine);
-      if (!kernel || std::exchange(turns, kernel->turns()) != kernel->turns()) active_at = launcher_->now();
+      if (!kernel || kernel->turns() != turns) active_at = launcher_->now();
+      if (kernel) turns = kernel->turns();
       return launcher_->now() - active_at >= kQuiet && kernel->is_deadlocked();
     };
     const bool is_over = launcher_->wait_until(
@@ -142,9 +144,9 @@ class TestRun final : public System {
   const Scenario scenario_ = {};
   std::optional<Launcher> launcher_;  // needs the Builder
   bool has_ended_ = false;
-  bool was_struck_ = false;  // by a fault, before that
+  bool was_struck_ = false;  // True if a fault struck before the command ended.
   WorldTime ended_at_ = 0;
-  uint64_t disk_errors_ = 0;  // that the command has got
+  uint64_t disk_errors_ = 0;  // The disk errors that the command has got.
 };
 
 }  // namespace

@@ -18,7 +18,7 @@ struct Test {
 };
 
 SystemKind system_of(Test test);
-// Leaves open only what differs between the runs of a test on a busy machine.
+// Fixes all options except those that differ between the runs of a test on a busy machine.
 Options default_options_of_test(const SystemKind& system);
 
 }  // namespace mneme::sim::guest

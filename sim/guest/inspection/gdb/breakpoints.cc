@@ -20,7 +20,7 @@ bool set_register(const Thread& thread, size_t debug_register, uint64_t value) {
   return ::ptrace(PTRACE_POKEUSER, thread.tracee.id(), offset_of(debug_register), value) == 0;
 }
 
-// Has at most one part too many for the registers.
+// Splits the range into aligned parts. Stops as soon as there are more parts than debug registers.
 std::vector<Watchpoints::Range> aligned_parts(Watchpoints::Range range) {
   std::vector<Watchpoints::Range> parts;
   while (range.bytes > 0 && parts.size() <= kAddressRegisters) {
@@ -56,7 +56,8 @@ void Breakpoints::remove(uint64_t address) {
 
 void Breakpoints::lift(bool lifts) {
   if (lifts) set_helper({});
-  if (std::exchange(are_lifted_, lifts) == lifts) return;
+  if (are_lifted_ == lifts) return;
+  are_lifted_ = lifts;
   for (const uint64_t address : addresses_) {
     if (lifts)
       traps_->remove_for_observer(address);

@@ -14,13 +14,13 @@ class Breakpoints {
  public:
   explicit Breakpoints(std::shared_ptr<Traps> traps) : traps_(std::move(traps)) {}
 
-  // False: there is no private memory at this address, or an instruction that cannot be stepped.
+  // Returns false if there is no private memory at this address, or if the instruction there cannot be single-stepped.
   bool insert(const Thread& thread, uint64_t address);
   void remove(uint64_t address);
   bool contains(uint64_t address) const { return addresses_.contains(address); }
-  // While they are lifted, the process does not meet them.
+  // Lifts all breakpoints, or puts them back. The process does not hit lifted breakpoints.
   void lift(bool lifts);
-  // Moves one more trap, at which gdb has no breakpoint. Nothing: removes it.
+  // Moves the one extra trap, which is not a breakpoint of gdb, to `address`. nullopt removes that trap.
   void set_helper(std::optional<uint64_t> address);
   void clear();
 
@@ -42,20 +42,20 @@ class Watchpoints {
     bool sees_reads = false;
     bool operator==(const Range&) const = default;
   };
-  // False: too few debug registers are free, or Linux refuses them.
+  // Returns false if too few debug registers are free, or if Linux refuses them.
   bool insert(const Thread& thread, const Range& range);
   void remove(const Range& range);
   void clear() { registers_.clear(); }
 
-  // Call before the thread runs. False: Linux refuses.
+  // Call before the thread runs. Returns false if Linux refuses to set the debug registers.
   bool apply(const Thread& thread);
-  // The part of a range that the thread's last instruction has touched, once.
+  // Returns the part of a watched range that the thread's last instruction has touched. Each hit is returned only once.
   std::optional<Range> take_hit(const Thread& thread);
   void forget(const Thread& thread) { applied_.erase(thread.number); }
 
  private:
-  std::vector<Range> registers_;                    // aligned, and of 1, 2, 4 or 8 bytes
-  std::map<uint32_t, std::vector<Range>> applied_;  // by Thread::number
+  std::vector<Range> registers_;  // Each range is aligned, and has 1, 2, 4 or 8 bytes.
+  std::map<uint32_t, std::vector<Range>> applied_;  // Keyed by Thread::number.
 };
 
 }  // namespace mneme::sim::guest::gdb

@@ -13,7 +13,7 @@ namespace mneme::sim::guest::gdb {
 
 namespace {
 
-// In gdb's numbers. Linux has no SIGPRIO, and gdb passes it on without a word.
+// Signals in gdb's numbering. Linux has no SIGPRIO, and gdb passes it on silently.
 constexpr uint8_t kNoSignal = 0, kInterrupt = 2, kTrap = 5, kPriority = 44;
 
 }  // namespace
@@ -57,7 +57,9 @@ void Debugger::end_turn() {
 }
 
 void Debugger::note_thread(const Thread& thread) {
-  if (std::exchange(last_thread_, thread.id_in_guest) != thread.id_in_guest) end_turn();
+  if (last_thread_ == thread.id_in_guest) return;
+  last_thread_ = thread.id_in_guest;
+  end_turn();
 }
 
 // Reading all memory is slow, so this compares it only after 2, 4, 8, ... visits.
@@ -114,7 +116,7 @@ void Debugger::before_resume(Thread& thread) {
   stub_->breakpoints.set_helper(address == step_from_ && !can_step_at(thread, address) ? address + 1 : address);
 }
 
-// True if the thread has touched one.
+// Returns true if the thread has hit a watchpoint.
 bool Debugger::stop_at_watchpoint(const Thread& thread) {
   const std::optional<Watchpoints::Range> hit = stub_->watchpoints.take_hit(thread);
   if (hit && may_stop(thread) && !is_spinning_)
@@ -126,7 +128,8 @@ bool Debugger::takes_stop(Thread& thread, Stop reached) {
   if (!stub_ || reached == Stop::kBusy) return false;
   if (reached == Stop::kBreakpoint && stop_at_watchpoint(thread)) return true;
   end_turn();
-  // The helper may lie in the vdso, which all processes share. But a new child has it too, and must learn of it.
+  // Remove the helper trap, because it may lie in the vdso, which all processes share. But keep it for a new child,
+  // which has inherited the trap and must learn of it.
   if (reached != Stop::kNewProcess) stub_->breakpoints.set_helper({});
   const bool is_gone = reached == Stop::kEnded || reached == Stop::kExec;
   if (!is_gone && has_stepped(thread) && thread.tracee.registers().rip != step_from_) stop(thread, kTrap);
@@ -168,7 +171,7 @@ void Debugger::forget(const Thread& thread) {
   if (only_thread_ == thread.id_in_guest) only_thread_ = 0;
 }
 
-// Null: the process is ending.
+// Returns null if the process is ending.
 const Thread* Debugger::any_thread() {
   for (const int id : {only_thread_, last_thread_, process_->id_in_guest})
     if (const Thread* thread = kernel_.find_thread_in_guest(id); thread && has(*thread)) return thread;

@@ -1,4 +1,4 @@
-// Stops a run where gdb wants it to, for one process. The functions are those of sim/guest/observer.h.
+// Stops a run where gdb asks, for one process. The hooks correspond to those of sim/guest/observer.h.
 //
 // The simulator still decides which thread runs, so gdb can only choose where the run pauses:
 //
@@ -29,7 +29,7 @@ class Debugger {
   bool takes_stop(Thread& thread, Stop stop);
   void before_stall(Thread& thread, Duration time);
   void before_lap();
-  // `status`: of waitpid(), for these two. `why` may be empty.
+  // In these two, `status` is a status of waitpid(). `why` may be empty.
   void before_failure(Thread& thread, int status);
   void end(int status, std::string_view why);
   // A thread other than the main one has ended.
@@ -37,12 +37,12 @@ class Debugger {
 
   // These two are called between events.
   void poll();
-  bool stop_anywhere(std::string_view why);  // false: the process is ending, or gdb has detached
+  bool stop_anywhere(std::string_view why);  // Returns false if the process is ending, or gdb has detached.
 
  private:
   struct Visits {
     uint64_t count = 0;
-    std::optional<uint64_t> memory = {};  // a hash, at the last visit whose count was a power of two
+    std::optional<uint64_t> memory = {};  // A hash of the memory at the last visit whose count was a power of two.
   };
   void stop(const Thread& thread, uint8_t signal, std::string_view details = "");
   bool may_stop(const Thread& thread) const { return only_thread_ == 0 || only_thread_ == thread.id_in_guest; }
@@ -56,15 +56,15 @@ class Debugger {
   const GdbSession session_;
   Kernel& kernel_;
   const std::shared_ptr<Process> process_;
-  std::optional<Stub> stub_;  // from the first stop until gdb detaches
+  std::optional<Stub> stub_;  // Exists from the first stop until gdb detaches.
   bool has_detached_ = false;
-  int stepped_ = 0;                         // the thread that gdb steps, by its id in the guest; 0: none
-  std::optional<uint64_t> step_from_;       // the address of the step's instruction, once that is being executed
-  int only_thread_ = 0;                     // see Request
-  int ready_ = 0;                           // the thread that stands in before_instruction()
-  int last_thread_ = 0;                     // that has run
-  bool is_spinning_ = false;                // that thread runs without stops
-  std::map<Tracee::Place, Visits> visits_;  // of that thread, since its last call
+  int stepped_ = 0;  // The guest's id of the thread that gdb steps, or 0.
+  std::optional<uint64_t> step_from_;  // The address of the step's instruction, once its execution has begun.
+  int only_thread_ = 0;  // See Request::only_thread.
+  int ready_ = 0;  // The thread that is stopped in before_instruction(), or 0.
+  int last_thread_ = 0;  // The thread that ran last.
+  bool is_spinning_ = false;  // True while the last thread spins, and so runs without stops.
+  std::map<Tracee::Place, Visits> visits_;  // The places that the last thread has visited since its last system call.
 };
 
 }  // namespace mneme::sim::guest::gdb

@@ -102,7 +102,7 @@ Request parse_with_fields(Fields& in) {
 }  // namespace
 
 std::optional<Packet> PacketReader::take(char byte) {
-  if (byte == '$') {  // also within a packet, whose end is then lost
+  if (byte == '$') {  // '$' starts a packet even within another one, whose end was lost.
     *this = {};
     state_ = State::kData;
     return {};
@@ -116,7 +116,8 @@ std::optional<Packet> PacketReader::take(char byte) {
     return packet_.kind == Packet::Kind::kData ? std::move(packet_) : Packet{Packet::Kind::kDamaged};
   }
   if (byte == '#') {
-    if (std::exchange(state_, State::kSum) == State::kEscaped) packet_.kind = Packet::Kind::kDamaged;
+    if (state_ == State::kEscaped) packet_.kind = Packet::Kind::kDamaged;
+    state_ = State::kSum;
     return {};
   }
   sum_ = static_cast<uint8_t>(sum_ + byte);
@@ -163,7 +164,7 @@ Request parse_request(std::string_view data) {
                                                                         {"X", kWrite},
                                                                         {"vKill;", kKill}};
   if (data.starts_with('X') && data.substr(std::min(data.find(','), data.size())) == ",0:")
-    return {kNoEffect};  // asks whether X is known
+    return {kNoEffect};  // gdb is only probing whether X is supported.
   for (const auto& [text, kind] : kWhole)
     if (data == text) return {kind};
   for (const auto& [text, kind] : kBeginnings)

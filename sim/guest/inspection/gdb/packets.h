@@ -15,7 +15,7 @@ namespace mneme::sim::guest::gdb {
 inline constexpr size_t kMaxPacketBytes = 64 << 10;
 
 struct Packet {
-  enum class Kind : uint8_t { kData, kInterrupt, kDamaged };  // kDamaged: it has a wrong sum, or is too long
+  enum class Kind : uint8_t { kData, kInterrupt, kDamaged };  // kDamaged means a wrong checksum, or too many bytes.
   Kind kind = Kind::kData;
   std::string data = {};
   bool operator==(const Packet&) const = default;
@@ -68,8 +68,8 @@ struct Request {
   uint64_t address = 0;
   uint64_t length = 0;
   uint8_t type = 0;
-  int only_thread = 0;  // gdb expects that no other thread runs; 0: all do
-  uint8_t signal = 0;   // in gdb's numbers
+  int only_thread = 0;  // If not 0, gdb expects that only this thread runs.
+  uint8_t signal = 0;  // In gdb's numbering.
   uint64_t link_map = 0;
   std::string text = {};
   bool operator==(const Request&) const = default;

@@ -29,7 +29,7 @@ std::string registers_in_hex(const Thread& thread) {
     add(&value, 8);
   for (const uint64_t value : {r.eflags, r.cs, r.ss, r.ds, r.es, r.fs, r.gs}) add(&value, 4);
   constexpr size_t kFloats = 8, kFloatBytes = 10;
-  uint64_t tags = 0;  // two bits for each register, 3 if it is empty; the processor saves only one
+  uint64_t tags = 0;  // gdb wants two bits for each register, 3 if it is empty. The processor saves only one bit.
   for (size_t i = 0; i < kFloats; ++i) {
     add(&f.st_space[4 * i], kFloatBytes);
     if ((f.ftw >> i & 1) == 0) tags |= uint64_t{3} << 2 * i;
@@ -50,7 +50,7 @@ std::string in_xml(std::string_view text) {
   return escaped;
 }
 
-// No text of the guest is in these commands; links stand for its paths.
+// These commands contain no text from the guest; symbolic links stand for its paths.
 std::string commands_to_load(const std::filesystem::path& folder, const Command& command, const ProgramFiles& files) {
   std::error_code ignored;
   std::filesystem::create_symlink(files.path_of_program(true), folder / "program", ignored);
@@ -68,7 +68,7 @@ std::string commands_to_load(const std::filesystem::path& folder, const Command&
 std::string commands_to_reach_main(const Thread& thread, const ProgramFiles& files) {
   for (const std::string_view name : {"main.main", "main"})  // the first is Go's
     if (files.has_function(name)) return fmt::format("tbreak -qualified {}\ncontinue\n", name);
-  const uint64_t entry = ProcessImage(thread).entry();  // where the libraries are loaded
+  const uint64_t entry = ProcessImage(thread).entry();  // At the entry point, the libraries have been loaded.
   return entry == registers_of(thread).rip ? "" : fmt::format("tbreak *{:#x}\ncontinue\n", entry);
 }
 
@@ -119,7 +119,9 @@ bool Stub::is_interrupted() {
 Request Stub::report(const Thread& thread, uint8_t signal, std::string_view details) {
   selected_ = &thread;
   last_stop_ = fmt::format("T{:02x}thread:{:x};{}", signal, thread.id_in_guest, details);
-  if (std::exchange(is_awaited_, true)) send(frame(last_stop_));
+  const bool was_awaited = is_awaited_;
+  is_awaited_ = true;
+  if (was_awaited) send(frame(last_stop_));
   for (;;) {
     const Packet packet = *receive(true);
     if (packet.kind == Packet::Kind::kInterrupt) continue;
@@ -166,7 +168,7 @@ std::string Stub::answer(const Request& request) {
     case kNoEffect:
     case kDetach:
     case kKill: return kOk;
-    case kIsAttached: return "0";  // so `quit` ends the run
+    case kIsAttached: return "0";  // "Not attached", so that gdb's `quit` ends the run.
     case kResumeActions: return "vCont;c;C;s;S";
     case kReadRegisters: return registers_in_hex(*selected_);
     case kReadMemory: {
@@ -179,7 +181,8 @@ std::string Stub::answer(const Request& request) {
       return kError;
     case kInsert:
     case kRemove:
-      if (request.type == Request::kReadWatch) return "";  // x86 has none; gdb then watches all accesses
+      // x86 has no read-only watchpoints; gdb then watches all accesses.
+      if (request.type == Request::kReadWatch) return "";
       return set_point(request) ? kOk : kError;
     case kReadObject: return read_object(request);
     case kThreadLocal: {
@@ -221,7 +224,8 @@ std::string Stub::read_object(const Request& request) {
     else if (request.text != "siginfo")
       return "";
   }
-  if (request.text == "siginfo") object_ = as_text(packed(selected_->tracee.signal()));  // read at any offset
+  // gdb may begin to read this object at any offset.
+  if (request.text == "siginfo") object_ = as_text(packed(selected_->tracee.signal()));
   const size_t begin = std::min<uint64_t>(request.address, object_.size());
   const std::string part = object_.substr(begin, std::min<uint64_t>(request.length, kMaxPacketBytes / 4));
   return (begin + part.size() < object_.size() ? "m" : "l") + part;

@@ -17,15 +17,16 @@ uint8_t gdb_signal(int signal);
 
 class Stub {
  public:
-  // Starts gdb. `thread`: any of the process. `runs_to_main`: the program is at its beginning. The session and the
-  // kernel outlive this object.
+  // Starts gdb. `thread` is any thread of the process. `runs_to_main` says that the program is at its beginning, so gdb
+  // should run it to main(). The session and the kernel outlive this object.
   Stub(const GdbSession& session, Kernel& kernel, const Thread& thread, bool runs_to_main);
 
-  // Tells gdb of a stop, and answers it until it sends Request::Kind::kResume or kDetach. `signal`: in gdb's numbers.
+  // Tells gdb of a stop, and answers its requests until it sends Request::Kind::kResume or kDetach. `signal` is in
+  // gdb's numbering.
   Request report(const Thread& thread, uint8_t signal, std::string_view details = "");
-  // `status`: of waitpid().
+  // `status` is a status of waitpid().
   void report_end(int status);
-  // While the run goes on: true if the user has pressed Ctrl-C.
+  // Call while the run goes on. Returns true if the user has pressed Ctrl-C.
   bool is_interrupted();
 
   Breakpoints breakpoints;
@@ -48,13 +49,13 @@ class Stub {
   const std::shared_ptr<Process> process_;
   HostFd connection_;
   PacketReader reader_;
-  std::string input_;  // from `taken_` on, these bytes are still to be read
+  std::string input_;  // The bytes from `taken_` on are still to be parsed.
   size_t taken_ = 0;
   bool acknowledges_ = true;
   bool is_awaited_ = false;  // gdb has resumed the run, and waits for its next stop
   std::string last_stop_;
   const Thread* selected_ = nullptr;
-  std::string object_;  // that gdb reads in parts
+  std::string object_;  // The object that gdb is reading in chunks with qXfer.
 };
 
 }  // namespace mneme::sim::guest::gdb
