@@ -28,7 +28,7 @@ struct RoundTrip {
   size_t commands = 0;
 };
 
-// The number of a request, which is unique, and the keys that it chooses.
+// The unique number of a request, from which its keys are drawn.
 struct RequestDraw {
   std::string key(std::string_view prefix, uint64_t nth = 0) const {
     constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;
@@ -57,7 +57,7 @@ struct ApplicationLoad {
   }
 
   std::string_view name;
-  size_t stored_bytes;  // of the values that must exist
+  size_t stored_bytes;  // The size of the values that must exist beforehand.
   size_t round_trips;
   RoundTrip (*round_trip)(RequestDraw draw, size_t nth);
 };

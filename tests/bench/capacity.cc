@@ -34,8 +34,8 @@ enum Count : uint8_t { kCalls, kClientBytes, kPeerBytes, kAppliedBytes, kCounts 
 using Counts = std::array<double, kCounts>;
 using KeysByShard = std::map<uint64_t, std::vector<std::string>>;
 
-// The network of one node. Counts what the node does, and keeps its machine busy for that when its ready
-// fibers have run. Paying after each fiber would make the world search among thousands of waiting ones.
+// The network of one node. Counts what the node does, and keeps its machine busy for that time once its ready fibers
+// have run. Charging after each fiber would make the world search among thousands of waiting ones.
 class Meter final : public env::Network, sim::Event {
  public:
   Meter(sim::Machine& machine, const Counts& costs)
@@ -127,8 +127,10 @@ class Trial {
               world_.sleep_for(kUntilBalanced);
               choose_keys();
               // Opens the connections between the nodes. Hundreds at once exceed Tuning::unproven_peers.
-              do load(true, 2);
-              while (std::exchange(errors_, 0) > 0);
+              do {
+                errors_ = 0;
+                load(true, 2);
+              } while (errors_ > 0);
               out["set"] = load(true, set_rounds);
               out["get"] = load(false, get_rounds);
               CHECK(errors_ == 0);
@@ -234,7 +236,8 @@ class Trial {
   const Counts costs_;
   sim::World world_{1, {.latency_base_ns = 50'000, .latency_tail_ppm = 0}, nullptr};
   std::deque<Meter> meters_;
-  std::vector<KeysByShard> keys_;  // by the node that leads their shard; for plain clients all at [0][0]
+  // Indexed by the node that leads the keys' shard. For plain clients, all keys are at [0][0].
+  std::vector<KeysByShard> keys_;
   uint64_t draws_ = 0;
   int64_t commands_ = 0;
   int64_t errors_ = 0;

@@ -50,7 +50,7 @@ struct Connection {
     require(::send(descriptor, trip.bytes.data(), trip.bytes.size(), MSG_NOSIGNAL) == std::ssize(trip.bytes),
             "the connection has broken");
   }
-  // True: the round trip has ended.
+  // Returns true if the round trip has ended.
   bool receive() {
     static std::array<char, size_t{1} << 16> buffer;
     const ssize_t got = ::recv(descriptor, buffer.data(), buffer.size(), 0);
@@ -64,7 +64,7 @@ struct Connection {
   size_t load = 0;
   ReplyCounter replies;
   uint64_t request = 0;
-  size_t trips = 0;  // that were sent for the request
+  size_t trips = 0;  // The round trips sent so far for this request.
   Clock::time_point begun;
 };
 
@@ -87,7 +87,7 @@ void measure(uint16_t port, const std::vector<ApplicationLoad>& loads, Seconds l
     require(::epoll_ctl(epoll, EPOLL_CTL_ADD, one.descriptor, &event) == 0, "epoll has failed");
   }
   const Clock::time_point begun = Clock::now();
-  // Above the numbers of earlier runs.
+  // Request numbers start above those of earlier runs.
   auto last_request = static_cast<uint64_t>(begun.time_since_epoch() / std::chrono::microseconds(1));
   const auto send_next = [&](Connection& one) {
     if (one.trips == 0) {

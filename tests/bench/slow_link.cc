@@ -51,7 +51,8 @@ class Direction : public std::enable_shared_from_this<Direction> {
   Clock::duration delay_;
   asio::steady_timer timer_;
   std::array<char, size_t{1} << 16> buffer_{};
-  std::deque<std::pair<Clock::time_point, std::string>> under_way_;  // with the time of their arrival
+  // The delayed chunks, each with the time of its arrival.
+  std::deque<std::pair<Clock::time_point, std::string>> under_way_;
 };
 
 tcp::endpoint loopback(const std::string& port) {

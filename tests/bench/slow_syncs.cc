@@ -21,7 +21,7 @@ std::chrono::microseconds delay() {
 const std::chrono::nanoseconds kDelay = delay();
 
 int slow_sync(long call, int descriptor) {
-  ::prctl(PR_SET_TIMERSLACK, 1);  // as exact as the timer of an io_uring
+  ::prctl(PR_SET_TIMERSLACK, 1);  // Makes the sleep as exact as the timer of an io_uring.
   std::this_thread::sleep_for(kDelay);
   return static_cast<int>(::syscall(call, descriptor));
 }

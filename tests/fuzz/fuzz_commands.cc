@@ -47,7 +47,7 @@ std::vector<Words> parse_commands(std::string_view text) {
   return commands;
 }
 
-// Null unless the words are a valid command on data.
+// Returns null unless the words are a valid command on data.
 const CommandSpec* spec_of(const Words& words) {
   std::string error;
   const CommandSpec* spec = store_commands().check(views(words), error, Sender::kNode);
@@ -83,14 +83,14 @@ class TwoReplicas {
   explicit TwoReplicas(size_t packed_fields)
       : resident_(with_shared_limits({}, packed_fields)), evicting_(with_shared_limits(tiny_tuning(), packed_fields)) {}
 
-  // As a transaction, a key that is not in memory undoes earlier commands, too.
+  // In a transaction, a key that is not in memory also makes the earlier commands roll back.
   void execute(std::vector<Words> commands, bool as_transaction) {
     std::erase_if(commands, [](const Words& words) { return spec_of(words) == nullptr; });
     // Nodes learn of a new cluster version at different times, so entries of both versions may alternate.
     resident_.cluster_version = kLeastVersionInBatch;
     for (const Words& words : commands)
       resident_.cluster_version = std::max(resident_.cluster_version, needed_version(*spec_of(words), views(words)));
-    evicting_.cluster_version = resident_.cluster_version;  // of its reads
+    evicting_.cluster_version = resident_.cluster_version;  // Its reads use this version.
     Batch batch = resident_.batch();
     if (as_transaction) batch.transaction(commands);
     for (const Words& words : commands) {

@@ -43,7 +43,7 @@ void check_reply(const std::string& reply) {
   require(length && *length == reply.size(), "one well-formed reply is made");
 }
 
-// On a shard that has locked a short hash and a long list.
+// Runs the command on a shard that has locked a short hash and a long list.
 void check_command(Choice choice, std::string_view word) {
   Driver shard;
   shard.cluster_version = first_version_with(&Rules::cross_shard_transactions);

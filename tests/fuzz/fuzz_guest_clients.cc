@@ -1,5 +1,5 @@
 // Fuzz target for what the clients of stock programs read: replies in HTTP and RESP, and printed histories. A reply
-// means the same however it is cut into pieces, and a linearizable history has no lost write.
+// means the same however it is cut into chunks, and a linearizable history has no lost write.
 #include <sstream>
 
 #include "sim/check/formats.h"
@@ -15,7 +15,7 @@ using fuzz::require;
 
 namespace {
 
-// Answers with fixed bytes, in pieces of a fixed size.
+// Answers with fixed bytes, in chunks of a fixed size.
 class CannedStream final : public env::Stream {
  public:
   CannedStream(std::string_view bytes, size_t piece) : bytes_(bytes), piece_(piece) {}

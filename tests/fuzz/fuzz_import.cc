@@ -1,4 +1,4 @@
-// Fuzz target for what an import reads from its source and from its marker. An input is each of these.
+// Fuzz target for what an import reads from its source and from its marker. Each parser gets each input.
 #include <iterator>
 #include <sstream>
 

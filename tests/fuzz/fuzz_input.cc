@@ -19,7 +19,7 @@ using fuzz::require;
 
 namespace {
 
-// The levels below `node`. The list of a [[header]] is one that the limit does not count.
+// Returns the number of levels below `node`. Like the limit, this does not count the list of a [[header]].
 size_t depth_of(const toml::node& node) {
   size_t deepest = 0;
   if (const toml::table* table = node.as_table())

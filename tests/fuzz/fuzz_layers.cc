@@ -1,7 +1,7 @@
 // Fuzz target for the layers of images: whatever their entries are, nothing changes outside of the image's folder.
 //
 // Checksums would reject most mutated archives, so an input is a list of entries, one per line: a letter for the kind,
-// a path and a target. '@' stands for the folder that has the image's, and an empty line ends a layer.
+// a path and a target. '@' stands for the parent of the image's folder, and an empty line ends a layer.
 #include <fmt/format.h>
 
 #include <filesystem>

@@ -16,7 +16,7 @@ namespace {
 bool may_differ_in_re2(std::string_view input) {
   const auto is_unusual = [](char c) { return static_cast<uint8_t>(c) >= 0x80 || c == '\v'; };
   return std::ranges::any_of(input, is_unusual) || (input.contains('|') && input.contains("(?")) ||
-         input.contains("{0") || input.contains(",0");  // it also takes a count with a leading zero for text
+         input.contains("{0") || input.contains(",0");  // RE2 also takes a count with a leading zero as literal text.
 }
 
 void check_matching(const json::Pattern& pattern, std::string_view text, std::string_view string, bool compares) {

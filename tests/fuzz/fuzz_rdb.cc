@@ -62,6 +62,6 @@ std::vector<std::string> mneme::fuzz::corpus() {
     inputs.insert(inputs.end(), {body, file_with(body) + "#TS:1\r\n*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n"});
   inputs.push_back(file_with(std::string("\7\1\2\5\5\1x\4"
                                          "12345678") +
-                             '\0'));  // of a module
+                             '\0'));  // The value of a module.
   return inputs;
 }

@@ -33,7 +33,7 @@ void read_back(std::string_view body) {
   require(again.size() == body.size() && encoded(Message::decode(again).value()) == again, "a message is read back");
 }
 
-// The body as a piece, as its content, as marks, and as the streams of another node.
+// Reads the body as a chunk of the MessageLog, as a chunk's content, as marks, and as the streams of another node.
 void read_numbered(std::string_view body, Subscriptions& subscriptions) {
   PendingEvents events(1s, 1000);
   MessageDebts debts(1s, 10s, 10);

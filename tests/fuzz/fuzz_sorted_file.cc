@@ -25,7 +25,7 @@ uint64_t identity_of(std::string_view file) {
   return Reader(file.substr(file.size() - kFooterBytes + kIdentityInFooter)).u64();
 }
 
-// Converts an input to a file. Empty: it has no room for a footer.
+// Converts an input to a file. Returns an empty string if the input has no room for a footer.
 std::string sealed(std::string_view input) {
   Reader in(input);
   std::vector<size_t> sizes(in.u8());

@@ -38,7 +38,7 @@ std::vector<uint64_t> all_places(std::string_view file) {
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const std::vector<char> block(data, data + size);  // of exactly this size, for the sanitizer
+  const std::vector<char> block(data, data + size);  // Has exactly this size, so that the sanitizer finds overruns.
   const std::string_view bytes(block.data(), size);
   if (const auto stall = sim::stall_from(bytes)) {
     const auto again = sim::stall_from(words_of(*stall));

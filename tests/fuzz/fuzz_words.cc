@@ -41,7 +41,7 @@ void survives(const Transaction& transaction) {
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const std::vector<char> block(data, data + size);  // of exactly this size, for the sanitizer
+  const std::vector<char> block(data, data + size);  // Has exactly this size, so that the sanitizer finds overruns.
   const std::string bytes(block.begin(), block.end());
   survives({bytes, {{true, bytes.substr(0, size % 3), static_cast<int8_t>(size)}, {false, bytes}}});
   if (const auto read = Words::read<Transaction>({block.data(), size}))

@@ -28,7 +28,8 @@ using replica::Consumer;
 
 constexpr uint32_t kNodeMachine = 1;
 constexpr size_t kBudget = 512 * kMiB;
-constexpr size_t kMachineBytes = 2 * kBudget;  // as SIZING asks; beyond that, the measurement ends
+// The size that the manual on sizing asks for. Beyond it, the measurement ends.
+constexpr size_t kMachineBytes = 2 * kBudget;
 constexpr uint16_t kPort = 6399;
 
 // A request that a limit stops has cost that limit, so lower ones make the audit faster.
@@ -48,8 +49,8 @@ int64_t cpu_time_ns() {
   return now.tv_sec * 1'000'000'000 + now.tv_nsec;
 }
 
-// Follows the node's allocations and its account. Much memory is charged only within one turn, so the allocator calls
-// this, and no timer.
+// Follows the node's allocations and its memory account. Much memory is charged only within one time slice, which a
+// timer would miss, so the allocator calls this class.
 class PeakWatch {
  public:
   PeakWatch(const sim::MemoryLedger& ledger, replica::Storage& storage, Cost& cost)
@@ -65,7 +66,7 @@ class PeakWatch {
   PeakWatch(const PeakWatch&) = delete;
   PeakWatch& operator=(const PeakWatch&) = delete;
 
-  // After an allocation, and before a block is freed.
+  // Call after an allocation, and before a block is freed.
   static void note_block(size_t bytes) {
     PeakWatch* const watch = std::exchange(current, nullptr);  // reading the account allocates
     if (watch == nullptr) return;
@@ -247,7 +248,8 @@ class SimulatedNode final : public AuditedNode {
     cost.longest_counted_turn_ns = turn > earlier_turn ? turn : 0;
   }
 
-  // Each turn of the node takes kTurnNs of virtual time, so at most ten lie between two looks at the real clock.
+  // Each time slice of the node takes kTimeSliceNs of virtual time, so at most ten lie between two readings of the real
+  // clock.
   [[noreturn]] void time_turns(Cost& cost) {
     for (;;) {
       const int64_t before = cpu_time_ns();
@@ -257,11 +259,11 @@ class SimulatedNode final : public AuditedNode {
   }
 
   const NodeOptions options_;
-  Cost* const shared_;  // with the forks
+  Cost* const shared_;  // Shared with the forks.
   sim::World world_{1, {.latency_tail_ppm = 0}, nullptr};
   sim::MemoryLedger ledger_{world_.trace(), kNodeMachine};
   node::Server* server_ = nullptr;
-  Env* env_ = nullptr;  // of the client
+  Env* env_ = nullptr;  // The client's Env.
   env::Stream* stream_ = nullptr;
   bool is_fork_ = false;
 };

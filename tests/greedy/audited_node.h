@@ -26,15 +26,15 @@ struct Cost {
 
   size_t request_bytes = 0;
   size_t reply_bytes = 0;
-  std::array<char, 160> error{};  // the first one among the replies; empty: none
+  std::array<char, 160> error{};  // The first error among the replies; empty if there is none.
 
   // Each figure is a peak, above its value before the request.
   size_t allocated_bytes = 0;
   size_t metered_bytes = 0;
-  std::array<size_t, replica::MemoryAccount::kNames.size()> account_bytes{};  // by consumer
+  std::array<size_t, replica::MemoryAccount::kNames.size()> account_bytes{};  // Indexed by replica::Consumer.
 
-  int64_t longest_counted_turn_ns = 0;  // the work that the node has counted without letting other fibers run
-  int64_t longest_real_turn_ns = 0;     // the CPU time for which it has done so
+  int64_t longest_counted_turn_ns = 0;  // The most work that the node has counted without letting other fibers run.
+  int64_t longest_real_turn_ns = 0;  // The same in measured CPU time.
 
   size_t charged_bytes() const;
 };
@@ -43,7 +43,7 @@ struct NodeOptions {
   uint32_t shards = 1;
   uint32_t cluster_version = 0;
   bool has_large_data = true;
-  int cpu_seconds = 0;  // after which a measurement is given up
+  int cpu_seconds = 0;  // A measurement is given up after this much CPU time.
 };
 
 class AuditedNode {
@@ -58,6 +58,6 @@ class AuditedNode {
 // `body` runs in a fiber of the client's machine.
 void with_audited_node(const NodeOptions& options, const std::function<void(AuditedNode&)>& body);
 
-[[nodiscard]] std::string encode(const Commands& commands);  // as RESP
+[[nodiscard]] std::string encode(const Commands& commands);  // Encodes them as RESP.
 
 }  // namespace mneme::greedy

@@ -65,7 +65,7 @@ struct Trial {
   GreedyCase greedy;
   Way way;
   std::string name;
-  uint64_t hash;  // of the name and --seed
+  uint64_t hash;  // A hash of the name and --seed.
   bool is_bare;
 
   Commands request(size_t reductions) const { return greedy_request(greedy, way, is_bare ? kBare : hash, reductions); }
@@ -137,7 +137,7 @@ void report(std::string_view verdict, const Trial& trial, uint32_t shards, const
   std::fflush(stdout);
 }
 
-// Empty: none.
+// Returns an empty text if the request has ended as it should.
 std::string_view fault_of_end(const kv::CommandSpec& row, const Cost& cost) {
   switch (cost.end) {
     case Cost::End::kAnswered: return {};
@@ -159,7 +159,8 @@ std::string_view fault_of(const Trial& trial, const Cost& cost, const Options& o
   return {};
 }
 
-// True if a smaller request may get further. One that has reached a budget or the bound of replies has done its worst.
+// True if a smaller request may get further. A request that has reached a budget or the limit on replies has already
+// done its worst.
 bool was_refused_early(const Trial& trial, const Cost& cost) {
   const std::string_view error = cost.error.data();
   return !error.empty() && !trial.greedy.greeds.empty() && !trial.greedy.description->allows_error(error) &&
@@ -174,7 +175,7 @@ NodeOptions node_options(const Options& options, uint32_t shards) {
 // Returns the exit code, as the next two do.
 int audit(const Options& options) {
   const std::vector<Trial> trials = choose_trials(options);
-  std::map<std::string, size_t> faults;  // by command
+  std::map<std::string, size_t> faults;  // The count for each command.
   std::set<std::string> answered_searches;
   size_t requests = 0;
   for (const uint32_t shards : options.layouts) {
@@ -246,7 +247,7 @@ int print_requests(const Options& options) {
   return 0;
 }
 
-// Empty: the command line is wrong.
+// Returns nullopt if the command line is wrong.
 std::optional<Options> parse_options(int argc, char** argv) {
   constexpr option kOptions[] = {{"except", 1, nullptr, 'e'},  {"sample", 1, nullptr, 'n'},
                                  {"seed", 1, nullptr, 's'},    {"shards", 1, nullptr, 'l'},

@@ -87,7 +87,13 @@ bool deadlock() {
       const std::lock_guard inner(second);  // the line of the deadlock
     }
   };
-  side_by_side([&] { take(left, right); }, [&] { sound ? take(left, right) : take(right, left); });
+  side_by_side([&] { take(left, right); },
+               [&] {
+                 if (sound)
+                   take(left, right);
+                 else
+                   take(right, left);
+               });
   return true;
 }
 
@@ -112,7 +118,10 @@ bool sleep_for_join() {
     compute(1'000'000);
     done = true;
   });
-  sound ? worker.join() : std::this_thread::sleep_for(20ms);
+  if (sound)
+    worker.join();
+  else
+    std::this_thread::sleep_for(20ms);
   return done;
 }
 

@@ -7,7 +7,7 @@
 // program then reads every key, lets the workloads audit their data, and writes HISTORY for `mneme check`. Its output:
 //
 //   operations 1200 3 40        of the history so far: acknowledged, of unknown outcome, refused
-//   finding PROPERTY: SENTENCE
+//   finding PROPERTY: SUMMARY
 //   audited PROPERTY            this workload has done work, and passed its audit
 //
 // The clients take their time and their draws from a World. This one has no machines, and follows the real clock.
@@ -122,12 +122,12 @@ Result<PlannedClient> plan_client(const Role& role, const Fate& fate, Duration l
                        .operations = std::move(plan.clients[0].operations)};
   for (PlannedOp& op : client.operations) {
     op.key += static_cast<uint32_t>(op.at / kKeyInterval) * kKeysAtATime;
-    op.by_wall = false;  // that would be the simulator's time of day
+    op.by_wall = false;  // Such an operation would use the simulator's time of day.
   }
   return client;
 }
 
-// Sets the world's time before each turn of a fiber.
+// Sets the world's time before each time slice of a fiber.
 class RealTime final : public fiber::SchedulingPolicy {
  public:
   RealTime(World& world, const env::Clock& clock) : world_(world), clock_(clock), begun_(clock.now()) {}
@@ -249,7 +249,7 @@ class Load {
   KvClientFactory factory_{world_, nodes_, history_, kReplyTimeout, [this](Finding one) { found(std::move(one)); }};
   std::vector<std::unique_ptr<KvClientProcess>> clients_;
   std::set<std::string> violated_;  // properties that have a finding, or were given up after another's
-  uint32_t turns_ = 0;              // of the auditor
+  uint32_t turns_ = 0;  // The steps that the auditor has taken.
   size_t counted_ = 0;              // records that are in counts_ or open_
   std::vector<size_t> open_;        // records without an outcome
   std::map<ClientOutcome, uint64_t> counts_;
