@@ -16,7 +16,8 @@ namespace mneme::cmd {
 namespace {
 
 constexpr Duration kSurveyPause = 100ms;
-constexpr Duration kDeniedForGood = 3s;  // a node that starts may not know the user yet
+// Give up after access has been denied for this long. A node that is starting may not know the user yet.
+constexpr Duration kDeniedForGood = 3s;
 constexpr Duration kExplainAfter = 3s;   // if no node has answered by then, the user may have started none
 constexpr size_t kNamedGaps = 8;
 
@@ -29,7 +30,7 @@ void add_gaps_of_node(const Survey& all, const Json& node, std::vector<std::stri
                                status["error"].get<std::string>()));
   else if (node["state"] == "joining")
     gaps.push_back(fmt::format("n{} is still joining", id));
-  else if (!status.value("ready", true))  // an estimated status does not tell
+  else if (!status.value("ready", true))  // An estimated status lacks this field.
     gaps.push_back(fmt::format("n{} is still starting", id));
 }
 

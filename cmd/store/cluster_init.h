@@ -10,7 +10,7 @@
 
 namespace mneme::cmd {
 
-// Prints the result, and returns the exit code. `timeout_text`: `timeout` as the user wrote it. Suspends.
+// Prints the result, and returns the exit code. `timeout_text` is `timeout` as the user wrote it. Suspends.
 int wait_until_complete(Asker& asker, Duration timeout, std::string_view timeout_text, bool as_json);
 
 }  // namespace mneme::cmd

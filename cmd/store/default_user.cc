@@ -51,7 +51,7 @@ Result<ClusterUsers> parse_cluster_users(const protocol::Reply& list) {
   return users;
 }
 
-// The rules for ACL SETUSER, and how the report calls them.
+// The rules for ACL SETUSER, and their descriptions for the report.
 struct Tightening {
   std::vector<std::string> rules;
   std::vector<std::string_view> changes;

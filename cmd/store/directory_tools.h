@@ -1,4 +1,4 @@
-// What the commands share that read a data directory or a backup.
+// Helpers for the commands that read a data directory or a backup.
 #pragma once
 
 #include <fcntl.h>
@@ -27,7 +27,7 @@ class ReadersLock {
   ReadersLock(const ReadersLock&) = delete;
   ReadersLock& operator=(const ReadersLock&) = delete;
 
-  bool is_refused() const { return is_refused_; }  // a node or a backup uses the directory
+  bool is_refused() const { return is_refused_; }  // True if a node or a backup is using the directory.
 
  private:
   int descriptor_;

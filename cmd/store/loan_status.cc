@@ -23,8 +23,8 @@ std::map<uint64_t, Json> locks_by_shard(const Survey& all) {
   return locks;
 }
 
-// "bull:mail:" gives "bull:*:", which also serves the other queues. Null: no rule can name this prefix, or
-// its keys are together by now; the nodes count since they started.
+// "bull:mail:" gives "bull:*:", which also serves the other queues. Returns null if no rule can name this prefix, or
+// its keys are already together: the nodes' counts include the time before the last reshard.
 Json rule_for(std::string_view prefix, const Json& map) {
   if (map.is_null() || map["shards"].size() == 2) return {};
   const size_t colon = prefix.substr(0, prefix.size() - 1).rfind(':');

@@ -8,17 +8,18 @@
 
 namespace mneme::cmd {
 
-// Over all nodes, since each has started: committed, waits, refused, locked_keys, oldest_lock_ms, and the prefixes of
-// keys that cross most.
+// Totals over all nodes, since each has started: committed, waits, refused, locked_keys, oldest_lock_ms, and the key
+// prefixes that cross shards most often.
 Json loans_of(const Survey& all);
 
-// A few sentences about the result of loans_of(); empty if there was no loan. `rules`: those in force.
+// A few lines about the result of loans_of(); empty if there was no cross-shard transaction. `rules` are the placement
+// rules in force.
 std::string loans_text(const Json& loans, std::string_view rules);
 
-// A sentence for each shard whose keys have been locked for seconds.
+// A message for each shard whose keys have been locked for seconds.
 std::vector<std::string> stuck_locks(const Survey& all);
 
-// A sentence if commands keep exceeding a limit, within a shard or across shards; otherwise empty.
+// A message if commands keep exceeding a limit, within a shard or across shards; otherwise empty.
 std::string repeated_refusals(const Survey& all);
 
 }  // namespace mneme::cmd

@@ -15,7 +15,7 @@ namespace mneme::cmd {
 // Adds a flag for each row. The result owns the arguments, so it must exist while `app` parses; call it afterwards.
 [[nodiscard]] std::function<node::NodeFlags()> add_node_options(CLI::App& app);
 
-// kInvalid: the check of a row has failed.
+// Fails with kInvalid if the check of a row fails.
 Result<void> check_node_options(const node::Config& config);
 
 // A gap in a list of nodes is the sign of an unset variable, as in $N1,$N2,$N3. The rest would found a smaller cluster.

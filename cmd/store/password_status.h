@@ -1,4 +1,4 @@
-// What `mneme cluster status` says about nodes that depart from the cluster's password.
+// What `mneme cluster status` says about nodes whose password differs from the cluster's.
 #pragma once
 
 #include <string>
@@ -8,7 +8,7 @@
 
 namespace mneme::cmd {
 
-// One sentence for each kind of problem, with the nodes and what to do.
+// One message for each kind of problem, with the nodes and what to do.
 std::vector<std::string> password_troubles(const Survey& all);
 
 }  // namespace mneme::cmd

@@ -1,7 +1,7 @@
 // Keeps other users of the machine out of a data directory, which has all values and the hashes of passwords.
 //
-// disk::open_disk() creates files and directories for their owner alone. This is for those that exist already: of an
-// earlier release, copied from elsewhere, or opened to a group by Kubernetes.
+// disk::open_disk() creates files and directories for their owner alone. This header is for those that exist already:
+// created by an earlier release, copied from elsewhere, or opened to a group by Kubernetes.
 #pragma once
 
 #include <string>

@@ -13,17 +13,18 @@ namespace mneme::cmd {
 
 class RelayedStatus {
  public:
-  // `reports`: a JSON array. `asked_peers`: false if the asked node could not ask the others.
+  // `reports` is a JSON array. `asked_peers` is false if the asked node could not ask the others.
   RelayedStatus(Json reports, bool asked_peers);
 
-  // The status of `node`, an entry of all.map; nothing if the asked node has no contact with it either. Of a live node
-  // that has sent no status, it has only "estimated", and the groups that the asked node believes it to lead.
+  // Returns the status of `node`, an entry of all.map, or nullopt if the asked node has no contact with it either. For
+  // a live node that has sent no status, the result has only "estimated", and the groups that the asked node believes
+  // it to lead.
   std::optional<Json> status_of(const Survey& all, const Json& node) const;
   // Null if the node has not reported.
   Json vitals_of(uint64_t node) const;
 
  private:
-  std::map<uint64_t, Json> reports_;  // by node
+  std::map<uint64_t, Json> reports_;  // Keyed by node id.
   bool asked_peers_;
 };
 

@@ -8,7 +8,7 @@
 
 namespace mneme::cmd {
 
-// Adds one sentence for all shards, with the ways out.
+// Adds one message for all shards, with the remedies.
 void add_restore_trouble(const Survey& all, std::vector<std::string>& out);
 void add_import_trouble(const Survey& all, std::vector<std::string>& out);
 

@@ -7,11 +7,11 @@
 
 namespace mneme::cmd {
 
-// For each rack: name, nodes, and stopped_shards, which have no majority without it and the nodes that do not answer.
-// The shard map counts as a shard.
+// For each rack: name, nodes, and stopped_shards. These are the shards that have no majority without the rack and the
+// nodes that do not answer. The shard map counts as a shard.
 Json racks_of(const Survey& all);
 
-// Whole lines.
+// The text ends with a newline.
 std::string safety_text(const Survey& all);
 
 }  // namespace mneme::cmd

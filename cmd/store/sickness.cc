@@ -14,7 +14,7 @@ namespace mneme::cmd {
 namespace {
 
 struct Symptom {
-  const char* state;  // as MNEME.STATUS names it
+  const char* state;  // The name in MNEME.STATUS.
   const char* sentence;
 };
 

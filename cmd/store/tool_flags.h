@@ -10,7 +10,8 @@
 namespace mneme::cmd {
 
 // Adds -h and -p, as redis-cli has them, and --node. Help is then only --help. After parsing, the returned function
-// gives the address that these options name, or else that of MNEME_NODE, or else 127.0.0.1:6399. kInvalid: it is wrong.
+// gives the address that these options name, or else that of MNEME_NODE, or else 127.0.0.1:6399. It fails with kInvalid
+// if the address is malformed.
 std::function<Result<env::Address>()> add_node_address(CLI::App& command);
 
 // Adds --password-file, which sets the option --password of `command`. A flag on the command line comes before both

@@ -20,8 +20,8 @@ namespace mneme::cmd {
 namespace {
 
 constexpr Duration kOverviewLifetime = 500ms;
-constexpr Duration kOverviewPoll = 5ms;  // for the thread that composes an overview
-constexpr int kOverviewRest = 10;        // an overview is kept at least so many times as long as composing it took
+constexpr Duration kOverviewPoll = 5ms;  // How often to poll the thread that composes an overview.
+constexpr int kOverviewRest = 10;  // An overview is cached for at least this many times as long as it took to compose.
 
 http::Response node_is_absent() { return {http::Status::kUnavailable, "starting: the node is opening its data\n"}; }
 
@@ -109,7 +109,7 @@ void AdminPort::make_overviews() {
     const auto promise = (*server_)->monitoring.census.request();
     const node::Census::Findings& findings = promise->wait();
     const Instant began = env_.clock.now();
-    // The JSON of hundreds of shards takes too long for the reactor, which gets it only if no thread can be started.
+    // Composing the JSON of hundreds of shards would block the reactor, so it runs there only if no thread can start.
     auto composed = std::async(std::launch::async | std::launch::deferred, overview_json, std::cref(findings));
     while (composed.wait_for(0s) == std::future_status::timeout) env_.clock.sleep_for(env_.scheduler, kOverviewPoll);
     overview_ = composed.get();

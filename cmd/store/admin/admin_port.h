@@ -23,7 +23,7 @@ namespace mneme::cmd {
 
 class AdminPort {
  public:
-  // `names`: under which browsers may open the port, beside the node's own.
+  // `names` are the host names under which browsers may open the port, besides the node's own.
   AdminPort(Env& env, std::vector<std::string> names)
       : env_(env), own_names_(std::move(names)), overview_wanted_(env.scheduler), overview_made_(env.scheduler) {}
 
@@ -45,7 +45,7 @@ class AdminPort {
   std::unique_ptr<env::Listener> listener_;
   node::Server** server_ = nullptr;  // *server_ is null while the node does not run
   std::string page_policy_;
-  std::string overview_;  // empty: outdated
+  std::string overview_;  // The cached JSON; empty when it is outdated.
   fiber::Condition overview_wanted_;
   fiber::Condition overview_made_;
 };

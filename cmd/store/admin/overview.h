@@ -2,12 +2,12 @@
 //
 // An overview is the object of `mneme cluster status --json` without `plan`, and with these additions:
 //
-//   seen_from   the id of the node that has made it
-//   obstacle    why that node is not ready; null: it is
-//   estimated   true: some live node has sent no status, so its lag is unknown and its leaders are second-hand
-//   nodes       of each that has answered: vitals (core/service/admin/census.h)
-//   shards      of each with a leader: commit, and the leader's current term and bytes
-//     replicas  of each that its node has reported: behind (log entries), suspect
+//   seen_from   the id of the node that has made the overview
+//   obstacle    why that node is not ready; null if it is ready
+//   estimated   true if some live node has sent no status, so its lag is unknown and its leaders are second-hand
+//   nodes       for each node that has answered: vitals (core/service/admin/census.h)
+//   shards      for each shard with a leader: commit, and the leader's current term and bytes
+//     replicas  for each replica that its node has reported: behind (log entries), suspect
 //
 // It shows no part of a key: "(hidden)" replaces the text of `together`, and of `prefix` and `rule` in `loans`.
 #pragma once

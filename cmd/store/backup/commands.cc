@@ -82,7 +82,7 @@ Result<std::string> take_backup(const BackupFlags& flags, const BackupTool& tool
   return describe_taken(flags, taken, tool.env.clock.now() - began);
 }
 
-// `nodes`: in the order in which to try them. The one that has worked ends up first.
+// Tries the `nodes` in order, and rotates them so that the node that worked is first.
 Result<backup::Taken> take_through_any(std::vector<env::Address>& nodes, const BackupFlags& flags,
                                        const BackupTool& tool) {
   for (size_t left = nodes.size();;) {
@@ -105,13 +105,14 @@ Result<backup::Taken> take_through_any(std::vector<env::Address>& nodes, const B
   }
 }
 
-// False if the command would fail until somebody starts it anew, as after its token has expired.
+// Returns false if the error lasts until somebody restarts the command, for example after its token has expired.
 bool may_pass(const Error& error) {
   using enum ErrorCode;
   return error.code == kUnavailable || error.code == kBusy || error.code == kNoSpace || error.code == kIo;
 }
 
-// Ends at an error that will not pass, or if the first backup fails, which is likely a mistake in the flags.
+// Takes backups at the interval of --every. Ends at a permanent error, or if the first backup fails, which is likely a
+// mistake in the flags.
 Result<std::string> take_series(BackupFlags flags, const BackupTool& tool) {
   // Reading all files each minute would keep a disk busy. Downloads from a bucket may cost money.
   const Duration trusted_for = tool.bucket != nullptr ? 24h : 1h;

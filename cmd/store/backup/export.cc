@@ -26,7 +26,7 @@ struct ExportFlags : BackupToolFlags {
   uint64_t generation = 0;
 };
 
-// Takes "valkey-9.1", "Redis 7.0.15" and "redis:8.8". The minor release is needed, because forms change with it.
+// Takes "valkey-9.1", "Redis 7.0.15" and "redis:8.8". The minor release is needed, because encodings depend on it.
 std::optional<backup::rdb::TargetServer> parse_target_server(std::string text) {
   std::ranges::transform(text, text.begin(), to_lower);
   const std::string name = text.substr(0, text.find_first_of("-: 0123456789"));
@@ -57,7 +57,7 @@ class ExportedFile {
     } else if (exists(status) && !is_regular_file(status)) {
       descriptor_ = ::open(path_.c_str(), O_WRONLY);
     } else {
-      if (exists(status)) path_ = std::filesystem::canonical(path_, ignored);  // a link stays
+      if (exists(status)) path_ = std::filesystem::canonical(path_, ignored);  // Replace a link's target.
       unfinished_ = path_ + ".unfinished-XXXXXX";
       descriptor_ = ::mkstemp(unfinished_.data());
     }

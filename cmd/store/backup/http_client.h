@@ -15,8 +15,8 @@ namespace mneme::cmd {
 class HttpClient {
  public:
   struct Options {
-    std::string authorities;  // a file of certificates; empty: those of the system
-    Duration silence;         // after which a request fails
+    std::string authorities;  // A file of CA certificates. If empty, the system's are used.
+    Duration silence;  // A request fails after this time without progress.
     size_t max_reply_bytes;
   };
   static Result<HttpClient> open(Options options);
@@ -27,7 +27,8 @@ class HttpClient {
     std::string region;  // the header x-amz-bucket-region
     std::string body;
   };
-  // `headers`: each is "name:value". Follows no redirection. kUnavailable: a retry may succeed; otherwise kIo.
+  // Each header has the form "name:value". Follows no redirection. Fails with kUnavailable if a retry may succeed,
+  // otherwise with kIo.
   Result<Reply> send(const char* method, const std::string& url, const std::vector<std::string>& headers,
                      std::string_view body);
 

@@ -49,7 +49,7 @@ Result<DefaultUserPlan> plan_default_user_of(const backup::Catalogue& catalogue,
   });
 }
 
-// Returns why the user `default` lacks a restriction that it has in the backup; empty: it lacks none.
+// Returns why the user `default` lacks a restriction that it has in the backup, or an empty string if it lacks none.
 Result<std::string> restrict_default_user(const backup::Catalogue& catalogue, const BackupTool& tool) {
   backup::RemoteCluster cluster(tool.env, tool.access);
   const DefaultUserPlan plan = TRY(plan_default_user_of(catalogue, cluster));
@@ -60,7 +60,7 @@ Result<std::string> restrict_default_user(const backup::Catalogue& catalogue, co
   return plan.refusal;
 }
 
-// `shortfall`: see restrict_default_user().
+// Sets `shortfall` to the reason why the user `default` lacks a restriction of the backup, if it lacks one.
 Result<std::string> restore_everything(const RestoreFlags& flags, const BackupTool& tool, Instant began,
                                        std::string& shortfall) {
   constexpr std::string_view kLacksRules =

@@ -18,7 +18,7 @@ namespace {
 
 using XmlTree = boost::property_tree::ptree;
 
-// Empty if the text is no XML, as from a proxy.
+// Returns an empty tree if the text is not XML, such as the error page of a proxy.
 XmlTree parsed_xml(const std::string& text) {
   std::istringstream in(text);
   try {
@@ -83,13 +83,15 @@ class S3Bucket final : public backup::Bucket {
           sizes[key.substr(prefix.size())] = object.get("Size", uint64_t{0});
       if (page->get("IsTruncated", "") != "true") return sizes;
       const std::string token = page->get("NextContinuationToken", "");
-      if (std::exchange(request.query["continuation-token"], token) == token || token.empty()) break;
+      std::string& sent_token = request.query["continuation-token"];
+      if (token == sent_token || token.empty()) break;
+      sent_token = token;
     }
     return fail(ErrorCode::kIo, place_.host + " does not list objects as S3 does; check AWS_ENDPOINT_URL");
   }
 
  private:
-  // Of an error, only the code is shown, because the rest may repeat the request with its token.
+  // Errors show only the S3 error code, because the rest of the reply may repeat the request with its token.
   Result<HttpClient::Reply> attempt(const S3Request& request) {
     HttpClient::Reply reply = TRY(http_.send(request.method, request.url(place_),
                                              request.signed_headers(place_, std::time(nullptr)), request.body));

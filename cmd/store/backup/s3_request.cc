@@ -48,7 +48,7 @@ std::string sha256_hex(std::string_view bytes) {
   return fmt::format("{:02x}", fmt::join(digest, ""));
 }
 
-// Empty if OpenSSL forbids the algorithm.
+// Returns an empty string if OpenSSL forbids the algorithm.
 std::string digest_in_base64(const EVP_MD* algorithm, std::string_view bytes) {
   uint8_t digest[EVP_MAX_MD_SIZE];
   unsigned size = 0;
@@ -73,7 +73,7 @@ Result<void> choose_server(S3Place& place, const std::string& bucket, std::strin
   if (endpoint.empty()) {
     place.scheme = "https://";
     place.host = fmt::format("s3.{}.amazonaws.com{}", place.region, place.region.starts_with("cn-") ? ".cn" : "");
-    if (bucket.contains('.')) return {};  // the certificate covers no such host
+    if (bucket.contains('.')) return {};  // AWS's certificate covers no such host, so use the path.
     place.host = bucket + "." + place.host;
     place.root.clear();
     return {};
@@ -123,7 +123,7 @@ Result<S3Place> S3Place::of(std::string_view url, const std::function<std::strin
   return place;
 }
 
-// Some servers refuse x-amz-checksum-*, so that is only for machines without MD5, as under FIPS.
+// Some servers refuse x-amz-checksum-*, so that header is only for machines without MD5, as under FIPS.
 void S3Request::add_checksum() {
   if (std::string md5 = digest_in_base64(::EVP_md5(), body); !md5.empty())
     headers["content-md5"] = std::move(md5);

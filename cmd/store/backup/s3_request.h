@@ -26,18 +26,19 @@ struct S3Place {
   std::string secret;
   std::string token;
 
-  // `variable`: of the environment; empty if it is not set. kInvalid, with a sentence that shows no credential.
+  // `variable` returns the value of an environment variable, or an empty string if it is not set. Fails with kInvalid;
+  // the error message shows no credential.
   static Result<S3Place> of(std::string_view url, const std::function<std::string(const char*)>& variable);
 };
 
 struct S3Request {
   const char* method;
-  std::string name;  // of an object, after the prefix; empty: the bucket itself
+  std::string name;  // The object's name after the prefix; empty for the bucket itself.
   std::map<std::string, std::string> query;
   std::map<std::string, std::string> headers;  // in lower case
   std::string_view body;
 
-  // Of the body. A bucket with Object Lock takes no object without it.
+  // Adds a checksum of the body. A bucket with Object Lock takes no object without one.
   void add_checksum();
   std::string url(const S3Place& place) const;
   std::vector<std::string> signed_headers(const S3Place& place, std::time_t now) const;

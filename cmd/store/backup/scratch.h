@@ -20,11 +20,11 @@ class ScratchFolder {
   ScratchFolder(const ScratchFolder&) = delete;
   ScratchFolder& operator=(const ScratchFolder&) = delete;
 
-  // Returns the path. Call it once, before the process has threads or connections. kIo.
+  // Returns the path. Call it once, before the process has threads or connections. Fails with kIo.
   Result<std::string> make();
 
  private:
-  int pipe_ = -1;  // at whose end the child waits
+  int pipe_ = -1;  // The child waits until this end of the pipe is closed.
   pid_t child_ = -1;
 };
 

@@ -113,7 +113,7 @@ Result<void> BackupTool::fetch(const backup::Catalogue& wanted) const {
 
 bool has_backup(const std::string& directory) {
   std::error_code error;
-  // Without a permission this is not known, and opening the folder says why.
+  // If access is denied, assume a backup; opening the folder then reports the error.
   return std::filesystem::exists(directory + "/" + backup::kCatalogueFile, error) || error ||
          std::filesystem::exists(directory + "/" + backup::kIncomingFile, error);
 }

@@ -15,14 +15,14 @@ struct BackupToolFlags {
   std::string node = "127.0.0.1:6399";
   int64_t timeout_ms = client::RetryPolicy().timeout / 1ms;
   bool json = false;
-  bool writes_place = false;  // false: the tool reads the place, and downloads it first if it is a bucket
+  bool writes_place = false;  // If false, the tool reads the place, and downloads it first if it is a bucket.
 };
-void add_backup_flags(CLI::App& command, BackupToolFlags& flags);  // all but the place
+void add_backup_flags(CLI::App& command, BackupToolFlags& flags);  // Adds all flags but the place.
 void add_generation(CLI::App& command, uint64_t& generation);
 CLI::Validator backup_place();
 
 struct BackupTool {
-  Env& env;  // its disk is the folder; with a bucket, a temporary one
+  Env& env;  // Its disk is the backup's folder, or a temporary folder if there is a bucket.
   const backup::Access& access;
   backup::Bucket* bucket;  // may be null
   backup::Progress progress;
@@ -34,7 +34,7 @@ struct BackupTool {
 
 // Returns the text for stdout.
 using BackupWork = std::function<Result<std::string>(const BackupTool&)>;
-// Both return the exit code. The second demands a backup at the place, and keeps writers out of a folder.
+// Both return the exit code. read_backup() requires a backup at the place, and keeps writers out of a folder.
 int run_backup_tool(const BackupToolFlags& flags, const BackupWork& work);
 int read_backup(const BackupToolFlags& flags, const BackupWork& work);
 

@@ -17,7 +17,8 @@ namespace {
 constexpr Duration kLook{100ms};        // interval at which progress is polled
 constexpr Duration kStuckAfter{20s};    // give up if no operation is pending and none could begin for this long
 constexpr Duration kRetryAfter{300ms};  // interval between MNEME.REBALANCE commands, which may be refused at first
-constexpr Duration kDeadWithin{10s};    // for the shard map's leader to notice a dead node, or for a new leader
+// Time for the shard map's leader to notice a dead node, or for the election of a new leader.
+constexpr Duration kDeadWithin{10s};
 
 int exit_of(const Error& error) { return error.code == ErrorCode::kInvalid ? kUsage : kUnavailable; }
 
@@ -53,7 +54,7 @@ class ChangeProgress {
 };
 
 struct Ended {
-  std::string outcome;  // of MNEME.OPERATION; "pending" with --no-wait
+  std::string outcome;  // The outcome from MNEME.OPERATION; "pending" with --no-wait.
   uint64_t child = 0;   // number of the new shard after a split; 0: none
 };
 
@@ -118,8 +119,8 @@ int operate(Context& context, std::vector<std::string> command, const std::strin
 }
 
 // Lets the cluster begin the operations that its planner proposes, until ended(map, number of pending operations) is
-// true. `rebalance`: MNEME.REBALANCE with its arguments. Appends a sentence for each operation that began to `done`.
-// kUnavailable: --wait has passed, or there is no progress. Suspends.
+// true. `rebalance` is MNEME.REBALANCE with its arguments. Appends a line to `done` for each operation that began.
+// Fails with kUnavailable if the time of --wait has passed, or there is no progress. Suspends.
 template <class EndedWhen>
 Result<void> carry_out(Context& context, const std::vector<std::string>& rebalance, EndedWhen ended,
                        std::vector<std::string>& done) {
@@ -238,8 +239,9 @@ bool has_settled_map(Asker& asker, const Json& map) {
          });
 }
 
-// A node that has just started has its saved copy of the map, which may lack the newest nodes. So this waits until the
-// asked node's map has node `id`. kInvalid: the leader of the shard map knows no such node either. Suspends.
+// A node that has just started has its saved copy of the map, which may lack the newest nodes. So this function waits
+// until the asked node's map has node `id`. Fails with kInvalid if the leader of the shard map knows no such node
+// either. Suspends.
 Result<Json> map_with(Context& context, const std::string& id) {
   Asker& asker = context.asker;
   for (const Instant begun = asker.now(); asker.now() - begun <= kDeadWithin; asker.sleep(kLook)) {
@@ -259,7 +261,7 @@ bool is_joining(const Json& map) {
 }
 
 // Waits until the leader of the shard map considers the node dead and no other node is still joining, at most for
-// kDeadWithin. Returns the leader's map. kRefused: the node is alive. Suspends.
+// kDeadWithin. Returns the leader's map. Fails with kRefused if the node is alive. Suspends.
 Result<Json> map_without(Context& context, const std::string& id) {
   const Instant begun = context.asker.now();
   ChangeProgress progress(context.asker);

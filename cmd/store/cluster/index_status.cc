@@ -13,7 +13,7 @@ namespace mneme::cmd {
 
 namespace {
 
-// Over the replicas on which an index is not ready.
+// Totals over the replicas on which an index is not ready.
 struct UnreadyIndex {
   std::set<uint64_t> nodes;
   uint64_t read_keys = 0;
@@ -52,7 +52,7 @@ std::map<std::string, UnreadyIndex> unready_indexes(const Survey& all, Unreadine
 
 std::string index_builds_text(const Survey& all) {
   std::string text;
-  // Not all keys need have the index's prefixes.
+  // The percentage is a lower bound, because some keys may not have the index's prefixes.
   for (const auto& [name, index] : unready_indexes(all, Unreadiness::kBuilding))
     text +=
         fmt::format("the index '{}' is being built on n{}: at least {} % done\n", name, fmt::join(index.nodes, ", n"),

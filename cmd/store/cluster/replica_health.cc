@@ -12,7 +12,7 @@ namespace mneme::cmd {
 
 namespace {
 
-// Null: the leader does not list the node.
+// Returns null if the leader does not list the node.
 const Json* member_at_leader(const Survey& all, uint64_t node, uint64_t group) {
   const Json* leader = all.leader_of(group);
   if (leader == nullptr || !leader->contains("members")) return nullptr;
@@ -54,7 +54,7 @@ std::string transfer_sentence(uint64_t node, const std::string& shard, const Jso
 
 size_t healthy_replicas(const Survey& all, const Json& shard) {
   return static_cast<size_t>(std::ranges::count_if(shard["replicas"], [&](const Json& replica) {
-    // The two ends of a broken link run, and are reported as sick.
+    // Both ends of a broken link are running, and are reported as sick instead.
     const bool is_cut_off = std::ranges::contains(all.asked.value("cut_off", Json::array()), replica["node"]);
     return replica["role"] != "learner" && (node_answers(all, replica["node"]) || is_cut_off) &&
            !is_behind_leader(all, replica["node"], shard["group"]);

@@ -28,8 +28,8 @@ int set_no_copy_on_write(int descriptor) {
   int attributes = 0;
   if (::ioctl(descriptor, FS_IOC_GETFLAGS, &attributes) != 0) return errno;
   if ((attributes & FS_NOCOW_FL) != 0) return 0;
-  // btrfs refuses the attribute beside either of those about compression, which the directory may have inherited.
-  // It also refuses to exchange them in one call.
+  // btrfs refuses NOCOW together with either compression attribute, which the directory may have inherited. It also
+  // refuses to clear those and set NOCOW in one call.
   attributes &= ~(FS_COMPR_FL | FS_NOCOMP_FL);
   if (::ioctl(descriptor, FS_IOC_SETFLAGS, &attributes) != 0) return errno;
   attributes |= FS_NOCOW_FL;

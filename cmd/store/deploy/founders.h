@@ -5,7 +5,8 @@
 
 namespace mneme::cmd {
 
-// Sets Config::founders, after Config::join is set. kInvalid: the list is malformed, or contradicts another flag.
+// Sets Config::founders; call it after Config::join is set. Fails with kInvalid if the list is malformed, or
+// contradicts another flag.
 Result<void> take_founders(const node::NodeFlags& flags, node::Config& config);
 
 }  // namespace mneme::cmd

@@ -12,7 +12,7 @@
 
 namespace mneme::cmd {
 
-// A fiber, to be spawned when the node listens. `server`: see Config::server. Ends when that becomes null.
+// The body of a fiber, to be spawned when the node listens. Ends when `server` (see Config::server) becomes null.
 void report_to_systemd(node::Server* const& server);
 void report_stopping_to_systemd();
 

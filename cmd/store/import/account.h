@@ -20,39 +20,40 @@ struct Account {
     std::string key;
     std::string reason;
   };
-  // Counts, lists and prints the flaws of one kind.
+  // Counts, lists and prints the defects of one kind.
   struct Flaws {
     const char* verb;
     uint64_t count = 0;
-    std::vector<Flaw> listed;  // the first kMaxListed
+    std::vector<Flaw> listed;  // Only the first kMaxListed.
 
     void add(Flaw flaw);
-    void add_once(Flaw flaw);  // unless its key is listed
+    void add_once(Flaw flaw);  // Does nothing if the key is already listed.
   };
 
   std::map<uint32_t, uint64_t> keys_by_database;
   uint64_t keys = 0;
   uint64_t expiring_keys = 0;
-  uint64_t expired_keys = 0;  // of a file, which are left out
-  uint64_t bytes = 0;         // of names and payloads
+  uint64_t expired_keys = 0;  // Keys of a file that were left out because they had expired.
+  uint64_t bytes = 0;  // The total size of key names and payloads.
   uint64_t writes = 0;        // commands that were replayed
   uint64_t refetched_keys = 0;
   bool excludes_writers = false;  // between Job::prepare_copy() and end_copy()
   bool has_held_fields = false;
   bool source_evicts = false;
-  std::set<std::string> users;  // that this run or those which it continues have created
+  std::set<std::string> users;  // Users created by this run, or by the runs that it continues.
   std::set<std::string> refused_users;
   bool lacks_default_rules = false;  // the source restricts the user `default` more than the cluster does
-  uint64_t late_changes = 0;         // that the source has had after the switch
+  uint64_t late_changes = 0;  // Changes on the source after the switch.
   Flaws skipped{"is skipped"};
-  Flaws inexact{"may differ"};  // of a file
+  Flaws inexact{"may differ"};  // Only when importing a file.
   Flaws refused{"is not copied"};
   Flaws refused_writes{"lacks a write"};
   uint64_t earlier_gaps = 0;  // keys and writes that were refused in the runs which this one continues
-  std::map<std::string, uint64_t> missing_commands;  // that the source has executed, with how often
-  // Of a comparison:
+  // Commands that the source has executed and Mneme lacks, with their number of calls.
+  std::map<std::string, uint64_t> missing_commands;
+  // The results of a comparison.
   uint64_t equal_keys = 0;
-  uint64_t extra_keys = 0;  // that only the cluster has
+  uint64_t extra_keys = 0;  // Keys that only the cluster has.
   uint64_t differing_libraries = 0;
   Flaws differing{"differs"};
   Flaws uncompared{"is not compared"};

@@ -22,10 +22,11 @@ using protocol::Reply;
 
 namespace {
 
-// What is compared of a value.
+// The properties of a value that are compared.
 struct Fingerprint {
   uint64_t digest = 0;
-  std::vector<std::pair<uint64_t, int64_t>> times;  // Unix times, by a hash of their field or pending entry; sorted
+  // Unix times, each with a hash of its field or pending entry. Sorted.
+  std::vector<std::pair<uint64_t, int64_t>> times;
 
   bool matches(const Fingerprint& other) const {
     return digest == other.digest && std::ranges::equal(times, other.times, [](const auto& a, const auto& b) {
@@ -53,7 +54,7 @@ uint64_t digest_of_groups(const kv::dump::StreamContents& stream, Fingerprint& w
   return sum;
 }
 
-// The head of a HyperLogLog has its last count, which PFCOUNT renews only on Redis.
+// The header of a HyperLogLog caches its last count, which PFCOUNT renews only on Redis.
 std::string_view without_cache(std::string_view string) {
   constexpr size_t kHeadBytes = 16;
   return string.starts_with("HYLL") && string.size() > kHeadBytes ? string.substr(kHeadBytes) : string;
@@ -69,7 +70,10 @@ Result<Fingerprint> fingerprint_of(const DumpedKey& key) {
   const kv::dump::Contents outline = TRY(key.decode_in_parts([&](const kv::dump::Contents& part) -> Result<void> {
     for (size_t at = 0; at < part.words.size(); ++at) {
       const std::string_view word = part.words[at];
-      if (part.type == kString) of_string.add(std::exchange(is_first, false) ? without_cache(word) : word);
+      if (part.type == kString) {
+        of_string.add(is_first ? without_cache(word) : word);
+        is_first = false;
+      }
       if (part.type == kList || part.type == kStream) of_order = xxh3(word, of_order);
       if (part.type == kSet) sum += xxh3(word);
       if (part.type == kSortedSet) sum += xxh3(word, std::bit_cast<uint64_t>(part.scores[at] + 0.0));  // -0 is 0
@@ -159,7 +163,7 @@ class Comparer {
   }
 
  private:
-  // A negative time to live is none.
+  // Returns the time of expiry. A negative `ttl_ms` means that the key never expires.
   static int64_t end_of(int64_t from_ms, int64_t ttl_ms) {
     return ttl_ms < 0 ? 2 * limits::kMaxTimeMs
                       : std::min(from_ms + std::min(ttl_ms, limits::kMaxTimeMs), limits::kMaxTimeMs);

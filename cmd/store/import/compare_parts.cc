@@ -52,7 +52,7 @@ class PartComparer {
   size_t seen_ = 0;  // bytes of a string, or elements
 };
 
-// A null adds nothing, so the result has another length.
+// A null reply adds no text, so the result then differs in length from what is expected.
 void PartComparer::flatten(const protocol::Reply& reply, Texts& texts) {
   if (reply.kind == protocol::Reply::Kind::kBulk) texts.push_back(reply.text);
   if (reply.kind == protocol::Reply::Kind::kInteger) texts.push_back(std::to_string(reply.integer));
@@ -197,7 +197,7 @@ Result<bool> has_value_in_parts(Target& target, env::Clock& clock, uint32_t data
   const Result<void> compared = outline ? comparer.compare_rest(*outline) : std::unexpected(outline.error());
   if (compared) return true;
   const ErrorCode code = compared.error().code;
-  // Otherwise the values differ, or that of the source is none that Mneme can hold.
+  // Any other error means that the values differ, or that Mneme cannot hold the source's value.
   if (code == ErrorCode::kRefused || code == ErrorCode::kUnavailable) return std::unexpected(compared.error());
   return false;
 }

@@ -17,7 +17,7 @@ namespace {
 constexpr size_t kKeysOfUnit = 1000;  // a session must keep their replies
 constexpr size_t kBytesUnderWay = 4 * kFullPieceBytes;
 
-// Nothing: the key must be copied in pieces, or refused.
+// Returns nullopt if the key must be copied in chunks, or refused.
 std::optional<kv::dump::Contents> decode_short(const DumpedKey& key, kv::dump::Budget& budget) {
   if (key.name.size() > limits::kMaxKeyBytes || key.payload().size() > budget.limit) return std::nullopt;
   auto contents = kv::dump::decode(key.payload(), budget);
@@ -43,7 +43,7 @@ void load_library(Target& target, Account& account, std::string_view code) {
 // Each payload is decoded here, too, because its length says little about the work that it causes in a node.
 Result<void> Copier::copy(const Page& page) {
   std::vector<Unit> units;
-  std::map<GroupId, size_t> open_units;  // their places
+  std::map<GroupId, size_t> open_units;  // For each shard, the index in `units` of the unit being filled.
   uint64_t all_bytes = 0;
   for (const DumpedKey& key : page.keys) {
     kv::dump::Budget budget{.limit = kFullPieceBytes};
@@ -101,7 +101,7 @@ Result<void> Copier::write_units(const Page& page, const std::vector<Unit>& unit
   return {};
 }
 
-// `pieces`: written so far of a large key; 0 between such keys.
+// `chunks` is the number of chunks of a large key that have been written so far, or 0 between such keys.
 void Copier::show(size_t pieces) const {
   if (expected_keys_ == kUncounted) return;
   log_progress(fmt::format("{} {}{} keys, {}{}", target_ != nullptr ? "copied" : "read", grouped(account_.keys),
@@ -129,7 +129,7 @@ Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key) {
   return {};
 }
 
-// kTooLarge: the key exceeds a limit of the target.
+// Fails with kTooLarge if the key exceeds a limit of the target.
 Result<void> Copier::write_piece(uint32_t database, const Commands& piece) {
   const std::vector<std::string> refusals = TRY(target_->execute(database, 1, [&](size_t /*unit*/, Commands& out) {
     out.add({"MULTI"});
@@ -141,7 +141,8 @@ Result<void> Copier::write_piece(uint32_t database, const Commands& piece) {
   return {};
 }
 
-// What is left now, so the wall clocks of source and target need not agree. "0": the key never expires.
+// Returns the time argument for RESTORE, or "0" if the key never expires. For a page with `read_at`, that is the time
+// left now, so the wall clocks of source and target need not agree.
 std::string Copier::ttl_of(const Page& page, const DumpedKey& key) const {
   if (!key.ttl_ms) return "0";
   const int64_t passed_ms = page.read_at ? (clock_.now() - *page.read_at) / 1ms : 0;

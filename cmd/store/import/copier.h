@@ -7,8 +7,9 @@ namespace mneme::cmd::importing {
 
 class Copier {
  public:
-  // Without a target, it only keeps the account. `expected_keys`: for the progress; 0: unknown.
-  static constexpr uint64_t kUncounted = UINT64_MAX;  // as `expected_keys`: the account gets only refused keys
+  // A value for `expected_keys`: no progress is shown, and the account gets only the refused keys.
+  static constexpr uint64_t kUncounted = UINT64_MAX;
+  // Without a target, the copier only updates the account. `expected_keys` is for the progress line; 0 if unknown.
   Copier(const Job& job, Target* target, uint64_t expected_keys)
       : target_(target),
         clock_(job.clock),
@@ -23,7 +24,7 @@ class Copier {
   // Keys of one shard, for one transaction.
   struct Unit {
     std::vector<const DumpedKey*> keys;
-    std::vector<const DumpedKey*> restored;  // those that are not in the MSET
+    std::vector<const DumpedKey*> restored;  // The keys that are not in the MSET.
     std::string mset;                        // the encoded names and values of strings that do not expire
     uint64_t bytes = 0;
   };

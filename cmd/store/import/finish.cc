@@ -9,7 +9,8 @@ namespace {
 
 using MarkerNames = std::vector<std::string>;
 
-constexpr std::string_view kFinishing = "finishing";  // before a marker without a position
+// Prefix of a marker that has lost its position although the copy is complete.
+constexpr std::string_view kFinishing = "finishing";
 
 Result<MarkerNames> find_markers(Target& target) {
   MarkerNames markers;

@@ -6,12 +6,12 @@
 
 namespace mneme::cmd::importing {
 
-// For the import of this process.
+// Finishes the import of this process.
 Result<void> finish_import(const Job& job);
-// For that of another process, also of an older release. Adds what is known of missing data to the account.
-// kNotFound: the cluster has no unfinished import.
+// Finishes the import of another process, which may be of an older release. Adds what is known of missing data to the
+// account. Fails with kNotFound if the cluster has no unfinished import.
 Result<void> finish_interrupted_import(const Job& job);
-// Takes the positions out of the markers, because the cluster may lack any keys.
+// Removes the positions from the markers, because any key may be missing in the cluster.
 Result<void> forbid_continuing(Target& target);
 
 }  // namespace mneme::cmd::importing

@@ -21,7 +21,7 @@ namespace {
 
 constexpr std::string_view kLogNeedsEmptyCluster = "an append-only file needs an empty cluster, so send FLUSHALL first";
 
-// False: the file has only commands.
+// Returns false if the file has only commands.
 Result<bool> begins_with_keys(ByteStream& in, bool may_be_empty) {
   const std::string_view first = TRY(in.peek(9));
   if (backup::rdb::begins_rdb_file(first)) return true;
@@ -38,7 +38,7 @@ Result<bool> is_of_redis_8(ByteStream& in) {
   std::string_view first = TRY(in.peek(kHeaderBytes + kField.size() + 4));
   first.remove_prefix(std::min(first.size(), kHeaderBytes));
   if (!first.starts_with(kField) || first.size() == kField.size()) return false;
-  first.remove_prefix(kField.size() + 1);  // and the length of the value
+  first.remove_prefix(kField.size() + 1);  // Also skip the value's length byte.
   return take_whole_number<uint32_t>(first) == 8U;
 }
 

@@ -40,7 +40,7 @@ void warn_of_omissions(const Master& master) {
                     name, printable(master.eviction_policy, 64)));
 }
 
-// A server without search refuses the question.
+// A server without search refuses the request.
 Result<void> warn_of_indexes(const Source& source, const Master& master) {
   Connection server = TRY(source.log_in(master.address));
   const std::vector<protocol::Reply> replies = TRY(server.exchange(Commands().add({"FT._LIST"})));
@@ -50,7 +50,7 @@ Result<void> warn_of_indexes(const Source& source, const Master& master) {
   return {};
 }
 
-// The keys are worth copying without them, so the import goes on after a failure.
+// The keys are worth copying without the libraries, so the import goes on after a failure.
 void copy_libraries(const Source& source, const Master& master, Target& target, Account& account) {
   if (master.function_libraries == 0) return;
   const Result<std::string> payload = source.dump_libraries(master.address);

@@ -7,7 +7,8 @@
 
 namespace mneme::cmd::importing {
 
-// Has only the database that the URL names, if it names one. kInvalid: the command line must change.
+// The result has only the database that the URL names, if it names one. Fails with kInvalid if the command line must
+// change.
 Result<SourceState> survey_source(const Source& source);
 Result<void> read_all_pages(const Source& source, const SourceState& state, const TakePage& take);
 

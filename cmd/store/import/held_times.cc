@@ -41,7 +41,7 @@ void add_release(Commands& out, std::string_view script, std::vector<std::string
   out.add(keys);
 }
 
-// One script for each shard, so none needs a loan. Returns how many times were held.
+// Sends one script to each shard, so none is a cross-shard transaction. Returns how many times were held.
 Result<int64_t> release_keys(Target& target, uint32_t database, std::span<const protocol::Reply> names,
                              bool of_fields) {
   std::map<GroupId, std::vector<std::string_view>> by_shard;

@@ -8,7 +8,7 @@
 
 namespace mneme::cmd::importing {
 
-Result<void> hold_times(Page& page, Account& account);  // kIo
+Result<void> hold_times(Page& page, Account& account);  // Fails with kIo.
 
 // Visits all keys once, and with `of_fields` all fields of hashes. Returns how many times were held. It may miss a key
 // that a client renames meanwhile. May be repeated. Suspends.

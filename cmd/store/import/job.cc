@@ -41,7 +41,8 @@ Result<void> Job::prepare_copy(std::optional<uint32_t> only_database) const {
 }
 
 Result<void> Job::end_copy(Result<void> copied) const {
-  if (!std::exchange(account.excludes_writers, false)) return copied;
+  const bool excluded_writers = std::exchange(account.excludes_writers, false);
+  if (!excluded_writers) return copied;
   const Result<protocol::Reply> unmarked = target.call(kMarkerDatabase, {"DEL", kMarkerPrefix});
   const Result<void> ended = unmarked ? target.end_import() : std::unexpected(unmarked.error());
   return copied ? with_advice(ended, "all keys are copied, so run `mneme import --finish`") : copied;

@@ -1,4 +1,4 @@
-// What all ways of importing work with, and the steps that they share. Functions that return a Result suspend.
+// The context of an import, and the steps that all ways of importing share. Functions that return a Result suspend.
 #pragma once
 
 #include "cmd/store/import/account.h"
@@ -19,10 +19,10 @@ struct Job {
   bool scans = false;  // asks the source for no snapshot
 
   Result<void> open_target() const;
-  // kExists, with `advice`.
+  // Fails with kExists if the cluster has keys; the error message ends with `advice`.
   Result<void> require_empty(std::optional<uint32_t> only_database, std::string_view advice) const;
-  // For an import that only writes whole keys. It cannot work beside an unfinished one that replays writes. An empty
-  // cluster takes no other writes until end_copy(), which is due after a failure, too.
+  // Prepares an import that only writes whole keys. That import cannot work beside an unfinished one that replays
+  // writes. An empty cluster takes no other writes until end_copy(), which must be called after a failure, too.
   Result<void> prepare_copy(std::optional<uint32_t> only_database) const;
   Result<void> end_copy(Result<void> copied) const;
   // For an import that replays writes: keeps other writers out of the empty cluster until Target::end_import().

@@ -17,7 +17,7 @@ Result<void> DumpedKey::append(std::string_view piece) {
   return long_payload->append(std::exchange(short_payload, {}));
 }
 
-// Not any unknown encoding, because a later release may give a new one to hashes or streams.
+// An unknown encoding alone is no unknown type, because a later release may give a new one to hashes or streams.
 bool DumpedKey::has_unknown_type() const {
   if (kv::dump::is_document(payload())) return false;
   return payload().starts_with(static_cast<char>(kv::dump::Encoding::kModule)) ||

@@ -17,26 +17,26 @@ struct DumpedKey {
   std::unique_ptr<Spool> long_payload;
   std::optional<int64_t> ttl_ms;  // see Page::read_at
 
-  // These two make the payload. kIo.
+  // These two build the payload. They fail with kIo.
   Result<void> append(std::string_view piece);
   Result<void> finish() { return long_payload ? long_payload->finish() : Result<void>(); }
 
   bool has_unknown_type() const;  // such as a module's
   std::string_view payload() const { return long_payload ? long_payload->bytes() : short_payload; }
-  // As the functions of core/kv/commands/dump/payload.h, but a long payload does not gather in memory.
+  // Like the functions of core/kv/commands/dump/payload.h, but a long payload does not gather in memory.
   Result<void> check_checksum() const;
   Result<kv::dump::Contents> decode_in_parts(const kv::dump::TakePart& take) const;
 };
 
 struct Page {
   uint32_t database = 0;
-  std::optional<Instant> read_at;  // from which the times to live count; nothing: they are Unix times
+  std::optional<Instant> read_at;  // The time from which the keys' `ttl_ms` count. If unset, they are Unix times.
   std::vector<DumpedKey> keys;
 };
 using TakePage = std::function<Result<void>(Page)>;
 
-// Reads an RDB file. Without `take`, only checks the file.
-// kInvalid: it has a database that Mneme lacks.
+// Reads an RDB file. Without `take`, only checks the file. Fails with kInvalid if the file has a database that Mneme
+// lacks.
 Result<void> read_pages(
     backup::rdb::ByteStream& in, const TakePage& take, std::vector<std::string>& libraries,
     const std::function<void()>& commands_follow = [] {}, std::optional<uint32_t> only_database = {});

@@ -22,10 +22,10 @@ static_assert(kFullPieceBytes / (2 * kWordBytes) < limits::kMaxTransactionComman
 static_assert(kFullPieceBytes + limits::kMaxStreamEntryBytes + 2 * limits::kMaxKeyBytes <
               limits::kMaxLargeCommandBytes);
 
-// A stream's further pending entries need XCLAIM, which marks their consumers as seen now.
+// Pending entries of a stream beyond this number need XCLAIM, which marks their consumers as seen now.
 constexpr size_t kMaxRestoredPending = 20'000;
 
-// From its last piece on, so the draft of an interrupted import goes by itself.
+// A draft's time to live. Each chunk renews it, so only the draft of an interrupted import expires.
 constexpr std::string_view kDraftSeconds = "3600";
 
 std::string text_of(kv::streams::EntryId id) { return fmt::format("{}-{}", id.ms, id.sequence); }
@@ -37,7 +37,7 @@ class PieceWriter {
 
   Result<void> write() {
     TRY(add("DEL", {}));
-    // A field of the draft's name keeps a hash whose first fields expire.
+    // A placeholder field, named like the draft, keeps the hash alive if its first fields expire.
     const bool is_hash = outline_.type == Type::kHash;
     if (is_hash) TRY(add("HSET", {draft_, ""}));
     if (outline_.type == Type::kStream)

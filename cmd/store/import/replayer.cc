@@ -17,7 +17,7 @@ using protocol::Reply;
 
 namespace {
 
-// Well within the limits of a loan.
+// Well within the limits of a cross-shard transaction.
 constexpr size_t kWritesOfBatch = 4096;
 constexpr uint64_t kBytesOfBatch = limits::kMiB;
 
@@ -182,19 +182,19 @@ Result<void> Replayer::apply_alone(const Write& write, const Position& end) {
 }
 
 void Replayer::note_refusal(const Write& write, std::string_view reason) {
-  if (!write.refusal.empty()) return;  // was foreseen
+  if (!write.refusal.empty()) return;  // add() has handled this refusal.
   if (live_ == nullptr || write.keys().empty()) return account_.refused_writes.add(flaw_of(write, reason));
   stale_.add_written(write);
   if (first_refused_ == nullptr) first_refused_ = &write;
 }
 
-// `results`: of the write's probes, and then of the write.
+// `results` has the replies to the write's probes, and then the reply to the write.
 void Replayer::note_results(const Write& write, std::span<const Reply> results) {
   const Reply& result = results.back();
   follow_expiries(write);
   if (is_error(result) && result.text != kv::kReplyDropped) return note_refusal(write, result.text);
   if (live_ != nullptr && write.spec->name == "copy" && result.integer == 0)
-    return note_refusal(write, "the cluster lacks the original");  // as with --skip-unknown
+    return note_refusal(write, "the cluster lacks the original");  // This happens with --skip-unknown.
   bool may_differ = write.document.shows_difference(result);
   for (const auto& [probe, reply] : std::views::zip(write.document.probes, results)) {
     if (!probe.shows_difference(reply)) continue;
@@ -229,7 +229,7 @@ void Replayer::settle_expiry(const KeyName& key) {
   first_refused_ = batch_.data();
 }
 
-// Without `end`, removes the marker. kRefused: no effect.
+// Without `end`, removes the marker. After kRefused, nothing has changed.
 Result<void> Replayer::commit(std::span<const Write> writes, const Position* end) {
   ++serial_;
   const std::string marked = end == nullptr ? "" : marker_at(*end, writes);
@@ -252,9 +252,11 @@ Result<void> Replayer::attempt(Connection& node, std::span<const Write> writes, 
     return {};
   }
   Commands commands;
-  std::vector<size_t> places;  // of the writes with their probes, in the reply to EXEC
+  std::vector<size_t> places;  // For each write, the index of its first probe or of itself in the reply to EXEC.
   auto select = [&, selected = kMarkerDatabase](uint32_t database) mutable {
-    if (std::exchange(selected, database) != database) commands.add({"SELECT", std::to_string(database)});
+    if (database == selected) return;
+    selected = database;
+    commands.add({"SELECT", std::to_string(database)});
   };
   commands.add({"MULTI"});
   for (const Write& write : writes) {
@@ -265,7 +267,10 @@ Result<void> Replayer::attempt(Connection& node, std::span<const Write> writes, 
     commands.add(write.views());
   }
   select(kMarkerDatabase);
-  marked.empty() ? commands.add({"DEL", marker_}) : commands.add({"SET", marker_, marked});
+  if (marked.empty())
+    commands.add({"DEL", marker_});
+  else
+    commands.add({"SET", marker_, marked});
   commands.add({"EXEC"});
   const std::vector<Reply> replies = TRY(node.exchange(commands));
   TRY(node.check_available(replies));

@@ -20,36 +20,36 @@
 
 namespace mneme::cmd::importing {
 
-// The code of errors after which the cluster may lack any keys, so no import may continue.
+// The code of errors after which any key may be missing in the cluster, so no import may continue.
 inline constexpr ErrorCode kLostTrack = ErrorCode::kNotFound;
 [[nodiscard]] std::unexpected<Error> slots_have_moved();
 
 class Replayer {
  public:
-  // `part`: names the source among the masters of its cluster; empty without a cluster.
+  // `part` names the source among the masters of its cluster, and is empty without a cluster.
   Replayer(Target& target, Account& account, const std::string& part);
 
   Result<void> take_over();
   Result<void> mark(const Position& position) { return commit({}, &position); }
   Result<void> save();  // writes the marker if the account or the stale keys have changed it
   const Position& position() const { return position_; }
-  std::vector<env::Address>& peers() { return peers_; }  // only kept in the marker
+  std::vector<env::Address>& peers() { return peers_; }  // The replayer only saves them in the marker.
   StaleKeys& stale() { return stale_; }
   const StaleKeys& stale() const { return stale_; }
   void give_up_stale(const std::string& reason);
   // The source is known to have the JSON module of Redis 8, so writes need no probes (replica/document_write.h).
   void trust_documents() { needs_probes_ = false; }
-  // A time to live is in doubt from a JSON.SET of the root until the source sets it anew. This makes the keys that are
-  // still in doubt stale, or names them as flaws. replay_batch() calls it for a live source.
+  // A time to live is in doubt from a JSON.SET of the root until the source sets it anew. This function marks the keys
+  // that are still in doubt as stale, or reports them as defects. replay_batch() calls it for a live source.
   void settle_expiries();
 
-  // A server, from which the caller fetches the stale keys. A write of a file that fails is lost.
+  // A running server, from which the caller fetches the stale keys. If the source is a file, a failed write is lost.
   struct LiveSource {
     std::function<bool()> has_more;
     std::function<Result<std::vector<std::string>>(const Write&)> find_keys;
   };
   // Applies the next command, and a bounded number of those that have arrived. Returns whether one of them must have
-  // come from a client; a deletion may also stand for an expiry. kBusy: another import has taken over.
+  // come from a client; a deletion may also stand for an expiry. Fails with kBusy if another import has taken over.
   Result<bool> replay_batch(backup::rdb::ByteStream& in, const LiveSource* live);
 
  private:
@@ -69,20 +69,21 @@ class Replayer {
   const std::string marker_;
   const bool is_part_;
   uint64_t serial_;     // begins at random, so no two values of the marker are equal
-  std::string marked_;  // its value; empty: there is none
+  std::string marked_;  // The marker's value; empty if there is no marker.
   Position position_;
   std::vector<env::Address> peers_;
   WriteParser parser_;
   StaleKeys stale_;
   bool needs_probes_ = true;
   std::set<KeyName> doubted_expiries_;
-  // Of the running replay_batch():
+  // The state of the running replay_batch().
   const LiveSource* live_ = nullptr;
   std::vector<Write> batch_;
-  const Write* first_refused_ = nullptr;  // in batch_; only the cluster's reply has shown the refusal
+  // Points into batch_, at the first write whose refusal only the cluster's reply has shown.
+  const Write* first_refused_ = nullptr;
 };
 
-// Names a write that the cluster does not get, or whose result may differ.
+// Reports the write in the account if the cluster does not get it, or its result may differ.
 void note_flaws(const Write& write, Account& account);
 
 }  // namespace mneme::cmd::importing

@@ -7,8 +7,9 @@
 
 namespace mneme::cmd::importing {
 
-// Returns why the master gives no snapshot that the import can read, or nothing after a complete copy. In the first
-// case the cluster may have got some keys, but the account is unchanged. An error is the cluster's. Suspends.
+// Returns why the master gives no snapshot that the import can read, or nullopt after a complete copy. In the first
+// case the cluster may have got some keys, but the account is unchanged. Only failures of the cluster are returned as
+// errors. Suspends.
 Result<std::optional<std::string>> copy_snapshot(const Job& job, const Source& source, const env::Address& master,
                                                  Copier& copier);
 

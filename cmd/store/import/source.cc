@@ -24,14 +24,14 @@ constexpr int64_t kGuessedKeyBytes = kFullPageBytes / 64;  // if the source refu
 
 constexpr const char* kSlotsAreMoving = "the source is moving slots between its nodes";
 
-// Of replicas and operators, not of applications.
+// True for commands that replicas and operators send, but applications do not.
 bool is_administration(std::string_view name) {
   constexpr std::string_view kNames[] = {"bgrewriteaof", "cluster", "config",   "debug",     "failover", "migrate",
                                          "module",       "psync",   "replconf", "replicaof", "slaveof",  "sync"};
   return std::ranges::count(kNames, name.substr(0, name.find('|'))) != 0;
 }
 
-// A command that Mneme lacks may write. Nothing: the server shows no statistics.
+// Commands that Mneme lacks count as writes. Returns nullopt if the server shows no statistics.
 std::optional<int64_t> count_write_calls(Connection& server) {
   const auto calls = count_calls(server);
   if (!calls || calls->empty()) return std::nullopt;

@@ -19,11 +19,11 @@ namespace mneme::cmd::importing {
 struct Master {
   env::Address address;
   std::vector<uint16_t> slots;         // empty without a cluster
-  std::map<uint32_t, uint64_t> keys;   // by database; always has database 0
+  std::map<uint32_t, uint64_t> keys;  // The number of keys in each database. Always has database 0.
   std::optional<int64_t> changes;      // a counter of writes, which each save and restart resets
   std::string run_id;                  // differs after a restart
-  std::optional<int64_t> write_calls;  // of commands that may write, which no save resets
-  std::string last_reset;              // differs after such a reset
+  std::optional<int64_t> write_calls;  // Calls of commands that may write. No save resets this counter.
+  std::string last_reset;  // Differs after each reset of `changes`.
   int64_t function_libraries = 0;
   bool is_stale_replica = false;    // the server of the URL is a replica that has lost its master
   std::string eviction_policy;      // empty: it evicts no keys
@@ -36,7 +36,7 @@ struct SourceState {
   std::vector<Master> masters;  // sorted by address
 
   bool has_same_slots(const SourceState& earlier) const;
-  // For a state with the same slots. Nothing: unknown.
+  // `earlier` must have the same slots. Returns nullopt if the number is unknown.
   std::optional<uint64_t> changes_since(const SourceState& earlier) const;
 };
 
@@ -49,7 +49,7 @@ Result<std::vector<std::span<const protocol::Reply>>> paginate(Connection& serve
 
 struct Dump {
   std::vector<DumpedKey> keys;  // without those that are gone
-  ServerState before, after;    // only of replication
+  ServerState before, after;  // Only the fields of INFO replication are set.
 };
 Result<Dump> dump_keys(Connection& server, std::span<const protocol::Reply> names);
 

@@ -15,7 +15,7 @@ using protocol::Reply;
 
 namespace {
 
-// Also looks into the reply to EXEC. Null: there is no error.
+// Also looks into the reply to EXEC. Returns null if there is no error.
 const Reply* first_error_in(std::span<const Reply> replies) {
   for (const Reply& reply : replies)
     if (const Reply* error = is_error(reply) ? &reply : first_error_in(reply.elements)) return error;
@@ -113,7 +113,7 @@ Result<void> Target::scan(uint32_t database, const std::function<Result<void>(st
   return {};
 }
 
-// Not by DBSIZE, for the same reason.
+// Avoids DBSIZE, which with --keyspace led covers only some shards.
 Result<bool> Target::has_keys(uint32_t database) {
   bool has_any = TRY(call(database, {"RANDOMKEY"})).kind != Reply::Kind::kNull;
   if (has_any || *import_ == 0) return has_any;
@@ -206,7 +206,7 @@ Result<void> Target::prepare(Lane& lane, uint32_t database) const {
     TRY(lane.connection->call({"MNEME.IMPORT", "JOIN", std::to_string(import)}));
     lane.import = import;
   }
-  // A node may learn of more databases a moment later than another, and answers this only when it has.
+  // A node may learn of more databases a moment later than another. It answers CONFIG SET only when it knows of them.
   if (database != lane.database && database >= map_.settings().databases) {
     TRY(lane.connection->send(Commands().add({"CONFIG", "SET", "databases", std::to_string(database + 1)})));
     TRY(lane.connection->receive_any());  // an error if the number is higher by now

@@ -27,14 +27,15 @@ class Target {
   Result<void> open();
   // Another Target for the same nodes, which is not open yet. Each serves one fiber.
   Target sibling() const;
-  const shard::Map& map() const { return map_; }      // as of open()
-  uint32_t databases() const { return *databases_; }  // rises when a higher one is used
+  const shard::Map& map() const { return map_; }  // The map as of open().
+  uint32_t databases() const { return *databases_; }  // Rises when a higher database is used.
   Result<void> require(bool Rules::*rule);            // waits briefly, because the version may be about to rise
 
-  // An open import keeps other writers out of the cluster (core/service/clients/open_import.h). Siblings share theirs.
-  Result<bool> join_open_import();  // false: none is open
-  Result<void> begin_import();      // shuts out the one that this Target has joined
-  Result<void> end_import();        // the one that this Target has begun or joined, if any
+  // An open import keeps other writers out of the cluster (core/service/clients/open_import.h). Sibling Targets share
+  // one import.
+  Result<bool> join_open_import();  // Returns false if no import is open.
+  Result<void> begin_import();  // Shuts out the import that this Target has joined.
+  Result<void> end_import();  // Ends the import that this Target has begun or joined, if any.
 
   // These three are for commands that may be repeated. exchange() returns the error replies that are final.
   Result<protocol::Reply> call(uint32_t database, std::initializer_list<std::string_view> words);
@@ -59,9 +60,9 @@ class Target {
   // A connection, which moves on to the next node when it fails.
   struct Lane {
     std::optional<Connection> connection;
-    size_t node = 0;        // in nodes_
-    uint32_t database = 0;  // that the connection has selected
-    int64_t import = 0;     // that it has joined
+    size_t node = 0;  // An index into nodes_.
+    uint32_t database = 0;  // The database that the connection has selected.
+    int64_t import = 0;  // The number of the import that the connection has joined.
   };
 
   Result<void> read_map();
@@ -75,7 +76,7 @@ class Target {
   Duration retry_timeout_;
   std::array<Lane, kLanes> lanes_;
   shard::Map map_;
-  std::shared_ptr<int64_t> import_ = std::make_shared<int64_t>(0);  // its number; 0: none
+  std::shared_ptr<int64_t> import_ = std::make_shared<int64_t>(0);  // The import's number; 0 if none.
   std::shared_ptr<uint32_t> databases_ = std::make_shared<uint32_t>(0);
   std::string cluster_id_;  // empty: only the given node is known
   std::string session_;     // empty: not opened yet

@@ -152,7 +152,8 @@ Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
   }
   present.insert("default");
   if (given_) return {};
-  if (!std::exchange(has_listed_others_, true)) {
+  if (!has_listed_others_) {
+    has_listed_others_ = true;
     const protocol::Reply all = TRY(target.call(0, {"ACL", "USERS"}));
     for (const protocol::Reply& name : all.elements)
       if (!present.contains(name.text) && !account_.users.contains(name.text) && name.text != shard::kImportUser)

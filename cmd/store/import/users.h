@@ -8,15 +8,15 @@
 
 namespace mneme::cmd::importing {
 
-using UserLines = std::vector<std::string>;  // as in ACL LIST
+using UserLines = std::vector<std::string>;  // Lines in the form of ACL LIST.
 
-// kInvalid, with the number of the line but not its text.
+// Fails with kInvalid. The error message has the number of the line, but not its text.
 Result<UserLines> read_acl_file(const std::string& path);
 
 // A user that the cluster refuses is no error, but is in the account. The functions suspend, and may be repeated.
 class UserCopier {
  public:
-  // `given`: replaces the users of the source.
+  // If `given` is set, these users are copied instead of the source's.
   UserCopier(Account& account, std::optional<UserLines> given) : account_(account), given_(std::move(given)) {}
 
   Result<void> copy(Target& target, const Source& source, const std::vector<env::Address>& masters);
@@ -31,7 +31,7 @@ class UserCopier {
 
   Account& account_;
   std::optional<UserLines> given_;
-  std::optional<std::vector<std::string>> default_rules_;  // of the source, until restrict_default()
+  std::optional<std::vector<std::string>> default_rules_;  // The source's rules, until restrict_default().
   bool has_listed_others_ = false;
   std::map<std::string, std::string> handled_;  // the last line of each user
 };

@@ -1,4 +1,4 @@
-// mneme cluster recover: makes a new cluster of the data directories that are left of one without a majority.
+// mneme cluster recover: makes a new cluster from the surviving data directories of one that has lost its majority.
 #pragma once
 
 #include "cmd/common/common.h"

@@ -19,14 +19,14 @@ namespace {
 
 constexpr Duration kReshardPoll = 100ms;
 constexpr Duration kReshardRetry = 1s;
-constexpr Duration kLongestOutage = 60s;  // without an answer, or without an attempt that could begin
+constexpr Duration kLongestOutage = 60s;  // The max wait for an answer, or for an attempt to begin.
 constexpr size_t kMaxReshardAttempts = 5;
 constexpr size_t kMaxSampledNodes = 5;
 
 struct ReshardFlags {
   std::string node = "127.0.0.1:6399";
   int64_t timeout_ms = 5'000;
-  uint32_t shards = 0;  // 0: as now
+  uint32_t shards = 0;  // 0 keeps the current number.
   std::vector<std::string> together;
   bool no_rules = false;
   int64_t max_pause_ms = 2'000;
@@ -37,8 +37,8 @@ struct ReshardFlags {
 
 // The memory of search indexes after the reshard.
 struct IndexForecast {
-  uint64_t bytes = 0;                 // on a node with the most replicas
-  uint64_t limit_bytes = UINT64_MAX;  // on the node with the least memory
+  uint64_t bytes = 0;  // The need of the node with the most replicas.
+  uint64_t limit_bytes = UINT64_MAX;  // The limit of the node with the least memory.
 };
 
 std::string describe_layout(uint64_t shards, std::string_view rules) {
@@ -112,7 +112,8 @@ Result<Json> ReshardCommand::status() {
   }
 }
 
-// On each node that gets a replica. The new shards have as many replicas as the old ones, spread evenly.
+// The disk space needed on each node that gets a replica. The new shards have as many replicas as the old ones, spread
+// evenly.
 uint64_t ReshardCommand::needed_bytes(const Json& nodes) const {
   uint64_t all = 0;
   for (const Json& node : nodes) all += node["data_bytes"].get<uint64_t>();

@@ -18,7 +18,7 @@ bool crosses_shards(const std::vector<std::string>& keys, uint32_t shards, const
   return std::ranges::any_of(keys, [&](const std::string& key) { return shard_of(key) != shard_of(keys.front()); });
 }
 
-// For the prefix bull:mail:, first bull:*:, which also serves other queues and keeps them apart.
+// For the prefix "bull:mail:", proposes "bull:*:" first, which also serves other queues and keeps them apart.
 std::vector<std::string> candidate_rules(const SampledUnits& units, uint32_t shards, const shard::SlotRules& rules) {
   node::Crossings crossings;
   for (const std::vector<std::string>& keys : units)

@@ -11,7 +11,8 @@ namespace mneme::cmd {
 namespace {
 
 constexpr Duration kCertificatePoll = 5s;
-constexpr Duration kTlsRefusalPause = 10s;  // between log lines: there may be thousands of refusals
+// The min interval between log lines, because there may be thousands of refusals.
+constexpr Duration kTlsRefusalPause = 10s;
 constexpr std::chrono::seconds kExpiryNotice = std::chrono::days(14);
 
 }  // namespace
@@ -88,15 +89,18 @@ void NodeTls::watch() {
   while (network_) {
     warn_of_expiry();
     asked_.wait_until(loop_.timers(), loop_.now() + kCertificatePoll, [this] { return is_asked_; });
-    if (std::exchange(is_asked_, false) || file_times() != loaded_) reload();
+    const bool was_asked = std::exchange(is_asked_, false);
+    if (was_asked || file_times() != loaded_) reload();
   }
 }
 
 void NodeTls::reload() {
   auto context = load();
   if (!context) {
-    if (std::exchange(complaint_, context.error().message) != context.error().message)
+    if (complaint_ != context.error().message) {
+      complaint_ = context.error().message;
       env::log(trace_, env::Level::kError, "tls", "keeps the old certificates: {}", complaint_);
+    }
     return;
   }
   complaint_.clear();

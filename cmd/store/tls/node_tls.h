@@ -19,7 +19,7 @@
 
 namespace mneme::cmd {
 
-// kInvalid: the flags do not fit together.
+// Fails with kInvalid if the flags do not fit together.
 Result<void> check_tls_flags(const node::NodeFlags& flags);
 
 class NodeTls {
@@ -28,7 +28,7 @@ class NodeTls {
   NodeTls(const node::NodeFlags& flags, net::EventLoop& loop, env::Trace& trace, net::TcpNetwork& tcp)
       : flags_(flags), loop_(loop), trace_(trace), tcp_(tcp), asked_(loop.scheduler()) {}
 
-  // kInvalid: the files are unusable, or the node's peers would refuse them.
+  // Fails with kInvalid if the files are unusable, or the node's peers would refuse them.
   Result<void> open(node::Config& config, const env::Workers& workers);
   env::Network& network() { return network_ ? static_cast<env::Network&>(*network_) : tcp_; }
 
@@ -51,10 +51,12 @@ class NodeTls {
   env::Trace& trace_;
   net::TcpNetwork& tcp_;
   std::optional<net::TlsNetwork> network_;
-  std::optional<std::string> host_for_peers_;  // nothing: the node takes no peers; empty: the flags do not say
-  FileTimes loaded_{};                         // of the files in use
-  std::string complaint_;                      // about newer files
-  std::map<std::string, std::string> piped_;   // texts by path
+  // The host that peers check in the certificate. Nullopt if the node takes no peers; empty if the flags do not name
+  // it.
+  std::optional<std::string> host_for_peers_;
+  FileTimes loaded_{};  // The modification times of the files in use.
+  std::string complaint_;  // The last logged error about newer files.
+  std::map<std::string, std::string> piped_;  // The text that was read from each pipe, keyed by path.
   fiber::Condition asked_;
   bool is_asked_ = false;
   Instant next_warning_;

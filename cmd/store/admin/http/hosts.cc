@@ -8,7 +8,7 @@ namespace mneme::cmd::http {
 
 namespace {
 
-// Reserved by RFC 6761, 6762 and 8375 and by ICANN; `svc` is that of Kubernetes.
+// Reserved by RFC 6761, 6762 and 8375 and by ICANN. Kubernetes uses `svc`.
 constexpr std::string_view kPrivateDomains[] = {".localhost", ".local", ".home.arpa", ".internal", ".svc"};
 
 std::string name_in(std::string_view host) {

@@ -11,7 +11,7 @@
 
 namespace mneme::cmd::http {
 
-// `host`: the header, with or without a port; empty: the request has none. `own_names`: the same form.
+// `host` is the Host header, with or without a port, or empty if the request has none. `own_names` have the same form.
 bool may_be_foreign(std::string_view host, std::span<const std::string> own_names);
 
 }  // namespace mneme::cmd::http

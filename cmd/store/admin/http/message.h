@@ -26,8 +26,8 @@ enum class Status : uint16_t {
 
 struct Request {
   std::string path;        // without the query
-  bool wants_body = true;  // GET; false: HEAD
-  std::string host;        // the header; empty: none
+  bool wants_body = true;  // True for GET, false for HEAD.
+  std::string host;  // The Host header; empty if there is none.
   bool is_of_browser = false;
 };
 
@@ -40,11 +40,11 @@ struct Response {
 
 struct Incomplete {};
 
-// Parses all bytes that a connection has sent so far. A Response refuses them. Never Incomplete from kMaxRequestBytes
-// on.
+// Parses all bytes that a connection has sent so far. Returns a Response if the request is refused. Never returns
+// Incomplete for kMaxRequestBytes or more.
 std::variant<Incomplete, Request, Response> parse_request(std::string_view bytes);
 
-// The status line and header, which announces that the connection ends after the body.
+// Returns the status line and the header. The header announces that the connection ends after the body.
 std::string head_of(const Response& response);
 
 }  // namespace mneme::cmd::http

@@ -14,7 +14,7 @@ namespace {
 
 struct Connection {
   std::unique_ptr<env::Stream> stream;
-  fiber::Scope* scope = nullptr;  // of its fiber; null before the fiber's first turn
+  fiber::Scope* scope = nullptr;  // The scope of the connection's fiber; null until that fiber has started.
 };
 
 Result<void> refuse(Env& env, env::Stream& stream, const Response& refusal) {

@@ -37,7 +37,7 @@ void catch_first_signal() {
   for (const int number : {SIGINT, SIGTERM}) ::sigaction(number, &action, nullptr);
 }
 
-// The source is quiet, and all that it has sent is applied.
+// Returns the message for the operator once the source is quiet, and all that it has sent is applied.
 const char* verdict_on(const Job& job, std::list<Follower>& followers) {
   if (job.account.gaps() > 0)
     return "the cluster has all writes except those of the warnings, also of earlier runs; to switch anyway, press "
@@ -71,7 +71,7 @@ Result<void> await_switch(const Job& job, std::list<Follower>& followers, const 
     const std::string verdict =
         is_safe ? verdict_on(job, followers)
                 : "do not switch: " + (doubt.empty() ? "the source has new writes, or does not answer" : doubt);
-    // That the source has writes is no news, unless the switch was safe.
+    // Writes on the source are normal, so they are reported only if the switch was safe before.
     if (verdict != told && (is_safe || !doubt.empty() || was_safe)) tell(verdict);
     told = verdict;
     was_safe = is_safe;
@@ -110,7 +110,8 @@ std::vector<env::Address> masters_of(std::list<Follower>& followers) {
 
 Result<void> follow_until_switch(const Job& job, const Source& source, std::list<Follower>& followers,
                                  UserCopier& users, const Tell& tell) {
-  Target of_users = job.target.sibling();  // its fiber may be cancelled in the middle of a reply
+  // A separate connection: its fiber may be cancelled in the middle of a reply.
+  Target of_users = job.target.sibling();
   TRY(of_users.open());
   TRY(fiber::with_scope(job.scheduler, [&](fiber::Scope& scope) {
     for (Follower& follower : followers) scope.spawn_daemon("follow", [&follower] { return follower.follow(); });

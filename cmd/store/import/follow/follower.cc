@@ -16,7 +16,7 @@ constexpr Duration kLinkPause = 200ms;
 constexpr std::string_view kAdviceAfterCopy =
     "the copy is incomplete, so send FLUSHALL to the cluster, and begin again";
 
-// By its slots, which a master keeps in a failover.
+// Names a master by its slots, which stay the same in a failover.
 std::string part_name(const Master& master) {
   return master.slots.empty() ? "" : fmt::format(":{:016x}", xxh3(fmt::to_string(fmt::join(master.slots, ","))));
 }
@@ -138,7 +138,8 @@ Result<void> Follower::copy_snapshot(MasterLink& link) {
   has_copied_ = false;
   replayer_.stale() = {};
   TRY(replayer_.mark({}));  // keeps a second import out
-  if (std::exchange(has_keys_, true)) TRY(erase_own_keys());
+  const bool had_keys = std::exchange(has_keys_, true);
+  if (had_keys) TRY(erase_own_keys());
   Copier copier(job_, &target_, watch_.master().slots.empty() ? job_.account.keys + watch_.master().all_keys() : 0);
   std::vector<std::string> libraries;
   TRY(job_.pass_pages([&](const TakePage& take) { return read_pages(link.in(), take, libraries); },

@@ -15,12 +15,12 @@ class Follower {
 
   Result<void> open();
   bool can_continue() const { return !replayer_.position().history.empty(); }
-  Result<void> follow();  // returns only an error
+  Result<void> follow();  // Returns only with an error.
 
   bool has_keys() const { return has_keys_; }
   bool is_linked() const { return is_linked_; }
   bool has_stale_keys() const { return !replayer_.stale().empty(); }
-  std::string doubt() const;  // why the target may lack data although the source is quiet; or empty
+  std::string doubt() const;  // Why the target may lack data although the source is quiet; empty if no reason is known.
   MasterWatch& watch() { return watch_; }
 
  private:
@@ -37,11 +37,12 @@ class Follower {
   Replayer replayer_;
   MasterWatch watch_;
   bool has_keys_ = false;                    // the target may have keys of this master
-  bool has_copied_ = false;                  // and has all of them
-  bool is_linked_ = false;                   // and gets its writes
-  std::optional<env::Address> last_master_;  // with which this process was linked
+  bool has_copied_ = false;  // The target has all keys of this master.
+  bool is_linked_ = false;  // The target has all keys, and is getting the master's writes.
+  std::optional<env::Address> last_master_;  // The master with which this process was last linked.
   bool is_under_sentinel_ = false;
-  Instant failed_at_ = kNever;  // since then the import has neither caught up nor completed a copy
+  // The time of a failure since which the import has neither caught up nor completed a copy.
+  Instant failed_at_ = kNever;
 };
 
 }  // namespace mneme::cmd::importing

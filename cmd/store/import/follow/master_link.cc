@@ -27,8 +27,10 @@ Result<Position> MasterLink::start(fiber::Scope& scope, const Position& from, Gr
   if (asked.wants_only_snapshot) greeting.add({"REPLCONF", "rdb-only", "1"});
   TRY(master_->exchange(greeting));
   Commands psync;
-  from.history.empty() ? psync.add({"PSYNC", "?", "-1"})
-                       : psync.add({"PSYNC", from.history, std::to_string(from.offset + 1)});
+  if (from.history.empty())
+    psync.add({"PSYNC", "?", "-1"});
+  else
+    psync.add({"PSYNC", from.history, std::to_string(from.offset + 1)});
   TRY(master_->send(psync));
   scope.spawn_daemon("receive", [this] {
     receiving_ = fiber::with_scope(job_.scheduler, [this](fiber::Scope& inner) {

@@ -1,6 +1,6 @@
 // One connection on which the import is a replica of a master (PSYNC).
 //
-//   MasterLink link(job, connection, obstacle);
+//   MasterLink link(job, connection, blocker);
 //   link.start(scope, position, {});   // then read in(): an RDB file if has_snapshot(), and then commands
 //
 // A fiber writes all that arrives to a temporary file. Otherwise the writes during the first copy would gather in the
@@ -26,22 +26,23 @@ class MasterLink {
     bool wants_only_snapshot = false;  // so the master need not keep its writes for this link
   };
 
-  // The connection is closed as soon as `obstacle` is not empty.
+  // The connection is closed as soon as the string `blocker` is not empty.
   MasterLink(const Job& job, Connection master, const std::string& obstacle)
       : job_(job), master_(std::move(master)), obstacle_(obstacle), arrived_(job.scheduler) {}
   ~MasterLink();
   MasterLink(const MasterLink&) = delete;
   MasterLink& operator=(const MasterLink&) = delete;
 
-  // Returns the position of the first command. The link outlives `scope`. kRefused: the master allows no replica.
+  // Returns the position of the first command. The link must outlive `scope`. Fails with kRefused if the master allows
+  // no replica.
   Result<Position> start(fiber::Scope& scope, const Position& from, Greeting asked);
   bool has_snapshot() const { return has_snapshot_; }  // the master could not continue at `from`
   // Calls `read` for the RDB file.
   Result<void> read_snapshot(const std::function<Result<void>()>& read);
-  backup::rdb::ByteStream& in() { return in_; }  // kUnavailable: the connection has ended
+  backup::rdb::ByteStream& in() { return in_; }  // Reads fail with kUnavailable when the connection has ended.
   bool has_queued() const { return read_at_ < write_at_; }
   bool is_exhausted() const { return is_exhausted_; }  // in() has reported the end of the connection
-  bool await_bytes(Duration most);                     // true: in() has bytes or an error. Suspends
+  bool await_bytes(Duration most);  // Returns true if in() has bytes or an error. Suspends.
 
  private:
   Result<void> receive();
@@ -59,7 +60,7 @@ class MasterLink {
   int file_ = -1;
   uint64_t read_at_ = 0;
   uint64_t write_at_ = 0;
-  Result<void> receiving_;  // an error: nothing more will arrive
+  Result<void> receiving_;  // Holds an error once nothing more will arrive.
   fiber::Condition arrived_;
 };
 

@@ -13,7 +13,7 @@ constexpr Duration kProbeInterval = 200ms;
 constexpr Duration kProbeTimeout = 2s;
 constexpr size_t kMaxPeers = 16;
 
-// `usual`: if the server does not tell.
+// Returns `usual` if the server does not tell the setting.
 Result<int64_t> setting_of(Connection& server, std::string_view name, int64_t usual) {
   Commands command;
   command.add({"CONFIG", "GET", name});
@@ -81,7 +81,7 @@ Result<void> MasterWatch::sample(Connection& server) {
   failure_ = failure;
   if (!began_on_replica_) began_on_replica_ = state_.master.has_value();
   for (const ServerState::Replica& replica : state_.replicas) remember(replica.address);
-  // The counter tells a client's DEL from an expiry, which is no change on a master.
+  // The counter of changes tells a client's DEL from an expiry, which a master does not count.
   if (had_doubt || (!state_.master && state_.changes != before.changes)) quiet_since_ = job_.clock.now();
   if (state_.history != before.history) offsets_.clear();
   if (state_.history == applied_.history) offsets_.emplace_back(asked_at, state_.offset);
@@ -93,7 +93,8 @@ Result<void> MasterWatch::sample(Connection& server) {
   return {};
 }
 
-// The import acknowledges no offset, so WAIT and FAILOVER ignore it. These two rules count every replica.
+// The import acknowledges no offset, so WAIT and FAILOVER ignore it. But a shutdown and min-replicas-to-write count
+// every replica.
 Result<std::string> MasterWatch::find_obstacle(Connection& server) const {
   if (state_.is_shutting_down && state_.offset <= applied_.offset) return "the source is shutting down";
   if (!state_.needs_replicas || state_.master) return "";
@@ -156,7 +157,7 @@ void MasterWatch::look_for_rivals() {
   }
 }
 
-// An announced address may lead to another server from here, so only the ids of replication count.
+// An announced address may lead to another server from here, so servers are recognised only by their replication ids.
 env::Address MasterWatch::find_successor() {
   const Result<ServerState> old = probe(master_.address);
   const std::string history = applied_.history.empty() ? state_.history : applied_.history;

@@ -13,7 +13,7 @@ Result<void> Refetcher::connect() {
 }
 
 Result<std::vector<std::string>> Refetcher::keys_of(const Write& write) {
-  // Queues send these for each job, so a round trip would limit the rate.
+  // Job queues send these commands for each job, so a round trip would limit the rate.
   if (write.words.size() > 1 && is_one_of(write.words[0], {"xackdel", "xdelex", "xnack"}))
     return std::vector{write.words[1]};
   TRY(connect());

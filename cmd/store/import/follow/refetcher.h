@@ -12,7 +12,7 @@ class Refetcher {
   Refetcher(const Job& job, Target& target, const Source& source, env::Address master)
       : job_(job), target_(target), source_(source), address_(std::move(master)) {}
 
-  // Of a command that Mneme lacks. Empty: it has none, or the master does not tell.
+  // Returns the keys of a command that Mneme lacks. The list is empty if there are none, or the master does not tell.
   Result<std::vector<std::string>> keys_of(const Write& write);
   // Call between batches. Does nothing while the last round is recent, or its keys are ahead of the position.
   Result<void> fetch(Replayer& replayer);

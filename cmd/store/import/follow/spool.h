@@ -9,7 +9,7 @@
 
 namespace mneme::cmd::importing {
 
-// Opens a temporary file, unless `file` is one, and writes there. kIo.
+// Writes to `file`. If `file` is negative, opens a temporary file first. Fails with kIo.
 Result<void> write_temporary(int& file, uint64_t offset, std::string_view bytes);
 
 class Spool {

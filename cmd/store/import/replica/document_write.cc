@@ -13,7 +13,7 @@ namespace {
 namespace json = kv::json;
 using Probe = DocumentWrite::Probe;
 
-// Nothing: some module may read the text differently.
+// Returns nullopt if some module may read the text differently.
 std::optional<json::Path> plain_path(std::string_view text) {
   const auto is_plain_byte = [](char c) {
     return is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z') || static_cast<uint8_t>(c) >= 0x80 ||

@@ -33,14 +33,15 @@ struct DocumentWrite {
 
     bool shows_difference(const protocol::Reply& reply) const;
   };
-  // What the write's own reply may show.
+  // Which sign of a difference to look for in the write's own reply.
   enum class Sign : uint8_t { kNone, kNoMatch, kNoMatchOrLargeInteger };
 
   bool is_simple = true;  // otherwise the modules may differ in any state
   std::vector<Probe> probes;
   Sign sign = Sign::kNone;
 
-  // `words`: a command that has passed CommandTable::check(). Any other than a JSON write is simple, and has no checks.
+  // `words` is a command that has passed CommandTable::check(). Any command but a JSON write is simple, and has no
+  // checks.
   static DocumentWrite of(const std::vector<std::string>& words);
   bool has_checks() const { return !probes.empty() || sign != Sign::kNone; }
   bool shows_difference(const protocol::Reply& own_reply) const;

@@ -11,7 +11,7 @@ namespace mneme::cmd::importing {
 
 namespace {
 
-// `word`: a time or a duration. `name`: of its command or option, which begins with P for milliseconds.
+// `word` is a time or a duration. `name` is its command or option, which begins with P for milliseconds.
 void hold_word(std::string& word, std::string_view name) {
   const int64_t unit_ms = to_lower(name[0]) == 'p' ? 1 : 1000;
   if (const auto number = parse_integer(word); number && *number < kv::kLatestHeldMs / unit_ms)

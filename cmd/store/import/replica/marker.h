@@ -23,9 +23,9 @@ inline constexpr uint32_t kMarkerDatabase = limits::kDatabases - 1;
 }
 
 struct Position {
-  std::string history;  // the source's id of replication; empty: no other import can continue here
+  std::string history;  // The source's replication id. If empty, no other import can continue here.
   int64_t offset = 0;
-  uint32_t database = 0;  // that the commands have selected
+  uint32_t database = 0;  // The database that the source's commands have selected.
 
   bool operator==(const Position&) const = default;
 };
@@ -35,7 +35,7 @@ struct Marker {
   Position position;
   uint64_t gaps = 0;  // keys and writes that the cluster lacks for good
   bool has_held_fields = false;
-  std::set<std::string> users;      // that the import has created
+  std::set<std::string> users;  // The users that the import has created.
   std::vector<env::Address> peers;  // see MasterWatch
   std::vector<KeyName> stale;
   bool lacks_default_rules = false;  // see Account

@@ -19,7 +19,7 @@ bool StaleKeys::admit(const Write& write) {
     return true;
   }
   is_exact &= !write.computes_keys();
-  bool is_contained = false;  // in a fetched value
+  bool is_contained = false;  // A fetched value already has this write.
   std::vector<KeyName> written;
   for (auto& [key, is_written] : write.keys()) {
     const auto stale = keys_.find(key);

@@ -17,12 +17,12 @@ namespace mneme::cmd::importing {
 
 class StaleKeys {
  public:
-  // The marker has all names, so the caller gives the keys up when they take more.
+  // The marker holds all names, so the caller gives the keys up when their names exceed this size.
   static constexpr size_t kMaxBytes = 4 * limits::kMiB;
 
   void add(const KeyName& key) { keys_[key] = std::nullopt; }
   void add_written(const Write& write);
-  // Call for each write, in order. False: the cluster must not get the write.
+  // Call for each write, in order. Returns false if the cluster must not get the write.
   [[nodiscard]] bool admit(const Write& write);
 
   // The source's offsets before and after it has dumped a key. They are usually equal.
@@ -31,7 +31,7 @@ class StaleKeys {
     int64_t latest;
   };
   void note_fetched(const KeyName& key, Moment moment) { keys_[key] = moment; }
-  void advance(int64_t offset);  // the cluster has all writes up to there
+  void advance(int64_t offset);  // Call when the cluster has all writes up to `offset`.
 
   bool empty() const { return keys_.empty(); }
   bool is_full() const;
@@ -39,7 +39,7 @@ class StaleKeys {
   std::vector<KeyName> names() const;  // sorted
 
  private:
-  std::map<KeyName, std::optional<Moment>> keys_;  // nothing: not fetched yet
+  std::map<KeyName, std::optional<Moment>> keys_;  // Nullopt if the key is not fetched yet.
 };
 
 }  // namespace mneme::cmd::importing

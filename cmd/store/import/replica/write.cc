@@ -71,7 +71,7 @@ std::string text_of_error(std::string_view reply) {
   return printable(reply.substr(1, reply.find('\r') - 1), limits::kMaxReasonBytes);
 }
 
-// Of MOVE and COPY.
+// Returns the destination database of MOVE and COPY.
 std::optional<uint32_t> other_database(const Write& write) {
   std::optional<int64_t> number;
   if (write.spec->name == "move") number = parse_integer(write.words[2]);
@@ -81,7 +81,8 @@ std::optional<uint32_t> other_database(const Write& write) {
   return number.transform([](int64_t one) { return static_cast<uint32_t>(one); });
 }
 
-// The frequent forms, which are the same on all servers. A rehearsal takes about as long as the write itself.
+// True for the frequent forms, which are the same on all servers. They skip rehearse(), which takes about as long as
+// the write itself.
 bool is_plain(const Write& write) {
   const Words& words = write.words;
   if (write.spec->arity > 0 || words.size() <= 3) return !other_database(write);

@@ -29,11 +29,11 @@ struct KeyName {
 struct Write {
   std::vector<std::string> words;
   uint32_t database = 0;
-  int64_t offset = 0;                     // of its end, in the source's stream
-  const kv::CommandSpec* spec = nullptr;  // null: the cluster would not even queue it
+  int64_t offset = 0;  // The offset of the command's end in the source's stream.
+  const kv::CommandSpec* spec = nullptr;  // Null if the cluster would not even queue the command.
   std::string refusal;                    // why the cluster cannot repeat it; empty: no reason is known
   bool holds_fields = false;
-  std::vector<std::string> foreign_keys;  // without `spec`: its keys, if the source has told them
+  std::vector<std::string> foreign_keys;  // If `spec` is null, the command's keys, as far as the source has told them.
   DocumentWrite document;
 
   std::vector<std::string_view> views() const { return {words.begin(), words.end()}; }
@@ -42,7 +42,7 @@ struct Write {
     bool is_written;
   };
   std::vector<Key> keys() const;
-  bool computes_keys() const;  // as SORT BY does
+  bool computes_keys() const;  // True if the command derives key names from data, as SORT BY does.
   // The result depends on the server's order of ties or on its rounding, so Mneme's may differ.
   bool is_ambiguous() const;
 };
