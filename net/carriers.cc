@@ -15,7 +15,7 @@ namespace mneme::net {
 
 namespace {
 
-// The news of one turn of a carrier.
+// The events that an I/O thread finds in one iteration of its loop.
 class Report {
  public:
   void add(std::shared_ptr<Channel> channel, const Channel::News& news) { all_.emplace_back(std::move(channel), news); }

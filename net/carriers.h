@@ -1,13 +1,13 @@
-// Threads that make the system calls and the encryption of clients' connections, which cost more than most commands.
+// I/O threads make the system calls and the encryption of clients' connections, which cost more than most commands.
 //
-// A carrier watches its connections with an epoll of its own, in place of the reactor's. It receives their requests and
-// sends their replies (channel.h), and exchanges them with the reactor in batches. That takes two switches of threads,
-// so a connection is carried only while the reactor is busy. A carrier starts with its first connection, and sleeps
-// while it has no work.
+// An I/O thread watches its connections with an epoll of its own, in place of the reactor's. It receives their requests
+// and sends their replies (channel.h), and exchanges them with the reactor in batches. That takes two switches of
+// threads, so a connection uses an I/O thread only while the reactor is busy. A thread starts with its first
+// connection, and sleeps while it has no work.
 //
-//   if (carriers.is_worth_while() && carrier.adopt(channel, descriptor)) ...   // then channel->on_news gets the events
-//   if (channel->post(reply) == Channel::Posted::kFirst) carrier.send_soon(channel);
-//   carrier.release(channel, descriptor);                                      // before the descriptor is closed
+//   if (io_threads.is_worth_while() && io_thread.adopt(channel, descriptor)) ...   // then channel->on_events is called
+//   if (channel->post(reply) == Channel::Posted::kFirst) io_thread.send_soon(channel);
+//   io_thread.release(channel, descriptor);                                        // before the descriptor is closed
 //
 // Thread: the reactor's.
 #pragma once
@@ -31,9 +31,9 @@ class Carrier {
   Carrier(const Carrier&) = delete;
   Carrier& operator=(const Carrier&) = delete;
 
-  // False: the system grants no thread, or has no memory for the watch.
+  // Returns false if the system grants no thread, or has no memory for the watch.
   [[nodiscard]] bool adopt(Channel& channel, int descriptor);
-  // News that are under way still arrive.
+  // Events that are under way still arrive.
   void release(std::shared_ptr<Channel> channel, int descriptor);
   void send_soon(std::shared_ptr<Channel> channel);
   void hand_over();  // gives the thread what send_soon() and release() have gathered
@@ -67,7 +67,8 @@ class Carriers {
   Carriers(const Carriers&) = delete;
   Carriers& operator=(const Carriers&) = delete;
 
-  // Call once for each reply. False: few clients are active, and they would only wait for the threads to wake up.
+  // Call once for each reply. Returns false if few clients are active, because they would only wait for the threads to
+  // wake up.
   bool is_worth_while() {
     if (loop_.scheduler().ready_count() >= kLeastReadyFibers) busy_replies_ = kBusyReplies;
     if (busy_replies_ == 0) return false;
@@ -77,8 +78,10 @@ class Carriers {
   Carrier& of_stream(uint64_t id) { return all_[id % all_.size()]; }
 
  private:
+  // The reactor counts as busy if this many fibers are ready.
   static constexpr size_t kLeastReadyFibers = 3;
-  static constexpr size_t kBusyReplies = 1024;  // after a moment with so many
+  // Keep using I/O threads for this many replies after the reactor was last busy.
+  static constexpr size_t kBusyReplies = 1024;
 
   EventLoop& loop_;
   size_t busy_replies_ = 0;

@@ -13,8 +13,8 @@ namespace mneme::net {
 namespace {
 
 constexpr size_t kInboxBytes = size_t{32} * 1024;   // received at a time
-constexpr size_t kSealedBytes = size_t{64} * 1024;  // at a time
-constexpr size_t kKeptBytes = size_t{4} * 1024;     // by an empty buffer
+constexpr size_t kSealedBytes = size_t{64} * 1024;  // encrypted at a time
+constexpr size_t kKeptBytes = size_t{4} * 1024;  // The max capacity that an empty buffer keeps.
 
 void empty_buffer(std::string& buffer) {
   buffer.clear();
@@ -78,7 +78,7 @@ Channel::Moved Channel::fill_inbox() {
   return {got.bytes, got.error, got.is_drained && !has_ended_};
 }
 
-// EAGAIN: it is empty.
+// Returns EAGAIN if the inbox is empty.
 Channel::Moved Channel::take_from_inbox(std::span<uint8_t> into) {
   const auto boxes = lock(boxes_);
   has_reader_ = inbox_.empty();

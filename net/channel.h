@@ -1,9 +1,9 @@
 // Moves the bytes of one connection to and from the kernel, through its Cipher if it has one. No function suspends.
 //
-// The reactor makes the system calls itself, with receive() and send(). While it is busy, a Carrier (carriers.h) makes
-// them on another thread, and the reactor only copies bytes out of an inbox and into an outbox:
+// The reactor makes the system calls itself, with receive() and send(). While it is busy, an IoThread (carriers.h)
+// makes them, and the reactor only copies bytes out of an inbox and into an outbox:
 //
-//   reactor                                 carrier
+//   reactor                                 I/O thread
 //   receive(): EAGAIN, so a reader waits
 //                                           receive_ahead(): recv(2) and decryption, into the inbox
 //   receive(): from the inbox
@@ -34,10 +34,10 @@ class Channel : public std::enable_shared_from_this<Channel> {
     int error = 0;            // an errno; EAGAIN: the rest must wait for an event
     bool is_drained = false;  // the kernel has no more bytes to receive
   };
-  // What a carrier has found.
+  // What an I/O thread has found.
   struct News {
-    uint32_t events = 0;     // of epoll; without EPOLLIN if the carrier has received all there is
-    bool has_bytes = false;  // in the inbox
+    uint32_t events = 0;  // The epoll events, without EPOLLIN if the I/O thread has received all there is.
+    bool has_bytes = false;  // The inbox has bytes.
     bool is_stuck = false;   // the kernel has not taken all posted bytes, so the reactor must call send()
   };
 
@@ -46,14 +46,15 @@ class Channel : public std::enable_shared_from_this<Channel> {
 
   // --- For the reactor
 
-  // `received`: bytes for the cipher that the caller has read already.
+  // `received` has bytes for the cipher that the caller has read already.
   void use(std::unique_ptr<Cipher> cipher, std::string_view received);
-  // Call before a carrier gets the channel. Until then, the channel takes no locks.
+  // Call before an I/O thread gets the channel. Until then, the channel takes no locks.
   void share() {
-    if (!is_shared_) is_shared_ = true;  // a former carrier may be reading the field
+    if (!is_shared_) is_shared_ = true;  // A former I/O thread may be reading the field.
   }
 
-  // Without `asks_kernel`, it only looks into the inbox. No bytes and no error: the other side sends nothing more.
+  // Without `asks_kernel`, only looks into the inbox. Returns no bytes and no error if the other side sends nothing
+  // more.
   Moved receive(std::span<uint8_t> into, bool asks_kernel);
   // Sends posted bytes first. With a cipher, some bytes beyond the accepted ones may be encrypted already. So the next
   // call with data must continue with the same bytes, unless abandon_rest() comes first.
@@ -61,7 +62,8 @@ class Channel : public std::enable_shared_from_this<Channel> {
   void abandon_rest() { unreported_ = 0; }
 
   enum class Posted : uint8_t { kRefused, kFirst, kAdded };
-  // kFirst: a carrier must call send_posted(). kRefused: earlier bytes wait for the kernel, so call send().
+  // After kFirst, an I/O thread must call send_posted(). After kRefused, earlier bytes wait for the kernel, so call
+  // send().
   Posted post(ByteView data);
   // Sends what the kernel takes at once. Afterwards no thread uses the descriptor.
   void close();
@@ -69,7 +71,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
 
   std::function<void(const News&)> on_news;  // called on the reactor's thread; empty after close()
 
-  // --- For the carrier
+  // --- For the I/O thread
 
   News receive_ahead(uint32_t events);
   News send_posted();
@@ -90,23 +92,24 @@ class Channel : public std::enable_shared_from_this<Channel> {
   int send_outbox();
 
   bool is_shared_ = false;
-  size_t unreported_ = 0;  // bytes that are encrypted, but that no send() has reported as accepted; of the reactor
+  // Bytes that are encrypted, but that no send() has reported as accepted. Only the reactor uses it.
+  size_t unreported_ = 0;
 
-  // Held during system calls. The woken client may take the carrier's core then, so the usual calls of a busy reactor
-  // do without this lock. Taken before `boxes_`.
+  // Held during system calls. The woken client may take the I/O thread's core then, so the usual calls of a busy
+  // reactor do without this lock. Taken before `boxes_`.
   std::mutex moving_;
   int descriptor_;                  // -1: closed
   std::unique_ptr<Cipher> cipher_;  // may be null
-  std::string unsent_;              // for the kernel
+  std::string unsent_;  // Bytes that wait for the kernel.
   std::string scratch_;             // empty between calls
   int error_ = 0;                   // the kernel reports a reset only once
-  bool has_ended_ = false;          // by the cipher
+  bool has_ended_ = false;  // The cipher has found the end of the stream, or has failed.
 
   std::mutex boxes_;  // guards the fields below
   std::string inbox_;
-  size_t taken_ = 0;  // of the inbox
+  size_t taken_ = 0;  // The number of bytes of the inbox that were read.
   std::string outbox_;
-  bool has_reader_ = false;  // that waits for the inbox
+  bool has_reader_ = false;  // A reader waits for the inbox.
   bool is_stuck_ = false;    // `unsent_` has bytes that the kernel has refused
 };
 

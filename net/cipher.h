@@ -14,9 +14,9 @@ class Cipher {
   virtual ~Cipher() = default;
 
   enum class Opened : uint8_t { kGoesOn, kEnded, kFailed };
-  // Appends to `plain` what the received bytes complete. kEnded: the other side sends nothing more.
+  // Appends to `plain` what the received bytes complete. Returns kEnded if the other side sends nothing more.
   virtual Opened open(std::string_view received, std::string& plain) = 0;
-  // Appends the bytes to send for `plain`, which is not empty. False: it has failed.
+  // Appends the bytes to send for `plain`, which is not empty. Returns false if the encryption has failed.
   virtual bool seal(std::string_view plain, std::string& unsent) = 0;
   // Appends the bytes that end the connection, or that tell the other side of the failure.
   virtual void close(std::string& unsent) = 0;

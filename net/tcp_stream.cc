@@ -44,7 +44,10 @@ Result<size_t> TcpStream::read(std::span<uint8_t> into) {
     if (got.error == 0) return got.bytes;
     if (got.error != EAGAIN) return broken(got.error);
     // The connection has ended. A first attempt may have found a part of the cipher's record.
-    if (socket_.readable() && std::exchange(has_found_nothing, true)) return broken(ECONNRESET);
+    if (socket_.readable()) {
+      if (has_found_nothing) return broken(ECONNRESET);
+      has_found_nothing = true;
+    }
     socket_.wait_readable();
   }
 }
@@ -105,11 +108,12 @@ void TcpStream::take(const Channel::News& news) {
   if (news.is_stuck) (void)send({});
 }
 
-// Only bytes for which the kernel has room, so that close() loses none. False: the caller must send the data.
+// Posts only bytes for which the kernel has room, so that close() loses none. Returns false if the caller must send the
+// data.
 bool TcpStream::post(ByteView data) {
   constexpr size_t kAddedByCipher = 32;
   if (carrier_ == nullptr || broken_ || data.size() + kAddedByCipher > socket_.room) return false;
-  // A carrier may have seen the room before the reactor has filled it.
+  // An I/O thread may have seen the room before the reactor has filled it.
   if (pollfd watched{socket_.descriptor(), POLLOUT}; has_sent_itself_ && ::poll(&watched, 1, 0) != 1) return false;
   has_sent_itself_ = false;
   const Channel::Posted posted = channel_->post(data);

@@ -1,7 +1,8 @@
-// A connection of TcpNetwork: the waits of env::Stream around a Channel, and the choice of who moves its bytes.
+// A connection of TcpNetwork: the waits of env::Stream around a Channel, and the choice of the thread that moves its
+// bytes.
 //
-// Only a stream that sends with write_some() goes to a carrier. Those are the ones of clients; between nodes, the
-// switches of threads would delay each commit.
+// Only a stream that sends with write_some() goes to an I/O thread. Those are the streams of clients; between nodes,
+// the switches of threads would delay each commit.
 #pragma once
 
 #include <memory>
@@ -17,12 +18,12 @@ namespace mneme::net {
 
 class TcpStream final : public env::Stream {
  public:
-  // Takes ownership of the descriptor. `carriers` may be null; it and `loop` outlive the stream.
+  // Takes ownership of the descriptor. `io_threads` may be null; it and `loop` must outlive the stream.
   TcpStream(EventLoop& loop, int descriptor, env::Address peer, uint64_t id, Carriers* carriers);
   ~TcpStream() override;
 
-  // From now on, reads and writes go through the cipher, and fail with kInvalid and its sentence if it does.
-  // `received`: bytes for the cipher that the caller has read already.
+  // From now on, reads and writes go through the cipher. If the cipher fails, they fail with kInvalid and its error
+  // message. `received` has bytes for the cipher that the caller has read already.
   void encrypt_with(std::unique_ptr<Cipher> cipher, std::string_view received);
 
   Result<size_t> read(std::span<uint8_t> into) override;
@@ -45,13 +46,13 @@ class TcpStream final : public env::Stream {
 
   EventLoop& loop_;
   Carriers* const carriers_;
-  Carrier* carrier_ = nullptr;  // that watches the socket; null: the loop does
+  Carrier* carrier_ = nullptr;  // The thread that watches the socket; null if the event loop does.
   Socket socket_;
   const std::shared_ptr<Channel> channel_;
   const env::Address peer_;
   const uint64_t id_;
   bool broken_ = false;
-  bool has_sent_itself_ = false;  // since the last post
+  bool has_sent_itself_ = false;  // The reactor has called send() since the last post().
   std::optional<SilenceLimit> silence_limit_;
 };
 

@@ -20,7 +20,7 @@ namespace mneme::net {
 // Only the reactor's thread calls its functions.
 class Threads {
  public:
-  // `name`: for `top -H`; a literal of at most 15 characters.
+  // `name` is for `top -H`, and must be a literal of at most 15 characters.
   Threads(const char* name, size_t most) : name_(name), most_(most) {}
   ~Threads();  // waits until all tasks have run
   Threads(const Threads&) = delete;
@@ -29,7 +29,7 @@ class Threads {
   // Runs the task itself if there is no thread and the system grants none.
   void add(std::move_only_function<void()> task);
   size_t most() const { return most_; }
-  // Starts the first thread if there is none. False: the system grants none.
+  // Starts the first thread if there is none. Returns false if the system grants none.
   bool has_thread();
 
  private:

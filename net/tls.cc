@@ -14,12 +14,12 @@ namespace mneme::net {
 
 namespace {
 
-constexpr size_t kRecordBytes = size_t{16} * 1024;  // the most that TLS puts into one
+constexpr size_t kRecordBytes = size_t{16} * 1024;  // The max plaintext of a TLS record.
 constexpr size_t kMaxAlertBytes = size_t{128} * 1024;
 
 // The bytes between OpenSSL and the connection. OpenSSL only uses these, so no fiber suspends inside it.
 struct Wire {
-  std::string_view received;  // that OpenSSL has not taken yet
+  std::string_view received;  // Bytes that OpenSSL has not taken yet.
   std::string unsent;
 
   size_t take(void* into, size_t most) {
@@ -71,7 +71,7 @@ class TlsSession final : public Cipher {
       failure_ = fmt::format("its certificate is not accepted ({})", X509_verify_cert_error_string(verdict));
   }
 
-  // True: it is complete.
+  // Returns true when the handshake is complete.
   bool continue_handshake() {
     if (SSL_do_handshake(ssl()) == 1) return true;
     if (!SSL_want_read(ssl())) note_failure();
@@ -90,7 +90,7 @@ class TlsSession final : public Cipher {
         return Opened::kFailed;
       }
     }
-    // Such as refusals to renegotiate, which leave with the next write.
+    // Alerts, such as refusals to renegotiate, gather until the next write.
     if (wire.unsent.size() <= kMaxAlertBytes) return Opened::kGoesOn;
     failure_ = "it provokes alerts without end";
     return Opened::kFailed;
@@ -126,7 +126,7 @@ class TlsSession final : public Cipher {
 // Makes the handshake, and then leaves the encryption to the stream below.
 class TlsStream final : public env::Stream {
  public:
-  // `below` is of a TcpNetwork.
+  // `below` must be a stream of a TcpNetwork.
   TlsStream(const TlsNetwork& network, std::unique_ptr<env::Stream> below)
       : network_(network), below_(static_cast<TcpStream*>(below.release())) {}
 
@@ -215,7 +215,7 @@ class TlsStream final : public env::Stream {
     return {};
   }
 
-  // False: the other side sends nothing more. Suspends, and loses no bytes if it is cancelled.
+  // Returns false if the other side sends nothing more. Suspends, and loses no bytes if it is cancelled.
   Result<bool> receive() {
     std::array<uint8_t, kRecordBytes> bytes;
     const size_t got = TRY(below_->read(bytes));

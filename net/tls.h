@@ -26,11 +26,11 @@ namespace mneme::net {
 
 struct TlsPolicy {
   bool needs_client_certificate = false;
-  bool accepts_plain = false;   // connections that do not begin with a handshake, too
-  bool connects_plain = false;  // while some servers have no TLS yet
-  std::string plain_refusal;    // the last words to a plain connection that is not accepted
+  bool accepts_plain = false;  // Also accept connections that do not begin with a handshake.
+  bool connects_plain = false;  // Connect without TLS, while some servers have none yet.
+  std::string plain_refusal;  // The message that a refused plain connection gets.
   std::function<void(const env::Address& client, std::string_view why)> on_refusal;  // may be empty
-  const env::Workers* workers = &env::kNoWorkers;  // compute the handshakes, which take up to milliseconds
+  const env::Workers* workers = &env::kNoWorkers;  // They compute the handshakes, which take up to milliseconds.
 };
 
 class TlsNetwork final : public env::Network {
@@ -40,8 +40,8 @@ class TlsNetwork final : public env::Network {
       : below_(below), context_(std::move(context)), policy_(std::move(policy)) {}
 
   Result<std::unique_ptr<env::Listener>> listen(const env::Address& address) override;
-  // Also kUnsupported: the handshake has failed, and will until a certificate or a setting changes. The server may
-  // reject the client's certificate later; then the first read() fails with that code.
+  // Also fails with kUnsupported if the handshake has failed, and will until a certificate or a setting changes. The
+  // server may reject the client's certificate later; then the first read() fails with that code.
   Result<std::unique_ptr<env::Stream>> connect(const env::Address& address) override;
 
   // For later handshakes; connections stay.

@@ -97,7 +97,7 @@ std::shared_ptr<X509_STORE_CTX> begin_verification(SSL_CTX* context) {
 }
 
 // The chain from the context's certificate to an authority. If another chain takes over when the current one expires,
-// as with a renewed authority, returns that one. Empty: no authority vouches for the certificate.
+// as with a renewed authority, returns that one. The result is empty if no authority vouches for the certificate.
 Certificates longest_lasting_chain(SSL_CTX* context, int64_t now) {
   Certificates chain;
   for (int64_t time = now;;) {
@@ -151,7 +151,7 @@ Result<std::shared_ptr<TlsContext>> TlsContext::load(const TlsFiles& files, cons
   SSL_CTX* context = made->get();
   if (context == nullptr) return fail(ErrorCode::kInvalid, "OpenSSL cannot start: " + take_tls_error());
   if (SSL_CTX_get_min_proto_version(context) < TLS1_2_VERSION) SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
-  SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20");  // of TLS 1.2
+  SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20");  // Applies only to TLS 1.2.
   SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_num_tickets(context, 0);
@@ -234,9 +234,9 @@ Result<void> TlsContext::check(const char* role, const std::string& host) const 
 
 bool expect_host(X509_VERIFY_PARAM* parameters, const std::string& host) {
   if (X509_VERIFY_PARAM_set1_ip_asc(parameters, host.c_str()) == 1) return false;
-  std::string name = host.substr(0, host.find('\0'));  // as the resolver reads it
+  std::string name = host.substr(0, host.find('\0'));  // The resolver, too, stops at a NUL.
   if (name.ends_with('.')) name.pop_back();
-  if (name.empty()) name = "invalid";  // no name would turn the check off
+  if (name.empty()) name = "invalid";  // An empty name would turn the check off.
   CHECK(X509_VERIFY_PARAM_set1_host(parameters, name.data(), name.size()) == 1);
   return true;
 }

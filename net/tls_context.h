@@ -21,20 +21,20 @@ namespace mneme::net {
 
 // Paths of files in PEM format; empty: none.
 struct TlsFiles {
-  std::string certificate;  // of this process, followed by those of intermediate authorities
-  std::string key;          // without a passphrase; none: it is in the certificate's file
-  std::string authority;    // certificates that vouch for the other side; none: those of the system
+  std::string certificate;  // This process's certificate, followed by those of intermediate authorities.
+  std::string key;  // The key, without a passphrase. If empty, it is in the certificate's file.
+  std::string authority;  // Certificates that vouch for the other side. If empty, the system's are used.
 };
 
 class TlsContext {
  public:
   using ReadText = std::function<Result<std::string>(const std::string& path)>;
 
-  // kInvalid: the sentence names the file and the cause.
+  // Fails with kInvalid; the error message names the file and the cause.
   static Result<std::shared_ptr<TlsContext>> load(const TlsFiles& files, const ReadText& read);
 
-  // kInvalid: a process with the same authority would refuse this certificate of the server `host` (empty: of any
-  // name), or of a client. The context must have a certificate.
+  // These fail with kInvalid if a process with the same authority would refuse this certificate as that of the server
+  // `host`, or of a client. An empty `host` skips the check of the name. The context must have a certificate.
   Result<void> check_as_server(const std::string& host) const;
   Result<void> check_as_client() const;
 

@@ -146,7 +146,7 @@ Result<void> BucketWriter::remove_unfinished() {
 }
 
 Result<void> BucketWriter::shrink_to(const Catalogue& thinned) {
-  nonce_ = fold(nonce_, 1);  // a removal that arrives late must not take a new upload of the same file
+  nonce_ = fold(nonce_, 1);  // A removal that arrives late must not delete a new upload of the same file.
   return commit(thinned);
 }
 
@@ -161,7 +161,7 @@ Result<bool> BucketWriter::has_catalogue(const std::string& bytes) {
 
 Result<bool> BucketWriter::try_to_replace(const std::string& bytes, std::string_view tag) {
   Result<void> replaced = bucket_.put(kCatalogueFile, bytes, tag);
-  // A retry may have met its first attempt.
+  // A retry may fail because its own first attempt has succeeded.
   if (!replaced && replaced.error().code == ErrorCode::kBusy) return has_catalogue(bytes);
   TRY(std::move(replaced));
   return true;

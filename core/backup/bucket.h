@@ -31,31 +31,31 @@ class Bucket {
     std::string bytes;
     std::string tag;  // differs for other bytes
   };
-  virtual Result<Object> get(const std::string& name) = 0;  // kNotFound
-  // kBusy: the object lacks `expected_tag`. An empty tag expects that there is no object. kUnsupported: the server
-  // refuses conditions.
+  virtual Result<Object> get(const std::string& name) = 0;  // Fails with kNotFound if there is no such object.
+  // Fails with kBusy if the object's tag is not `expected_tag`; an empty tag expects that there is no object. Fails
+  // with kUnsupported if the server refuses conditional writes.
   virtual Result<void> put(const std::string& name, std::string_view bytes,
                            std::optional<std::string_view> expected_tag) = 0;
-  virtual Result<void> remove(const std::string& name) = 0;  // also if there is none
+  virtual Result<void> remove(const std::string& name) = 0;  // Succeeds also if there is no such object.
   using Sizes = std::map<std::string, uint64_t>;
-  virtual Result<Sizes> list(const std::string& folder) = 0;  // by the names within the folder
+  virtual Result<Sizes> list(const std::string& folder) = 0;  // Keyed by the names within the folder.
 };
 
-enum class Writers : uint8_t { kAny, kSingle };  // that may use a place at the same time
+enum class Writers : uint8_t { kAny, kSingle };  // How many backups may write to a place at the same time.
 
 class BucketWriter final : public Destination {
  public:
-  // `nonce`: differs for each backup. Both references outlive the result. kUnsupported: the server has no conditions.
-  // Errors of Catalogue::decode().
+  // `nonce` must differ for each backup. Both references must outlive the result. Fails with kUnsupported if the server
+  // has no conditional writes, or with the errors of Catalogue::decode().
   static Result<BucketWriter> open(Bucket& bucket, uint64_t nonce, const Progress& progress,
                                    Writers writers = Writers::kAny);
   const std::optional<Catalogue>& earlier() const override { return earlier_; }
 
   bool has(storage::FileInfo& file) override;
   Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) override;
-  // kBusy: another backup has ended first. kUnsupported: the server rejects a condition that holds.
+  // Fails with kBusy if another backup has ended first, and kUnsupported if the server rejects a condition that holds.
   Result<void> commit(const Catalogue& catalogue) override;
-  Result<void> remove_unfinished() override;  // only its own
+  Result<void> remove_unfinished() override;  // Removes only the files of this backup.
 
  private:
   BucketWriter(Bucket& bucket, uint64_t nonce, const Progress& progress, Writers writers)
@@ -64,9 +64,10 @@ class BucketWriter final : public Destination {
   Result<void> read_earlier() override;
   Result<void> shrink_to(const Catalogue& thinned) override;
   Result<void> check_files(const Catalogue& catalogue, const Bucket::Sizes& listed);
-  // True: the stored catalogue has these bytes. False: it is still the earlier one. kBusy: neither.
+  // These two return true if the stored catalogue has these bytes afterwards, and false if it is still the earlier one.
+  // They fail with kBusy if it is neither.
   Result<bool> has_catalogue(const std::string& bytes);
-  Result<bool> try_to_replace(const std::string& bytes, std::string_view tag);  // the same
+  Result<bool> try_to_replace(const std::string& bytes, std::string_view tag);
   Result<void> replace_catalogue(const std::string& bytes);
 
   Bucket& bucket_;
@@ -74,19 +75,21 @@ class BucketWriter final : public Destination {
   const Progress& progress_;
   const Writers writers_;
   std::optional<Catalogue> earlier_;
-  std::optional<uint64_t> earlier_hash_;  // of its stored bytes
+  std::optional<uint64_t> earlier_hash_;  // The hash of the earlier catalogue's stored bytes.
   std::string earlier_tag_;
-  std::map<uint64_t, uint64_t> numbers_;  // of the usable files, by content_number()
+  std::map<uint64_t, uint64_t> numbers_;  // Maps content_number() to the number of a usable file.
   std::set<uint64_t> intact_;             // numbers of files that this backup has read or written
-  std::vector<std::string> uploaded_;     // paths of its files that no catalogue can name
+  std::vector<std::string> uploaded_;  // Paths of the uploaded files that no catalogue can name yet.
 };
 
-// Also kNotFound.
+// Fails with kNotFound if there is no catalogue, or with the errors of Bucket and Catalogue::decode().
 Result<Catalogue> read_catalogue(Bucket& bucket);
-// Makes the root of Env::disk a backup with this catalogue. Readers jump between files, which would cost a request
-// each time. kCorrupt: a file is damaged or missing. kBusy: a new backup has dropped a generation meanwhile.
+// Downloads a backup with this catalogue into the root of Env::disk, because readers jump between files, which would
+// cost a request each time. Fails with kCorrupt if a file is damaged or missing, and with kBusy if a new backup has
+// dropped a generation meanwhile.
 Result<void> download(Env& env, Bucket& bucket, const Catalogue& catalogue, const Progress& progress);
-// The same for all generations that the bucket has, although backups drop some meanwhile. Also kNotFound.
+// Downloads all generations that the bucket has, even if backups drop some meanwhile. Fails with kNotFound if there is
+// no catalogue.
 Result<void> download_all(Env& env, Bucket& bucket, const Progress& progress);
 
 }  // namespace mneme::backup

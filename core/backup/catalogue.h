@@ -54,42 +54,44 @@ struct Catalogue {
   std::vector<SavedShard> shards;
   std::vector<std::string> users;
   uint64_t generation = 1;
-  uint32_t keep = 0;                 // 0: by their age
+  uint32_t keep = 0;  // The number of generations to keep; 0 keeps them by their age.
   std::vector<std::string> earlier;  // encoded, because a decoded generation may take megabytes
   int64_t keep_for_ms = 0;           // unless 0, it decides instead of `keep`
 
-  // For how long generations are kept; 0: `keep` decides.
+  // Returns for how long generations are kept, or 0 if `keep` decides.
   int64_t period_ms() const;
-  // Makes this the generation after `before`, and keeps those that its own fields say, or else those of `before`.
-  // kCorrupt.
+  // Makes this catalogue the generation after `before`, and thins the earlier ones. Inherits `keep` and `keep_for_ms`
+  // from `before` where they are 0. Fails with kCorrupt.
   Result<void> follow(const Catalogue& before);
-  // Visits the generations from the oldest to this one, until an error. kCorrupt.
+  // Visits the generations from the oldest to this one, until an error. Fails with kCorrupt if one is damaged.
   Result<void> visit_generations(const std::function<Result<void>(const Catalogue&)>& visitor) const;
-  // 0: this one. The result has no earlier ones. kInvalid: it is not kept.
+  // Returns one generation without its earlier ones; 0 means this one. Fails with kInvalid if it is not kept.
   Result<Catalogue> only_generation(uint64_t number) const;
-  // The newest generation whose moment() is not after `time`; 0: there is none.
+  // Returns the newest generation whose moment() is not after `time`, or 0 if there is none.
   Result<uint64_t> generation_at(WallTime time) const;
-  Result<std::map<uint64_t, storage::FileInfo>> kept_files() const;  // of all generations, by number
+  Result<std::map<uint64_t, storage::FileInfo>> kept_files() const;  // The files of all generations, keyed by number.
 
   // The next seven are about this generation alone.
-  WallTime moment() const;   // it has no later write; somewhat after `began`
-  size_t databases() const;  // up to the highest one with keys
+  WallTime moment() const;  // The generation has no write after this time, which is somewhat after `began`.
+  size_t databases() const;  // Counts the databases up to the highest one with keys.
   uint64_t id() const;       // differs between backups; from 1 to INT64_MAX
   uint64_t keys() const;
   const SavedShard& shard_of(uint16_t slot) const;
   std::vector<storage::FileInfo> files() const;  // each once, although the halves of a split share files
-  uint64_t bytes() const;                        // of those
-  // kCorrupt: the backup was taken before a restore into its cluster had ended, which release 0bb4e8c allows.
+  uint64_t bytes() const;  // The total size of files().
+  // Fails with kCorrupt if the backup was taken before a restore into its cluster had ended, which release 0bb4e8c
+  // allows.
   Result<void> check_complete() const;
 
   std::string encode() const;
-  // kCorrupt; kUnsupported: a later release has written it.
+  // Fails with kCorrupt, or with kUnsupported if a later release has written the catalogue.
   static Result<Catalogue> decode(std::string_view bytes);
-  // Also kNotFound: the folder has no catalogue. Suspends.
+  // Fails like decode(), or with kNotFound if the folder has no catalogue. Suspends.
   static Result<Catalogue> read(env::Disk& disk);
 };
 
-// Removes a shard's slots from `missing`. False, and no change: the shard has no slot, or one that is not missing.
+// Removes a shard's slots from `missing`. Returns false, and changes nothing, if the shard has no slot, or one that is
+// not missing.
 [[nodiscard]] bool cover_slots(shard::SlotSet& missing, const shard::SlotSet& slots);
 
 }  // namespace mneme::backup

@@ -1,6 +1,6 @@
 // Where a backup goes, beside its earlier generations: a Folder or a BucketWriter.
 //
-//   if (!to.has(file)) TRY(to.add(file, next_piece));   // for each file
+//   if (!to.has(file)) TRY(to.add(file, next_chunk));   // for each file
 //   TRY(to.commit(catalogue));
 //
 // Until commit() has replaced the catalogue, the earlier generations are complete; from then on those of the new
@@ -20,14 +20,15 @@ class Destination {
   virtual ~Destination() = default;
   virtual const std::optional<Catalogue>& earlier() const = 0;
 
-  // For a caller that has checked the files of the last generation a short while ago.
+  // Skips reading the files of the last generation. For a caller that has checked them a short while ago.
   void trust_last_generation();
   // Gives the file the number that it has or will have here. Returns whether it is here. Reads the whole file unless it
   // is trusted; otherwise damage would pass from backup to backup.
   virtual bool has(storage::FileInfo& file) = 0;
-  // Calls `next_piece` until it has all bytes. kCorrupt: they do not match the file's hash.
+  // Calls `next_chunk` until it has all bytes. Fails with kCorrupt if they do not match the file's hash.
   virtual Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) = 0;
-  // Also removes the files that the catalogue does not name. kIo, and no change: a file of the new generation is gone.
+  // Also removes the files that the catalogue does not name. Fails with kIo, and changes nothing, if a file of the new
+  // generation is gone.
   virtual Result<void> commit(const Catalogue& catalogue) = 0;
   // After kNoSpace: removes the files of backups that have not reached commit(), if that is safe.
   virtual Result<void> remove_unfinished() = 0;
@@ -48,7 +49,7 @@ class Destination {
   std::set<uint64_t> trusted_;  // numbers of files
 };
 
-// The same for the same file in each backup. Never 0.
+// A file has the same content number in each backup. Never 0.
 inline uint64_t content_number(const storage::FileInfo& file) {
   return fold(fold(file.identity, file.hash), file.group.value) | 1;
 }

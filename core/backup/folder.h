@@ -15,7 +15,8 @@ inline constexpr char kIncomingFile[] = "sorted/incoming";  // the file that is 
 
 class Folder final : public Destination {
  public:
-  // Locks the folder. kInvalid: it has other things than a backup. kBusy. Errors of Catalogue::decode().
+  // Locks the folder. Fails with kInvalid if it has other things than a backup, with kBusy if it is locked, or with the
+  // errors of Catalogue::decode().
   static Result<Folder> open(const Env& env);
   const std::optional<Catalogue>& earlier() const override { return earlier_; }
 

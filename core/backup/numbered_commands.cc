@@ -16,7 +16,8 @@ Result<void> NumberedCommands::begin(uint8_t database) {
     numbered_ = answered_ = 0;
   }
   if (is_first) window_.add({"SESSION", "RESUME", session_});
-  if (std::exchange(database_, database) != database || is_first)
+  const uint8_t previous_database = std::exchange(database_, database);
+  if (previous_database != database || is_first)
     window_.add({"SELECT", fmt::to_string(int{database})});
   window_.add({"SESSION", "SEQ", fmt::to_string(++numbered_), "ACK", fmt::to_string(answered_)});
   return {};
@@ -31,7 +32,9 @@ bool NumberedCommands::is_full(size_t max_bytes) const {
 Result<std::vector<int64_t>> NumberedCommands::send() {
   std::vector<int64_t> replies;
   if (window_.count > 0) TRY(cluster_.execute(std::exchange(window_, {}), &replies));
-  if (replies.size() != numbered_ - std::exchange(answered_, numbered_))
+  const uint64_t expected_replies = numbered_ - answered_;
+  answered_ = numbered_;
+  if (replies.size() != expected_replies)
     return fail(ErrorCode::kRefused, "the cluster's replies have a wrong form");
   return replies;
 }

@@ -17,9 +17,9 @@ class NumberedCommands {
 
   Result<void> begin(uint8_t database);  // may suspend
   client::Commands& window() { return window_; }
-  // After begin(): a text that no other command in the cluster has.
+  // Call after begin(). Returns an id that no other command in the cluster has.
   std::string id_of_command() const;
-  bool is_full(size_t max_bytes) const;  // then send() must follow
+  bool is_full(size_t max_bytes) const;  // If true, send() must follow.
   // Each command must reply with an integer. Suspends.
   Result<std::vector<int64_t>> send();
 
@@ -27,7 +27,7 @@ class NumberedCommands {
   env::Clock& clock_;
   RemoteCluster& cluster_;
   client::Commands window_;  // begins with the session and database, because a retry uses another connection
-  uint8_t database_ = 0;     // of its last command
+  uint8_t database_ = 0;  // The database of the window's last command.
   std::string session_;
   Instant session_end_{INT64_MIN};
   uint64_t numbered_ = 0;

@@ -50,7 +50,7 @@ class ShardReader {
 // Verifies all shards of one generation.
 Result<void> verify_generation(env::Disk& disk, fiber::Scheduler& scheduler, const Catalogue& generation,
                                const Progress& progress);
-// Verifies all generations. Also the errors of Catalogue::read().
+// Verifies all generations. Can also fail with the errors of Catalogue::read().
 Result<Catalogue> verify(env::Disk& disk, fiber::Scheduler& scheduler, const Progress& progress);
 
 }  // namespace mneme::backup

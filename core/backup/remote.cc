@@ -13,7 +13,7 @@ using protocol::Reply;
 
 namespace {
 
-// A node learns the size of the data only at intervals, so it may refuse writes for so long after a FLUSHALL. Further
+// A node learns the size of the data only at intervals, so it may refuse writes for this long after a FLUSHALL. Further
 // retries do not help.
 constexpr Duration kStaleDataSize = 3s;
 
@@ -101,7 +101,7 @@ Result<Connection> RemoteCluster::connect(NodeId node) {
 
 Result<Reply> RemoteCluster::execute(const client::Commands& commands, std::vector<int64_t>* numbers) {
   Reply last;
-  client::Cause cause{};  // of the last attempt's error reply
+  client::Cause cause{};  // The cause of the last attempt's error reply.
   const auto send = [&]() -> Result<void> {
     cause = client::Cause::kOther;
     if (!connection_) TRY(renew_map());  // also proves that the node belongs to this cluster

@@ -31,8 +31,8 @@ class RemoteCluster {
   // Call first. Fails at once if Access::node takes no connection.
   Result<void> open();
   const shard::Map& map() const { return map_; }
-  Result<void> renew_map();    // from the next node
-  Result<void> refresh_map();  // from the node that has answered last
+  Result<void> renew_map();  // Reads the map from the next node.
+  Result<void> refresh_map();  // Reads the map from the node that has answered last.
   Result<client::Connection> connect(NodeId node);
   Result<client::Connection> connect_to_first() { return client::Connection::open(dialer_, access_.node); }
 
@@ -40,7 +40,7 @@ class RemoteCluster {
   // through the next node, so they must be harmless if they are repeated. `numbers` gets all integer replies.
   Result<protocol::Reply> execute(const client::Commands& commands, std::vector<int64_t>* numbers = nullptr);
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);
-  Result<void> tell(std::initializer_list<std::string_view> words);  // the same without the reply
+  Result<void> tell(std::initializer_list<std::string_view> words);  // Like call(), but drops the reply.
 
   Result<void> provide_databases(size_t databases);  // raises their number if it is lower
   Result<void> retry(const std::function<Result<void>()>& step) { return client::retry(dialer_, access_.retry, step); }

@@ -47,8 +47,8 @@ class Sender {
   const std::string attempt_;
   Restored& restored_;
   client::Commands window_;        // begins with SELECT, because a retry uses another connection
-  uint8_t database_ = 0;           // of the window's last command
-  std::set<std::string> scripts_;  // that were sent, by SHA-1
+  uint8_t database_ = 0;  // The database of the window's last command.
+  std::set<std::string> scripts_;  // The SHA-1 of each script that was sent.
   bool has_sent_libraries_ = false;
 };
 
@@ -70,14 +70,15 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
     const bool had_expired = expire_at_ms != 0 && expire_at_ms <= summary.log_time_ms;
     if (had_expired || (expire_at_ms != 0 && expire_at_ms <= env_.clock.wall().ms - summary.wall_minus_log_ms))
       ++restored_.expired_keys;
-    // About the others the cluster's clock decides, not that of this machine.
+    // For keys that were alive in the backup, the cluster's clock decides, not that of this machine.
     return had_expired ? Result<void>() : send_key(reader, key, summary.wall_minus_log_ms);
   }));
   for (const auto& [sha, script] : reader.scripts())
     if (kv::ScriptTable::is_script(sha) && script.order == 0 && scripts_.insert(sha).second)
       TRY(cluster_.call({"SCRIPT", "LOAD", *script.source}));
   // Shards are saved one after the other, so their libraries may differ. Those of one shard fit together.
-  if (!std::exchange(has_sent_libraries_, true)) {
+  if (!has_sent_libraries_) {
+    has_sent_libraries_ = true;
     for (const kv::StoredLibrary& library : kv::all_libraries(reader.scripts())) TRY(send_library(library));
     for (const kv::indexes::Definition& index : kv::indexes::all_definitions(reader.scripts())) TRY(send_index(index));
   }
@@ -124,7 +125,8 @@ Result<void> Sender::send_key(ShardReader& reader, const SavedKey& key, int64_t 
 }
 
 Result<void> Sender::add_put(const SavedKey& key, int64_t expiry_ms, ValuePart& part) {
-  if (std::exchange(database_, key.database) != key.database || window_.count == 0)
+  const uint8_t previous_database = std::exchange(database_, key.database);
+  if (previous_database != key.database || window_.count == 0)
     window_.add({"SELECT", fmt::to_string(int{key.database})});
   const std::string kind = fmt::to_string(static_cast<int>(key.value.kind));
   const std::string expiry = fmt::to_string(expiry_ms);
@@ -138,7 +140,7 @@ Result<void> Sender::send_window() {
   return {};
 }
 
-// If a client has written to some shard since the check, the others must not stay closed.
+// If a client has written to some shard since the check, the other shards must not keep answering LOADING.
 Result<void> begin_attempt(RemoteCluster& cluster, uint64_t attempt, uint64_t backup) {
   Result<void> begun = cluster.tell({"MNEME.RESTORE", "BEGIN", fmt::to_string(attempt), fmt::to_string(backup)});
   if (begun || begun.error().code != ErrorCode::kRefused || !cluster.map().rules().restores_load) return begun;

@@ -23,16 +23,16 @@ inline constexpr std::string_view kClientsAreNotRefused =
 
 struct SendOptions {
   size_t command_bytes = 64 * limits::kKiB;  // a command of this size takes no further field of its collection
-  size_t window_bytes = limits::kMiB;        // of commands that are sent, and if need be repeated, together
+  size_t window_bytes = limits::kMiB;  // The size of the commands that are sent, and if need be repeated, together.
   bool accepts_partial = false;              // skip Catalogue::check_complete()
   uint64_t generation = 0;                   // 0: the newest
 };
 
 struct Restored {
   Catalogue catalogue;
-  uint64_t expired_keys = 0;  // of those in the catalogue, by the wall clock of this machine
+  uint64_t expired_keys = 0;  // Keys of the catalogue that have expired by the wall clock of this machine.
   uint64_t scripts = 0;
-  uint64_t users = 0;  // that were created
+  uint64_t users = 0;  // The number of users that were created.
 };
 
 // Suspends. Errors: those of restore_target.h, reader.h and remote.h.
@@ -40,10 +40,10 @@ Result<Restored> restore(Env& env, const Access& access, const SendOptions& opti
 
 struct Aborted {
   bool was_open = false;
-  uint64_t keys = 0;  // that the cluster has
+  uint64_t keys = 0;  // The number of keys that the cluster has.
 };
 
-// Ends any restore that is open, and keeps the keys. Suspends. kBusy: another one has begun meanwhile.
+// Ends any restore that is open, and keeps the keys. Fails with kBusy if another one has begun meanwhile. Suspends.
 Result<Aborted> abort_restore(Env& env, const Access& access);
 
 }  // namespace mneme::backup

@@ -16,7 +16,7 @@ namespace {
 
 using kv::KeyRestored;
 
-constexpr int64_t kTemporaryLifeMs = 600'000;  // after its last part
+constexpr int64_t kTemporaryLifeMs = 600'000;  // A temporary key's time to live, which each part renews.
 constexpr uint64_t kKeysPerProgress = 1024;
 
 // KEYS: the temporary and the final name. ARGV: the mode, the expiry, and whether there is a placeholder.
@@ -78,10 +78,10 @@ class KeySender {
   RestoredKeys& result_;
   NumberedCommands commands_{env_.clock, cluster_};
   std::vector<std::string> waiting_;  // the key of each command in the window
-  std::string name_;                  // in the cluster, of the key that is being sent
+  std::string name_;  // The name that the key being sent gets in the cluster.
   std::string temporary_;             // the name of the large value that is being built, if any
   Instant began_;
-  int64_t began_ms_ = 0;  // by the cluster's wall clock
+  int64_t began_ms_ = 0;  // The cluster's wall clock at began_.
 };
 
 Result<void> KeySender::run(const Progress& progress) {

@@ -13,7 +13,7 @@ struct KeyChoice {
   enum class Mode : uint8_t { kEmptyCluster, kMissing, kReplace };
 
   Mode mode = Mode::kEmptyCluster;
-  std::string pattern = "*";  // as for KEYS
+  std::string pattern = "*";  // A glob pattern, like that of KEYS.
   std::optional<uint8_t> database;
   bool is_dry_run = false;  // only count
   std::string prefix{};     // goes before the name of each chosen key
@@ -25,13 +25,13 @@ struct RestoredKeys {
   Catalogue catalogue;
   // Each chosen key is counted in one of these three.
   uint64_t restored = 0;
-  uint64_t existing = 0;  // and left alone
+  uint64_t existing = 0;  // Keys that the cluster has already, and that were left alone.
   uint64_t expired = 0;
   std::vector<std::string> examples;  // the first restored keys
 };
 
-// Suspends. kRefused: the mode needs an empty cluster, the keys exceed its max-data, or its version is too low. Also
-// the errors of reader.h and remote.h.
+// Suspends. Fails with kRefused if the mode needs an empty cluster, the keys exceed its max-data, or its version is too
+// low. Also returns the errors of reader.h and remote.h.
 Result<RestoredKeys> restore_keys(Env& env, const Access& access, const KeyChoice& choice, const SendOptions& options,
                                   const Progress& progress);
 

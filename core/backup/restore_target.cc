@@ -12,7 +12,7 @@ namespace mneme::backup {
 
 namespace {
 
-// 0: there is no bound, or the node's release lacks the setting.
+// Returns 0 if there is no bound, or the node's release lacks the setting.
 Result<uint64_t> size_setting(RemoteCluster& cluster, std::string_view name) {
   const std::vector<std::string> setting = texts_of(TRY(cluster.call({"CONFIG", "GET", name})));
   return static_cast<uint64_t>(setting.empty() ? 0 : parse_integer(setting.back()).value_or(0));

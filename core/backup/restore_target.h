@@ -9,20 +9,21 @@
 
 namespace mneme::backup {
 
-// What the shards say together.
+// The combined restore state of all shards.
 struct TargetState {
   uint64_t keys = 0;
-  kv::RestoreMark last;                          // of the highest attempt; open or loading if it is so on any shard
-  bool has_ended = false;                        // on some shard, so that attempt has written everything
+  kv::RestoreMark last;  // The mark of the highest attempt. It is open or loading if it is so on any shard.
+  bool has_ended = false;  // True if that attempt has ended on some shard, so it has written everything.
   std::set<std::pair<uint64_t, uint64_t>> open;  // each attempt that is open on some shard, with its backup
 };
 Result<TargetState> ask_state(RemoteCluster& cluster);
 
-// Succeeds if the cluster is empty, or has nothing but a part of this backup. kRefused. kExists: its last restore was
-// a complete one of this backup. `refuses_clients`: the cluster has Rules::restores_load.
+// Succeeds if the cluster is empty, or has nothing but a part of this backup. Fails with kExists if its last restore
+// was a complete one of this backup, and otherwise with kRefused. `refuses_clients` says whether the cluster has
+// Rules::restores_load.
 Result<void> check_target(const TargetState& target, uint64_t backup, bool refuses_clients);
 
-// kRefused: the chosen keys of the backup on Env::disk that have not expired exceed the cluster's max-data.
+// Fails with kRefused if the chosen, unexpired keys of the backup on Env::disk exceed the cluster's max-data.
 Result<void> check_max_data(Env& env, RemoteCluster& cluster, const Catalogue& generation,
                             const std::function<bool(const SavedKey&)>& is_chosen);
 

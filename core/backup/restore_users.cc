@@ -31,7 +31,7 @@ Result<uint64_t> restore_users(RemoteCluster& cluster, const std::vector<std::st
       words.insert(words.begin() + 3, "reset");  // so that a repetition adds nothing
       TRY(cluster.execute(client::Commands().add(words)));
       ++created;
-    } else if (*same != line && words[1] != "default") {  // cmd/store/default_user.h has that one
+    } else if (*same != line && words[1] != "default") {  // See cmd/store/default_user.h.
       progress.warn(fmt::format(
           "the user '{}' keeps the rules that it has in this cluster, which differ from those in the backup; "
           "ACL SETUSER changes them",

@@ -10,7 +10,8 @@ std::vector<bool> kept_generations(std::span<const GenerationFacts> generations,
   constexpr size_t kUnthinned = 60;
   std::vector<bool> kept(generations.size(), true);
   size_t fullest = 0;
-  std::map<int64_t, std::pair<uint64_t, size_t>> falls;  // by day: the lost keys, and the last generation with them
+  // For each day's largest drop: the number of lost keys, and the last generation that has them.
+  std::map<int64_t, std::pair<uint64_t, size_t>> falls;
   for (size_t nth = 1; nth < generations.size(); ++nth) {
     const auto [began_ms, keys] = generations[nth];
     const int64_t age = generations.front().began_ms - began_ms;

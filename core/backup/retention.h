@@ -9,7 +9,7 @@
 //
 // Backups go on after a FLUSHALL, and must not thin out the last one from before it. So these stay, too:
 //   - the generation with the most keys, up to --keep-for, if the newest one has less than half as many;
-//   - of each day, the two generations around the largest fall of the keys by over half, up to --keep-for;
+//   - for each day, the two generations around the largest drop of over half the keys, up to --keep-for;
 //   - the newest generation that has any key, however old it is.
 #pragma once
 

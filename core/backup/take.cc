@@ -17,7 +17,7 @@ namespace mneme::backup {
 
 namespace {
 
-constexpr uint64_t kChunksInFlight = 4;  // a node answers them in one turn, while its clients wait
+constexpr uint64_t kChunksInFlight = 4;  // A node answers them without a pause, while its clients wait.
 constexpr Duration kCheckpointPoll = 2ms;
 // A pause that ends before all checkpoints are complete is repeated for twice as long.
 constexpr Duration kFirstPause = 1s;
@@ -25,13 +25,13 @@ constexpr Duration kLongestPause = 8s;
 
 // A replica whose checkpoint is pinned by this connection.
 struct Source {
-  uint16_t slot;  // by which it was chosen
+  uint16_t slot;  // The slot for which the replica was chosen.
   NodeId node;
   client::Connection connection;
   GroupId group = {};
-  std::string index = {};  // that the checkpoint must cover
+  std::string index = {};  // The log index that the checkpoint must cover.
   kv::Manifest manifest = {};
-  bool is_usable = true;  // its connection
+  bool is_usable = true;  // False once the connection has failed to keep the pin.
 };
 
 class Copier {
@@ -70,12 +70,13 @@ class Copier {
   RemoteCluster cluster_;
   Taken taken_;
   shard::SlotSet missing_ = shard::SlotSet::all();  // neither copied nor in a source
-  std::deque<Source> sources_;                      // that are not copied yet
+  std::deque<Source> sources_;  // The sources that are not copied yet.
   std::vector<NodeId> failed_;                      // the nodes of all failed attempts; the latest is the last
-  std::set<std::pair<uint16_t, NodeId>> unusable_;  // for a slot: they refuse, or their copy is damaged
+  // The nodes that refuse to give a slot, or whose copy of it is damaged.
+  std::set<std::pair<uint16_t, NodeId>> unusable_;
   Duration pause_ = kFirstPause;
   Instant pins_kept_at_;
-  Instant paid_until_;  // when the bytes so far are due at the rate
+  Instant paid_until_;  // The time at which the rate limit allows the bytes copied so far.
 };
 
 Result<Taken> Copier::run() {
@@ -101,7 +102,7 @@ Result<Taken> Copier::run() {
   return std::move(taken_);
 }
 
-// A number of generations must never meet frequent backups: seven nights would become seven minutes.
+// --keep must never apply to frequent backups: seven nightly generations would become seven minutes' worth.
 Result<void> Copier::choose_retention(Catalogue& catalogue) const {
   const std::optional<Catalogue>& earlier = to_.earlier();
   const bool is_thinned = options_.keep_for_ms != 0 || (earlier && earlier->keep_for_ms != 0);
@@ -143,7 +144,7 @@ void Copier::tell_cluster(Instant begun) {
 }
 
 // Each replica writes files of its own, so only the source of the earlier backup has the files in the folder. Otherwise
-// a follower is best, because no client waits for it. 0: all are unusable.
+// a follower is best, because no client waits for it. Returns 0 if all replicas are unusable.
 NodeId Copier::choose_source(uint16_t slot) const {
   const shard::Shard& shard = shard_of(slot);
   const NodeId earlier = to_.earlier() ? to_.earlier()->shard_of(slot).node : NodeId();
@@ -320,7 +321,7 @@ Result<void> Copier::copy_shard(Source& source) {
   return {};
 }
 
-// Of the sources that wait.
+// Renews the pins of the sources that wait to be copied.
 void Copier::keep_pins() {
   if (env_.clock.now() < pins_kept_at_ + std::min<Duration>(env_.tuning.backup_pin / 4, 5s)) return;
   for (Source& source : sources_)
@@ -339,7 +340,7 @@ Result<void> Copier::copy_file(client::Connection& connection, size_t place, sto
     return {};
   }
   auto size_at = [&](uint64_t offset) { return std::min(options_.chunk_bytes, file.bytes - offset); };
-  // Under a limit, nodes would see a client that leaves its replies unread.
+  // With a rate limit, several chunks in flight would look to a node like a client that leaves its replies unread.
   const uint64_t window = options_.chunk_bytes * (options_.bytes_per_second == 0 ? kChunksInFlight : 1);
   uint64_t asked = 0;
   uint64_t received = 0;

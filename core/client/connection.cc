@@ -18,14 +18,14 @@ namespace {
 constexpr size_t kMaxBulkHeaderBytes = 24;
 constexpr size_t kMaxBulkBytes = size_t{1} << 32;
 
-// 0 unless `bytes` begin with the whole first line of a bulk string.
+// Returns 0 unless `bytes` begin with the whole first line of a bulk string.
 size_t announced_bulk_size(std::string_view bytes) {
   const size_t end = bytes.substr(0, kMaxBulkHeaderBytes).find("\r\n");
   if (!bytes.starts_with('$') || end == std::string_view::npos) return 0;
   return std::max<int64_t>(parse_integer(bytes.substr(1, end - 1)).value_or(0), 0);
 }
 
-// kClosed: the stream ended first. kInvalid: the reply is malformed.
+// Fails with kClosed if the stream ends before the reply, and with kInvalid if the reply is malformed.
 Result<Reply> ask(env::Stream& stream, const std::vector<std::string_view>& words) {
   TRY(stream.write(as_bytes(Commands().add(words).bytes)));
   std::string buffer;

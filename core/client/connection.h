@@ -33,9 +33,9 @@ inline bool is_error(const protocol::Reply& reply) { return reply.kind == protoc
 
 // An empty `user` is the default user.
 std::vector<std::string_view> auth_command(std::string_view password, std::string_view user);
-// Sends AUTH on a stream that owes no other reply. The caller sets the deadline. kRefused: the node rejects the
-// password. kUnavailable: the node does not know the users yet, or has too many clients. kUnsupported: the node answers
-// DENIED. Suspends.
+// Sends AUTH on a stream on which no other reply is outstanding. The caller sets the deadline. Fails with kRefused if
+// the node rejects the password, kUnavailable if it does not know the users yet or has too many clients, and
+// kUnsupported if it answers DENIED. Suspends.
 Result<void> give_password(env::Stream& stream, std::string_view password, std::string_view user = {});
 
 // Encoded commands that are sent together.
@@ -58,9 +58,9 @@ struct Dialer {
   fiber::Scheduler& scheduler;
   env::Clock& clock;
   Connect connect;   // may also log in
-  Duration silence;  // after which a server counts as unavailable
-  // True: a reply that is malformed, or beyond the bounds of protocol/reply_reader.h, is kRefused. False: a malformed
-  // reply is kUnavailable, one with too many elements is kTooLarge, and a bulk string may have 4 GiB.
+  Duration silence;  // A server counts as unavailable after this time without a byte.
+  // If true, a reply that is malformed, or beyond the bounds of protocol/reply_reader.h, is kRefused. If false, a
+  // malformed reply is kUnavailable, one with too many elements is kTooLarge, and a bulk string may have 4 GiB.
   bool is_strict = false;
   std::string_view (*advice_for)(std::string_view error) = nullptr;  // its result ends the message of refusal()
   // For a caller that reports the cause instead of calling retry(): the errors of `connect` and of the stream stay as
@@ -70,7 +70,7 @@ struct Dialer {
 
 class Connection {
  public:
-  // Takes a bulk string piece by piece.
+  // Takes a bulk string chunk by chunk.
   using Sink = std::function<Result<void>(std::string_view)>;
   // Gets the number of a command, from 0, whose reply is a bulk string of over limits::kReadChunkBytes. Unless the
   // result is empty, the string goes there, and the reply has no text. Not for a strict Dialer.
@@ -82,7 +82,7 @@ class Connection {
   Result<protocol::Reply> receive();  // makes a refusal() of an error reply
   // For bulk loads: lets commands on different keys overtake each other. Does nothing where the server cannot.
   Result<void> give_up_order();
-  Result<protocol::Reply> receive_any() { return next_reply({}, 0); }           // also an error reply
+  Result<protocol::Reply> receive_any() { return next_reply({}, 0); }  // Also returns an error reply.
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);  // send() and receive()
   // Returns one reply for each command, also error replies.
   Result<std::vector<protocol::Reply>> exchange(const Commands& commands, const ChooseSink& choose_sink = {});
@@ -109,7 +109,7 @@ class Connection {
   std::string name_;
   std::unique_ptr<env::Stream> stream_;
   std::string buffer_;
-  size_t consumed_ = 0;  // of buffer_
+  size_t consumed_ = 0;  // The number of bytes of buffer_ that were consumed.
 };
 
 }  // namespace mneme::client

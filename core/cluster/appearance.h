@@ -1,7 +1,7 @@
-// What a node calls its cluster in INFO, HELLO and CLUSTER.
+// Whether a node presents itself as standalone or as a cluster, in INFO, HELLO and CLUSTER.
 //
-// That is a setting of the cluster, to which a node's flags are given at each start. They also hold for the node itself
-// at once, because a client that gets the wrong answer in the first moments keeps it.
+// This is a setting of the cluster, which a node's flags set at each start. The flags also hold for the node itself at
+// once, because a client that gets the wrong answer in the first moments keeps it.
 #pragma once
 
 #include "core/cluster/config.h"
@@ -9,7 +9,7 @@
 
 namespace mneme::node {
 
-// kUndecided: the flags say nothing. Only cluster clients need Config::led_keyspace.
+// Returns kUndecided if the flags say nothing. Only cluster clients need Config::led_keyspace, so it implies kCluster.
 inline shard::Appearance appearance_of(const Config& config) {
   if (config.appear.empty()) return config.led_keyspace ? shard::Appearance::kCluster : shard::Appearance::kUndecided;
   return config.appear == "standalone" ? shard::Appearance::kStandalone : shard::Appearance::kCluster;

@@ -23,7 +23,7 @@ inline Incarnation make_incarnation(uint32_t cluster_version, uint64_t random) {
   return Incarnation(kMark << 48 | uint64_t{cluster_version} << 40 | (random & kRandomBits));
 }
 
-// Returns the version with which the directory was created; 0: not known, or above `highest`.
+// Returns the version with which the directory was created, or 0 if that is unknown or above `highest`.
 inline uint32_t version_of(Incarnation incarnation, uint32_t highest) {
   uint32_t version = highest;
   while (version > 0 && incarnation != make_incarnation(version, incarnation.value)) --version;

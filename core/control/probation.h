@@ -42,7 +42,7 @@ class Probations {
  private:
   struct Record {
     bool is_slow = true;
-    int timeouts = 0;  // of the probation; 0: there was no relapse
+    int timeouts = 0;  // The length of the probation in election timeouts; 0 if there was no relapse.
     Instant until;
   };
 

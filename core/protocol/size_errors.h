@@ -7,11 +7,11 @@
 
 namespace mneme::protocol {
 
-// By default, those of a command that fits into one log entry.
+// The defaults are the bounds of a command that fits into one log entry.
 struct CommandBounds {
   size_t args = limits::kMaxCommandArgs;
-  size_t bytes = limits::kMaxCommandBytes;       // of all arguments
-  size_t string_bytes = limits::kMaxValueBytes;  // of one
+  size_t bytes = limits::kMaxCommandBytes;  // The max size of all arguments together.
+  size_t string_bytes = limits::kMaxValueBytes;  // The max size of one argument.
   bool has_long_elements = false;                // otherwise only commands on strings may exceed limits::kMaxValueBytes
 
   std::string argument_too_long() const {
@@ -30,7 +30,7 @@ struct CommandBounds {
 
 inline constexpr CommandBounds kLargestCommand{limits::kMaxLargeCommandArgs, limits::kMaxLargeCommandBytes,
                                                limits::kMaxArgumentBytes, /*has_long_elements=*/true};
-// Without Rules::long_elements.
+// The bounds without Rules::long_elements.
 inline constexpr CommandBounds kLargestOldCommand{limits::kMaxLargeCommandArgs, limits::kMaxArgumentBytes,
                                                   limits::kMaxArgumentBytes};
 

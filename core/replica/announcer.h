@@ -20,8 +20,8 @@ class ScriptWatcher {
  public:
   virtual ~ScriptWatcher() = default;
   virtual bool wants_words() const = 0;
-  // On each replica, when the unit is committed. `is_counted`: on the responsible node. Must not suspend.
-  // `connection`: see Announcer::announce().
+  // Called on each replica when the unit is committed. `is_counted` is true on the responsible node. For `connection`,
+  // see Announcer::announce(). Must not suspend.
   virtual void called(const kv::ScriptCalls& calls, bool is_counted, uint64_t connection) = 0;
 };
 
@@ -33,8 +33,8 @@ class Announcer {
     return {is_responsible && events.filter.is_on() ? &events.filter : nullptr,
             script_watcher != nullptr && script_watcher->wants_words()};
   }
-  // Leaves the messages, which travel with the replies, and the changed keys (key_listener.h). `connection`: the id of
-  // the stream on which a client of this node has sent the unit; 0: there is none.
+  // Passes on all effects except the messages, which travel with the replies, and the changed keys (key_listener.h).
+  // `connection` is the id of the stream on which a client of this node has sent the unit, or 0 if there is none.
   void announce(kv::Effects& effects, bool is_responsible, uint64_t connection) {
     if (is_responsible) lookups += effects.lookups;
     if (is_responsible && !effects.exceeded_limit.empty()) limits.add(effects.exceeded_limit, clock_.now());

@@ -8,12 +8,12 @@ namespace mneme::replica {
 
 namespace {
 
-// A follower takes so many bytes, in long requests, whatever the other shards of its node have to apply.
+// A follower accepts a backlog of this many long requests, however much the other shards of its node have to apply.
 constexpr size_t kHarmlessRequests = 16;
 
 }  // namespace
 
-// Before work that takes much memory. Any replica's flush makes room.
+// Call before work that takes much memory. Any replica's flush makes room.
 bool Backlog::waits_for_flush() {
   if (!checkpointer_.taking() && storage_.flush_queue.take_turn(config_.group)) return false;
   const bool has_long_logs = storage_.account.bytes(Consumer::kLogs) > storage_.read_budget.bytes / 3;
@@ -61,7 +61,7 @@ Result<void> Backlog::apply(bool stops_at_unlock) {
     bytes += entry.payload_bytes();
     bytes_ -= entry.payload_bytes();
     entries_.pop_front();
-    // Reads and flushes need a moment between two entries, which the next entry that waits would not leave them.
+    // Reads and flushes need a moment between two entries. They would get none if the next entry began and had to wait.
     const bool has_worked = machine().store().meter.total() - work_before > env_.tuning.turn_work;
     const bool may_have_unlocked = stops_at_unlock && machine().store().commits.locks.count() < locks;
     if ((has_waited || has_worked || may_have_unlocked || bytes >= env_.tuning.turn_bytes) && !entries_.empty()) {
@@ -142,7 +142,7 @@ bool Backlog::is_behind() const {
 
 void Backlog::note_lag(Instant now) {
   lag.note(now, machine().applied(), raft_.status().commit);
-  // Before the leader is_behind(), so it stays if an entry is slow on all replicas.
+  // This threshold is below that of is_behind(), so a leader stays leader if an entry is slow on all replicas.
   if (lag.lag(now) > config_.raft.election_timeout / 2) storage_.lagged_at = now;
   const raft::Status& status = raft_.status();
   applier_.review_forwards(status.leader ? status.term : Term(), entries_, config_.raft.election_timeout);

@@ -4,7 +4,7 @@
 // other replicas. Whatever an entry waits for wakes the replica. No function suspends.
 //
 //   backlog.add(entry);                    // from Raft's Ready
-//   TRY(backlog.apply(stops_at_unlock));   // in each turn
+//   TRY(backlog.apply(stops_at_unlock));   // in each time slice of the replica
 #pragma once
 
 #include <deque>
@@ -28,10 +28,10 @@ class Backlog : private ReplicaPart {
     bytes_ += entry.payload_bytes();
     entries_.push_back(std::move(entry));
   }
-  // Applies entries until one must wait, or the turn has lasted long enough. `stops_at_unlock`: also until one has
-  // released a lock, because a later entry may take it again. An error ends the node.
+  // Applies entries until one must wait, or the time slice is used up. With `stops_at_unlock`, also stops after an
+  // entry has released a lock, because a later entry may take it again. An error ends the node.
   Result<void> apply(bool stops_at_unlock);
-  // A snapshot has replaced the state machine.
+  // Call when a snapshot has replaced the state machine.
   void drop_through(LogIndex index);
   void log_changed_from(LogIndex index) { look_ahead_.forget_from(index); }
 
@@ -40,11 +40,11 @@ class Backlog : private ReplicaPart {
     return !entries_.empty() && index >= entries_.front().index && index <= entries_.back().index;
   }
   bool has_room_for(const raft::Message& append) const;
-  // The entry before which the replica is halted (replay_guard.h); null: none.
+  // The entry before which the replica is halted (replay_guard.h), or null if it is not halted.
   const FatalEntry* halt() const { return guard_ != nullptr ? guard_->halt_of(config_.group) : nullptr; }
   // True if clients of this leader wait for entries that other replicas may have applied long ago.
   bool is_behind() const;
-  // These tell the node how long entries have waited, and how many bytes do.
+  // These tell the node how long entries have waited, and how many bytes are waiting.
   void note_lag(Instant now);
   void note_pressure();
 

@@ -1,4 +1,4 @@
-// The memory budgets of this node and of the nodes that it has heard, by their last pings.
+// The memory budgets of this node and of the other nodes, as their last pings reported them.
 #pragma once
 
 #include <algorithm>
@@ -11,19 +11,21 @@ namespace mneme::replica {
 
 class Budgets {
  public:
-  // `bytes`: 0 if the node has no budget.
+  // `bytes` is 0 if the node has no budget.
   void note(NodeId node, size_t bytes) {
-    if (std::exchange(bytes_[node], bytes) == bytes) return;
+    size_t& known = bytes_[node];
+    if (known == bytes) return;
+    known = bytes;
     smallest_ = SIZE_MAX;
     for (const auto& [id, one] : bytes_) smallest_ = std::min(smallest_, one != 0 ? one : SIZE_MAX);
   }
-  size_t smallest() const { return smallest_; }  // of all nodes; SIZE_MAX: none has a budget
-  // 0: the node has no budget, or has not told it.
+  size_t smallest() const { return smallest_; }  // The smallest budget of all nodes; SIZE_MAX if none has one.
+  // Returns 0 if the node has no budget, or has not reported it.
   size_t of(NodeId node) const {
     const auto found = bytes_.find(node);
     return found == bytes_.end() ? 0 : found->second;
   }
-  // Of the voters that have told one; 0: none has.
+  // The smallest budget that a voter has reported, or 0 if none has.
   size_t smallest_of(const raft::Configuration& configuration) const {
     size_t smallest = 0;
     for (const auto* voters : {&configuration.voters, &configuration.outgoing})

@@ -13,7 +13,7 @@
 
 namespace mneme::replica {
 
-using Digests = std::map<LogIndex, uint64_t>;  // of one replica, by applied index
+using Digests = std::map<LogIndex, uint64_t>;  // One replica's digests, keyed by applied index.
 
 class DigestMarks {
  public:

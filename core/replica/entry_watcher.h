@@ -1,5 +1,5 @@
-// Hears on every replica what applied entries owe to subscribers: keyspace events and published messages. So these are
-// not lost with the node that should send them (core/service/notify/pubsub/notifier.h).
+// Is told on every replica what applied entries have for subscribers: keyspace events and published messages. So these
+// are not lost with the node that should send them (core/service/notify/pubsub/notifier.h).
 #pragma once
 
 #include <cstdint>
@@ -16,16 +16,16 @@ class EntryWatcher {
     GroupId group;
     LogIndex index;
     LogIndex unbroken_after;   // this process has applied all entries of the group between that index and this entry
-    bool leads = false;        // the replica
+    bool leads = false;  // This replica leads the group.
     bool is_replayed = false;  // an earlier process has stored the entry, and may have applied it
     bool is_empty = false;     // the entry has no commands
     bool is_numbered = false;  // the entry has Rules::numbered_messages
   };
 
-  // False: only the leader gathers the entry's events, and gives them to Announcer::events.
+  // If this returns false, only the leader gathers the entry's events, and gives them to Announcer::events.
   virtual bool takes_events(const Entry& entry) = 0;
   virtual void add_events(const Entry& entry, kv::UnitEvents& events) = 0;  // takes them all
-  // The unit whose last command has this position has published.
+  // Called when a unit has published messages. `position` is that of its last command.
   virtual void add_debt(const Entry& entry, uint32_t position) = 0;
   virtual void splits(const Entry& entry) = 0;
   virtual void applied(const Entry& entry) = 0;  // follows the other calls for the entry

@@ -24,7 +24,7 @@ class FlushQueue {
     turn_ = last_turn_ = (next != waiting_.end() ? next : waiting_.begin())->first;
     for (const auto& [group, wake] : std::exchange(waiting_, {})) wake();
   }
-  // Calls `wake` when the next flush ends. False: none is running.
+  // Calls `wake` when the next flush ends. Returns false, and never calls it, if no flush is running.
   bool wait(GroupId group, const std::function<void()>& wake) {
     if (flushes_ > 0) waiting_[group] = wake;
     return flushes_ > 0;
@@ -36,7 +36,7 @@ class FlushQueue {
   size_t flushes_ = 0;
   uint64_t ended_ = 0;
   std::map<GroupId, std::function<void()>> waiting_;
-  GroupId turn_;  // 0: it is taken
+  GroupId turn_;  // The group that may take one step; 0 once it has done so.
   GroupId last_turn_;
 };
 

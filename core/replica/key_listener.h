@@ -1,4 +1,4 @@
-// Hears which keys the replicas of a node change, so that clients can wait for keys (notify/blocking).
+// Is told which keys the replicas of a node change, so that clients can wait for keys (notify/blocking).
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@ namespace mneme::replica {
 // No function suspends.
 class KeyListener {
  public:
-  // False: the other functions need not be called.
+  // If this returns false, the other functions need not be called.
   virtual bool has_waiters() const = 0;
   // A key with this kv::hash_of_key() was written or deleted, in some database. Must not use the replica.
   virtual void changed(uint64_t key_hash) = 0;

@@ -1,5 +1,5 @@
-// For how long the oldest committed entry of a replica has waited to be applied, and whether a long request explains
-// it.
+// Measures how long the oldest committed entry of a replica has waited to be applied, and whether a long request
+// explains the wait.
 #pragma once
 
 #include <algorithm>
@@ -22,8 +22,8 @@ class LagMeter {
   }
   Duration lag(Instant now) const { return marks_.empty() ? Duration() : now - marks_.front().at; }
 
-  // Any replica may need until then for the entry. The excuse covers the entries that wait behind it, and ends when the
-  // replica has caught up.
+  // Declares lag as normal up to `until`, because any replica may need that long for the entry. This also covers the
+  // entries that wait behind it, and ends when the replica has caught up.
   void excuse(LogIndex entry, Instant until) {
     excused_entry_ = entry;
     excused_until_ = std::max(excused_until_, std::optional(until));

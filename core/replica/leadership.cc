@@ -27,7 +27,7 @@ Result<void> Leadership::hand_over(NodeId to) {
 
 void Leadership::ignore_leader() {
   const Duration span = kIgnoredTimeouts * config_.raft.election_timeout;
-  // If the last time did not help, perhaps no other replica can win.
+  // Wait between two attempts: if the last one did not help, perhaps no other replica can win.
   if (raft_.status().suspect || raft_.memberships().now().joint() || env_.clock.now() < ignored_until_ + 2 * span)
     return;
   ignored_term_ = raft_.status().term;

@@ -11,7 +11,7 @@ namespace mneme::replica {
 
 class LimitLog {
  public:
-  static constexpr Duration kForgotten = 2min;  // after the last refusal
+  static constexpr Duration kForgotten = 2min;  // The count is forgotten this long after the last refusal.
 
   void add(std::string_view error, Instant now) {
     count_ = count(now) + 1;

@@ -122,7 +122,7 @@ Result<void> Loader::run_job(kv::Demand& demand, Task& task, storage::Pace& pace
 Result<void> Loader::run(Task& task, storage::Pace& pace) {
   const std::shared_ptr<kv::Demand> demand = task.demand.lock();
   if (!demand) return {};
-  // Long jobs report as they go. Otherwise the first to end would report the work of all, as if of one turn.
+  // Long jobs report as they go. Otherwise the first to end would report the work of all, as if done without a pause.
   constexpr uint64_t kUnreportedWork = 1'000'000;
   const uint64_t& loading_work = task.machine->table().loading_work;
   uint64_t reported = loading_work;

@@ -2,8 +2,8 @@
 // the commands about all keys.
 //
 // Jobs run in fibers that exist only while there is work, so that reads from the disk overlap. Commands about all keys
-// have fibers of their own, because they may take minutes and must not delay the loading of keys. So have
-// searches, which share the processor and the memory by rules of their own (core/search/search_queue.h).
+// have fibers of their own, because they may take minutes and must not delay the loading of keys. Searches have their
+// own fibers, too, and share the processor and the memory by the rules of core/search/search_queue.h.
 #pragma once
 
 #include <functional>
@@ -29,7 +29,8 @@ class Loader {
   // Jobs run in fibers of `scope`, and none before this call. If files contradict each other, the scope fails.
   void start(fiber::Scope& scope);
   // Takes the jobs of the demand, and calls `done` when Demand::running is 0 again. A job whose demand is gone is
-  // skipped. After a job has failed, `done` comes with a pause, and the unit will miss again. Does not suspend.
+  // skipped. After a job has failed, `done` is called after a pause, and the unit will miss its key again. Does not
+  // suspend.
   void load(const std::shared_ptr<kv::Demand>& demand, const std::shared_ptr<kv::StateMachine>& machine,
             const std::function<void()>& done);
   size_t fibers() const { return keys_.fibers + listings_.fibers + searches_.fibers; }
@@ -40,7 +41,7 @@ class Loader {
   struct Queue {
     size_t max_fibers = 0;
     size_t fibers = 0;
-    bool has_new_fiber = false;  // which has not run yet
+    bool has_new_fiber = false;  // A fiber was spawned, and has not run yet.
     std::list<Task> tasks;
   };
 
@@ -57,7 +58,8 @@ class Loader {
   Queue listings_;
   Queue searches_;
   fiber::Semaphore large_;  // held while a large collection is loaded
-  // By the hash of a key whose elements are being loaded: other tasks for it. Each would build the collection again.
+  // Tasks that wait while another task loads the elements of the same key, indexed by the key's hash. Each would
+  // otherwise build the collection again.
   std::map<uint64_t, std::vector<Task>> followers_;
   bool has_large_job_ = false;
 };

@@ -7,7 +7,7 @@
 
 namespace mneme::replica {
 
-// 1 for what fits well into an entry, and 8 for the longest request.
+// Returns the factor for the timeouts: 1 for requests that fit well into an entry, and 8 for the longest request.
 [[nodiscard]] inline int timeouts_for(std::span<Request* const> requests) {
   constexpr size_t kBytesLikeWord = 32;
   size_t bytes = 0;
@@ -16,8 +16,8 @@ namespace mneme::replica {
   return 1 + static_cast<int>(bytes / limits::kMaxEntryBytes);
 }
 
-// About the same by the number of parts, for commands that nodes repeat until one succeeds. If they gave up sooner,
-// each attempt would only add a copy to the log, and delay the next one.
+// Like timeouts_for(), but from the number of staged parts, for commands that nodes repeat until one succeeds. If they
+// gave up sooner, each attempt would only add a copy to the log, and delay the next one.
 [[nodiscard]] inline int timeouts_to_stage(size_t bytes, const Tuning& tuning) {
   return 1 + static_cast<int>(bytes / (kv::kMaxPartsInEntry * tuning.staged_bytes));
 }

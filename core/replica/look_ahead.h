@@ -1,4 +1,5 @@
-// Has the keys of log entries loaded as soon as the entries are appended, and pins them until the entries are applied.
+// Starts to load the keys of log entries as soon as the entries are appended, and pins them until the entries are
+// applied.
 //
 // So the reads of many entries overlap, with each other and with replication. Applying is right without this, only
 // slower.
@@ -22,7 +23,7 @@ class LookAhead {
   // allows. `loaded` is called whenever is_loading() has become false for one of them.
   void advance(const raft::EntryLog& log, const std::shared_ptr<kv::StateMachine>& machine,
                const std::function<void()>& loaded);
-  // The entries from `index` on are new, or the machine is.
+  // Call when the entries from `index` on have been replaced, or the state machine has.
   void forget_from(LogIndex index);
   bool is_loading(LogIndex index) const;
 
@@ -36,7 +37,7 @@ class LookAhead {
 
   Loader& loader_;
   std::deque<Wanted> wanted_;  // ascending
-  size_t pinned_keys_ = 0;     // of wanted_
+  size_t pinned_keys_ = 0;  // The total over wanted_.
   LogIndex next_;              // the first entry that was not looked at
 };
 

@@ -36,7 +36,7 @@ enum class Consumer : uint8_t {
 
 class MemoryAccount {
  public:
-  // As INFO and the metrics show the consumers.
+  // The consumers' names in INFO and the metrics.
   static constexpr std::array<std::string_view, 13> kNames{
       "cache",    "logs",         "sessions", "scripts", "requests", "replies", "subscriptions",
       "tracking", "transactions", "peers",    "upkeep",  "indexes",  "searches"};

@@ -28,7 +28,7 @@ class Proposer : private ReplicaPart {
   void propose_internal(const std::vector<std::string>& words);
   // Starts a change of the group's members (raft::Raft::propose_change()).
   Result<void> change(const raft::Change& change);
-  bool has_proposals() const { return calls_.has_proposals(); }  // that are not settled
+  bool has_proposals() const { return calls_.has_proposals(); }  // True if some proposal is not settled yet.
   // True if the outcome of a proposal is known as soon as the backlog is applied. A snapshot would leave it unknown.
   bool has_committed_proposals() const { return calls_.first_proposal(raft_.status().commit) != nullptr; }
   // Suspends until every call that was proposed here is settled.
@@ -37,7 +37,7 @@ class Proposer : private ReplicaPart {
   // Commits an entry without commands, so that keys expire. Does nothing while such an entry is under way.
   void propose_time();
   bool has_time_entry() const { return static_cast<bool>(time_entry_); }
-  // For the flat collection that a read has just loaded.
+  // Proposes to convert the flat collection that a read has just loaded into pages.
   void propose_conversion(uint32_t cluster_version);
 
   void entry_applied(LogIndex index) {

@@ -31,7 +31,7 @@ Read read_one(kv::StateReader& reader, Request& request, size_t position, uint64
 
 }  // namespace
 
-// Answers as many requests as it can, or in a lane those of one unit, and returns why it has stopped.
+// Answers as many requests as it can, or in the slow lane those of one unit, and returns why it has stopped.
 Read ReadServer::answer_reads(Call& call, kv::Lane* lane) {
   CHECK(!call.answers_at_once);
   Call::Reads& reads = call.reads;
@@ -78,7 +78,7 @@ Read ReadServer::answer_reads(Call& call, kv::Lane* lane) {
   return has_tried_enough ? Read::kTooSlow : stop;
 }
 
-// `reply_bytes`: of the earlier requests. False: the script needs an entry.
+// `reply_bytes` is the size of the earlier requests' replies. Returns false if the script needs a log entry.
 bool ReadServer::read_by_script(Request& script, int64_t now_ms, size_t reply_bytes) {
   kv::StateMachine& state = applier_.machine();
   if (state.store().commits.locks.of_shard() != nullptr) return false;  // its library may have been replaced
@@ -176,7 +176,7 @@ void ReadServer::serve_reads() {
 
 void ReadServer::read_in_lane(Call& call) {
   if (machine().applied() < next_slow_read_.index || next_slow_read_.at) return;
-  if (backlog_.is_in_lane()) return;  // the turn after that task comes here again
+  if (backlog_.is_in_lane()) return;  // The time slice after that task comes here again.
   call.reads.in_lane = std::make_shared<Call*>(&call);
   const std::weak_ptr<Call*> waiting = call.reads.in_lane;
   backlog_.run_in_lane({
@@ -207,7 +207,7 @@ void ReadServer::read_in_lane(Call& call) {
   });
 }
 
-// Like serve().
+// Returns whether the call is settled, like serve().
 bool ReadServer::wait_for_lock(Call& call) {
   Call::Reads& reads = call.reads;
   const Instant now = env_.clock.now();

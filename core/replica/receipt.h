@@ -1,8 +1,9 @@
 // Names the messages of one committed unit, so that its replicas learn whether these were sent.
 //
 // The messages of a transaction or script travel with its reply, and the client's node sends them. That node may die
-// first, or never get the reply. So every replica notes a debt when it applies the unit, and the client's node sends
-// the receipt behind the messages (core/service/notify/pubsub/message_debts.h). Only with Rules::numbered_messages.
+// first, or never get the reply. So every replica notes a pending delivery when it applies the unit, and the client's
+// node sends the receipt behind the messages (core/service/notify/pubsub/message_debts.h). Only with
+// Rules::numbered_messages.
 #pragma once
 
 #include <compare>
@@ -31,7 +32,7 @@ struct LogPlace {
 
 // Encoded: group u64, place, parts u32, is_lost u8. Check Reader::ok() after decode().
 struct Receipt {
-  GroupId group;  // 0: this is no receipt
+  GroupId group;  // 0 means that there is no receipt.
   LogPlace place;
   uint32_t parts = 1;    // the units that have shared a cross-shard commit and published; each has this receipt
   bool is_lost = false;  // some of the messages were dropped for lack of memory

@@ -1,4 +1,4 @@
-// Applies log entries to a state machine that no running Replica has.
+// Applies log entries to a state machine that belongs to no running Replica.
 #pragma once
 
 #include <memory>
@@ -30,8 +30,8 @@ struct Splits final : kv::ReplySink {
 // Applies the entry, and loads in this fiber what it needs. Suspends. Writes no file, so it suits tools.
 Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink);
 
-// The same for a node that starts. Like a running replica it lets other fibers run, evicts and spills; this fiber is
-// the lane of slow units.
+// Applies the entry for a node that starts. Like a running replica it lets other fibers run, evicts and spills. The
+// calling fiber serves as the slow lane.
 Result<void> replay(kv::StateMachine& machine, const raft::Entry& entry, kv::ReplySink& sink, Env& env,
                     Storage& storage, GroupId group);
 

@@ -16,7 +16,7 @@ constexpr uint32_t kDeathsToHalt = 2;
 // In election timeouts, so by default 5 s, 20 s, 80 s, and at most 85 minutes.
 constexpr int64_t kFirstHaltTimeouts = 5;
 constexpr uint32_t kMaxHaltGrowths = 5;
-// An entry that waits, for example for a full disk, delays the replay of other groups for so many election timeouts.
+// An entry that waits, for example for a full disk, delays the replay of other groups for this many election timeouts.
 constexpr int kAttemptTimeouts = 5;
 constexpr int kReviewsPerTimeout = 4;
 constexpr size_t kNamedCommands = 4;
@@ -158,7 +158,10 @@ void ReplayGuard::run() {
   is_careful_ = is_closed_ && is_careful_;
   for (const auto& [group, index] : std::exchange(asking_, {})) wake(group);
   attempt_.reset();
-  fatal_.empty() ? void(env_.disk.remove(kReplayFile)) : save();
+  if (fatal_.empty())
+    (void)env_.disk.remove(kReplayFile);
+  else
+    save();
   file_ = nullptr;
   is_running_ = false;
   changed_.notify_all();
@@ -183,7 +186,9 @@ void ReplayGuard::review() {
   for (auto& [group, entry] : fatal_) {
     const bool is_over = is_beyond(group, entry.index);
     if (!is_over && entry.halted_until.value_or(kNever) > now) continue;
-    if (std::exchange(entry.halted_until, std::nullopt))
+    const bool was_halted = entry.halted_until.has_value();
+    entry.halted_until.reset();
+    if (was_halted)
       env::log(env_.trace, env::Level::kNotice, "replica", "group {} is no longer halted: {} entry {}", group.value,
                is_over ? "its replica has got beyond" : "trying again to apply", entry.index.value);
     wake(group);

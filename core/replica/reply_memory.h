@@ -43,16 +43,16 @@ class ReplyMemory {
 
    private:
     friend ReplyMemory;
-    std::shared_ptr<size_t> all_;  // null: nothing is held
+    std::shared_ptr<size_t> all_;  // Null if no bytes are held.
     size_t bytes_ = 0;
   };
 
-  // `budget`: of the node; 0: no bound.
+  // `budget` is the node's memory budget; 0 means no bound.
   void set_budget(size_t budget, const Tuning& tuning);
 
   // Whether the node can keep a reply of `bytes`, after `earlier` bytes of replies to the same batch.
   bool has_room(const kv::CommandSpec& spec, size_t bytes, size_t earlier) const;
-  bool has_room_for_messages(size_t bytes, size_t earlier) const;  // that a unit has published
+  bool has_room_for_messages(size_t bytes, size_t earlier) const;  // For the messages that a unit has published.
   Share hold(size_t bytes);
   // Replaces `text` by the error for a reply without room.
   void refuse(const kv::CommandSpec& spec, std::string& text) const;
@@ -64,7 +64,8 @@ class ReplyMemory {
   // replies of others.
   size_t max_unsent_bytes() const { return most_ - tuning_->reply_bytes / 2; }
 
-  size_t unsent_bytes = 0;  // that wait for slow clients, on all connections (core/service/frontend/reply_sender.h)
+  // Bytes that wait for slow clients, on all connections (core/service/frontend/reply_sender.h).
+  size_t unsent_bytes = 0;
 
  private:
   static constexpr size_t kUnbounded = SIZE_MAX / 4;

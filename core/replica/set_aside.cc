@@ -17,7 +17,7 @@ std::string path_of_folder(uint64_t number, GroupId group, LogIndex index) {
   return fmt::format("{}/{}-group-{}-index-{}", kSetAsideDirectory, number, group.value, index.value);
 }
 
-// Removes the first number from `text`, with all that precedes it. 0: there is none.
+// Removes the first number from `text`, with all that precedes it. Returns the number, or 0 if there is none.
 uint64_t take_number(std::string_view& text) {
   text.remove_prefix(std::min(text.find_first_of("0123456789"), text.size()));
   return take_whole_number<uint64_t>(text).value_or(0);
@@ -124,7 +124,7 @@ void SetAside::find_folders() {
     const GroupId group(take_number(rest));
     const LogIndex index(take_number(rest));
     const std::string path = path_of_folder(number, group, index);
-    if (path != fmt::format("{}/{}", kSetAsideDirectory, name)) continue;  // the operator's own
+    if (path != fmt::format("{}/{}", kSetAsideDirectory, name)) continue;  // Not a folder of the node.
     const auto known = folders_.find(number);
     const bool is_known = known != folders_.end() && known->second.path == path;
     found[number] = {group, index, is_known ? known->second.bytes : measure(path), path};

@@ -30,8 +30,8 @@ inline constexpr char kSetAsideDirectory[] = "set-aside";
 // What is left of a replica that has stopped.
 struct Remains {
   std::shared_ptr<kv::StateMachine> machine;
-  Term term;                  // of the machine's last entry
-  kv::Checkpoint checkpoint;  // the last one; its summary is null if there is none
+  Term term;  // The term of the machine's last entry.
+  kv::Checkpoint checkpoint;  // The last checkpoint. Its summary is null if there is none.
 };
 
 class SetAside {
@@ -45,17 +45,18 @@ class SetAside {
     std::string path;  // in the data directory
   };
 
-  // `storage` outlives this object. `review_pause`: between two looks at the folders, while there are any.
+  // `storage` must outlive this object. `review_pause` is the interval between checks of the folders, while there are
+  // any.
   SetAside(Storage& storage, Duration review_pause)
       : env_(storage.disk.env()), storage_(storage), review_pause_(review_pause), added_(env_.scheduler) {}
 
-  // Has run() keep the files. No fiber and no durable record of the log may use the replica any more.
+  // Queues the files for run() to keep. No fiber and no durable record of the log may use the replica any more.
   void add(GroupId group, LogIndex index, Remains remains);
   // The fiber that writes and removes folders. Returns only with kIo from a write, which must end the node.
   Result<void> run();
 
-  const std::map<uint64_t, Folder>& folders() const { return folders_; }  // by number, so the oldest is first
-  uint64_t bytes() const;                                                 // of all folders
+  const std::map<uint64_t, Folder>& folders() const { return folders_; }  // Keyed by number, so the oldest is first.
+  uint64_t bytes() const;  // The size of all folders.
 
  private:
   struct Waiting {

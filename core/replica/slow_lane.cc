@@ -17,7 +17,8 @@ void SlowLane::add(Task task) {
 }
 
 void SlowLane::add_fiber() {
-  if (scope_ == nullptr || tasks_.empty() || std::exchange(has_fiber_, true)) return;
+  if (scope_ == nullptr || tasks_.empty() || has_fiber_) return;
+  has_fiber_ = true;
   // A fiber that is cancelled before it begins never reaches work(), and must not leave its tasks behind either.
   auto drop_tasks = [](SlowLane* lane) {
     lane->tasks_.clear();

@@ -1,13 +1,14 @@
 // The one fiber of a node in which slow units run (core/kv/lane.h), one after the other.
 //
-//   lane.add({.machine = machine, .is_wanted = ..., .run = [&](kv::Lane& lane) { return machine->apply(..., &lane);
-//   }});
+//   lane.add({.machine = machine,
+//             .is_wanted = ...,
+//             .run = [&](kv::Lane& lane) { return machine->apply(..., &lane); }});
 //
 // A unit in the lane pauses every few milliseconds, so heartbeats, probes, signals and other shards are served, and the
 // cache makes room for it. It waits in place for the Loader. With only one lane, only one unit at a time holds much
 // memory. The fiber exists only while there is a task.
 //
-// A unit on its coordinator needs no state machine and no files. It pauses in its client's fiber, with a Turn.
+// A unit on its coordinator needs no state machine and no files. It pauses in its client's fiber, and holds a Grant.
 #pragma once
 
 #include <deque>
@@ -26,7 +27,7 @@ class SlowLane final : private kv::Lane {
  public:
   struct Task {
     std::shared_ptr<kv::StateMachine> machine;
-    // Asked before run(), and after each suspension. False: the task is cancelled.
+    // Called before run(), and after each suspension. If it returns false, the task is cancelled.
     std::function<bool()> is_wanted;
     std::function<Result<void>(kv::Lane& lane)> run;  // an error ends the node
     // Called before each suspension, and after it if the task is still wanted. May be empty.
@@ -75,7 +76,7 @@ class SlowLane final : private kv::Lane {
   fiber::Semaphore turns_;
   std::deque<Task> tasks_;  // the first one is running
   bool has_fiber_ = false;
-  bool is_cancelled_ = false;  // the running task
+  bool is_cancelled_ = false;  // True if the running task is cancelled.
 };
 
 }  // namespace mneme::replica

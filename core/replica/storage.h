@@ -60,10 +60,10 @@ class Storage {
   }
   // True if the next steps of merges may need the reserve (disk_reserve.h). Does not wait for the next review.
   bool is_room_scarce() const { return is_short_of_space || env_.disk.free_bytes() < 2 * env_.tuning.file_bytes; }
-  // For a flush.
+  // The pace of a flush.
   storage::Pace pace() const { return storage::Pace(env_, &cache->counts.applied_bytes); }
-  // A slice of a merge can be a value of 8 MiB. Taking turns with it, a shard's slow unit would wait for all of the
-  // merge.
+  // A slice of a merge can be a value of 8 MiB. If a shard's slow unit took turns with such slices, it would wait for
+  // all of the merge. So the merge sleeps between its slices while other work is waiting.
   storage::Pace pace_of_merge() const {
     storage::Pace merging = pace();
     merging.after_slice = [this] {
@@ -87,7 +87,7 @@ class Storage {
   WritePressure pressure;
   FlushQueue flush_queue;
   MergeTurn merge_turn;
-  const Rules* rules = &rules_of(0);  // of the node's shard map
+  const Rules* rules = &rules_of(0);  // The rules of the node's shard map.
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
   kv::Meter::Budget read_budget;      // for each unit of reads outside the log
@@ -98,7 +98,8 @@ class Storage {
   static constexpr size_t kTurnsBetweenSlices = 16;
   static constexpr size_t kUntidiedShare = 512;
 
-  // While writes have filled the cache with records that cannot leave, a search after each key would be in vain.
+  // While writes have filled the cache with records that cannot be evicted, trying after each loaded key would be in
+  // vain.
   void tidy_after_load() {
     if (cache->bytes() <= cache->limit || cache->bytes() > tidied_bytes_ + cache->limit / kUntidiedShare) tidy();
   }

@@ -9,10 +9,10 @@
 
 namespace mneme::replica {
 
-// `memory`: the smallest Config::max_memory_bytes of the nodes that execute the unit; 0: none has a bound.
+// `memory` is the smallest Config::max_memory_bytes of the nodes that execute the unit, or 0 if none has a bound.
 //
-// A unit may hold all of it, because the cache makes room. Copying a collection of the smallest fields costs about 32
-// for each of its bytes, so a unit can do that with a quarter of the memory.
+// A unit may hold all of that memory, because the cache makes room. Copying a collection of the smallest fields costs
+// about 32 units of work for each of its bytes, so a unit can copy one that takes a quarter of the memory.
 inline kv::Meter::Budget unit_budget(size_t memory, const Tuning& tuning) {
   constexpr uint64_t kWorkPerByte = 12;
   if (memory == 0) return {.base_work = tuning.base_unit_work};
@@ -21,7 +21,7 @@ inline kv::Meter::Budget unit_budget(size_t memory, const Tuning& tuning) {
           .base_work = tuning.base_unit_work};
 }
 
-// `work`: of an entry or a read, with its loading. See Call::was_costly.
+// `work` is the work of an entry or a read, with its loading. See Call::was_costly.
 inline bool is_costly(uint64_t work, const Tuning& tuning) { return work > tuning.entry_work / 2; }
 
 // For how long a client waits after costly work. Other clients often need several round trips, and each of these would

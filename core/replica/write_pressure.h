@@ -1,4 +1,4 @@
-// What the replicas of a node hold together of entries that they have not applied, and of commit records.
+// Bounds the bytes that all replicas of a node hold in unapplied entries and in commit records.
 //
 // Bounds for each replica are not enough: sixteen of them, with a few entries of 8 MiB each, take more than a small
 // node has. Only long entries are held back, and what follows them in their shard. No function suspends.
@@ -15,12 +15,12 @@ class WritePressure {
  public:
   // Bytes of entries.
   struct Load {
-    size_t proposed = 0;   // here, and not committed
-    size_t committed = 0;  // and not applied
+    size_t proposed = 0;  // Proposed here, and not committed yet.
+    size_t committed = 0;  // Committed, and not applied yet.
     size_t recorded = 0;   // in commit records (core/kv/locks/commit_state.h)
   };
 
-  size_t budget = 0;  // of the node; 0: none
+  size_t budget = 0;  // The node's memory budget; 0 if it has none.
 
   // Sets `own`, the load of one replica.
   void change(Load& own, Load to) {
@@ -31,7 +31,7 @@ class WritePressure {
   }
   // Followers ignore proposals. Otherwise each node could wait for the others to take its entries first.
   bool is_too_high_to_follow() const { return budget != 0 && all_.committed > budget / kFollowingShare; }
-  // `unstored`: bytes that wait for the log. Followers may have committed them, and then no Load has them.
+  // `unstored` is the bytes that wait for the log. Followers may have committed them, and then no Load has them.
   bool is_too_high_to_lead(size_t unstored) const {
     return is_too_high_to_follow() ||
            (budget != 0 && std::max(all_.proposed, unstored) + all_.committed > budget / kLeadingShare);

@@ -31,7 +31,8 @@ inline constexpr std::string_view kEvictionPolicies[] = {"noeviction",      "all
 struct Eviction {
   uint64_t revision = 0;  // rises by one with each change
   EvictionPolicy policy = EvictionPolicy::kNone;
-  uint64_t max_data = 0;  // of the keys of all shards, as MEMORY USAGE counts them; 0: only the disks bound them
+  // The max size of the keys of all shards, as MEMORY USAGE counts them. With 0, only the disks bound them.
+  uint64_t max_data = 0;
 
   bool operator==(const Eviction&) const = default;
 

@@ -14,11 +14,11 @@ namespace mneme::shard {
 
 struct FirstShards {
   std::span<const NodeId> circle;  // from across_racks()
-  size_t copies = 0;               // at most the nodes of the circle
-  size_t shards = 0;               // with equally many slots
+  size_t copies = 0;  // The replication factor; at most circle.size().
+  size_t shards = 0;  // The number of data shards, which get equally many slots.
   Epoch epoch;
 
-  // `place`: from 1 for the data shards; 0 gives a group without slots.
+  // `place` counts the data shards from 1. With 0, makes a group without slots.
   [[nodiscard]] Shard make(size_t place, GroupId group) const;
 };
 

@@ -41,14 +41,14 @@ struct ReshardPlan {
   SlotRules rules;
   uint64_t max_pause_ms = 0;
   NodeId driver;                     // the node that leads the attempt
-  std::vector<NodeId> nodes;         // that get the replicas of the new shards, ascending
+  std::vector<NodeId> nodes;  // The nodes that get the replicas of the new shards, ascending.
   std::vector<ShardSource> sources;  // one for each live data shard, ascending
 
   bool operator==(const ReshardPlan&) const = default;
 };
 
 struct StagedLayout {
-  ReshardPlan plan;  // but its nodes are in the order in which they get replicas
+  ReshardPlan plan;  // Here, plan.nodes is in the order in which the nodes get replicas.
   GroupId first_group;
   uint32_t copies = 0;
 
@@ -70,10 +70,10 @@ struct ReshardEnd {
 };
 
 struct Layout {
-  uint64_t number = 0;                 // of the attempt that has made the live shards; 0: the founding has
-  uint64_t attempts = 0;               // the number of the latest one
-  std::optional<StagedLayout> staged;  // by the latest attempt, while it lasts
-  ReshardEnd last_end;                 // of the latest attempt that has ended
+  uint64_t number = 0;  // The number of the attempt that has made the live shards; 0 for the layout of the founding.
+  uint64_t attempts = 0;  // The number of the latest attempt.
+  std::optional<StagedLayout> staged;  // What the latest attempt has staged, while that attempt lasts.
+  ReshardEnd last_end;  // The result of the latest attempt that has ended.
 
   bool operator==(const Layout&) const = default;
 

@@ -22,7 +22,7 @@ struct Settings {
   Appearance appearance = Appearance::kUndecided;
   // The replication factor rises to this number as nodes join. 0: the operator has set the factor.
   uint32_t replicas = 0;
-  // The stored user `default` has all its passwords. False: each node adds the one of its own flags.
+  // True if the stored user `default` has all its passwords. Otherwise each node adds the one of its own flags.
   bool has_passwords = false;
   uint32_t databases = limits::kDatabases;  // only rises, so no key is ever out of reach
 

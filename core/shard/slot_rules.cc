@@ -46,7 +46,7 @@ bool has_hash_tag(std::string_view key) {
   return close != std::string_view::npos && close > open + 1;
 }
 
-// The length of the shortest prefix that matches; 0: none does.
+// Returns the length of the shortest prefix that matches, or 0 if none does.
 size_t matching_prefix(std::span<const std::string> pieces, std::string_view key) {
   if (!key.starts_with(pieces.front())) return 0;
   size_t end = pieces.front().size();

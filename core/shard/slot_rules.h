@@ -28,9 +28,10 @@ class SlotRules {
   static constexpr size_t kLongestRule = 128;
   static constexpr size_t kLongestText = kMaxRules * (kLongestRule + 1);
 
-  // `text`: rules with commas between them; may be empty. kInvalid, with a sentence for operators.
+  // `text` has rules with commas between them, and may be empty. Fails with kInvalid and an error message for
+  // operators.
   static Result<SlotRules> parse(std::string_view text);
-  // As parse() has got it. This is also the encoding in logs and files.
+  // The text that parse() was given. This is also the encoding in logs and files.
   std::string_view text() const { return empty() ? std::string_view() : parsed_->text; }
   bool empty() const { return parsed_ == nullptr; }
   bool operator==(const SlotRules& other) const { return text() == other.text(); }
@@ -40,7 +41,7 @@ class SlotRules {
  private:
   struct Parsed {
     std::string text;
-    std::vector<std::vector<std::string>> rules;  // of each, the pieces around its stars
+    std::vector<std::vector<std::string>> rules;  // For each rule, the segments around its stars.
   };
 
   std::string_view hashed_part(std::string_view key) const;

@@ -13,7 +13,7 @@ namespace mneme::shard {
 
 struct StoredUser {
   std::string name;
-  std::string rules;     // as ACL LIST shows them, so passwords are hashed
+  std::string rules;  // In the form of ACL LIST, so passwords are hashed.
   uint64_t created = 0;  // the revision that has added the user; tells it from a deleted one with the same name
 
   bool operator==(const StoredUser&) const = default;
@@ -23,7 +23,7 @@ struct Users {
   uint64_t revision = 0;                // rises by one with each change
   std::vector<Shared<StoredUser>> all;  // sorted by name
 
-  const StoredUser* find(std::string_view name) const;  // null: unknown
+  const StoredUser* find(std::string_view name) const;  // Null if the user is unknown.
   bool operator==(const Users&) const = default;
 };
 

@@ -1,5 +1,5 @@
-// The reasons for which a leader refuses a request because it has no room just now. They say nothing against the
-// leader, and soon pass. They reach other nodes as text.
+// The reasons for which a leader refuses a request because it has no room just now. They do not mean that the leader is
+// faulty, and soon pass. They reach other nodes as text.
 #pragma once
 
 #include <string_view>

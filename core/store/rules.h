@@ -24,7 +24,7 @@ inline constexpr uint32_t kLeastPeerClusterVersion = 5;
 struct Rules {
   uint32_t version = 0;
 
-  bool databases = version >= 2;  // others than 0
+  bool databases = version >= 2;  // Databases other than 0 exist.
 
   bool users = version >= 3;
 
@@ -34,11 +34,11 @@ struct Rules {
   bool long_values = version >= 4;   // the present limits of strings and members
   bool staged_batches = version >= 4;
   bool cross_shard_transactions = version >= 4;
-  bool valkey_replies = version >= 4;  // otherwise those of Redis 7.0
+  bool valkey_replies = version >= 4;  // Otherwise replies are those of Redis 7.0.
   bool valkey_options = version >= 4;  // such as SET IFEQ
   bool valkey_scripts = version >= 4;  // the Lua library, and which commands a script may call
   bool distinct_script_times = version >= 4;
-  bool watch_sees_transient_keys = version >= 4;  // that one unit creates and deletes
+  bool watch_sees_transient_keys = version >= 4;  // WATCH notices a key that one unit creates and deletes.
   // Version 4: the shard map.
   bool placement_rules = version >= 4;
   bool wanted_replicas = version >= 4;
@@ -46,16 +46,17 @@ struct Rules {
   bool scripts_on_full_disk = version >= 5;
   bool typed_refusals = version >= 5;           // in sessions; see core/kv/refusal_sentences.h
   bool effects_at_participants = version >= 5;  // changes carry their events, writer and time (transactions/changes.h)
-  bool ordered_commands = version >= 5;         // those for all shards (core/kv/locks/command_order.h)
-  bool scripts_use_unit_budget = version >= 5;  // instead of fixed caps (core/kv/old/old_script_host.h)
+  bool ordered_commands = version >= 5;  // Commands for all shards have one order (core/kv/locks/command_order.h).
+  // The unit's budget bounds a script, instead of fixed caps (core/kv/old/old_script_host.h).
+  bool scripts_use_unit_budget = version >= 5;
   bool shared_units = version >= 5;             // transactions and scripts of several clients in one entry
-  bool scripts_as_reads = version >= 5;         // outside the log (core/kv/machine/script_reader.h)
+  bool scripts_as_reads = version >= 5;  // Scripts may run outside the log (core/kv/machine/script_reader.h).
   bool eviction = version >= 5;                 // core/shard/eviction.h
   bool resharding = version >= 5;               // core/shard/layout.h
 
   bool founded_at_own_version = version >= 6;  // the first shard map has the version of its founders
   bool cluster_settings = version >= 6;   // in the shard map: what the cluster calls itself, and the wanted replicas
-  bool cluster_password = version >= 6;   // the stored user `default` has it, instead of each node
+  bool cluster_password = version >= 6;  // The stored user `default` has the password, instead of each node.
   bool database_counts = version >= 6;    // for INFO keyspace, from the leaders of all shards
   bool encrypted_frames = version >= 6;   // nodes refuse frames that are only authenticated
   bool numbered_messages = version >= 6;  // a subscriber's node notices a published message that is missing
@@ -68,23 +69,25 @@ struct Rules {
   bool imports_exclude_writers = version >= 6;
   bool lock_escalation = version >= 6;    // a unit about all keys locks whole shards (core/kv/locks/locks.h)
   bool long_elements = version >= 6;      // elements, members and messages may be as long as any argument
-  bool many_databases = version >= 6;     // more than limits::kDatabases
+  bool many_databases = version >= 6;  // A cluster may have more than limits::kDatabases.
   bool unlimited_scripts = version >= 6;  // only its budget bounds a script (core/kv/old/old_script_host.h)
   // A follower gets retained entries after its snapshot, and may drop its state for it (core/transport/snapshots.h).
   bool catch_up = version >= 6;
-  bool copies_changed_fields = version >= 6;  // a reshard, instead of the whole value (core/kv/table/changed_keys.h)
-  bool idle_writes = version >= 6;            // are answered outside the log (core/kv/executor/idle_write.h)
+  // A reshard copies only the changed fields, instead of the whole value (core/kv/table/changed_keys.h).
+  bool copies_changed_fields = version >= 6;
+  // Writes that would change nothing are answered outside the log (core/kv/executor/idle_write.h).
+  bool idle_writes = version >= 6;
   // After a blocking pop that finds nothing, an entry leaves out the client's later commands.
   bool pops_in_batches = version >= 6;
   bool documents = version >= 6;  // RESTORE and backups may have JSON documents
 
-  bool scans_for_documents = version >= 7;  // SCAN finds them with the option TYPE
+  bool scans_for_documents = version >= 7;  // SCAN finds documents with the option TYPE.
   bool redis_8_paths = version >= 7;        // JSON paths and their filters select what Redis 8 selects
   bool portable_patterns = version >= 7;    // regular expressions in paths are a fixed subset of RE2's
   bool full_charges = version >= 7;         // the meter counts the memory and work that earlier versions left out
   bool search_rounds = version >= 7;        // a search asks several shards in rounds (core/search/query/rounds.h)
 
-  // `needed`: as a row of the command table names it.
+  // `needed` is the version in a row of the command table.
   constexpr bool has_commands_of(uint32_t needed) const { return version >= needed; }
   constexpr bool is_newest() const { return version >= kClusterVersion; }
 };

@@ -11,7 +11,7 @@ namespace {
 
 // How often a round looks at the connections of nodes that have not answered. An answer wakes it at once.
 constexpr Duration kRecipientCheck = 10ms;
-// A question whose number is less far behind the latest one is from the same process, and late.
+// A request whose number is less than this far behind the latest one is from the same process, and late.
 constexpr uint64_t kLateQuestions = uint64_t{1} << 32;
 constexpr uint64_t kPartFollows = 0;  // in place of a number
 
@@ -81,10 +81,10 @@ void Broadcast::collect(Round& round, std::string_view question, size_t enough) 
   }
 }
 
-// Sends the question if it is not sent yet and can be. Returns whether an answer is still expected.
+// Sends the request if it is not sent yet and can be. Returns whether an answer is still expected.
 bool Broadcast::advance(Round& round, Recipient& recipient, std::string_view question) {
   const Connections::Link* link = connections_.use(recipient.node);
-  // Questions to a silent node would only fill its outbox.
+  // Requests to a silent node would only fill its outbox.
   if (link == nullptr || liveness_.silent_for(recipient.node) >= config_.election_timeout) return false;
   if (recipient.number != 0)
     return unanswered_.contains(recipient.number) && link->connected && link->made == recipient.connection;

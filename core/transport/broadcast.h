@@ -1,9 +1,9 @@
-// Sends a question to all other nodes of the cluster, and collects their answers. Both are opaque bytes.
+// Sends a request to all other nodes of the cluster, and collects their answers. Both are opaque bytes.
 //
-// A node gets a question at most once, and never after a later one of the same process. Bodies of the frames:
+// A node gets a request at most once, and never after a later one of the same process. Bodies of the frames:
 //
-//   kQuestion  number u64, the question
-//   kAnswer    the question's number u64, the answer
+//   kQuestion  number u64, the request
+//   kAnswer    the request's number u64, the answer
 //
 // A body that is too long for a frame, such as one with a long published message, travels in several. Each of these has
 // 0 as a u64, the number u64, and a part of the rest (core/kv/staging.h).
@@ -28,17 +28,19 @@ class Broadcast {
             const Liveness& liveness);
 
   // Suspends until each node has answered, has lost its connection or is silent; at most for two election timeouts.
-  // Questions and answers have at most limits::kMaxEntryBytes, or with Rules::long_elements limits::kMaxBatchBytes.
-  // `only`: if not null, no other nodes are asked. `enough`: with so many answers, it waits for no others.
+  // Requests and answers have at most limits::kMaxEntryBytes, or with Rules::long_elements limits::kMaxBatchBytes. If
+  // `only` is not null, no other nodes are asked. Returns as soon as it has `enough` answers.
   std::vector<std::string> ask(std::string_view question, const std::set<NodeId>* only = nullptr,
                                size_t enough = SIZE_MAX);
-  // The same, but waits only for the nodes in `awaited`. Sets `round_trips` for those of them that answer.
+  // Asks the nodes in `asked`, but waits only for those in `awaited`. Sets `round_trips` for the awaited nodes that
+  // answer.
   std::vector<std::string> ask(std::string_view question, const std::set<NodeId>& asked,
                                const std::set<NodeId>& awaited, std::map<NodeId, Duration>& round_trips);
 
-  // Computes the answer to a question, without suspending.
+  // Computes the answer to a request, without suspending.
   using Respond = std::function<Result<std::string>(std::string_view question)>;
-  // Take the two frames. kCorrupt: the frame is malformed. A fiber in `scope` may wait for the connection to `from`.
+  // These take the two kinds of frames, and fail with kCorrupt if the frame is malformed. A fiber in `scope` may wait
+  // for the connection to `from`.
   Result<void> take_question(fiber::Scope& scope, NodeId from, std::string_view body, const Respond& respond);
   Result<void> take_answer(std::string_view body);
 
@@ -48,8 +50,8 @@ class Broadcast {
     NodeId node;
     bool is_awaited = true;
     std::optional<Instant> answered_at;
-    uint64_t number = 0;      // of the question to this node; 0: not sent yet
-    uint64_t connection = 0;  // Link::made when it was sent
+    uint64_t number = 0;  // The number of the request to this node; 0 if it is not sent yet.
+    uint64_t connection = 0;  // Link::made at the time when the request was sent.
   };
 
   Result<void> respond_to(fiber::Scope& scope, NodeId from, uint64_t number, std::string_view question,
@@ -66,14 +68,14 @@ class Broadcast {
   Connections& connections_;
   const Liveness& liveness_;
   uint64_t last_number_;                   // begins at random, far from the numbers of an earlier process
-  std::map<uint64_t, Round*> unanswered_;  // by number
-  std::map<NodeId, uint64_t> last_taken_;  // the number of each node's latest question
+  std::map<uint64_t, Round*> unanswered_;  // Keyed by request number.
+  std::map<NodeId, uint64_t> last_taken_;  // The number of each node's latest request.
   struct PartialQuestion {
     uint64_t number = 0;
     kv::StagedBatch bytes;
   };
   std::map<NodeId, PartialQuestion> partial_questions_;
-  std::map<uint64_t, kv::StagedBatch> partial_answers_;  // by number; only of unanswered questions
+  std::map<uint64_t, kv::StagedBatch> partial_answers_;  // Keyed by request number. Only for unanswered requests.
 };
 
 }  // namespace mneme::node

@@ -38,7 +38,8 @@ void ClientLoads::review(NodeId self, Instant now, const std::function<bool()>& 
   counted_ = {};
   note_rates(self, own_);
   const NodeId found = busiest();
-  steady_periods_ = std::exchange(candidate_, found) == found ? std::min(steady_periods_ + 1, kSteadyPeriods) : 1;
+  steady_periods_ = found == candidate_ ? std::min(steady_periods_ + 1, kSteadyPeriods) : 1;
+  candidate_ = found;
   if (found == hub_ || steady_periods_ < kSteadyPeriods || now < may_change_at_) return;
   hub_ = found;
   may_change_at_ = now + kPeriodsBetweenChanges * period_;

@@ -1,8 +1,8 @@
 // Tells delays that keep recurring from a single one, such as a paused process or one slow sync.
 //
-// A delay counts from a part of the election timeout on. Delays with at most one election timeout between them form a
-// streak. A streak of three delays and 1.5 election timeouts raises the meter, for ten election timeouts after its last
-// delay.
+// A delay counts if it lasts at least the election timeout divided by `parts`. Delays with at most one election timeout
+// between them form a streak. A streak of three delays and 1.5 election timeouts raises the meter, for ten election
+// timeouts after its last delay.
 #pragma once
 
 #include "core/base/time.h"
@@ -26,7 +26,7 @@ class DelayMeter {
     if (++streak_delays_ >= kLeastDelays && now - streak_begun_ >= timeout_ * 3 / 2) raise(now);
   }
   void raise(Instant now) { raised_until_ = now + kRaisedTimeouts * timeout_; }
-  Instant last_end() const { return last_end_; }  // of a delay that counts
+  Instant last_end() const { return last_end_; }  // The end of the last delay that counted.
   bool is_raised(Instant now) const { return now < raised_until_; }
 
  private:

@@ -37,6 +37,7 @@ Epoch Dispatcher::epoch_of(GroupId group) const {
   return shard ? shard->epoch() : Epoch();
 }
 
+// Returns:
 //   1. The leader that the replica here knows. If that replica is a voter and knows none: 0, so the caller waits until
 //      an election is won.
 //   2. Otherwise a guess: that of note_failure(), or else the leader in the map. If that node is silent, the next
@@ -54,7 +55,7 @@ NodeId Dispatcher::leader_of(GroupId group) {
   return guessed_leaders_[group] = member_after(*shard, guess);
 }
 
-// Goes round. Skips silent and sick nodes if there are others.
+// Returns the next member in cyclic order. Skips silent and sick nodes if there are others.
 NodeId Dispatcher::member_after(const shard::Shard& shard, NodeId node) const {
   const auto distance = [&](const shard::Member& member) {
     const NodeId id = member.replica.node;

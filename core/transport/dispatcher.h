@@ -31,8 +31,8 @@ class Dispatcher {
 
   kv::Origin next_origin();
   uint64_t last_request() const { return last_request_; }
-  Epoch epoch_of(GroupId group) const;  // in this node's map; 0: the map does not have the group
-  NodeId leader_of(GroupId group);      // may be a guess; 0: an election is under way
+  Epoch epoch_of(GroupId group) const;  // The epoch in this node's map; 0 if the map lacks the group.
+  NodeId leader_of(GroupId group);  // May be a guess; 0 while an election is under way.
   // True if this node is healthy, and has a follower of the group with all keys in memory.
   bool has_ready_follower(GroupId group) const;
   // True if the replica on this node finds that the write would change nothing (core/kv/executor/idle_write.h).
@@ -44,8 +44,8 @@ class Dispatcher {
 
   // Tells Config::observer which commands of clients the call has.
   void announce(const replica::Call& call) const;
-  // Returns the node that was taken for the leader; 0: none is known, and `call` is settled. Suspends only for a batch
-  // that needs staging, and not beyond `deadline`.
+  // Returns the node that was taken for the leader, or 0 if none is known; `call` is then settled. Suspends only for a
+  // batch that needs staging, and not beyond `deadline`.
   NodeId send(replica::Call& call, Place place, Instant deadline);
   void note_outcome(const replica::Call& call, NodeId asked);
   // For a call whose time is over; see slow_scripts.h. Suspends.

@@ -41,7 +41,7 @@ Result<kv::Refusal> decode_refusal(std::string_view bytes) {
   return refusal;
 }
 
-constexpr uint8_t kReceiptKind = 2;  // where a message says whether it is sharded
+constexpr uint8_t kReceiptKind = 2;  // Stands in the byte in which a message says whether it is sharded.
 
 // Calls put(bytes) for the parts of the content, in order.
 template <class Put>

@@ -4,7 +4,7 @@
 //
 //   flags          1 the next frame continues this reply
 //                  2 Call::was_costly
-//   content        of kDone: number of replies u32, a blob for each reply; then for each published message
+//   content        if kDone: number of replies u32, a blob for each reply; then for each published message
 //                  the position of its request u32, and the message (kv::Publication). A replica::Receipt precedes the
 //                  messages of its request, in the form of a message: 2 u8, the receipt as a blob, an empty blob
 //                  otherwise: node id of the leader u64 (0: unknown), the reason as a blob
@@ -30,23 +30,23 @@ class ForwardReplyReader {
  public:
   explicit ForwardReplyReader(replica::PendingForwards& forwards) : forwards_(forwards) {}
 
-  // kCorrupt, kTooLarge: the frame is malformed, so the connection must end.
+  // Fails with kCorrupt or kTooLarge if the frame is malformed; the connection must then end.
   Result<void> take(std::string_view body);
 
  private:
-  // The content that has arrived of one outcome.
+  // The state of the outcome whose content is arriving.
   struct Content {
     size_t bytes = 0;
     std::string unread;             // the beginning of a number, a message or a reason
-    std::optional<uint32_t> count;  // of the replies
+    std::optional<uint32_t> count;  // The number of replies.
     std::vector<replica::PendingForwards::Reply> replies;
     size_t reply_bytes = 0;  // announced so far
-    size_t missing = 0;      // bytes of the last reply
-    bool is_kept = false;    // false: the last reply is skipped
+    size_t missing = 0;  // Bytes that the last reply still lacks.
+    bool is_kept = false;  // If false, the last reply is skipped.
     size_t message_bytes = 0;
   };
 
-  // These remove from `rest` what they have read. `call`: null if it is settled already.
+  // These remove from `rest` what they have read. `call` is null if it is settled already.
   Result<void> read_replies(std::string_view& rest, const replica::Call* call);
   void begin_reply(size_t bytes, const replica::Call* call);
   Result<void> end_reply();

@@ -10,11 +10,11 @@ namespace mneme::node {
 
 namespace {
 // A transfer that fails has stopped writes for an election timeout. So a leader that still serves tries only once in
-// so many election timeouts.
+// this many election timeouts.
 constexpr int kRetryTimeouts = 4;
 }  // namespace
 
-// Such a leader may run often enough for heartbeats, and too seldom to complete a transfer.
+// A starved leader may run often enough for heartbeats, and too seldom to complete a transfer.
 void HandOver::leave_starved_leaders() {
   const Instant now = env_.clock.now();
   const std::map<GroupId, Instant> before = std::exchange(leave_at_, {});
@@ -34,7 +34,8 @@ void HandOver::leave_starved_leaders() {
 void HandOver::review() {
   leave_starved_leaders();
   const bool is_unfit = sickness_.own().severity() > 0 || sickness_.own().lagging;
-  if (!std::exchange(was_unfit_, is_unfit) && !is_unfit) return;
+  const bool was_unfit = std::exchange(was_unfit_, is_unfit);
+  if (!was_unfit && !is_unfit) return;
   if (!is_unfit) retry_at_.clear();
   for (const auto& [group, replica] : replicas_.all()) {
     const raft::Raft& raft = replica->raft();
@@ -53,7 +54,7 @@ bool HandOver::is_less_sick(ReplicaId voter) const {
   return sickness_.reaches(voter.node()) && liveness_.symptoms_of(voter.node()).severity() < sickness_.own().severity();
 }
 
-// 0: there is none.
+// Returns 0 if no voter is suitable.
 ReplicaId HandOver::transferee(const replica::Replica& replica) const {
   const raft::Raft& raft = replica.raft();
   const std::pair own(sickness_.own().severity(), sickness_.own().lagging && replica.backlog().is_behind());

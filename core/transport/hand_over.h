@@ -4,7 +4,8 @@
 // node is less sick (Symptoms::severity()):
 //   - a leader transfers its leadership to the least sick voter that has caught up;
 //   - a follower lets the others stand for election first (raft::Raft::set_reluctant()).
-// Leadership only moves to a lower severity, so it comes to rest. If all voters are equally sick, nothing changes.
+// Leadership only moves to a lower severity, so the moves come to an end. If all voters are equally sick, nothing
+// changes.
 // A leader that is behind in applying (Replica::is_behind()) also gives way to a voter that does not lag.
 // If a starved leader has not given way after an election timeout, a healthy majority elects another one without it.
 #pragma once
@@ -37,8 +38,9 @@ class HandOver {
   const Sickness& sickness_;
   const replica::ReplicaTable& replicas_;
   bool was_unfit_ = false;               // sick or lagging at the last review()
-  std::map<GroupId, Instant> retry_at_;  // of groups whose transfer has begun during this sickness
-  std::map<GroupId, Instant> leave_at_;  // groups whose leader is starved
+  // When to try again, for the groups whose transfer has begun during this sickness.
+  std::map<GroupId, Instant> retry_at_;
+  std::map<GroupId, Instant> leave_at_;  // When to ignore the leader, for the groups whose leader is starved.
 };
 
 }  // namespace mneme::node

@@ -26,8 +26,8 @@ size_t max_entry_transfers(size_t budget) {
   return budget == 0 ? SIZE_MAX : std::max<size_t>(2, budget / (8 * limits::kMaxPeerFrameBytes));
 }
 
-// Entries come as fast as the link allows, and stay in memory until a checkpoint, which a slow disk delays. Asks for
-// that checkpoint. A replica that cannot take one now must go on.
+// Entries come as fast as the link allows, and stay in memory until a checkpoint, which a slow disk delays. If they
+// take too much memory, asks for that checkpoint and returns true. A replica that cannot take one now must go on.
 bool waits_for_checkpoint(replica::Replica& replica, const replica::Storage& storage) {
   const size_t budget = storage.pressure.budget;
   replica::Checkpointer& checkpointer = replica.checkpointer();

@@ -8,7 +8,7 @@
 
 namespace mneme::node {
 
-// `heard`: the symptoms of those of the group's `voters` whose nodes this node hears.
+// `heard` has the symptoms of each voter whose node this node hears. `voters` is the number of the group's voters.
 //
 // The new leader must be healthy. A mild symptom lasts long after its last delay, so a node that has one may still
 // complete the majority, provided that only the leader has had recent delays.

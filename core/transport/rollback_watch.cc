@@ -81,11 +81,13 @@ void RollbackWatch::take(NodeId from, uint64_t its_process, uint64_t own_process
   if (peer.last.process != its_process) peer.previous = std::exchange(peer.last, {.process = its_process});
   peer.unsaved |= its_end > peer.last.end;
   peer.last.end = std::max(peer.last.end, its_end);
-  if (was_rolled_back && std::exchange(peer.reported_process, its_process) != its_process)
+  if (was_rolled_back && peer.reported_process != its_process) {
+    peer.reported_process = its_process;
     env::log(env_.trace, env::Level::kWarn, "peers",
              "n{} has started with an older copy of its data directory, or its disk has lost synced writes; "
              "acknowledged writes may be lost unless a majority without n{} had them",
              from.value, from.value);
+  }
 
   if (rolled_back_ || own.process == own_process || own.end <= end_at_start_) return;
   rolled_back_ = true;
@@ -99,7 +101,8 @@ void RollbackWatch::take(NodeId from, uint64_t its_process, uint64_t own_process
 
 void RollbackWatch::peer_left(NodeId peer) {
   const auto found = peers_.find(peer);
-  if (found == peers_.end() || !std::exchange(found->second.unsaved, false)) return;
+  if (found == peers_.end() || !found->second.unsaved) return;
+  found->second.unsaved = false;
   ++saves_wanted_;
   save_wanted_.notify_one();
 }

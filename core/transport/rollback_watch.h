@@ -65,7 +65,7 @@ class RollbackWatch {
     Heard last;
     Heard previous;                 // the last ping of the process before `last`
     bool unsaved = false;           // the file lacks `last`
-    uint64_t reported_process = 0;  // whose rollback was logged here
+    uint64_t reported_process = 0;  // The peer's process whose rollback was logged here.
   };
 
   Env& env_;

@@ -10,8 +10,8 @@ namespace mneme::node {
 
 namespace {
 
-constexpr size_t kMaxReportedPeers = 16;  // that a report names as unreachable
-// A write may wait for so many calls to the disk in a row, and should end within an election timeout.
+constexpr size_t kMaxReportedPeers = 16;  // The max number of peers that a report names as unreachable.
+// A write may wait for this many calls to the disk in a row, and should end within an election timeout.
 constexpr int kWaitsOfWrite = 6;
 
 // Bit n of a report's flags.

@@ -1,8 +1,8 @@
 // Finds the Symptoms of this node, and exchanges them with its neighbours.
 //
-//   sickness.own().disk_stalled;       // as of the last heartbeat interval
+//   sickness.own().disk_stalled;       // found in the last heartbeat interval
 //   sickness.cut_off();                // the peers behind own().cut_links
-//   liveness.symptoms_of(peer);        // as the peer's last ping told them
+//   liveness.symptoms_of(peer);        // from the last ping of the peer
 //
 // A node reaches a peer if each hears the other. Silence does not tell a cut link from a dead peer, so a node asks its
 // neighbours about the peers that it does not reach:
@@ -40,13 +40,13 @@ class Sickness {
   const Symptoms& own() const { return own_; }
   // The neighbours that this node does not hear, or that do not hear this node; dead ones included. Ascending.
   const std::vector<NodeId>& unreachable() const { return unreachable_; }
-  // Those of them that another neighbour has been reaching for an election timeout. Ascending.
+  // The unreachable() nodes that another neighbour has been reaching for an election timeout. Ascending.
   const std::vector<NodeId>& cut_off() const { return cut_off_; }
   // True if the node is a neighbour, and each of the two hears the other.
   bool reaches(NodeId node) const;
 
-  // Call once in each heartbeat interval. `late`: by how much the timer for this call was late. False: it was so late
-  // that the process may have been paused, so silence and pending calls prove nothing now.
+  // Call once in each heartbeat interval. `late` is by how much the timer for this call was late. Returns false if it
+  // was so late that the process may have been paused, so silence and pending calls prove nothing now.
   bool review(Duration late);
   // Appends the end of a ping to the node.
   void put_report(NodeId to, Writer<std::string>& writer) const;
@@ -83,7 +83,7 @@ class Sickness {
   std::vector<NodeId> unreachable_;
   std::vector<NodeId> cut_off_;
   std::map<NodeId, Instant> reached_by_others_;  // unreachable nodes, and since when a neighbour reaches them
-  std::map<NodeId, Report> reports_;             // of the nodes whose last ping named peers
+  std::map<NodeId, Report> reports_;  // Has only the nodes whose last ping named peers.
   Alarm stall_alarm_;
   Alarm starvation_alarm_;
   Alarm link_alarm_;

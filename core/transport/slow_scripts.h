@@ -23,9 +23,8 @@ inline void wait_for_slow_script(Env& env, const replica::ReplicaTable& replicas
     const replica::Replica* here = replicas.find(call.group);
     if (here == nullptr) return;
     const kv::Meter& meter = here->machine().store().meter;
-    if (meter.lane() == nullptr || meter.work() < env.tuning.entry_work ||
-        std::exchange(work, meter.total()) == meter.total())
-      return;
+    if (meter.lane() == nullptr || meter.work() < env.tuning.entry_work || meter.total() == work) return;
+    work = meter.total();
     (void)fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + timeout, [&]() -> Result<void> {
       call.wait();
       return {};

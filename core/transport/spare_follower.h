@@ -15,7 +15,7 @@ namespace mneme::node {
 
 class SpareFollower {
  public:
-  // `reader_for`: how long a node counts as serving reads after it has asked for a read index.
+  // `reader_for` is how long a node counts as serving reads after it has asked for a read index.
   explicit SpareFollower(Duration reader_for) : reader_for_(reader_for) {}
 
   bool may_delay(const raft::Message& message, const raft::Raft& sender) const {
@@ -23,15 +23,15 @@ class SpareFollower {
            (message.type == raft::MessageType::kAppend || message.type == raft::MessageType::kHeartbeat);
   }
 
-  // For each message that a replica gets. True: the spare was needed.
+  // Call for each message that a replica gets. Returns true if the spare was needed, so it is no longer the spare.
   bool note(GroupId group, const raft::Message& message, const raft::Raft& receiver, Instant now);
 
  private:
   struct Replies {
     Term term;
-    LogIndex index;      // the highest that a follower has acknowledged
-    uint64_t round = 0;  // the same
-    NodeId first;        // that follower
+    LogIndex index;  // The highest index that a follower has acknowledged.
+    uint64_t round = 0;  // The highest round that a follower has acknowledged.
+    NodeId first;  // The follower that last raised one of them.
   };
 
   static bool has_two_followers(const raft::Raft& raft, ReplicaId one_of_them) {

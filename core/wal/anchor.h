@@ -53,7 +53,7 @@ struct Anchor {
 };
 
 [[nodiscard]] Bytes encode(const Anchor& anchor);
-// kCorrupt: damaged or torn. kUnsupported: a newer release wrote it.
+// Fails with kCorrupt if the bytes are damaged or torn, and with kUnsupported if a newer release wrote them.
 [[nodiscard]] Result<Anchor> decode_anchor(ByteView bytes);
 
 [[nodiscard]] bool is_anchor_name(std::string_view name);
@@ -63,7 +63,7 @@ class AnchorFiles {
  public:
   AnchorFiles(env::Disk& disk, std::string directory) : disk_(disk), directory_(std::move(directory)) {}
 
-  // Returns the newer of the valid copies; nothing: both are missing or damaged. Changes no file.
+  // Returns the newer of the valid copies, or nullopt if both are missing or damaged. Changes no file.
   Result<std::optional<Anchor>> load();
   // Creates missing files, and makes the valid copies durable: they may be only in the page cache.
   Result<void> open();
@@ -75,7 +75,7 @@ class AnchorFiles {
  private:
   struct Copy {
     std::unique_ptr<env::File> file;
-    Bytes valid;  // from load() to open(): the file's bytes; empty: missing or damaged
+    Bytes valid;  // The file's bytes, from load() to open(). Empty if it is missing or damaged.
   };
 
   env::Disk& disk_;

@@ -62,7 +62,7 @@ struct ChainSearch {
     return {};
   }
 
-  // Why the segment cannot be read; empty: it can.
+  // Returns why the segment cannot be read, or an empty string if it can.
   std::string flaw_of(const Segment& segment) const {
     const auto& header = segment.decoded.header;
     if (!header) return path(segment.number) + ": both copies of the segment's header are damaged";

@@ -28,17 +28,17 @@ struct Chain {
 
   std::vector<Segment> segments;    // ascending; each has a valid header
   uint64_t never_begun = 0;         // the last file, if it was only created; 0: there is none
-  bool ends_in_spare = false;       // that file has no header either, so not even a repair can have emptied it
+  bool ends_in_spare = false;       // File `never_begun` has no header, so not even a repair can have emptied it.
   std::vector<uint64_t> void_ones;  // given up by a repair, or to be given up because of the gap
   uint64_t last_begun = 0;          // the highest number of a segment that was begun, even if it is missing; 0: none
   uint64_t log_id = 0;              // 0: no file has one
-  // Two sentences that begin with a file's path.
+  // Two messages that begin with a file's path.
   std::string gap;           // why the log does not continue after `segments`; empty: it ends there
   std::string before_first;  // why no segment precedes `segments`; harmless if no group needs its entries
 };
 
-// `trust_tail`: see was_begun() in replay.h. kInvalid: a file belongs to another node. kCorrupt: files of two logs are
-// mixed. kUnsupported: a newer release wrote a segment. Suspends.
+// For `trust_tail`, see was_begun() in replay.h. Fails with kInvalid if a file belongs to another node, kCorrupt if
+// files of two logs are mixed, and kUnsupported if a newer release wrote a segment. Suspends.
 Result<Chain> find_chain(env::Disk& disk, const std::string& directory, const Identity& identity,
                          const std::optional<Anchor>& anchor, bool trust_tail);
 

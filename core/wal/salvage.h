@@ -9,13 +9,13 @@
 namespace mneme::wal {
 
 struct SalvagedLog {
-  std::vector<GroupState> groups;  // by id
-  // A sentence about the first damaged frame or missing segment; empty: there is none. Otherwise the groups lack the
-  // entries from there on, and are suspect.
+  std::vector<GroupState> groups;  // Sorted by id.
+  // A message about the first damaged frame or missing segment, or empty if there is none. With damage, the groups lack
+  // the entries from there on, and are suspect.
   std::string damage;
 };
 
-// Errors: as for Log::open(), but damage is one only if the log is missing or contradicts itself. Suspends.
+// Fails like Log::open(), but damage is an error only if the log is missing or contradicts itself. Suspends.
 Result<SalvagedLog> salvage_log(Env env, Identity identity, const std::string& directory);
 
 }  // namespace mneme::wal

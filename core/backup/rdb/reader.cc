@@ -20,7 +20,7 @@ using kv::dump::Encoding;
 constexpr uint16_t kFirstVersionWithChecksum = 5;
 constexpr uint16_t kLastVersionOfRedis = 14;
 
-// The fields of a value, one letter each. Empty: the encoding is unknown.
+// Returns the fields of a value, one letter each, or an empty string if the encoding is unknown.
 //
 //   s  a string    l  a length    8  eight bytes    t  a score as text    m  the items of a module
 //   (...)  a length, and so many times the fields within    a  an array of Redis 8.8
@@ -124,7 +124,7 @@ class FileReader {
   }
 
   Result<void> skip_module_items() {
-    constexpr std::string_view kItems = " ll48s";  // by their kind; 0 ends them
+    constexpr std::string_view kItems = " ll48s";  // Indexed by the item's kind. Kind 0 ends the items.
     for (;;) {
       const uint64_t kind = TRY(length());
       if (kind == 0) return {};
@@ -135,7 +135,7 @@ class FileReader {
 
   // The number of elements; 1 and the next index, or 0; for each element its index, its kind and its value.
   Result<void> skip_array() {
-    constexpr std::string_view kValues = "s88s";  // by their kind
+    constexpr std::string_view kValues = "s88s";  // Indexed by the element's kind.
     uint64_t left = TRY(length());
     TRY(skip("(l)"));
     for (; left > 0; --left) {
@@ -247,7 +247,7 @@ class FileReader {
   const FileVisitor& visitor_;
   uint16_t version_ = 0;
   uint64_t database_ = 0;
-  std::optional<int64_t> expire_at_ms_;  // of the next key
+  std::optional<int64_t> expire_at_ms_;  // Applies to the next key.
   uint64_t file_checksum_ = 0;
   uint64_t payload_checksum_ = 0;
   bool is_in_value_ = false;

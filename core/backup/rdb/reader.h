@@ -18,9 +18,10 @@ struct FileKey {
   std::optional<int64_t> expire_at_ms;  // Unix time
 };
 
-// An error ends the reading.
+// An error from a callback ends the reading.
 struct FileVisitor {
-  std::function<Result<void>(std::string_view piece)> payload;  // of the next key; may be empty
+  // Gets the payload of the next key in chunks. May be unset.
+  std::function<Result<void>(std::string_view piece)> payload;
   std::function<Result<void>(FileKey)> key;
   std::function<void(std::string code)> library;
   std::function<void()> commands_follow;  // before any key, if the file begins an append-only log
@@ -30,8 +31,8 @@ struct FileVisitor {
   return bytes.starts_with("REDIS") || bytes.starts_with("VALKEY");
 }
 
-// Reads up to the checksum, and no further. kCorrupt, kUnsupported, kTooLarge: the sentence names the key, if there is
-// one; the stream has the offset.
+// Reads up to the checksum, and no further. Fails with kCorrupt, kUnsupported or kTooLarge. The error message names the
+// key, if there is one; the stream has the offset.
 Result<void> read(ByteStream& in, const FileVisitor& visitor);
 
 }  // namespace mneme::backup::rdb

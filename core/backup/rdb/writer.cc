@@ -71,7 +71,8 @@ class KeyWriter {
     if (is_timed && out_.written.first_timed_hash.empty()) out_.written.first_timed_hash = key_.name;
     if (has_passed(key_.value.end_ms())) return {};
     ++out_.written.keys;
-    if (std::exchange(out_.database, key_.database) != key_.database) {
+    if (out_.database != key_.database) {
+      out_.database = key_.database;
       out_.add(Opcode::kDatabase);
       put_length(out_.bytes, key_.database);
     }
@@ -152,7 +153,7 @@ class KeyWriter {
       pieces.emplace(kv::leading_number(piece.name), piece.value);
       return {};
     }));
-    // Each piece is printed once, so references that form a cycle end.
+    // Each chunk is printed only once, so a cycle of references cannot loop forever.
     std::set<uint64_t> printed;
     kv::Meter unlimited;
     const kv::json::Document document(

@@ -25,16 +25,17 @@ struct Written {
   uint64_t keys = 0;
   uint64_t documents = 0;  // among the keys; a server needs a module for them
   uint64_t libraries = 0;
-  std::vector<std::string> indexes;  // which the file cannot hold
+  std::vector<std::string> indexes;  // The names of the search indexes, which the file cannot hold.
   uint64_t bytes = 0;
-  uint64_t timed_hashes = 0;  // which decide the version
+  uint64_t timed_hashes = 0;  // Hashes with fields that expire. They decide the version.
   std::string first_timed_hash;
 };
 
 using Sink = std::function<Result<void>(std::string_view bytes)>;
 using KeyCheck = std::function<Result<void>(uint8_t database, std::string_view name)>;
-// The generation is in the root of Env::disk, and verified. Suspends. Errors: those of the sink, of `check` and of a
-// ShardReader. kInvalid: the target cannot load some key, or there is no target and the form of a stream depends on it.
+// The generation must be in the root of Env::disk, and verified. Suspends. Returns the errors of the sink, of `check`
+// and of a ShardReader. Fails with kInvalid if the target cannot load some key, or there is no target and the form of a
+// stream depends on it.
 Result<Written> write(Env& env, const Catalogue& generation, const std::optional<TargetServer>& target,
                       const KeyCheck& check, const Sink& sink, const Progress& progress);
 

@@ -25,7 +25,8 @@ constexpr Duration kWriterPeriod = 100ms;
 void Followers::review(Instant now) {
   const raft::Status& status = raft_.status();
   const Term term = status.role == raft::Role::kLeader ? status.term : Term();
-  if (std::exchange(term_, term) != term) {
+  if (term != term_) {
+    term_ = term;
     marks_.clear();
     repairs_.clear();
     retained_.clear();
@@ -106,7 +107,8 @@ Result<void> Followers::retain(LogIndex forgotten, LogIndex covered, uint64_t sn
 void Followers::give_up(std::string_view why) {
   retained_.clear();
   for (const auto& [member, repair] : repairs_) {
-    if (!std::exchange(repair->expects_entries, false)) continue;
+    if (!repair->expects_entries) continue;
+    repair->expects_entries = false;
     env_.trace.reached(Probe::retained_log_given_up);
     env::log(env_.trace, env::Level::kNotice, "replica",
              "n{} will need another snapshot of group {}, because this node cannot keep the later entries: {}",
@@ -166,7 +168,7 @@ bool Followers::has_caught_up(ReplicaId member) const {
   const LogIndex match = raft_.match_index(member);
   if (!match) return false;
   if (match.value + env_.tuning.caught_up_entries >= raft_.status().commit.value) return true;
-  // A busy group commits more than so many entries during one round trip to a distant follower.
+  // A busy group commits more than Tuning::caught_up_entries during one round trip to a distant follower.
   const Instant since = env_.clock.now() - config_.raft.election_timeout;
   return std::ranges::any_of(marks_, [&](const Mark& mark) { return mark.at >= since && mark.commit <= match; });
 }

@@ -1,6 +1,6 @@
 // The progress of one follower that catches up, from its first transfer until it has the leader's recent entries. Pure.
 //
-// The follower arrives only if it gets bytes faster than clients write them. So clients may write three quarters of
+// The follower catches up only if it gets bytes faster than clients write them. So clients may write three quarters of
 // what the transfers send, plus some slack. When half of the slack is used, the transfer ignores its rate limit; when
 // all is, the leader slows its writers.
 #pragma once
@@ -19,12 +19,12 @@ class Repair {
   Repair(uint64_t slack_bytes, Instant now)
       : slack_(static_cast<int64_t>(slack_bytes)), credit_(slack_), moved_at_(now), nearest_at_(now) {}
 
-  LogIndex snapshot;             // whose files are on their way; 0: none
-  bool expects_entries = false;  // the leader retains those after that snapshot
+  LogIndex snapshot;  // The index of the snapshot whose files are being sent; 0 if none.
+  bool expects_entries = false;  // The leader retains the entries after that snapshot.
   bool needs_files = false;      // the follower has refused entries that its leader believed to fit its log
-  bool is_for_sick = false;      // its node is slow by itself, so writers must not wait for it
+  bool is_for_sick = false;  // The follower's node is slow by itself, so writers must not wait for it.
 
-  // A transfer begins, and has so many bytes to send if clients write nothing more.
+  // Call when a transfer begins that has `bytes` to send if clients write nothing more.
   void begin_transfer(uint64_t bytes, Instant now) {
     remaining_ = at_beginning_ = bytes;
     begun_ = now;
@@ -59,7 +59,7 @@ class Repair {
   uint64_t remaining_bytes() const { return remaining_; }
   // When remaining_bytes() was last at its lowest, in any transfer.
   Instant nearest_at() const { return nearest_at_; }
-  // Nothing: the follower has come no nearer in this transfer.
+  // Returns nullopt if the remaining bytes have not fallen during this transfer.
   std::optional<Duration> time_left(Instant now) const {
     if (remaining_ >= at_beginning_) return std::nullopt;
     const auto left = static_cast<__int128>((now - begun_).count()) * remaining_ / (at_beginning_ - remaining_);

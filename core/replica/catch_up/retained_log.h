@@ -29,12 +29,13 @@ class RetainedLog {
     return !empty() && parts_.front().after.index <= index && index < last();
   }
   uint64_t file_bytes() const;
-  uint64_t bytes_after(LogIndex index) const;  // of the entries; counts whole files
+  uint64_t bytes_after(LogIndex index) const;  // The size of the entries after `index`, counted in whole files.
 
-  // Forgets the earlier entries, unless `stretch` follows them. It has at least one entry. Suspends. Errors: those of
-  // writing a file.
+  // `stretch` must have at least one entry. Forgets the earlier entries, unless `stretch` follows them. Returns the
+  // errors of writing a file. Suspends.
   Result<void> append(const LogStretch& stretch, storage::FileStore& store, GroupId group, storage::Pace pace);
-  // One entry or more, of about `max_bytes`. has_entry_after(after) holds. Suspends. Errors: those of reading a file.
+  // Returns one entry or more, of about `max_bytes` in all. Requires has_entry_after(after). Returns the errors of
+  // reading a file. Suspends.
   Result<LogStretch> read(LogIndex after, size_t max_bytes) const;
   void forget_through(LogIndex index);
   void clear() { parts_.clear(); }

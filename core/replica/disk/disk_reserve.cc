@@ -22,7 +22,7 @@ bool DiskReserve::may_lack(uint64_t bytes) {
   return disk_.free_bytes() < bytes + kUnusableSteps * step_bytes_;
 }
 
-// Repeats a call that needs so many bytes until it has room, or the reserve is empty.
+// Repeats a call that needs `bytes` of space until it has room, or the reserve is empty.
 template <class Call>
 auto DiskReserve::with_room(uint64_t bytes, const Call& call) {
   for (;;) {
@@ -77,7 +77,7 @@ Result<void> DiskReserve::rename(const std::string& from, const std::string& to)
   return with_room(0, [&] { return disk_.rename(from, to); });
 }
 
-// Takes back at once what the reserve has lent, before another program gets it.
+// Lets the reserve grow into the freed space at once, before another program takes it.
 Result<void> DiskReserve::remove(const std::string& path) {
   TRY(disk_.remove(path));
   if (bytes_ < wanted_bytes_) {
@@ -100,7 +100,7 @@ Result<std::unique_ptr<env::File>> DiskReserve::open_reserve(bool may_create) {
 
 void DiskReserve::measure() { (void)open_reserve(/*may_create=*/false); }
 
-// False: the file has not become shorter.
+// Returns false if the file has not become shorter.
 bool DiskReserve::release(uint64_t bytes) {
   const std::lock_guard held(resizing_);
   const auto file = open_reserve(/*may_create=*/false);
@@ -111,7 +111,7 @@ bool DiskReserve::release(uint64_t bytes) {
   return true;
 }
 
-// Extends the file to its next whole step. False: that has failed, and may work later.
+// Extends the file to its next whole step. Returns false if that has failed, but may work later.
 Result<bool> DiskReserve::grow() {
   const std::lock_guard held(resizing_);
   const auto file = open_reserve(/*may_create=*/true);

@@ -19,7 +19,7 @@ namespace mneme::replica {
 
 inline constexpr char kReserveFile[] = "reserve";
 
-// Outlives its files.
+// Must outlive the files that it opens.
 class DiskReserve final : private env::Disk {
  public:
   DiskReserve(const Env& base, uint64_t segment_bytes);
@@ -32,7 +32,7 @@ class DiskReserve final : private env::Disk {
   Result<void> run();
   void want(uint64_t bytes);
 
-  uint64_t bytes() const { return bytes_; }  // of the file
+  uint64_t bytes() const { return bytes_; }  // The size of the file.
   // The free space that a growing file leaves.
   uint64_t margin_bytes() const { return kMarginSteps * step_bytes_; }
 
@@ -60,9 +60,9 @@ class DiskReserve final : private env::Disk {
 
   env::Disk& disk_;
   Env env_;
-  const uint64_t step_bytes_;  // by which the file grows, and shrinks at least
+  const uint64_t step_bytes_;  // The file grows by this much at a time, and shrinks by at least this much.
   uint64_t bytes_ = 0;
-  uint64_t wanted_bytes_ = 0;  // whole steps
+  uint64_t wanted_bytes_ = 0;  // A multiple of step_bytes_.
   Instant all_wanted_at_;      // when want() last asked for the whole file
   bool is_resize_due_ = false;
   fiber::Condition resize_due_;

@@ -1,7 +1,7 @@
 // A disk that passes every call on to another one, and times the calls.
 //
 // A disk that hangs returns no error, so only the age of its pending calls shows the fault. core/transport/sickness.h
-// draws the conclusions.
+// decides from that whether the node is sick.
 #pragma once
 
 #include <functional>
@@ -11,7 +11,7 @@
 
 namespace mneme::replica {
 
-// Outlives its files.
+// Must outlive the files that it opens.
 class DiskWatch final : public env::Disk {
  public:
   explicit DiskWatch(const Env& base)
@@ -22,7 +22,7 @@ class DiskWatch final : public env::Disk {
 
   // The Env of the constructor, with this disk.
   Env& env() { return env_; }
-  // For how long the oldest pending call has run; 0: there is none.
+  // For how long the oldest pending call has run, or 0 if there is none.
   Duration pending() const { return begun_.empty() ? 0s : env_.clock.now() - begun_.front(); }
   // Gets the duration of each call that clients may wait for: read() and write_and_sync(). May be empty; must not
   // suspend.
@@ -45,7 +45,7 @@ class DiskWatch final : public env::Disk {
 
   env::Disk& disk_;
   Env env_;
-  std::list<Instant> begun_;  // of the pending calls, oldest first
+  std::list<Instant> begun_;  // The start times of the pending calls, oldest first.
 };
 
 }  // namespace mneme::replica

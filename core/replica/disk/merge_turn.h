@@ -1,7 +1,7 @@
 // The right to run a merge of several steps on a nearly full disk. One replica of a node has it at a time.
 //
-// Such a merge takes room before it frees any. If those of all replicas took turns step by step, they could use up the
-// reserve together, and none would end. No function suspends.
+// Such a merge takes room before it frees any. If the merges of all replicas took turns step by step, they could use up
+// the reserve together, and none would end. No function suspends.
 #pragma once
 
 #include <functional>
@@ -14,13 +14,13 @@ namespace mneme::replica {
 
 class MergeTurn {
  public:
-  // False: another group has the turn, and `wake` is called when that releases it.
+  // Returns false if another group has the grant. `wake` is then called when that group releases it.
   bool take(GroupId group, const std::function<void()>& wake) {
     if (holder_ == GroupId()) holder_ = group;
     if (holder_ != group) waiting_[group] = wake;
     return holder_ == group;
   }
-  // Does nothing unless the group has the turn.
+  // Does nothing unless the group has the grant.
   void release(GroupId group) {
     if (holder_ != group) return;
     holder_ = {};

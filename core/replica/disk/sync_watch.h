@@ -28,12 +28,12 @@ class SyncWatch {
   void end(const Result<void>& result, size_t bytes);
   void review();
 
-  // For how long the current sync has run; 0: there is none.
+  // For how long the current sync has run, or 0 if there is none.
   Duration pending() const { return begun_ ? clock_.now() - *begun_ : 0s; }
   Duration usual() const { return usual_; }  // a moving average, which single slow syncs hardly raise
-  // The longest sync since the disk became slow, including the current one; 0: the disk is not slow.
+  // The longest sync since the disk became slow, including the current one; 0 if the disk is not slow.
   Duration slowest(Instant now) const;
-  // The last append has found no room. A quota can cause that although the disk reports free space.
+  // True if the last append has found no room. A quota can cause that although the disk reports free space.
   bool lacks_space() const { return lacks_space_; }
 
   const Histogram& durations() const { return durations_; }

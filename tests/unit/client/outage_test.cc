@@ -6,7 +6,7 @@ using namespace mneme;
 
 namespace {
 
-constexpr uint32_t kClient = node::Cluster::kNodes + 1;  // its machine
+constexpr uint32_t kClient = node::Cluster::kNodes + 1;  // The client's machine.
 
 // Writes all the time. Calls `fault` after the first write, and returns the time from its end until a write is done.
 Duration recovery_after(const std::function<void(node::Cluster&)>& fault) {

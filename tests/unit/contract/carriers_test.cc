@@ -1,4 +1,4 @@
-// Tests what only streams with carriers do: their bytes keep their order, also when the kernel takes none.
+// Tests what only streams with I/O threads do: their bytes keep their order, also when the kernel takes none.
 #include "net/carriers.h"
 
 #include <sys/socket.h>
@@ -17,11 +17,11 @@ namespace {
 using World = RealWorld<disk::Way::kBlocking, 2>;
 
 constexpr size_t kRounds = 60;
-constexpr size_t kPieces = 3;  // in each round
+constexpr size_t kPieces = 3;  // per round
 
 size_t size_of(Numbers& sizes) { return 1 + sizes.below(sizes.below(8) == 0 ? 20'000 : 300); }
 
-// Answers each byte with pieces of its text, mostly by write_some(), and closes right after the last piece.
+// Answers each byte with chunks of its text, mostly by write_some(), and closes right after the last chunk.
 Result<void> answer(env::Stream& stream, uint64_t text) {
   Numbers sizes(text);
   for (size_t n = 0, sent = 0; n < kRounds * kPieces; ++n) {

@@ -72,7 +72,8 @@ struct Mounts {
   }
 
   env::Disk& root;
-  std::shared_ptr<size_t> calls = std::make_shared<size_t>(0);  // of all disks; a rename counts twice
+  // The number of calls to all disks. A rename counts twice.
+  std::shared_ptr<size_t> calls = std::make_shared<size_t>(0);
   std::list<Subdirectory> disks;
   std::vector<DataDirectory> directories;
 };
@@ -113,7 +114,7 @@ class LostCluster : public Cluster {
       });
     return survivors;
   }
-  // On the client's machine.
+  // Runs the recovery on the client's machine.
   Result<Report> try_recovery(FilesByNode& survivors, Options options = {}) {
     Mounts mounts(env(), survivors, fmt::format("{}-n", ++recoveries_));
     TRY(mounts.fill(survivors));

@@ -12,7 +12,7 @@ using namespace mneme::node::recover;
 
 namespace {
 
-// Each has one of two shards, partly in its log.
+// Each survivor has one of two shards, partly in its log.
 FilesByNode two_survivors() {
   FilesByNode survivors;
   LostCluster cluster(2);
@@ -34,7 +34,7 @@ class RecoveryMachine : public testing::OneMachine {
   void fill() {
     with_mounts([&](Mounts& mounts) { return mounts.fill(old_); });
   }
-  // Starts a recovery, and returns when it has ended or has made so many calls.
+  // Starts a recovery, and returns when it has ended or has made `calls` calls to the disks.
   void recover_until(size_t calls = SIZE_MAX) {
     calls_ = nullptr;
     start([this](Env& env) -> Result<void> {

@@ -18,9 +18,9 @@ constexpr uint64_t kKeys = 12;
 struct Write {
   std::string key;
   bool is_acknowledged = false;
-  GroupId group;  // with the last entry of the write; a split may have refused earlier ones
+  GroupId group;  // The group with the last entry of the write. A split may have refused earlier entries.
   raft::LogPosition entry;
-  bool has_survived = false;  // that entry is in the state or the log of a survivor
+  bool has_survived = false;  // True if `entry` is in the state or the log of a survivor.
 };
 
 class Writes final : public replica::Observer {

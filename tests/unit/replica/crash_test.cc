@@ -94,7 +94,7 @@ struct Script {
     }
   }
 
-  std::vector<std::string> payloads;  // all three by log index minus one
+  std::vector<std::string> payloads;  // These three are indexed by log index minus one.
   std::vector<Words> replies;
   std::vector<uint64_t> digests;
 };
@@ -155,7 +155,7 @@ class Process {
   Result<void> compact(int steps) {
     kv::Table& table = machine_->table();
     while (steps-- > 0 && TRY(kv::compact(table, compactor_, storage_.files, kGroup, pace_))) {
-      TRY(remove_unused());  // none that the old manifest names
+      TRY(remove_unused());  // Removes no file that the old manifest names.
       TRY(store_.write(*current_, {table.summary(), table.files()}));
       TRY(remove_unused());
     }
