@@ -39,7 +39,8 @@ Categories subject_of(const kv::CommandSpec& spec) {
   return spec.group == "mneme" && spec.first_key != 0 ? bit_of("string") : 0;
 }
 
-// Other commands have kRead or kWrite only to say how a shard executes them.
+// True if kRead and kWrite imply @read and @write. Other commands have these flags only to say how a shard executes
+// them.
 bool is_about_data(const kv::CommandSpec& spec) {
   return !spec.is(kv::kMeta) && !spec.is(kv::kAdmin) && spec.group != "cluster" && spec.group != "pubsub" &&
          spec.group != "scripting";

@@ -25,7 +25,7 @@ inline constexpr auto kCategoryNames = std::to_array<std::string_view>(
 
 using Categories = uint32_t;  // one bit for each of kCategoryNames
 
-// `name` may have any case. 0: there is no such category.
+// Ignores case. Returns 0 if there is no such category.
 constexpr Categories find_category(std::string_view name) {
   for (size_t i = 0; i < kCategoryNames.size(); ++i)
     if (equals_ignoring_case(name, kCategoryNames[i])) return Categories{1} << i;

@@ -21,7 +21,7 @@ Databases named_database(std::string_view word) {
 
 Databases needed_databases(const kv::CommandSpec& spec, kv::Args args, uint8_t selected) {
   if (spec.traits.find_databases != nullptr) return spec.traits.find_databases(args, selected);
-  if (spec.is(kv::kAdmin))  // backup and restore
+  if (spec.is(kv::kAdmin))  // Backup and restore need all databases.
     return spec.is(kv::kReturnsAnyValue) || spec.is(kv::kWrite) ? all_databases(args, selected) : Databases();
   if (spec.group == "pubsub" || spec.is(kv::kMeta) || (spec.group == "scripting" && !spec.is(kv::kScript))) return {};
   return spec.first_key != 0 || !spec.is(kv::kLocal) ? only_database(selected) : Databases();

@@ -15,14 +15,15 @@ struct CommandSpec;
 
 namespace mneme::acl {
 
-// Bits. Without either, a command shows only a key's existence, type or size, and any matching pattern allows it.
+// A set of the bits below. With neither bit, a command shows only a key's existence, type or size, and any matching
+// pattern allows it.
 using KeyAccess = uint8_t;
 inline constexpr KeyAccess kReading = 1;
 inline constexpr KeyAccess kWriting = 2;
 inline constexpr KeyAccess kFullAccess = kReading | kWriting;
 
 struct KeyNeeds {
-  KeyAccess first;  // for the command's first key
+  KeyAccess first;  // The access that the command's first key needs.
   KeyAccess others;
 };
 

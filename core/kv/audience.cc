@@ -12,7 +12,7 @@ namespace mneme::kv {
 namespace {
 
 constexpr uint64_t kUnknownReceivers = 1;
-constexpr uint64_t kMaxAudienceSteps = 1'000'000;  // for the patterns and one message
+constexpr uint64_t kMaxAudienceSteps = 1'000'000;  // The bound on matching one message's channel against all patterns.
 
 }  // namespace
 
@@ -49,7 +49,7 @@ bool Audience::add(std::string_view encoded) {
 }
 
 uint64_t receivers_in(std::string_view encoded, std::string_view channel, bool is_sharded, uint64_t& work) {
-  if (channel.size() > limits::kMaxKeyBytes) return 0;  // nobody can subscribe to it
+  if (channel.size() > limits::kMaxKeyBytes) return 0;  // Nobody can subscribe to so long a name.
   Reader in(encoded);
   const bool is_whole = in.u8() != 0;
   const ByteView listed = in.raw(in.u32() * Audience::kChannelBytes);

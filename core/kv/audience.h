@@ -21,7 +21,7 @@ namespace mneme::kv {
 struct Audience {
   static constexpr size_t kChannelBytes = 12;
 
-  // Adds the subscriptions of an encoded list. False: it is malformed.
+  // Adds the subscriptions of an encoded list. Returns false if the list is malformed.
   bool add(std::string_view encoded);
   std::string encode() const;
 
@@ -32,8 +32,9 @@ struct Audience {
 
 uint64_t channel_hash(std::string_view channel, bool is_sharded);
 
-// The reply of PUBLISH or SPUBLISH by an encoded list, which may be empty or malformed. If the list does not tell, the
-// reply is 1: a script that stops at 0 must not leave a subscriber without its messages. Adds its steps to `work`.
+// Computes the reply of PUBLISH or SPUBLISH from an encoded list, which may be empty or malformed. If the list does not
+// tell, the reply is 1: a script that stops at 0 must not leave a subscriber without its messages. Adds the steps of
+// pattern matching to `work`.
 uint64_t receivers_in(std::string_view encoded, std::string_view channel, bool is_sharded, uint64_t& work);
 
 }  // namespace mneme::kv

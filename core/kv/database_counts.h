@@ -15,7 +15,7 @@ struct DatabaseCounts {
   uint64_t keys = 0;
   uint64_t expiring = 0;     // keys with a time to live
   uint64_t timed = 0;        // hashes with fields that expire
-  uint64_t mean_ttl_ms = 0;  // of the expiring keys
+  uint64_t mean_ttl_ms = 0;  // The mean over the keys that have a time to live.
 
   void add(const DatabaseCounts& other) {
     using Wide = unsigned __int128;

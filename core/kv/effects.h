@@ -1,5 +1,6 @@
-// What a unit has done that others than its client may want to know. The executor returns it beside the replies, and
-// the node announces it (core/replica/announcer.h). No replicated state.
+// The effects of a unit that matter to others than its client, such as changed keys and published messages. The
+// executor returns them beside the replies, and the node announces them (core/replica/announcer.h). They are not
+// replicated state.
 #pragma once
 
 #include <string>
@@ -40,8 +41,8 @@ struct Lookups {
 
 // The effects that are gathered only on request.
 struct WantedEffects {
-  const EventFilter* events = nullptr;  // null: none
-  bool script_words = false;            // for ScriptCalls::shown
+  const EventFilter* events = nullptr;  // Null if no events are wanted.
+  bool script_words = false;  // Whether to fill ScriptCalls::shown.
 };
 
 struct Effects {

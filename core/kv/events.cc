@@ -6,7 +6,7 @@ namespace mneme::kv {
 
 std::optional<EventFilter> EventFilter::parse(std::string_view letters) {
   constexpr std::string_view kLetters = "Ag$lshzxetdnKE";
-  constexpr std::string_view kAll = "g$lshzxetd";  // for which A stands
+  constexpr std::string_view kAll = "g$lshzxetd";  // The letters that 'A' stands for.
   if (letters.find_first_not_of(kLetters) != std::string_view::npos) return std::nullopt;
   const bool has_all = letters.contains('A') || kAll.find_first_not_of(letters) == std::string_view::npos;
   EventFilter filter;

@@ -18,7 +18,7 @@
 
 namespace mneme::kv {
 
-// Each is its letter in notify-keyspace-events.
+// The value of each class is its letter in notify-keyspace-events.
 enum class EventClass : char {
   kGeneric = 'g',
   kString = '$',
@@ -39,7 +39,7 @@ class EventFilter {
   static constexpr std::string_view kHint = "Use 'Ag$lshzxeKEtdn'; 'm' (keymiss) is not supported.";
   static std::optional<EventFilter> parse(std::string_view letters);
 
-  const std::string& text() const { return text_; }  // as CONFIG GET shows it
+  const std::string& text() const { return text_; }  // The form that CONFIG GET shows.
   bool is_on() const { return text_.ends_with('K') || by_event(); }
   bool by_key() const { return text_.contains('K'); }
   bool by_event() const { return text_.ends_with('E'); }
@@ -55,7 +55,7 @@ struct Event {
   std::string name;
   std::string key;
   uint8_t database = 0;
-  bool by_key = false;  // as the filter was when the event happened
+  bool by_key = false;  // This and `by_event` copy the filter's setting at the time of the event.
   bool by_event = false;
   EventClass type = EventClass::kGeneric;
 
@@ -71,10 +71,10 @@ class UnitEvents {
   }
 
   void add(EventClass type, std::string_view name, std::string_view key, uint8_t database);
-  void retract(std::string_view name, std::string_view key);  // if that is the last event
+  void retract(std::string_view name, std::string_view key);  // Removes the last event if it has this name and key.
   size_t size() const { return events_.size(); }
   const std::vector<Event>& all() const { return events_; }
-  void undo(size_t kept);  // all but the first `kept`
+  void undo(size_t kept);  // Removes all events but the first `kept`.
 
  private:
   friend class EventQueue;
@@ -88,13 +88,14 @@ class UnitEvents {
 
 class EventQueue {
  public:
-  // Events beyond `max_bytes` are dropped. The queue keeps its size in `bytes`, which is 0 and outlives it.
+  // Events beyond `max_bytes` are dropped. The queue keeps its size in `bytes`, which must start at 0 and outlive the
+  // queue.
   EventQueue(size_t max_bytes, size_t& bytes) : max_bytes_(max_bytes), bytes_(bytes) {}
 
   EventFilter filter;
-  std::function<void()> on_commit;  // there are events to take; must not suspend
+  std::function<void()> on_commit;  // Called when there are events to take. Must not suspend.
 
-  void commit_from(UnitEvents& unit);  // takes all its events
+  void commit_from(UnitEvents& unit);  // Moves all events of `unit` into the queue.
   bool can_take() const { return !events_.empty(); }
   Event take();
   uint64_t take_dropped() { return std::exchange(dropped_, 0); }

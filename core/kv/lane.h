@@ -1,4 +1,4 @@
-// The fiber in which a slow unit runs, as the unit sees it (core/replica/slow_lane.h).
+// The interface of the fiber in which a slow unit runs (core/replica/slow_lane.h).
 //
 // Outside a lane no function of core/kv suspends, so a unit that lacks a key is undone and attempted again. In a lane
 // the unit waits in place, and lets other fibers run. Where a unit runs changes neither its effects nor its replies.

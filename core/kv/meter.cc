@@ -74,7 +74,8 @@ void Meter::borrow(uint64_t bytes) {
 }
 
 void Meter::use(Key key, uint64_t bytes, bool is_large) {
-  if (std::exchange(last_used_, key.id()) == key.id()) return;
+  if (last_used_ == key.id()) return;
+  last_used_ = key.id();
   pin(key.hash);
   if (is_large || bytes > kShortBytes) return keep(key, bytes);
   reserve(bytes);

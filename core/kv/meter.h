@@ -33,22 +33,22 @@
 
 namespace mneme::kv {
 
-// The most that one unit has been charged since an observer cleared these figures. They decide nothing; the audit of
-// greedy requests compares them with what the node has allocated.
+// The maximum that one unit has been charged since an observer cleared these figures. They decide nothing; tests/greedy
+// compares them with what the node has allocated.
 struct LargestCharges {
-  uint64_t unit_bytes = 0;   // against the budget of a unit
-  uint64_t reply_bytes = 0;  // against the bound of a reply, while a command builds it
+  uint64_t unit_bytes = 0;  // Charged against the budget of a unit.
+  uint64_t reply_bytes = 0;  // Charged against the bound of a reply, while a command builds it.
 };
 
 class Meter {
  public:
-  static constexpr uint64_t kNoLimit = UINT64_MAX / 4;  // a sum of a few does not overflow
+  static constexpr uint64_t kNoLimit = UINT64_MAX / 4;  // Low enough that a sum of a few does not overflow.
 
   struct Budget {
     uint64_t work = kNoLimit;
     uint64_t bytes = kNoLimit;
-    // A unit may do so much, and more for each byte that it holds, up to `work`. So only a unit with much data can keep
-    // a node with much memory busy for long.
+    // A unit may do this much work, and more for each byte that it holds, up to `work`. So only a unit with much data
+    // can keep a node with much memory busy for long.
     uint64_t base_work = kNoLimit;
   };
   enum class Limit : uint8_t { kNone, kWork, kBytes };
@@ -56,9 +56,9 @@ class Meter {
 
   struct Terms {
     Budget budget;
-    uint64_t slow_work = kNoLimit;  // outside a lane
+    uint64_t slow_work = kNoLimit;  // Outside a lane, the attempt is stopped after this much work.
     Lane* lane = nullptr;
-    uint64_t pause_work = kNoLimit;  // between two pauses in the lane
+    uint64_t pause_work = kNoLimit;  // The work between two pauses in the lane.
   };
   // The terms hold while this object exists. Without one, the meter never stops or suspends its caller.
   class Attempt {
@@ -82,7 +82,7 @@ class Meter {
 
    private:
     Meter& meter_;
-    uint64_t work_;  // of the unit
+    uint64_t work_;  // The unit's own work, which the destructor restores.
     uint64_t allowed_work_;
   };
 
@@ -102,8 +102,8 @@ class Meter {
   // The attempt has no budget from now on, but still pauses or needs a lane.
   void lift_budget();
 
-  // Bytes. hold(): written, until the unit ends; may be negative. reserve(): until end_command(). borrow(): a
-  // temporary.
+  // These charge memory. hold() counts written bytes until the unit ends; `bytes` may be negative. reserve() counts
+  // until end_command(). borrow() checks that a temporary fits, and adds nothing to the total.
   void hold(int64_t bytes) {
     written_ += static_cast<uint64_t>(bytes);
     borrow(0);
@@ -121,17 +121,17 @@ class Meter {
   };
   void use(Key key, uint64_t bytes, bool is_large);
   void keep(Key key, uint64_t bytes);
-  // For paged values. The count_ functions return how many there were before.
+  // These account for paged values. The count_ functions return the count before the call.
   uint64_t count_lookup() { return page_account().lookups++; }
   uint64_t count_pass() { return page_account().passes++; }
-  bool note_pass(uint64_t id) { return page_account().add(id, 0); }  // false: it was noted before
+  bool note_pass(uint64_t id) { return page_account().add(id, 0); }  // Returns false if `id` was noted before.
   void keep_pages(uint64_t id, uint64_t bytes) {
     if (page_account().add(id, bytes)) borrow(0);
   }
-  // Reserves so many bytes, checks, and returns an empty string with room for them, which lasts until end_command().
+  // Reserves `bytes`, calls check(), and returns an empty string of that capacity, which lasts until end_command().
   std::string& make_buffer(uint64_t bytes);
   void end_command();
-  void move_kept_to(ValueSet& values) { values.take(kept_); }  // when the unit has ended
+  void move_kept_to(ValueSet& values) { values.take(kept_); }  // Call this when the unit has ended.
 
   // Throws Stop if a limit is exceeded, or if the attempt needs a lane. In a lane it may suspend, and throws what the
   // lane does.
@@ -139,7 +139,8 @@ class Meter {
     if (total_ >= check_at_) stop_or_pause();
   }
 
-  // Announces work. Throws Stop if the attempt would need a lane before its end, so none is wasted. Never suspends.
+  // Announces future work. Throws Stop at once if the attempt would need a lane before that work ends, so that no work
+  // is wasted. Never suspends.
   void expect(uint64_t work) {
     if (terms_.lane != nullptr || total_ + work < pause_at_) return;
     check_at_ = pause_at_ = total_;
@@ -149,20 +150,20 @@ class Meter {
     if (has_too_many_bytes_) return Limit::kBytes;
     return work() > allowed_work_ ? Limit::kWork : Limit::kNone;
   }
-  // If a limit is exceeded().
+  // The refusal for the exceeded limit. Valid only if exceeded() is not kNone.
   Refusal overrun() const {
     return has_too_many_bytes_ ? Refusal{Refusal::kOverMemory, terms_.budget.bytes}
                                : Refusal{Refusal::kOverWork, allowed_work_};
   }
   bool has_budget() const { return terms_.budget.base_work != kNoLimit; }
-  Budget allowed() const { return {allowed_work_, terms_.budget.bytes}; }  // so far
-  Lane* lane() const { return terms_.lane; }                               // null: the table has no unit in a lane
-  uint64_t work() const { return total_ - begun_; }                        // of the attempt, without what was set aside
-  // Tells successive attempts in a lane apart; 0: there is none.
+  Budget allowed() const { return {allowed_work_, terms_.budget.bytes}; }  // The allowed work may still grow.
+  Lane* lane() const { return terms_.lane; }  // Null if the table has no unit in a lane.
+  uint64_t work() const { return total_ - begun_; }  // The attempt's work, without what was set aside.
+  // Tells successive attempts in a lane apart. Returns 0 outside a lane.
   uint16_t lane_number() const { return terms_.lane != nullptr ? lane_number_ : 0; }
   bool needs_lane() const { return terms_.lane == nullptr && total_ >= pause_at_; }
   uint64_t written() const { return written_; }
-  uint64_t borrowed() const { return borrowed_; }  // at most, by the current command
+  uint64_t borrowed() const { return borrowed_; }  // The largest temporary of the current command.
   // These two only grow. total() has all work, so it differs between replicas.
   uint64_t total() const { return total_; }
   uint64_t priced() const { return priced_; }
@@ -173,11 +174,12 @@ class Meter {
     if (charges_ != nullptr) charges_->reply_bytes = std::max(charges_->reply_bytes, bytes);
   }
 
-  // In a lane: the keys that the current command may have pointers to, so they must not be evicted.
+  // In a lane, protects a key from eviction until end_command(), because the command may have pointers to it.
   void pin(uint64_t key_hash) {
     if (terms_.lane != nullptr) pinned_.insert(key_hash);
   }
-  // Also true for the long values of the unit while they fit into its budget, or without a budget into `room`.
+  // True for pinned keys. Also true for the unit's long values while they fit into its budget, or without a budget into
+  // `room`.
   bool is_pinned(Key key, uint64_t room) const;
 
  private:
@@ -194,9 +196,10 @@ class Meter {
   uint64_t priced_ = 0;
   uint64_t allowed_work_ = kNoLimit;
   // Values of total_:
-  uint64_t begun_ = 0;            // moves with the work that is set aside or charged, and may wrap around
-  uint64_t paused_at_ = 0;        // in any attempt
-  uint64_t pause_at_ = kNoLimit;  // outside a lane: the attempt is too slow
+  // The start of the attempt. Moves with the work that is set aside or charged, and may wrap around.
+  uint64_t begun_ = 0;
+  uint64_t paused_at_ = 0;  // The last pause of any attempt.
+  uint64_t pause_at_ = kNoLimit;  // The next pause. Outside a lane, the point at which the attempt is too slow.
   uint64_t check_at_ = kNoLimit;
 
   bool is_aside_ = false;
@@ -206,8 +209,8 @@ class Meter {
   ValueSet kept_aside_;
   PageAccount pages_;
   PageAccount pages_aside_;
-  uint16_t lane_number_ = 1;  // odd
-  // Of the current command:
+  uint16_t lane_number_ = 1;  // Always odd, so never 0.
+  // The state of the current command:
   uint64_t reserved_ = 0;
   uint64_t borrowed_ = 0;
   uint64_t last_used_ = 0;

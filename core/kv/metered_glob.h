@@ -9,7 +9,8 @@ class Meter;
 
 inline constexpr uint64_t kWorkOfGlobStep = 4;
 
-// As glob_matches(), but spends the work of its steps on the way. So it may pause, and throws as Meter::check() does.
+// Like glob_matches(), but charges the meter for its steps on the way. So it may pause, and throws as Meter::check()
+// does.
 [[nodiscard]] bool metered_glob_matches(std::string_view pattern, std::string_view text, GlobBudget& budget,
                                         Meter& meter);
 

@@ -7,7 +7,7 @@
 
 namespace mneme::kv {
 
-// Released nodes parse these sentences, and sessions store some of them, so none may change.
+// Released nodes parse these error messages, and sessions store some of them, so none may change.
 std::string_view sentence_pattern(Refusal::Reason reason) {
   switch (reason) {
     case Refusal::kNone: break;

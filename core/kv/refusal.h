@@ -11,26 +11,27 @@
 namespace mneme::kv {
 
 struct Refusal {
-  // Nodes send these numbers to each other, so add new ones at the end. The comments name Refusal::number first.
+  // Nodes send these numbers to each other, so add new ones at the end. In the comments, "Has" introduces the meaning
+  // of Refusal::number and then of second_number.
   enum Reason : uint8_t {
     kNone,
     // The router handles these three, so no client sees them.
-    kDeferred,          // left to a later batch, because earlier commands took long or must be repeated
-    kLocked,            // by the lock with this id, and 1 if that is a shard lock; 0: by a barrier
-    kNeedsOtherShards,  // for a key or a script
+    kDeferred,  // Left to a later batch, because earlier commands took long or must be repeated.
+    kLocked,  // Has the lock's id (0 for a barrier), and 1 if it is a shard lock.
+    kNeedsOtherShards,  // The unit needs a key or a script of another shard.
 
     kWrongShard,
     kCrossSlot,
-    kOverWork,        // the limit (meter.h)
-    kOverMemory,      // the limit in bytes
-    kOverLockedKeys,  // the limit of a cross-shard transaction
+    kOverWork,  // Has the limit (meter.h).
+    kOverMemory,  // Has the limit in bytes.
+    kOverLockedKeys,  // Has the limit of a cross-shard transaction.
     kDiskFull,
-    kUnknownSession,    // the session
-    kAcknowledged,      // the sequence number and the session
-    kSessionFull,       // the session
-    kReplyNotKept,      // of a retry. Unlike all others, this command has had its effect
-    kOverFetchedBytes,  // the limit of a cross-shard transaction
-    kOverCommitRecord,  // the same
+    kUnknownSession,  // Has the session id.
+    kAcknowledged,  // Has the sequence number and the session id.
+    kSessionFull,  // Has the session id.
+    kReplyNotKept,  // Answers a retry. Unlike with all other reasons, the command has had its effect.
+    kOverFetchedBytes,  // Has the limit of a cross-shard transaction.
+    kOverCommitRecord,  // Has the limit of a cross-shard transaction.
     kRestoring,         // the shard has only a part of a backup (stored/restore_mark.h)
   };
   static constexpr Reason kLastReason = kRestoring;
@@ -50,10 +51,10 @@ struct Refusal {
   }
 };
 
-// Without the framing of a reply, and with {} for each number.
+// The error message for a reason, without RESP framing, and with {} for each number.
 [[nodiscard]] std::string_view sentence_pattern(Refusal::Reason reason);
 [[nodiscard]] std::string sentence_of(const Refusal& refusal);
-// Appends the sentence as an error reply.
+// Appends the error message as a RESP error.
 void put_refusal(std::string& out, const Refusal& refusal);
 
 }  // namespace mneme::kv

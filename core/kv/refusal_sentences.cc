@@ -9,7 +9,7 @@ namespace mneme::kv {
 
 namespace {
 
-// Sets the numbers of `refusal`, if `sentence` is that of its reason.
+// Returns true and sets the numbers of `refusal` if the text is the error message of its reason.
 bool take_sentence(std::string_view sentence, Refusal& refusal) {
   std::string_view pattern = sentence_pattern(refusal.reason);
   for (uint64_t* number : {&refusal.number, &refusal.second_number}) {
@@ -61,8 +61,8 @@ std::string encode_for_session(const UnitReplies& replies, const Rules& rules, s
   return kept;
 }
 
-// Only these refusals undo a unit that has begun. Any other sentence is taken for a reply, since scripts of earlier
-// releases may have stored it.
+// Only these refusals undo a unit that has begun. Any other error message counts as an ordinary reply, since scripts of
+// earlier releases may have stored it.
 Refusal refusal_in_session(std::string_view kept) {
   if (kept.empty()) return {Refusal::kReplyNotKept};
   for (Reader replies(kept); !replies.at_end();)

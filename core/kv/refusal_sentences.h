@@ -1,4 +1,4 @@
-// For those who know a refusal (refusal.h) only by its sentence: clients, and the replies that sessions keep. No other
+// Recognises a refusal (refusal.h) by its error message, for clients and for the replies that sessions keep. No other
 // code of a node looks for a refusal in a text.
 #pragma once
 
@@ -11,17 +11,18 @@
 
 namespace mneme::kv {
 
-// Only a whole sentence counts.
+// Returns the refusal whose error message equals the whole reply, if any.
 [[nodiscard]] Refusal refusal_in_reply(std::string_view reply);
 
 // For the reply of a script that was executed. Inserts "ERR script: " before an error that would make a client repeat
 // the script's writes (docs/store/GUARANTEES.md).
 void mark_script_error(std::string& reply);
 
-// The bytes of KeptReplies (session.h): each reply with a 4-byte length in front. If scripts have returned the very
-// sentences of refusals, an empty reply follows. Empty: the replies exceed `max_bytes`.
+// Returns the bytes of KeptReplies (session.h): each reply with a 4-byte length in front. If scripts have returned
+// exactly the error messages of refusals, an empty reply follows to tell them apart. Returns an empty string if the
+// replies exceed `max_bytes`.
 [[nodiscard]] std::string encode_for_session(const UnitReplies& replies, const Rules& rules, size_t max_bytes);
-// The refusal of the whole unit that such bytes stand for, if any.
+// Returns the refusal of the whole unit that a result of encode_for_session() stands for, if any.
 [[nodiscard]] Refusal refusal_in_session(std::string_view kept);
 
 }  // namespace mneme::kv

@@ -12,7 +12,7 @@
 
 namespace mneme::kv {
 
-// For all matches of one command. Each step is work, so the bound on a command's work holds here too.
+// The budget for all glob matches of one command. Each step is work, so the bound on a command's work holds here too.
 inline GlobBudget glob_budget(const Tuning& tuning) {
   return {.most_steps = std::min<uint64_t>(GlobBudget().most_steps, tuning.command_work)};
 }
@@ -21,7 +21,8 @@ struct ScanOptions {
   std::string_view pattern = "*";
   std::optional<std::string_view> type;
   int64_t count = 10;
-  std::string_view names_option;  // set by the caller: the option that leaves the values out; empty: there is none
+  // Set by the caller: the option that leaves the values out, or empty if there is none.
+  std::string_view names_option;
   bool has_only_names = false;
 };
 
@@ -54,7 +55,7 @@ struct ScanReply {
   size_t count = 0;
   std::string_view keys;  // `count` bulk strings
 
-  static std::optional<ScanReply> parse(std::string_view reply);  // nothing: it is empty, or an error
+  static std::optional<ScanReply> parse(std::string_view reply);  // Returns nullopt for an empty reply or an error.
   void put(std::string& out) const;
 };
 

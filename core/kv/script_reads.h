@@ -20,20 +20,21 @@ class ScriptReads {
  public:
   static constexpr size_t kMaxReportedBytes = 32 * limits::kKiB;
 
-  // `declared`: the script's KEYS, which outlive this object.
+  // `declared` has the script's KEYS, which must outlive this object.
   explicit ScriptReads(Args declared) : declared_(declared.begin(), declared.end()) {}
 
-  void note(const CommandSpec& spec, Args args);  // a command that the script calls
+  void note(const CommandSpec& spec, Args args);  // Call this for each command that the script calls.
   // The script's reply is at `begin` in `out`.
   void wrap_reply(size_t begin, std::string& out) const;
 
  private:
   const std::set<std::string_view> declared_;
   std::set<std::string, std::less<>> keys_;
-  size_t bytes_ = 0;  // of all keys that were added, with their framing
+  size_t bytes_ = 0;  // The size of all keys that were added, with their framing.
 };
 
-// Leaves only the script's reply in `reply`, and returns the keys. Nothing: they were too many. An error has no keys.
+// Leaves only the script's reply in `reply`, and returns the keys, or nullopt if they were too many. An error has no
+// keys.
 [[nodiscard]] std::optional<std::vector<std::string>> take_script_reads(std::string& reply);
 
 }  // namespace mneme::kv

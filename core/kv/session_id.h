@@ -19,7 +19,7 @@ constexpr SessionId first_session_at(LogIndex index, bool is_uncut) {
 constexpr LogIndex opening_of(SessionId id) { return LogIndex((id.value & ~kUncutSession) >> kSessionPositionBits); }
 constexpr bool cuts_commands(SessionId id) { return (id.value & kUncutSession) == 0; }
 
-// `created`: as in shard::StoredUser; 0 for the user `default`, which is owner 0.
+// `created` is the field of shard::StoredUser. It is 0 for the user `default`, which is owner 0.
 constexpr uint64_t session_owner_for(uint64_t created) {
   return created == 0 ? 0 : kOwnedSession | created % kOwnedSession;
 }

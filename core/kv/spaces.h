@@ -24,7 +24,7 @@ using Space = uint64_t;
 
 inline constexpr unsigned kSpaceBankShift = 56;
 
-// The database that has begun with this space or an earlier one of it.
+// A space's *place*: the database that began with this space, or with the space from which flushes led to it.
 constexpr uint8_t place_of_space(Space space) {
   return static_cast<uint8_t>((space >> kSpaceBankShift) * limits::kDatabases + space % limits::kDatabases);
 }

@@ -30,7 +30,7 @@ void append_part(std::string& out, std::string_view batch, size_t offset, size_t
 
 class StagedBatch {
  public:
-  // A first part begins a new batch. False: the part is malformed or out of order, and all parts are dropped.
+  // A first part begins a new batch. Returns false, and drops all parts, if the part is malformed or out of order.
   [[nodiscard]] bool add(std::string_view part);
   std::string take() { return std::exchange(bytes_, {}); }
 

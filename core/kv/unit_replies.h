@@ -18,7 +18,7 @@ namespace mneme::kv {
 class UnitReplies {
  public:
   size_t size() const { return ends_.size(); }
-  // Canonical (core/protocol/reply.h). Of a refusal, its error.
+  // The canonical reply (core/protocol/reply.h). For a refusal, this is its error message.
   std::string_view text(size_t nth) const {
     const size_t begin = nth == 0 ? 0 : ends_[nth - 1];
     return is_uniform_ ? std::string_view(buffer_) : std::string_view(buffer_.data() + begin, ends_[nth] - begin);
@@ -44,7 +44,7 @@ class UnitReplies {
     return buffer_;
   }
 
-  // After clear(). A node may have thousands of shards.
+  // Frees large buffers, because a node may have thousands of shards. Call it after clear().
   void shrink() {
     reuse(buffer_, 32 * limits::kKiB);
     reuse(ends_, limits::kKiB);

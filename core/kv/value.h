@@ -29,7 +29,7 @@ enum class Kind : uint8_t {
   kLargeString,
   kPackedTimedHash,  // a timed hash has fields with a deadline, at which they expire (table/deadlines.h)
   kLargeTimedHash,
-  kPackedDocument,  // JSON, as a collection of pieces (json/document.h)
+  kPackedDocument,  // JSON, as a collection of chunks (json/document.h).
   kLargeDocument,
 };
 inline constexpr Kind kLastKind = Kind::kLargeDocument;
@@ -52,7 +52,7 @@ constexpr bool is_large(Kind kind) {
   return kind > Kind::kNum && static_cast<int>(kind) % 2 == 1;
 }
 constexpr bool is_whole_string(Kind kind) { return kind <= Kind::kNum; }
-// As TYPE replies.
+// The name that TYPE replies with.
 constexpr std::string_view type_name(Kind kind) {
   constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream", "ReJSON-RL"};
   return kNames[static_cast<size_t>(type_of(kind))];
@@ -64,7 +64,7 @@ constexpr int64_t earlier_expiry(int64_t a, int64_t b) { return a == 0 || (b != 
 // The last bytes of a timed hash.
 struct FieldTimes {
   int64_t first_ms = 0;  // the earliest deadline
-  int64_t last_ms = 0;   // the latest one; 0: some field has none
+  int64_t last_ms = 0;  // The latest deadline, or 0 if some field has none.
   bool operator==(const FieldTimes&) const = default;
 };
 

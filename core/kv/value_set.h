@@ -8,7 +8,7 @@ namespace mneme::kv {
 
 class ValueSet {
  public:
-  // `id`: a hash of the name.
+  // `id` is a hash of the name.
   void add(uint64_t id, uint64_t bytes) {
     if (values_.try_emplace(id, bytes).second) bytes_ += bytes;
   }

@@ -29,7 +29,7 @@ Result<void> Cursor::seek(std::string_view key) {
   return {};
 }
 
-// The cursor with the smaller key; with equal keys, that of the newer run.
+// Returns the cursor with the smaller key. With equal keys, the newer run wins.
 uint32_t MergeCursor::winner(uint32_t a, uint32_t b) const {
   const Cursor& first = *cursors_[a];
   const Cursor& second = *cursors_[b];
@@ -55,7 +55,7 @@ void MergeCursor::play_from(uint32_t moved) {
     tree_[node] = winner(tree_[2 * node], tree_[2 * node + 1]);
 }
 
-// The second has lost only against the winner.
+// The runner-up of the tournament has lost only against the winner, so search along the winner's path.
 void MergeCursor::find_second() {
   size_t node = cursors_.size() + tree_[1];
   uint32_t second = tree_[node ^ 1];
@@ -91,7 +91,8 @@ bool MergeCursor::try_next() {
     if (!cursors_[tree_[1]]->try_next()) return false;
     play_from(tree_[1]);
   } while (valid() && entry().key == passed_);
-  streak_ = tree_[1] == std::exchange(passing_, std::nullopt) ? streak_ + 1 : 0;
+  streak_ = tree_[1] == passing_ ? streak_ + 1 : 0;
+  passing_.reset();
   if (streak_ % kLongStreak == kLongStreak - 1) find_second();
   return true;
 }

@@ -24,7 +24,7 @@
 
 namespace mneme::storage {
 
-// Reads one run. An implementation supplies the run in pieces of encoded entries.
+// Reads one run. An implementation supplies the run in chunks of encoded entries.
 class Cursor {
  public:
   virtual ~Cursor() = default;
@@ -34,19 +34,20 @@ class Cursor {
   Result<void> next();
   bool try_next() { return (!rest_.empty() && take_entry(rest_, entry_)) || begin_next_piece(); }
   virtual Result<void> load() { return {}; }
-  bool valid() const { return valid_; }  // false: at the end
+  bool valid() const { return valid_; }  // False at the end.
   const Entry& entry() const { return entry_; }
 
  protected:
-  // Both return whole, valid entries, which stay in memory until the next call. Empty: the run has no more.
-  virtual Result<std::string_view> piece_with(std::string_view key) = 0;  // may begin with smaller keys
-  virtual std::optional<std::string_view> next_piece() = 0;               // nothing: call load()
+  // Both functions return whole, valid entries, which stay in memory until the next call. An empty view means that the
+  // run has no more.
+  virtual Result<std::string_view> piece_with(std::string_view key) = 0;  // The chunk may begin with smaller keys.
+  virtual std::optional<std::string_view> next_piece() = 0;  // Returns nullopt if load() must be called first.
 
  private:
   void begin_piece(std::string_view piece);
   bool begin_next_piece();
 
-  std::string_view rest_;  // of the current piece, after entry_
+  std::string_view rest_;  // The part of the current chunk after entry_.
   Entry entry_;
   bool valid_ = false;
 };
@@ -73,10 +74,11 @@ class MergeCursor {
   // A tournament of indexes of cursors_. Node i has the winner of the nodes 2i and 2i + 1; the second half are leaves.
   std::vector<uint32_t> tree_;
   std::string passed_;               // the key that next() skips in older runs
-  std::optional<uint32_t> passing_;  // while it does that: the run that had the key first
+  std::optional<uint32_t> passing_;  // While next() skips that key, the run that had it first.
   // One run often has many keys in a row, such as a collection. These need one comparison each, with the next run.
-  const Cursor* second_ = nullptr;  // if not null, it has the least key of the others, which is above entry()
-  uint32_t streak_ = 0;             // of entries from the same run
+  // If not null, the cursor with the least key among the others, which is above entry().
+  const Cursor* second_ = nullptr;
+  uint32_t streak_ = 0;  // The number of consecutive entries from the same run.
 };
 
 }  // namespace mneme::storage

@@ -35,7 +35,7 @@ inline constexpr char kFilteredKey = 'k';
 // keys are read only through cursors.
 inline constexpr char kPartedKey = 'g';
 
-// Empty: the entry is no part.
+// Returns the key without the number of the part, or an empty view if the entry is not a part.
 inline std::string_view prefix_of_part(const Entry& entry) {
   const bool is_part = entry.key.starts_with(kPartedKey) && entry.kind == EntryKind::kValue;
   return entry.key.substr(0, is_part ? entry.key.size() - 1 : 0);
@@ -55,7 +55,8 @@ inline void append_varint(std::string& out, uint64_t number) {
   out.append(bytes, static_cast<size_t>(write_varint(bytes, number) - bytes));
 }
 
-// The two take_ functions remove what they have read from `rest`. False: `rest` does not begin with such a thing.
+// The two take_ functions remove what they have read from `rest`. They return false if the bytes are malformed or
+// incomplete.
 [[nodiscard]] inline bool take_varint(std::string_view& rest, uint64_t& number) {
   number = 0;
   for (unsigned shift = 0; shift < 64 && !rest.empty(); shift += 7) {

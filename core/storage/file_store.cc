@@ -89,8 +89,8 @@ Result<void> FileStore::remove_next() {
 Result<void> FileStore::run() {
   for (;;) {
     has_unused_.wait_until([this] { return !unused_.empty(); });
-    // Throws if the node is ending, which a wait that was also notified does not. Fibers then drop files that durable
-    // manifests still name.
+    // This second wait throws if the node is ending, which the first does not if it was also notified. An ending node's
+    // fibers drop files that durable manifests still name, and these must not be removed.
     has_unused_.wait_until([] { return true; });
     TRY(remove_next());
   }

@@ -38,29 +38,29 @@ inline constexpr std::string_view kSortedDirectory = "sorted";
 
 // What a manifest says of a file.
 struct FileInfo {
-  GroupId group;        // whose replica wrote or received the file; its split children may use the file, too
-  uint64_t number = 0;  // on this node
+  GroupId group;  // The group whose replica wrote or received the file. Its split children may use the file, too.
+  uint64_t number = 0;  // Unique on this node.
   uint64_t identity = 0;
   uint64_t bytes = 0;
-  uint64_t hash = 0;  // of all bytes (FileHash in format.h)
+  uint64_t hash = 0;  // The hash of all bytes (FileHash in format.h).
 
   // "sorted/group-2-17"
   std::string path() const;
   bool operator==(const FileInfo&) const = default;
 };
 
-// The group and number in a file's name; number 0: the name of another file.
+// Returns the group and number in a file's name. The number is 0 if the name is not that of a sorted file.
 [[nodiscard]] FileInfo parse_file_name(std::string_view name);
 
 class FileStore {
  public:
   struct Options {
-    Incarnation owner;           // of the data directory
+    Incarnation owner;  // Identifies the data directory.
     uint64_t identity_seed = 0;  // differs between all processes of all nodes
-    size_t open_files = 1;       // descriptors for reading
+    size_t open_files = 1;  // The maximum number of descriptors for reading.
     Probes* probes = nullptr;
     std::function<void()> on_damage = nullptr;  // called when a file is first found damaged; must not suspend
-    size_t max_page_bytes = SIZE_MAX;          // for an owner that does not call evict_pages()
+    size_t max_page_bytes = SIZE_MAX;  // Bounds page_bytes(), for an owner that does not call evict_pages().
   };
 
   // All references outlive the store.
@@ -76,7 +76,7 @@ class FileStore {
   void remove_unclaimed(const std::function<bool(GroupId)>& is_known);
   // The fiber that removes files. Runs until cancelled; an error must end the node.
   Result<void> run();
-  Result<void> remove_next();  // one round of run(), if has_unused_files()
+  Result<void> remove_next();  // One iteration of run(). Requires has_unused_files().
 
   // Names a new file, and creates the directory if needed. The caller writes the file, then calls
   // SortedFile::complete(), then sync_directory().
@@ -91,7 +91,7 @@ class FileStore {
   void evict_pages(size_t bytes);
 
   struct Counts {
-    uint64_t files = 0;  // complete ones, and their bytes
+    uint64_t files = 0;  // This and `bytes` count only complete files.
     uint64_t bytes = 0;
     uint64_t reads = 0;  // since the process started
     uint64_t written_bytes = 0;
@@ -112,18 +112,18 @@ class FileStore {
   friend Recount;
   friend class SortedFile;
   struct Descriptor {
-    uint64_t number = 0;              // of the file
+    uint64_t number = 0;  // The file's number.
     std::unique_ptr<env::File> file;  // null while it is being opened
     size_t readers = 0;
   };
   using Descriptors = std::list<Descriptor>;
   struct CachedPage {
-    uint64_t number;  // of the file
+    uint64_t number;  // The file's number.
     size_t page;
   };
 
   std::shared_ptr<SortedFile> make(const FileInfo& info, bool remove_when_unused);
-  void forget(const FileInfo& info, bool remove);  // by the destructor of a SortedFile
+  void forget(const FileInfo& info, bool remove);  // Called by the destructor of a SortedFile.
   Result<void> read(const FileInfo& info, uint64_t offset, std::span<uint8_t> into);
   Descriptors::iterator take_descriptor(uint64_t number);
   void close(Descriptors::iterator descriptor);
@@ -134,12 +134,12 @@ class FileStore {
   uint64_t last_number_ = 0;
   uint64_t run_ids_ = 0;
   bool has_directory_ = false;             // this process has made the directory durable
-  std::map<uint64_t, SortedFile*> files_;  // by number
+  std::map<uint64_t, SortedFile*> files_;  // Keyed by the file's number.
   std::vector<FileInfo> unclaimed_;        // found by open()
   std::deque<FileInfo> unused_;            // to be removed
   fiber::Condition has_unused_;
   Descriptors descriptors_;                           // least recently used first
-  std::map<uint64_t, Descriptors::iterator> opened_;  // the same, by number
+  std::map<uint64_t, Descriptors::iterator> opened_;  // An index of descriptors_ by the file's number.
   fiber::Condition descriptor_free_;
   std::deque<CachedPage> pages_;  // in the order in which evict_pages() looks at them
   size_t page_bytes_ = 0;

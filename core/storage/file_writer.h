@@ -32,7 +32,7 @@ class FileSink {
 
   uint64_t bytes() const { return offset_; }
   uint64_t hash() const { return hash_.value(); }
-  uint64_t fresh_identity() const { return file_->info().identity; }  // one that no other file has
+  uint64_t fresh_identity() const { return file_->info().identity; }  // An identity that no other file has.
 
  private:
   FileSink(FileStore& store, std::shared_ptr<SortedFile> file) : store_(store), file_(std::move(file)) {}
@@ -52,7 +52,7 @@ class FileWriter {
 
   void add(const Entry& entry);
   bool has_chunk() const { return out_.size() >= tuning_.checkpoint_chunk_bytes; }
-  Result<void> write_chunk();  // if there is one
+  Result<void> write_chunk();  // Does nothing unless has_chunk().
   void end();
   Result<std::shared_ptr<SortedFile>> finish();
   uint64_t entry_bytes() const { return footer_.entry_bytes + block_.size(); }
@@ -71,7 +71,7 @@ class FileWriter {
   std::string block_;  // the entries of the next data block, index page and top block
   std::string index_;
   std::string top_;
-  size_t last_key_at_ = 0;  // in block_
+  size_t last_key_at_ = 0;  // An offset into block_.
   size_t last_key_size_ = 0;
   std::vector<FilterProbe> probes_;
   std::string out_;  // blocks that are not written yet

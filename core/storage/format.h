@@ -50,13 +50,13 @@ inline constexpr size_t kBlockTrailerBytes = 12;
 inline constexpr size_t kFooterBytes = 72;
 inline constexpr size_t kFilterLineBytes = 64;
 inline constexpr size_t kFilterPageLines = 64;
-// The content of a block: the largest entry is a shard map.
+// The bound on the content of a block. The largest entry is a shard map.
 inline constexpr size_t kMaxBlockBytes = limits::kMaxMapBytes + limits::kMiB;
 
 // Where a block is in its file.
 struct BlockPlace {
   uint64_t offset = 0;
-  uint64_t size = 0;  // with the trailer
+  uint64_t size = 0;  // Includes the trailer.
 
   uint64_t end() const { return offset + size; }
 };
@@ -64,9 +64,9 @@ struct BlockPlace {
 // Appends a block that will be at `offset` in the file. Compresses the content if `compress` is set and that saves an
 // eighth.
 void append_block(std::string& out, std::string_view content, uint64_t identity, uint64_t offset, bool compress);
-// Verifies a block and returns its content, which is in `stored` or `buffer`. kCorrupt.
+// Verifies a block and returns its content, which is in `stored` or `buffer`. Fails with kCorrupt.
 Result<std::string_view> open_block(std::string_view stored, uint64_t identity, uint64_t offset, std::string& buffer);
-// The same for a data block, which must consist of whole entries.
+// Like open_block(), for a data block, which must consist of whole entries.
 Result<std::string_view> open_entries(std::string_view stored, uint64_t identity, uint64_t offset, std::string& buffer);
 
 struct Footer {
@@ -78,14 +78,15 @@ struct Footer {
   uint64_t top_offset = 0;
 
   void encode(std::string& out) const;
-  // `bytes`: the last kFooterBytes of a file of `file_bytes`. kCorrupt; kUnsupported: a later release wrote the file.
+  // `bytes` are the last kFooterBytes of a file of `file_bytes`. Fails with kCorrupt, or with kUnsupported if a later
+  // release wrote the file.
   static Result<Footer> decode(std::string_view bytes, uint64_t file_bytes);
 
   uint64_t filter_pages() const { return (filter_lines + kFilterPageLines - 1) / kFilterPageLines; }
   BlockPlace filter_page(uint64_t number) const;
 };
 
-// XXH3 of bytes that arrive in pieces.
+// XXH3 of bytes that arrive in chunks.
 class FileHash {
  public:
   FileHash();

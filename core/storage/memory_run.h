@@ -22,7 +22,8 @@ using Gauge = std::shared_ptr<size_t>;
 
 class MemoryRun {
  public:
-  // `encoded`: entries in order. `starts`: the offsets of some of them, beginning with 0. `filter`: of its parts.
+  // `encoded` has the entries in order. `starts` has the offsets of some of them, beginning with 0. `filter` is a Bloom
+  // filter over the prefixes of the run's parts.
   MemoryRun(std::string encoded, std::vector<size_t> starts, std::string filter, Gauge gauge);
   ~MemoryRun() { *gauge_ -= bytes(); }
   MemoryRun(const MemoryRun&) = delete;
@@ -32,7 +33,7 @@ class MemoryRun {
   std::string_view encoded() const { return encoded_; }
   // The encoded entries from a little before `key` on.
   std::string_view from(std::string_view key) const;
-  // False: the run has no part with this prefix (parts.h).
+  // Returns false only if the run has no part with this prefix (parts.h).
   bool may_have_parts(const FilterProbe& probe) const {
     return !filter_.empty() &&
            probe.is_set_in(&filter_[probe.line(filter_.size() / kFilterLineBytes) * kFilterLineBytes]);
@@ -49,8 +50,8 @@ class MemoryRun {
 
 class MemoryRunBuilder {
  public:
-  using Parts = std::initializer_list<std::string_view>;  // stand for their concatenation
-  static constexpr size_t kBytesPerEntry = 24;            // of memory, beside bytes()
+  using Parts = std::initializer_list<std::string_view>;  // The views stand for their concatenation.
+  static constexpr size_t kBytesPerEntry = 24;  // The memory that each entry takes beside bytes().
 
   // Replaces earlier entries of the same key.
   void add(Parts key, Parts value, EntryKind kind = EntryKind::kValue);
@@ -67,14 +68,15 @@ class MemoryRunBuilder {
     items_.shrink_to_fit();
   }
 
-  // Empties the builder. Null: it had no entries.
+  // Empties the builder. Returns null if it had no entries.
   std::shared_ptr<const MemoryRun> build(const Gauge& gauge);
 
  private:
   struct Item {
-    uint64_t high;  // 16 bytes of the key, at first its beginning; they decide most comparisons
+    // With `low`, 16 bytes of the key (the *digits*), at first its beginning. They decide most comparisons.
+    uint64_t high;
     uint64_t low;
-    size_t at;  // in bytes_
+    size_t at;  // The entry's offset in bytes_.
 
     void take_digits(std::string_view key);
   };

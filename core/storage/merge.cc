@@ -17,7 +17,7 @@ constexpr uint64_t kTinyRunShare = 128;
 // a split stop sharing files.
 constexpr uint64_t kMaxStoredPercent = 180;
 constexpr uint64_t kMaxStoredPercentIfShort = 110;
-// A step with so many times Tuning::merge_runs shows that merges fall behind.
+// A step with this many times Tuning::merge_runs inputs shows that merges fall behind.
 constexpr size_t kBehindFactor = 3;
 
 // Writes the cursor's entries into one file, until the file is full or the cursor ends. Jobs decompress, merge and
@@ -27,14 +27,15 @@ class FileFilling {
   FileFilling(MergeCursor& cursor, bool drop_tombstones, const MergeOutput& output)
       : cursor_(cursor), drop_tombstones_(drop_tombstones), output_(output) {}
 
-  // Null: no entry was left.
+  // Returns null if no entry was left.
   Result<std::shared_ptr<SortedFile>> run() {
     for (Need need = Need::kPause; need != Need::kEnd;) {
       output_.pace.run([&] {
         need = fill();
         if (need == Need::kEnd && writer_) writer_->end();
       });
-      if (std::exchange(has_dropped_, false)) output_.store.reached(Probe::tombstone_dropped);
+      if (has_dropped_) output_.store.reached(Probe::tombstone_dropped);
+      has_dropped_ = false;
       if (need == Need::kFile) writer_ = TRY(FileWriter::create(output_.store, output_.group));
       if (need == Need::kRead) TRY(cursor_.load());
       if (need != Need::kEnd && writer_) TRY(writer_->write_chunk());
@@ -73,7 +74,7 @@ class FileFilling {
   const MergeOutput& output_;
   std::unique_ptr<FileWriter> writer_;
   std::string dropped_prefix_;
-  bool is_taken_ = false;  // the cursor's entry
+  bool is_taken_ = false;  // The cursor's current entry is already written or dropped.
   bool has_dropped_ = false;
 };
 
@@ -143,7 +144,7 @@ bool Compactor::is_one_step(std::span<const Run> inputs) const {
   return bytes <= store_.tuning().file_bytes;
 }
 
-// For a file of each input, beside the file that is being written. Two inputs always have room.
+// Whether there is room for one file of each input, beside the file that is being written. Two inputs always have room.
 bool Compactor::has_room(std::span<const Run> inputs) const {
   const uint64_t file_bytes = store_.tuning().file_bytes;
   uint64_t bytes = file_bytes;
@@ -177,7 +178,8 @@ void Compactor::begin_merges(const Version& version, uint64_t live_bytes) {
       begin_merge(version, 0, newest.size());
       if (newest.size() < runs.size()) return;
       store_.reached(Probe::all_runs_merged);
-      if (std::exchange(drops_tombstones, false)) store_.reached(Probe::tombstones_compacted);
+      if (drops_tombstones) store_.reached(Probe::tombstones_compacted);
+      drops_tombstones = false;
       whole_run_id_ = merges_.back().output_id;
       whole_live_bytes_ = live_bytes;
       return;

@@ -41,26 +41,28 @@ struct MergeOutput {
   FileStore& store;
   GroupId group;
   Pace& pace;
-  std::function<bool(std::string_view key)> is_foreign = nullptr;  // such keys are dropped; empty: there are none
+  // Keys for which this returns true are dropped. May be unset.
+  std::function<bool(std::string_view key)> is_foreign = nullptr;
 };
 
-// Writes the runs in memory as one run; nothing if no entry is left. The files and their names are durable. Suspends.
+// Writes the runs in memory as one run, or returns nullopt if no entry is left. The files and their names are durable
+// afterwards. Suspends.
 Result<std::optional<Run>> flush(const Layers& layers, const MergeOutput& output);
 
 struct MergeStep {
   std::vector<Run> inputs;  // neighbours, newest first
-  uint64_t output_id = 0;   // of the run that gets the file; that run is the next older one after the inputs
+  uint64_t output_id = 0;  // The id of the run that gets the file, which is the next older run after the inputs.
   bool is_oldest = false;   // no older run can have the keys of the inputs, so tombstones are dropped
 };
 
 struct MergedStep {
-  std::shared_ptr<SortedFile> file;  // durable; null: no entry was left
-  std::optional<std::string> rest;   // the first key that is not merged yet; nothing: the merge is complete
+  std::shared_ptr<SortedFile> file;  // Durable. Null if no entry was left.
+  std::optional<std::string> rest;  // The first key that is not merged yet. Unset if the merge is complete.
 };
 
 // Suspends. Errors: those of reading (sorted_file.h), kNoSpace, kIo.
 Result<MergedStep> run_step(const MergeStep& step, const MergeOutput& output);
-// Null: the inputs are gone, because the keys were deleted or replaced meanwhile.
+// Returns null if the inputs are gone, because the keys were deleted or replaced meanwhile.
 [[nodiscard]] std::shared_ptr<const Version> apply_step(const Version& version, const MergeStep& step,
                                                         const MergedStep& merged);
 
@@ -76,7 +78,7 @@ class Compactor {
   // Set while room is scarce. Asked before a merge of several steps begins or goes on. Must not suspend.
   std::function<bool()> may_take_room;
 
-  // `live_bytes`: at least the entry bytes of a single run with the same keys. Nothing: no merge is needed.
+  // `live_bytes` is at least the entry bytes of a single run with the same keys. Returns nullopt if no merge is needed.
   std::optional<MergeStep> plan(const Version& version, uint64_t live_bytes);
   bool is_merging() const { return !merges_.empty(); }
   // The next plan() begins anew, as after a restart, and so includes the latest deletions.
@@ -99,8 +101,8 @@ class Compactor {
 
   FileStore& store_;
   std::vector<Merge> merges_;
-  uint64_t whole_run_id_ = 0;      // the output of the last merge of all runs,
-  uint64_t whole_live_bytes_ = 0;  // and the live bytes then; a split lowers them without adding a run
+  uint64_t whole_run_id_ = 0;  // The output of the last merge of all runs.
+  uint64_t whole_live_bytes_ = 0;  // The live bytes at that merge. A split lowers the live bytes without adding a run.
 };
 
 }  // namespace mneme::storage

@@ -17,7 +17,7 @@ namespace mneme::storage {
 class Pace {
  public:
   Pace() = default;  // never yields
-  // `applied_bytes`: a counter that only grows, and outlives the Pace; null: all slices are short.
+  // `applied_bytes` points to a counter that only grows, and outlives the Pace. If it is null, all slices are short.
   explicit Pace(const Env& env, const uint64_t* applied_bytes = nullptr)
       : scheduler_(&env.scheduler),
         workers_(&env.workers),
@@ -59,7 +59,7 @@ class Pace {
 
  private:
   static constexpr size_t kEntryCost = 64;
-  static constexpr uint64_t kLongSliceFactor = 32;  // times a short slice
+  static constexpr uint64_t kLongSliceFactor = 32;  // The longest slice, as a multiple of a short one.
   static constexpr uint64_t kUrgentSliceFactor = 8;
   static constexpr uint64_t kJobFactor = 8;
   static constexpr uint64_t kBytesPerAppliedByte = 6;

@@ -10,7 +10,8 @@ void PartReader::begin_run() {
   key_.back() = 0;
 }
 
-// True: the entries have ended among the parts, so the run has more of them.
+// Copies the wanted parts out of `entries`. Returns true if the entries have ended among the parts, so the run has more
+// of them.
 bool PartReader::take_parts(std::string_view entries) {
   const std::string_view prefix = std::string_view(key_).substr(0, key_.size() - 1);
   const size_t taken_before = taken_;

@@ -17,8 +17,9 @@ namespace mneme::storage {
 
 class PartReader {
  public:
-  // The parts 0 to count - 1, valid until the next call. Reads ahead if the calls follow the order of a file.
-  // Suspends, but has finished with `layers` by then. Errors: those of sorted_file.h; kInvalid: a part is missing.
+  // Returns the parts 0 to count - 1, valid until the next call. Reads ahead if the calls follow the order of a file.
+  // Suspends, but has finished with `layers` by then. Fails with the errors of sorted_file.h, or with kInvalid if a
+  // part is missing.
   Result<std::span<const std::string>> read(const Layers& layers, std::string_view prefix, size_t count);
 
  private:
@@ -29,10 +30,10 @@ class PartReader {
 
   std::vector<std::string> parts_;
   size_t missing_ = 0;  // the parts from this number on are found
-  size_t taken_ = 0;    // from the current run
-  std::string key_;     // the least that its next part can have
+  size_t taken_ = 0;  // The number of parts taken from the current run.
+  std::string key_;  // The least key that the current run's next part can have.
   std::shared_ptr<SortedFile> file_;
-  BlockPlace read_;  // the bytes of that file in buffers_.stored
+  BlockPlace read_;  // The range of file_ that is in buffers_.stored.
   ReadBuffers buffers_;
 };
 

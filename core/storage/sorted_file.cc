@@ -45,7 +45,7 @@ SortedFile::~SortedFile() {
   store_.forget(info_, remove_when_unused_);
 }
 
-// `what`: empty if the file is missing.
+// `what` is empty if the file is missing.
 std::unexpected<Error> SortedFile::damaged(std::string_view what) {
   if (!damage_) {
     damage_ = Error{ErrorCode::kCorrupt, what.empty() ? fmt::format("{} is missing", info_.path())
@@ -142,7 +142,10 @@ Result<std::shared_ptr<const Page>> SortedFile::index_page(size_t number, bool k
 }
 
 bool SortedFile::evict_page(size_t slot) {
-  if (std::exchange(pages_[slot].used, false)) return false;
+  if (pages_[slot].used) {
+    pages_[slot].used = false;
+    return false;
+  }
   store_.page_bytes_ -= std::exchange(pages_[slot], {}).page->memory();
   return true;
 }

@@ -8,7 +8,7 @@
 //   kCorrupt      The file is missing, unreadable or damaged. It stays marked (damage()), and the store reports it.
 //   kUnsupported  A later release has written it.
 //   others        The file could not be opened, for example without permission. A later attempt may succeed.
-// No error means that a key is absent.
+// An error never means that a key is absent.
 #pragma once
 
 #include <memory>
@@ -26,7 +26,7 @@ namespace mneme::storage {
 // An index page, the top block or a filter page.
 struct Page {
   struct Block {
-    std::string_view last_key;  // in `content`
+    std::string_view last_key;  // Points into `content`.
     BlockPlace place;
   };
   std::string content;
@@ -36,7 +36,7 @@ struct Page {
   size_t common_bytes = 0;
 
   void make_digits();
-  // The first block that may have the key or greater ones; blocks.size(): none.
+  // Returns the first block that may have the key or greater ones, or blocks.size().
   size_t block_for(std::string_view key) const;
   size_t memory() const { return sizeof(Page) + content.size() + blocks.size() * (sizeof(Block) + sizeof(uint32_t)); }
 };
@@ -66,9 +66,10 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
 
   // True if a filter page that is in memory proves that the file lacks the key. Does not suspend.
   bool lacks(const FilterProbe& probe);
-  // The key's line in the filter; null: its page is not in memory. Valid until the next suspension or eviction.
+  // Returns the key's line in the filter, or null if its page is not in memory. Valid until the next suspension or
+  // eviction.
   const char* filter_line(const FilterProbe& probe);
-  // The only data block that may have the key. Nothing: there is none, or the filter lacks the probe.
+  // Returns the only data block that may have the key, or nullopt if there is none or the filter lacks the probe.
   Result<std::optional<BlockPlace>> block_with(std::string_view key, const FilterProbe& probe);
   // The file's entry of a key that begins with kFilteredKey. Its bytes are in `buffers`.
   Result<std::optional<Entry>> find(std::string_view key, const FilterProbe& probe, ReadBuffers& buffers);
@@ -76,7 +77,7 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
   // Reads all bytes and compares their hash with that in info().
   Result<void> verify_bytes();
 
-  // For cursors. `keep`: the page stays in memory.
+  // For cursors. With `keep`, the page stays in memory.
   Result<std::shared_ptr<const Page>> index_page(size_t number, bool keep);
   Result<void> read(BlockPlace place, std::string& into);
   const Tuning& tuning() const { return store_.tuning(); }
@@ -90,14 +91,14 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
   friend Recount;
   friend class FileStore;
   struct PageSlot {
-    std::shared_ptr<const Page> page;  // null: not in memory
-    const char* content = nullptr;     // of that page; spares a lookup one cache miss
-    bool used = false;                 // since evict_page() last looked at it
+    std::shared_ptr<const Page> page;  // Null if the page is not in memory.
+    const char* content = nullptr;  // Points to page->content, which spares a lookup one cache miss.
+    bool used = false;  // The page was used since evict_page() last looked at it.
   };
 
   Result<void> read_page(BlockPlace place, bool is_index, Page& page);
   Result<std::shared_ptr<const Page>> page(size_t slot, bool keep);
-  bool evict_page(size_t slot);  // false: the page was used lately, and stays for now
+  bool evict_page(size_t slot);  // Returns false, and keeps the page, if it was used lately.
 
   FileStore& store_;
   FileInfo info_;

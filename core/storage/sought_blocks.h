@@ -1,7 +1,7 @@
-// The data blocks in which cursors have lately begun, verified and decompressed.
+// Caches the data blocks in which cursors have lately begun, verified and decompressed.
 //
 // Each page of a SCAN has new cursors, and a block has the keys of many pages. Without this cache, reading the same
-// blocks again would cost far more than the page itself. Its size is fixed, so no account has it.
+// blocks again would cost far more than the page itself. The cache's size is fixed, so its memory is not counted.
 #pragma once
 
 #include <array>
@@ -17,7 +17,7 @@ class SoughtBlocks {
  public:
   using Entries = std::shared_ptr<const std::string>;
 
-  // `file`: a hash of its identity. Null: the block is not here.
+  // `file` is a hash of the file's identity. Returns null if the block is not cached.
   Entries find(uint64_t file, uint64_t offset) const {
     const Block& block = blocks_[place_of(file, offset)];
     return block.file == file && block.offset == offset ? block.entries : nullptr;

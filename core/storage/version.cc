@@ -96,10 +96,10 @@ class RunCursor final : public Cursor {
   BlockPlace read_;   // the bytes in buffers_.stored
   ReadBuffers buffers_;
   SoughtBlocks::Entries sought_;
-  std::string damage_;  // that next_piece() has found, and load() reports
+  std::string damage_;  // An error that next_chunk() has found, and that load() reports.
 };
 
-// The only file of the run that may have the key; null: none.
+// Returns the only file of the run that may have the key, or null.
 SortedFile* file_with(const Run& run, std::string_view key) {
   if (key < run.from) return nullptr;
   const size_t file = run.file_for(key);

@@ -31,7 +31,7 @@ struct Run {
   std::vector<std::shared_ptr<SortedFile>> files;  // in the order of their keys; at least one
 
   uint64_t entry_bytes() const;
-  // The first file that may have the key or greater ones; files.size(): none.
+  // Returns the first file that may have the key or greater ones, or files.size().
   size_t file_for(std::string_view key) const;
 };
 
@@ -47,13 +47,14 @@ struct Version {
   // The two functions take keys that begin with kFilteredKey.
   // True if the filters in memory prove that no file has the key. Does not suspend.
   bool lacks(std::string_view key) const;
-  // The value, in `buffers`; nothing if the key is absent or deleted. Suspends. Errors: see sorted_file.h.
+  // Returns the value, which is in `buffers`, or nullopt if the key is absent or deleted. Suspends. For the errors, see
+  // sorted_file.h.
   Result<std::optional<std::string_view>> find(std::string_view key, ReadBuffers& buffers) const;
 
   uint64_t entry_bytes() const;
   uint64_t file_bytes() const;
   std::vector<std::shared_ptr<SortedFile>> files() const;
-  // The error of a file that was found damaged; null: none was.
+  // The error of a file that was found damaged, or null.
   const Error* damage() const;
 };
 
@@ -63,7 +64,7 @@ struct Layers {
   std::shared_ptr<const Version> files = std::make_shared<const Version>();
 
   MergeCursor cursor() const;
-  // As Version::find(). The result may also be a view into these layers.
+  // Like Version::find(). The result may also be a view into these layers.
   Result<std::optional<std::string_view>> find(std::string_view key, ReadBuffers& buffers) const;
 };
 

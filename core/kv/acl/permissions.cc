@@ -53,7 +53,7 @@ Result<void> Permissions::apply(std::string_view rule, const kv::CommandTable* k
   if (!rule.starts_with('(') || !rule.ends_with(')')) return selectors_.front().apply(rule, known);
   Selector selector;
   for (const std::string_view word : split_rules(rule.substr(1, rule.size() - 2))) {
-    // In text(), such a word would close the selector. The pattern [)] matches the same.
+    // In text(), a word that ends with ')' would close the selector. Users can write the pattern [)] instead.
     if (word.ends_with(')')) return fail(ErrorCode::kInvalid, std::string(kRuleSyntaxError));
     TRY(selector.apply(word, known));
   }

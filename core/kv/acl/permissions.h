@@ -11,8 +11,9 @@
 
 namespace mneme::acl {
 
-[[nodiscard]] std::vector<std::string_view> split_rules(std::string_view line);  // at spaces
-// Makes one rule of the words from "(a" to "b)". kInvalid: no word closes a selector. kTooLarge: see limits.h.
+[[nodiscard]] std::vector<std::string_view> split_rules(std::string_view line);  // Splits `line` at spaces.
+// Joins the words from "(a" to "b)" into one rule. Fails with kInvalid if no word closes a selector, and with kTooLarge
+// if the words exceed the bounds in limits.h.
 Result<std::vector<std::string>> join_selectors(kv::Args words);
 
 class Permissions {
@@ -22,15 +23,16 @@ class Permissions {
   // Takes the rules of Selector::apply(), "(rules)" and "clearselectors".
   Result<void> apply(std::string_view rule, const kv::CommandTable* known);
 
-  // Returns the denial of the selector that allows most of the command. Adds the cost of the check to `*work`.
+  // Returns nothing if a selector allows the command. Otherwise returns the denial of the selector that passed the most
+  // checks. Adds the cost of the check to `*work`.
   std::optional<Denial> check(const kv::CommandSpec& spec, kv::Args args, uint8_t database = 0,
                               uint64_t* work = nullptr) const;
   bool allows_channel(std::string_view name, bool is_pattern) const;
-  // By patterns and databases alone. Without a database: in all of them.
+  // Checks only key patterns and databases, not commands. Without `database`, all databases must be allowed.
   bool allows_reading(std::string_view key, std::optional<uint8_t> database) const;
   bool allows_everything() const;
 
-  std::span<const Selector> selectors() const { return selectors_; }  // the root first
+  std::span<const Selector> selectors() const { return selectors_; }  // The root selector is first.
   std::string text() const;
   bool operator==(const Permissions&) const = default;
 

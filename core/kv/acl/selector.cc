@@ -27,7 +27,7 @@ std::unexpected<Error> useless_pattern(std::string_view kind, std::string_view l
       kind, list));
 }
 
-// True for "config|get" and "config".
+// True if `name` is a subcommand of `parent`, as "config|get" is of "config".
 bool is_below(std::string_view name, std::string_view parent) {
   return name.size() > parent.size() && name[parent.size()] == '|' && name.starts_with(parent);
 }

@@ -30,12 +30,12 @@ struct Denial {
 
   Kind kind;
   std::string_view object;  // the command's name, or the key, option or channel
-  size_t passed = 0;        // keys or channels before that one
+  size_t passed = 0;  // The number of allowed keys or channels before the denied one.
 };
 
 class Selector {
  public:
-  // kInvalid, with Redis's reason. `known`: the commands that rules may name; null: any.
+  // Fails with kInvalid and Redis's error message. Rules may name only commands in `known`, or any if it is null.
   Result<void> apply(std::string_view rule, const kv::CommandTable* known);
 
   // `args` passed check(). A pattern matches nothing once `budget` is spent.
@@ -46,12 +46,13 @@ class Selector {
   bool allows_reading(std::string_view key, std::optional<uint8_t> database, kv::GlobBudget& budget) const;
   bool allows_everything() const;
 
-  // The rules that make this selector from a new one, and their parts.
+  // text() returns the rules that turn a new selector into this one. The other functions return parts of that text.
   std::string text() const;
   std::string commands_text() const;
   std::string keys_text() const;
   std::string channels_text() const;
-  std::string databases_text() const;  // empty: all are allowed; earlier releases know no such rule
+  // Empty if all databases are allowed, because earlier releases know no such rule.
+  std::string databases_text() const;
 
   bool operator==(const Selector&) const = default;
 
@@ -59,7 +60,7 @@ class Selector {
   struct CommandRule {
     bool allows;
     std::string name;     // in lower case: "get", "@read", "config|get" or "select|0"
-    Categories category;  // 0: the rule names a command
+    Categories category;  // 0 if the rule names a command.
     bool operator==(const CommandRule&) const = default;
   };
   struct KeyPattern {
@@ -77,11 +78,11 @@ class Selector {
   bool has_all_keys(KeyAccess access) const;
   bool has_all_channels() const { return !channels_.empty() && channels_.front() == "*"; }
 
-  bool allows_other_commands_ = false;  // those that no rule matches
+  bool allows_other_commands_ = false;  // Decides for commands that no rule matches.
   std::vector<CommandRule> commands_;
-  std::vector<KeyPattern> keys_;        // "*" with full access stands alone
-  std::vector<std::string> channels_;   // "*" stands alone
-  std::optional<Databases> databases_;  // nothing: all
+  std::vector<KeyPattern> keys_;  // If "*" has full access, it is the only pattern.
+  std::vector<std::string> channels_;  // If "*" is present, it is the only pattern.
+  std::optional<Databases> databases_;  // Unset if all databases are allowed.
 };
 
 }  // namespace mneme::acl

@@ -12,9 +12,9 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kMaxGuesses = 4;  // for one command
+constexpr size_t kMaxGuesses = 4;  // The bound applies to each command.
 
-// Before the meter has the lane, so that sealing does not pause.
+// Returns the table's meter. Seals the table's runs before the meter gets the lane, so that sealing does not pause.
 Meter& meter_for(Table& table, const Lane* lane) {
   if (lane != nullptr && !table.is_private) table.contents.runs.seal();
   return table.meter;
@@ -50,7 +50,8 @@ Executor::Attempt::~Attempt() {
   if (!unit_.effects.is_empty()) unit_.effects.clear();
 }
 
-// On copies each attempt costs round trips. So after a missing page, the later commands gather their own misses.
+// On a coordinator's copies, each attempt costs round trips. So after a missing page the later commands still run, to
+// collect their own misses.
 bool Executor::Attempt::goes_on() const {
   return !was_stopped_ ||
          (unit_.copies != nullptr && !table_.meter.needs_lane() && table_.meter.exceeded() == Meter::Limit::kNone);
@@ -105,8 +106,8 @@ void Executor::Attempt::dispatch(Args args, const CommandMeta& meta, std::string
   protocol::put_error(out, spec->is(kRead) ? kReplyTooLong : kReplyDropped);
 }
 
-// The reply of a write should not be dropped, so it counts against the budget of the commands after it. Those of
-// scripts have a local bound.
+// The reply of a write should not be dropped, so it counts against the budget of the commands after it. The replies of
+// scripts have a local bound instead.
 void Executor::Attempt::write(const CommandSpec& spec, Args args, std::string& out) {
   const size_t begin = out.size();
   if (write_reply_bytes_ > 0) table_.meter.reserve(bytes_of_replying(write_reply_bytes_));
@@ -115,7 +116,8 @@ void Executor::Attempt::write(const CommandSpec& spec, Args args, std::string& o
   if (!spec.is(kScript)) write_reply_bytes_ += out.size() - begin;
 }
 
-// Not all replicas execute a read, so it cannot undo its unit. All reads of an entry share one budget.
+// Not all replicas execute a read, so a read that exceeds the budget must not undo its unit. All reads of an entry
+// share one budget.
 void Executor::Attempt::read(const CommandSpec& spec, Args args, std::string& out) {
   Meter& meter = table_.meter;
   const size_t begin = out.size();
@@ -136,7 +138,10 @@ void Executor::Attempt::read(const CommandSpec& spec, Args args, std::string& ou
 }
 
 void Executor::Attempt::run(const CommandSpec& spec, Args args, std::string& out) {
-  unit_.copies != nullptr && !was_stopped_ ? run_with_guesses(spec, args, out) : unit_.execute(spec, args, out);
+  if (unit_.copies != nullptr && !was_stopped_)
+    run_with_guesses(spec, args, out);
+  else
+    unit_.execute(spec, args, out);
 }
 
 // After a miss, writes have no effect. So a pipeline of scripts that each take the next job would learn one name in

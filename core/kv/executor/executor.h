@@ -12,8 +12,8 @@
 //   attempt.finish(wants_changed_keys);          // commits or undoes
 //   ... attempt.replies(), attempt.effects() ... // unless the ending is kRepeat
 //
-// No function suspends, unless the meter's terms have a lane (core/kv/lane.h). They then throw if the lane cancels the
-// unit, and the Attempt's destructor undoes it.
+// No function suspends, unless the meter's terms have a lane (core/kv/lane.h). With a lane, the functions throw if the
+// lane cancels the unit, and the Attempt's destructor undoes the unit.
 #pragma once
 
 #include <memory>
@@ -33,24 +33,24 @@ class Executor {
 
   void begin_entry() { unit_.begin_entry(); }
   void end_entry() { replies_.shrink(); }
-  // For the next attempts. `audience`: see core/kv/audience.h.
+  // Applies to all later attempts. For `audience`, see core/kv/audience.h.
   void set_listeners(std::string_view audience, const WantedEffects& wanted);
-  // Between attempts, these have the events of Table::sweep(), and the caller clears them.
+  // Between attempts, the effects hold the events of Table::sweep(), and the caller clears them.
   Effects& effects() { return unit_.effects; }
-  size_t reply_bytes() const { return replies_.buffer().size(); }  // of the current attempt
+  size_t reply_bytes() const { return replies_.buffer().size(); }  // Counts only the current attempt.
 
   struct Terms {
-    size_t position = 0;                 // of the unit's first command in its batch
-    uint64_t seed = 0;                   // of its random numbers; the same in each attempt and on all replicas
-    bool is_heard = true;                // false: nobody gets the replies, so reads are skipped
+    size_t position = 0;  // The index of the unit's first command in its batch.
+    uint64_t seed = 0;  // Seeds the unit's random numbers. The same in each attempt and on all replicas.
+    bool is_heard = true;  // If false, nobody gets the replies, so reads are skipped.
     bool counts_uses = true;             // see KeyUser::counts
-    uint64_t read_work = 0;              // that earlier reads have taken of the budget that all reads share
+    uint64_t read_work = 0;  // The work that earlier reads have taken from the budget that all reads share.
     const MachineCall* group = nullptr;  // needed by a MachineFunction
   };
   enum class Ending : uint8_t {
     kDone,
     kRepeat,      // the table has misses, the Demand has jobs, or the unit needs a lane
-    kObstacle,    // a script has met one (obstacle.h); all commands are refused
+    kObstacle,  // A script has met a lock or a key of another shard (obstacle.h). All commands are refused.
     kOverBudget,  // all commands are refused
   };
 
@@ -64,17 +64,17 @@ class Executor {
     void execute(Args args, const CommandMeta& meta);
     // Takes the replies so far. Later commands are of another client, so they begin with fresh limits on replies.
     UnitReplies take_replies();
-    Ending end();  // after the last command
+    Ending end();  // Call this after the last command.
     // Undoes the unit unless its ending is kDone. Otherwise commits it, but leaves the writes to copies in the journal.
     void finish(bool wants_changed_keys);
 
     UnitReplies& replies() const { return replies_; }
     Effects& effects() const { return unit_.effects; }
-    bool was_stopped() const { return was_stopped_; }  // by the meter, or at a page that is not in memory
+    // True if the meter stopped the unit, or the unit reached a page that is not in memory.
+    bool was_stopped() const { return was_stopped_; }
     uint64_t read_work() const { return terms_.read_work; }
-    size_t replicated_reply_bytes() const {
-      return replicated_reply_bytes_;
-    }  // not of reads, so the same on all replicas
+    // Leaves out the replies of reads, so the result is the same on all replicas.
+    size_t replicated_reply_bytes() const { return replicated_reply_bytes_; }
     bool has_script_overrun() const { return unit_.overruns != overruns_before_; }
     // See RunningUnit.
     int64_t last_script_time_us() const { return unit_.last_script_time_us(); }
@@ -94,7 +94,7 @@ class Executor {
     const Meter::Attempt metered_;
     Terms terms_;
     const size_t overruns_before_;
-    size_t write_reply_bytes_ = 0;  // without scripts
+    size_t write_reply_bytes_ = 0;  // Leaves out the replies of scripts.
     size_t replicated_reply_bytes_ = 0;
     Ending ending_ = Ending::kRepeat;
     bool was_stopped_ = false;

@@ -8,7 +8,7 @@ namespace {
 
 Idleness idleness_of(const CommandSpec& spec, Args args) {
   if (spec.traits.find_idleness != nullptr) return spec.traits.find_idleness(args);
-  // A blocking command has a way of its own, and only an entry says which databases exist.
+  // Blocking commands are handled separately, and only a log entry says which databases exist.
   const bool is_plain = std::holds_alternative<WriteFunction>(spec.execute) && spec.first_key != 0 &&
                         !spec.is(kInternal) && !spec.is(kBlocking) && spec.traits.find_databases == nullptr;
   return is_plain && !spec.is(kDenyOom) ? Idleness::kWithoutKeys : Idleness::kNever;

@@ -11,9 +11,9 @@ namespace mneme::kv {
 
 struct Reading;
 
-// False for all commands but writes that are idle in some state.
+// True if the command is a write that is idle in some state of the keys.
 [[nodiscard]] bool may_be_idle(const CommandSpec& spec, Args args);
-// Appends the reply, which counts only if no key was missed. False, and no reply: the write is not idle.
+// If the write is idle, appends its reply and returns true. The reply is valid only if no key was missed.
 [[nodiscard]] bool answer_if_idle(const CommandSpec& spec, Args args, Reading& reading, std::string& out);
 
 }  // namespace mneme::kv

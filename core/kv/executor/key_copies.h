@@ -1,4 +1,4 @@
-// What the executor asks if its table has only the copies of keys that a coordinator has fetched.
+// The interface through which the executor reaches the coordinator, if its table has only fetched copies of keys.
 #pragma once
 
 #include <string>
@@ -9,19 +9,21 @@ namespace mneme::kv {
 
 class KeyCopies {
  public:
-  // For a command about all keys. False: the caller executes it on the table. Otherwise appends the reply, or nothing
-  // if the unit must be repeated.
+  // Answers a command about all keys: appends the reply, or nothing if the unit must be repeated. Returns false if the
+  // caller must execute the command on the table instead.
   virtual bool answer_for_all_shards(const CommandSpec& spec, Args args, std::string& reply) = 0;
-  // The same for a script's call of a command that the client's node answers, such as PUBSUB NUMSUB.
+  // Answers a script's call of a command that the client's node handles, such as PUBSUB NUMSUB. Appends nothing if the
+  // unit must be repeated.
   virtual void ask_node(Args args, std::string& reply) = 0;
   // True if the unit has missed so many keys that it should not look for further ones in this run.
   virtual bool has_missed_enough() const = 0;
   // Whether one of the unit's watched keys has changed on its shard.
   virtual bool has_watched_key_changed() const = 0;
-  // Takes the table's misses, and makes the missed keys absent there. False: only parts of values were missed, so the
-  // same command would miss them again.
+  // Takes the table's misses, and marks the missed keys as absent there. Returns false if only parts of values were
+  // missed, so that the same command would miss them again.
   virtual bool guess_absent() = 0;
-  // Takes the misses if all are members of hashes or sets. The command's writes before them then leave valid values.
+  // If all misses are members of hashes or sets, takes them and returns true. The command's writes before such misses
+  // leave valid values.
   virtual bool pass_missed_members() = 0;
 
  protected:

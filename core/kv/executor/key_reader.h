@@ -1,4 +1,4 @@
-// The keys as a script sees them that runs outside the log (machine/script_reader.h).
+// The interface through which a script reads keys when it runs outside the log (machine/script_reader.h).
 #pragma once
 
 #include "core/kv/command.h"
@@ -13,8 +13,8 @@ inline bool reads_named_keys(const CommandSpec& spec) {
 
 class KeyReader {
  public:
-  // For a command with reads_named_keys() or may_be_idle(). Appends the reply. False: there is none without waiting or
-  // writing, or it is an error; `out` may then have a part of one. Does not suspend.
+  // Appends the reply to a command for which reads_named_keys() or may_be_idle() holds. Returns false if the command
+  // would have to wait or write, or if its reply is an error; `out` may then hold a partial reply. Does not suspend.
   virtual bool read(const CommandSpec& spec, Args args, uint8_t database, std::string& out) = 0;
 
  protected:

@@ -15,7 +15,7 @@ struct Resources {
   }
 
   std::shared_ptr<Cache> cache;
-  std::shared_ptr<script::Interpreter> lua;  // has the compiled scripts of all shards
+  std::shared_ptr<script::Interpreter> lua;  // Holds the compiled scripts of all shards.
 };
 
 }  // namespace mneme::kv

@@ -13,7 +13,7 @@ namespace mneme::kv {
 void RunningUnit::begin_command(uint8_t database, size_t position, uint64_t pick) {
   table.database = database;
   table.pick = pick;
-  next_listing_ = position << 32;  // the budget of work ends a script long before
+  next_listing_ = position << 32;  // The work budget ends a script long before 2^32 listings.
   has_script_time_ = false;
 }
 
@@ -41,9 +41,10 @@ void RunningUnit::list(const CommandSpec& spec, Args args, std::string& out) {
   const size_t position = next_listing_++;
   if (!demand_) demand_ = std::make_shared<Demand>(table.cache());
   Meter& meter = table.meter;
-  meter.spend_unpriced(kWorkOfListing + meter.written());  // its snapshot has a copy of the unit's changes
+  meter.spend_unpriced(kWorkOfListing + meter.written());  // The listing's snapshot copies the unit's changes.
   meter.borrow(meter.written());
-  // Its snapshot would also copy the unsaved pages of earlier units, which are saved when a lane begins.
+  // The snapshot would also copy the unsaved pages of earlier units. A lane saves those when it begins, so the extra
+  // work here makes the unit move to a lane.
   if (spec.is(kReturnsAnyValue) && meter.lane() == nullptr && table.contents.runs.changes.has_pages())
     meter.spend_aside(table.tuning->slow_work);
   meter.check();
@@ -59,7 +60,7 @@ void RunningUnit::list(const CommandSpec& spec, Args args, std::string& out) {
   meter.spend_unpriced(listed.work);
   meter.check();
   out += listed.reply;
-  if (meter.lane() != nullptr) demand_->listed.erase(position);  // there is no further attempt
+  if (meter.lane() != nullptr) demand_->listed.erase(position);  // A unit in a lane has no further attempt.
 }
 
 void RunningUnit::publish(Publication publication) {
@@ -69,7 +70,8 @@ void RunningUnit::publish(Publication publication) {
   effects.messages.push_back(std::move(publication));
 }
 
-// Up to 16 shards each keep Tuning::eval_script_bytes. More shards keep less, because all are in a node's memory.
+// With up to 16 shards, each keeps Tuning::eval_script_bytes of scripts. With more shards each keeps less, because the
+// scripts of all are in a node's memory.
 void RunningUnit::remember_script(const std::string& sha, std::string_view source) {
   const size_t most = table.tuning->eval_script_bytes;
   const bool is_shared = rules().scripts_use_unit_budget && !table.is_private;
@@ -85,8 +87,10 @@ bool RunningUnit::may_cross_shards() const {
 int64_t RunningUnit::script_time_us() {
   const int64_t now_us = table.log_time_ms() * 1000;
   if (!rules().distinct_script_times) return now_us;
-  if (!std::exchange(has_script_time_, true))
+  if (!has_script_time_) {
+    has_script_time_ = true;
     script_time_us_ = std::max({now_us, scripts.last_time_us + 1, script_time_us_ + 1});
+  }
   return script_time_us_;
 }
 
@@ -100,7 +104,8 @@ void RunningUnit::commit() {
   table.journal.commit();
   scripts.commit();
   scripts.last_time_us = std::max(scripts.last_time_us, std::exchange(script_time_us_, 0));
-  if (Lane* lane = table.meter.lane()) lane->throw_if_cancelled();  // the caller may have another machine by now
+  // The caller may have replaced its state machine during a pause.
+  if (Lane* lane = table.meter.lane()) lane->throw_if_cancelled();
   committed_overruns_ = overruns;
   compiled.clear();
   is_aborted = false;

@@ -1,4 +1,4 @@
-// Tells the meter the memory and work of documents that cluster version 6 left out (Rules::full_charges).
+// Charges the meter for the memory and work of documents that cluster version 6 did not count (Rules::full_charges).
 //
 //   charges.reserve(bytes);       // before they are allocated; they count until the command ends
 //   Temporary memory(charges);
@@ -36,7 +36,7 @@ class Charges {
 
   Meter& meter_;
   const bool are_full_;
-  uint64_t borrowed_ = 0;  // the sum of all Temporary objects
+  uint64_t borrowed_ = 0;  // The sum of the bytes of all Temporary objects.
 };
 
 class Temporary {

@@ -18,7 +18,7 @@ namespace {
 uint16_t hash_of_name(std::string_view quoted_name) { return static_cast<uint16_t>(xxh3(quoted_name)); }
 
 bool has_hash(std::string_view hashes, uint16_t wanted) {
-  bool is_there = false;  // without a branch, the loop uses vector instructions
+  bool is_there = false;  // Without a branch, the compiler vectorises the loop.
   for (size_t at = 0; at < hashes.size(); at += sizeof wanted)
     is_there |= load_le<uint16_t>(as_bytes(hashes).data() + at) == wanted;
   return is_there;
@@ -182,7 +182,8 @@ bool Document::equal(Text a, Text b, Integers integers, size_t depth) const {
   if (count != size(b)) return false;
   Temporary memory(charges_);
   memory.add(count * sizeof(Member));
-  // An older entry is charged only afterwards, and then ends if the list exceeds its budget.
+  // Without Rules::full_charges, the list is charged only after it is built. So do not build one that exceeds the
+  // budget.
   const bool may_fit = count * sizeof(Member) <= meter_.allowed().bytes;
   std::vector<Member> others;
   if (may_fit) others.reserve(count);

@@ -36,7 +36,7 @@ class MemberList {  // NOLINT(bugprone-exception-escape): moving a small_vector 
 
  private:
   boost::container::small_vector<std::string_view, 8> parts_;
-  const char* last_of_container_ = nullptr;  // the end of the last part; null: that part is from elsewhere
+  const char* last_of_container_ = nullptr;  // The end of the last part, or null if add() has added that part.
 };
 
 void for_each_reference(std::string_view text, const auto& visitor) {
@@ -51,7 +51,7 @@ class Editor::Splicer {
  public:
   Splicer(std::span<const Splice> splices, bool is_object) : splices_(splices), is_object_(is_object) {}
 
-  // For the next run, which has the children [first, end).
+  // Whether a splice changes the next run, which has the children [first, end).
   bool changes(size_t first, size_t end, bool is_last) const {
     return removed_until_ > first || (!splices_.empty() && (is_last || splices_[0].begin < end));
   }
@@ -100,7 +100,7 @@ Text Editor::keep(std::span<const std::string_view> parts) {
   size_t size = 0;
   for (const std::string_view part : parts) size += part.size();
   store_.meter.reserve(kBytesOfMember + size);
-  store_.meter.spend(kWorkOfVisit + 2 * size);  // also for the scan that has found the parts
+  store_.meter.spend(kWorkOfVisit + 2 * size);  // Includes the scan that found the parts.
   store_.meter.check();
   std::string& text = kept_.emplace_front();
   text.reserve(size);
@@ -135,7 +135,7 @@ Text Editor::stored(Text compact) {
   return container_of(keep(members.parts()), form_of(compact) == Form::kObject);
 }
 
-// `members` is kept.
+// `members` must stay valid until commit().
 Text Editor::container_of(std::string_view members, bool is_object) {
   if (members.size() <= piece_bytes_) return keep({is_object ? "{" : "[", members, is_object ? "}" : "]"});
   const uint64_t number = new_number();
@@ -145,7 +145,8 @@ Text Editor::container_of(std::string_view members, bool is_object) {
   return new_references_.emplace_back(keep({fmt::format("{}{}{}", kReferenceMark, is_object ? 'o' : 'a', number)}));
 }
 
-// `members` is kept. The runs get equal sizes; otherwise each insertion into a full one would leave a tiny one behind.
+// `members` must stay valid until commit(). The runs get equal sizes; otherwise each insertion into a full run would
+// leave a tiny one behind.
 void Editor::put_runs(std::string_view members, bool is_object, std::optional<uint64_t> first_piece,
                       std::string& directory) {
   std::vector<Member> run;
@@ -225,7 +226,8 @@ Text Editor::change_value(Text value, std::span<const Match* const> matches, siz
   return value;
 }
 
-// Each reference stands in one place. So it is unused if it was in a changed piece, or is new, and now is in none.
+// Each reference occurs in only one place. So a reference is unused if it is new or was in a changed chunk, and no
+// changed chunk has it any more.
 void Editor::drop_unused_pieces() {
   std::vector<Text> candidates = std::exchange(new_references_, {});
   std::set<uint64_t> used;
@@ -260,8 +262,8 @@ Result<void> Editor::check_size() {
 }
 
 void Editor::commit() {
-  if (changed_.empty()) changed_[kRootPiece] = {document_.root()};  // WATCH sees a write that changes nothing
-  // A text may still be a view into a piece of the store, which the first write makes invalid.
+  if (changed_.empty()) changed_[kRootPiece] = {document_.root()};  // WATCH must see even a write that changes nothing.
+  // A text may still be a view into a chunk of the store, which the first write makes invalid.
   if (!is_replaced_)
     for (auto& [number, piece] : changed_) piece.bytes = keep({piece.bytes});
   const std::optional<Head> old = is_replaced_ ? store_.head(key_) : std::nullopt;

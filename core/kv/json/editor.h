@@ -30,37 +30,39 @@ struct Splice {
 
 class Editor {
  public:
-  // `pieces`: those of the key; none if it does not exist, or if replace() comes first.
+  // The view has the key's stored chunks. It is empty if the key does not exist, or if replace() is called first.
   Editor(Store& store, std::string_view key, const CollectionView& pieces);
   Editor(const Editor&) = delete;
   Editor& operator=(const Editor&) = delete;
 
-  const Document& document() const { return document_; }  // with the changes so far
+  const Document& document() const { return document_; }  // Includes the changes so far.
 
   // Begins anew with this compact text, which outlives the editor.
   void replace(Text root);
 
-  // Gets the index of a match and its value, with the changes inside of it. Returns the new value; empty: it is
-  // removed.
+  // A callback that gets the index of a match and its value, which includes the changes to inner matches. Returns the
+  // new value, or an empty text to remove the value.
   using Change = std::function<Text(size_t match, Text value)>;
   // Calls `change` for inner matches before outer ones, and twice for a value that matches twice. Takes one pass,
   // however many matches there are. The root must not be removed.
   void change(std::span<const Match> matches, const Change& change);
 
-  // For a Change. Each result may be put into only one place.
+  // Helpers for a Change callback. Each result may be put into only one place.
   Text stored(Text compact);
   Text splice(Text container, std::span<const Splice> ascending);
   Text splice(Text container, const Splice& one) { return splice(container, {&one, 1}); }
-  Text named(std::string_view quoted_name, Text value);  // a member; `value` itself if the name is empty
-  Text keep(std::span<const std::string_view> parts);    // joins them; the meter gets their size first
+  // Builds a member. Returns `value` itself if the name is empty.
+  Text named(std::string_view quoted_name, Text value);
+  // Joins the parts into a text that the editor owns. Charges the meter first.
+  Text keep(std::span<const std::string_view> parts);
   Text keep(std::initializer_list<std::string_view> parts) { return keep(std::span(parts)); }
 
-  Result<void> check_size();  // the error is a reply
-  void commit();              // after check_size(). The key keeps its expiry
+  Result<void> check_size();  // The error's message is the reply for the client.
+  void commit();  // Call check_size() first. The key keeps its expiry.
 
  private:
   struct Piece {
-    std::string_view bytes;  // empty: it is removed
+    std::string_view bytes;  // Empty if the chunk is removed.
     bool is_directory = false;
   };
   class Splicer;
@@ -83,7 +85,7 @@ class Editor {
   std::map<uint64_t, Piece> changed_;
   std::vector<Text> new_references_;
   std::forward_list<std::string> kept_;
-  uint64_t last_number_ = 0;  // 0: not known yet
+  uint64_t last_number_ = 0;  // The highest chunk number, or 0 if it is not known yet.
 };
 
 }  // namespace mneme::kv::json

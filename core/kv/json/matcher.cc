@@ -6,9 +6,9 @@ namespace mneme::kv::json {
 
 namespace {
 
-constexpr uint64_t kWorkOfCharacter = 4;  // whose transition is cached; for each of its bytes
+constexpr uint64_t kWorkOfCharacter = 4;  // Charged for each byte of a character whose transition is cached.
 constexpr uint64_t kWorkOfPatternStep = 8;
-constexpr uint64_t kWorkOfTransition = 256;  // that is not cached
+constexpr uint64_t kWorkOfTransition = 256;  // Charged for a transition that is not cached.
 constexpr uint64_t kBytesOfPatternStep = 32;
 constexpr uint64_t kBytesOfClass = 128;
 constexpr uint64_t kBytesOfState = 1280;
@@ -135,7 +135,7 @@ Matcher::Verdict Matcher::verdict_at_end(State& state) {
   return state.at_end.emplace(has_matched ? Verdict::kMatches : end.is_in_doubt ? Verdict::kInDoubt : Verdict::kFails);
 }
 
-// Follows all ways up to the next character, and through it. True: one of them is a match before that character.
+// Follows all paths up to the next character, and through it. Returns true if a path matches before that character.
 bool Matcher::advance(const Position& from, std::optional<char32_t> character, Position& to) {
   to.before = neighbour_of(character);
   to.is_in_doubt = from.is_in_doubt;

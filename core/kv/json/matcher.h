@@ -1,8 +1,8 @@
-// Tests strings against a regular expression (pattern.h). Unlike a library, it tells the meter its exact work as it
-// goes, so it pauses in a lane, and all replicas stop it at the same character.
+// Tests strings against a regular expression (pattern.h). Unlike a library, the matcher charges the meter its exact
+// work as it goes. So it pauses in a lane, and all replicas stop it at the same character.
 //
-// The pattern becomes a list of steps, and all ways through them are followed at once (Thompson, CACM 11(6), 1968). The
-// steps that are reached behind a character form a *state*. A bounded cache has the transitions between states, so
+// The pattern becomes a list of steps, and all paths through them are followed at once (Thompson, CACM 11(6), 1968).
+// The steps that are reached after a character form a *state*. A bounded cache has the transitions between states, so
 // most characters cost one lookup.
 #pragma once
 
@@ -16,10 +16,12 @@ namespace mneme::kv::json {
 
 class Matcher {
  public:
-  // `is_whole`: all of a string must match, instead of any part. All methods may throw or suspend like Meter::check().
+  // With `is_whole`, the whole string must match, instead of any part. All methods may throw or suspend like
+  // Meter::check().
   Matcher(Pattern pattern, bool is_whole, Charges& charges);
 
-  // The error is a reply: the answer depends on whether a character that characters.h lacks is a letter or a digit.
+  // Fails, with the reply for the client, if the answer depends on whether a character that characters.h does not know
+  // is a letter or a digit.
   Result<bool> matches(std::string_view string);
   uint64_t bytes() const { return memory_.bytes() + cache_memory_.bytes(); }
 
@@ -33,15 +35,15 @@ class Matcher {
   // What anchors need to know about a neighbouring character.
   enum class Neighbour : uint8_t { kNone, kNewline, kWord, kOther, kUnknown };
   struct Position {
-    std::vector<uint16_t> steps;  // before forks and anchors are followed
+    std::vector<uint16_t> steps;  // The steps reached, before forks and anchors are followed.
     Neighbour before = Neighbour::kNone;
-    bool is_in_doubt = false;  // an unknown character has ended some way
+    bool is_in_doubt = false;  // A path has ended at a character of unknown kind.
 
     auto operator<=>(const Position&) const = default;
   };
   enum class Verdict : uint8_t { kMatches, kFails, kInDoubt };
   struct State {
-    const Position* position = nullptr;  // its key in `states_`
+    const Position* position = nullptr;  // Points to this state's key in `states_`.
     std::array<State*, 128> by_ascii{};
     std::map<char32_t, State*> by_other;
     std::optional<Verdict> at_end;
@@ -70,8 +72,8 @@ class Matcher {
   uint64_t advances_ = 0;
   std::vector<uint16_t> pending_;
   std::map<Position, State> states_;
-  State* first_ = nullptr;  // null: not in the cache
-  State matched_;           // no further character matters
+  State* first_ = nullptr;  // The start state, or null if it is not in the cache.
+  State matched_;  // The state after a match, in which no further character matters.
 };
 
 }  // namespace mneme::kv::json

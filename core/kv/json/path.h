@@ -45,7 +45,7 @@ struct Expression {
   Operation operation = Operation::kQuery;
   std::vector<Expression> operands;
   std::string literal;            // compact text
-  std::vector<Segment> segments;  // of a query
+  std::vector<Segment> segments;  // Used only by kQuery.
   bool is_relative = false;       // the query begins with @
 
   bool is_logical() const { return operation < Operation::kQuery; }
@@ -57,11 +57,11 @@ struct Selector {
   enum class Sort : uint8_t { kName, kIndex, kWildcard, kSlice, kFilter };
 
   Sort sort = Sort::kWildcard;
-  std::string name;              // with its quotes
-  std::optional<int64_t> start;  // also the index
+  std::string name;              // Includes the quotes.
+  std::optional<int64_t> start;  // For kIndex, this is the index.
   std::optional<int64_t> end;
   int64_t step = 1;
-  std::vector<Expression> filter;  // one
+  std::vector<Expression> filter;  // Has one element for kFilter, and none otherwise.
 };
 
 // NOLINTNEXTLINE(bugprone-exception-escape): a small_vector allocates nothing when it is moved
@@ -75,30 +75,32 @@ struct Segment {
 struct Path {
   std::vector<Segment> segments;
   bool is_old = false;
-  const Rules* rules = &kNewestRules;  // by which it was parsed, and selects
-  // Nodes of the last release may select other values with one of its filters, or stall on a pattern.
+  const Rules* rules = &kNewestRules;  // The rules under which the path was parsed, and under which it selects.
+  // True if nodes of the last release may select other values with one of the path's filters, or stall on a pattern.
   bool needs_newest_rules = false;
 
   bool is_root() const { return segments.empty(); }
   bool is_singular() const { return std::ranges::all_of(segments, &Segment::is_singular); }
-  // At least the memory that it holds, and the same on all replicas. Only select() compiles patterns, and charges them.
+  // An upper bound on the path's memory, the same on all replicas. Leaves out compiled patterns, which select() builds
+  // and charges.
   size_t bytes() const;
 };
 
-// What the meter gets for each byte of a path or a pattern, before it is parsed.
+// The memory that the meter is charged for each byte of a path or a pattern, before parsing.
 inline constexpr uint64_t kBytesOfPathByte = 160;
 
-// Errors are replies. `rules` outlive the path.
+// An error's message is the reply for the client. `rules` must outlive the path.
 [[nodiscard]] Result<Path> parse_path(std::string_view text, const Rules& rules = kNewestRules);
 
 // Ends a selection that cannot be answered, such as for a pattern in the document that pattern.h refuses. A caller that
 // does not catch it by its type gives up as for a selection that is too costly.
 struct UnsupportedSelection : Meter::Stop {
-  Error error;  // a reply
+  Error error;  // The message is the reply for the client.
 };
 
 using Matches = boost::container::small_vector<Match, 1>;
-// In the order of the RFC. Tells the document's meter, which bounds the time and memory. Throws UnsupportedSelection.
+// Returns the matches in the order of the RFC. Charges the document's meter, which bounds time and memory. May throw
+// UnsupportedSelection.
 [[nodiscard]] Matches select(std::span<const Segment> segments, const Rules& rules, const Document& document,
                              Text root);
 inline Matches select(const Path& path, const Document& document) {

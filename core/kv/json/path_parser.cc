@@ -11,7 +11,7 @@ namespace {
 
 using Operation = Expression::Operation;
 
-constexpr size_t kMaxNesting = 16;  // of filters, parentheses and functions; it bounds the stack
+constexpr size_t kMaxNesting = 16;  // Levels of filters, parentheses and functions. Bounds the stack.
 
 bool is_letter(char c) { return to_lower(c) >= 'a' && to_lower(c) <= 'z'; }
 
@@ -63,7 +63,7 @@ class PathParser {
   static std::unexpected<Error> unsupported(std::string_view what) {
     return fail(ErrorCode::kUnsupported, fmt::format("ERR a JSONPath with {} is not supported", what));
   }
-  // The feature of Redis 8 at which the parser has stopped; empty: none.
+  // Names the feature of Redis 8 at which the parser has stopped. Returns an empty string if it recognises none.
   std::string missing_feature() const {
     const std::string_view rest = without_blanks(rest_);
     const std::string_view word(rest.begin(), std::ranges::find_if_not(rest, is_letter));
@@ -117,8 +117,8 @@ class PathParser {
     }
   }
 
-  // Each segment leads at least one level down, so those beyond the deepest document meet no value. Commands only ask
-  // for the last of them, and whether all are singular. Two segments tell that.
+  // Each segment leads at least one level down, so segments beyond the maximum depth of a document meet no value.
+  // Commands ask only for the last of them, and whether all are singular. So keep just two of them.
   static void drop_unreachable(std::vector<Segment>& all) {
     constexpr size_t kReachable = limits::kMaxDocumentDepth + 1;
     if (all.size() <= kReachable + 2) return;
@@ -236,7 +236,8 @@ class PathParser {
   }
 
   Result<void> check_test(const Expression& test) {
-    constexpr uint32_t kQuickSteps = 256;  // RE2 then needs at most seconds for a string of some megabytes
+    // With this many steps, RE2 needs at most seconds for a string of some megabytes.
+    constexpr uint32_t kQuickSteps = 256;
     const auto may_select_several = [](const Expression& term) {
       return !std::ranges::all_of(term.segments, &Segment::is_singular);
     };
@@ -276,7 +277,7 @@ class PathParser {
     result.is_relative = take("@");
     if (result.is_relative || take("$")) {
       result.operation = Operation::kQuery;
-      // There Redis takes $ for the value that the outer filter tests.
+      // Inside a relative query, Redis takes $ for the value that the outer filter tests.
       if (rules_.redis_8_paths && !result.is_relative && relative_queries_ > 0)
         return unsupported("a '$' inside of a query that begins with '@'");
       relative_queries_ += result.is_relative ? 1 : 0;
@@ -323,7 +324,7 @@ class PathParser {
   std::string_view rest_;
   const Rules& rules_;
   size_t nesting_ = 0;
-  size_t relative_queries_ = 0;  // around the present position
+  size_t relative_queries_ = 0;  // The number of relative queries that enclose the current position.
   bool needs_newest_rules_ = false;
 };
 
@@ -342,7 +343,7 @@ size_t bytes_of(const Expression& expression) {
 size_t bytes_of(std::span<const Segment> segments) {
   size_t bytes = 0;
   for (const Segment& segment : segments) {
-    if (segment.selectors.size() > 1) bytes += kBytesOfSyntaxNode;  // a single one lies in its segment
+    if (segment.selectors.size() > 1) bytes += kBytesOfSyntaxNode;  // A single selector is stored inline.
     for (const Selector& selector : segment.selectors) {
       bytes += kBytesOfSyntaxNode + 4 * selector.name.size();
       for (const Expression& filter : selector.filter) bytes += bytes_of(filter);

@@ -91,7 +91,7 @@ class PatternParser {
       node.max = 1;
     else if (!take("*"))
       TRY(counts(node));
-    take("?");  // says only which of several matches is preferred
+    take("?");  // A lazy repetition changes only which match is preferred, so ignore the '?'.
     const uint64_t each = repeated.steps;
     const uint64_t optional = node.max != Node::kUnbounded ? (node.max - node.min) * (each + 1)
                               : node.min == 0              ? each + 2
@@ -112,7 +112,7 @@ class PatternParser {
     return {};
   }
 
-  // Nothing: the text only sets flags.
+  // Returns nullopt for a group that only sets flags, such as (?i).
   Result<std::optional<Node>> atom() {
     using enum Pattern::Anchor;
     if (rest_[0] == '{') return unsupported("a '{' that follows nothing");
@@ -181,7 +181,7 @@ class PatternParser {
     return {};
   }
 
-  // A bit of CharacterClass::Named; 0: none begins here.
+  // Consumes a class such as \d, and returns its bit of CharacterClass::Named. Returns 0 if no such class begins here.
   uint8_t named_class() {
     constexpr std::string_view kLettersOfBits = "dDwWsS";
     if (rest_.size() < 2 || rest_[0] != '\\' || !kLettersOfBits.contains(rest_[1])) return 0;
@@ -206,7 +206,7 @@ class PatternParser {
     return unsupported_text(before.substr(0, before.size() - rest_.size()));
   }
 
-  // So many hexadecimal digits, or any number of them in braces.
+  // Reads `digits` hexadecimal digits, or any number of them in braces.
   Result<char32_t> code_point(size_t digits) {
     const bool has_braces = take("{");
     if (has_braces) digits = rest_.find('}');
@@ -225,7 +225,7 @@ class PatternParser {
     while (!take("]"));
     if (all.ignores_case) {
       for (size_t at = 0, given = all.ranges.size(); at < given; ++at) TRY(check_case(all.ranges[at]));
-      merge_ranges(all.ranges);  // so that each folding is added few times
+      merge_ranges(all.ranges);  // Merge first, so that each folding is added only a few times.
       for (size_t at = 0, given = all.ranges.size(); at < given; ++at) append_folded(all.ranges[at], all.ranges);
     }
     merge_ranges(all.ranges);

@@ -33,10 +33,10 @@ struct Pattern {
     static constexpr uint16_t kUnbounded = UINT16_MAX;
 
     Sort sort = Sort::kSequence;
-    uint32_t value = 0;  // the character, an index into `classes`, or the Anchor
-    uint16_t min = 0;    // of a repetition
+    uint32_t value = 0;  // The character, an index into `classes`, or the Anchor.
+    uint16_t min = 0;  // `min` and `max` are the counts of a kRepetition.
     uint16_t max = 0;
-    uint32_t steps = 1;  // a matcher needs at most so many for this node
+    uint32_t steps = 1;  // The maximum number of steps that a matcher needs for this node.
     std::vector<Node> children;
   };
 
@@ -46,8 +46,8 @@ struct Pattern {
 
 inline constexpr uint32_t kMaxPatternSteps = 65'000;
 
-// Errors are replies. kInvalid: Redis finds the pattern invalid, too, so it matches nothing. kUnsupported: it is not in
-// the subset.
+// An error's message is the reply for the client. kInvalid means that Redis rejects the pattern too, so it matches
+// nothing. kUnsupported means that the pattern is outside the subset.
 [[nodiscard]] Result<Pattern> parse_pattern(std::string_view text);
 
 }  // namespace mneme::kv::json

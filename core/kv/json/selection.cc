@@ -107,12 +107,12 @@ class Selection {
     if (slice.step < 0) std::reverse(matches.begin() + before, matches.end());
   }
 
-  // What a filter needs of a term.
+  // The values of one term of a filter.
   struct Values {
     explicit Values(Charges& charges) : memory(charges) {}
 
-    size_t count = 0;                             // of a query's matches
-    boost::container::small_vector<Text, 1> all;  // of several matches only if `wants_all`
+    size_t count = 0;  // The number of a query's matches.
+    boost::container::small_vector<Text, 1> all;  // Stays empty for several matches, unless `wants_all` is set.
     std::string computed;
     Temporary memory;
   };
@@ -129,7 +129,8 @@ class Selection {
     for (const Match& match : matches) found.all.push_back(match.value);
   }
 
-  // Returns `own`, or values that last: a query from the root finds the same for each element that its filter tests.
+  // Evaluates a relative query into `own`. A query from the root finds the same values for each element that its filter
+  // tests, so its result is cached.
   const Values& query(const Expression& query, Text current, bool wants_all, Values& own) {
     if (query.is_relative) {
       find(query, current, wants_all, own);
@@ -142,7 +143,7 @@ class Selection {
 
   bool holds(const Expression& test, Text current) {
     meter_.spend(kWorkOfVisit);
-    charges_.spend(0);  // a long chain of literals makes no other check
+    charges_.spend(0);  // Checks the meter, which a long chain of literals would otherwise never do.
     const auto holds_here = [&](const Expression& operand) { return holds(operand, current); };
     if (test.operation == Operation::kOr) return std::ranges::any_of(test.operands, holds_here);
     if (test.operation == Operation::kAnd) return std::ranges::all_of(test.operands, holds_here);
@@ -223,7 +224,7 @@ class Selection {
     return *verdict;
   }
 
-  // Null: the pattern is invalid, so it matches nothing.
+  // Returns null if the pattern is invalid, so that it matches nothing.
   Matcher* matcher_for(Text pattern, bool is_whole) {
     constexpr uint64_t kMaxMatcherBytes = 4 * limits::kMiB;
     if (matcher_bytes_ > kMaxMatcherBytes) {
@@ -249,8 +250,9 @@ class Selection {
   Charges& charges_;
   const Rules& rules_;
   const Text root_;
-  Temporary* query_memory_ = nullptr;              // of the innermost query of a filter; null: none is running
-  std::map<const Expression*, Values> from_root_;  // never iterated
+  // The memory of the innermost running query of a filter, or null if none is running.
+  Temporary* query_memory_ = nullptr;
+  std::map<const Expression*, Values> from_root_;  // Keyed by address, so it must never be iterated.
   std::map<std::pair<Text, bool>, Matcher> matchers_;
   uint64_t matcher_bytes_ = 0;
   OldPatterns old_patterns_;

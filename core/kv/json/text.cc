@@ -28,7 +28,7 @@ namespace mneme::kv::json {
 
 namespace {
 
-// Lets a long scan pause. Its work is set aside, because the budget gets it in one sum.
+// Lets a long scan pause. Reports the work with Meter::spend_aside(), because the caller charges the budget in one sum.
 class ScanProgress {
  public:
   ScanProgress(Meter& meter, uint64_t work_of_byte) : meter_(meter), work_of_byte_(work_of_byte) {}
@@ -49,7 +49,7 @@ class ScanProgress {
   size_t told_bytes_ = 0;
 };
 
-// What the parser of a long text tells the meter.
+// Reports the time and memory of parsing a long text to the meter.
 struct ParserAccount {
   Charges& charges;
   ScanProgress progress{charges.meter(), kWorkOfParsedByte};
@@ -79,8 +79,8 @@ void append_quoted(std::string& out, std::string_view string) {
 class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compactor> {
  public:
   Parsed parsed;
-  ParserAccount* account = nullptr;  // null: the text is short, or the caller has no meter
-  const char* flaw = nullptr;        // why a method has returned false; null: the text is too deep
+  ParserAccount* account = nullptr;  // Null if the text is short, or the caller has no meter.
+  const char* flaw = nullptr;  // Why a method has returned false. Null then means that the text is too deep.
 
   bool Null() { return add("null"); }
   bool Bool(bool value) { return add(value ? "true" : "false"); }
@@ -172,8 +172,8 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
   }
 
   std::vector<size_t> opened_;           // where the members of each open container begin
-  std::vector<uint64_t> names_;          // hashes of those of the open objects
-  size_t charged_names_ = kNamesAtOnce;  // the first ones are free
+  std::vector<uint64_t> names_;  // The hashes of the member names of the open objects.
+  size_t charged_names_ = kNamesAtOnce;  // The first kNamesAtOnce names are not charged.
 };
 
 struct StringCatcher : rapidjson::BaseReaderHandler<rapidjson::UTF8<>, StringCatcher> {
@@ -194,7 +194,7 @@ std::unexpected<Error> malformed_at(std::string_view source, size_t offset, std:
                           before.size() - before.rfind('\n'), to_lower(why[0]), why.substr(1)));
 }
 
-// `at` is that of the opening quote. Returns the place behind the closing one.
+// `at` is the index of the opening quote. Returns the index after the closing one.
 size_t end_of_string(std::string_view text, size_t at) {
   for (;;) {
     at = text.find('"', at + 1);
@@ -214,7 +214,7 @@ size_t length_of_value(std::string_view text) {
       at = end_of_string(text, at);
       continue;
     }
-    const int folded = text[at++] | ('{' - '[');  // both kinds of brackets alike
+    const int folded = text[at++] | ('{' - '[');  // Maps '[' to '{' and ']' to '}'.
     if (folded == '{') ++depth;
     if (folded == '}' && --depth == 0) return at;
   }
@@ -313,7 +313,7 @@ std::string unquoted(Text string) {
 
 Unquoted::Unquoted(Text string, Charges& charges) : memory_(charges), view_(members_of(string)) {
   if (!string.contains('\\')) return;
-  memory_.add(2 * string.size());  // with the reader's buffer
+  memory_.add(2 * string.size());  // Includes the reader's buffer.
   charges.spend(2 * string.size());
   copy_ = unquoted(string);
   view_ = copy_;

@@ -30,18 +30,21 @@ inline bool is_container(Text value) { return form_of(value) >= Form::kArray; }
 
 struct Parsed {
   std::string text;
-  size_t depth = 0;  // of arrays and objects; 0 for a scalar
+  size_t depth = 0;  // The nesting depth of arrays and objects; 0 for a scalar.
 };
-// Errors are replies. Of several members with one name, the first gives the place and the last the value.
+// An error's message is the reply for the client. Of several members with one name, the first gives the position and
+// the last the value.
 [[nodiscard]] Result<Parsed> parse(std::string_view source);
-// The same for a text of any length. It may throw or suspend. The meter gets the parser's temporaries, and its time
-// as it passes. The caller first pays for the result, and with Meter::charge() for kWorkOfParsedByte.
+// Like the above, for a text of any length. May throw or suspend. Charges the meter for the parser's temporary memory,
+// and lets it pause during the scan. The caller must first pay for the result, and for kWorkOfParsedByte with
+// Meter::charge().
 [[nodiscard]] Result<Parsed> parse(std::string_view source, Charges& charges);
 [[nodiscard]] std::unexpected<Error> too_deep();
 
 [[nodiscard]] std::string quoted(std::string_view string);
 [[nodiscard]] std::string unquoted(Text string);
-// The same for a string of any length, which is copied only if it has escapes. The constructor may throw or suspend.
+// Like unquoted(), for a string of any length, which is copied only if it has escapes. The constructor may throw or
+// suspend.
 class Unquoted {
  public:
   Unquoted(Text string, Charges& charges);
@@ -55,21 +58,21 @@ class Unquoted {
 
 // An element of an array, or a member of an object.
 struct Member {
-  std::string_view name;  // with its quotes; empty in an array
+  std::string_view name;  // Includes the quotes. Empty in an array.
   Text value;
 
   std::string_view text() const { return name.empty() ? value : std::string_view(name.begin(), value.end()); }
 };
-// Removes the first of the members, which commas separate. `members` is not empty, and gets shorter.
+// Removes and returns the first of the comma-separated `members`, which must not be empty.
 Member take_member(std::string_view& members, bool have_names);
-// Of an array or object that is no reference.
+// Strips the brackets of an array or object, which must not be a reference.
 constexpr std::string_view members_of(Text container) {
   return container.size() < 2 ? std::string_view() : container.substr(1, container.size() - 2);
 }
 
 struct Number {
   double real = 0;
-  std::optional<__int128> integer;  // if it is written as one, and fits into 64 bits with or without a sign
+  std::optional<__int128> integer;  // Set if the text is an integer that fits into int64_t or uint64_t.
 
   static Number of(Text number);
   std::partial_ordering operator<=>(const Number& other) const {
@@ -90,7 +93,7 @@ struct Spacing {
 inline constexpr uint64_t kWorkOfSpacedByte = 4;
 // Stops counting soon after `max_bytes`. Both functions may pause in a lane, but count nothing against the budget.
 [[nodiscard]] size_t spaced_size(std::string_view compact, const Spacing& spacing, size_t max_bytes, Meter& meter);
-// `size`: what spaced_size() has returned.
+// `size` is the result of spaced_size().
 [[nodiscard]] std::string spaced(std::string_view compact, const Spacing& spacing, size_t size, Meter& meter);
 
 }  // namespace mneme::kv::json

@@ -4,8 +4,8 @@
 //   client's node           meta group                         each shard
 //   ORDER command      ->   numbers it, and keeps it pending
 //   TURN number        ->   answers when it is the first
-//   APPLY command      ------------------------------------>   executes it, unless it has had this number or a higher
-//   one DONE number        ->   drops it
+//   APPLY command      ------------------------------------>   executes it, unless it has had this or a higher number
+//   DONE number        ->   drops it
 //
 // Only the first pending command is applied anywhere, so all shards execute all commands in the same order. A split
 // child inherits its parent's number. If the client's node dies, the meta group's leader goes on in its place
@@ -28,10 +28,10 @@ namespace mneme::kv {
 class CommandOrder {
  public:
   // --- The meta group
-  using Pending = std::map<uint64_t, std::shared_ptr<const std::string>>;  // by number
+  using Pending = std::map<uint64_t, std::shared_ptr<const std::string>>;  // Keyed by the command's number.
 
   const Pending& pending() const { return pending_; }
-  uint64_t add(std::string_view command);  // returns its number; 0: too many are pending
+  uint64_t add(std::string_view command);  // Returns the command's number, or 0 if too many commands are pending.
   void finish(uint64_t number) { pending_.erase(number); }
 
   // --- A shard. A recovered cluster has a new id, and counts from 1 again.
@@ -40,10 +40,10 @@ class CommandOrder {
   // Empty if a later command was applied.
   std::string_view reply_to(uint64_t number) const { return number == last_ ? last_reply_ : std::string_view(); }
 
-  uint64_t last() const { return last_; }  // 0: the group has never had such a command
-  uint64_t digest() const;                 // then 0
+  uint64_t last() const { return last_; }  // 0 if the group has never had a command for all shards.
+  uint64_t digest() const;  // 0 while last() is 0.
   void encode(std::string& out) const;
-  void decode(Reader& in);  // into a new object; check in.ok() afterwards
+  void decode(Reader& in);  // Call this on a new object, and check in.ok() afterwards.
 
  private:
   uint64_t cluster_ = 0;

@@ -11,8 +11,8 @@
 //   round u64
 //   number of commit records u32. Each: transaction, a blob with its CommitRecord (messages.h)
 //   the CommandOrder, once it has had a command or if more follows
-//   only while there is one of them: whether the shard is locked u8, and if so that lock with an empty key; the age
-//   u64, begin i64 and end i64 of the claim, or zeros; the end of the others' turn i64
+//   only if Locks::has_escalation(): whether the shard is locked u8, and if so that lock with an empty key; the age
+//   u64, begin i64 and end i64 of the claim, or zeros; the end of the cooldown after a shard lock i64
 #pragma once
 
 #include <map>
@@ -37,12 +37,12 @@ class CommitState {
   size_t record_bytes() const { return record_bytes_; }
   void add_record(const TransactionId& transaction, std::string releases);
   void forget(const TransactionId& transaction);
-  // Returns whether the transaction has a commit record. If not, it has none from now on.
+  // Returns whether the transaction has a commit record. If not, ends its round, so that it can never commit.
   bool resolve(const TransactionId& transaction);
 
   uint64_t digest() const;  // 0 if the shard has never had a transaction or a barrier
   std::string encoded() const;
-  [[nodiscard]] bool decode(std::string_view bytes);  // into a new object
+  [[nodiscard]] bool decode(std::string_view bytes);  // Call this on a new object.
 
  private:
   uint64_t round_ = 0;

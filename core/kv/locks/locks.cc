@@ -160,7 +160,8 @@ void Locks::end_reservation(std::string_view key, Age age) {
     erase_reservation(found);
 }
 
-// A unit that still waits renews its reservation, so those of a lock that lasts do not gather.
+// A unit that still waits renews its reservation. So abandoned reservations can expire even while their key stays
+// locked, and do not pile up.
 void Locks::expire(int64_t now_ms) {
   constexpr int64_t kAbandonedMs = 10 * kReservedMs;
   std::erase_if(barriers_, [&](const auto& one) { return one.second.until_ms <= now_ms; });
@@ -195,7 +196,8 @@ bool Locks::stops_writes(int64_t now_ms) const {
 }
 
 void Locks::set_seal(uint64_t attempt) {
-  if (const uint64_t before = std::exchange(seal_, attempt); before != 0) barriers_.erase(before);
+  if (seal_ != 0) barriers_.erase(seal_);
+  seal_ = attempt;
   if (attempt != 0) barriers_[attempt] = {.until_ms = INT64_MAX, .stops_writes = true};
 }
 
@@ -242,7 +244,7 @@ void Locks::encode_escalation(std::string& out) const {
 
 void Locks::decode_escalation(Reader& in) {
   if (in.u8() != 0) {
-    in.blob();  // in place of a key
+    in.blob();  // Skips the empty key.
     shard_lock_ = {TransactionId::decode(in), in.u64(), in.u64(), in.i64()};
   }
   if (const Claim claim{in.u64(), in.i64(), in.i64()}; claim.until_ms != 0) claim_ = claim;

@@ -41,7 +41,7 @@ namespace mneme::kv {
 
 struct TransactionId {
   GroupId primary;
-  uint64_t round = 0;  // of the primary, as the coordinator knew it before the first PREPARE
+  uint64_t round = 0;  // The primary's round, as the coordinator knew it before the first PREPARE.
   NodeId coordinator;
   uint64_t number = 0;  // unique on the coordinator
 
@@ -58,10 +58,10 @@ struct TransactionId {
 
 // Orders the units that want the same key; a lower age is older. Ages are Lamport timestamps, so no clock decides.
 using Age = uint64_t;
-inline constexpr Age kAgeOfPlainCommand = 0;  // such a command holds no lock, so it may always go first
+inline constexpr Age kAgeOfPlainCommand = 0;  // A plain command holds no lock, so it may always go first.
 
-// A script's TIME follows the clock of another shard only if that is at most so far ahead. Otherwise one wrong wall
-// clock could stop TIME on all shards for hours.
+// A script's TIME follows the clock of another shard only if that clock is at most this far ahead. Otherwise one wrong
+// wall clock could stop TIME on all shards for hours.
 inline constexpr int64_t kMaxScriptTimeLeadMs = 1000;
 
 }  // namespace mneme::kv

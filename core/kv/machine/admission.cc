@@ -78,8 +78,10 @@ Refusal Admission::check_locks() const {
   visit([&](const CommandSpec* spec, Args args) {
     if (spec == nullptr || spec->is(kCommitStep)) return;
     for_each_key(*spec, args, [&](std::string_view key) {
-      obstacle ? locks.reserve(key, kAgeOfPlainCommand, store_.log_time_ms())
-               : locks.end_reservation(key, kAgeOfPlainCommand);
+      if (obstacle)
+        locks.reserve(key, kAgeOfPlainCommand, store_.log_time_ms());
+      else
+        locks.end_reservation(key, kAgeOfPlainCommand);
     });
   });
   return obstacle;

@@ -2,8 +2,8 @@
 //
 //   const Admission admission(store, reader, meta, args);
 //   admission.check_slots();     // unless the shard has all slots
-//   admission.check_restore();   // if that has found nothing
-//   admission.check_locks();     // the same
+//   admission.check_restore();   // unless an earlier check has refused the unit
+//   admission.check_locks();     // likewise
 #pragma once
 
 #include "core/kv/batch.h"
@@ -11,7 +11,7 @@
 
 namespace mneme::kv {
 
-// Of a command in a log entry; null if the command is invalid.
+// Returns the row of a command in a log entry, or null if the command is invalid.
 inline const CommandSpec* find_spec(Args args) {
   std::string ignored;
   return store_commands().check(args, ignored, Sender::kNode);
@@ -29,7 +29,7 @@ class Admission {
       : store_(store), rest_(rest), meta_(meta), args_(args) {}
 
   Refusal check_slots() const;
-  Refusal check_restore() const;  // for a shard that is loading a backup
+  Refusal check_restore() const;  // Call this only while the shard is loading a backup.
   // If one of the unit's keys is locked, reserves all of them. Otherwise ends their reservations.
   Refusal check_locks() const;
   SlotUse slots() const;

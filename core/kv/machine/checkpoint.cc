@@ -85,7 +85,7 @@ Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& 
     TRY(cursor.seek(kMapEntry));
     if (cursor.valid() && cursor.entry().key == kMapEntry) TRY(machine.saver.restore_map(cursor.entry().value));
   }
-  if (summary->has_pages) TRY(load_commits(machine, cursor));  // both came with one cluster version
+  if (summary->has_pages) TRY(load_commits(machine, cursor));  // Pages and locks came with the same cluster version.
   if (summary->sessions > 0) {
     TRY(cursor.seek(kSessionEntries));
     for (std::optional<uint64_t> id; cursor.valid() && (id = decode_session_key(cursor.entry().key));) {

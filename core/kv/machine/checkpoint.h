@@ -28,22 +28,23 @@ struct Checkpoint {
 
 // All functions suspend.
 
-// Writes what the files lack. The machine must be between two entries, and has at most one flush at a time. `term`: of
-// its last entry. After an error (kNoSpace, kIo) nothing is lost, and a later flush writes more.
+// Writes the changes that the files lack. The machine must be between two entries, and has at most one flush at a time.
+// `term` is the term of its last entry. After an error (kNoSpace, kIo) nothing is lost, and a later flush writes the
+// changes.
 Result<Checkpoint> flush(StateMachine& machine, Term term, storage::FileStore& store, GroupId group,
                          storage::Pace& pace);
 
-// The same between two units of an entry, which must not go on meanwhile. Frees memory, but no manifest can name the
-// files until the next flush().
+// Like flush(), but between two units of an entry, which must not continue meanwhile. Frees memory, but no manifest can
+// name the files until the next flush().
 Result<void> spill(Table& table, storage::FileStore& store, GroupId group, storage::Pace& pace);
 
-// Makes one step of compaction (core/storage/merge.h), which changes Table::files() but not Table::summary(). False:
-// none is needed.
+// Makes one step of compaction (core/storage/merge.h), which changes Table::files() but not Table::summary(). Returns
+// false if no step is needed.
 Result<bool> compact(Table& table, storage::Compactor& compactor, storage::FileStore& store, GroupId group,
                      storage::Pace& pace);
 
-// Gives `machine`, which is new, the state of the manifest. kCorrupt: a file is damaged or missing, or the state does
-// not match its digest.
+// Gives `machine`, which must be new, the state of the manifest. Fails with kCorrupt if a file is damaged or missing,
+// or if the state does not match its digest.
 Result<void> load(StateMachine& machine, Manifest manifest, storage::FileStore& store);
 
 }  // namespace mneme::kv

@@ -1,14 +1,15 @@
-// What the units of one log entry may do together. The client's node sends the remaining units again, so the entries of
-// other clients come between.
+// The budget that all units of one log entry share. Units beyond it are deferred, and the client's node sends them
+// again, so the entries of other clients come between.
 //
 //   if (budget.is_used_up()) ...           // refuse the unit with kDeferred
 //   const Meter::Attempt attempt(meter, {budget.of_unit()});
 //   budget.add_unit(meter, true);          // or add_overrun()
 //
-// The budget is used up after Tuning::entry_work. It also is once the units have used several long values that take an
-// eighth of the memory: the cache may not hold them all, and then each further unit loads one of them again. That would
-// cut every pipeline over two large collections into pieces, so it is all of the memory if the leader had the values in
-// its cache. All replicas decide alike. Entries without Rules::unit_budgets have no limits.
+// The budget is used up after Tuning::entry_work. It is also used up once the units have used several long values that
+// take an eighth of the memory: the cache may not hold them all, and then each further unit loads one of them again.
+// That rule would cut every pipeline over two large collections into sub-batches. So the bound is all of the memory if
+// the leader had the values in its cache. All replicas decide alike. Entries without Rules::unit_budgets have no
+// limits.
 //
 // With Rules::shared_units, a client's units begin only if those of earlier clients have used hardly any of the bounds
 // that hold for a whole entry, such as that on replies.
@@ -28,7 +29,7 @@ class EntryBudget {
 
   const Meter::Budget& of_unit() const { return unit_; }
   bool is_used_up() const { return work_ > max_work_ || has_values(max_bytes_); }
-  // The unit has stayed within its budget.
+  // Counts a unit that has stayed within its own budget.
   void add_unit(Meter& meter, bool counts_work) {
     work_ += counts_work ? meter.work() : 0;
     meter.move_kept_to(values_);
@@ -40,7 +41,7 @@ class EntryBudget {
 
   // The rest differs between replicas.
   uint64_t read_work() const { return read_work_; }
-  void note_reads(uint64_t read_work);  // after a unit: read_work() plus that of its reads
+  void note_reads(uint64_t read_work);  // Call this after a unit, with read_work() plus the work of the unit's reads.
   bool has_many_values() const { return has_values(unit_.bytes / kUncachedShare); }
   bool has_loaded_little() const {
     return table_->loading_work - loading_before_entry_ < values_.bytes() / kUncachedShare;

@@ -1,5 +1,5 @@
-// What the commands about sessions, shards and the shard map get. core/kv/internal.h describes those that only nodes
-// send.
+// The context that commands about sessions, shards and the shard map receive. core/kv/internal.h describes the commands
+// that only nodes send.
 #pragma once
 
 #include "core/kv/machine/state_machine.h"
@@ -10,7 +10,7 @@ namespace mneme::kv {
 struct MachineCall {
   StateMachine& machine;
   ReplySink& sink;
-  size_t position;  // of the command in its batch
+  size_t position;  // The command's index in its batch.
 
   // Unique in the group's log. SESSION OPEN assigns it.
   SessionId own_id() const { return SessionId(machine.applied().next().value << kSessionPositionBits | position); }

@@ -30,10 +30,12 @@ class GroupState {
   // whose encoding is then hashed.
   uint64_t digest() const;
   size_t bytes_used() const;                                           // the same on all replicas
-  const std::string& configuration() const { return configuration_; }  // of Raft; empty until an entry sets it
+  // The Raft configuration. Empty until an entry sets it.
+  const std::string& configuration() const { return configuration_; }
   const ShardState& shard() const { return shard_; }
   bool has_all_slots() const { return all_slots_; }
-  uint64_t seal() const { return store_.commits.locks.seal(); }  // see core/kv/upkeep/reshard.h; 0: none
+  // The reshard attempt that has sealed the shard, or 0 (core/kv/upkeep/reshard.h).
+  uint64_t seal() const { return store_.commits.locks.seal(); }
   // Whether the shard serves a request that was routed at this epoch.
   bool accepts(Epoch routed) const { return seal() == 0 && shard_.accepts(routed); }
   const shard::Map& map() const { return map_; }  // empty outside the meta group, and until the cluster is founded

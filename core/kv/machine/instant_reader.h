@@ -8,7 +8,8 @@ namespace mneme::kv {
 
 class InstantReader final : public KeyReader {
  public:
-  // `now_ms`: see StateReader. `work`: gets that of each read; from Tuning::turn_work on, the reader declines.
+  // For `now_ms`, see StateReader. Each read adds its work to `work`. Once that exceeds Tuning::turn_work, the reader
+  // declines.
   InstantReader(GroupState& state, int64_t now_ms, uint64_t pick, uint64_t& work, bool is_untouching)
       : state_(state),
         reader_(state, {.now_ms = now_ms, .shows_true_times = false}),

@@ -4,7 +4,7 @@
 //   if (!seen.add(state, key, database)) ...   // for each key, before the state changes
 //   if (seen.holds(later_state)) ...
 //
-// Only between two entries. No function suspends.
+// Call the functions only between two entries. None of them suspends.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -20,9 +20,10 @@ class ReadSet {  // NOLINT(bugprone-exception-escape): moving a small_vector all
         slots_epoch_(state.shard().slots_epoch),
         scripts_(state.scripts().digest()) {}
 
-  // The bytes of `key` outlive this object. False: the key is not in memory.
+  // The bytes of `key` must outlive this object. Returns false if the key is not in memory.
   [[nodiscard]] bool add(GroupState& state, std::string_view key, uint8_t database);
-  // False: a key, a script or the slots may have changed, or a transaction or a command for all shards is under way.
+  // Returns false if a key, a script or the slots may have changed, or if a transaction or a command for all shards is
+  // under way.
   [[nodiscard]] bool holds(GroupState& state) const;
 
  private:
@@ -34,7 +35,7 @@ class ReadSet {  // NOLINT(bugprone-exception-escape): moving a small_vector all
 
   LogIndex index_;
   Epoch slots_epoch_;
-  uint64_t scripts_;  // their digest
+  uint64_t scripts_;  // The digest of the scripts.
   boost::container::small_vector<Key, 4> keys_;
 };
 

@@ -29,7 +29,7 @@ class ReplySink {
   virtual bool listens() const { return true; }
   // True on only one replica, so that the uses of a key on all nodes add up. Several may listen.
   virtual bool counts_uses() const { return true; }
-  // `position`: number of the command in the batch, from 0. `reply` is canonical and valid during the call.
+  // `position` is the command's index in the batch. `reply` is canonical, and valid only during the call.
   virtual void reply(size_t position, Execution outcome, std::string_view reply) = 0;
   // Takes the place of reply(). `outcome` is kExecuted if the unit was begun, and a session keeps the refusal.
   virtual void refused(size_t position, Execution outcome, const Refusal& refusal) {
@@ -45,9 +45,9 @@ class ReplySink {
 
   virtual WantedEffects wanted_effects() const { return {}; }
   virtual bool wants_changed_keys() const { return false; }
-  // The effects of a unit that can no longer be undone, if it has any; the sink may take them. They precede its
-  // replies, on every replica and in every replay. `position`: of its last command; nothing for the removal of expired
-  // keys.
+  // Reports the effects, if any, of a unit that can no longer be undone; the sink may take them. The call precedes the
+  // unit's replies, on every replica and in every replay. `position` is the index of the unit's last command, or
+  // nullopt for the removal of expired keys.
   virtual void announce(Effects& /*effects*/, std::optional<size_t> /*position*/) {}
 };
 

@@ -25,7 +25,7 @@ std::optional<Effects> ScriptReader::run(const Call& call, ScriptTable& scripts,
   unit.permissions = call.meta.permissions;
   unit.reports_reads = (call.meta.flags & kReportsReads) != 0;
   unit.shows_script_calls = call.wanted.script_words;
-  // No entry allows less, so the script cannot pass here and fail there.
+  // No log entry has a smaller budget, so a script that passes here would also pass in the log.
   const Meter::Attempt attempt(empty_table_->meter, {{.bytes = tuning.least_unit_bytes}, tuning.turn_work});
   out.clear();
   try {

@@ -21,7 +21,7 @@ class Table;
 
 class ScriptReader {
  public:
-  explicit ScriptReader(const Resources& resources);  // they outlive the reader
+  explicit ScriptReader(const Resources& resources);  // `resources` must outlive the reader.
   ~ScriptReader();
 
   struct Call {
@@ -31,13 +31,13 @@ class ScriptReader {
     uint64_t pick;  // random
     WantedEffects wanted;
   };
-  // Sets `out` to the reply. Nothing: it has declined. Neither changes `scripts` nor suspends.
+  // Sets `out` to the reply, or returns nullopt if the reader declines. Neither changes `scripts` nor suspends.
   std::optional<Effects> run(const Call& call, ScriptTable& scripts, KeyReader& keys, std::string& out);
-  uint64_t work() const;  // of all runs, without their KeyReaders
+  uint64_t work() const;  // The work of all runs, without that of their KeyReaders.
 
  private:
   const Resources& resources_;
-  std::unique_ptr<Table> empty_table_;  // has the meter; null until it is needed
+  std::unique_ptr<Table> empty_table_;  // Provides the meter. Null until the first run.
 };
 
 }  // namespace mneme::kv

@@ -23,7 +23,7 @@ class TrueTimeRead {
 
  private:
   EntryClock& clock_;
-  const int64_t outer_ms_;  // of a read that is suspended in a lane
+  const int64_t outer_ms_;  // The value of another read that is suspended in a lane.
 };
 
 }  // namespace
@@ -82,7 +82,8 @@ ReadResult StateReader::read_keys(const Command& command, std::shared_ptr<Demand
     else
       needs_entry = !answer_if_idle(command.spec, command.args, reading, out);
     CHECK(table_.journal.is_empty());
-    // Each turn repeats the reads that wait for a lock. If they used up its work, the replica would never rest.
+    // Each turn repeats the reads that wait for a lock. If they used up the turn's work, the replica would never become
+    // idle.
     if (!reading.is_locked)
       meter.spend_unpriced(work_of_command(command.args.size()) + work_of_reading(out.size() - begin));
   } catch (const Meter::Stop&) {

@@ -4,7 +4,8 @@
 //   StateReader reader(state, {.now_ms = now_ms});   // between two entries
 //   reader.read({spec, args}, demand, out);          // `demand` is null at first
 //
-// A Meter::Attempt of the caller bounds a read, or all reads of a transaction. Suspends only if that has a lane.
+// The caller's Meter::Attempt bounds a read, or all reads of a transaction. A read suspends only if that attempt has a
+// lane.
 #pragma once
 
 #include <memory>
@@ -32,16 +33,17 @@ class StateReader {
  public:
   struct Options {
     int64_t now_ms = 0;  // the caller's estimate of log time; ignored if the state's log time is later
-    uint32_t cluster_version = kClusterVersion;  // of the batch
+    uint32_t cluster_version = kClusterVersion;  // The version that the batch names.
     bool heeds_locks = true;
     uint64_t last_lock_id = UINT64_MAX;  // see lock_before()
-    bool shows_true_times = true;        // during an import; its own scripts need the held ones (core/kv/held_time.h)
+    // Matters during an import, whose own scripts need the held times (core/kv/held_time.h).
+    bool shows_true_times = true;
   };
   struct Command {
     const CommandSpec& spec;  // has the flag kRead, or may be idle (executor/idle_write.h)
     Args args;
     uint8_t database = 0;
-    size_t position = 0;         // among the commands that share a Demand
+    size_t position = 0;  // The index among the commands that share a Demand.
     uint64_t pick = 0;           // random number for RANDOMKEY and HRANDFIELD
     bool is_untouching = false;  // see CommandMeta
     // The number of the transaction that must have locked the shard. Otherwise the read is refused with kWrongShard.
@@ -53,7 +55,8 @@ class StateReader {
   // Appends the reply, which counts only with kDone and kLocked. A command about all keys replies with the state in
   // which it first returned kWaiting.
   ReadResult read(const Command& command, std::shared_ptr<Demand>& demand, std::string& out);
-  const Refusal& refusal() const { return state_.store().refusal; }  // that the last reply stands for, if any
+  // The refusal that the last reply stands for, if any.
+  const Refusal& refusal() const { return state_.store().refusal; }
   Lookups take_lookups() { return std::exchange(lookups_, {}); }
 
  private:

@@ -10,7 +10,9 @@ namespace mneme::kv {
 
 void StateSaver::save_commits(bool has_other_runs) {
   const uint64_t digest = table_.commits.digest();
-  if (std::exchange(saved_commits_.digest, digest) == digest && !has_other_runs) return;
+  const bool is_unchanged = saved_commits_.digest == digest;
+  saved_commits_.digest = digest;
+  if (is_unchanged && !has_other_runs) return;
   const std::string state = digest != 0 ? table_.commits.encoded() : std::string();
   const size_t part_bytes = table_.tuning->staged_bytes;
   const auto parts = static_cast<uint32_t>((state.size() + part_bytes - 1) / part_bytes);
@@ -38,8 +40,10 @@ Frozen StateSaver::freeze(Summary& summary) {
   save_commits(saved_lineage_ != table_.committed().runs.lineage());
   std::set<uint64_t> changed = sessions_.take_changed();
   std::set<std::string> changed_scripts = scripts_.take_changed();
+  const uint64_t lineage = table_.committed().runs.lineage();
   // FLUSHALL has dropped all runs, or a split has given this machine those of another.
-  if (std::exchange(saved_lineage_, table_.committed().runs.lineage()) != table_.committed().runs.lineage()) {
+  if (saved_lineage_ != lineage) {
+    saved_lineage_ = lineage;
     for (const auto& [id, session] : sessions_.all()) changed.insert(id);
     for (const auto& [sha, script] : scripts_.all()) changed_scripts.insert(sha);
     state_.is_map_unsaved_ = true;
@@ -56,7 +60,9 @@ Frozen StateSaver::freeze(Summary& summary) {
     else
       table_.contents.entries().add({kScriptEntries, sha}, {}, storage::EntryKind::kTombstone);
   }
-  if (std::exchange(state_.is_map_unsaved_, false) && state_.map_.cluster()) {
+  const bool was_map_unsaved = state_.is_map_unsaved_;
+  state_.is_map_unsaved_ = false;
+  if (was_map_unsaved && state_.map_.cluster()) {
     std::string map;
     state_.map_.encode(map);
     table_.contents.entries().add({kMapEntry}, {map});

@@ -85,7 +85,7 @@ UnitApplier::Step UnitApplier::admit_to_session(BatchReader& reader, ReplySink& 
     case SessionTable::Verdict::kExecute: break;
   }
   if (refusal) return refuse(reader, sink, refusal);
-  // If the unit must be repeated, admit() has changed nothing that it would not change again.
+  // If the unit must be repeated, so is sessions.admit(). That is harmless, because the call is idempotent.
   std::optional<std::string> replies;
   const Step step = execute(reader, sink, lane, &replies);
   if (replies) sessions.keep(meta.session, meta.sequence, slot, std::move(*replies));
@@ -166,7 +166,7 @@ void UnitApplier::charge(const Executor::Attempt& attempt, Executor::Ending endi
   expired += table_.expired;
 }
 
-// `work`: of the attempt that has failed.
+// `work` is the work of the failed attempt.
 UnitApplier::Step UnitApplier::plan_next_attempt(bool was_stopped, uint64_t work) {
   take_misses(table_, demand_);
   entry_->wasted_work += work;

@@ -26,7 +26,7 @@ namespace mneme::kv {
 
 class UnitApplier {
  public:
-  // `demand`: gets what the current unit lacks. Both outlive the applier.
+  // `demand` collects the data that the current unit lacks. Both arguments must outlive the applier.
   UnitApplier(StateMachine& machine, std::shared_ptr<Demand>& demand)
       : executor(machine.table(), machine.scripts(), *machine.resources().lua, demand),
         machine_(machine),
@@ -36,35 +36,37 @@ class UnitApplier {
   void begin_entry(const BatchHeader& header);
   void end_entry();
 
-  size_t position() const { return entry_->position; }  // of the next unit
-  void skip_applied(BatchReader& reader);               // for a new reader of the entry
+  size_t position() const { return entry_->position; }  // The index of the next unit's first command.
+  void skip_applied(BatchReader& reader);  // Moves a new reader of the entry past the applied commands.
   enum class Step : uint8_t {
     kApplied,
-    kNeedsJobs,  // of the demand; the unit is undone
-    kNeedsLane,  // the same
+    kNeedsJobs,  // The unit is undone. Run the jobs of the demand, and try again.
+    kNeedsLane,  // The unit is undone. Try again in a lane.
   };
   // Consumes the next unit of `reader`, which is not at its end. May suspend if it has a lane.
   Step apply_next(BatchReader& reader, ReplySink& sink, Lane* lane);
 
   Executor executor;
-  Expired expired;                 // by all entries
-  uint64_t unspilled_bytes = 0;    // that the entry has written since the caller cleared this
-  bool had_values_cached = false;  // for the last entry with many long values; scripts do not name all their keys
+  Expired expired;  // Counts over all entries.
+  uint64_t unspilled_bytes = 0;  // The bytes that the entry has written since the caller cleared this.
+  // Whether the last entry with many long values found them in the cache. Needed because scripts do not name all their
+  // keys.
+  bool had_values_cached = false;
 
  private:
   struct EntryProgress {
     EntryBudget budget;
     size_t position = 0;
-    bool defers_client = false;  // a unit of the current client has met an obstacle
+    bool defers_client = false;  // The remaining units of the current client are deferred.
     // The rest differs between replicas.
-    uint64_t wasted_work = 0;  // in attempts of the next unit
-    bool is_slow = false;      // that unit
+    uint64_t wasted_work = 0;  // The work of the failed attempts of the next unit.
+    bool is_slow = false;  // The next unit needs a lane.
   };
 
   // In these, meta_ and args_ have the unit's first command, which `reader` has just read.
   Step admit(BatchReader& reader, ReplySink& sink, Lane* lane);
   Step admit_to_session(BatchReader& reader, ReplySink& sink, Lane* lane, uint16_t slot, const Refusal& refusal);
-  // `kept`: null without a session; otherwise gets what the session must keep, if anything.
+  // `kept` is null without a session. Otherwise it receives the replies that the session must keep, if any.
   Step execute(BatchReader& reader, ReplySink& sink, Lane* lane, std::optional<std::string>* kept);
   Step refuse(BatchReader& reader, ReplySink& sink, const Refusal& refusal, Execution outcome = Execution::kRefused);
   Step repeat(BatchReader& reader, ReplySink& sink, std::string_view kept);

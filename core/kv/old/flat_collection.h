@@ -15,10 +15,11 @@
 
 namespace mneme::kv {
 
-// The name of a member is part of a key of the sorted files. The names of a stream's fields have other bounds.
+// Whether a member's name is short enough to be part of a key in the sorted files. The names of a stream's fields have
+// other bounds.
 [[nodiscard]] bool fits_flat_collection(Type type, size_t name_bytes);
 
-// Visits each field once, until the visitor fails. kInvalid: the entries contradict the head. Suspends.
+// Visits each field once, until the visitor fails. Fails with kInvalid if the entries contradict the head. Suspends.
 Result<void> visit_flat_collection(const storage::Layers& layers, Space space, uint16_t slot,
                                    const CollectionHead& head, storage::Pace& pace,
                                    const std::function<Result<void>(FieldView)>& visitor);
@@ -27,15 +28,15 @@ Result<void> visit_flat_collection(const storage::Layers& layers, Space space, u
 class FlatCollectionCheck {
  public:
   void add_head(Space space, uint16_t slot, const CollectionHead& head);
-  Result<void> add_element(const storage::Entry& entry);  // in the order of their keys
+  Result<void> add_element(const storage::Entry& entry);  // Elements must come in the order of their keys.
   Result<void> finish();
 
  private:
   void end_collection();
 
   uint64_t difference_ = 0;
-  std::string prefix_;  // of the last element
-  ElementSums sums_;    // of the elements with that prefix
+  std::string prefix_;  // The key prefix of the last element.
+  ElementSums sums_;  // The sums over the elements with that prefix.
 };
 
 }  // namespace mneme::kv

@@ -56,9 +56,10 @@ class OldCheckpointReader {
   // `machine` is new, and outlives the reader. After an error, destroy both.
   explicit OldCheckpointReader(StateMachine& machine) : machine_(machine) {}
 
-  // kCorrupt: the file is damaged. Buffers at most one incomplete block.
+  // Fails with kCorrupt if the file is damaged. Buffers at most one incomplete block.
   Result<void> feed(std::string_view bytes);
-  // Call after the last byte. kCorrupt unless the file was complete and the state has the digest of the header.
+  // Call this after the last byte. Fails with kCorrupt unless the file was complete and the state has the header's
+  // digest.
   Result<void> finish() const;
 
   const Summary& header() const { return header_; }  // valid after the first block was fed
@@ -75,8 +76,8 @@ class OldCheckpointReader {
   uint64_t identity_ = 0;
   uint64_t block_ = 0;
   std::string map_;        // received part of the encoded shard map
-  uint8_t last_type_ = 0;  // of the last block
-  std::string last_key_;   // of the last record
+  uint8_t last_type_ = 0;  // The type of the last block.
+  std::string last_key_;  // The key of the last record.
   std::string buffer_;     // the incomplete block
 };
 

@@ -9,10 +9,10 @@ namespace mneme::kv {
 
 namespace {
 
-// About how many states the automaton of a regular expression has. All replicas must compute the same, so this does not
-// ask the library.
+// Estimates the number of states of a regular expression's automaton. All replicas must compute the same number, so
+// this does not ask the library.
 uint64_t states_of(std::string_view pattern) {
-  constexpr uint64_t kMaxRepetitions = 1000;  // as in RE2
+  constexpr uint64_t kMaxRepetitions = 1000;  // RE2 has the same limit.
   uint64_t repetitions = 1;
   for (std::string_view rest = pattern; !rest.empty();) {
     const bool may_count = rest[0] == '{' || rest[0] == ',';
@@ -27,7 +27,7 @@ uint64_t states_of(std::string_view pattern) {
 
 bool OldPatterns::matches(json::Text string, json::Text pattern, bool is_whole, Meter& meter) {
   constexpr uint64_t kWorkOfCompiledState = 1024;
-  constexpr uint64_t kWorkOfState = 4;  // for each byte of the string
+  constexpr uint64_t kWorkOfState = 4;  // Charged for each byte of the string.
   constexpr int64_t kPatternBytes = limits::kMiB;
   constexpr size_t kMaxKept = 8;
   const bool is_new = !compiled_.contains(pattern);

@@ -25,7 +25,7 @@ bool lists_names(const CommandSpec& spec) {
   return spec.traits.gather == Gather::kCursor || (spec.traits.gather == Gather::kConcatenated && spec.lists());
 }
 
-// The error before version 4 for a command that later versions treat otherwise; empty: there is none.
+// Returns the error that versions before 4 give for a command that later versions treat differently, or an empty view.
 std::string_view old_script_error(Args args, const Rules& rules) {
   const auto is_any = [&](std::initializer_list<std::string_view> names) {
     return std::ranges::any_of(names, [&](std::string_view name) { return equals_ignoring_case(args[0], name); });
@@ -83,7 +83,7 @@ std::string OldScriptHost::error_of_overrun() const {
       kMaxListings);
 }
 
-// Flat collections must all be in memory at once. They may take three quarters of it.
+// Flat collections must all be in memory at once. They may take three quarters of the memory.
 bool OldScriptHost::is_over_budget() const {
   if (unit_.rules().scripts_use_unit_budget) return has_run_too_long();
   const Table& table = unit_.table;
@@ -106,7 +106,7 @@ const CommandSpec* OldScriptHost::find(Args args, std::string& error) const {
 
 std::string_view OldScriptHost::refusal_of(const CommandSpec& spec, Args args) const {
   const std::string_view refusal = ScriptHost::refusal_of(spec, args);
-  if (!unit_.rules().valkey_scripts && spec.is(kNoScript)) return kNotFromScript;  // also a blocking command
+  if (!unit_.rules().valkey_scripts && spec.is(kNoScript)) return kNotFromScript;  // This includes blocking commands.
   if (!refusal.empty() || unit_.table.shard->slots.size() == kSlots) return refusal;
   bool is_served = !spec.is(kAllKeys) && !spec.is(kNamesSlot) && spec.traits.gather != Gather::kCursor;
   if (unit_.rules().valkey_scripts) return is_served || lists_names(spec) ? "" : kNotOnSeveralShards;
@@ -124,7 +124,7 @@ void OldScriptHost::run(const CommandSpec& spec, Args args, std::string& reply) 
   if (spec.is(kBlockOption) && locate_stream_read(args).timeout_at != 0)
     return protocol::put_error(reply,
                                fmt::format("ERR {} command is not allowed with BLOCK option from scripts", args[0]));
-  if (spec.publishes()) return unit_.execute(spec, args, reply);  // which counts no receivers
+  if (spec.publishes()) return unit_.execute(spec, args, reply);  // This path counts no receivers.
   ScriptHost::run(spec, args, reply);
 }
 

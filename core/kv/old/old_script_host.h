@@ -31,7 +31,7 @@ class OldScriptHost final : public ScriptHost {
   static constexpr size_t kMaxListings = 255;
 
   size_t listings_ = 0;
-  const uint64_t priced_before_;  // of the meter, when the script began
+  const uint64_t priced_before_;  // Meter::priced() when the script began.
 };
 
 }  // namespace mneme::kv

@@ -29,7 +29,7 @@ struct Field {
     std::ranges::copy(value, std::ranges::copy(name, reinterpret_cast<char*>(field + 1)).out);
     return field;
   }
-  // By one of its owners. Takes null.
+  // Drops one owner, and frees the field with the last. `field` may be null.
   static void release(Heap& heap, Field* field) {
     if (field != nullptr && --field->owners == 0)  // NOLINT(bugprone-narrowing-conversions): it has 4 bits
       heap.release(field, field->allocated_bytes());

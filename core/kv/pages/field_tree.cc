@@ -10,7 +10,8 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kPageGrowth = 8;  // doubling would leave a third of the pages' memory unused
+// Vectors grow by this many items; doubling would leave a third of the pages' memory unused.
+constexpr size_t kPageGrowth = 8;
 
 template <class T>
 auto iterator_at(std::vector<T>& all, size_t at) {
@@ -54,7 +55,7 @@ FieldKey key_between(FieldKey low, FieldKey high) {
   return {high.number, high.name.substr(0, common + 1)};
 }
 
-// By bytes, so that a long field soon has a leaf of its own.
+// Finds the middle by bytes, not by count, so that a long field soon has a leaf of its own.
 size_t middle_of_leaf(const TreePage& leaf) {
   for (const TreePage::Item& item : leaf.items) prefetch_line(item.field);
   size_t place = 1;
@@ -85,7 +86,7 @@ std::optional<FieldTree::Gap> first_gap_in(const TreePage& page, FieldTree::Gap 
   return std::nullopt;
 }
 
-// A store would make the CPU write the cache line back.
+// Tests the flag first, because a needless store would make the CPU write the cache line back.
 TreePage* marked_as_used(TreePage& page) {
   if (!page.used) page.used = true;
   return &page;
@@ -134,7 +135,8 @@ std::optional<FieldTree::Gap> FieldTree::first_gap(RankSpan ranks, size_t least_
 
 // --- Splitting and joining
 
-// For a page of the same height as `page`. Both halves of an inner page need two children, so that the tree branches.
+// Whether a page of the same height as `page` may have this size. Each half of a split inner page needs two children,
+// so that the tree branches.
 bool FieldTree::fits(const TreePage& page, size_t items, uint64_t own_bytes) const {
   const size_t unsplittable = page.is_leaf() ? 1 : 3;
   return items <= unsplittable || (items <= ledger_.heap.tree_node_items && own_bytes <= ledger_.heap.page_bytes);
@@ -248,8 +250,8 @@ void FieldTree::drop_empty_children(TreePage& page) {
 struct FieldTree::Change {
   FieldKey key;
   Field* field;
-  bool is_at_end = true;    // the path has only last children so far,
-  bool is_at_front = true;  // or only first ones
+  bool is_at_end = true;  // The path has only last children so far.
+  bool is_at_front = true;  // The path has only first children so far.
   Field* old = nullptr;
   ElementSums difference;
 };
@@ -316,7 +318,8 @@ void FieldTree::change(TreePage& page, Change& wanted) {
 }
 
 Field* FieldTree::exchange(FieldKey key, Field* field) {
-  // For add_leaf_for(), so that a long field is not written again when it gets a neighbour.
+  // Give the leaf a parent, so that add_leaf_for() applies: a long field is then not written again when it gets a
+  // neighbour.
   if (field != nullptr && root.is_leaf() && root.items.size() == 1) raise(root);
   Change wanted{key, field};
   change(root, wanted);
@@ -363,7 +366,7 @@ size_t FieldTree::make_border(TreePage& page, FieldKey key) {
   return at + 1;
 }
 
-// The reverse, as far as the pages on both sides are in memory.
+// Reverses make_border(), as far as the pages on both sides are in memory.
 void FieldTree::remove_border(TreePage& page, FieldKey key) {
   if (!page.inner) return;
   ledger_.make_dirty(page);

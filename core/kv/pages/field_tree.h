@@ -27,7 +27,7 @@ class FieldTree {
  public:
   using Item = TreePage::Item;
 
-  explicit FieldTree(PageLedger& ledger) : ledger_(ledger) {}  // the owner unloads the root
+  explicit FieldTree(PageLedger& ledger) : ledger_(ledger) {}  // The tree's owner must unload the root.
 
   TreePage root;
 
@@ -37,8 +37,9 @@ class FieldTree {
   // The searches end at a leaf or a gap, and mark the path as used.
   struct Place {
     TreePage* page = nullptr;
-    size_t at = 0;    // of the first item that is not less than the key
-    size_t rank = 0;  // only if `is_ranked`: the number of fields before the key, or before the gap in which it lies
+    size_t at = 0;  // The index of the first item that is not less than the key.
+    // Set only with `is_ranked`: the number of fields before the key, or before the gap in which it lies.
+    size_t rank = 0;
   };
   Place place_for(FieldKey key, bool is_ranked);
   TreePage& page_for(FieldKey key) { return *place_for(key, false).page; }
@@ -47,20 +48,20 @@ class FieldTree {
 
   struct Gap {
     PageLink link;
-    FieldKey bound;  // leads page_for() to the gap
-    size_t rank;     // of its first field
+    FieldKey bound;  // A key for which page_for() returns the gap.
+    size_t rank;  // The rank of the gap's first field.
   };
   // The first gap that has one of the ranks, and at least this height.
   std::optional<Gap> first_gap(RankSpan ranks, size_t least_height) const;
 
-  // Gives the key the field `field`; null removes the key. Returns the earlier field; null: there was none.
+  // Stores `field` under the key, or removes the key if `field` is null. Returns the earlier field, or null.
   Field* exchange(FieldKey key, Field* field);
   // Adds items that follow all others, as one leaf.
   void append(std::span<const Item> items);
   // Exchanges the fields in [from, to) with those of `subtree`: an empty page, or the result of an earlier call with
   // the same keys. Needs only the leaves of the two keys.
   void exchange_range(FieldKey from, FieldKey to, TreePage& subtree);
-  // Drops the empty children of a page that is not empty. Only when no change can be undone any more.
+  // Drops the empty children of a page that is not empty. Call this only when no change can be undone any more.
   void drop_empty_children(TreePage& page);
 
  private:

@@ -12,7 +12,7 @@ void release_item(Heap& heap, TreePage::Item item) {
   heap.resized(TreePage::kItemBytes, 0);
 }
 
-// What an unfinished FieldsBuilder leaves.
+// The items that an unfinished FieldsBuilder leaves behind.
 class UnsortedFields final : public Garbage {
  public:
   UnsortedFields(Heap& heap, ItemSorter items) : heap_(heap), items_(std::move(items)) {}

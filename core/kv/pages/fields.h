@@ -1,7 +1,7 @@
 // The fields of a large value in memory, in one tree for each Order.
 //
-// Those of a paged value may have gaps, and page_saver.h stores their changes. Those of a flat value are whole, and all
-// their pages stay dirty; so it takes no more than another generation to make them paged.
+// The trees of a paged value may have gaps, and page_saver.h stores their changes. The trees of a flat value are whole,
+// and all their pages stay dirty. So a flat value needs only a new generation to become paged.
 #pragma once
 
 #include <array>
@@ -18,7 +18,7 @@ using UnsavedHook = boost::intrusive::list_base_hook<boost::intrusive::link_mode
 
 class Fields final : public Garbage, public UnsavedHook {
  public:
-  static constexpr size_t kBytes = 320;  // that the Heap counts for this object
+  static constexpr size_t kBytes = 320;  // The size that the Heap counts for this object.
 
   Fields(Heap& heap, Type type);
   ~Fields() override;
@@ -26,10 +26,10 @@ class Fields final : public Garbage, public UnsavedHook {
   Fields& operator=(const Fields&) = delete;
 
   PageLedger ledger;
-  Generation generation;  // both only if the value is paged
+  Generation generation;  // This and `space` are set only if the value is paged.
   Space space = 0;
   bool may_have_gaps = false;
-  uint32_t longest_field = 0;  // no field takes more, by Field::bytes(); for estimates
+  uint32_t longest_field = 0;  // An upper bound on Field::bytes(), for estimates.
 
   void note_field(const Field& field) { longest_field = std::max(longest_field, static_cast<uint32_t>(field.bytes())); }
   Type type() const { return type_; }
@@ -38,12 +38,13 @@ class Fields final : public Garbage, public UnsavedHook {
   FieldTree& tree(Order order) { return trees_[static_cast<size_t>(order)]; }
   std::span<FieldTree> trees() { return std::span(trees_).first(tree_count()); }
   std::span<const FieldTree> trees() const { return std::span(trees_).first(tree_count()); }
-  bool has_pages() const { return !trees().front().root.is_gap() || !trees().back().root.is_gap(); }  // in memory
+  // True if a page is in memory.
+  bool has_pages() const { return !trees().front().root.is_gap() || !trees().back().root.is_gap(); }
 
-  // Makes new Fields those of a stored value, with a gap for each tree.
+  // Attaches this new object to a stored value. Each tree begins as one gap.
   void open(const PageDirectory& directory);
 
-  // What each tree had under a name; null: nothing. Commands may have views of both.
+  // The field that each tree had under a name, or null. Commands may have views of both.
   struct Replaced {
     Field* by_name = nullptr;
     Field* by_value = nullptr;
@@ -58,8 +59,8 @@ class Fields final : public Garbage, public UnsavedHook {
   Replaced exchange(std::string_view name, Field* field);
   bool free_some(ptrdiff_t& work) override;
 
-  uint32_t records = 0;  // and steps of a unit, that point here
-  // One of them goes. The last one discards the object, so the value must be saved or deleted by then.
+  uint32_t records = 0;  // The number of records and undo steps that point here.
+  // Drops one such reference. Dropping the last one discards the object, so the value must be saved or deleted by then.
   void release() {
     if (--records > 0) return;
     unlink();
@@ -82,7 +83,7 @@ class FieldsBuilder {
   FieldsBuilder(const FieldsBuilder&) = delete;
   FieldsBuilder& operator=(const FieldsBuilder&) = delete;
 
-  void add(FieldView field);  // with a new name
+  void add(FieldView field);  // The name must not have been added before.
   void add_deadline(std::string_view name, int64_t deadline_ms);
   size_t longest_name() const { return longest_name_; }
   // Calls step() once or twice for each field. That may suspend or throw.
@@ -93,9 +94,9 @@ class FieldsBuilder {
 
   Heap& heap_;
   std::unique_ptr<Fields> fields_;
-  ItemSorter by_name_;  // these three own their fields, and the heap counts their items
+  ItemSorter by_name_;  // The two sorters and `next_` own their fields, and the heap counts their items.
   ItemSorter by_value_;
-  std::vector<TreePage::Item> next_;  // for the next leaf
+  std::vector<TreePage::Item> next_;  // The items for the next leaf.
   size_t longest_name_ = 0;
 };
 

@@ -51,7 +51,7 @@ class Heap {
   size_t bytes() const { return bytes_; }  // includes garbage
 
   void discard(std::unique_ptr<Garbage> garbage) { garbage_.push_back(std::move(garbage)); }
-  uint64_t discarded_values = 0;  // large ones, so far
+  uint64_t discarded_values = 0;  // The number of large values discarded so far.
   bool has_garbage() const { return !garbage_.empty(); }
   void collect(ptrdiff_t work) {
     while (work > 0 && !garbage_.empty() && garbage_.front()->free_some(work)) take_garbage().reset();
@@ -60,7 +60,7 @@ class Heap {
  private:
   friend Recount;
 
-  // As glibc's allocator rounds. A formula, so that evictions in the simulator do not depend on the allocator.
+  // Rounds as glibc's allocator does. A formula, so that evictions in the simulator do not depend on the allocator.
   static size_t chunk_bytes(size_t size) { return (size + 8 + 15) / 16 * 16; }
   // Destroying garbage may discard more, so it must have left the queue by then.
   std::unique_ptr<Garbage> take_garbage() {

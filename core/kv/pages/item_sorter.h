@@ -22,14 +22,14 @@ class ItemSorter {
   explicit ItemSorter(size_t run_items) : run_items_(run_items) {}
   ItemSorter(ItemSorter&&) noexcept = default;
 
-  void add(Item item);  // never after take()
-  // Removes the least item. Nothing: none is left.
+  void add(Item item);  // Must not be called after take().
+  // Removes and returns the least item, or nullopt if none is left.
   std::optional<Item> take();
 
  private:
   // The first item of a run.
   struct Head {
-    uint64_t number;  // of an empty run, the highest
+    uint64_t number;  // UINT64_MAX for an empty run.
     size_t run;
   };
 
@@ -40,8 +40,8 @@ class ItemSorter {
   const size_t run_items_;
   std::vector<Item> unsorted_;
   std::deque<std::deque<Item>> runs_;
-  // From the first take() on, a tournament. Node i has the lesser of the nodes 2i and 2i + 1; the second half are
-  // leaves.
+  // A tournament tree, which the first take() builds. Node i has the lesser of the nodes 2i and 2i + 1; the second half
+  // are leaves.
   std::vector<Head> heads_;
 };
 

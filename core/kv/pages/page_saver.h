@@ -6,8 +6,8 @@
 
 namespace mneme::kv {
 
-// Saves children before their parents, and makes them clean, until `out` has `max_bytes`. True: the value is saved.
-// Only between two units. `out` must be a run of the table before anything is evicted.
+// Saves children before their parents, and makes them clean, until `out` has `max_bytes`. Returns true once the whole
+// value is saved. Call this only between two units. `out` must become a run of the table before anything is evicted.
 bool save_pages(Fields& fields, storage::MemoryRunBuilder& out, size_t max_bytes);
 
 // Adds entries with which a reader of the runs sees the value as it is now. They must never reach the table's runs.

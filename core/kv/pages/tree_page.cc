@@ -23,7 +23,7 @@ class DiscardedPage final : public Garbage {
   TreePage page_;
 };
 
-// At least what the page takes if it is written whole.
+// An upper bound on the size of the page if it is written whole.
 uint64_t whole_bytes(const TreePage& page) {
   constexpr size_t kBytesOfChild = 64;
   return page.own_bytes() + (page.is_leaf() ? 0 : page.items.size() * kBytesOfChild);
@@ -36,7 +36,7 @@ size_t TreePage::place_of(FieldKey key) const {
   if (items.empty() || key.number < items.front().number) return 0;
   if (items.back().number < key.number) return items.size();
   // Counting has no branch to mispredict, and its cache misses overlap.
-  constexpr size_t kStride = 4;  // items of a cache line
+  constexpr size_t kStride = 4;  // The items in one cache line.
   size_t place = 0;
   for (size_t i = kStride - 1; i < items.size(); i += kStride) place += items[i].number < key.number ? kStride : 0;
   for (size_t i = place, end = std::min(place + kStride, items.size()); i < end; ++i)

@@ -1,4 +1,5 @@
-// A node of a FieldTree, which is the unit of loading and eviction; and the ledger of what the runs lack of such pages.
+// TreePage is a node of a FieldTree, and the unit of loading and eviction. PageLedger tracks the changes of pages that
+// the runs do not have yet.
 //
 //   gap --load--> clean --write--> dirty --save--> clean --evict--> gap
 //
@@ -26,33 +27,33 @@ struct TreePage {
   };
   struct Inner {
     std::vector<TreePage> children;
-    std::vector<uint64_t> counts;  // repeats those of the children, so that a rank reads few cache lines
-    size_t bound_bytes = 0;        // of the names in the page's items; see count_bounds()
+    std::vector<uint64_t> counts;  // Repeats the children's counts, so that finding a rank reads few cache lines.
+    size_t bound_bytes = 0;  // The total size of the names in the page's items; see count_bounds().
   };
   enum class State : uint8_t { kGap, kClean, kDirty };
 
-  // What the Heap counts for an item of a leaf, and for one of an inner page with its child.
+  // The bytes that the Heap counts for an item of a leaf, and for an item of an inner page with its child.
   static constexpr size_t kItemBytes = 18;
   static constexpr size_t kChildBytes = 144;
 
-  std::vector<Item> items;       // none in a gap. In an inner page, the first is all zeros
+  std::vector<Item> items;  // Empty in a gap. In an inner page, the first item is all zeros.
   std::unique_ptr<Inner> inner;  // null in a leaf and in a gap
   State state = State::kDirty;
-  bool used = true;                      // since eviction last looked at it
+  bool used = true;  // The page was used since eviction last looked at it.
   uint16_t holder = 0;                   // Meter::lane_number() of the last unit that has needed it in a lane
-  uint32_t stored_bytes = 0;             // of its parts in the runs
-  PageLink link;                         // with the present sums. Number 0: the next save writes the page whole
-  std::unique_ptr<std::string> changes;  // the next part; null: none
+  uint32_t stored_bytes = 0;  // The size of the page's parts in the runs.
+  PageLink link;  // Has the current sums. If its number is 0, the next save writes the page whole.
+  std::unique_ptr<std::string> changes;  // The unsaved changes, which become the next part. Null if there are none.
 
   bool is_gap() const { return state == State::kGap; }
   bool is_leaf() const { return link.height == 0; }
   uint64_t count() const { return link.sums.count; }
   TreePage& child(size_t at) const { return inner->children[at]; }
-  // Of a leaf's fields, or of the names in an inner page's bounds. Not for a gap.
+  // The size of a leaf's fields, or of the names in an inner page's bounds. The page must not be a gap.
   uint64_t own_bytes() const { return is_leaf() ? link.sums.bytes : inner->bound_bytes; }
-  void count_bounds();  // after the items have changed
+  void count_bounds();  // Updates bound_bytes after the items have changed.
 
-  size_t place_of(FieldKey key) const;  // of the first item that is not less
+  size_t place_of(FieldKey key) const;  // Returns the index of the first item that is not less than `key`.
   bool has_at(size_t place, FieldKey key) const {
     return place < items.size() && items[place].number == key.number && items[place].name() == key.name;
   }
@@ -63,14 +64,14 @@ struct TreePage {
 
   // Fills a gap.
   void load(Heap& heap, Type type, Order order, const StoredPage& stored);
-  // Frees about `work` items below the page, and deducts them. True: nothing is left, and the page is a gap.
+  // Frees about `work` items below the page, and deducts them. Returns true if nothing is left, and the page is a gap.
   bool unload(Heap& heap, ptrdiff_t& work);
   static Item make_bound(Heap& heap, FieldKey key) {
     return {key.number, key.name.empty() ? nullptr : Field::make(heap, key.name, {})};
   }
 };
 
-// For all pages of one value.
+// Tracks the unsaved changes of all pages of one value.
 class PageLedger {
  public:
   explicit PageLedger(Heap& heap) : heap(heap) {}
@@ -78,12 +79,13 @@ class PageLedger {
   Heap& heap;
   uint64_t last_page = 0;         // the highest number so far
   std::vector<uint64_t> dropped;  // numbers that need a tombstone
-  size_t added_bytes = 0;         // about what the next save has grown by, since the owner cleared this
+  size_t added_bytes = 0;  // Estimates how much the next save has grown since the owner cleared this.
 
   // The page stays in memory until the next save.
   void make_dirty(TreePage& page) {
     constexpr size_t kDirtyPageBytes = 64;
-    if (std::exchange(page.state, TreePage::State::kDirty) != TreePage::State::kDirty) added_bytes += kDirtyPageBytes;
+    if (page.state != TreePage::State::kDirty) added_bytes += kDirtyPageBytes;
+    page.state = TreePage::State::kDirty;
   }
   // The next save writes the page whole.
   void rewrite(TreePage& page);
@@ -97,7 +99,7 @@ class PageLedger {
     count_change(page, before);
   }
   void clear_changes(TreePage& page);
-  // The page has left its tree for good. All inner pages below it are in memory.
+  // Frees a page that has left its tree for good. All inner pages below it must be in memory.
   void discard(TreePage page);
 
  private:

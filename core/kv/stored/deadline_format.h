@@ -43,7 +43,7 @@ class DeadlineItems {
   FieldView by_time() const { return {name_, {bytes_ + 8, 8}}; }
   FieldView by_name() const { return {name_, {bytes_, 16}}; }
   static FieldKey key_of_item(FieldView item) { return key_of(Type::kHash, Order::kByValue, item); }
-  // Of either item.
+  // Returns the deadline in the value of either item.
   static int64_t time_of(std::string_view value) {
     return static_cast<int64_t>(leading_number(value.substr(value.size() - std::min<size_t>(value.size(), 8))));
   }

@@ -25,7 +25,7 @@ struct FieldKey {
   std::string_view name;
 
   auto operator<=>(const FieldKey&) const = default;
-  // As an inner page stores it; `bytes` has at least 8.
+  // Decodes the form that an inner page stores. `bytes` must have at least 8 bytes.
   static FieldKey decode(std::string_view bytes) {
     return {load_le<uint64_t>(as_bytes(bytes).data()), bytes.substr(8)};
   }
@@ -58,7 +58,7 @@ constexpr bool is_sorted_by_name(Type type) {
 }
 
 inline FieldKey key_of(Type type, Order order, FieldView field) {
-  constexpr uint64_t kFieldSeed = 0x6d6e656d652e6631;  // pages and clients' cursors depend on it
+  constexpr uint64_t kFieldSeed = 0x6d6e656d652e6631;  // Must not change: pages and clients' cursors depend on it.
   if (order == Order::kByValue) return {leading_number(field.value), field.name};
   return {is_sorted_by_name(type) ? leading_number(field.name) : xxh3(field.name, kFieldSeed), field.name};
 }

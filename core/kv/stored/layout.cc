@@ -63,7 +63,7 @@ std::string joined(std::initializer_list<std::string_view> parts) {
   return all;
 }
 
-// What the key of a head, scan or expiry entry says. Nothing for other keys.
+// Decodes the key of a head, scan or expiry entry. Returns nullopt for other keys.
 std::optional<KeyEntry> decode_entry_key(std::string_view entry_key) {
   Reader in(entry_key);
   const auto type = static_cast<char>(in.u8());
@@ -104,7 +104,7 @@ PageKey::PageKey(Generation generation, Space space, uint64_t page) {
   add(std::string_view(BigEndian(page)).substr(2));
 }
 
-// The lowest 32 bits of the hash in reverse order, and of those the highest.
+// Reverses the lowest 32 bits of the hash, and returns the highest kScanPositionBits of the result.
 uint32_t scan_position(uint64_t key_hash) {
   uint32_t bits = std::byteswap(static_cast<uint32_t>(key_hash));
   bits = (bits & 0x0f0f0f0f) << 4 | (bits >> 4 & 0x0f0f0f0f);

@@ -1,5 +1,5 @@
-// The entries (core/storage/entry.h) as which the state of a shard is stored. Numbers in keys are big-endian, so that
-// they sort; `space` (core/kv/spaces.h) is one byte below 255, and otherwise 255 and a u64.
+// The entries (core/storage/entry.h) that store the state of a shard. Numbers in keys are big-endian, so that they
+// sort; `space` (core/kv/spaces.h) is one byte below 255, and otherwise 255 and a u64.
 //
 //   entry    key                                         value
 //   element  'e' slot u16, generation u64, space, name   the value of a field of a flat collection
@@ -87,8 +87,8 @@ void put_head_entry(storage::MemoryRunBuilder& out, Space space, std::string_vie
                     uint64_t version);
 void put_scan_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, uint64_t key_hash,
                     const Value& value);
-void erase_key_entries(storage::MemoryRunBuilder& out, Space space, std::string_view key,
-                       uint64_t key_hash);  // head and scan
+// Erases the head and scan entries.
+void erase_key_entries(storage::MemoryRunBuilder& out, Space space, std::string_view key, uint64_t key_hash);
 void put_expiry_entry(storage::MemoryRunBuilder& out, Space space, std::string_view key, const Value& value);
 void erase_expiry_entry(storage::MemoryRunBuilder& out, Space space, int64_t expire_at_ms, std::string_view key);
 // Without a value, removes the element.
@@ -100,29 +100,29 @@ void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, Generation ge
 struct KeyEntry {
   std::string_view key;
   Value value;            // scan and expiry entries have no bytes, and the key's end as its expiry
-  int64_t due_ms = 0;     // of an expiry entry
-  uint64_t version = 0;   // of a head entry
-  uint32_t position = 0;  // of a scan entry
+  int64_t due_ms = 0;  // Set only for an expiry entry.
+  uint64_t version = 0;  // Set only for a head entry.
+  uint32_t position = 0;  // Set only for a scan entry.
   Space space = 0;
 };
-// Nothing: the entry is of another type, or malformed.
+// Returns nullopt if the entry is of another type, or malformed.
 [[nodiscard]] std::optional<KeyEntry> decode_key_entry(const storage::Entry& entry);
 struct ElementKey {
   uint16_t slot = 0;
   Space space = 0;
-  std::string_view prefix;  // as element_prefix()
+  std::string_view prefix;  // Equals element_prefix().
   std::string_view name;
 };
-// Nothing: `key` is not that of an element.
+// Returns nullopt if `key` is not an element's key.
 [[nodiscard]] std::optional<ElementKey> decode_element_key(std::string_view key);
 struct PageAddress {
   Generation generation;
   Space space = 0;
   uint64_t page = 0;
 };
-// Nothing: `key` does not begin with a PageKey.
+// Returns nullopt if `key` does not begin with a PageKey.
 [[nodiscard]] std::optional<PageAddress> decode_page_key(std::string_view key);
-// Nothing: `key` is not that of a session.
+// Returns nullopt if `key` is not a session's key.
 [[nodiscard]] std::optional<uint64_t> decode_session_key(std::string_view key);
 
 // Whether the entry belongs to a slot that a split has given away, or to a space that FLUSHDB has left.

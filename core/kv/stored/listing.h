@@ -25,13 +25,14 @@ namespace mneme::kv {
 struct Listing {
   storage::Layers layers;
   Ownership ownership;
-  Space space = 0;          // of the database that is listed
+  Space space = 0;  // The space of the database that is listed.
   int64_t log_time_ms = 0;  // keys that have expired by then are not listed
-  int64_t now_ms = 0;       // see Reading (core/kv/table/reading.h), as for the next two
+  int64_t now_ms = 0;  // For this and the next two, see Reading (core/kv/table/reading.h).
   uint64_t pick = 0;
   bool expiry_due = false;
   int64_t first_expiry_ms = 0;  // no key expires earlier
-  uint64_t keys = 0;            // of the database, or of the slot that the command names; includes expired ones
+  // The number of keys in the database, or in the slot that the command names. Includes expired ones.
+  uint64_t keys = 0;
   storage::Pace pace;
   std::optional<Error> error;
   const Tuning* tuning = &kRealTuning;
@@ -41,10 +42,10 @@ struct Listing {
   uint64_t work = 0;
   uint64_t max_work = UINT64_MAX;
   int64_t excess_tombstones = 0;        // see visit_key_entries(); differs between replicas
-  LogIndex index = {};                  // of the last entry that has ended
+  LogIndex index = {};  // The index of the last log entry that has ended.
   uint64_t shard_bytes = 0;             // Totals::bytes of all databases
-  uint64_t layout = 0;                  // of the shard (core/shard/layout.h)
-  std::vector<Space> used_spaces = {};  // of the databases that have keys
+  uint64_t layout = 0;  // The number of the shard's layout (core/shard/layout.h).
+  std::vector<Space> used_spaces = {};  // The spaces of the databases that have keys.
   bool reads_true_times = false;        // leaves out the keys whose held time is over (core/kv/held_time.h)
 
   // Each visitor returns false to stop.
@@ -54,11 +55,11 @@ struct Listing {
   // Visits the keys by scan position, from the position `from` on, without their bytes.
   void visit_positions(uint32_t from, const Visitor& visitor);
   std::string large_string(const KeyEntry& entry);  // only for a command with kReturnsAnyValue
-  // `keys` without the expired ones. `slot`: the one that `keys` is about, if any.
+  // Returns `keys` minus the expired ones. Pass `slot` if `keys` counts only one slot.
   uint64_t count(std::optional<uint16_t> slot);
-  // As glob_matches(), whose steps are work. May suspend.
+  // Like glob_matches(), but counts the steps as work. May suspend.
   bool matches(std::string_view pattern, std::string_view key, GlobBudget& glob);
-  // Sets expiry_due if the key expires by now_ms. For each key that a reply shows.
+  // Sets expiry_due if the key expires by now_ms. Call this for each key that a reply shows.
   void note(const KeyEntry& entry) {
     if (entry.value.end_ms() != 0 && entry.value.end_ms() <= now_ms) expiry_due = true;
   }

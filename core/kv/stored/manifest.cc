@@ -38,7 +38,7 @@ uint64_t read_varint(Reader& in) {
   return number;
 }
 
-// The fields that all versions have, as far as they do.
+// Decodes the fields that old checkpoints have too, as far as `version` has them.
 Result<void> decode_head(Reader& in, uint32_t version, Summary& summary) {
   summary.index = in.id<LogIndex>();
   summary.term = in.id<Term>();

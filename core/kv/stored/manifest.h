@@ -60,11 +60,12 @@
 namespace mneme::kv {
 
 inline constexpr std::string_view kCheckpointMagic = "MNEMECKP";
-inline constexpr uint32_t kManifestVersion = 5;  // the first one that is a manifest
+inline constexpr uint32_t kManifestVersion = 5;  // Earlier versions are whole checkpoints, not manifests.
 inline constexpr uint32_t kManifestVersionWithPages = 6;
 inline constexpr uint32_t kManifestVersionWithManyDatabases = 7;
 inline constexpr size_t kBlockHeadBytes = 16;
-inline constexpr size_t kMaxManifestBytes = 192 * limits::kMiB;  // 100,000 files, and all slots of all databases
+// Enough for 100,000 files, and all slots of all databases.
+inline constexpr size_t kMaxManifestBytes = 192 * limits::kMiB;
 
 struct Manifest {
   uint32_t version = kManifestVersion;  // below kManifestVersion: only the first part of the summary is filled in
@@ -78,8 +79,8 @@ struct Manifest {
                                                                                           : kManifestVersion;
 }
 [[nodiscard]] std::string encode_manifest(const Summary& summary, const std::vector<storage::RunInfo>& runs);
-// `bytes`: a checkpoint file, or of an old version at least its first block. kCorrupt; kUnsupported: a later release
-// has written it.
+// `bytes` is a checkpoint file, or for an old version at least its first block. Fails with kCorrupt, or with
+// kUnsupported if a later release has written the file.
 Result<Manifest> decode_manifest(std::string_view bytes);
 
 // The checksum of a block. `head` begins with the block's first 8 bytes. In a manifest, the two numbers are 0.

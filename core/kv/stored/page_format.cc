@@ -16,7 +16,8 @@ using storage::take_varint;
 enum PageChange : uint8_t { kInsertion, kReplacement, kErasure };
 
 constexpr uint64_t kMaxTreeHeight = 64;
-constexpr size_t kComparedBytes = 16;  // at a time, to find what a replacement has left as it was
+// Old and new values are compared in blocks of this size, to find the bytes that a replacement leaves unchanged.
+constexpr size_t kComparedBytes = 16;
 
 }  // namespace
 

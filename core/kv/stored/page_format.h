@@ -32,21 +32,21 @@ namespace mneme::kv {
 
 // What a parent knows of a page.
 struct PageLink {
-  ElementSums sums;  // of all fields below the page
+  ElementSums sums;  // The sums over all fields below the page.
   uint64_t number : 48 = 0;
   uint64_t parts : 8 = 0;
-  uint64_t height : 8 = 0;  // 0: a leaf. Not encoded, because it follows from the parent's
+  uint64_t height : 8 = 0;  // 0 for a leaf. Not encoded, because it follows from the parent's height.
 
   bool operator==(const PageLink&) const = default;
   void encode(std::string& out) const;
-  // Removes the link from `rest`. Nothing: `rest` begins with no valid link.
+  // Removes and returns the link at the front of `rest`. Returns nullopt if there is no valid one.
   static std::optional<PageLink> take(std::string_view& rest, uint64_t height);
 };
 
 struct PageDirectory {
   uint64_t last_page = 0;
   std::vector<PageLink> roots;
-  uint32_t longest_field = 0;  // by bytes_of_element(); no field takes more
+  uint32_t longest_field = 0;  // An upper bound on bytes_of_element() of each field.
 
   std::string encoded() const;
   static std::optional<PageDirectory> decode(std::string_view bytes);
@@ -56,18 +56,19 @@ void append_insertion(std::string& part, size_t place, FieldView element);
 void append_replacement(std::string& part, size_t place, std::string_view old_value, std::string_view value);
 void append_erasure(std::string& part, size_t place);
 
-// About what a part takes in a run beside its changes.
+// The approximate size of a part in a run, apart from its changes.
 inline constexpr size_t kPartOverheadBytes = 20;
 
 // The elements of a page.
 class StoredPage {
  public:
-  // False: the parts are malformed, or their elements have other sums than the link. The views point into `parts`.
+  // Returns false if the parts are malformed, or their elements have other sums than the link. The views point into
+  // `parts`.
   [[nodiscard]] bool decode(std::span<const std::string> parts, const PageLink& link);
 
   std::vector<FieldView> elements;
-  std::vector<PageLink> children;  // of an inner page: the values of its elements
-  size_t bytes = 0;                // of the parts, with their overhead
+  std::vector<PageLink> children;  // For an inner page, the decoded values of its elements.
+  size_t bytes = 0;  // The size of the parts, with their overhead.
 
  private:
   bool apply_change(std::string_view& rest);

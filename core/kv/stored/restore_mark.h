@@ -14,8 +14,8 @@
 namespace mneme::kv {
 
 struct RestoreMark {
-  uint64_t attempt = 0;  // higher for each run of `mneme restore`; 0: there was none, and all other fields are 0
-  uint64_t backup = 0;   // the id of the backup; 0: FLUSHALL or ABORT has ended the attempt
+  uint64_t attempt = 0;  // Higher for each run of `mneme restore`. If there was none, this and all other fields are 0.
+  uint64_t backup = 0;  // The id of the backup, or 0 after FLUSHALL or ABORT has ended the attempt.
   // Store::wall_minus_log_ms() when the attempt began, so all parts of a collection get the same expiry.
   int64_t wall_minus_log_ms = 0;
   bool is_open = false;  // the attempt has not ended
@@ -23,7 +23,7 @@ struct RestoreMark {
   // clients for months with an open mark.
   bool is_loading = false;
 
-  uint8_t phase() const { return is_loading ? 2 : is_open ? 1 : 0; }  // as stored
+  uint8_t phase() const { return is_loading ? 2 : is_open ? 1 : 0; }  // The stored form of the two flags.
   void encode(std::string& bytes) const {
     Writer out(bytes);
     out.u64(attempt);

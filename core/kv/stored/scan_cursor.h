@@ -3,7 +3,7 @@
 //   bits     content
 //   39..52   slot: the scan has returned the keys of all lower slots
 //   13..38   scan position (core/kv/stored/layout.h): in the slot's shard, the scan has returned the keys at lower
-//   positions
+//            positions
 //    0..12   check bits, a hash of the other two fields plus the number of the layout (core/shard/layout.h).
 //            So after a reshard a scan begins again; otherwise it would skip keys
 //
@@ -29,7 +29,8 @@ struct ScanCursor {
 [[nodiscard]] uint64_t number_of(ScanCursor cursor, uint64_t layout = 0);
 
 // Parses a client's cursor. A number with wrong check bits gives the beginning of a scan, as 0 does, because Redis
-// accepts any number too. kInvalid: the text is no number, or 2^53 or more; the message is the text of an error reply.
+// accepts any number too. Fails with kInvalid if the text is no number, or 2^53 or more; the message is the text of an
+// error reply.
 Result<ScanCursor> parse_scan_cursor(std::string_view text, uint64_t layout = 0);
 
 }  // namespace mneme::kv

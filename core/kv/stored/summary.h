@@ -26,30 +26,31 @@ struct MovedValue {
 
 struct Summary {
   LogIndex index;  // the last applied entry
-  Term term;       // of that entry
+  Term term;  // The term of the last applied entry.
   int64_t log_time_ms = 0;
   int64_t wall_minus_log_ms = 0;
   uint64_t keys = 0;  // including expired ones that are not removed yet
   uint64_t sessions = 0;
   uint64_t digest = 0;        // StateMachine::digest()
-  std::string configuration;  // as given to StateMachine::configure()
+  std::string configuration;  // The bytes given to StateMachine::configure().
   ShardState shard;
   SessionId forgotten;     // SessionTable::forgotten()
-  uint64_t map_bytes = 0;  // of the encoded shard map; 0: there is none
+  uint64_t map_bytes = 0;  // The size of the encoded shard map, or 0 if there is none.
   uint64_t scripts = 0;
-  int64_t script_time_us = 0;  // RunningUnit::last_script_time_us
+  int64_t script_time_us = 0;  // ScriptTable::last_time_us
   Spaces spaces;
   RestoreMark restore_mark;
-  bool has_pages = false;  // the runs may have some, so earlier releases must refuse them
+  bool has_pages = false;  // The runs may have pages, so earlier releases must refuse them.
 
   // The rest may differ between replicas with the same state.
-  Incarnation owner;            // of the data directory that has the manifest
+  Incarnation owner;  // Identifies the data directory that has the manifest.
   uint64_t version_base = 0;    // a key that the entry at index i has written has the version version_base + i
   uint64_t generations = 0;     // the highest generation of a collection so far
   int64_t first_expiry_ms = 0;  // no key expires earlier
-  uint64_t entry_bytes = 0;     // about what all entries take in one run; compaction compares the files with it
+  // The approximate size of all entries in one run. Compaction compares the size of the files with it.
+  uint64_t entry_bytes = 0;
   Longest longest;
-  std::vector<SlotTotals> slot_totals;  // of the slots that have keys, by database and slot
+  std::vector<SlotTotals> slot_totals;  // Only for the slots that have keys. Sorted by database and slot.
   WatchHistory watch_history;
   std::vector<MovedValue> moved;  // sorted
 

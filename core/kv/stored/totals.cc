@@ -15,7 +15,7 @@ constexpr uint64_t kContentSeed = 0x6d6e656d652e7631;
 constexpr uint64_t kRecordSeed = 0x6d6e656d652e7231;
 constexpr uint64_t kElementSeed = 0x6d6e656d652e6531;
 
-// Bytes beyond those of keys and values: of a key's head and scan entry together, of an expiry entry.
+// The bytes that entries take beyond keys and values: a key's head and scan entries together, and an expiry entry.
 constexpr uint64_t kHeadOverhead = 32;
 constexpr uint64_t kExpiryOverhead = 24;
 

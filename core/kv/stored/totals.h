@@ -14,8 +14,8 @@ namespace mneme::kv {
 
 struct Totals {
   uint64_t keys = 0;
-  uint64_t bytes = 0;        // by bytes_of()
-  uint64_t entry_bytes = 0;  // about what the keys take in one run, before compression
+  uint64_t bytes = 0;  // The sum of bytes_of() over the keys.
+  uint64_t entry_bytes = 0;  // The approximate size of the keys in one run, before compression.
   uint64_t digest = 0;       // the sum of a hash of each key with its value and expiry, modulo 2^64
   uint64_t expiring = 0;     // keys with an expiry
   uint64_t timed = 0;        // hashes with fields that expire
@@ -46,10 +46,10 @@ struct Totals {
   }
 };
 
-// Bounds for estimates. They never shrink, and end at limits::kMaxValueBytes.
+// Upper bounds on sizes, for estimates. They never shrink, and are capped at limits::kMaxValueBytes.
 struct Longest {
-  uint64_t value = 0;  // of a string, or the name or value of a field
-  uint64_t entry = 0;  // the same without large strings, so about the most that one read of a file needs
+  uint64_t value = 0;  // The longest string, or name or value of a field.
+  uint64_t entry = 0;  // Leaves out large strings, so it is about the maximum that one read of a file needs.
 
   void raise(Longest other) { *this = {std::max(value, other.value), std::max(entry, other.entry)}; }
 };
@@ -64,13 +64,13 @@ struct SlotTotals {
 struct Content {
   uint64_t size = 0;  // see Head::size
   uint64_t hash = 0;
-  uint64_t stored = size;  // about what the value takes in one run
+  uint64_t stored = size;  // The approximate size of the value in one run.
 };
 
 // The sums over some elements of a large value.
 struct ElementSums {
   uint64_t count = 0;
-  uint64_t bytes = 0;   // by bytes_of_element()
+  uint64_t bytes = 0;  // The sum of bytes_of_element().
   uint64_t digest = 0;  // the sum of a hash of each element
 
   static ElementSums of(std::string_view name, std::string_view value);
@@ -104,16 +104,16 @@ struct Generation {
   auto operator<=>(const Generation&) const = default;
 };
 
-// The bytes of a large value, as numbers of 8 bytes. They end behind the last member that the value uses.
+// The Value::bytes of a large value: these members, as numbers of 8 bytes, up to the last one that the value uses.
 struct CollectionHead {
-  static constexpr size_t kBytes = 32;  // up to `sums`
+  static constexpr size_t kBytes = 32;  // The size up to and including `sums`.
   static constexpr size_t kStringBytes = 40;
 
   Generation generation;
   ElementSums sums;
-  uint64_t length = 0;    // of a string
-  ElementSums deadlines;  // of a timed hash: its second tree
-  FieldTimes times;       // the same
+  uint64_t length = 0;  // Set only for a string.
+  ElementSums deadlines;  // Set only for a timed hash: the sums of its second tree.
+  FieldTimes times;  // Set only for a timed hash.
 
   uint64_t size() const { return length != 0 ? length : sums.bytes + deadlines.bytes; }  // see Head::size
   bool operator==(const CollectionHead&) const = default;
@@ -122,7 +122,7 @@ struct CollectionHead {
                                                  : length != 0        ? kStringBytes
                                                                       : kBytes};
   }
-  static CollectionHead decode(std::string_view bytes);  // of one of the three sizes
+  static CollectionHead decode(std::string_view bytes);  // `bytes` must have one of the sizes that encoded() gives.
 };
 
 [[nodiscard]] uint64_t hash_of_key(std::string_view key);

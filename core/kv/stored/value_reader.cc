@@ -8,14 +8,14 @@
 
 namespace mneme::kv {
 
-// Of one tree, from its first page to its last.
+// The state of a walk over one tree, from its first page to its last.
 struct ValueReader::Walk {
   const storage::Layers& layers;
   storage::Pace& pace;
   const Visitor& visitor;
   Order order = Order::kByName;
   uint64_t entries = 0;
-  OwnedFieldKey last;  // field or bound
+  OwnedFieldKey last;  // The key of the last field or bound.
   bool is_at_bound = true;
 
   Result<void> pass(FieldKey key, bool is_bound) {

@@ -23,9 +23,10 @@ class ValueReader {
   // Visits each field once, until the visitor fails. Lists, streams and chunks come in their order.
   using Visitor = std::function<Result<void>(FieldView)>;
   Result<void> visit(const storage::Layers& layers, storage::Pace& pace, const Visitor& visitor);
-  // For a paged value. Valid until the next call.
+  // Finds a field of a paged value. The result is valid until the next call.
   Result<std::optional<std::string_view>> find(const storage::Layers& layers, std::string_view name);
-  // For a timed hash, 0 if the field has none. Fast for names in the order of visit(); use another reader than that.
+  // Returns the deadline of a timed hash's field, or 0 if it has none. Fast if the names come in the order of visit().
+  // Do not call it on the reader that runs visit().
   Result<int64_t> find_deadline(const storage::Layers& layers, std::string_view name);
   Result<std::string> read_string(const storage::Layers& layers, storage::Pace& pace);
 
@@ -38,7 +39,7 @@ class ValueReader {
  private:
   struct Walk;
   Result<void> walk(Walk& state, const PageLink& link);
-  // A reader searches only one order.
+  // All calls on one reader must pass the same order, because the last leaf is cached.
   Result<std::optional<std::string_view>> find_item(const storage::Layers& layers, Order order, FieldKey key);
 
   Space space_;
@@ -47,7 +48,8 @@ class ValueReader {
   CollectionHead head_;
   storage::PartReader parts_;
   StoredPage page_;
-  std::optional<std::pair<OwnedFieldKey, OwnedFieldKey>> keys_of_page_;  // [from, to), if find_item() has read it
+  // The key range [from, to) of `page_`, if find_item() has read it.
+  std::optional<std::pair<OwnedFieldKey, OwnedFieldKey>> keys_of_page_;
 };
 
 }  // namespace mneme::kv

@@ -1,5 +1,5 @@
-// verify_entries() of checkpoint.h. Each kind of entry is reduced to a sum of hashes, and the heads say which sums the
-// other kinds must have; pages are read from their heads. So it needs little memory however large the shard is.
+// Each kind of entry is reduced to a sum of hashes, and the heads say which sums the other kinds must have; pages are
+// read from their heads. So the check needs little memory however large the shard is.
 #include "core/kv/stored/verify.h"
 
 #include <fmt/format.h>
@@ -50,7 +50,7 @@ Result<void> visit_live_entries(const storage::Layers& layers, const Ownership& 
   return {};
 }
 
-// `expected`: what the heads have led to.
+// `expected` has the sums that follow from the heads.
 Result<void> check_page_entries(const storage::Layers& layers, const Ownership& ownership, Sums& expected,
                                 storage::Pace& pace) {
   std::ranges::sort(expected.moved);
@@ -79,7 +79,7 @@ Result<void> verify_entries(const storage::Layers& layers, const Ownership& owne
   std::map<std::pair<Space, uint16_t>, Totals> found;
   Sums expected;
   FlatCollectionCheck flat;
-  Result<uint64_t> pages = 0;  // of the last paged value
+  Result<uint64_t> pages = 0;  // The number of entries of the last paged value, or the first error.
   TRY(for_each(kHeadEntries, [&](const KeyEntry& entry) {
     const uint64_t hash = hash_of_key(entry.key);
     const uint16_t slot = ownership.rules.slot_of(entry.key);

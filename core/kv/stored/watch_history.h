@@ -18,12 +18,12 @@ struct WatchHistory {
   };
 
   std::vector<Creation> ring;
-  size_t oldest = 0;  // place in `ring`
-  LogIndex swapped;   // of the last SWAPDB
+  size_t oldest = 0;  // An index into `ring`.
+  LogIndex swapped;  // The log index of the last SWAPDB.
 
   const Creation& nth(size_t age_rank) const { return ring[(oldest + age_rank) % ring.size()]; }
 
-  // `capacity`: Tuning::remembered_creations.
+  // `capacity` is Tuning::remembered_creations.
   void note_creation(LogIndex index, uint64_t key_hash, size_t capacity) {
     const Creation creation{index, static_cast<uint32_t>(key_hash)};
     if (ring.size() < capacity) return ring.push_back(creation);

@@ -27,8 +27,8 @@ bool Cache::tidy() {
   heap_.collect(bytes() <= limit ? (records + 7) / 8 : records);
   if (heap_.has_garbage()) return true;
   if (bytes() <= limit) return false;
-  // A page saves a read for thousands of keys, so pages go only if they take most of the memory, or if a unit has
-  // pinned far more than the limit.
+  // An index or filter page of a file saves a read for thousands of keys. So these pages are evicted only if they take
+  // most of the memory, or if a unit has pinned far more than the limit.
   if (files_ != nullptr)
     files_->evict_pages(heap_.bytes() + slow_unit_bytes > limit + limit / 8 ? limit / 8 : limit / 2);
   Evictor::Eviction eviction{.work = records};

@@ -40,17 +40,18 @@ class Cache {
   explicit Cache(const Tuning& tuning = {}, storage::FileStore* files = nullptr, Probes* probes = nullptr)
       : tuning_(tuning), files_(files), probes_(probes) {}
 
-  size_t limit = SIZE_MAX;        // for bytes(); the node lowers it by the memory that it needs otherwise
-  size_t reply_limit = SIZE_MAX;  // for the replies of one unit; a further long reply is dropped
-  size_t slow_unit_bytes = 0;     // that the unit in the lane (core/kv/lane.h) takes outside the heap
-  size_t event_bytes = 0;         // of the keyspace events that the node has not sent yet
+  size_t limit = SIZE_MAX;  // The bound on bytes(). The node lowers it by the memory that it needs otherwise.
+  size_t reply_limit = SIZE_MAX;  // The bound on the replies of one unit. A further long reply is dropped.
+  size_t slow_unit_bytes = 0;  // The memory that the unit in the lane (core/kv/lane.h) takes outside the heap.
+  size_t event_bytes = 0;  // The memory of the keyspace events that the node has not sent yet.
   size_t largest_used = 0;        // the size of the largest value that a command has used since the node cleared this
   bool has_held_times = false;    // an import is open (core/kv/held_time.h); only reads outside the log heed it
 
   size_t bytes() const { return heap_.bytes() + *run_bytes_ + page_bytes() + event_bytes + slow_unit_bytes; }
-  // A slow unit takes memory faster than eviction frees it, or needs more than the limit.
+  // True if bytes() is an eighth above the limit: a slow unit takes memory faster than eviction frees it, or needs more
+  // than the limit.
   bool is_overfull() const { return bytes() / 9 * 8 > limit; }
-  // What the runs in memory should take at most.
+  // The maximum memory that the runs in memory should take.
   size_t share_of_runs() const {
     return std::max(std::min(limit / 3, tuning_.unsaved_bytes), tuning_.least_share_bytes);
   }
@@ -77,20 +78,22 @@ class Cache {
   size_t pinned_keys() const { return pins_.size(); }
   bool is_pinned(Pin pin) const;
 
-  // Is called between two entries for a command with kSearches, and returns its function. May be empty.
+  // begin_search is called between two entries for a command with kSearches, and returns the function that answers the
+  // command. It may be unset.
   using Search = std::function<void(Args args, Listing& listing, std::string& out)>;
   std::function<Search(Table& table, Args args)> begin_search;
 
   SharedSources script_sources;
-  AccessTimes access_times;  // not in bytes()
-  Longest longest;           // of all tables
+  AccessTimes access_times;  // Not counted in bytes().
+  Longest longest;  // The maximum over all tables.
   LargestCharges largest_charges;
 
   uint64_t new_lineage() { return ++lineages_; }  // see Runs::lineage()
 
-  // Since the process started.
+  // Totals since the process started.
   struct Counts {
-    uint64_t applied_bytes = 0;  // of log entries, and of the runs that they have made; paces flushes and compactions
+    // The size of log entries, and of the runs that they have made. Paces flushes and compactions.
+    uint64_t applied_bytes = 0;
     uint64_t lookups = 0;
     uint64_t misses = 0;  // reads of a key from the files because a command needs it
     uint64_t loaded_keys = 0;
@@ -119,9 +122,9 @@ class Cache {
   Probes* probes_;
   Heap heap_{tuning_};
   storage::Gauge run_bytes_ = std::make_shared<size_t>(0);
-  std::list<Evictor*> evictors_;  // one for each table; eviction is at the first one
+  std::list<Evictor*> evictors_;  // One for each table. Eviction works on the first one.
   std::map<uint64_t, PinCounts> pins_;
-  uint64_t lineages_ = 0;  // drawn so far
+  uint64_t lineages_ = 0;  // The last result of new_lineage().
 };
 
 }  // namespace mneme::kv

@@ -7,13 +7,13 @@ namespace mneme::kv {
 
 namespace {
 
-constexpr size_t kBytesOfNote = 96;  // beside its strings
+constexpr size_t kBytesOfNote = 96;  // The memory of a note apart from its strings.
 
 size_t bytes_of_note(const decltype(ValueEdit::fields)::value_type& field) {
   return kBytesOfNote + field.first.size() + (field.second ? field.second->first.size() : 0);
 }
 
-// Null: the tree lacks the key. Nothing: the key's page is not in memory.
+// Returns a null pointer if the tree lacks the key, and nullopt if the key's page is not in memory.
 std::optional<const Field*> find_in_memory(FieldTree& tree, FieldKey key) {
   const FieldTree::Place place = tree.place_for(key, /*is_ranked=*/false);
   if (place.page->is_gap()) return std::nullopt;
@@ -29,7 +29,7 @@ void note_cut(ValueEdit& edit, std::string_view from, std::string_view to) {
   edit.bytes += kBytesOfNote + from.size() + to.size();
 }
 
-// False: a page of the field is not in memory.
+// Returns false if a page of the field is not in memory.
 bool note_field(ValueEdit& edit, Fields& fields, std::string_view name) {
   const auto field = find_in_memory(fields.tree(Order::kByName), key_of(fields.type(), Order::kByName, {name}));
   std::optional<const Field*> deadline = nullptr;

@@ -1,8 +1,8 @@
-// What a shard has written or deleted, for a node that copies the shard meanwhile (core/service/upkeep/reshard). No
-// replicated state.
+// Records the keys that a shard has written or deleted, for a node that copies the shard meanwhile
+// (core/service/upkeep/reshard). Not replicated state.
 //
-// Of most keys only the name is noted, and the copier reads the key again. That would never end for a busy queue of a
-// million jobs. So while a large value is only edited, the notes have its changed fields as they are now.
+// For most keys only the name is noted, and the copier reads the key again. That would never end for a busy queue of a
+// million jobs. So while a large value is only edited, the notes have the current values of its changed fields.
 #pragma once
 
 #include <cstdint>
@@ -18,23 +18,23 @@
 
 namespace mneme::kv {
 
-// The changes of one large value. The cuts come first.
+// The changes of one large value. Apply the cuts before the fields.
 struct ValueEdit {
-  Kind kind = Kind::kString;  // these two as after the last change
+  Kind kind = Kind::kString;  // This and the expiry are those after the last change.
   int64_t expire_at_ms = 0;
   std::vector<std::pair<std::string, std::string>> cuts;  // the names [from, to) of a list or stream are removed
-  // The value and the deadline of each field; nothing: it is removed.
+  // The value and the deadline of each field, or nullopt if the field is removed.
   std::map<std::string, std::optional<std::pair<std::string, int64_t>>, std::less<>> fields;
-  size_t bytes = 0;  // of memory
+  size_t bytes = 0;  // The memory that these notes take.
 };
 
 class ChangedKeys {
  public:
-  using Name = std::pair<uint8_t, std::string>;  // with its database
+  using Name = std::pair<uint8_t, std::string>;  // The database and the key.
   using Names = std::set<Name>;
   struct Changes {
     Names whole;
-    std::map<Name, ValueEdit> edits;  // of other keys
+    std::map<Name, ValueEdit> edits;  // Only for keys that are not in `whole`.
   };
   // What one unit has done to the fields of a large value.
   struct Touched {
@@ -49,7 +49,7 @@ class ChangedKeys {
   void add_edit(uint8_t database, const Record& record, const Touched& touched);
   Changes take();
   size_t bytes() const { return name_bytes_ + edit_bytes_; }
-  bool has_overflowed() const { return name_bytes_ > max_bytes_; }  // so names are missing
+  bool has_overflowed() const { return name_bytes_ > max_bytes_; }  // If true, names are missing.
 
   bool has_changed_all = false;  // a database was emptied or swapped
 

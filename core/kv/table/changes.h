@@ -25,7 +25,8 @@ namespace mneme::kv {
 
 class Changes {
  public:
-  explicit Changes(size_t part_bytes) : part_bytes_(part_bytes) {}  // about the size of the largest run
+  // `part_bytes` is about the size of the largest run.
+  explicit Changes(size_t part_bytes) : part_bytes_(part_bytes) {}
 
   // `record` takes the place of `old`, which is null if the key was absent. take_back() reverses the last such call
   // that is not reversed yet.
@@ -36,7 +37,7 @@ class Changes {
   // A number that the table keeps with the change of a key. `record.change` is not 0.
   uint32_t& step_of(const Record& record) { return changes_[record.change - 1].step; }
 
-  // After a change of a paged value. An undo is a further change.
+  // Call this after each change of a paged value, and after each undo of one.
   void note_pages(Fields& fields) {
     page_bytes_ += std::exchange(fields.ledger.added_bytes, 0);
     if (!fields.is_linked()) unsaved_.push_back(fields);
@@ -46,7 +47,7 @@ class Changes {
   // Entries that belong to no record: flat elements, sessions and the shard map.
   storage::MemoryRunBuilder& entries();
   size_t entry_count() const { return full_entries_ + entries_.entries(); }
-  void truncate_entries(size_t count);  // takes back the later ones
+  void truncate_entries(size_t count);  // Keeps only the first `count` entries.
 
   size_t size() const { return changes_.size() + entry_count(); }
   size_t bytes() const { return bytes_ + page_bytes_ + full_bytes_ + entries_.bytes(); }
@@ -65,7 +66,7 @@ class Changes {
     uint64_t key_hash;
     uint32_t bytes;  // its share of bytes_
     uint32_t step;
-    // What the runs say of the key:
+    // The state of the key in the runs:
     int64_t due_ms;
     Kind kind;
     bool existed;
@@ -74,13 +75,13 @@ class Changes {
 
   size_t part_bytes_;
   std::vector<Change> changes_;
-  size_t bytes_ = 0;                           // of their keys and values
+  size_t bytes_ = 0;  // The size of the keys and values in changes_.
   std::list<storage::MemoryRunBuilder> full_;  // the entries before those of entries_, oldest first
   size_t full_entries_ = 0;
   size_t full_bytes_ = 0;
   storage::MemoryRunBuilder entries_;
   boost::intrusive::list<Fields, boost::intrusive::constant_time_size<false>> unsaved_;
-  size_t page_bytes_ = 0;  // about what saving them writes
+  size_t page_bytes_ = 0;  // Estimates the bytes that saving the values in unsaved_ writes.
 };
 
 }  // namespace mneme::kv

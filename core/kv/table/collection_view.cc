@@ -120,7 +120,7 @@ std::optional<std::string_view> CollectionView::find(std::string_view name) cons
 
 FieldView CollectionView::nth(size_t rank) const {
   if (is_large()) {
-    count_unpriced(0, 4);  // a random rank misses the CPU's caches on each level
+    count_unpriced(0, 4);  // A random rank misses the CPU's caches on each level.
     return counted(large_.pager->nth(large_, rank).view());
   }
   if (meter != nullptr) meter->spend(kWorkOfVisit + 4 * rank);
@@ -132,7 +132,7 @@ FieldView CollectionView::nth(size_t rank) const {
 
 size_t CollectionView::lower_bound(FieldView field) const {
   if (is_large()) {
-    count_unpriced(0, 2);  // about as much as the search
+    count_unpriced(0, 2);  // About the work of the search.
     const Order order = order_of_ranks(type_);
     return large_.pager->lower_bound(large_, order, key_of(type_, order, field));
   }

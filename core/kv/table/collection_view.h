@@ -8,7 +8,7 @@
 //   sorted set   member     8 bytes    by value, then by name
 //   list         8 bytes    element    by name
 //   stream       see commands/streams  by name
-//   document     number     piece      by name; see json/document.h
+//   document     number     chunk      by name; see json/document.h
 //   string       offset     chunk      by name; see string_value.h
 //
 // A field of a hash whose deadline has passed keeps its rank until it is removed. Only nth() returns such a field.
@@ -37,11 +37,11 @@ constexpr bool has_members(Type type) { return type == Type::kSet || type == Typ
 
 // For how long a visitor uses the bytes of a field. The meter counts those that must stay in memory.
 enum class Viewed : uint8_t {
-  kInPassing,     // only during its call, in which it reads no other field
-  kUntilWritten,  // as long as all other views of the store
+  kInPassing,     // The bytes are used only during the visitor's call, which reads no other field.
+  kUntilWritten,  // The bytes are used as long as all other views of the store.
 };
 
-// The fields of a key, and what it takes to load more of them.
+// The fields of a key, with the pager and key name that are needed to load more of them.
 struct LargeValue {
   Fields* fields = nullptr;
   Pager* pager = nullptr;
@@ -54,19 +54,19 @@ struct LargeValue {
 class CollectionView {
  public:
   CollectionView() = default;
-  // `packed`: one entry (core/storage/entry.h) for each field.
+  // `packed` has one entry (core/storage/entry.h) for each field.
   CollectionView(Type type, std::string_view packed) : type_(type), packed_(packed) {}
   explicit CollectionView(const LargeValue& value);
-  // Of a value in either form, with the fields that exist at this log time.
+  // Views a packed or large value, with the fields that exist at this log time.
   CollectionView(const Value& value, const LargeValue& large, int64_t log_time_ms);
 
-  int64_t end_ms = 0;          // of the key; see Value
-  uint64_t bytes = 0;          // about what the fields take
-  Meter* meter = nullptr;      // if not null, reading tells it, so each function may throw or suspend
-  Reading* reading = nullptr;  // if not null, is told the deadlines on which a result depends
+  int64_t end_ms = 0;  // The time at which the key ends; see Value.
+  uint64_t bytes = 0;  // The approximate size of the fields.
+  Meter* meter = nullptr;  // If not null, reads are charged to this meter, so each function may throw or suspend.
+  Reading* reading = nullptr;  // If not null, receives the deadlines on which a result depends.
 
   Type type() const { return type_; }
-  const LargeValue& large() const { return large_; }  // without fields: the collection is packed
+  const LargeValue& large() const { return large_; }  // Its `fields` are null if the collection is packed.
   size_t size() const { return ranks() - (may_have_expired() ? count_expired() : 0); }
   size_t ranks() const;  // size() with the expired fields
   std::optional<std::string_view> find(std::string_view name) const;
@@ -75,16 +75,18 @@ class CollectionView {
   size_t lower_bound(FieldView field) const;
 
   bool is_timed() const { return first_deadline_ms_ != 0; }
-  int64_t deadline_of(std::string_view name) const;  // of a field that find() returns; 0: it has none
+  // `name` must be a field that find() returns. Returns 0 if it has no deadline.
+  int64_t deadline_of(std::string_view name) const;
   Deadlines deadlines() const;
   int64_t log_time_ms() const { return log_time_ms_; }
 
   using Visitor = std::function<bool(FieldView field)>;
   // Visits the fields with the ranks [begin, end) until the visitor returns false. `end` may exceed size().
   void visit_ranks(size_t begin, size_t end, Direction direction, Viewed viewed, const Visitor& visitor) const;
-  // For scans of hashes, sets and sorted sets. Visits the fields from the position `from` on, in passing. Once the
-  // visitor has returned false, it gets only the remaining fields of the same position. Returns the next position that
-  // has a field, which is below 2^53; 0: there is none. All fields of a packed collection count as being at `from`.
+  // For scans of hashes, sets and sorted sets. Visits the fields from the position `from` on, as with
+  // Viewed::kInPassing. Once the visitor has returned false, it gets only the remaining fields of the same position.
+  // Returns the next position that has a field, which is below 2^53, or 0 if there is none. All fields of a packed
+  // collection count as being at `from`.
   uint64_t visit(uint64_t from, const Visitor& visitor) const;
 
  private:

@@ -44,7 +44,7 @@ class CollectionWriter {
   void write_large(const HashedKey& key, Record* old, const CollectionView& source, int64_t expire_at_ms,
                    std::pair<size_t, size_t> left_out = {});
 
-  // The same with the fields that add(builder) passes to add_field(). `length`: of a string.
+  // Like write_large(), with the fields that add(builder) passes to add_field(). `length` is set only for a string.
   void write_new(const HashedKey& key, Record* old, Type type, int64_t expire_at_ms, uint64_t length,
                  const std::function<void(FieldsBuilder&)>& add);
   void add_field(FieldsBuilder& fields, FieldView field);
@@ -52,10 +52,10 @@ class CollectionWriter {
   bool change_field(const HashedKey& key, Record& record, std::string_view name, std::optional<std::string_view> value);
 
  private:
-  // What becomes of a field of a hash.
+  // A change of one field of a hash.
   struct TimedChange {
     std::string_view name;
-    std::optional<std::string_view> value;  // nothing: it is removed, unless it keeps its value
+    std::optional<std::string_view> value;  // If unset, the field is removed, unless keeps_value is true.
     int64_t deadline_ms = 0;
     bool keeps_value = false;
   };

@@ -83,7 +83,7 @@ void TableContents::restore(std::shared_ptr<const Summary> summary, std::shared_
 void TableContents::split(uint16_t at, const shard::SlotRules& rules, TableContents& to) {
   runs.share_with(to.runs);
   keys.split(at, to.keys);
-  // The half with the home of a moved value would otherwise keep its pages for ever.
+  // Otherwise the shard that has the home slot of a moved value would keep the value's pages forever.
   for (const MovedValue& value : moved_values(to.keys)) erase_elements(entries(), value.slot, value.generation);
   for (const MovedValue& value : moved_values(keys)) erase_elements(to.entries(), value.slot, value.generation);
   to.longest_ = longest_;

@@ -31,7 +31,7 @@ class TableContents {
   void exchange(Space space, uint16_t slot_number, uint64_t hash, const Record* old, Record* record);
   // For entries that belong to no record. Journal::undo() takes back those that follow an undone step.
   storage::MemoryRunBuilder& entries() { return runs.changes.entries(); }
-  // The table has a whole string, or a name or value of a field, of this size; or a large string.
+  // Update the bounds in Longest. note_value() is for a whole string, or for the name or value of a field.
   void note_value(size_t bytes) { note_longest({bytes, bytes}); }
   void note_large_string(size_t bytes) { note_longest({.value = bytes}); }
 
@@ -46,7 +46,8 @@ class TableContents {
   bool has_graves() const { return !graves_.empty(); }
   void drop_graves(size_t most);
 
-  // `run` has the frozen runs from memory; nothing: they had no entry to keep. Returns the files of the frozen state.
+  // Ends a flush. `run` has the entries of the frozen runs, or is nullopt if they had none to keep. Returns the files
+  // of the frozen state.
   std::shared_ptr<const storage::Version> flushed(const Frozen& frozen, std::optional<storage::Run> run,
                                                   std::shared_ptr<const Summary> summary);
   // The parts of Table::freeze(), restore() and split() that are about the contents.
@@ -63,7 +64,7 @@ class TableContents {
   }
 
   Cache* cache_;
-  std::deque<Grave> graves_;  // about in the order of their versions
+  std::deque<Grave> graves_;  // Roughly in the order of their versions.
   Longest longest_;
 };
 

@@ -38,11 +38,11 @@ class DatabaseJournal {
 
  private:
   struct Replaced {
-    std::unique_ptr<TableContents> contents;  // of clear_all()
+    std::unique_ptr<TableContents> contents;  // Set by clear_all().
     Spaces spaces;
-    LogIndex swapped;                       // of the WatchHistory
-    Keyspaces::Taken keys;                  // of clear(),
-    std::set<ExpiryWindow::Item> expiries;  // as are these
+    LogIndex swapped;  // The earlier WatchHistory::swapped.
+    Keyspaces::Taken keys;  // Set by clear().
+    std::set<ExpiryWindow::Item> expiries;  // Set by clear().
   };
   Replaced& begin_replacing();
 

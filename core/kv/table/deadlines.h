@@ -19,8 +19,8 @@ class Deadlines {
   Deadlines(std::string_view packed, const LargeValue& large, Meter* meter);
 
   size_t size() const;
-  int64_t find(std::string_view name) const;  // 0: the field has none
-  size_t count_until(int64_t time_ms) const;  // inclusive
+  int64_t find(std::string_view name) const;  // Returns 0 if the field has no deadline.
+  size_t count_until(int64_t time_ms) const;  // Counts the deadlines up to and including `time_ms`.
   // Visits the deadlines with the ranks [begin, end), the earliest first. `end` may exceed size().
   void visit(size_t begin, size_t end,
              const std::function<void(std::string_view name, int64_t time_ms)>& visitor) const;

@@ -11,7 +11,7 @@ namespace mneme::kv {
 
 namespace {
 
-// Has all elements of the collections whose fields are not in memory.
+// Returns layers that have all elements of the collections whose fields are not in memory.
 storage::Layers layers_for_loading(Table& table) {
   return table.journal.is_empty() ? table.snapshot() : table.committed().runs.layers();
 }
@@ -32,7 +32,7 @@ Result<void> open_paged_value(Table& table, const HashedKey& key, const Record& 
   const uint64_t version = record.version();
   const PageDirectory directory =
       TRY(ValueReader(key.space, key.slot, record.value()).read_directory(table.committed().runs.layers()));
-  // Writes that have left the same head may have left other pages.
+  // Compare the version too: writes during the read may have changed the pages but left an equal head.
   const Record* now = table.contents.keys.record_of(key);
   if (generation_of(now) != head.generation || now->version() != version) return {};
   auto fields = std::make_unique<Fields>(table.cache()->heap(), type_of(now->kind()));
@@ -68,7 +68,7 @@ class GapSearch {
   static size_t shifted(size_t rank, size_t from, size_t to) { return std::max(rank + to, from) - from; }
 
   const WantedPages& wanted_;
-  RankSpan ranks_;  // that may still have gaps
+  RankSpan ranks_;  // The ranks that may still have gaps.
 };
 
 Result<void> load_expiries(Table& table, storage::Pace& pace) {
@@ -147,8 +147,8 @@ std::vector<Demand::Job> Demand::take_jobs() {
   return std::exchange(jobs_, {});
 }
 
-// The unit may not need the rest: a batch of reads answers its first requests and frees their keys, and a reply of too
-// many values is refused.
+// Loading stops at this bound, because the unit may not need the rest: a batch of reads answers its first requests and
+// frees their keys, and a reply of too many values is refused.
 size_t Demand::max_loaded_bytes() const { return std::min(cache_->tuning().reply_bytes, cache_->limit / 4); }
 
 Result<void> Demand::load_key(const Miss& miss, Table& table, storage::Pace& pace) {
@@ -219,7 +219,7 @@ Result<void> Demand::load_pages(const Miss& miss, Table& table, storage::Pace& p
     loaded_bytes_ += page_bytes;
     table.loading_work += work_of_loading(page_bytes, 0);
     pace.spend(page_bytes);
-    if (pace.after_slice) pace.after_slice();  // the read of the next page ends the turn, too
+    if (pace.after_slice) pace.after_slice();  // Reading the next page suspends, which also ends the time slice.
     fields = find_fields();
     TreePage* page = fields != nullptr ? &fields->tree(order).page_for(bound.view()) : nullptr;
     if (page == nullptr || !page->is_gap() || page->link != gap->link) continue;
@@ -268,8 +268,8 @@ Result<void> warm_up(Table& table, storage::Pace& pace, const std::function<bool
   const Cache& cache = *table.cache();
   auto has_room = [&] { return cache.bytes() < cache.limit - cache.limit / 8; };
   for (std::optional<std::string> from = std::string(kHeadEntries); from && is_wanted() && has_room();) {
-    // While these are the table's files, a key without a record has the value that they have. After a flush it may
-    // have been written and evicted.
+    // While these are the table's files, they have the current value of every key without a record. After a flush, such
+    // a key may have been written and evicted.
     const std::shared_ptr<const storage::Version> files = table.files();
     const std::string start = *std::exchange(from, std::nullopt);
     // A scan holds a block of each run, which may be a value of 8 MiB.

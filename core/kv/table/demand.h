@@ -1,4 +1,4 @@
-// What a unit lacks before it can run without a miss, as jobs for other fibers; and what these jobs have found.
+// The data that a unit needs before it can run without a miss, as jobs for other fibers, and the results of these jobs.
 //
 //   machine.apply(index, payload, sink);                 // or read(), or look_ahead()
 //   while (auto demand = machine.waiting()) {
@@ -35,11 +35,13 @@ class Demand {
     Listing listing;
     bool is_search = false;
 
-    // For the keys of table.database as they are now. `now_ms`, `pick`: see Reading (core/kv/table/reading.h).
+    // Prepares a listing of the current keys of table.database. For `now_ms` and `pick`, see Reading
+    // (core/kv/table/reading.h).
     static ListCommand of(Table& table, const CommandSpec& spec, Args args, size_t position, int64_t now_ms,
                           uint64_t pick);
   };
-  // They run one after the other, and only until their replies exceed what a unit may answer, or they are slow.
+  // The commands of one job run in order. The job ends early once their replies exceed what a unit may answer, or they
+  // have taken long.
   using Listings = std::vector<ListCommand>;
   using Job = std::variant<Miss, Expiries, Listings>;
 
@@ -56,20 +58,20 @@ class Demand {
 
   void want(Job job);
   void want(ListCommand command);
-  size_t wanted() const { return wanted_; }  // since take_jobs()
+  size_t wanted() const { return wanted_; }  // Counts the requests since take_jobs().
   size_t pinned_keys() const { return pinned_.size(); }
   // True if jobs have loaded more than one unit should pin, so the unit belongs in a lane (core/kv/lane.h).
   bool has_pinned_enough() const { return earlier_loaded_bytes_ + loaded_bytes_ > max_loaded_bytes(); }
   // Unpins the keys, and forgets the jobs that were not taken. No job may be running.
   void release();
   std::vector<Job> take_jobs();
-  // Suspends. After an error of a file (core/storage/sorted_file.h) the unit misses again. kInvalid: the files are
-  // intact, but their entries contradict each other.
+  // Runs one job, and suspends. After an error of a file (core/storage/sorted_file.h) the unit misses again. Fails with
+  // kInvalid if the files are intact, but their entries contradict each other.
   Result<void> run(Job& job, Table& table, storage::Pace& pace);
 
-  // By position: the replies of the ListCommands that have run.
+  // The replies of the ListCommands that have run, keyed by their position.
   std::map<size_t, Listed> listed;
-  size_t running = 0;  // jobs that were taken and have not ended; for the caller of run()
+  size_t running = 0;  // The number of jobs that were taken and have not ended. The caller of run() maintains it.
 
  private:
   Result<void> load_key(const Miss& miss, Table& table, storage::Pace& pace);
@@ -82,13 +84,13 @@ class Demand {
   std::vector<Job> jobs_;
   size_t wanted_ = 0;
   std::vector<Cache::Pin> pinned_;
-  size_t loaded_bytes_ = 0;  // of values and collections, since take_jobs()
+  size_t loaded_bytes_ = 0;  // The size of the values and collections loaded since take_jobs().
   size_t earlier_loaded_bytes_ = 0;
 };
 
 // Makes the demand if it is null.
 Demand& demand_in(std::shared_ptr<Demand>& demand, const Table& table);
-// Moves the table's misses into the demand. False: there are none.
+// Moves the table's misses into the demand. Returns false if there are none.
 inline bool take_misses(Table& table, std::shared_ptr<Demand>& demand) {
   if (!table.residency.has_missed()) return false;
   for (Miss& miss : table.residency.take_misses()) demand_in(demand, table).want(std::move(miss));

@@ -17,7 +17,7 @@ inline constexpr int64_t kMaxWallDeviationMs = 250;
 
 class EntryClock {
  public:
-  const Locks* locks = nullptr;  // of the table; may be null
+  const Locks* locks = nullptr;  // The table's locks. May be null.
   // During a client's read while an import is open: the reader's estimate of log time. Otherwise 0.
   int64_t true_read_ms = 0;
 
@@ -45,8 +45,8 @@ class EntryClock {
   }
 
   bool in_entry() const { return in_entry_; }
-  LogIndex index() const { return LogIndex(version_ - version_base_); }  // of the current or last entry
-  uint64_t version() const { return version_; }                          // of that entry
+  LogIndex index() const { return LogIndex(version_ - version_base_); }  // The index of the current or last entry.
+  uint64_t version() const { return version_; }  // The version of that entry's writes.
   uint64_t version_base() const { return version_base_; }                // version minus log index
   int64_t log_time_ms() const { return log_time_ms_; }
   // The time by which the key and its fields expire: that of its lock (locks/locks.h), or else log time.
@@ -54,12 +54,13 @@ class EntryClock {
     const Lock* lock = locks != nullptr && locks->count() > 0 ? locks->find(key) : nullptr;
     return lock != nullptr ? lock->at_ms : log_time_ms_;
   }
-  int64_t log_time_of_all_keys() const {  // the same for a shard lock
+  // Like log_time_of(), for a command about all keys: the time of the shard lock, or else log time.
+  int64_t log_time_of_all_keys() const {
     return locks != nullptr && locks->of_shard() != nullptr ? locks->of_shard()->at_ms : log_time_ms_;
   }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
 
-  // These three differ from the plain case only for a read that sees through held times (core/kv/held_time.h).
+  // The next three take effect only in a read that uses true times instead of held ones (core/kv/held_time.h).
   int64_t true_time(int64_t deadline_ms) const { return reads_true_times() ? released_time(deadline_ms) : deadline_ms; }
   bool hides(int64_t end_ms) const { return reads_true_times() && released_time(end_ms) <= true_read_ms; }
   // The fields of the key whose stored deadline is at most this have expired.

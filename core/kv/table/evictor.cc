@@ -14,7 +14,7 @@ struct PageSweep {
   Cache& cache;
   Fields& fields;
   uint16_t lane_number;
-  size_t& hand;  // a rank
+  size_t& hand;  // The rank at which the sweep continues.
   ptrdiff_t work;
   bool progress = false;
   bool needs_save = false;
@@ -24,7 +24,7 @@ struct PageSweep {
     return cache.is_pinned(Cache::Pin::of_page(fields.generation, page.link.number));
   }
 
-  // False: the work is used up within the page, whose first field has this rank.
+  // `rank` is that of the page's first field. Returns false if the work is used up within the page.
   bool pass(TreePage& page, size_t rank) {
     if (page.is_gap()) return true;
     if (work <= 0) return false;
@@ -44,7 +44,8 @@ struct PageSweep {
     const bool is_dirty = page.state == TreePage::State::kDirty;
     if (lane_number != 0 && (is_dirty || page.holder == lane_number)) {
       ++held;
-    } else if (std::exchange(page.used, false)) {
+    } else if (page.used) {
+      page.used = false;
       progress = true;
     } else if (is_dirty) {
       progress = needs_save = true;
@@ -82,12 +83,12 @@ void Evictor::evict_pages(Eviction& eviction) {
   eviction.work -= step - sweep.work;
   eviction.progress |= sweep.progress;
   pinned_met_ += sweep.held / 8;
-  // The page was not used for a whole round, so this happens at most once in each.
+  // A dirty page has been unused for a whole round, so this seals at most once in each round.
   if (sweep.needs_save) contents_.runs.seal();
 }
 
-// A suspended unit may have pinned more than the cache's limit, in many records. Searching among them is in vain, so it
-// gets only a small share of the unit's time.
+// A suspended unit may have pinned more than the cache's limit, in many records. Searching among them is in vain, so
+// the search gets only a small share of the unit's time.
 bool Evictor::evict(Eviction& eviction) {
   constexpr uint64_t kWorkPerPinnedRecord = 4000;
   if (context_.is_private) return false;  // no file has its records
@@ -103,8 +104,10 @@ bool Evictor::evict(Eviction& eviction) {
     return false;
   }
   Slots& slots = *keyspaces[evicted_place_].slots;
-  if (const size_t next = slots.next_marked(evicted_slot_); std::exchange(evicted_slot_, next) != next)
+  if (const size_t next = slots.next_marked(evicted_slot_); next != evicted_slot_) {
+    evicted_slot_ = next;
     evicted_part_ = 0;
+  }
   if (evicted_slot_ == kSlots) {
     evicted_slot_ = 0;
     ++evicted_place_;
@@ -124,7 +127,7 @@ bool Evictor::evict(Eviction& eviction) {
         keeps_clean = true;
         return false;
       }
-      // Also for a dirty record, because undoing the unit may bring a clean one back.
+      // Check dirty records too, because undoing the unit may bring a clean one back.
       if (context_.meter.lane() != nullptr &&
           (record.version() == context_.clock.version() ||
            context_.meter.is_pinned({hash_of_key(record.key()), space}, leaders_memory))) {

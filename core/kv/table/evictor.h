@@ -24,8 +24,8 @@ class Evictor {
     ptrdiff_t work = 0;     // records that may still be looked at
     bool progress = false;  // a record was evicted, or will be next time
   };
-  // Evicts from the next few hundred records. False: a round over the table is complete.
-  // Never call it while a unit runs, unless that unit is suspended.
+  // Evicts from the next few hundred records. Returns false when a round over the table is complete. Never call it
+  // while a unit runs, unless that unit is suspended.
   bool evict(Eviction& eviction);
 
  private:
@@ -41,11 +41,13 @@ class Evictor {
   size_t evicted_place_ = 0;
   size_t evicted_slot_ = 0;
   size_t evicted_part_ = 0;
-  std::vector<std::pair<std::string, Space>> paged_keys_;  // that the hand has passed; it goes over their pages next
-  size_t evicted_tree_ = 0;                                // of the last of them
+  // Paged values that the hand has passed. It goes over their pages next.
+  std::vector<std::pair<std::string, Space>> paged_keys_;
+  size_t evicted_tree_ = 0;  // With evicted_rank_, the hand's position in the last of paged_keys_.
   size_t evicted_rank_ = 0;
-  size_t pinned_met_ = 0;        // records of a suspended unit, since the hand last rested or began a round
-  uint64_t evict_again_at_ = 0;  // a value of UnitContext::work()
+  // The records of a suspended unit that the hand has met since it last paused or began a round.
+  size_t pinned_met_ = 0;
+  uint64_t evict_again_at_ = 0;  // Eviction pauses until UnitContext::work() reaches this.
 };
 
 }  // namespace mneme::kv

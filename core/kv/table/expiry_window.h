@@ -27,7 +27,7 @@ struct ExpiryWindow {
   };
 
   std::set<Item> items;
-  std::optional<Item> horizon;  // nothing: the window has all keys that expire
+  std::optional<Item> horizon;  // Unset if the window has all keys that expire.
 
   bool covers(int64_t expire_at_ms, Space space, std::string_view key) const {
     return !horizon ||
@@ -51,12 +51,12 @@ struct ExpiryWindow {
   void trim(size_t size) {
     while (items.size() > size) horizon = std::move(items.extract(std::prev(items.end())).value());
   }
-  // No key expires earlier. INT64_MAX: no key expires.
+  // A lower bound on the expiry of all keys, or INT64_MAX if no key expires.
   int64_t first_ms() const {
     if (!items.empty()) return items.begin()->expire_at_ms;
     return horizon ? horizon->expire_at_ms : INT64_MAX;
   }
-  // The window must be given the next keys from the runs.
+  // True if the next keys must be loaded from the runs.
   bool is_used_up(int64_t log_time_ms) const { return items.empty() && first_ms() <= log_time_ms; }
 };
 

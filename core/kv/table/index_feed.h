@@ -1,4 +1,4 @@
-// All that a table knows of search indexes (core/search): somebody wants the names of the keys that have changed.
+// The interface through which a table tells search indexes (core/search) the names of changed keys.
 #pragma once
 
 #include <cstdint>
@@ -11,9 +11,10 @@ namespace mneme::kv {
 class IndexFeed {
  public:
   virtual ~IndexFeed() = default;
-  // For each committed write of a key. Does not suspend, and has no effect on the table.
+  // Called for each committed write of a key. Does not suspend, and has no effect on the table.
   virtual void note_change(Space space, std::string_view key) = 0;
-  // The same, for each key that a cross-shard transaction changes in any database. `transaction`: a hash of its id.
+  // Called likewise for each key that a cross-shard transaction changes in any database. `transaction` is a hash of its
+  // id.
   virtual void note_transaction(uint64_t transaction, std::string_view key) = 0;
 };
 

@@ -23,7 +23,7 @@ namespace mneme::kv {
 
 // Numbers the large collections of a table (Generation::serial()).
 struct Generations {
-  uint64_t last = 0;   // given so far; an undo does not lower it
+  uint64_t last = 0;  // The highest number so far. An undo does not lower it.
   uint64_t saved = 0;  // a collection of a later generation is undone as a whole, so its new fields need no steps
 
   void save() { saved = last; }
@@ -45,8 +45,8 @@ class Journal {
   Journal& operator=(const Journal&) = delete;
 
   Generations generations;
-  // No later entry has changed a key, or created or removed one. After a restart, these may be later than on other
-  // replicas.
+  // The last entry that has changed any key, and the last that has created or removed one. After a restart, these may
+  // be later than on other replicas.
   struct LastChanges {
     LogIndex of_values;
     LogIndex of_names;
@@ -65,7 +65,7 @@ class Journal {
   }
   // The caller has put `field` in the place of `old`, which the journal now owns. One of the two may be null.
   void add_field_step(Fields& fields, Fields::Replaced old, Field* field);
-  // The same for an item in the tree of deadlines.
+  // Like add_field_step(), for an item in the tree of deadlines.
   void add_deadline_step(Fields& fields, Field* old, Field* item);
   // The caller has taken fields out of the tree by name, with FieldTree::exchange_range().
   struct Cut {
@@ -76,12 +76,12 @@ class Journal {
   void add_cut_step(Fields& fields, Cut cut);
   // The caller has made flat fields paged.
   void add_conversion_step(Fields& fields) { add_step(Step::What::kConversion, fields); }
-  // Before each change by the DatabaseJournal.
+  // Call this before each change by the DatabaseJournal.
   void add_database_step();
 
-  // After each command, also of a script. Ends all views.
+  // Call this after each command, also inside a script. Invalidates all views.
   void end_command();
-  // The running unit as it is now, for undo().
+  // Marks the current state of the running unit, for undo().
   size_t savepoint() {
     generations.save();
     return saved_steps_ = steps_.size();
@@ -96,8 +96,8 @@ class Journal {
   }
   // If the running unit has renamed the large collection in `record` to `name`, its name before the unit; else `name`.
   std::string_view first_name(std::string_view name, const Record* record) const;
-  // Calls fn(hash_of_key()) for the keys that the running unit has written. True: it has also replaced a whole
-  // database.
+  // Calls fn(hash_of_key()) for the keys that the running unit has written. Returns true if the unit has also replaced
+  // a whole database.
   template <class Fn>
   bool for_each_written(Fn fn) const {
     for (const Step& step : steps_)
@@ -116,16 +116,16 @@ class Journal {
   struct Step {
     enum class What : uint8_t { kRecord, kField, kDeadline, kCut, kConversion, kDatabases };
     What what = What::kRecord;
-    bool had_key = false;  // between `old` and `record`
+    bool had_key = false;  // The key existed at some point between `old` and `record`.
     uint8_t database = 0;
     uint16_t slot = 0;
     Space space = 0;
     uint64_t hash = 0;
-    size_t entries = 0;     // in Changes::entries() before the step
+    size_t entries = 0;  // Changes::entry_count() before the step.
     Record* old = nullptr;  // may be null
     Record* record = nullptr;
-    Fields* fields = nullptr;    // counts as one of its records
-    Fields::Replaced old_field;  // one of the two may be null
+    Fields* fields = nullptr;  // The step counts in Fields::records.
+    Fields::Replaced old_field;  // Either this or `field` may be null.
     Field* field = nullptr;
   };
 
@@ -145,8 +145,8 @@ class Journal {
   UseRecorder& uses_;
   std::deque<Step> steps_;
   std::list<Cut> cuts_;         // one for each kCut
-  size_t lightened_steps_ = 0;  // that end_command() has seen
-  size_t saved_steps_ = 0;      // at the last savepoint(); these steps must stay as they are
+  size_t lightened_steps_ = 0;  // The number of steps that end_command() has seen.
+  size_t saved_steps_ = 0;  // The number of steps at the last savepoint(). These must stay as they are.
 };
 
 }  // namespace mneme::kv

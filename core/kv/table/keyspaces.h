@@ -32,9 +32,9 @@ struct HashedKey {
 // The keys of one space.
 struct Keyspace {
   Space space = 0;
-  std::unique_ptr<Slots> slots;     // null: the space is not used yet
+  std::unique_ptr<Slots> slots;  // Null if the space is not used yet.
   Totals totals;                    // the sum over the slots
-  std::multiset<MovedValue> moved;  // during a RENAME, two keys have the same value
+  std::multiset<MovedValue> moved;  // A multiset, because during a RENAME two keys have the same value.
 };
 
 class Keyspaces {
@@ -50,7 +50,8 @@ class Keyspaces {
   uint64_t resident_keys() const { return resident_keys_; }
   bool is_resident() const { return resident_keys_ == totals_.keys; }
 
-  std::span<const Keyspace> all() const { return keyspaces_; }  // by place_of_space(), up to the last one in use
+  // Indexed by place_of_space(), up to the last one in use.
+  std::span<const Keyspace> all() const { return keyspaces_; }
   // These three return null if there is none, or if no database has that space any more.
   const Keyspace* find(Space space) const {
     const size_t place = place_of_space(space);
@@ -63,16 +64,16 @@ class Keyspaces {
   }
   Record* record_of(const HashedKey& key) const;
 
-  // Adds to the totals of a slot, which is made if necessary. A database has that space.
+  // Adds to the totals of a slot, which is made if necessary. A database must have `space`.
   Slot& add(Space space, uint16_t slot_number, const Totals& change);
   void add_resident(Slot& slot, int64_t keys) {
     slot.resident_keys += static_cast<uint64_t>(keys);
     resident_keys_ += static_cast<uint64_t>(keys);
   }
-  // The key's slot, which exists, may have something to evict.
+  // Notes that the key's slot may have something to evict. The slot must exist.
   void mark(const HashedKey& key) { find(key.space)->slots->mark(key.slot); }
 
-  // A key of the slot, which exists, has got the generation `to` instead of `from`.
+  // Notes that a key of the slot has got the generation `to` instead of `from`. The slot must exist.
   void note_generation(Space space, uint16_t slot, Generation from, Generation to);
 
   // take() removes all keys of a space, and put_back() reverses that.
@@ -96,7 +97,7 @@ class Keyspaces {
 
 Totals totals_of_database(const Keyspaces& keys, uint8_t number);
 std::vector<MovedValue> moved_values(const Keyspaces& keys);    // sorted
-std::vector<SlotTotals> totals_by_slot(const Keyspaces& keys);  // as in a Summary
+std::vector<SlotTotals> totals_by_slot(const Keyspaces& keys);  // In the form of Summary::slot_totals.
 // The slot at which a split gives two shards of about equal bytes; nothing if `slots` has fewer than two.
 std::optional<uint16_t> middle_slot(const Keyspaces& keys, const shard::SlotSet& slots);
 

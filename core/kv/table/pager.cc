@@ -6,7 +6,7 @@ namespace mneme::kv {
 
 namespace {
 
-// The same on all replicas, unlike the generation.
+// Identifies a value for the meter. The same on all replicas, unlike the generation.
 uint64_t id_of(const LargeValue& value) { return hash_of_key(value.key) + value.fields->space; }
 
 uint64_t mean_bytes(const Fields& fields) { return fields.sums().bytes / fields.size(); }
@@ -39,7 +39,7 @@ void Pager::charge_field(const LargeValue& value, const Field& field) {
     meter_.keep_pages(xxh3(field.name(), id_of(value)), field.bytes());
 }
 
-// Then the search for any name, also an absent one, is likely to load a long field.
+// If true, the search for any name, even an absent one, is likely to load a long field.
 bool Pager::has_long_fields(const Fields& fields) const {
   return fields.sums().bytes > fields.size() * tuning_.nominal_page_bytes && fields.generation.is_paged() &&
          !is_sorted_by_name(fields.type());
@@ -47,7 +47,7 @@ bool Pager::has_long_fields(const Fields& fields) const {
 
 // --- By key
 
-// Has no page after a miss.
+// After a miss, the result's page is null.
 FieldTree::Place Pager::leaf_for(const LargeValue& value, Order order, FieldKey key, bool is_counted, bool is_ranked) {
   FieldTree& tree = value.fields->tree(order);
   is_ranked |= is_counted;

@@ -1,4 +1,5 @@
-// Reads the trees of large values for the running unit: has gaps filled, and tells the meter what must stay in memory.
+// Reads the trees of large values for the running unit. Requests the pages that are missing, and tells the meter what
+// must stay in memory.
 //
 // Gaps. In a lane (core/kv/lane.h), a function waits for the files, and its leaf stays until the unit ends. Outside a
 // lane it notes a miss. find() and reach() then go on as if the field were absent, so one attempt gathers many misses.
@@ -22,19 +23,19 @@ class Pager {
   Pager(const Tuning& tuning, Meter& meter, Residency& residency)
       : tuning_(tuning), meter_(meter), residency_(residency) {}
 
-  const Field* find(const LargeValue& value, std::string_view name);  // null: there is none
-  const Field* find_item(const LargeValue& value, FieldKey key);      // the same in the tree by value
-  // The number in the key of an item in that tree. The meter does not count the leaf.
+  const Field* find(const LargeValue& value, std::string_view name);  // Returns null if there is no such field.
+  const Field* find_item(const LargeValue& value, FieldKey key);  // Like find(), in the tree by value.
+  // Returns FieldKey::number of an item in the tree by value. The meter does not count the leaf.
   uint64_t number_at(const LargeValue& value, size_t rank);
   const Field& nth(const LargeValue& value, size_t rank);
   size_t lower_bound(const LargeValue& value, Order order, FieldKey key);
-  // Calls fn(item) for the ranks until it returns false. Their end may exceed the size.
+  // Calls fn(item) for the ranks until it returns false. `ranks.end` may exceed the size.
   template <class Fn>
   void visit(const LargeValue& value, Order order, RankSpan ranks, Viewed viewed, Fn fn);
 
   // Gets the leaves that Fields::exchange() needs to give the name this value, or to remove it.
   void reach(const LargeValue& value, std::string_view name, std::optional<std::string_view> new_value);
-  void reach_item(const LargeValue& value, FieldKey key);  // the same for a key of the tree by value
+  void reach_item(const LargeValue& value, FieldKey key);  // Like reach(), for a key of the tree by value.
   // Gets all inner pages above these ranks. They stay only until the unit next suspends.
   void reach_inner_pages(const LargeValue& value, RankSpan ranks);
 
@@ -97,7 +98,7 @@ void Pager::visit(const LargeValue& value, Order order, RankSpan ranks, Viewed v
       if (repeats) meter_.charge(work_of_passing_again(item.field->bytes()));
       goes_on = fn(item);
     }
-    // Not `leaf`: while a read was suspended, a save may have moved it.
+    // Look the leaf up again, because a save may have moved it while a read was suspended.
     if (releases) value.fields->tree(order).page_at(first).holder = 0;
     if (!goes_on) return;
   }

@@ -14,7 +14,9 @@ void Reading::note(int64_t expire_at_ms) {
 }
 
 void Reading::count(std::string_view key, bool found) {
-  if (std::exchange(counted_key, key.data()) != key.data()) store.count_lookup(found);
+  if (counted_key == key.data()) return;
+  counted_key = key.data();
+  store.count_lookup(found);
 }
 
 std::optional<Head> Reading::head(std::string_view key) {

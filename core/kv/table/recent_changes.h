@@ -1,7 +1,7 @@
 // The keys that the last entries of a shard have changed, for nodes whose clients cache (notify/tracking).
 //
-// This is no replicated state. A replica records only while somebody asks: the first call of after() turns recording
-// on, and it ends when a change has to be dropped that nobody has asked for.
+// This is not replicated state. A replica records only while a node asks: the first call of after() turns recording on,
+// and recording ends when a change must be dropped that no node has asked for.
 #pragma once
 
 #include <cstdint>
@@ -23,13 +23,13 @@ struct ChangeList {
   struct Change {
     LogIndex index;
     uint64_t writer = 0;                   // CommandMeta::writer() of the unit
-    std::optional<std::string> key;        // nothing: a whole database was replaced
-    std::optional<uint8_t> database = {};  // nothing: not known
+    std::optional<std::string> key;  // Unset if a whole database was replaced.
+    std::optional<uint8_t> database = {};  // Unset if not known.
   };
 
   LogIndex last;
-  uint32_t slots = 0;        // that the shard has at `last`
-  bool is_complete = false;  // false: `changes` is empty, and any key may have changed
+  uint32_t slots = 0;  // The number of slots that the shard has at `last`.
+  bool is_complete = false;  // If false, `changes` is empty, and any key may have changed.
   std::vector<Change> changes;
 
   [[nodiscard]] std::string encode(bool with_databases = false) const;
@@ -38,18 +38,18 @@ struct ChangeList {
 
 class RecentChanges {
  public:
-  static constexpr int64_t kKeptMs = 5000;  // of log time
+  static constexpr int64_t kKeptMs = 5000;  // Measured in log time.
 
   bool is_on() const { return complete_after_.has_value(); }
-  // For a committed write of the current entry. Does nothing unless is_on(), which it may end. `has_expired`: time
-  // has changed the key first, so the change is news even to the writer.
+  // Records a committed write of the current entry. Does nothing unless is_on(), and may turn recording off.
+  // `has_expired` means that the key or a field expired before the write, so even the writer must be told.
   void add(const EntryClock& clock, std::optional<std::string_view> key, size_t max_bytes,
            std::optional<uint8_t> database = {}, bool has_expired = false);
   // The changes of the entries after `index`, up to the last one that has ended. Leaves `slots` to the caller.
   ChangeList after(LogIndex index, const EntryClock& clock);
   size_t bytes() const { return bytes_; }
 
-  uint64_t writer = 0;  // of the running unit
+  uint64_t writer = 0;  // CommandMeta::writer() of the running unit.
 
  private:
   struct Kept {
@@ -59,9 +59,10 @@ class RecentChanges {
     size_t bytes() const { return sizeof(Kept) + (change.key ? change.key->size() : 0); }
   };
 
-  std::optional<LogIndex> complete_after_;  // `kept_` has all changes of later entries; nothing: off
+  std::optional<LogIndex> complete_after_;  // `kept_` has all changes of later entries. Unset while recording is off.
   LogIndex asked_up_to_;
-  std::optional<std::deque<Kept>> kept_;  // oldest first; an empty deque would take memory in each of many shards
+  // Oldest first. Optional, because an empty deque would take memory in each of many shards.
+  std::optional<std::deque<Kept>> kept_;
   size_t bytes_ = 0;
 };
 

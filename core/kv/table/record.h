@@ -22,14 +22,14 @@ class Fields;
 
 class Record {
  public:
-  // `fields`: of a large collection; null: they are only in the runs.
+  // `fields` are those of a large collection, or null if they are only in the runs.
   static Record* make(Heap& heap, std::string_view key, const Value& value, uint64_t version, Fields* fields = nullptr);
   // Keeps only the size and hash of the value.
   static Record* make_partial(Heap& heap, std::string_view key, const Value& value, uint64_t version);
   static Record* make_copy(Heap& heap, std::string_view key, const Record& source, int64_t expire_at_ms,
                            uint64_t version);
   static Record* make_absent(Heap& heap, std::string_view key, uint64_t version);
-  static void destroy(Heap& heap, Record* record);  // may be null
+  static void destroy(Heap& heap, Record* record);  // `record` may be null.
 
   std::string_view key() const { return {data(), key_size_}; }
   bool is_absent() const { return absent_; }
@@ -42,27 +42,27 @@ class Record {
   int64_t expire_at_ms() const { return expires_ ? behind_value<int64_t>(0) : 0; }
   int64_t end_ms() const { return is_timed(kind_) ? value().end_ms() : expire_at_ms(); }  // see Value
   int64_t due_ms() const { return is_timed(kind_) ? value().due_ms() : expire_at_ms(); }
-  Value value() const { return {kind_, bytes(), expire_at_ms()}; }  // not of a partial record
+  Value value() const { return {kind_, bytes(), expire_at_ms()}; }  // The record must not be partial.
   Head head() const;
   Content content() const;
-  CollectionHead collection() const { return CollectionHead::decode(bytes()); }  // of a large collection
+  CollectionHead collection() const { return CollectionHead::decode(bytes()); }  // Only for a large collection.
   Fields* fields() const {
     return is_large(kind_) ? static_cast<Fields*>(behind_value<void*>(expires_ ? sizeof(int64_t) : 0)) : nullptr;
   }
 
-  char* place_of_note() const;  // see StringValue
+  char* place_of_note() const;  // The memory for StringValue::note, or null.
 
-  void attach_fields(Fields& fields);  // it has none
-  void drop_fields();                  // they are then only in the runs
+  void attach_fields(Fields& fields);  // The record must have no Fields yet.
+  void drop_fields();  // Afterwards the fields are only in the runs.
 
   // Brings a short record into the CPU's caches.
   void prefetch() const {
     for (size_t offset = 0; offset < 192; offset += 64) prefetch_line(reinterpret_cast<const char*>(this) + offset);
   }
 
-  uint32_t change = 0;    // 1 + its place in the list of Changes; 0: not there
-  bool used : 1 = false;  // since eviction last looked at it
-  uint8_t spill : 7 = 0;  // the table's count of spills when a unit wrote the record (runs.h); 0: it was loaded
+  uint32_t change = 0;  // 1 + the record's index in the list of Changes, or 0 if it is not there.
+  bool used : 1 = false;  // The record was used since eviction last looked at it.
+  uint8_t spill : 7 = 0;  // The table's count of spills when a unit wrote the record (runs.h), or 0 if it was loaded.
 
  private:
   friend Recount;
@@ -70,7 +70,7 @@ class Record {
   Record() = default;
   static size_t size_for(size_t key_size, size_t value_size, bool expires, Kind kind);
 
-  // A long value ends with its hash; 0: not computed yet.
+  // A long value is followed by its hash, which is 0 until it is computed.
   char* place_of_hash() const;
   void keep_hash(uint64_t hash) const;
   void set_fields(Fields* fields);
@@ -85,7 +85,7 @@ class Record {
 
   Kind kind_ : 5 = Kind::kString;
   bool absent_ : 1 = false;
-  bool partial_ : 1 = false;  // the value's place has a Content
+  bool partial_ : 1 = false;  // A Content is stored instead of the value.
   bool expires_ : 1 = false;
   uint16_t key_size_ = 0;
   uint32_t value_size_ = 0;
@@ -94,7 +94,7 @@ class Record {
 };
 static_assert(sizeof(Record) == 20);
 
-// All three take null. A live key has not expired.
+// The next three functions accept null. A key is *live* if it exists and has not expired.
 inline bool is_key(const Record* record) { return record != nullptr && !record->is_absent(); }
 // All zeros unless the record has a large value.
 inline Generation generation_of(const Record* record) {

@@ -23,7 +23,7 @@ class RecordMap {
   Record* find(uint64_t hash, std::string_view key) const {
     return find_if(hash, [key](const Record& record) { return record.key() == key; });
   }
-  // A record whose key may have this hash, and for which matches(record) is true; null: none.
+  // Returns a record whose key may have this hash, and for which matches(record) is true, or null.
   template <class Fn>
   Record* find_if(uint64_t hash, Fn matches) const {
     const uint64_t* bucket = part_of(hash).find(hash, matches);
@@ -55,7 +55,7 @@ class RecordMap {
   }
 
   struct Part {
-    uint64_t* buckets = nullptr;  // 0: empty
+    uint64_t* buckets = nullptr;  // An empty bucket is 0.
     uint32_t capacity = 0;        // 0 or a power of two
     uint32_t size = 0;
 
@@ -84,7 +84,7 @@ class RecordMap {
   void add_part(Heap& heap);
 
   Part first_;
-  std::unique_ptr<std::vector<Part>> more_;  // null: there is only one part
+  std::unique_ptr<std::vector<Part>> more_;  // Null while there is only one part.
   size_t size_ = 0;
 };
 

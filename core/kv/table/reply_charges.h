@@ -20,7 +20,7 @@ inline void pay_for_discarded_reply(Meter& meter, size_t max_bytes) {
 // Reports the memory of a reply (LargestCharges), however its command ends.
 class ReplyReport {
  public:
-  // The reply begins at the present end of `out`. Only what its bound allows counts as charged.
+  // The reply begins at the current end of `out`. Only the memory that the reply's bound allows counts as charged.
   ReplyReport(Meter& meter, const std::string& out, size_t max_bytes)
       : meter_(meter), out_(out), max_bytes_(2 * (out.size() + max_bytes)) {}
   ~ReplyReport() { meter_.report_reply(std::min(out_.capacity(), max_bytes_)); }

@@ -11,7 +11,7 @@ namespace mneme::kv {
 
 namespace {
 
-// Null: a miss must undo the unit. A table of copies has no files to wait for.
+// Returns null if a miss must undo the unit. A table of copies has no files to wait for.
 Lane* lane_for_loading(const UnitContext& context) { return context.is_private ? nullptr : context.meter.lane(); }
 
 }  // namespace
@@ -70,10 +70,11 @@ Record* Residency::look_up(const HashedKey& key, Need need) {
   ++cache_->counts.lookups;  // a lookup that has missed counts when it is repeated
   if (record == nullptr) return nullptr;
   if (!record->is_absent()) uses_.note_use(use_hash);
-  if (!record->used) record->used = true;  // a store would make the CPU write the cache line back
-  if (context_.clock.in_entry() && record->version() <= checkpoint_version_ &&
-      std::exchange(last_cold_hash_, key.hash) != key.hash)
+  if (!record->used) record->used = true;  // A needless store would make the CPU write the cache line back.
+  if (context_.clock.in_entry() && record->version() <= checkpoint_version_ && last_cold_hash_ != key.hash) {
+    last_cold_hash_ = key.hash;
     ++cold_keys_;
+  }
   return record;
 }
 
@@ -102,8 +103,8 @@ bool Residency::load_pages(const LargeValue& value, WantedPages pages, std::shar
   if (context_.clock.in_entry()) ++cold_keys_;
   if (lane == nullptr) {
     context_.meter.spend_aside(kWorkOfGap);
-    // A coordinator asks for each missed page, in a part of a request. Replicas differ in their misses, so for them
-    // these must not decide a result.
+    // A coordinator asks for each missed page in a part of a request, so its misses take memory. Replicas differ in
+    // their misses, so there a miss must not count against the budget.
     constexpr size_t kBytesOfMiss = 512;
     if (context_.is_private)
       context_.meter.hold(static_cast<int64_t>(kBytesOfMiss + 2 * (miss.key.size() + miss.pages->key.name.size())));
@@ -161,7 +162,8 @@ void Residency::offer(const HashedKey& key, const CollectionHead& head, std::uni
   Record* old = contents_.keys.record_of(key);
   if (old == nullptr || !is_large(old->kind()) || old->collection() != head || old->fields() != nullptr)
     return cache_->heap().discard(std::move(fields));
-  old->attach_fields(*fields.release());  // in place, because a step of a suspended unit may point to the record
+  // Changes the record in place, because a step of a suspended unit may point to it.
+  old->attach_fields(*fields.release());
   old->used = true;
   contents_.keys.mark(key);
 }

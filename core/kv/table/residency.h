@@ -35,7 +35,8 @@ struct WantedPages {
   Order order = Order::kByName;
   OwnedFieldKey key;
   RankSpan ranks;
-  size_t rank_of_key = 0;  // undoing the unit, and other units, shift the ranks together with this one
+  // The rank of `key` at the time of the miss. An undo or another unit may shift it, and then `ranks` shift by as much.
+  size_t rank_of_key = 0;
   size_t least_height = 0;
 };
 
@@ -43,7 +44,7 @@ struct Miss {
   std::string key;
   Need need;
   Space space = 0;
-  std::shared_ptr<const WantedPages> pages;  // with kElements; null: none
+  std::shared_ptr<const WantedPages> pages;  // Only with kElements. May be null.
 };
 
 class Residency {
@@ -55,9 +56,9 @@ class Residency {
 
   // --- For the running unit
 
-  // Null: the key has no record. Notes a miss unless has(key, need). Checks the meter first, so it may throw.
+  // Returns null if the key has no record. Notes a miss unless has(key, need). Checks the meter first, so it may throw.
   Record* look_up(const HashedKey& key, Need need);
-  // Null also if the key is absent or expired, or after a miss of this key.
+  // Like look_up(), but also returns null if the key is absent or expired.
   Record* live_record(const HashedKey& key, Need need) {
     Record* record = look_up(key, need);
     return is_live(record, context_.clock) ? record : nullptr;
@@ -70,7 +71,7 @@ class Residency {
   const std::vector<Miss>& misses() const { return misses_; }
   std::vector<Miss> take_misses() { return std::exchange(misses_, {}); }
 
-  // --- Questions that do not count as a use
+  // --- Lookups that do not count as a use
 
   // Whether a unit could use the key now without a miss.
   bool has(const HashedKey& key, Need need) const;
@@ -82,8 +83,8 @@ class Residency {
 
   // --- Loading. Never while a unit runs, unless it is suspended.
 
-  // Adds what the files say of a key, unless the table knows more. Between the look at has() and this call, the
-  // lineage must be the same and the key must not have been evicted. `value`: nothing if the key is absent.
+  // Adds what the files say of a key, unless the table knows more. Between the caller's has() and this call, the
+  // lineage must stay the same and the key must not be evicted. `value` is nullopt if the key is absent.
   void offer(const HashedKey& key, const std::optional<Value>& value, uint64_t version, Need need);
   // Adds the fields of a large value, if the key still has this head.
   void offer(const HashedKey& key, const CollectionHead& head, std::unique_ptr<Fields> fields);

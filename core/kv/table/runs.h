@@ -37,17 +37,18 @@ class Runs {
   uint64_t lineage() const { return lineage_; }
   const storage::Layers& layers() const { return layers_; }
   storage::Layers layers_with_changes(bool with_pages = true) const;  // copies the changes
-  // The state that the files hold; null: none. No manifest may have the summary of a spill.
+  // The state that the files hold, or null. No manifest may have the summary of a spill.
   const std::shared_ptr<const Summary>& summary() const { return summary_; }
   size_t unflushed_bytes() const { return run_bytes_ + changes.bytes(); }
 
-  bool is_dirty(const Record& record) const;                                        // the files may lack it
-  bool has_flushed(uint64_t version) const { return version <= flushed_version_; }  // all writes of that version
-  uint8_t spill() const { return spill_; }                                          // for Record::spill
+  bool is_dirty(const Record& record) const;  // True if the files may lack the record.
+  // True if the files have all writes of that version.
+  bool has_flushed(uint64_t version) const { return version <= flushed_version_; }
+  uint8_t spill() const { return spill_; }  // The current value for Record::spill.
 
   // Puts the changes into runs. Only between two units, because sealed changes cannot be undone.
   void seal();
-  size_t seal_part();  // makes one run, and returns its bytes; 0: there are no changes
+  size_t seal_part();  // Makes one run, and returns its bytes, or 0 if there are no changes.
   // Seals, and keeps the runs in memory as they are until flushed().
   Frozen freeze(uint64_t version, bool is_spill);
   // See TableContents::flushed(). Changes nothing if `frozen` has another lineage.
@@ -68,10 +69,10 @@ class Runs {
   uint64_t lineage_;
   storage::Layers layers_;
   std::shared_ptr<const Summary> summary_;
-  size_t run_bytes_ = 0;          // of layers_.recent
-  size_t frozen_runs_ = 0;        // so many of layers_.recent are being flushed
-  uint64_t flushed_version_ = 0;  // records with a higher version are dirty, except:
-  uint64_t spilled_version_ = 0;  // of these, only the ones that have the current spill_
+  size_t run_bytes_ = 0;  // The size of layers_.recent.
+  size_t frozen_runs_ = 0;  // The number of runs in layers_.recent that are being flushed.
+  uint64_t flushed_version_ = 0;  // Records with a higher version are dirty, except as the next comment says.
+  uint64_t spilled_version_ = 0;  // A record of this version is dirty only if it has the current spill_.
   uint8_t spill_ = 1;
 };
 

@@ -30,15 +30,15 @@ class Slots final : public Garbage {
   Slots(const Slots&) = delete;
   Slots& operator=(const Slots&) = delete;
 
-  // Null: the slot has no key and no record.
+  // If this returns null, the slot has no key and no record.
   Slot* find(size_t slot) const {
     Page* page = slot / kPageSlots < pages_.size() ? pages_[slot / kPageSlots].get() : nullptr;
     return page != nullptr ? &(*page)[slot % kPageSlots] : nullptr;
   }
   Slot& make(size_t slot);
-  // The first slot from `slot` on for which find() is not null; kSlots: none.
+  // Returns the first slot from `slot` on for which find() is not null, or kSlots.
   size_t next(size_t slot) const;
-  // Calls fn(number, slot) for those slots.
+  // Calls fn(number, slot) for each slot for which find() is not null.
   template <class Fn>
   void for_each(Fn fn) const {
     for (size_t slot = next(0); slot < kSlots; slot = next(slot + 1)) fn(static_cast<uint16_t>(slot), *find(slot));
@@ -51,7 +51,7 @@ class Slots final : public Garbage {
   void mark(size_t slot) { marks_[slot / 64] |= uint64_t{1} << slot % 64; }
   void unmark(size_t slot) { marks_[slot / 64] &= ~(uint64_t{1} << slot % 64); }
   void mark_all();
-  size_t next_marked(size_t slot) const;  // kSlots: none
+  size_t next_marked(size_t slot) const;  // Returns kSlots if there is none.
 
   bool free_some(ptrdiff_t& work) override;
 
@@ -62,8 +62,8 @@ class Slots final : public Garbage {
   Heap& heap_;
   std::vector<std::unique_ptr<Page>> pages_;
   std::vector<uint64_t> marks_;  // a bit for each slot of pages_
-  size_t freed_slot_ = 0;        // free_some() has freed the slots before this one,
-  size_t freed_part_ = 0;        // and so many of its parts
+  size_t freed_slot_ = 0;  // free_some() has freed the slots before this one.
+  size_t freed_part_ = 0;  // The number of parts of freed_slot_ that are freed.
 };
 
 }  // namespace mneme::kv

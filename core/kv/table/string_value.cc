@@ -9,7 +9,8 @@ namespace {
 
 constexpr char kAbsentBytes[4096] = {};
 
-// As StringValue::visit(). The visitor also gets the chunk that has the piece; null: it is whole, or absent.
+// Like StringValue::visit(). The visitor also gets the chunk that has the segment, or null for a whole string or for
+// absent bytes.
 void visit_pieces(const StringValue& value, size_t begin, size_t end, auto visitor) {
   end = std::min(end, value.size);
   if (begin >= end) return;

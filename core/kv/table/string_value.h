@@ -31,14 +31,16 @@ struct StringPatch {
 // The functions are only for is_string(kind), and may throw or suspend like those of a CollectionView.
 struct StringValue : Value {
   size_t size = 0;
-  // Room for 8 bytes that PFCOUNT derives from the string; zeros after each write or load. Null: there is none.
+  // Room for 8 bytes that PFCOUNT derives from the string; zeros after each write or load. Null if there is no such
+  // room.
   char* note = nullptr;
-  // Of a large string:
+  // Set only for a large string:
   LargeValue chunks;
   Meter* meter = nullptr;
   size_t chunk_bytes = 0;
 
-  // Visits the bytes [begin, end) in consecutive pieces, in passing, until the visitor returns false. Ends at `size`.
+  // Visits the bytes [begin, end) in consecutive segments, until the visitor returns false. Each segment is valid only
+  // during its call. Ends at `size`.
   using Visitor = std::function<bool(size_t offset, std::string_view piece)>;
   void visit(size_t begin, size_t end, const Visitor& visitor) const;
   void append_to(std::string& out, size_t begin, size_t end) const;

@@ -34,7 +34,7 @@ class StringWriter {
   }
   void patch(const HashedKey& key, std::span<const StringPatch> patches);
   // Sets the expiry of a long whole string, and makes it large, so that the next change of its head copies nothing.
-  // False, and no change: the record is of another kind.
+  // Returns false and changes nothing for any other record.
   bool expire_in_chunks(const HashedKey& key, Record& record, int64_t expire_at_ms);
 
  private:

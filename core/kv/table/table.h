@@ -53,15 +53,16 @@ class Table final : public Store {
   Table& operator=(const Table&) = delete;
 
   RestoreMark restore_mark;  // part of digest(); an undo does not change it, the commit of a clear() does
-  TableContents contents;    // with the writes of the running unit; see committed()
+  TableContents contents;    // Includes the writes of the running unit; see committed().
   UseRecorder uses;
   Evictor evictor;
   DatabaseJournal database_journal;
   Journal journal;
   Residency residency;
-  // Gets the large collections that collection() returns, whether or not they had to be loaded. May be null.
+  // If not null, receives the large collections that collection() returns, whether or not they had to be loaded.
   ValueSet* footprint = nullptr;
-  uint64_t passed_tombstones = 0;   // by listings that found little else; the replica then compacts
+  // Tombstones passed by listings that found little else. Many make the replica compact.
+  uint64_t passed_tombstones = 0;
   std::optional<Miss> loaded_flat;  // the last flat collection that was read from files; its leader converts it
 
   // --- Store
@@ -101,11 +102,11 @@ class Table final : public Store {
   // Moves log time forward, never back. Writes until end_entry() get a version that stands for `index`.
   void begin_entry(LogIndex index, int64_t log_time_ms);
   void end_entry() { clock.end_entry(); }
-  // Removes expired keys and fields, those that expired first before others, ties by key, and commits that. Adds them
-  // to `expired`. Returns the effort, which is up to `most`, and 1 for a key or a short field. Stops early after a
-  // miss, after the fields of one hash, or if the expiry window is used up.
+  // Removes expired keys and fields in the order of expiry and key, and commits that. Adds them to `expired`. Returns
+  // the effort, which is 1 for a key or a short field, and at most `max_effort`. Stops early after a miss, after the
+  // fields of one hash, or if the expiry window is used up.
   size_t sweep(size_t most);
-  // No sweep is due earlier. Sweeps stop at a locked key. INT64_MAX: none is due.
+  // A lower bound on the time of the next sweep, or INT64_MAX if none is due. Sweeps stop at a locked key.
   int64_t next_sweep_ms() const;
 
   // Makes a flat collection paged.
@@ -115,9 +116,10 @@ class Table final : public Store {
 
   const std::shared_ptr<Cache>& cache() const { return cache_; }
   const Totals& totals() const { return contents.keys.totals(); }
-  uint64_t digest() const;  // of all keys, and of the database of each
+  uint64_t digest() const;  // Covers all keys, and the database of each.
   Ownership ownership() const;
-  Ownership key_ownership() const {  // not for pages
+  // Like ownership(), but without the moved values, so it must not be used for pages.
+  Ownership key_ownership() const {
     return {shard != nullptr && shard->begun() ? shard->slots : shard::SlotSet::all(), contents.keys.spaces,
             slot_rules};
   }
@@ -129,7 +131,7 @@ class Table final : public Store {
   // `contents` before a clear() of the running unit. Flushes, merges and loading use these, because that unit may be
   // suspended, and undone later. Do not keep the reference over a suspension.
   TableContents& committed() { return database_journal.committed(); }
-  // Both are of committed().
+  // Both functions read committed().
   const std::shared_ptr<const storage::Version>& files() const {
     return database_journal.committed().runs.layers().files;
   }

@@ -21,19 +21,19 @@ class IndexFeed;
 
 struct UnitContext {
   EntryClock clock;                    // commands only read it
-  const Rules* rules = &kNewestRules;  // of the current entry or read
+  const Rules* rules = &kNewestRules;  // The rules of the current entry or read.
   Meter meter;
-  shard::SlotRules slot_rules;   // of the shard
-  UnitEvents* events = nullptr;  // null: nobody wants the events of this entry
+  shard::SlotRules slot_rules;  // The shard's placement rules.
+  UnitEvents* events = nullptr;  // Null if nobody wants the events of this entry.
   RecentChanges recent_changes;
   std::weak_ptr<ChangedKeys> changed_keys;  // gets the committed writes while it exists
-  std::shared_ptr<IndexFeed> index_feed;    // the same; null: the shard has no search index
-  // Of the entry that is applied: a collection of this many bytes may not grow. 0: no limit.
+  std::shared_ptr<IndexFeed> index_feed;  // Also gets the committed writes. Null if the shard has no search index.
+  // Set by the current entry: a collection of this many bytes may not grow. 0 means no limit.
   uint64_t collection_limit = 0;
   // The table has only a coordinator's copies of keys, so any other key is a miss (transactions/private_run.h).
   bool is_private = false;
   bool may_have_pages = false;  // see Summary
-  uint64_t loading_work = 0;    // of all that was read from files on demand (work.h); differs between replicas
+  uint64_t loading_work = 0;  // The work (work.h) of all reads from files on demand. Differs between replicas.
 
   uint64_t work() const { return meter.total() + loading_work; }
   // For each round of a long loop that must not throw. In a lane it may pause.

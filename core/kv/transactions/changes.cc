@@ -31,8 +31,8 @@ void visit_packed(std::string_view packed, const Fn& fn) {
   for (storage::Entry entry; take_entry(packed, entry);) fn(FieldView{entry.key, entry.value});
 }
 
-// The fields that differ: first those that are set, so that the key never becomes empty on the way. Nothing: applying
-// them would give a packed value another order.
+// Returns the fields that differ: first those that are set, so that the key never becomes empty on the way. Returns
+// nullopt if applying them would give a packed value another order.
 std::optional<std::vector<FieldChange>> difference_of(const KnownValue& before, const KnownValue& after) {
   const bool keeps_order =
       !is_large(after.kind) && (type_of(after.kind) == Type::kHash || after.kind == Kind::kPackedSet);
@@ -44,7 +44,8 @@ std::optional<std::vector<FieldChange>> difference_of(const KnownValue& before, 
   for (const auto& [name, value, deadline_ms] : after.elements) {
     const auto old = places.extract(name);
     const size_t place = old ? old.mapped() : SIZE_MAX;
-    if (keeps_order && place < std::exchange(last_place, place)) return std::nullopt;
+    if (keeps_order && place < last_place) return std::nullopt;
+    last_place = place;
     if (!old || before.elements[place].value != value || before.elements[place].deadline_ms != deadline_ms)
       changes.push_back({{name, value}, false, deadline_ms});
   }
@@ -52,7 +53,7 @@ std::optional<std::vector<FieldChange>> difference_of(const KnownValue& before, 
   return changes;
 }
 
-// Nothing: the value must be replaced.
+// Returns nullopt if the value must be replaced instead of edited.
 std::optional<std::vector<FieldChange>> edit_of(const KnownValue& before, const KnownValue& after) {
   if (!before.exists || type_of(before.kind) != type_of(after.kind)) return std::nullopt;
   if (is_large(before.kind)) return before.identity == after.identity ? difference_of(before, after) : std::nullopt;
@@ -99,7 +100,7 @@ void apply_fields(Table& table, std::string_view key, Kind kind, bool replaces, 
   }
 }
 
-// False: the change is malformed. Sets `drops_fields` if it has fields whose time is over.
+// Returns false if the change is malformed. Sets `drops_fields` if the change has fields that have expired.
 bool apply_value(Table& table, std::string_view key, ChangeAction action, Reader& in, bool& drops_fields) {
   if (action == ChangeAction::kErase) {
     if (!table.head(key)) table.put(key, {});  // the unit has made and deleted the key, which WATCH must see
@@ -128,8 +129,8 @@ bool apply_value(Table& table, std::string_view key, ChangeAction action, Reader
   return true;
 }
 
-// The unit's own events come as notes. But its coordinator has not seen a key that had expired and was still stored, so
-// the events of that removal stay.
+// Drops the events from `first` on, because the unit's own events come as notes. But its coordinator has not seen a key
+// that had expired and was still stored, so the events of that removal stay.
 void keep_only_expiry(UnitEvents& events, size_t first) {
   const std::span added = std::span(events.all()).subspan(first);
   size_t kept = 0;
@@ -214,7 +215,7 @@ void append_origin(uint64_t writer, int64_t script_wall_us, std::string& out) {
   note.i64(script_wall_us);
 }
 
-// False: the change is malformed.
+// Returns false if the change is malformed.
 bool ChangeApplier::apply_next(std::string_view key, Reader& in) {
   Table& table = unit_.table;
   const uint8_t database = in.u8();
@@ -235,7 +236,10 @@ bool ChangeApplier::apply_next(std::string_view key, Reader& in) {
   const bool was_absent = table.events != nullptr && !table.head(key);
   bool drops_fields = false;
   const bool is_valid = apply_value(table, key, action, in, drops_fields);
-  was_absent ? keep_only_expiry(unit_.effects.events, events) : unit_.effects.events.undo(events);
+  if (was_absent)
+    keep_only_expiry(unit_.effects.events, events);
+  else
+    unit_.effects.events.undo(events);
   if (drops_fields) with_expired_fields_.emplace_back(key, database);
   return is_valid;
 }

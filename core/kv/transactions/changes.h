@@ -32,7 +32,7 @@ struct KnownValue {
   bool exists = false;
   Kind kind = Kind::kString;
   int64_t expire_at_ms = 0;
-  const Fields* identity = nullptr;  // of a large value; only compared
+  const Fields* identity = nullptr;  // Identifies a large value. Only compared, never dereferenced.
   std::string string;
   std::vector<Element> elements;  // in the order of the value
 
@@ -52,8 +52,9 @@ class ChangeApplier {
  public:
   explicit ChangeApplier(RunningUnit& unit) : unit_(unit) {}
 
-  void apply(std::string_view key, std::string_view changes);  // skips what is malformed; the bytes outlive this object
-  void add_events();                                           // after the last key
+  // Skips malformed changes. The bytes must outlive this object.
+  void apply(std::string_view key, std::string_view changes);
+  void add_events();  // Call this after the last key.
 
  private:
   struct NotedEvent {

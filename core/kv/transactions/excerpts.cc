@@ -42,7 +42,7 @@ class WindowReader {
   }
 
   void read_wanted(const WantedPart& wanted) {
-    constexpr int64_t kFar = int64_t{1} << 48;  // beyond all ranks, and sums of a few do not overflow
+    constexpr int64_t kFar = int64_t{1} << 48;  // Beyond all ranks, yet sums of a few do not overflow.
     if (value_.fields->tree(wanted.order).size() == 0) return;
     const auto place = value_.pager->lower_bound(value_, wanted.order, {wanted.number, wanted.name});
     const int64_t begin = static_cast<int64_t>(place) + std::clamp(wanted.offset, -kFar, kFar);
@@ -50,7 +50,7 @@ class WindowReader {
   }
 
  private:
-  // With at least one more field on each side, which proves that nothing lies between.
+  // Sends the ranks [begin, end) with at least one more field on each side, which proves that nothing lies between.
   void read(Order order, int64_t begin, int64_t end, std::string_view wanted_name = {}) {
     const ElementSums& sums = value_.fields->tree(order).root.link.sums;
     if (sums.count == 0) return;
@@ -71,7 +71,10 @@ class WindowReader {
       const bool withholds =
           !is_wanted(next++, name) && is_brief_ && order == Order::kByName && value.size() > margin_bytes_;
       fields.blob(name);
-      withholds ? fields.u32(Window::kWithheld) : fields.blob(value);
+      if (withholds)
+        fields.u32(Window::kWithheld);
+      else
+        fields.blob(value);
       const uint64_t bytes = item.field->bytes() - (withholds ? value.size() : 0);
       bytes_left_ -= static_cast<int64_t>(bytes);
       store_.meter.spend(kWorkOfVisit + work_of_reading(bytes));
@@ -126,7 +129,10 @@ Excerpt read_excerpt(Store& store, const WantedPart& wanted, ExcerptForm form, i
                    !wanted.name.empty() && !is_sorted_by_name(type_of(head->kind)) &&
                    form.margin_bytes <= 2 * store.tuning->page_bytes;
   WindowReader windows(store, large, form, bytes_left, excerpt);
-  wanted.extent == Extent::kWindow ? windows.read_wanted(wanted) : windows.read_first();
+  if (wanted.extent == Extent::kWindow)
+    windows.read_wanted(wanted);
+  else
+    windows.read_first();
   return excerpt;
 }
 

@@ -52,19 +52,21 @@ struct PrepareReply {
 
 struct ShardClaim {
   Claim claim;
-  shard::SlotSet slots;         // that the shard must have
+  shard::SlotSet slots;  // The slots that the shard must have.
   bool passes_restore = false;  // the unit may run while a backup is loading
 };
 
 struct ShardLockReply {
   PrepareReply prepared;  // kTake or kGiveWay
-  uint64_t lock_id = 0;   // of the new lock, or of one that stands in its way; 0: it is the turn of others
+  // The id of the new lock, or of a lock in its way. 0 if there is neither, as during the cooldown (locks.h).
+  uint64_t lock_id = 0;
 };
 
 struct Await {
   Claim claim;
-  uint64_t lock_id = 0;      // of a lock that a plain command has met; 0: a barrier, or nothing
-  bool keeps_locks = false;  // the transaction does meanwhile, so it also ends the wait if it must give way
+  uint64_t lock_id = 0;  // The lock that a plain command has met. 0 for a barrier, or if the waiter is a transaction.
+  // The transaction keeps its locks while it waits, so the wait also ends if it must give way.
+  bool keeps_locks = false;
 };
 
 // --- Fetching
@@ -72,7 +74,7 @@ struct Await {
 // A part of a key's value.
 struct WantedPart {
   enum class Extent : uint8_t {
-    kFirst,   // a short value whole; of a long one the head, and the fields at its ends
+    kFirst,  // All of a short value. For a long one, the head and the fields at its ends.
     kString,  // a string whole, however long it is
     kWindow,  // the ranks [offset, offset + count) of one tree, counted from the place of (number, name)
   };
@@ -80,7 +82,7 @@ struct WantedPart {
   uint8_t database = 0;
   std::string key;
   Extent extent = Extent::kFirst;
-  std::string token;  // of WATCH; may be empty
+  std::string token;  // The key's WATCH token. May be empty.
   Order order = Order::kByName;
   uint64_t number = 0;
   std::string name;
@@ -96,13 +98,13 @@ struct WantedScript {
   bool needs_source = true;
 };
 
-// Of the reply to one FETCH: the longest element with its neighbours.
+// The bound on the reply to one FETCH. It fits the longest element with its neighbours.
 inline constexpr size_t kMaxFetchBytes = limits::kMaxLargeCommandBytes;
 
 struct Fetch {
   TransactionId transaction;
-  uint64_t margin_bytes = 0;  // of the fields on each side of a window
-  uint64_t max_bytes = 0;    // of the reply; beyond that FETCH is refused
+  uint64_t margin_bytes = 0;  // The size of the extra fields to send on each side of a window.
+  uint64_t max_bytes = 0;  // FETCH is refused if the reply would be larger.
   std::vector<WantedPart> parts;
   std::vector<WantedScript> scripts;
 };
@@ -120,12 +122,12 @@ struct Window {
 // The answer to a WantedPart. Its times are the participant's.
 struct Excerpt {
   uint64_t lock_id = 0;
-  bool has_changed = false;  // since the token
+  bool has_changed = false;  // The key has changed since WantedPart::token.
   bool exists = false;
   Kind kind = Kind::kString;
   int64_t expire_at_ms = 0;
-  std::string bytes;           // of the Value
-  uint64_t withheld_size = 0;  // of a long string whose bytes were not sent
+  std::string bytes;  // Value::bytes
+  uint64_t withheld_size = 0;  // The size of a long string whose bytes were not sent.
   std::vector<Window> windows;
 };
 
@@ -136,7 +138,7 @@ struct ScriptEntry {
 
 struct FetchReply {
   std::vector<Excerpt> excerpts;     // one for each wanted part
-  std::vector<ScriptEntry> scripts;  // those that the shard has
+  std::vector<ScriptEntry> scripts;  // The wanted scripts that the shard has.
 };
 
 // --- Committing and unlocking
@@ -144,17 +146,17 @@ struct FetchReply {
 // One key that its participant must change and unlock.
 struct KeyRelease {
   std::string_view key;
-  uint64_t lock_id = 0;      // 0: any lock of the transaction; only without changes
-  std::string_view changes;  // see changes.h; empty: none
+  uint64_t lock_id = 0;  // 0 stands for any lock of the transaction, and is valid only without changes.
+  std::string_view changes;  // See changes.h. May be empty.
 };
 using KeyReleases = std::vector<KeyRelease>;
 
 struct LockedSlots {
-  shard::SlotSet slots;  // of one shard
-  uint64_t lock_id = 0;  // 0: any lock of the transaction; only without changes
+  shard::SlotSet slots;  // The slots of one shard.
+  uint64_t lock_id = 0;  // 0 stands for any lock of the transaction, and is valid only without changes.
 };
 
-// Such as FLUSHDB or FUNCTION LOAD.
+// A command that each shard executes, such as FLUSHDB or FUNCTION LOAD.
 struct ShardCommand {
   uint8_t database = 0;
   std::vector<std::string> words;
@@ -164,7 +166,7 @@ struct ShardCommand {
 // the commands, changes its keys and unlocks, all in one entry. Encoded last in its message, after a byte 2, and only
 // if it has locks.
 struct ShardReleases {
-  std::vector<LockedSlots> locks;  // in an UNLOCK, that of its shard
+  std::vector<LockedSlots> locks;  // An UNLOCK has only the lock of its own shard.
   std::vector<ScriptEntry> scripts;
   std::vector<ShardCommand> commands;
 
@@ -179,9 +181,9 @@ struct CommitRecord {
 struct Commit {
   TransactionId transaction;
   KeyReleases releases;
-  std::vector<TransactionId> finished;  // as in FORGET
-  std::vector<ScriptEntry> scripts;     // that the primary should know from now on, as after EVAL
-  std::string_view replies;             // for the session, as KeptReplies has them
+  std::vector<TransactionId> finished;  // Transactions whose commit records can be dropped, as by FORGET.
+  std::vector<ScriptEntry> scripts;  // Scripts that the primary should remember, as after EVAL.
+  std::string_view replies;  // The replies that the session keeps, in the form of KeptReplies.
   // The coordinator has messages to send, and needs a replica::Receipt. Encoded as a byte 1, or not at all.
   bool publishes = false;
   ShardReleases shards;
@@ -189,13 +191,13 @@ struct Commit {
 
 struct CommitReply {
   TransactionId transaction;
-  uint64_t round = 0;       // of the primary; the transaction has committed if this is its own
+  uint64_t round = 0;  // The primary's round. The transaction has committed if this equals its own round.
   std::string is_unlocked;  // a byte for each KeyRelease: 1 if the key is the primary's, so COMMIT has unlocked it
 };
 
 struct Unlock {
   TransactionId transaction;
-  Age reserving = 0;  // the unit will ask for the keys again; 0: it will not
+  Age reserving = 0;  // The unit's age if it will ask for the keys again, so that they are reserved. Otherwise 0.
   KeyReleases releases;
   ShardReleases shards;
 };
@@ -209,8 +211,8 @@ struct BarrierChange {
 };
 
 struct BarrierReply {
-  int64_t until_ms = 0;         // 0: the barrier does not stand
-  uint64_t slots = 0;           // the number that the shard has
+  int64_t until_ms = 0;  // 0 if the barrier is not up.
+  uint64_t slots = 0;  // The number of slots that the shard has.
   uint64_t oldest_lock_id = 0;  // 0: the shard has no locks
 };
 
@@ -223,11 +225,11 @@ struct OrderedCommand {
 };
 
 struct OrderedReply {
-  uint64_t slots = 0;      // the number that the shard has
-  std::string_view reply;  // empty: it is no longer known
+  uint64_t slots = 0;  // The number of slots that the shard has.
+  std::string_view reply;  // Empty if the shard has applied a later command since.
 };
 
-// For all structs above but the parts of others, and for TransactionId.
+// Defined for TransactionId, and for the structs above that are whole messages.
 template <class Message>
 [[nodiscard]] std::string encode_word(const Message& message);
 template <class Message>

@@ -43,8 +43,8 @@ void apply_command(Args args, RunningUnit& unit, std::string& out) {
     // The shards' budgets may differ. Libraries have a bound of their own.
     table.meter.lift_budget();
     table.database = command->database;
-    // A numbered command cannot be refused. Its node has seen no restore, so the command comes before this one, when
-    // the shard was empty. The other shards have its reply.
+    // A numbered command cannot be refused. Its node saw no restore, so the command is ordered before the restore, when
+    // the shard was empty. Skip it; the other shards have its reply.
     if (!table.restore_mark.is_loading || !waits_for_restore(*spec)) unit.execute(*spec, command->words, reply);
     if (unit.must_wait()) return;
     order.note_applied(command->cluster, number, std::move(reply));

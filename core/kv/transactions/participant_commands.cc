@@ -129,7 +129,7 @@ void tell_indexes(const Table& table, const TransactionId& transaction, const Ke
                                        release.key);
 }
 
-// Applies the changes and unlocks the keys. False, and no change of the locks: the unit must be repeated.
+// Applies the changes and unlocks the keys. Returns false, and leaves the locks, if the unit must be repeated.
 bool release_keys(RunningUnit& unit, const TransactionId& transaction, const KeyReleases& releases) {
   Table& table = unit.table;
   table.meter.lift_budget();  // the transaction has committed, so no limit may refuse it
@@ -146,7 +146,7 @@ bool release_keys(RunningUnit& unit, const TransactionId& transaction, const Key
   return true;
 }
 
-// As release_keys(), for the lock of the whole shard.
+// Like release_keys(), for the lock of the whole shard.
 bool release_shard(RunningUnit& unit, const Unlock& unlock) {
   Table& table = unit.table;
   const ShardReleases& shards = unlock.shards;
@@ -203,8 +203,8 @@ void commit_transaction(Args args, RunningUnit& unit, std::string& out) {
       if (ScriptTable::is_script(sha)) unit.remember_script(sha, source);
     CHECK(!unit.must_wait());  // CommitState has no undo
     unit.committed_replies = commit->replies;
-    if (commit->publishes)
-      unit.effects.messages.emplace_back();  // stands for the coordinator's, so replicas note a debt
+    // An empty message stands for the coordinator's messages, so that replicas note a pending delivery.
+    if (commit->publishes) unit.effects.messages.emplace_back();
   } else {
     table.cache()->reached(Probe::commit_of_old_round);
   }

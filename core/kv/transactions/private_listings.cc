@@ -28,7 +28,7 @@ void put_names(const std::vector<std::string_view>& names, std::string& out) {
 
 bool passes_always(std::string_view /*name*/, Kind /*kind*/) { return true; }
 
-// With room for the listed keys that the unit has deleted.
+// Raises the limit, to leave room for the listed keys that the unit has deleted.
 std::string raised_limit(int64_t limit, size_t own_keys) {
   return std::to_string(limit + std::min(static_cast<int64_t>(own_keys), INT64_MAX - limit));
 }
@@ -117,7 +117,10 @@ void PrivateListings::list_matching(Args args, std::string& out) {
   const auto matches = [&](std::string_view name, Kind /*kind*/) { return glob_matches(args[1], name, &glob); };
   const std::vector<std::string_view> names = corrected(protocol::bulk_strings_in(*reply), matches, /*adds_new=*/true);
   table_.meter.spend(glob.steps);
-  glob.is_spent() ? protocol::put_error(out, kPatternTooSlow) : put_names(names, out);
+  if (glob.is_spent())
+    protocol::put_error(out, kPatternTooSlow);
+  else
+    put_names(names, out);
 }
 
 // CLUSTER COUNTKEYSINSLOT slot, and CLUSTER GETKEYSINSLOT slot count
@@ -180,7 +183,10 @@ void PrivateListings::pick(Args args, std::string& out) {
   if (!reply) return;
   const std::vector<std::string_view> names =
       corrected(protocol::bulk_strings_in(*reply), passes_always, /*adds_new=*/true);
-  names.empty() ? protocol::put_null(out) : protocol::put_bulk(out, names[table_.pick % names.size()]);
+  if (names.empty())
+    protocol::put_null(out);
+  else
+    protocol::put_bulk(out, names[table_.pick % names.size()]);
 }
 
 void PrivateListings::range(Args args, std::string& out) {
@@ -193,7 +199,8 @@ void PrivateListings::range(Args args, std::string& out) {
   const std::optional<std::string_view> reply = ask_shards(std::move(words), kNoKeys, out);
   if (!reply) return;
 
-  std::map<std::string_view, std::optional<std::string_view>> values;  // nothing: the table has it
+  // A key without a value here is read from the table.
+  std::map<std::string_view, std::optional<std::string_view>> values;
   const std::vector<std::string_view> listed = protocol::bulk_strings_in(*reply);
   for (size_t at = 0; at + 1 < listed.size(); at += 2)
     if (!own_key(listed[at])) values[listed[at]] = listed[at + 1];

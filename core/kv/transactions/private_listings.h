@@ -21,25 +21,28 @@ class PrivateListings {
   PrivateListings(Table& table, const PrivateUnit& unit, const FetchedKeys& fetched, std::optional<OutsideCall>& wanted)
       : table_(table), unit_(unit), fetched_(fetched), wanted_(wanted) {}
 
-  // Appends the reply for the table's selected database; or nothing, and sets `wanted`. Throws what the meter does.
+  // Appends the reply for the table's selected database. If the shards must be asked first, appends nothing and sets
+  // `wanted`. May throw like Meter::check().
   void answer(const CommandSpec& spec, Args args, std::string& out);
 
  private:
-  // A key of which the table knows more than the shards.
+  // A key about which the table knows more than the shards.
   struct OwnKey {
     std::string_view name;
-    std::optional<Kind> before;  // nothing: the shards do not have it
+    std::optional<Kind> before;  // Unset if the shards do not have the key.
     std::optional<Kind> now;
   };
   using Filter = std::function<bool(std::string_view name, Kind kind)>;
 
-  std::optional<uint8_t> database_at_shards() const;  // nothing: the unit has flushed it
+  std::optional<uint8_t> database_at_shards() const;  // Returns nullopt if the unit has flushed the database.
   std::optional<OwnKey> own_key(std::string_view name) const;
-  std::vector<OwnKey> own_keys() const;  // all of the selected database, by name
-  // The shards' reply, or `if_flushed`. Nothing: it is not known yet, or is an error, which is appended to `out`.
+  std::vector<OwnKey> own_keys() const;  // The written keys of the selected database, sorted by name.
+  // Returns the shards' reply, or `if_flushed` for a flushed database. Returns nullopt if the reply is not known yet,
+  // or is an error, which is then appended to `out`.
   std::optional<std::string_view> ask_shards(std::vector<std::string> words, std::string_view if_flushed,
                                              std::string& out, size_t repetition = 0);
-  // The listed keys that still pass the filter. `adds_new`: also the own keys that pass it only now.
+  // Returns the listed keys that still pass the filter. With `adds_new`, adds the own keys that pass it only after the
+  // unit's writes.
   std::vector<std::string_view> corrected(const std::vector<std::string_view>& listed, const Filter& passes,
                                           bool adds_new) const;
 

@@ -22,7 +22,7 @@ void add_database_commands(const Spaces& spaces, std::vector<ShardCommand>& comm
   if (flushes.size() == limits::kMaxDatabases) return commands.push_back({0, {"flushall"}});
   commands.insert(commands.end(), flushes.begin(), flushes.end());
 
-  std::vector<size_t> places(spaces.size());  // by database, after the swaps so far
+  std::vector<size_t> places(spaces.size());  // The place of each database after the swaps so far.
   std::iota(places.begin(), places.end(), size_t{0});
   for (size_t database = 0; database < places.size(); ++database) {
     const auto other =
@@ -73,7 +73,8 @@ class PrivateTable final : private Lane, private KeyCopies {
     before_unit_ = table_.journal.savepoint();
   }
 
-  // Of each pass over the fetched keys. It counts only if they are so many that the pass needs pauses.
+  // The work for one key in a pass over the fetched keys. It counts only if they are so many that the pass needs
+  // pauses.
   uint64_t work_of_key() const { return fetched_.values.size() > limits::kMaxCommandArgs ? kWorkOfStep : 0; }
 
   void spend_outside_unit(uint64_t work) {
@@ -89,7 +90,7 @@ class PrivateTable final : private Lane, private KeyCopies {
                               {.seed = unit_.pick});
     for (const PrivateUnit::Command& command : unit_.commands) {
       if (command.begins_member) end_member(attempt);
-      if (result_.bytes > unit_.max_changed_bytes) {  // of the members' replies
+      if (result_.bytes > unit_.max_changed_bytes) {  // So far, this counts only the members' replies.
         result_.over_budget = {Refusal::kOverMemory, unit_.max_changed_bytes};
         break;
       }
@@ -133,7 +134,8 @@ class PrivateTable final : private Lane, private KeyCopies {
 
   void pause() override { pauses_->pause(take_work()); }  // Lane
   void throw_if_cancelled() override { pauses_->throw_if_cancelled(); }
-  void wait_for(const std::shared_ptr<Demand>& /*demand*/) override { CHECK(!table_.is_private); }  // it has no files
+  // A private table has no files.
+  void wait_for(const std::shared_ptr<Demand>& /*demand*/) override { CHECK(!table_.is_private); }
   uint64_t take_work() { return table_.meter.total() - std::exchange(reported_work_, table_.meter.total()); }
 
   HashedKey hashed(const FetchedKeys::Name& name) const {
@@ -199,7 +201,8 @@ class PrivateTable final : private Lane, private KeyCopies {
     return known != fetched_.values.end() ? known->second.wanted_for(miss, database) : WantedPart{database, miss.key};
   }
 
-  // Each window has some fields beside the wanted one, so many windows take more than their whole tree.
+  // Replaces many windows of one tree by the whole tree. Each window has some fields beside the wanted one, so together
+  // they would be larger.
   void join_windows(std::vector<WantedPart>& wanted) const {
     using Tree = std::pair<FetchedKeys::Name, Order>;
     std::map<Tree, std::set<uint64_t>> windows;  // the hashes of their places
@@ -232,7 +235,8 @@ class PrivateTable final : private Lane, private KeyCopies {
     }
   }
 
-  // Before the changes are computed, which takes several times their size.
+  // A lower bound on the size of the changes. Checked first, because computing the changes takes several times their
+  // size.
   size_t least_changed_bytes() {
     constexpr size_t kEncodedFieldBytes = 17;
     size_t bytes = 0;
@@ -276,7 +280,7 @@ class PrivateTable final : private Lane, private KeyCopies {
     return key.size() + changes.size() - begin;
   }
 
-  // These keys were never fetched. Returns the bytes of their changes.
+  // Adds the changes of the keys that the unit has written after a flush, and so never fetched. Returns their bytes.
   size_t note_keys_after_flush() {
     const Spaces& spaces = table_.contents.keys.spaces;
     if (!spaces.has_flushed()) return 0;
@@ -299,7 +303,7 @@ class PrivateTable final : private Lane, private KeyCopies {
   // Undoes the unit. Returns the bytes of the changes to the fetched keys.
   size_t compare_values() {
     const Spaces spaces = table_.contents.keys.spaces;
-    std::map<size_t, KnownValue> written;  // by their place in installed_
+    std::map<size_t, KnownValue> written;  // Keyed by the index in installed_.
     for (size_t at = 0; const auto& [name, value] : fetched_.values) {
       const Record* record = table_.contents.keys.record_of(hashed(name));
       if (record != installed_[at] && spaces.contains(first_space(name.second))) {
@@ -344,9 +348,9 @@ class PrivateTable final : private Lane, private KeyCopies {
   const Pauses* pauses_;  // may be null
   uint64_t reported_work_ = 0;
   std::vector<const Record*> installed_;  // in the order of fetched_.values
-  std::vector<size_t> message_ends_;      // of the current member
+  std::vector<size_t> message_ends_;  // Belongs to the current member.
   size_t before_unit_ = 0;
-  int64_t script_time_us_ = 0;  // the latest that a script has seen; 0: none
+  int64_t script_time_us_ = 0;  // The latest time that a script has seen, or 0.
   bool has_watched_key_changed_ = false;
   PrivateResult result_;
   PrivateListings listings_{table_, unit_, fetched_, result_.wanted_answer};

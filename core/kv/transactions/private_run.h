@@ -27,12 +27,12 @@
 
 namespace mneme::kv {
 
-// A command that no copy can answer: a listing of all shards, or a script's question to the client's node.
+// A command that no copy can answer: a listing of all shards, or a script's request to the client's node.
 struct OutsideCall {
   bool is_for_node = false;
   uint8_t database = 0;
   std::vector<std::string> words;
-  size_t repetition = 0;  // for RANDOMKEY
+  size_t repetition = 0;  // Tells repeated calls of RANDOMKEY apart.
 
   auto operator<=>(const OutsideCall&) const = default;
 };
@@ -53,8 +53,8 @@ struct PrivateUnit {
   size_t max_changed_bytes = SIZE_MAX;
   WantedEffects wanted_effects;
   shard::SlotRules slot_rules;
-  uint64_t layout = 0;                         // for the cursors of SCAN
-  std::map<OutsideCall, std::string> answers;  // a listing shows the keys as they were before the unit
+  uint64_t layout = 0;                         // The number of the layout, which SCAN cursors include.
+  std::map<OutsideCall, std::string> answers;  // A listing's answer shows the keys as they were before the unit.
 };
 
 // What a transaction has gathered so far.
@@ -69,16 +69,18 @@ struct FetchedKeys {
     shard::SlotSet slots;
     int64_t shift_ms = 0;  // see ValueCopy
   };
-  std::vector<LockedShard> shards;  // all of them, if the transaction has escalated; otherwise none
+  std::vector<LockedShard> shards;  // All shards if the transaction has escalated, and otherwise none.
 };
 
 struct PrivateResult {
-  std::vector<WantedPart> wanted;            // if there are any, the rest is void
-  std::optional<OutsideCall> wanted_answer;  // the same
-  bool needs_shard_locks = false;            // the same
-  Refusal over_budget;                       // the same
-  bool is_slow = false;                      // the same; the run has taken Tuning::slow_work without Pauses
-  uint64_t work = 0;                         // since the last pause
+  // If one of these five is set, the run is incomplete, and the members and changes below are invalid.
+  std::vector<WantedPart> wanted;
+  std::optional<OutsideCall> wanted_answer;
+  bool needs_shard_locks = false;
+  Refusal over_budget;
+  bool is_slow = false;  // The run has taken Tuning::slow_work without Pauses.
+
+  uint64_t work = 0;  // The work since the last pause.
 
   // What one client gets. With Rules::effects_at_participants, its events are in the changes instead.
   struct Member {
@@ -87,18 +89,18 @@ struct PrivateResult {
     std::vector<size_t> message_ends;  // for each command, the number of messages up to its end
   };
   std::vector<Member> members;
-  std::map<std::string, std::string> changes;  // by key; see changes.h
-  std::vector<ShardCommand> shard_commands;    // that each shard executes before those
-  size_t bytes = 0;                            // of all that, and of the replies
+  std::map<std::string, std::string> changes;  // The encoded changes of each key (changes.h).
+  std::vector<ShardCommand> shard_commands;  // Each shard executes these before it applies `changes`.
+  size_t bytes = 0;  // The size of the changes, commands and replies.
 
   bool is_complete() const {
     return wanted.empty() && !wanted_answer && !needs_shard_locks && !over_budget && !is_slow;
   }
 };
 
-// As those of a Lane (core/kv/lane.h). Only one unit of a node may be suspended at a time.
+// Callbacks that act like the methods of a Lane (core/kv/lane.h). Only one unit of a node may be suspended at a time.
 struct Pauses {
-  std::function<void(uint64_t work)> pause;  // gets the work since the last one
+  std::function<void(uint64_t work)> pause;  // Receives the work since the last pause.
   std::function<void()> throw_if_cancelled;
 };
 

@@ -27,7 +27,7 @@ std::string shifted_deadline(FieldView item, int64_t by_ms) {
   return std::string((item.value.size() > sizeof(int64_t) ? shifted.by_name() : shifted.by_time()).value);
 }
 
-// The leaves and gaps of a tree, from left to right.
+// Builds a tree from its leaves and gaps, which are added from left to right.
 class SparseTreeBuilder {
  public:
   explicit SparseTreeBuilder(Heap& heap) : heap_(heap) {}
@@ -75,7 +75,7 @@ class SparseTreeBuilder {
   bool lacks_leaf() const { return pages_.empty() || (pages_.back().is_gap() && is_known_above_last_); }
   OwnedFieldKey above_last() const {
     OwnedFieldKey bound = OwnedFieldKey::of(last_key_);
-    if (!pages_.empty()) bound.name += '\0';  // the least such key
+    if (!pages_.empty()) bound.name += '\0';  // The least key above the last one.
     return bound;
   }
   void add_page(TreePage page, FieldKey bound) {
@@ -102,7 +102,7 @@ struct FetchedField {
   }
 };
 
-// Where a field lies in its window. Of two with the same rank, that with its value comes first.
+// Where a field lies in its window. Of two fields with the same rank, the one that has its value sorts first.
 struct FieldPlace {
   uint64_t order;  // twice the rank, plus 1 if it is withheld
   std::string_view rest;
@@ -184,7 +184,10 @@ void ValueCopy::build(FieldTree& tree, Order order, ElementSums sums, Heap& heap
     Reader in(place.rest);
     auto [view, is_withheld] = FetchedField::take(in);
     if (has_times) view.value = shifted.emplace_front(shifted_field(order, view));
-    is_withheld ? builder.add_withheld(key_of(type, order, view)) : builder.add_field(key_of(type, order, view), view);
+    if (is_withheld)
+      builder.add_withheld(key_of(type, order, view));
+    else
+      builder.add_field(key_of(type, order, view), view);
     next = rank + 1;
   }
   if (next < sums.count) builder.add_gap(sums.count - next);
@@ -229,7 +232,7 @@ void ValueCopy::divide(WantedPart window, uint64_t max_bytes, std::vector<Wanted
 }
 
 bool ValueCopy::is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const {
-  constexpr uint64_t kLeastFields = 2;  // the neighbours
+  constexpr uint64_t kLeastFields = 2;  // A window has at least the two neighbours.
   const ElementSums sums = sums_of(order);
   return windows > 1 &&
          windows * std::max(window_bytes, kLeastFields * sums.bytes / std::max<uint64_t>(sums.count, 1)) >= sums.bytes;

@@ -24,17 +24,17 @@ struct Miss;
 
 class ValueCopy {
  public:
-  // `shift_ms`: the unit's log time minus the participant's.
+  // `shift_ms` is the unit's log time minus the participant's.
   explicit ValueCopy(int64_t shift_ms) : shift_ms_(shift_ms) {}
 
-  // False: the excerpt is malformed, or of another lock id than the earlier ones.
+  // Returns false if the excerpt is malformed, or has another lock id than the earlier ones.
   [[nodiscard]] bool add(Excerpt excerpt);
   bool exists() const { return head_.exists; }
   Kind kind() const { return head_.kind; }
   uint64_t lock_id() const { return head_.lock_id; }
-  bool has_changed() const { return has_changed_; }  // since its token of WATCH
+  bool has_changed() const { return has_changed_; }  // True if the key has changed since its WATCH token.
   int64_t shift_ms() const { return shift_ms_; }
-  size_t fields() const { return fields_; }  // in all windows
+  size_t fields() const { return fields_; }  // The number of fields in all windows.
 
   // Writes the value, or an absent record, in the table's running unit.
   void install(Table& table, const HashedKey& key) const;
@@ -43,7 +43,8 @@ class ValueCopy {
   // True if so many windows around single fields would have about as many fields as the whole tree.
   bool is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const;
 
-  // Appends the window of a large value in pieces of about `max_bytes`, so that a FETCH can return each.
+  // Divides the window of a large value into segments of about `max_bytes`, so that a FETCH can return each, and
+  // appends them.
   void divide(WantedPart window, uint64_t max_bytes, std::vector<WantedPart>& pieces) const;
 
  private:
@@ -55,7 +56,7 @@ class ValueCopy {
   int64_t shift_ms_;
   bool has_changed_ = false;
   Excerpt head_;                 // without windows; all times are the unit's
-  std::vector<Window> windows_;  // as they have arrived, so they may overlap
+  std::vector<Window> windows_;  // In the order of arrival. They may overlap.
   size_t fields_ = 0;
 };
 

@@ -44,7 +44,8 @@ class Sampler {
     return added;
   }
 
-  // Both indexes have a hash whose fields expire although the key has no time to live. Only its head tells.
+  // The scan and expiry entries also show an expiry for a hash of which only fields expire. Only the head tells whether
+  // the key itself has a time to live.
   Result<int64_t> expiry_of(const KeyEntry& entry) {
     const bool may_be_of_fields = choice_ == SampleChoice::kSoonest || is_timed(entry.value.kind);
     if (choice_ == SampleChoice::kAny || !may_be_of_fields) return entry.value.expire_at_ms;

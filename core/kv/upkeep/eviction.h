@@ -1,6 +1,6 @@
 // The internal commands with which core/service/upkeep/eviction finds and removes keys of a shard.
 //
-//   mneme.sample Choice from to most            a Sample of at most so many keys of all databases; a read
+//   mneme.sample Choice from to max             a Sample of at most so many keys of all databases; a read
 //   mneme.evict index Choice bytes (database key)...
 //                                               deletes keys, in this order, until they had so many bytes. Replies with
 //                                               an Evicted
@@ -37,7 +37,7 @@ enum class SampleChoice : uint8_t {
 struct Sample {
   struct Key {
     uint8_t database = 0;
-    int64_t ttl_ms = 0;  // INT64_MAX: none
+    int64_t ttl_ms = 0;  // INT64_MAX if the key has no time to live.
     std::string_view name;
   };
 
@@ -45,7 +45,7 @@ struct Sample {
   uint64_t shard_bytes = 0;
   std::vector<Key> keys;
 
-  // The names point into `bytes`. Nothing: malformed.
+  // The names point into `bytes`. Returns nullopt if the bytes are malformed.
   static std::optional<Sample> decode(std::string_view bytes);
 };
 
@@ -54,7 +54,7 @@ struct Evicted {
   uint64_t keys = 0;
   uint64_t bytes = 0;
 
-  static Evicted decode(std::string_view bytes);  // zeros if they are malformed
+  static Evicted decode(std::string_view bytes);  // Returns zeros if the bytes are malformed.
 };
 
 }  // namespace mneme::kv

@@ -71,7 +71,7 @@ void take_copied(Args args, RunningUnit& unit, std::string& out) {
   Table& table = unit.table;
   if (attempt_of(args) == 0 || attempt_of(args) != table.commits.locks.seal())
     return protocol::put_error(out, "REFUSED the shard is not staged by this attempt");
-  table.meter.lift_budget();  // the old shard has had the value
+  table.meter.lift_budget();  // The value has fit into the old shard.
   table.events = nullptr;     // for the rest of this entry
   const std::string_view what = args[2];
   if ((what == "f" || what == "m") && args.size() >= 7) return take_part(args, table, out);

@@ -31,12 +31,12 @@ namespace mneme::kv {
 struct Remainder {
   // The replies of sessions are kept by slot and are not copied, so all sessions up to this one count as forgotten.
   SessionId last_session;
-  int64_t script_time_us = 0;  // the last that TIME has shown, by the wall clock
+  int64_t script_time_us = 0;  // The last time that TIME has shown, by the wall clock.
   CommandOrder order;
 
   std::string encoded() const;
   static std::optional<Remainder> decode(std::string_view bytes);
-  // False: the shards have not executed the same commands for all shards.
+  // Returns false if the shards have not executed the same commands for all shards.
   [[nodiscard]] bool merge(const Remainder& other);
 };
 

@@ -9,7 +9,7 @@ using namespace mneme::kv::testing;
 
 namespace {
 
-// As on a follower.
+// A sink that wants no replies, as on a follower.
 struct Deaf final : ReplySink {
   bool listens() const override { return false; }
   void reply(size_t, Execution, std::string_view) override {}
@@ -133,7 +133,7 @@ TEST_CASE("a transaction that holds too much is undone, with an error that names
   for (const std::string& reply : done.replies) CHECK(reply.starts_with(kOverrun + "102400 bytes of memory"));
   CHECK(done.messages.empty());
   CHECK(host.driver.read({"DBSIZE"}) == integer(5));
-  CHECK(host.run({copies}, 3).back() == integer(1));  // as that version has run it
+  CHECK(host.run({copies}, 3).back() == integer(1));  // The result that this version has always given.
 }
 
 TEST_CASE("a costly read fails alone, and the writes of its transaction stay", "[kv][budget]") {
@@ -178,7 +178,7 @@ TEST_CASE("a pipeline over large collections is cut, unless the leader has them 
   };
   CHECK(host.run(pipeline_of(going_round("SREM", 1, 10))) == Words(10, integer(0)));
   CHECK(std::ranges::count(host.run(pipeline), error(sentence_of({Refusal::kDeferred}))) == 8);
-  CHECK(!is_cached(pipeline));  // that entry had to load
+  CHECK(!is_cached(pipeline));  // The last entry had to load values.
   host.run(pipeline);
   CHECK(is_cached(pipeline));
   CHECK(!is_cached(pipeline_of(going_round("SREM", 3, 10))));

@@ -86,7 +86,9 @@ void load_during(Driver& d, const std::string& key, Need need, const std::functi
   demand.want(Miss{key, need});
   bool has_run = false;
   d.engine().disk.on_io = [&] {
-    if (!std::exchange(has_run, true)) meanwhile();
+    if (has_run) return;
+    has_run = true;
+    meanwhile();
   };
   for (Demand::Job& job : demand.take_jobs()) REQUIRE(demand.run(job, d.machine().table(), d.engine().pace));
   d.engine().disk.on_io = nullptr;

@@ -41,7 +41,7 @@ std::string outcome(uint32_t version, const std::string& document, const Words& 
 struct Change {
   std::string document;
   Words command;
-  std::string now;  // of an error: a part of it
+  std::string now;  // The result under version 7. For an error, a part of the message.
   std::string before;
 };
 

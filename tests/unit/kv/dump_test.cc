@@ -68,7 +68,7 @@ TEST_CASE("a value that is malformed or not supported is refused with its reason
       {"00 c3 02 03 2005", "damaged"},
       {"07 8145e25238df912c03", "module type ReJSON-RL are not supported"},
       {"19 0000000000000000 0d 0d000000 0300 0101 0201 0301 ff",
-       "fields with a time to live"},  // at this cluster version
+       "fields with a time to live"},  // Refused only at this cluster version.
       {"1a 00 00 0000 0000 0000 00 00 0101 01", "idempotent producers"},
       {"63", "type 99 in RDB version 10"},
   };
@@ -84,7 +84,7 @@ TEST_CASE("a stream whose parts contradict each other is refused", "[kv][dump]")
   check_refused(changed_stream([](auto& s) { s.groups.push_back({"g"}); }), "group name occurs twice");
   check_refused(changed_stream([](auto& s) { s.groups[0].consumers.push_back({"c"}); }), "consumer name occurs twice");
   check_refused(changed_stream([](auto& s) { s.groups[0].pending[1].id = {1, 1}; }), "do not ascend");
-  const auto with_consumers = [](const std::string& hex) {  // of a group in which 0-1 is pending
+  const auto with_consumers = [](const std::string& hex) {  // Builds a stream with one group, in which 0-1 is pending.
     return dump::with_footer(from_hex(fmt::format("0f 00 00 0000 01 0167 0000 01 {:032} {:016} 01 {}", 1, 0, hex)));
   };
   check_refused(with_consumers("00"), "has no consumer");

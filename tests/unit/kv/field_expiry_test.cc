@@ -25,7 +25,7 @@ struct Timed {
     const std::string reply = d.read(words);
     return reply == "not a read" ? d.run(words) : reply;
   }
-  // One entry, which removes only one expired key or field.
+  // Lets time pass, and applies one entry, which removes only one expired key or field.
   void pass(int64_t ms) {
     d.now += ms;
     d.apply(d.batch().finish());

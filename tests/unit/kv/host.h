@@ -7,7 +7,7 @@
 namespace mneme::kv::testing {
 
 using Wait = StateMachine::Wait;
-using Units = std::vector<std::vector<Words>>;  // several commands: a transaction
+using Units = std::vector<std::vector<Words>>;  // Several commands in one unit form a transaction.
 
 inline const std::string kOverrun = "-ERR command exceeded the limit of ";
 
@@ -35,7 +35,12 @@ struct Host : Lane {
   std::string payload_of(const Units& units, uint32_t version = kVersionWithBudgets) {
     Batch batch;
     batch.builder = BatchBuilder({version, driver.machine().shard().epoch, driver.now, driver.now, {}, limits});
-    for (const std::vector<Words>& unit : units) unit.size() == 1 ? batch.add(unit[0]) : batch.transaction(unit);
+    for (const std::vector<Words>& unit : units) {
+      if (unit.size() == 1)
+        batch.add(unit[0]);
+      else
+        batch.transaction(unit);
+    }
     return batch.finish();
   }
   void apply(std::string_view payload, ReplySink& sink) {
@@ -67,7 +72,7 @@ struct Host : Lane {
   size_t waits = 0;
   size_t spills = 0;
   size_t slow_units = 0;
-  size_t max_bytes = 0;  // of the cache, between two units
+  size_t max_bytes = 0;  // The peak size of the cache between two units.
 };
 
 }  // namespace mneme::kv::testing

@@ -34,8 +34,8 @@ struct ColdHost : Host {
     flush();
   }
   struct Cost {
-    uint64_t pages;    // loaded
-    uint64_t written;  // bytes of entries
+    uint64_t pages;  // The number of pages loaded.
+    uint64_t written;  // The bytes of the entries written.
   };
   Cost cost_of(const Words& words, const std::string& reply) {
     const Cache::Counts before = driver.engine().counts;
@@ -98,7 +98,7 @@ Words draw_large_command(SplitMix& random) {
   }
 }
 
-// Sets what all replicas need alike.
+// Sets the tuning values that must be equal on all replicas.
 Tuning with_small_forms(Tuning tuning) {
   tuning.packed_fields = 3;
   tuning.script_work = 200'000;
@@ -295,7 +295,7 @@ TEST_CASE("an old collection becomes paged at its first write, with the same dig
   host.repeat(5000, "'zadd', 'z', i, i", kVersionWithoutPages);
   CHECK(decode_manifest(checkpoint_of(host.driver.machine()).manifest)->version == kManifestVersion);
   const uint64_t digest = host.driver.machine().table().digest();
-  const bool was_read = GENERATE(false, true);  // its leader then converts it
+  const bool was_read = GENERATE(false, true);  // After a read, the leader converts the value.
   if (was_read) host.cost_of({"mneme.convert", "z"}, kOk);
   CHECK(host.cost_of({"ZADD", "z", "0", "new"}, integer(1)).pages == (was_read ? 6 : 0));
   CHECK(host.cost_of({"ZREM", "z", "new"}, integer(1)).pages == 6);

@@ -11,7 +11,7 @@ using namespace mneme::kv::testing;
 
 namespace {
 
-// "yes", "no", or the error.
+// Returns "yes", "no", or the error.
 std::string verdict(std::string_view pattern, std::string_view string, bool is_whole = false) {
   Meter meter;
   json::Charges charges(meter, kNewestRules);

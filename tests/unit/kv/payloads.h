@@ -7,7 +7,7 @@
 namespace mneme::kv::testing {
 
 struct SamplePayload {
-  std::string_view commands;  // that make the same value in the key k
+  std::string_view commands;  // The commands that make the same value in the key k.
   std::string_view hex;
 };
 

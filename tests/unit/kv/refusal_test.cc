@@ -1,4 +1,4 @@
-// Tests how refusals are found in the sentences that sessions keep.
+// Tests how refusals are found in the error messages that sessions keep.
 #include "core/kv/refusal_sentences.h"
 #include "tests/test.h"
 #include "tests/unit/kv/host.h"

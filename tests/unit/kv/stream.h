@@ -34,7 +34,7 @@ class Stream {
       if (reply[0] == ':' && reply.size() > 8 && reply.size() < 14) sessions_.push_back(std::stoull(reply.substr(1)));
   }
 
-  Epoch epoch{1};  // at which the next batches are routed
+  Epoch epoch{1};  // The epoch at which the next batches are routed.
 
  private:
   CommandMeta meta() {

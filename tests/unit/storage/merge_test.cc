@@ -42,7 +42,8 @@ class Tree {
     if (auto run = storage::flush(layers, output()).value()) next->runs.insert(next->runs.begin(), std::move(*run));
     layers = {.files = next};
   }
-  // One step of compaction. `meanwhile` runs before its result is applied. False: no step is needed.
+  // Runs one step of compaction, or returns false if none is needed. `meanwhile` runs before the step's result is
+  // applied.
   bool step(
       uint64_t live_bytes, const std::function<void()>& meanwhile = [] {}) {
     const std::optional<MergeStep> step = compactor_->plan(*layers.files, live_bytes);

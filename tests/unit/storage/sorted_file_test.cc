@@ -43,7 +43,7 @@ Result<Model> read_all(const std::shared_ptr<SortedFile>& file) {
   return model;
 }
 
-// Reads a file with these bytes in every way. Returns the first error; kInvalid: a result was wrong.
+// Reads a file with these bytes in every way. Returns the first error, which is kInvalid if a result was wrong.
 Result<void> read_as(const FileInfo& info, const std::string& bytes, const Model& model) {
   Files files({}, {{info.path(), std::make_shared<std::string>(bytes)}});
   const auto file = TRY(files.store.open_file(info));

@@ -40,7 +40,7 @@ class SplitMix {
 // Has only the directory of the sorted files, and loses nothing.
 class InstantDisk final : public env::Disk {
  public:
-  using Contents = std::map<std::string, std::shared_ptr<std::string>>;  // by path
+  using Contents = std::map<std::string, std::shared_ptr<std::string>>;  // Keyed by path.
 
   Contents contents;
   size_t descriptors = 0;           // open files
@@ -108,7 +108,8 @@ class InstantDisk final : public env::Disk {
   };
 
   void begin_io() {
-    if (!on_io || std::exchange(in_io_, true)) return;
+    if (!on_io || in_io_) return;
+    in_io_ = true;
     on_io();
     in_io_ = false;
   }
@@ -125,14 +126,14 @@ inline fiber::Scheduler& idle_scheduler() {
 inline constexpr GroupId kWritingGroup{2};
 
 struct Files {
-  // `contents`: the files that an earlier process has left.
+  // `contents` has the files that an earlier process has left.
   explicit Files(const Tuning& tuning = {}, InstantDisk::Contents contents = {})
       : bounds(tuning), store(disk, idle_scheduler(), bounds, {.open_files = tuning.open_files}) {
     disk.contents = std::move(contents);
     store.open().value();
   }
 
-  // `entries`: at least one, in the order of their keys.
+  // `entries` must have at least one entry, in the order of their keys.
   Result<std::shared_ptr<SortedFile>> write(const std::vector<Entry>& entries) {
     const auto writer = TRY(FileWriter::create(store, kWritingGroup));
     for (const Entry& entry : entries) {

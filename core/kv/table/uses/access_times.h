@@ -17,14 +17,14 @@
 namespace mneme::kv {
 
 struct KeyUse {
-  uint32_t idle_ticks = UINT32_MAX;  // since the last use; UINT32_MAX: none is known
-  uint16_t count = 0;                // of uses after the key's creation; halves every kHalfLifeTicks
+  uint32_t idle_ticks = UINT32_MAX;  // The ticks since the last use, or UINT32_MAX if no use is known.
+  uint16_t count = 0;  // The uses after the key's creation. Halves every kHalfLifeTicks.
 
   bool is_known() const { return idle_ticks != UINT32_MAX; }
   bool operator==(const KeyUse&) const = default;
 };
 
-// Valkey's logarithmic counter, from 5 for a new key, as it is expected after so many uses; and the reverse.
+// Convert between a count of uses and the expected value of Valkey's logarithmic counter, which is 5 for a new key.
 uint8_t frequency_after(uint16_t count);
 uint16_t count_for_frequency(uint8_t frequency);
 
@@ -36,8 +36,8 @@ class AccessTimes {
   // The hash by which the table knows a key.
   static uint64_t hash_of(uint64_t key_hash, uint8_t database) { return key_hash + database * 0x9e3779b97f4a7c15; }
 
-  // The table grows with the keys that it notes, within `max_bytes`. `keys`: how many the node has. Keeps what it
-  // knows, unless it must shrink. Nothing is noted before the first call.
+  // The table grows with the keys that it notes, within `max_bytes`. `keys` is the node's number of keys. The table
+  // keeps what it knows, unless it must shrink. Nothing is noted before the first call.
   void set_bound(size_t keys, size_t max_bytes);
   // Time stands still between two calls.
   void set_time(Instant now) { tick_ = static_cast<uint32_t>(Duration(now.ns) / kTick); }
@@ -49,7 +49,7 @@ class AccessTimes {
   void note_renumbering() { complete_since_ = tick_; }
 
   KeyUse find(uint64_t hash) const;
-  // For a key that find() does not know: this node has not used it for at least so long.
+  // For a key that find() does not know, returns a lower bound on the time since this node has used it.
   uint32_t least_idle_ticks(uint64_t hash) const;
   size_t bytes() const { return buckets_ * sizeof(Bucket); }
   void prefetch(uint64_t hash) const { __builtin_prefetch(bucket_of(hash)); }
@@ -59,24 +59,25 @@ class AccessTimes {
   static constexpr size_t kParts = 64;
 
   struct alignas(64) Bucket {
-    std::array<uint32_t, kCells> tags{};  // 0: the cell is free
+    std::array<uint32_t, kCells> tags{};  // 0 marks a free cell.
     std::array<uint32_t, kCells> ticks{};
     std::array<uint16_t, kCells> counts{};
     uint32_t displaced_tick = 0;  // no key without a cell has been used later
 
-    size_t cell_of(uint32_t tag) const;  // kCells: none
+    size_t cell_of(uint32_t tag) const;  // Returns kCells if no cell has the tag.
   };
   // Each part grows by itself, so no step copies much.
   struct Part {
     std::vector<Bucket> buckets;
     size_t used_cells = 0;
 
-    size_t place_of(uint32_t tag) const { return (tag << 2) * buckets.size() >> 32; }  // by its low 30 bits
+    size_t place_of(uint32_t tag) const { return (tag << 2) * buckets.size() >> 32; }  // Uses the tag's low 30 bits.
   };
 
   static size_t part_of(uint64_t hash) { return (hash >> 16) % kParts; }
   static uint32_t tag_of(uint64_t hash) { return static_cast<uint32_t>(hash >> 22) | 1U << 31; }
-  const Bucket* bucket_of(uint64_t hash) const {  // null: its part is empty
+  // Returns null if the hash's part is empty.
+  const Bucket* bucket_of(uint64_t hash) const {
     const Part& part = parts_[part_of(hash)];
     return part.buckets.empty() ? nullptr : &part.buckets[part.place_of(tag_of(hash))];
   }
@@ -88,8 +89,8 @@ class AccessTimes {
   uint32_t later_of(uint32_t a, uint32_t b) const { return tick_ - a < tick_ - b ? a : b; }  // ticks wrap around
 
   std::array<Part, kParts> parts_;
-  size_t buckets_ = 0;       // of all parts
-  size_t max_buckets_ = 0;  // of one part; 0: set_bound() has not been called
+  size_t buckets_ = 0;  // The sum over all parts.
+  size_t max_buckets_ = 0;  // The bound for each part. 0 until set_bound() is called.
   uint32_t tick_ = 0;
   uint32_t complete_since_ = 0;  // the tick from which on each use is in a cell or in a displaced_tick
 };

@@ -43,9 +43,11 @@ class UseRecorder {
 
   // All take an AccessTimes::hash_of(). A command may look at its key many times, which is one use.
   void note_use(uint64_t hash) {
-    if (touches_ && std::exchange(last_hash_, hash) != hash) times_.note(hash, counts_);
+    if (!touches_ || last_hash_ == hash) return;
+    last_hash_ = hash;
+    times_.note(hash, counts_);
   }
-  void skip_use(uint64_t hash) { last_hash_ = hash; }  // of the current command
+  void skip_use(uint64_t hash) { last_hash_ = hash; }  // Keeps the current command from counting a use of this key.
   void note_creation(uint64_t hash);
   // Call before the deletion. The key gets its count back when it is created again; otherwise LFU could evict a hot key
   // each time before its first read.
@@ -60,7 +62,7 @@ class UseRecorder {
   bool is_of_client_ = false;
   bool touches_ = false;
   bool counts_ = false;
-  uint64_t last_hash_ = 0;  // of the current command's last use
+  uint64_t last_hash_ = 0;  // The key that the current command has used last.
 };
 
 }  // namespace mneme::kv
