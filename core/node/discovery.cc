@@ -16,8 +16,10 @@ Result<void> Discovery::enter() {
     auto entered = try_to_enter();
     if (entered) break;
     if (entered.error().code == ErrorCode::kRefused) return entered;
-    if (std::exchange(complaint, entered.error().message) != entered.error().message)
+    if (entered.error().message != complaint) {
+      complaint = entered.error().message;
       env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kNotice, "node", "waiting for {}", complaint);
+    }
   }
   env::log(env_.trace, env::Level::kNotice, "node", "{} cluster {:016x} as node {}",
            identity_.members.empty() ? "joined" : "founded", identity_.cluster.value, identity_.node.value);
@@ -53,12 +55,12 @@ Result<void> Discovery::try_to_enter() {
 }
 
 Result<void> Discovery::enter_through(const env::Address& member, ClusterId cluster) {
-  identity_.cluster = cluster;  // for the answers to other nodes meanwhile
+  identity_.cluster = cluster;  // Answers to other nodes name the cluster while this node asks.
   auto asked = joining_.ask_in_time(member, env::to_string(config_.advertise));
   identity_.cluster = ClusterId();
   auto [self, map] = TRY(std::move(asked));
   if (map.cluster() != cluster) return fail(ErrorCode::kUnavailable, "it has entered another cluster just now");
-  // Only a founder is up before it has said so itself.
+  // A new node is kJoining until it reports itself as up. Only a founder is up from the start.
   if (map.node(self)->state == shard::NodeState::kJoining) {
     identity_.node = self;
     identity_.cluster = cluster;
@@ -87,7 +89,7 @@ Result<void> Discovery::found(NodeId self, Founders founders) {
   return {};
 }
 
-// The planner takes a silent node that is draining for lost, and recreates its replicas.
+// The planner treats a silent, draining node as lost, and recreates its replicas.
 void Discovery::retire_replaced_nodes() {
   for (;; env_.clock.sleep_for(env_.scheduler, env_.tuning.member_pause)) {
     const auto map = map_.shared();

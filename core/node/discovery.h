@@ -8,11 +8,11 @@
 //   - This node is the first founder, every other founder has answered, and no answer names a cluster. Then it founds
 //     the cluster with their incarnations. Silence is no answer, so an outage never causes a second cluster.
 //
-// A node names a cluster in its answers from before it asks for admission. Otherwise the first founder could admit the
-// node, lose its disk, and hear "no cluster" while the admission is still on its way.
+// A node names the cluster in its answers even before it has asked for admission. Otherwise the first founder could
+// admit the node, lose its disk, and hear "no cluster" while the admission is still on its way.
 //
-// A node that is admitted takes its address from its former self (Membership::admit()). The leader of the meta group
-// drains and removes nodes without an address. All state of that is in the shard map, so it survives any restart.
+// An admitted node takes over the address from its old node id (Membership::admit()). The leader of the meta group
+// drains and removes nodes without an address. The progress of this is in the shard map, so it survives any restart.
 #pragma once
 
 #include <vector>
@@ -32,7 +32,7 @@ class Discovery {
   Discovery(Env& env, const Config& config, Identity& identity, MapCache& map, Joining& joining, Reconciler& reconciler)
       : env_(env), config_(config), identity_(identity), map_(map), joining_(joining), reconciler_(reconciler) {}
 
-  // As Membership::enter(). Suspends.
+  // Has the contract of Membership::enter(). Suspends.
   Result<void> enter();
   // The fiber that drains and removes replaced nodes. The replicas must be open.
   void retire_replaced_nodes();
@@ -40,7 +40,7 @@ class Discovery {
  private:
   using Founders = decltype(Identity::members);
 
-  // These three fail with kRefused, which is final, or with the reason to wait.
+  // These three fail with kRefused, which is final, or with another error that says what to wait for.
   Result<void> try_to_enter();
   Result<void> enter_through(const env::Address& member, ClusterId cluster);
   Result<void> found(NodeId self, Founders founders);

@@ -41,7 +41,7 @@ std::string described_value(const kv::Value& value) {
   return text;
 }
 
-// A head, scan or expiry entry; empty: `entry` is none.
+// Describes a head, scan or expiry entry. Returns an empty string for any other entry.
 std::string described_key_entry(const storage::Entry& entry) {
   const bool is_value = entry.kind == storage::EntryKind::kValue;
   // A tombstone has no value, so its key is decoded with that of an empty string.
@@ -60,7 +60,7 @@ std::string described_key_entry(const storage::Entry& entry) {
   return value.expire_at_ms != 0 ? fmt::format("{}, expires at {}", text, value.expire_at_ms) : text;
 }
 
-// An element, or the prefix tombstone of a collection; empty: `entry` is none.
+// Describes an element, or the prefix tombstone of a collection. Returns an empty string for any other entry.
 std::string described_element(const storage::Entry& entry) {
   Reader in(entry.key);
   if (as_text(in.raw(kv::kElementEntries.size())) != kv::kElementEntries) return {};
@@ -74,7 +74,7 @@ std::string described_element(const storage::Entry& entry) {
   return entry.kind == storage::EntryKind::kValue ? text + ": " + in_quotes(entry.value, kShownValueBytes) : text;
 }
 
-// A part of a page, or a prefix tombstone of pages; empty: `entry` is none.
+// Describes a part of a page, or a prefix tombstone of pages. Returns an empty string for any other entry.
 std::string described_page(const storage::Entry& entry) {
   Reader in(entry.key);
   if (as_text(in.raw(kv::kPageEntries.size())) != kv::kPageEntries) return {};

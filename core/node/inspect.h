@@ -1,7 +1,7 @@
 // Describes checkpoints and sorted files as text, for `mneme inspect manifest` and `mneme inspect file`.
 //
-// The functions call `line` for each line, never write, and suspend. Their errors do not name the file. kCorrupt: it
-// is damaged, or of another kind. kUnsupported: a later release has written it.
+// The functions call `line` for each line of text. They suspend and never write. Their errors do not name the file:
+// kCorrupt means that it is damaged or of another kind, and kUnsupported that a later release wrote it.
 #pragma once
 
 #include <functional>
@@ -26,7 +26,7 @@ Result<void> inspect_manifest(env::File& file, const InspectedLine& line);
 //           0         87  data block of 2 entries, 75 bytes uncompressed
 //                         head "city": string "Bern", version 3
 //
-// Bytes of users are quoted and escaped, and long values are cut.
+// Keys and values are quoted and escaped, and long values are cut.
 Result<void> inspect_sorted_file(env::File& file, bool with_entries, const InspectedLine& line);
 
 }  // namespace mneme::node

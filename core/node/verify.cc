@@ -34,7 +34,7 @@ constexpr size_t kMaxSmallFileBytes = 64 * limits::kMiB;
 constexpr size_t kVerifyDescriptors = 64;
 constexpr size_t kOldCheckpointChunkBytes = limits::kMiB;
 
-// The number in a name that consists of `prefix` and digits; 0: another name.
+// Returns the number in a name that consists of `prefix` and digits, or 0 for any other name.
 uint64_t number_after(std::string_view prefix, std::string_view name, int base) {
   if (!name.starts_with(prefix)) return 0;
   return whole_number<uint64_t>(name.substr(prefix.size()), base).value_or(0);
@@ -77,7 +77,8 @@ class DirectoryVerifier {
   Env& env_;
   const VerifyListener& listener_;
   storage::FileStore files_;
-  std::map<std::string, bool> intact_;  // of the sorted files that were read, by path; split halves share files
+  // The result for each sorted file that was read, by path. The halves of a split share files.
+  std::map<std::string, bool> intact_;
   VerifiedCounts counts_;
 };
 
@@ -105,7 +106,8 @@ Result<Identity> DirectoryVerifier::read_identity(const std::string& path) {
   return fail(ErrorCode::kCorrupt, path + " is damaged: it does not match its checksum");
 }
 
-// Reports all problems. kUnsupported: the directory has a later format. Other errors: neither file can be used.
+// Reports all problems. Fails with kUnsupported if the directory has a later format, and with another error if neither
+// file can be used.
 Result<Identity> DirectoryVerifier::check_identity_files() {
   auto first = read_identity("identity");
   if (!first) listener_.problem(first.error());
@@ -129,7 +131,7 @@ void DirectoryVerifier::check_map(const Identity& identity) {
     listener_.problem({ErrorCode::kInvalid, "map belongs to another cluster"});
 }
 
-// The file of core/transport/rollback_watch.h, which ends with its checksum. A node need not have it.
+// Checks the optional file `peers` (core/transport/rollback_watch.h), which ends with its checksum.
 void DirectoryVerifier::check_peers() {
   const auto bytes = env::read_file(env_.disk, "peers", kMaxSmallFileBytes);
   if (!bytes) {

@@ -15,15 +15,16 @@
 
 namespace mneme::node {
 
-// The sentences name files by their paths in the data directory.
+// The messages name files by their paths in the data directory.
 struct VerifyListener {
-  // kUnsupported: a later release has written the file. Other codes: it is damaged, missing, foreign or unreadable.
+  // The code kUnsupported means that a later release wrote the file. Other codes mean that the file is damaged,
+  // missing, foreign or unreadable.
   std::function<void(const Error& problem)> problem;
-  std::function<void(std::string_view sentence)> warning;  // about something that does no harm
+  std::function<void(std::string_view sentence)> warning;  // Reports something harmless.
   std::function<void(std::string_view text)> progress;
 };
 
-// What was found intact.
+// Counts the files that were found intact.
 struct VerifiedCounts {
   uint64_t segments = 0;
   uint64_t checkpoints = 0;
@@ -32,8 +33,8 @@ struct VerifiedCounts {
   uint64_t unused_files = 0;  // sorted files that no checkpoint names; they were not read
 };
 
-// The caller makes sure that no node uses env.disk. kNotFound: the directory has no file that a node writes. Other
-// errors: it cannot be listed. Suspends.
+// The caller makes sure that no node uses env.disk. Fails with kNotFound if the directory has no file that a node
+// writes, and with another error if it cannot be listed. Suspends.
 Result<VerifiedCounts> verify_directory(Env& env, const VerifyListener& listener);
 
 // True if a node or a recovery writes a file or directory of this name directly into the data directory.

@@ -65,8 +65,8 @@ std::optional<wal::Anchor> LogVerifier::newest_anchor() {
   return newest;
 }
 
-// Checks the second copies in the frames up to the first one that is not intact, which Replay finds.
-// `may_be_unfinished`: a power loss may have met the writing of the segment's header.
+// Checks the second copies in the frames, up to the first frame that is not intact; Replay reports that one.
+// `may_be_unfinished` means that a power loss may have interrupted the write of the segment's header.
 void LogVerifier::check_copies(const wal::Chain::Segment& segment, const wal::Image& image, const std::string& path,
                                bool may_be_unfinished) {
   if (std::ranges::any_of(segment.decoded.copies, [&](wal::HeaderCheck copy) {

@@ -13,7 +13,7 @@ namespace mneme::node {
 
 inline constexpr const char* kLogDirectory = "wal";
 
-// Returns the state of the groups, without their entries; nothing: the log is too damaged to tell it. Suspends.
+// Returns the state of the groups without their entries, or nullopt if the log is too damaged for that. Suspends.
 std::optional<wal::Table> verify_log(env::Disk& disk, const Identity& identity, const VerifyListener& listener,
                                      VerifiedCounts& counts);
 

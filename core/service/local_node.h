@@ -27,15 +27,15 @@ struct LocalNode {
   replica::Storage& storage;
   replica::DiskReserve& reserve;
   Peers& peers;
-  bool ready = false;  // false: the replicas are not open yet, so data commands get kStarting
+  bool ready = false;  // While false, the replicas are not open, so data commands get kStarting.
 
-  // The shard map for cluster clients. Null if they need none, because there is one node with one
-  // shard, and while there is no map yet.
+  // The shard map for cluster clients. Null while there is no map yet, or if they need none because there is one node
+  // with one shard.
   const shard::Map* shards() const {
     return map.map().nodes().size() > 1 || map.map().shards().size() > 2 ? &map.map() : nullptr;
   }
   size_t data_shards() const { return map.map().data_shards(); }
-  // The node's own flag holds at once, so its first clients can select what the operator has asked for.
+  // The node's own flag applies at once, so its first clients can select the databases that the operator has asked for.
   size_t databases() const {
     const bool may_have_more = map.map().rules().many_databases || map.version() == 0;
     return std::max(map.map().settings().databases, may_have_more ? config.databases : 0);
@@ -50,7 +50,7 @@ struct LocalNode {
     if (founders == 0 && !config.join.empty()) return true;
     return config.shards > 1 || (founders > 1 && appearance_of(config) == shard::Appearance::kCluster);
   }
-  // What cluster clients are shown. shards() must not be null. `replicas`: see Topology.
+  // The topology that cluster clients are shown. shards() must not be null. For `replicas`, see Topology.
   Topology topology(bool replicas = false) const {
     return {*shards(), identity.node, [this](NodeId node) { return peers.liveness.seems_alive(node); }, replicas};
   }

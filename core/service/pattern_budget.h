@@ -1,4 +1,4 @@
-// Bounds the steps that a node spends on glob patterns for one batch of a client, or one question of a peer.
+// Bounds the steps that a node spends on glob patterns for one batch of a client, or one request of a peer.
 //
 // kv::GlobBudget grows with the texts, which is right for the keys of a shard. Here a client may send thousands of
 // long patterns for the same few names, so the bound is fixed, apart from the steps of a pattern that never backtracks.
@@ -19,7 +19,7 @@ class PatternBudget {
   explicit PatternBudget(const Tuning& tuning, uint64_t& used)
       : most_(std::min<uint64_t>(tuning.command_work / 4, kMaxSteps)), used_(used) {}
 
-  // False also if is_spent().
+  // Also returns false if is_spent().
   bool matches(std::string_view pattern, std::string_view text) {
     if (is_spent()) return false;
     const uint64_t free_steps = kFreeStepsPerByte * (text.size() + 1);
@@ -32,7 +32,7 @@ class PatternBudget {
   std::string error() const { return fmt::format("ERR patterns exceed {} steps; use shorter ones", most_); }
 
  private:
-  static constexpr uint64_t kMaxSteps = 32'000'000;  // the node does nothing else meanwhile
+  static constexpr uint64_t kMaxSteps = 32'000'000;  // The node does nothing else during these steps.
   static constexpr uint64_t kFreeStepsPerByte = 4;
 
   const uint64_t most_;

@@ -2,8 +2,8 @@
 //
 //   RequestBudget budget(env, timeout, longest, client);
 //   while (!attempt(budget.deadline()) && budget.retry()) {}
-//   budget.note_progress();   // whenever the request visibly gets on
-//   budget.note_wait();       // whenever it has waited for others that do
+//   budget.note_progress();   // whenever the request has made progress
+//   budget.note_wait();       // whenever it has waited for other requests that make progress
 //
 // The deadline lies one timeout after the last progress, but never beyond a hard cap. So a client of an overloaded
 // cluster gets a late reply, and one of a broken cluster gets an error in time. Waiting earns no time after the
@@ -27,7 +27,8 @@ class RequestBudget {
         timeout_(timeout),
         deadline_(env.clock.now() + timeout),
         cap_(env.clock.now() + longest) {}
-  // For one way of a request that has another. Its progress is also that of `whole`, which outlives it.
+  // A shorter budget for one way to execute a request that has a fallback. Its progress also counts for `whole`, which
+  // outlives it.
   RequestBudget(RequestBudget& whole, Duration timeout)
       : env_(whole.env_),
         whole_(&whole),
@@ -40,7 +41,7 @@ class RequestBudget {
 
   Instant deadline() const { return deadline_; }
   bool has_time() const { return env_.clock.now() + Backoff::kFirstPause < deadline_; }
-  // False while progress would hardly move the deadline, so a costly look for it is not worth while.
+  // False while progress would hardly move the deadline, so a costly check for progress is not worthwhile.
   bool has_aged() const { return deadline_ + timeout_ / 16 < env_.clock.now() + timeout_; }
 
   void note_progress() {
@@ -54,7 +55,7 @@ class RequestBudget {
     if (client_ == nullptr || !client_->has_ended()) note_progress();
   }
 
-  void note_answer() { backoff_ = {}; }  // to a part of the request; the next pause is short again
+  void note_answer() { backoff_ = {}; }  // A part of the request was answered, so the next pause is short again.
 
   // Sleeps before the next attempt. Returns false at once if too little time is left, or too little until `latest`.
   [[nodiscard]] bool retry(Instant latest = kNever) { return backoff_.sleep(env_, std::min(deadline_, latest)); }
@@ -62,7 +63,7 @@ class RequestBudget {
  private:
   Env& env_;
   RequestBudget* const whole_ = nullptr;
-  const env::Stream* const client_;  // null: the node itself asks
+  const env::Stream* const client_;  // Null if the request is the node's own.
   const Duration timeout_;
   Instant deadline_;
   const Instant cap_;

@@ -85,7 +85,7 @@ Result<void> remove_old_state(Env& env) {
       TRY(env.disk.remove(fmt::format("{}/{}", kLogDirectory, name)));
   TRY(env.disk.sync_dir(kLogDirectory));
   for (const std::string& name : TRY(env.disk.list(""))) {
-    if (name == "peers") TRY(env.disk.remove(name));  // it says how long the old logs of the other nodes were
+    if (name == "peers") TRY(env.disk.remove(name));  // This file has the lengths of the other nodes' old logs.
     if (name == replica::kReplayFile) TRY(env.disk.remove(name));
     if (name.starts_with("group-") && env.disk.list(name)) TRY(replica::CheckpointStore::remove_all(env, name));
   }

@@ -1,5 +1,5 @@
-// The file `recovery`: all that a data directory has after a recovery (recover.h), except for the sorted files. The
-// file exists while the directory is being switched to the new cluster, and no node starts meanwhile.
+// The file `recovery` holds the whole state of a data directory after a recovery (recover.h), except for the sorted
+// files. It exists while the directory is being switched to the new cluster, and no node starts meanwhile.
 //
 // Format; integers are little-endian, and each text or list begins with a 4-byte count:
 //
@@ -23,23 +23,23 @@
 
 namespace mneme::node::recover {
 
-inline constexpr uint32_t kNewGeneration = 1;  // of all replicas of the new cluster
+inline constexpr uint32_t kNewGeneration = 1;  // The generation of all replicas of the new cluster.
 
 struct Journal {
   Identity identity;
   std::string map;                           // encoded
-  std::map<GroupId, std::string> manifests;  // encoded, of this node's replicas
+  std::map<GroupId, std::string> manifests;  // The encoded manifests of this node's replicas.
   Report report;                             // the same in all directories
 };
 
 [[nodiscard]] std::string encode_journal(const Journal& journal);
-// kCorrupt. kUnsupported: another release has written it.
+// Fails with kCorrupt, or with kUnsupported if another release wrote the journal.
 Result<Journal> decode_journal(std::string_view bytes);
 
 Result<void> save_journal(env::Disk& disk, const Journal& journal);
-// Nothing: the directory has none.
+// Returns nullopt if the directory has no journal.
 Result<std::optional<Journal>> load_journal(env::Disk& disk);
-// kInvalid: the directory has a journal.
+// Fails with kInvalid if the directory has a journal.
 Result<void> refuse_if_interrupted(env::Disk& disk);
 
 // Replaces the log, the checkpoints, the shard map and the identity, and then removes the journal. Reads none of them,

@@ -16,9 +16,10 @@ namespace mneme::node::recover {
 
 namespace {
 
-// Null for slots without a survivor. Learners and suspect replicas take part: their logs are prefixes of a leader's.
+// The result is null for slots without a survivor. Learners and suspect replicas are candidates too, because their logs
+// are prefixes of a leader's.
 std::vector<SurvivingReplica*> best_replica_by_slot(Remains& remains) {
-  // A replica that has applied a fatal entry goes before longer logs: its later replies may have been acknowledged.
+  // A replica that has applied a fatal entry ranks above longer logs: its later replies may have been acknowledged.
   const auto order = [](const SurvivingReplica& one) { return std::tie(one.rank.log, one.passed, one.rank); };
   std::vector<SurvivingReplica*> best(kSlots);
   for (SurvivingReplica& replica : remains.replicas)
@@ -101,7 +102,7 @@ void note_torn_transactions(Plan& plan) {
   if (std::ranges::any_of(plan.machines, has_had_locks) && !std::ranges::all_of(plan.report.shards, is_complete))
     plan.report.warnings.emplace_back(
         "a transaction over several shards may be torn: shards that are not complete may lack their part of it");
-  // The old meta group has decided such a transaction, and the new one does not know how.
+  // The old meta group decided the outcome of a transaction that locks whole shards, and the new one does not know it.
   const auto is_locked = [](const auto& machine) {
     return machine && machine->store().commits.locks.of_shard() != nullptr;
   };
@@ -111,7 +112,7 @@ void note_torn_transactions(Plan& plan) {
         "some shards");
 }
 
-// Only its primary could tell whether a transaction has committed. If that shard is missing, the lock would stay.
+// Only the primary can tell whether a transaction has committed. If that shard is missing, the lock would stay forever.
 void end_locks_without_primary(Plan& plan) {
   std::set<GroupId> primaries{shard::kMetaGroup};
   for (const auto& [shard, machine] : std::views::zip(plan.report.shards, plan.machines))
@@ -143,7 +144,7 @@ void note_skipping(const SurvivingReplica& replica, ShardReport& shard, Report& 
                   shard.group.value));
 }
 
-// The id of a session has the index of the entry that opened it.
+// A session id contains the index of the meta group's entry that opened the session.
 LogIndex last_meta_index(const Remains& remains) {
   uint64_t last = 0;
   for (const SurvivingReplica& replica : remains.replicas) {
@@ -155,7 +156,7 @@ LogIndex last_meta_index(const Remains& remains) {
   return LogIndex(last);
 }
 
-// A group that has served proves that its reshard was committed, even if the surviving map is older.
+// A group that has served clients proves that its reshard was committed, even if the surviving map is older.
 Result<void> keep_newest_layout(Remains& remains) {
   const auto layout_of = [](const SurvivingReplica& replica) {
     return shard::layout_of(replica.machine->shard().epoch);
@@ -215,7 +216,7 @@ Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::
     ShardReport shard{.group = ids.take(begin), .slots = {begin, end}};
     std::shared_ptr<kv::StateMachine> machine;
     if (SurvivingReplica* replica = best[begin]) {
-      // After the seal, other groups may have taken the writes.
+      // If a reshard has sealed the shard, other groups may have taken later writes.
       const uint64_t seal = replica->machine->seal();
       const bool may_be_retired = seal != 0 && !map.layout().has_ended(seal) && !plan.report.is_map_complete;
       shard.verdict =

@@ -21,10 +21,11 @@ struct Plan {
   Report report;
   // For each of report.shards, a machine with exactly its slots; null if the shard is unavailable.
   std::vector<std::shared_ptr<kv::StateMachine>> machines;
-  LogIndex last_meta_index;  // the highest index of the meta group's log of which a survivor has a trace
+  LogIndex last_meta_index;  // The highest index of the meta group's log of which any survivor has evidence.
 };
 
-// kInvalid: one of `accepted_losses` is no shard. Divides machines of `remains` where needed. Suspends.
+// Splits the machines in `remains` where needed. Fails with kInvalid if one of `accepted_losses` is not a shard.
+// Suspends.
 Result<Plan> make_plan(Remains& remains, const Survivors& survivors, const std::set<GroupId>& accepted_losses);
 
 }  // namespace mneme::node::recover

@@ -15,14 +15,14 @@ namespace mneme::node::recover {
 
 namespace {
 
-// The meta group's log skips so many indexes, because lost entries may have opened sessions that clients still use.
+// The meta group's log skips this many indexes, because lost entries may have opened sessions that clients still use.
 constexpr uint64_t kSkippedMetaIndexes = uint64_t{1} << 28;
 
 struct NewGroup {
   GroupId group;
   NodeId node;
   shard::SlotSet slots;
-  std::shared_ptr<kv::StateMachine> machine;  // null: the shard is unavailable
+  std::shared_ptr<kv::StateMachine> machine;  // Null if the shard is unavailable.
 };
 
 std::shared_ptr<kv::StateMachine> empty_machine(const Survivor& owner, LogIndex index, const kv::ShardState& shard) {
@@ -64,7 +64,7 @@ std::vector<shard::Node> new_nodes(const shard::Map& old_map, const Survivors& s
   return nodes;
 }
 
-// Draining, so that it gets no replicas and does not count for the replication factor.
+// The placeholder is draining, so that it gets no replicas and does not count for the replication factor.
 shard::Node placeholder_node(NodeId id, ClusterId cluster) {
   const std::string address(kPlaceholderAddress);
   return {id, make_incarnation(kClusterVersion, cluster.value), address, address, {}, shard::NodeState::kDraining};
@@ -84,7 +84,8 @@ Result<std::map<NodeId, Journal>> prepare(Plan plan, const shard::Map& old_map, 
       {shard::kMetaGroup, first.identity.node, {}, empty_machine(first, meta_index, {Epoch(1), Epoch(1), {}})}};
   for (size_t i = 0; i < plan.machines.size(); ++i) {
     const ShardReport& each = plan.report.shards[i];
-    // At index 1, the node would take its first checkpoint of the old cluster for this one, if somebody copied it back.
+    // With a checkpoint at index 1, the node would mistake its first checkpoint of the old cluster for this one, if
+    // somebody copied that file back.
     if (each.verdict == Verdict::kEmptied)
       plan.machines[i] = empty_machine(survivors.at(each.node), meta_index, plan.machines[i]->shard());
     groups.push_back({each.group, each.node ? each.node : placeholder, shard::SlotSet(each.slots), plan.machines[i]});

@@ -70,7 +70,7 @@ Result<void> ClusterRecovery::add(const DataDirectory& directory) {
   return {};
 }
 
-// The journals that an interrupted recovery has still to apply; none if it has not completed its commit.
+// Returns the journals that an interrupted recovery has still to apply, or none if it did not complete its commit.
 Result<Journals> ClusterRecovery::committed_journals() {
   Journals journals;
   std::set<ClusterId> destinations;

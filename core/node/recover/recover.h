@@ -1,4 +1,5 @@
-// Makes a new cluster of the data directories that are left of one without a majority (docs/store/RECOVERY.md).
+// Makes a new cluster from the surviving data directories of a cluster that has lost its majority
+// (docs/store/RECOVERY.md).
 //
 //   1. Read. Each replica is rebuilt in memory from its checkpoint and all of its log (survivor.h).
 //   2. Plan. Each slot goes to the most advanced replica that has it (plan.h). A dry run ends here.
@@ -35,11 +36,11 @@ struct Options {
   bool dry_run = false;                          // neither writes nor locks anything
   std::set<GroupId> accepted_losses;             // shards without a survivor that start again without keys
   std::set<EntryName> skipped;                   // entries whose commands are left out (skip.h)
-  size_t segment_bytes = limits::kSegmentBytes;  // of the first segment of the new logs
+  size_t segment_bytes = limits::kSegmentBytes;  // The size of the first segment of the new logs.
   ShowProgress progress = [](std::string_view) {};
 };
 
-// `directories`: at least one. Suspends. The first five errors precede any change:
+// `directories` must not be empty. Suspends. The first five errors occur before any change:
 //
 //   kInvalid       the directories are not those of different members of one cluster, a loss names no shard, or
 //                  no survivor has a client's batch that is to be skipped

@@ -12,7 +12,7 @@
 
 namespace mneme::node::recover {
 
-// The entry without its commands. Nothing: it is no batch of a client.
+// Returns the entry without its commands, or nullopt if it is not a client's batch.
 std::optional<raft::Entry> without_commands(const raft::Entry& entry);
 
 // Lists the commands of skipped entries. Needs each entry of the log, because a long batch begins in earlier ones.

@@ -17,7 +17,7 @@ namespace mneme::node::recover {
 namespace {
 
 constexpr size_t kDescriptorsPerSurvivor = 8;
-constexpr size_t kCacheBytesPerSurvivor = 256 * limits::kMiB;  // changed records stay in memory beyond it
+constexpr size_t kCacheBytesPerSurvivor = 256 * limits::kMiB;  // Changed records stay in memory beyond this limit.
 
 class SurvivorReader {
  public:

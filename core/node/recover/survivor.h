@@ -20,7 +20,7 @@ namespace mneme::node::recover {
 // all of the parent's. A child without a log has the rank of its parent, whose split another log may have overwritten.
 struct Rank {
   GroupId log;
-  Term term;  // of the last entry
+  Term term;  // The term of the last entry.
   LogIndex index;
 
   auto operator<=>(const Rank&) const = default;
@@ -37,17 +37,17 @@ struct SurvivingReplica {
   std::vector<DroppedCommand> dropped;
 };
 
-// What the directories that were read have together.
+// The combined contents of the directories that were read.
 struct Remains {
   std::vector<SurvivingReplica> replicas;
   std::map<GroupId, std::string> damaged;  // why a replica of the group is unusable
   std::string damaged_log;                 // a warning about a log, whose unread part may hold any replica
   shard::Map map;                          // the newest, from a file `map` or a replica of the meta group
   std::vector<std::string> warnings;
-  std::set<EntryName> found;  // of the entries that are to be skipped
+  std::set<EntryName> found;  // The entries of Options::skipped that a survivor has.
 };
 
-// Outlives the machines of its replicas.
+// A Survivor must outlive the state machines of its replicas.
 struct Survivor {
   Survivor(const DataDirectory& directory, const Identity& loaded);
 

@@ -65,13 +65,13 @@ Result<void> await_read_index(Server& server, replica::Replica& replica) {
   return fail(ErrorCode::kUnavailable, settled ? call.reason : "no majority of the shard answers");
 }
 
-// Goes by the slots of the replicas, because the map learns of a split only later.
+// Uses the slots that the replicas report, because the map learns of a split only later.
 Result<void> begin_backup_checkpoint(Server& server, Client& /*client*/, kv::Args args, std::string& out) {
   const auto slot = static_cast<uint16_t>(TRY(backup_argument(args[3], kSlots - 1)));
   if (args[2] != fmt::format("{:016x}", server.local.map.map().cluster().value))
     return fail(ErrorCode::kUnavailable, "this node belongs to another cluster");
   std::shared_ptr<replica::Replica> replica;
-  // Split children come later, and are right if a parent that lags still claims the slot.
+  // The last match wins: split children come later, and are right if a lagging parent still claims the slot.
   for (const auto& [group, one] : server.local.replicas.all())
     if (one->machine().seal() == 0 && one->machine().shard().slots.contains(slot)) replica = one;
   if (!replica) return fail(ErrorCode::kUnavailable, fmt::format("this node has no replica with slot {}", slot));

@@ -20,7 +20,7 @@ void Census::run(Server& server) {
 }
 
 Census::Findings Census::take(Server& server) {
-  // All that describes this node comes before the wait for peers, so that log indexes are from nearly one moment.
+  // Describe this node before waiting for the peers, so that all log indexes are from nearly the same moment.
   Findings findings{.status = status_json(server), .reports = {report_json(server)}};
   if (server.local.ready) {
     findings.map = map_json(server);

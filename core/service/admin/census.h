@@ -26,15 +26,15 @@ struct Server;
 
 class Census {
  public:
-  static constexpr char kQuestion = 'C';                   // for Broadcast; the answer is the report
-  static constexpr size_t kMaxStatusBytes = limits::kMiB;  // because Raft's messages wait behind a report
+  static constexpr char kQuestion = 'C';  // The tag of the Broadcast request. The answer is the report.
+  static constexpr size_t kMaxStatusBytes = limits::kMiB;  // Limited because Raft's messages wait behind a report.
 
   struct Findings {
     std::string status;                  // this node's MNEME.STATUS
-    std::string map;                     // its MNEME.MAP; empty while it starts
-    bool asked_peers = false;            // false: the node starts
-    std::vector<std::string> reports;    // of this node, and then of the peers that have answered
-    std::vector<std::string> obstacles;  // the planner's (core/shard/planner.h)
+    std::string map;  // This node's MNEME.MAP; empty while it starts.
+    bool asked_peers = false;  // False while the node starts.
+    std::vector<std::string> reports;  // This node's report, then those of the peers that have answered.
+    std::vector<std::string> obstacles;  // The reasons why the planner cannot proceed (core/shard/planner.h).
   };
 
   explicit Census(fiber::Scheduler& scheduler) : requested_(scheduler) {}
@@ -49,7 +49,7 @@ class Census {
 
  private:
   fiber::Condition requested_;
-  std::shared_ptr<fiber::Promise<Findings>> pending_;  // null: no request waits
+  std::shared_ptr<fiber::Promise<Findings>> pending_;  // Null if no request waits.
 };
 
 }  // namespace mneme::node

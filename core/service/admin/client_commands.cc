@@ -29,7 +29,7 @@ struct Affected {
   static constexpr uint64_t kTooLong = UINT64_MAX;
 
   uint64_t count = 0;
-  std::string lines;  // of kList
+  std::string lines;  // The output of kList.
 };
 
 bool apply_to_client(Server& server, ClientAction action, Client& client, bool is_caller, std::string& lines) {
@@ -82,7 +82,10 @@ Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAc
 }
 
 void put_count(std::string& out, const Result<Affected>& affected) {
-  affected ? kv::put_number(out, affected->count) : put_error(out, affected.error().message);
+  if (affected)
+    kv::put_number(out, affected->count);
+  else
+    put_error(out, affected.error().message);
 }
 
 void client_info(Server& server, Client& client, Args /*args*/, std::string& out) {
@@ -91,7 +94,10 @@ void client_info(Server& server, Client& client, Args /*args*/, std::string& out
 
 void client_list(Server& server, Client& client, Args args, std::string& out) {
   const Result<Affected> listed = apply_to_clients(server, client, ClientAction::kList, args.subspan(2));
-  listed ? protocol::put_verbatim(out, "txt", listed->lines) : put_error(out, listed.error().message);
+  if (listed)
+    protocol::put_verbatim(out, "txt", listed->lines);
+  else
+    put_error(out, listed.error().message);
 }
 
 // CLIENT KILL address, or CLIENT KILL filter...
@@ -99,7 +105,10 @@ void client_kill(Server& server, Client& client, Args args, std::string& out) {
   if (args.size() > 3) return put_count(out, apply_to_clients(server, client, ClientAction::kKill, args.subspan(2)));
   const std::array<std::string_view, 4> filter{"addr", args[2], "skipme", "no"};
   const Result<Affected> killed = apply_to_clients(server, client, ClientAction::kKill, filter);
-  killed && killed->count > 0 ? put_ok(out) : put_error(out, "ERR No such client");
+  if (killed && killed->count > 0)
+    put_ok(out);
+  else
+    put_error(out, "ERR No such client");
 }
 
 // CLIENT UNBLOCK id [TIMEOUT | ERROR]
@@ -151,7 +160,7 @@ void client_pause(Server& server, Client& /*client*/, Args args, std::string& ou
 Result<std::string> answer_about_clients(Server& server, std::string_view question) {
   Reader in(question.substr(1));
   const auto action = static_cast<ClientAction>(in.u8());
-  const uint64_t caller = in.u64();  // or the length of a pause
+  const uint64_t caller = in.u64();  // For a pause, this field is its length in milliseconds.
   std::vector<std::string_view> words;
   while (in.ok() && !in.at_end() && words.size() < limits::kMaxCommandArgs) words.push_back(in.blob());
   if (!in.ok() || action > ClientAction::kUnpause)

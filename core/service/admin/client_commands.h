@@ -1,6 +1,6 @@
 // Executes CLIENT LIST, KILL and UNBLOCK for another node, whose client wants the connections of all nodes.
 //
-//   question   kClientsQuestion, the action u8, the id of the caller u64, a blob for each argument
+//   request    kClientsRequest, the action u8, the id of the caller u64, a blob for each argument
 //   answer     the number of matching clients u64 (all ones: their lines are too long), then their lines
 #pragma once
 
@@ -13,7 +13,7 @@ namespace mneme::node {
 
 inline constexpr char kClientsQuestion = 'L';
 
-// kCorrupt: the question is malformed. Does not suspend.
+// Fails with kCorrupt if the request is malformed. Does not suspend.
 Result<std::string> answer_about_clients(Server& server, std::string_view question);
 
 }  // namespace mneme::node

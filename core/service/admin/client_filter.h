@@ -15,7 +15,7 @@ namespace mneme::node {
 
 class ClientFilter {
  public:
-  // An error's message is a reply. `clients` and the bytes of `words` must outlive the filter.
+  // The message of an error is the reply for the client. `clients` and the bytes of `words` must outlive the filter.
   static Result<ClientFilter> parse(const Clients& clients, kv::Args words);
 
   bool accepts(const Client& client) const;
@@ -28,7 +28,7 @@ class ClientFilter {
 
   Result<void> parse_ids(const Clients& clients, kv::Args& words, bool is_negated);
 
-  std::map<std::string, Test> tests_;  // by name, in lower case
+  std::map<std::string, Test> tests_;  // Keyed by the filter's name in lower case.
   std::set<uint64_t> ids_;
   std::set<uint64_t> other_ids_;  // NOT-ID
 };

@@ -9,8 +9,8 @@
 namespace mneme::node {
 
 void Health::run() {
-  // The replicas know the pending reads, and are destroyed before this object. A node that has failed may still wait
-  // for its disk for long, and must not be ready meanwhile.
+  // Drop the pending reads on exit: the replicas refer to them, and are destroyed before this object. Also, a node that
+  // has failed may wait long for its disk, and must not be ready meanwhile.
   struct End {
     Health& health;
     ~End() {
@@ -56,7 +56,7 @@ bool Health::votes_in(GroupId group) const {
   return member && member->role != shard::Role::kLearner;
 }
 
-// Also true after the process was paused for so long.
+// Also true after the process was paused for that long.
 bool Health::has_lost_leader(const Watch& watch) const {
   return env_.clock.now() - watch.led_at > kGraceTimeouts * config_.election_timeout;
 }

@@ -27,7 +27,7 @@ namespace mneme::node {
 
 class Health {
  public:
-  // A quiescent group elects a new leader within so many election timeouts, unless the votes are split.
+  // A quiescent group elects a new leader within this many election timeouts, unless the votes are split.
   static constexpr int kGraceTimeouts = 3;
 
   // All references outlive the Health.
@@ -39,17 +39,18 @@ class Health {
   void run();
   void note_stopping() { stopping_ = true; }
 
-  // Why the node is not ready, such as "no leader: shard 3 has none"; nothing: it is ready. Does not suspend.
+  // Returns why the node is not ready, such as "no leader: shard 3 has none", or nullopt if it is ready. Does not
+  // suspend.
   [[nodiscard]] std::optional<std::string> obstacle() const;
 
  private:
-  // Of one group in which this node votes.
+  // The state of one group in which this node votes.
   struct Watch {
     Watch(Instant now, bool is_proven) : led_at(now), caught_up(is_proven) {}
     Instant led_at;  // when the replica last knew a leader
     bool caught_up;
     std::optional<replica::Call> proof;  // the read that is under way
-    Instant proof_due;                   // a slower read proves nothing, because the leader has gone on meanwhile
+    Instant proof_due;  // A slower read proves nothing, because the leader has advanced meanwhile.
   };
 
   void look();
@@ -68,7 +69,7 @@ class Health {
   const Liveness& liveness_;
   std::map<GroupId, Watch> watches_;
   bool started_ = false;
-  bool was_ready_ = false;  // at some time since the start
+  bool was_ready_ = false;  // True if the node has been ready at some time since its start.
   bool stopping_ = false;
 };
 

@@ -1,4 +1,4 @@
-// What a node keeps only for its operators.
+// The state that a node keeps only for its operators.
 #pragma once
 
 #include "core/replica/set_aside.h"

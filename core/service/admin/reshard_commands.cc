@@ -1,15 +1,14 @@
 // The commands that `mneme cluster reshard` sends (core/service/upkeep/reshard/resharding.h). Any node takes them.
 //
-//   MNEME.RESHARD BEGIN shards rules ms [DRYRUN]   begins an attempt with a pause of at most so many milliseconds, and
+//   MNEME.RESHARD BEGIN shards rules ms [DRYRUN]   begins an attempt with a pause of at most `ms` milliseconds, and
 //                                                  replies with its number. `rules`: with commas; may be empty
 //   MNEME.RESHARD ABORT                            ends the attempt that is under way, and keeps the old shards
 //   MNEME.RESHARD STATUS                           JSON: "attempts", "layout" (the attempt that has made the live
 //                                                  shards), "under_way", and of the last attempt that has ended
 //                                                  "outcome", "reason" and "pause_ms"; "nodes" has a CopyStatus of each
-//   MNEME.RESHARD INDEXES shards                   three integers: about how many bytes this node's search indexes
-//   would
-//                                                  take with so many shards, for how many slots, and its limit for them
-//   MNEME.RESHARD SAMPLE ms                        watches this node for so long, and lists the keys of each unit
+//   MNEME.RESHARD INDEXES shards                   three integers: the estimated bytes of this node's search indexes
+//                                                  with that many shards, the slots that they cover, and their limit
+//   MNEME.RESHARD SAMPLE ms                        watches this node for `ms`, and lists the keys of each unit
 //
 // operator.cc explains the errors.
 #include <fmt/format.h>

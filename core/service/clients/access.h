@@ -1,4 +1,4 @@
-// What a node and each of its connections keep about users. core/service/admin/access has the functions.
+// The state about users that a node and each of its connections keep. core/service/admin/access has the functions.
 #pragma once
 
 #include "core/base/alarm.h"
@@ -8,16 +8,18 @@
 
 namespace mneme::node {
 
-inline constexpr size_t kMaxPasswordBytes = limits::kMaxUnauthenticatedBytes / 2;  // so that AUTH fits a frame
+// Small enough that AUTH fits into what a client may send before it has logged in.
+inline constexpr size_t kMaxPasswordBytes = limits::kMaxUnauthenticatedBytes / 2;
 inline constexpr std::string_view kNotAuthenticated = "NOAUTH Authentication required.";
 inline constexpr std::string_view kWrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
 
 struct Login {
   SharedUser user;                 // set for every client in the ClientTable
-  bool is_accepted = false;        // has given a password, or connected while none was needed
-  std::string password_hash;       // empty: has given none
-  bool is_changing_users = false;  // in ACL SETUSER or DELUSER, whose reply must still be sent
-  std::string proposed_rules;      // meanwhile, for the client's own user; these rules do not end this login
+  bool is_accepted = false;  // The client has given a password, or connected while none was needed.
+  std::string password_hash;  // Empty if the client has given no password.
+  bool is_changing_users = false;  // True during ACL SETUSER or DELUSER, whose reply must still be sent.
+  // The rules that this command proposes for the client's own user. They do not end this login.
+  std::string proposed_rules;
 };
 
 struct Access {

@@ -31,7 +31,7 @@ bool ClientPause::declares_no_writes(kv::Args script_call, bool names_script) co
   return false;
 }
 
-// As in Valkey, messages and PFCOUNT count as writes.
+// Publishing and PFCOUNT count as writes, as in Valkey.
 bool ClientPause::holds(const kv::CommandSpec& spec, kv::Args args) const {
   if (holds_all_) return !spec.is(kv::kAdmin) || spec.group == "connection";
   if (spec.is(kv::kScript)) return spec.is(kv::kWrite) && !declares_no_writes(args, spec.is(kv::kNamesScript));

@@ -23,7 +23,7 @@ class ClientPause {
   bool holds_all() const { return holds_all_; }
   size_t waiting() const { return waiting_; }
 
-  // For a pause that is on. Operators can still look at the node and the cluster, and change them.
+  // True if the current pause holds the command back. Operators can still inspect and change the node and the cluster.
   bool holds(const kv::CommandSpec& spec, kv::Args args) const;
   // Suspends until the pause has ended, or until `gives_up` is true at a call of wake().
   void wait(const bool& gives_up);

@@ -11,7 +11,8 @@ namespace mneme::node {
 
 bool ClientTable::add(Client& client) {
   if (size() >= places()) return false;
-  constexpr uint64_t kNodeWithoutId = 1 << 12;  // keeps the id exact in a double; a joining node must not take node 1's
+  // A joining node has no id yet, and must not use the client ids of node 1. This value keeps ids exact in a double.
+  constexpr uint64_t kNodeWithoutId = 1 << 12;
   client.id = ((identity_.node ? identity_.node.value : kNodeWithoutId) - 1) << kNumberBits | ++last_id_;
   by_id_[client.id] = &client;
   return true;

@@ -25,7 +25,7 @@ class ClientTable {
   static constexpr unsigned kNumberBits = 40;
   static NodeId node_of(uint64_t id) { return NodeId((id >> kNumberBits) + 1); }
 
-  // Gives the client a place and an id. False: no place is free.
+  // Gives the client a place and an id. Returns false if no place is free.
   [[nodiscard]] bool add(Client& client);
   // Frees the client's place, and sets its id to 0.
   void remove(Client& client);
@@ -34,12 +34,13 @@ class ClientTable {
   auto begin() const { return by_id_.begin(); }
   auto end() const { return by_id_.end(); }
   size_t size() const { return by_id_.size(); }
-  Client* find(uint64_t id) const;  // null: there is none
+  Client* find(uint64_t id) const;  // Returns null if there is no such client.
 
   // The maximum number of clients: Config::max_clients, or fewer if the process may not have enough file descriptors
   // for them and for the node itself.
   size_t places() const;
-  // kInvalid: the limit of descriptors leaves no place for a client. Logs if it leaves fewer than Config::max_clients.
+  // Fails with kInvalid if the limit of descriptors leaves no place for a client. Logs a warning if it leaves fewer
+  // than Config::max_clients.
   Result<void> check_descriptors() const;
 
   // Connections that were accepted without a place.

@@ -1,4 +1,4 @@
-// What a node keeps about all of its clients: their connections, users, memory and counters.
+// The state that a node keeps about all of its clients: their connections, users, memory and counters.
 #pragma once
 
 #include <optional>

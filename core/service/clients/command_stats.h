@@ -12,7 +12,7 @@
 namespace mneme::node {
 
 struct CommandCounts {
-  Histogram durations;  // of all calls, except those of scripts
+  Histogram durations;  // Covers all calls, except those from scripts.
   uint64_t in_scripts = 0;
   uint64_t rejected = 0;  // calls that were refused before their execution
   uint64_t failed = 0;    // calls with any other error

@@ -21,7 +21,7 @@ DataVerdict DataBound::current() const {
           .can_evict = settings.evicts()};
 }
 
-// A replica that lags may still have the keys that were evicted since.
+// Leaves out replicas that lag, because they may still have keys that were evicted since.
 uint64_t DataBound::own_bytes() const {
   if (env_.clock.now() < summed_at_ + 1ms) return own_bytes_;
   summed_at_ = env_.clock.now();

@@ -3,8 +3,8 @@
 //   bound.take(verdict);        // whenever the leader of the shard map has measured the cluster
 //   if (!bound.admits()) ...    // before a write: refuse it. May suspend
 //
-// While keys can be evicted, a write waits for that, so a burst causes no errors. Without a recent verdict, the node
-// goes by its own replicas.
+// While keys can be evicted, a write waits for the eviction, so a burst causes no errors. Without a recent verdict, the
+// node uses the sizes of its own replicas.
 #pragma once
 
 #include "core/cluster/config.h"
@@ -18,14 +18,14 @@ inline constexpr std::string_view kAboveMaxData =
     "OOM command not allowed when the data exceeds 'max-data' and no key can be evicted; delete keys, or change "
     "max-data or maxmemory-policy";
 
-// How far the data may exceed a bound before writes wait for eviction.
+// The size up to which the data may exceed `bound` before writes wait for eviction.
 constexpr uint64_t ceiling_above(uint64_t bound) { return bound + std::min(bound / 10, UINT64_MAX - bound); }
 
 // Encoded as three u64 and a u8.
 struct DataVerdict {
-  uint64_t revision = 0;          // of the Eviction by which it was made
-  uint64_t bytes = 0;             // of all shards
-  uint64_t ceiling = UINT64_MAX;  // above which no write may add data
+  uint64_t revision = 0;  // The revision of the shard::Eviction settings that the verdict used.
+  uint64_t bytes = 0;  // The size of all shards.
+  uint64_t ceiling = UINT64_MAX;  // Above this size, no write may add data.
   bool can_evict = false;
 };
 
@@ -38,9 +38,9 @@ class DataBound {
   void take(const DataVerdict& verdict);
   [[nodiscard]] bool admits() { return !map_.map().eviction().is_on() || wait_for_room(); }
   bool is_exceeded() const { return bytes() > current().ceiling; }
-  // True if the data exceeds the bound, and eviction cannot mend that, or has lately been too slow for a write.
+  // True if the data exceeds the bound, and eviction is impossible or was recently too slow for a write.
   bool refuses_writes() const;
-  // Of all shards, as far as this node knows. Without a policy or a bound, only of its own replicas.
+  // The size of all shards, as far as this node knows. Without a policy or a bound, only that of its own replicas.
   uint64_t bytes() const;
 
  private:
@@ -53,8 +53,8 @@ class DataBound {
   const MapCache& map_;
   const replica::ReplicaTable& replicas_;
   DataVerdict verdict_;
-  Instant stale_at_{INT64_MIN};   // of `verdict_`
-  Instant gives_up_at_ = kNever;  // for waiting writes, unless eviction makes progress
+  Instant stale_at_{INT64_MIN};  // When `verdict_` becomes too old to use.
+  Instant gives_up_at_ = kNever;  // When waiting writes fail, unless eviction makes progress.
   Instant refused_at_{INT64_MIN};
   mutable uint64_t own_bytes_ = 0;
   mutable Instant summed_at_{INT64_MIN};

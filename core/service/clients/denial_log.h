@@ -16,7 +16,7 @@ inline constexpr std::array<std::string_view, 5> kDenialReasons{"auth", "command
 class DenialLog {
  public:
   static constexpr size_t kMaxEntries = 128;
-  static constexpr size_t kMaxTextBytes = 1024;  // of each text of an entry; more is cut off
+  static constexpr size_t kMaxTextBytes = 1024;  // Each text of an entry is cut to this length.
   static constexpr Duration kGroupingTime = 1min;
 
   struct Entry {
@@ -24,12 +24,12 @@ class DenialLog {
     std::string_view context;  // "toplevel", "multi" or "lua"
     std::string object;        // the command, key or channel
     std::string user;
-    std::string client;  // as in CLIENT LIST
+    std::string client;  // The client's line in CLIENT LIST.
     Instant at;
     uint64_t count = 1;
   };
 
-  // Replaces, and counts, an entry of the last kGroupingTime that differs only in client and time.
+  // If an entry of the last kGroupingTime differs only in client and time, replaces it and adds its count.
   void add(Entry entry);
   void clear() { entries_.clear(); }
   const std::deque<Entry>& entries() const { return entries_; }  // newest first

@@ -9,15 +9,15 @@
 namespace mneme::node {
 
 namespace {
-// In the entry and in both indexes; for a deletion also about what the log and the flush take together.
+// A key is stored in its entry and in both indexes. For a deletion, the log and the flush together take about as much.
 constexpr uint64_t kCopiesOfKey = 3;
 }  // namespace
 
 uint64_t DiskRoom::working_bytes() const { return 2 * config_.segment_bytes + flush_bytes() + merge_bytes(); }
 
-// A flush also writes indexes of the keys, which the runs in memory lack; for tombstones, too. The change of the
-// table's size includes them, but also deleted values, and for a split child without a checkpoint it is the whole
-// table.
+// Estimates the bytes of the next flush. A flush also writes indexes of the keys and tombstones, which the memtables
+// lack. The change of the table's size includes those indexes. But it also includes deleted values, and for a split
+// child without a checkpoint it is the whole table, so it is clamped.
 uint64_t DiskRoom::flush_bytes() const {
   uint64_t bytes = 0;
   for (const auto& [group, replica] : replicas_.all()) {
@@ -48,7 +48,7 @@ bool DiskRoom::is_merging() const {
   return std::ranges::any_of(replicas_.all(), [](const auto& one) { return one.second->checkpointer().is_merging(); });
 }
 
-// Between two merges some deletions go on however little room is left, because only they can make more.
+// Between two merges, some deletions continue however little room is left, because only deletions can make more room.
 bool DiskRoom::holds_deletions() const {
   const uint64_t left = left_bytes();
   uint64_t pending = 0;

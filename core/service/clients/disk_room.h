@@ -27,19 +27,19 @@ class DiskRoom {
   // With less free space, the disk counts as full: the reserve's margin, and the working room that the reserve lacks.
   uint64_t needed_bytes() const;
   bool is_full() const { return env_.disk.free_bytes() < needed_bytes(); }
-  // After writes of so many bytes, an earlier answer of is_full() is out of date.
+  // After this many bytes are written, an earlier answer of is_full() is out of date.
   uint64_t outdating_bytes() const { return reserve_.margin_bytes() / 4; }
   bool is_half_used() const { return left_bytes() < working_bytes() / 2; }
   // True if further tombstones would take the share of the merge, and should wait for a flush or merge to end.
   bool holds_deletions() const;
 
-  // Call again and again. Sizes the reserve, logs a full disk, and begins merges if little room is left.
+  // Call this periodically. Sizes the reserve, logs a full disk, and begins merges if little room is left.
   void review(bool is_full);
 
  private:
   uint64_t flush_bytes() const;
   uint64_t merge_bytes() const;
-  uint64_t left_bytes() const;  // free, and in the reserve
+  uint64_t left_bytes() const;  // Free space plus the reserve.
   bool is_merging() const;
 
   Env& env_;

@@ -1,5 +1,5 @@
-// Closes the connections of clients that have sent nothing for a while (--idle-timeout), unless they wait for
-// something.
+// Closes the connections of clients that have sent nothing for a while (--idle-timeout), unless they are blocked,
+// subscribed, monitoring, or have unsent replies.
 #pragma once
 
 #include "core/env/env.h"

@@ -12,15 +12,15 @@ constexpr Duration kMaxSendingTime = 1min;
 constexpr size_t kPassingShare = 4;
 }  // namespace
 
-// A request of many arguments, or a transaction, shows its size only bit by bit. It keeps its place while it grows, so
-// it ends before later ones have taken much.
+// A request of many arguments, or a transaction, shows its size only gradually. It keeps its place while it grows, so
+// it ends before later requests have taken much memory.
 void Intake::Ticket::queue(size_t bytes) {
   env::Clock& clock = intake_.env_.clock;
   bytes_ = bytes + bytes / 8;
   if (!place_) place_ = intake_.queue_.insert(intake_.queue_.end(), this);
   waits_ = true;
-  // A busy node may not have read its sockets for a while. So a client loses its room only if that was already due
-  // before this fiber has waited.
+  // A busy node may not have read its sockets for a while. So a client loses its room only if its time had run out
+  // before this fiber's last wait.
   for (Instant due = clock.now() - kMaxSilence; waits_;) {
     std::list<Ticket*>& queue = intake_.queue_;
     if (*std::ranges::find(queue, true, &Ticket::waits_) == this) {
@@ -50,7 +50,8 @@ void Intake::Ticket::note_progress(size_t held, bool is_reading) {
 
 void Intake::remove(Ticket& ticket) {
   ticket.bytes_ = 0;
-  if (const auto place = std::exchange(ticket.place_, std::nullopt)) queue_.erase(*place);
+  if (ticket.place_) queue_.erase(*ticket.place_);
+  ticket.place_.reset();
   admit();
 }
 

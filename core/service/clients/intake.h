@@ -9,12 +9,12 @@
 // A write is copied several times on its way: into an entry, for the log, for each peer. So fifty clients with values
 // of a megabyte would take more than a small node has.
 //
-// Requests are admitted in the order of their arrival, and the first one always. Smaller ones may pass within a quarter
-// more. An admitted request counts against `max_bytes` for only a second, so a client that sends slowly, or a shard
-// without a leader, does not hold the others up for long.
+// Requests are admitted in the order of their arrival, and the first one always. Smaller ones may overtake the others,
+// using up to a quarter of `max_bytes` extra. An admitted request counts against `max_bytes` for only a second, so a
+// client that sends slowly, or a shard without a leader, does not hold the others up for long.
 //
-// Buffers closes connections if too many requests gather that way. So a request also waits until it fits into
-// `buffered_bytes` beside the earlier ones. These keep their room until they are answered, unless their client is
+// Slow requests can pile up that way, and then Buffers would close connections. So a request also waits until it fits
+// into `buffered_bytes` beside the earlier ones. These keep their room until they are answered, unless their client is
 // silent for two seconds, or would need more than a minute for the whole request.
 #pragma once
 
@@ -66,7 +66,7 @@ class Intake {
     size_t bytes_ = 0;
     std::optional<std::list<Ticket*>::iterator> place_;  // in queue_
     Instant admitted_at_;
-    Instant keeps_room_until_;  // in `buffered_bytes`
+    Instant keeps_room_until_;  // Until then, the request counts against `buffered_bytes`.
     bool waits_ = false;
   };
 

@@ -22,7 +22,7 @@ bool reads_several_shards(const shard::Map& map, const kv::CommandSpec& spec, kv
   return has_other;
 }
 
-// Only a read outside the log goes by the true times.
+// Only a read that bypasses the log uses the true expiry times.
 bool could_meet_held_time(const shard::Map& map, const kv::CommandSpec& spec, kv::Args args, bool is_numbered) {
   if (spec.traits.transaction == kv::TransactionEffect::kExecutes) return true;
   if (spec.is(kv::kLocal) || spec.is(kv::kMeta)) return false;

@@ -5,7 +5,7 @@
 // So from MNEME.IMPORT BEGIN to END (core/service/admin/import_commands.cc), also if the tool dies:
 //   - only connections that have joined the import write;
 //   - other clients get LOADING for all that could show a held time, which leaves the plain reads of one shard;
-//   - no key is evicted, or a later HINCRBY would make a fragment of it.
+//   - no key is evicted; otherwise a later HINCRBY would recreate the key with only one of its fields.
 //
 // The mark of an open import is a user of the cluster that cannot log in. Like a revoked permission, the mark must hold
 // on all nodes before the tool goes on, and after a restart before the node serves. Users have these guarantees
@@ -26,10 +26,11 @@ struct Client;
 
 using shard::kImportUser;
 
-// The number of the open import, which is higher for each BEGIN; 0: none is open.
+// Returns the number of the open import, which is higher for each BEGIN, or 0 if none is open.
 [[nodiscard]] uint64_t open_import(const shard::Map& map);
 
-// The error for a command that the client must not send now. `is_numbered`: it has a number of a session.
+// Returns the error for a command that the client must not send now. `is_numbered` means that the command has a
+// sequence number of a session.
 [[nodiscard]] std::optional<std::string> refusal_for_import(const shard::Map& map, const Client& client,
                                                             const kv::CommandSpec& spec, kv::Args args,
                                                             bool is_numbered = false);

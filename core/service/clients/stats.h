@@ -30,7 +30,7 @@ class RateMeter {
   };
   static uint64_t tick_at(Instant now) { return static_cast<uint64_t>((now - Instant()) / kTick); }
 
-  std::array<Tick, kTicks> ticks_;  // by number modulo kTicks
+  std::array<Tick, kTicks> ticks_;  // Indexed by the tick's number modulo kTicks.
 };
 
 // One direction of all clients' connections.
@@ -53,9 +53,10 @@ struct Stats {
   ClientTraffic received;
   ClientTraffic sent;
   uint64_t unknown_outcomes = 0;
-  std::array<uint64_t, kDenialReasons.size()> denials{};  // by DenialReason
+  std::array<uint64_t, kDenialReasons.size()> denials{};  // Indexed by DenialReason.
   uint64_t error_replies = 0;
-  std::map<std::string, uint64_t, std::less<>> errors;  // by prefix, at most kMaxErrorPrefixes
+  // Counts by error prefix, for at most kMaxErrorPrefixes prefixes.
+  std::map<std::string, uint64_t, std::less<>> errors;
   static constexpr size_t kMaxErrorPrefixes = 128;
   // Counters that other objects keep, as they were at the last CONFIG RESETSTAT.
   uint64_t expired_keys_at_reset = 0;

@@ -99,7 +99,7 @@ void Subscriber::remove(Topic topic, std::string_view name) {
   if (shared->second.empty()) by_name.erase(shared);
   all_.name_bytes_ -= bytes_of_subscription(name);
   --count_;
-  names_[static_cast<size_t>(topic)].erase(own);  // last, because `name` may refer to it
+  names_[static_cast<size_t>(topic)].erase(own);  // Erased last, because `name` may refer to it.
 }
 
 void Subscriber::remove_all() {
@@ -131,7 +131,8 @@ void Subscriber::push(std::string_view message) {
 }
 
 void Subscriber::cut_off(std::string_view why) {
-  if (std::exchange(is_cut_off_, true)) return;
+  if (is_cut_off_) return;
+  is_cut_off_ = true;
   env::log(all_.trace_, env::Level::kWarn, "client", "closed connection {} from {}: {}", client_,
            env::to_string(stream_.peer()), why);
   stream_.close();

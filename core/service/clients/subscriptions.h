@@ -5,8 +5,8 @@
 //   subscriptions.deliver({"news", "text"});             // for the messages of all nodes
 //   subscriber.take_messages();                          // the connection sends them between two replies
 //
-// A publisher never waits for a subscriber. A subscriber with more than Tuning::subscriber_bytes of unsent messages
-// is disconnected, so it never misses a message unawares because it was slow.
+// A publisher never waits for a subscriber. A subscriber with more than Tuning::subscriber_bytes of unsent messages is
+// disconnected, so a slow subscriber never misses a message without noticing.
 #pragma once
 
 #include <array>
@@ -31,7 +31,8 @@ class Subscriber;
 
 class Subscriptions {
  public:
-  using ByName = std::map<std::string, std::map<uint64_t, Subscriber*>, std::less<>>;  // then by the client's id
+  // Maps a name to its subscribers, keyed by client id.
+  using ByName = std::map<std::string, std::map<uint64_t, Subscriber*>, std::less<>>;
 
   Subscriptions(fiber::Scheduler& scheduler, env::Trace& trace, const Tuning& tuning,
                 const replica::ReplyMemory& replies)
@@ -46,7 +47,8 @@ class Subscriptions {
   uint64_t deliver(const Message& message) { return match(message, /*delivers=*/true); }
   uint64_t count(const Message& message) { return match(message, /*delivers=*/false); }
 
-  // A *listener* is a subscriber that depends on other nodes. These two channels have only messages of its own node.
+  // A *listener* is a subscriber that depends on other nodes. The two local channels carry only messages of this node,
+  // so their subscribers are not listeners.
   static bool is_local(Topic topic, std::string_view name) {
     return topic == Topic::kChannel && (name == kLocalChannels[0] || name == kLocalChannels[1]);
   }
@@ -73,14 +75,15 @@ class Subscriptions {
   const replica::ReplyMemory& replies_;
   std::array<ByName, kTopics.size()> by_topic_;
   size_t name_bytes_ = 0;     // estimated memory of all subscriptions
-  size_t message_bytes_ = 0;  // that no connection has taken yet
+  size_t message_bytes_ = 0;  // Bytes of messages that no connection has taken yet.
 };
 
 class Subscriber {
  public:
   using Names = std::set<std::string, std::less<>>;
 
-  // `unsent_bytes`: what the connection has taken and not sent yet. All references outlive the Subscriber.
+  // `unsent_bytes` counts the bytes that the connection has taken and not sent yet. All references outlive the
+  // Subscriber.
   Subscriber(Subscriptions& all, uint64_t client, env::Stream& stream, const size_t& unsent_bytes)
       : all_(all), client_(client), stream_(stream), unsent_bytes_(unsent_bytes), arrived_(all.scheduler_) {}
   ~Subscriber();
@@ -101,7 +104,7 @@ class Subscriber {
   size_t unsent_bytes() const { return unsent_bytes_; }
   bool has_messages() const { return !messages_.empty(); }
   std::string take_messages();
-  // Suspends until there are messages, and can_send() is true when one of them arrives.
+  // Suspends until there are messages and can_send() is true. The condition is checked when a message arrives.
   template <class Condition>
   void wait_for_messages(Condition can_send) {
     arrived_.wait_until([&] { return has_messages() && can_send(); });
@@ -117,7 +120,7 @@ class Subscriber {
   env::Stream& stream_;
   const size_t& unsent_bytes_;
   std::array<Names, kTopics.size()> names_;
-  size_t count_ = 0;  // of all names
+  size_t count_ = 0;  // The number of names over all topics.
   std::string messages_;
   bool is_cut_off_ = false;
   fiber::Condition arrived_;

@@ -29,8 +29,8 @@ struct Credentials {
 };
 
 struct User {
-  // Returns a copy with the rules of ACL SETUSER applied. `known`: see Selector::apply(). kInvalid, kTooLarge: with a
-  // sentence for the client.
+  // Returns a copy with the rules of ACL SETUSER applied. For `known`, see Selector::apply(). Fails with kInvalid or
+  // kTooLarge, and an error message for the client.
   Result<User> with_rules(kv::Args words, const kv::CommandTable* known) const;
 
   std::vector<std::string_view> flags() const;
@@ -39,7 +39,7 @@ struct User {
   bool operator==(const User&) const = default;
 
   std::string name;
-  uint64_t created = 0;  // as in shard::StoredUser; 0 for the default user
+  uint64_t created = 0;  // Same as shard::StoredUser::created; 0 for the default user.
   Credentials credentials;
   std::string_view payload_flag;  // such as "sanitize-payload"; has no effect, because RESTORE checks every payload
   Permissions permissions;

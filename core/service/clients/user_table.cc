@@ -48,7 +48,8 @@ bool UserTable::has_password(std::string_view password) const {
 }
 
 bool UserTable::ignores_own_password() const {
-  // A cluster with named users only turns `default` off, and its nodes still need the flag to listen beyond loopback.
+  // A cluster that has only named users turns `default` off, but its nodes still need the password flag to listen
+  // beyond loopback.
   return !own_password_.empty() && !has_password(own_password_) && find(acl::kDefaultUser)->credentials.is_enabled;
 }
 

@@ -29,7 +29,7 @@ class UserTable {
 
   UserTable(const Config& config, const shard::Map& map);
 
-  // After these, call review_logins() (logins.h). Only `default` and the users that have changed get new objects.
+  // After these two, call review_logins() (logins.h). Only `default` and the users that have changed get new objects.
   void load(const shard::Map& map);
   void end_seeding();
 
@@ -37,15 +37,15 @@ class UserTable {
   bool is_seeding() const { return is_seeding_; }
   // True if the node was started with a password that the cluster does not accept.
   bool ignores_own_password() const;
-  // For CONFIG GET. The cluster stores only hashes, so this is kUnknownPassword unless the password is that of the
-  // node's flags or of remember_password(). Empty: none is needed.
+  // Returns the password for CONFIG GET, or an empty string if none is needed. The cluster stores only hashes, so the
+  // result is kUnknownPassword unless the password is that of the node's flags or of remember_password().
   std::string shown_password() const;
   void remember_password(std::string password) { remembered_password_ = std::move(password); }
 
   uint64_t revision() const { return stored_.revision; }
   const ByName& all() const { return users_; }
-  SharedUser find(std::string_view name) const;  // null: unknown
-  bool is_open() const { return is_open_; }      // clients need not log in
+  SharedUser find(std::string_view name) const;  // Returns null for an unknown user.
+  bool is_open() const { return is_open_; }  // True if clients need not log in.
 
  private:
   void load_default();

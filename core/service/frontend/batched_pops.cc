@@ -14,10 +14,10 @@ bool BatchedPops::admit(const kv::CommandSpec& spec, kv::Args args) {
   const shard::Map& map = local.map.map();
   if (client_.commands == must_wait_ || spec.is(kv::kBlockOption)) return false;
   if (!map.rules().pops_in_batches || local.config.entry_version != 0) return false;
-  // These would see a command twice, or not in its order.
+  // Tracking, CLIENT NO-ORDER and monitors would see a command twice, or out of order.
   if (client_.tracking != nullptr || client_.gives_up_order || !server_.monitoring.monitors.is_empty()) return false;
 
-  // Only the leader knows whether the next element is due to a client that is blocked already.
+  // Only the leader knows whether the next element belongs to a client that is already blocked.
   const BlockingCommand command = *BlockingCommand::parse(spec, args);
   const GroupId group = map.owner_of_key(command.keys.front());
   bool is_free = local.replicas.has_leader_of(group) && command.awaited_bytes() <= local.env.tuning.awaited_bytes;

@@ -23,18 +23,19 @@ class BatchedPops {
   // All references outlive this object.
   BatchedPops(Server& server, Client& client, ClientInput& input) : server_(server), client_(client), input_(input) {}
 
-  // For the client's latest command, a blocking one. True: it goes into the batch, with Request::may_block.
+  // Call this for the client's latest command if it is a blocking one. Returns true if the command goes into the batch,
+  // with Request::may_block.
   bool admit(const kv::CommandSpec& spec, kv::Args args);
   bool is_empty() const { return pops_.empty(); }
-  // `spec`: null for a malformed command.
+  // True if the command may follow a pop in the batch. `spec` is null for a malformed command.
   bool may_follow(const kv::CommandSpec* spec) const;
   // Call when the batch is executed, with ClientBatch::execute()'s result. Goes back in the input unless that is 0.
   void end_batch(uint64_t unanswered);
 
  private:
   struct Pop {
-    uint64_t number;  // on the connection
-    size_t position;  // in the input
+    uint64_t number;  // The command's number on its connection.
+    size_t position;  // The command's position in the input.
   };
 
   Server& server_;

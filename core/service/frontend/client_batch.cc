@@ -70,7 +70,7 @@ void publish_batch(std::span<ClientRequest> requests, PubSub& pubsub) {
   if (!is_safe)
     for (ClientRequest& request : requests)
       if (needs_safety(request)) request.settle(Outcome::kUnknown, "fewer than half of the nodes have the message");
-  // By channel, because a transaction's messages do not say which of its commands has published them.
+  // Count by channel, because a transaction's messages do not say which of its commands has published them.
   std::map<std::pair<std::string_view, bool>, uint64_t> receivers;
   for (size_t i = 0; i < messages.size(); ++i) receivers[{messages[i]->channel, messages[i]->is_sharded}] = counts[i];
   for (ClientRequest& request : requests) {
@@ -99,8 +99,8 @@ void append_replies(std::span<ClientRequest> requests, ClientOutput& output) {
 }
 
 // Estimates the memory that a long batch takes on its way, beside the client's buffer and the log's entries: copies of
-// its messages, its lists of words here and in the state machine, and the log's frame. With several shards also the
-// parts that these get, and the coordinator's list of keys.
+// its messages, its lists of words here and in the state machine, and the log's frame. With several shards, it also
+// counts each shard's sub-batch and the coordinator's list of keys.
 size_t bytes_on_the_way(const std::vector<ClientRequest>& requests, size_t shards) {
   size_t bytes = requests.capacity() * sizeof(ClientRequest);
   for (const ClientRequest& request : requests) {
@@ -142,7 +142,7 @@ ClientRequest& ClientBatch::add(ClientRequest&& request) { return enlist(request
 
 ClientRequest& ClientBatch::enlist(ClientRequest& request) {
   request.protocol = client_.protocol;
-  request.silent = !output_.expect_reply() && !request.text.starts_with('>');  // but for pushes
+  request.silent = !output_.expect_reply() && !request.text.starts_with('>');  // Pushes are always sent.
   request.command = std::exchange(command_, nullptr);
   if (request.command != nullptr && request.spec == nullptr) {  // SLOWLOG may need the words
     request.words.assign(command_args_.begin(), command_args_.end());
@@ -165,7 +165,7 @@ ClientRequest& ClientBatch::add_command(const kv::CommandSpec& spec, Args args, 
 }
 
 ClientRequest& ClientBatch::add_for_shard(const kv::CommandSpec& spec, Args args, const kv::CommandMeta& meta) {
-  const bool is_alone = bytes_ == 0 && input_.is_all_parsed();  // as in most batches
+  const bool is_alone = bytes_ == 0 && input_.is_all_parsed();  // Most batches have one command.
   if (!is_alone) reply_bytes_ += expected_reply_bytes(server_.local, spec, args, client_.database);
   ClientRequest& request = add_command(spec, args, meta);
   bytes_ += request.restrict_to(client_.login.user);
@@ -224,7 +224,8 @@ void ClientBatch::add_last(ClientRequest&& request, std::function<void(ClientReq
   take_last_ = std::move(take);
 }
 
-// Returns what execute() does. A pop that no leader has served in time goes on waiting, too.
+// Removes the first pop that must wait and all later requests. Returns the pop's number, or 0 if there is none. A pop
+// that no leader has served in time goes on waiting, too.
 uint64_t ClientBatch::drop_from_blocked_pop(std::vector<replica::Request*>& pending) {
   const auto is_unanswered = [](const replica::Request* one) {
     return one->must_block() || (one->may_block && one->outcome == Outcome::kNotDone);
@@ -287,7 +288,7 @@ void ClientBatch::complete_replies() {
   for (size_t i = 0; i < requests_.size(); ++i) {
     ClientRequest& request = requests_[i];
     if (request.spec) {
-      // The shard does not know why a script may add nothing.
+      // The shard reports a full disk for any script that may not add data. Here the real reason may be max-data.
       if (request.refusal.is(kv::Refusal::kDiskFull) && server_.clients.data_bound.is_exceeded())
         request.text = fmt::format("-{}\r\n", kAboveMaxData);
       if (std::string_view reply = reply_to(request, server_.clients.stats); reply[0] == '-') count_error(reply);
@@ -318,7 +319,8 @@ std::string ClientBatch::finish_transaction(std::span<ClientRequest> requests) {
 
 // Executes the local commands among those of a transaction.
 void ClientBatch::execute_queued_here(std::span<ClientRequest> commands) {
-  // Such a command only describes the node, so it is not executed again once its reply has been too long.
+  // The errors of commands whose reply was too long. These commands only describe the node, so they are not executed
+  // again.
   std::map<std::string_view, std::string> errors;
   size_t bytes = 0;
   for (ClientRequest& request : commands) {
@@ -338,7 +340,7 @@ void ClientBatch::execute_queued_here(std::span<ClientRequest> commands) {
   }
 }
 
-// For a command of a script. It works on a copy of the client, so a script cannot change the connection.
+// Executes a local command for a script. Works on a copy of the client, so a script cannot change the connection.
 void ClientBatch::answer_script(Args args, std::string& out) {
   std::string ignored;
   const kv::CommandSpec* spec = commands().check(args, ignored);

@@ -30,7 +30,7 @@ class ClientBatch {
 
   // Sets the time from which the statistics count the batch's duration.
   void measure_from(Instant begin) { begun_ = begin; }
-  // The connection is read, so other fibers get a turn without the help of slow local commands.
+  // Call this when the connection is read. Other fibers run during a read, so slow local commands need not yield.
   void note_read() { slow_commands_ = 0; }
   bool is_full() const {
     const Tuning& tuning = server_.local.env.tuning;
@@ -38,7 +38,7 @@ class ClientBatch {
            reply_bytes_ >= tuning.batch_reply_bytes || take_last_ != nullptr;
   }
 
-  // For kv::CommandMeta. An older node would not understand it.
+  // The flag for kv::CommandMeta. It stays false while an older node would not understand it.
   bool is_untouching() const { return client_.is_untouching && server_.local.map.map().rules().access_of_keys; }
 
   // The first request or answer between these two counts as this command in the statistics.
@@ -71,9 +71,9 @@ class ClientBatch {
   uint64_t execute();
 
  private:
-  ClientRequest& enlist(ClientRequest& request);  // the last of requests_
+  ClientRequest& enlist(ClientRequest& request);  // `request` is the last of requests_.
   ClientRequest& add_command(const kv::CommandSpec& spec, kv::Args args, const kv::CommandMeta& meta);
-  void track(ClientRequest& request);                // for a client that caches
+  void track(ClientRequest& request);  // For a client with CLIENT TRACKING.
   void let_others_run(const kv::CommandSpec& spec);  // before a local command
   void complete_replies();                           // gives each executed request its text
   uint64_t drop_from_blocked_pop(std::vector<replica::Request*>& pending);
@@ -90,13 +90,13 @@ class ClientBatch {
   ClientOutput& output_;
 
   std::vector<ClientRequest> requests_;
-  size_t bytes_ = 0;                               // of the requests for shards, when they are encoded
+  size_t bytes_ = 0;  // The encoded size of the requests for shards.
   size_t reply_bytes_ = 0;                         // estimated size of the replies
-  std::function<void(ClientRequest&)> take_last_;  // of add_last()
+  std::function<void(ClientRequest&)> take_last_;  // The callback of add_last().
   Instant begun_;
   size_t slow_commands_ = 0;  // local commands without the flag kFast, since the connection was last read
 
-  // Of begin_command(), until add() has taken it; otherwise null.
+  // The command of begin_command(), until add() has taken it; otherwise null.
   const kv::CommandSpec* command_ = nullptr;
   kv::Args command_args_;
 };

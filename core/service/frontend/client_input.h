@@ -34,7 +34,7 @@ class ClientInput {
   }
   const protocol::CommandBounds& bounds() const { return parser_.bounds; }
   bool is_all_parsed() const { return consumed_ == buffer_.size(); }
-  // Of the last command that next() has returned. Valid until the next read.
+  // The position of the last command that next() has returned. Valid until the next read.
   size_t position_of_command() const { return command_at_; }
   void go_back_to(size_t position) {
     parser_.restart();
@@ -48,7 +48,7 @@ class ClientInput {
     });
   }
 
-  // Suspends until the node has room (intake.h) and more bytes have arrived. False: the connection is closed.
+  // Suspends until the node has room (intake.h) and more bytes have arrived. Returns false if the connection is closed.
   bool read(size_t queued_bytes);
   // Suspends until the client has gone. Only a read shows that, so further commands are buffered meanwhile.
   void read_until_closed(size_t queued_bytes);

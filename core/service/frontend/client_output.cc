@@ -14,8 +14,9 @@ ClientOutput::ClientOutput(Clients& clients, Subscriptions& subscriptions, Clien
 
 ClientOutput::Pushing::Pushing(ClientOutput& output, fiber::Scope& scope) : output_(output) {
   output.subscriber_.on_push = [&output, &scope] {
-    if (!std::exchange(output.sends_messages_, true))
-      scope.spawn_daemon("messages", [&output, &scope] { output.keep_sending_messages(scope); });
+    if (output.sends_messages_) return;
+    output.sends_messages_ = true;
+    scope.spawn_daemon("messages", [&output, &scope] { output.keep_sending_messages(scope); });
   };
 }
 

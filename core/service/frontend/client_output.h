@@ -1,5 +1,5 @@
-// What a Redis client gets, in order and in its RESP version: replies, and messages: of subscriptions, caching and
-// MONITOR.
+// The output of a Redis client, in order and in its RESP version: replies, and the messages of subscriptions,
+// client-side caching and MONITOR.
 //
 //   const bool is_wanted = output.expect_reply();   // for each command of a batch; messages wait from now on
 //   if (is_wanted) output.append(reply, version);   // when the batch is executed
@@ -41,13 +41,13 @@ class ClientOutput {
   void skip_next_reply() { skip_next_ = true; }
 
   bool wants_next_reply() const { return !skip_next_ && !silent_; }
-  // False: the client has turned this reply off.
+  // Returns false if the client has turned this reply off.
   bool expect_reply() {
     expects_replies_ = true;
     return !std::exchange(skip_next_, false) && !silent_;
   }
   void append(std::string_view canonical, int version);
-  void take(std::string& canonical, int version);  // the same, but may move the bytes
+  void take(std::string& canonical, int version);  // Like append(), but may move the bytes.
   void end_replies();
   bool is_empty() const { return out_.empty(); }  // nothing waits for send()
 

@@ -36,11 +36,12 @@ struct ClientRequest : replica::Request {
     return kv::BatchBuilder::encoded_size_of_permissions(meta.permissions);
   }
 
-  // The client's command that this request answers, even if no shard executes it. Null: unknown, or only queued.
+  // The client's command that this request answers, even if no shard executes it. Null if the command is unknown or
+  // only queued.
   const kv::CommandSpec* command = nullptr;
   int protocol = 2;     // RESP version of the reply
   bool silent = false;  // the reply is not sent, because of CLIENT REPLY
-  // Only of EXEC: this number of requests follow it, first the guards of its transaction and then the commands.
+  // Set only for EXEC: this many requests follow it, first the guards of its transaction and then the commands.
   std::optional<size_t> transaction;
   SharedUser script_user;  // owns the bytes of meta.permissions
 };

@@ -22,8 +22,8 @@ class KeyUses {
   void complete_replies() const;
 
  private:
-  std::span<replica::Request* const> requests_;  // none if no request asks
-  std::vector<kv::KeyUse> uses_;                 // for each request that asks, as of before the batch
+  std::span<replica::Request* const> requests_;  // Empty if no request is OBJECT IDLETIME or OBJECT FREQ.
+  std::vector<kv::KeyUse> uses_;  // One for each such request, as of before the batch.
   bool counts_uses_ = false;                     // the policy is LFU
 };
 

@@ -48,7 +48,7 @@ void SessionNumbering::set_next(Args args) {
   if (failure_.empty() && clients_.local.env.clock.now() < checked_at_ + clients_.local.env.tuning.session_check)
     return batch_.answer(put_ok);
   if (is_expired_ && failure_ != kForeignSession) return batch_.answer_error(failure_);
-  check_session();  // again: the meta group did not answer, or must hear that the session is in use
+  check_session();  // Ask again: the meta group did not answer, or must hear that the session is in use.
 }
 
 kv::CommandMeta SessionNumbering::take() {

@@ -38,7 +38,8 @@ class SessionNumbering {
   kv::CommandMeta take();
   // To be called after every command. A number is for one command or transaction, even if that is refused.
   void end_command(bool in_transaction) {
-    if (!std::exchange(is_session_command_, false) && !in_transaction) sequence_ = 0;
+    if (!is_session_command_ && !in_transaction) sequence_ = 0;
+    is_session_command_ = false;
   }
   void unbind();
 
@@ -49,9 +50,9 @@ class SessionNumbering {
   Clients& clients_;
   const Client& client_;
   ClientBatch& batch_;
-  SessionId session_;                // of SESSION RESUME; 0: none
-  std::string failure_;              // why the session cannot be used; empty: it can
-  bool is_expired_ = false;          // by the last check, so another one would be in vain
+  SessionId session_;  // Set by SESSION RESUME; 0 if there is none.
+  std::string failure_;  // Why the session cannot be used; empty if it can.
+  bool is_expired_ = false;  // The last check found the session expired, so no further check is made.
   Instant checked_at_;               // when the meta group was last asked for the session
   uint64_t sequence_ = 0;            // sequence number of the next command; 0: none
   uint64_t ack_ = 0;                 // the client has the replies up to this sequence number

@@ -14,7 +14,7 @@ namespace {
 constexpr size_t kScriptsPerBatch = 64;
 constexpr size_t kBytesAroundValue = 32;  // its header, and a score or an id
 
-// The most that a reply can have of a string, or of so many elements of a collection.
+// The max bytes that a reply can take from a string, or from `elements` elements of a collection.
 size_t bytes_of_record(const kv::Record& record, size_t elements, size_t longest_in_node) {
   const size_t size = record.head().size;
   if (kv::is_string(record.kind())) return size;
@@ -22,7 +22,7 @@ size_t bytes_of_record(const kv::Record& record, size_t elements, size_t longest
   return std::min(size, elements * (fields != nullptr ? fields->longest_field : longest_in_node + kBytesAroundValue));
 }
 
-// The same for all keys of the command. A key that is not in memory counts for `unknown`.
+// Sums bytes_of_record() over all keys of the command. A key that is not in memory counts as `unknown` bytes.
 size_t bytes_of_keys(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args, uint8_t database,
                      size_t elements, size_t unknown) {
   size_t bytes = 0;

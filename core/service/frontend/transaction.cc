@@ -29,8 +29,8 @@ std::string because_of(std::string_view why) {
 
 }  // namespace
 
-// Many short words take more than their bytes. That counts, but does not cost a transaction within the limits its
-// connection.
+// Many short words take more memory than their bytes. That overhead counts only up to three quarters of the bound, so a
+// transaction within the limits does not lose its connection because of it.
 size_t Transaction::memory_bytes() const {
   const size_t plain = bytes_ + requests_.size() * sizeof(ClientRequest);
   return std::max(plain, std::min(plain + overhead_bytes_, clients_.memory.buffers.bound() / 4 * 3));
@@ -79,7 +79,7 @@ bool Transaction::is_held_by(const ClientPause& pause) const {
 
 void Transaction::watch(Args args) {
   if (is_open()) return refuse_inside("watch");
-  batch_.execute();  // the connection's earlier writes are no changes
+  batch_.execute();  // The connection's earlier writes must not count as changes.
   const std::optional<std::string> error = add_guards(args.subspan(1));
   if (!error) return batch_.answer(put_ok);
   lacks_guard_ = true;  // the client may have sent EXEC already
@@ -196,7 +196,8 @@ std::optional<std::string> Transaction::refuse_exec() {
 void Transaction::answer_refusal(const kv::CommandSpec& spec, std::string_view why) {
   if (spec.traits.transaction == kv::TransactionEffect::kExecutes && is_open()) {
     clear();
-    return batch_.answer_error(why.starts_with("LOADING ") ? std::string(why) : because_of(why));  // clients retry that
+    // Clients retry after LOADING, so that error is passed on unchanged.
+    return batch_.answer_error(why.starts_with("LOADING ") ? std::string(why) : because_of(why));
   }
   abort();
   if (spec.traits.transaction == kv::TransactionEffect::kAddsGuards) lacks_guard_ = true;
@@ -228,7 +229,7 @@ void Transaction::exec(Args /*args*/) {
 void Transaction::submit() {
   const bool has_local_commands = !std::ranges::all_of(requests_, is_for_shard);
   batch_.add_transaction(requests_, bytes_, numbering_.take());
-  if (has_local_commands) batch_.execute();  // the next command may depend on them, as on SELECT
+  if (has_local_commands) batch_.execute();  // The next command may depend on a local one, such as SELECT.
 }
 
 }  // namespace mneme::node

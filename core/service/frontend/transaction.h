@@ -1,4 +1,4 @@
-// What a connection keeps for its next EXEC: a guard for each watched key, and the commands since MULTI.
+// The state that a connection keeps for its next EXEC: a guard for each watched key, and the commands since MULTI.
 //
 // WATCH reads a token for the state of a key. The guard `mneme.unchanged key token` precedes the commands in the
 // transaction's log entry, and the state machine executes nothing if a guard fails. So no shard knows who watches, and
@@ -24,12 +24,13 @@ class Transaction {
   bool is_open() const { return state_ != State::kNone; }
   size_t commands() const { return requests_.size() - watched_.size(); }
   size_t watched_keys() const { return watched_.size(); }
-  bool is_held_by(const ClientPause& pause) const;  // one of its commands is
+  bool is_held_by(const ClientPause& pause) const;  // True if the pause holds one of the queued commands.
   size_t memory_bytes() const;                      // for Buffers
-  size_t allocated_bytes() const {                  // the same with spare capacity
+  size_t allocated_bytes() const {  // Like memory_bytes(), plus spare capacity.
     return bytes_ + overhead_bytes_ + requests_.capacity() * sizeof(ClientRequest);
   }
-  uint8_t database() const { return is_open() ? database_ : client_.database; }  // of the client's next command
+  // The database of the client's next command.
+  uint8_t database() const { return is_open() ? database_ : client_.database; }
 
   // The commands. They answer through the batch. watch() and exec() may suspend.
   void watch(kv::Args args);
@@ -42,7 +43,8 @@ class Transaction {
   void queue(const kv::CommandSpec& spec, kv::Args args);
   // These answer any command with an error, and make an open transaction fail.
   void answer_refusal(const kv::CommandSpec& spec, std::string_view why);
-  void answer_malformed(std::string_view name, std::string_view reply);  // `reply`: of kv::CommandTable::check()
+  // `reply` is the error reply from kv::CommandTable::check().
+  void answer_malformed(std::string_view name, std::string_view reply);
 
   void abort();  // makes EXEC fail, if the transaction is open
   void clear();
@@ -51,7 +53,7 @@ class Transaction {
   // kAborted: after MULTI and a command that was refused.
   enum class State : uint8_t { kNone, kQueueing, kAborted };
 
-  // Appends a guard or a command, with a copy of its words. Null: the transaction would be too large.
+  // Appends a guard or a command, with a copy of its words. Returns null if the transaction would be too large.
   ClientRequest* add(const kv::CommandSpec& spec, kv::Args args);
   // These return the error if the command must be refused.
   std::optional<std::string> add_guards(kv::Args keys);
@@ -70,11 +72,11 @@ class Transaction {
 
   State state_ = State::kNone;
   std::vector<ClientRequest> requests_;
-  size_t bytes_ = 0;                                   // of `requests_`, when they are encoded
-  size_t overhead_bytes_ = 0;                          // of their lists of words, and of `watched_`
+  size_t bytes_ = 0;  // The encoded size of `requests_`.
+  size_t overhead_bytes_ = 0;  // The memory of their lists of words, and of `watched_`.
   std::set<std::pair<uint8_t, std::string>> watched_;  // the database and key of each guard
   bool lacks_guard_ = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
-  std::optional<bool> for_all_shards_;                 // of the first request that is not local
+  std::optional<bool> for_all_shards_;  // Whether the first request that is not local goes to all shards.
   uint8_t database_ = 0;                               // set by MULTI; a queued SELECT changes it
 };
 

@@ -20,8 +20,8 @@ constexpr size_t kUsualShards = 16;
 constexpr Duration kLongestUsualSync = 8ms;
 constexpr Duration kLatestJoin = 40ms;  // upper bound of the pause that Site::kLateJoin draws
 
-// A deferred read costs two attempts. After each, so many reads of its shard go alone. So if all keys are in files, 6 %
-// of the reads are tried in vain; if one in 100 is, 86 % are still joined.
+// A deferred read costs two attempts. After each, this many reads of its shard go alone. So if all keys are in files, 6
+// % of the reads are tried in vain; if one in 100 is, 86 % are still joined.
 constexpr size_t kLoneReadsForDeferred = 16;
 
 bool is_plain_command_on_keys(const Request& request) {
@@ -57,17 +57,17 @@ struct Batcher::Batch {
   Batch(fiber::Scheduler& scheduler, GroupId group, const kv::Origin& origin, std::span<Request* const> requests)
       : call(scheduler, group, origin, {requests.begin(), requests.end()}) {}
 
-  std::list<Request> orphans;                  // take the places of the requests of members that have left
-  std::forward_list<std::string> permissions;  // of those
+  std::list<Request> orphans;  // Copies of the requests of members that have left.
+  std::forward_list<std::string> permissions;  // The permissions of the orphans.
   replica::Call call;
   Kind kind = kReads;
-  bool has_trials = false;   // among reads: scripts or writes
+  bool has_trials = false;  // A batch of reads has scripts or writes that are tried as reads.
   size_t last_executed = 0;  // the position of the request after which a costly entry has deferred the rest
   size_t sent_writers = 0;   // its share in Batcher::sent_writers_
   boost::container::small_vector<Member*, 8> members;
-  size_t bytes = 0;  // of the encoded commands
+  size_t bytes = 0;  // The size of the encoded commands.
   Dispatcher::Place place = Dispatcher::Place::kLeader;
-  NodeId asked;  // 0: not sent
+  NodeId asked;  // The node that got the batch; 0 if it is not sent yet.
 };
 
 // A batch must not travel in parts, because send_all() cannot suspend.
@@ -100,10 +100,11 @@ void Batcher::run() {
   }
 }
 
-// Of this node's disk, which stands for those of the replicas. A sick disk must not delay writes that go elsewhere.
+// The sync time of this node's disk, as an estimate for the replicas. It is capped, because a sick disk must not delay
+// writes that go elsewhere.
 Duration Batcher::sync_time() const { return std::min<Duration>(syncs_.usual(), kLongestUsualSync); }
 
-// Reads go on meanwhile.
+// Delays the unsent writes so that more can join them (see batcher.h). Reads are still sent meanwhile.
 void Batcher::gather_writes() {
   static constexpr size_t kFewWriters = 4;
   if (unsent_writers_ == 0 || std::max(sent_writers_, last_writers_) < kFewWriters) return;
@@ -117,7 +118,8 @@ void Batcher::gather_writes() {
       opened_.wait_until(env_.clock.timers(), std::min(until, awaited_until_),
                          [this] { return has_unsent_reads_ || has_pops_ || awaited_writers_ == 0; });
     } else {
-      if (std::exchange(before, unsent_writers_) == unsent_writers_) return;
+      if (before == unsent_writers_) return;
+      before = unsent_writers_;
       env_.scheduler.yield();  // takes the requests that have arrived meanwhile
     }
   }

@@ -15,12 +15,13 @@
 //                  replica answers what it can at once (Call::answers_at_once). The rest, such as a read from files, is
 //                  kNotDone, and the caller sends it again by itself.
 //
-// A log makes one sync at a time, so two groups of writers that take turns each wait for two. Therefore a few writes
-// wait for many that are under way, at most for two syncs. They then wait up to a quarter of a sync for the next writes
-// of those clients, and all leave together.
+// A log makes one sync at a time, so if two groups of writers take turns, each waits for two syncs. Therefore a few new
+// writes wait for the many that are under way, at most for two syncs. They then wait up to a quarter of a sync for the
+// next writes of those clients, and all leave together.
 //
-// Joined reads go to the follower on this node if it has all keys in memory, so each replica serves its own clients.
-// If that follower does not answer within a quarter of a heartbeat interval, the leader does for an election timeout.
+// Joined reads go to the follower on this node if it has all keys in memory, so each replica serves its own clients. If
+// that follower does not answer within a quarter of a heartbeat interval, reads go to the leader for an election
+// timeout.
 #pragma once
 
 #include <array>
@@ -54,8 +55,8 @@ class Batcher {
     const std::vector<replica::Request*>& rest() const { return rest_; }
 
     struct Summary {
-      GroupId costly;               // whose batch was costly (Call::was_costly); 0: none
-      bool has_reads_left = false;  // that the caller should send again without a pause
+      GroupId costly;  // A group whose batch was costly (Call::was_costly); 0 if there is none.
+      bool has_reads_left = false;  // True if the caller should send some reads again without a pause.
     };
     Summary wait(Instant deadline);
 
@@ -64,9 +65,9 @@ class Batcher {
     struct Part {
       GroupId group;
       boost::container::small_vector<replica::Request*, 4> requests = {};
-      std::shared_ptr<Batch> batch = nullptr;  // null: the part was not joined, or has left
-      bool is_tried_as_reads = false;          // with kv::kAsRead
-      size_t position = 0;                     // of its first request in the batch
+      std::shared_ptr<Batch> batch = nullptr;  // Null if the part was not joined, or has left.
+      bool is_tried_as_reads = false;  // The requests have the flag kv::kAsRead.
+      size_t position = 0;  // The position of the part's first request in the batch.
     };
 
     void join(Part& part, bool joins_reads);
@@ -77,7 +78,7 @@ class Batcher {
     Batcher& batcher_;
     std::vector<Part> parts_;
     std::vector<replica::Request*> rest_;
-    size_t unsettled_ = 0;     // parts
+    size_t unsettled_ = 0;  // The number of parts without an outcome.
     bool reads_here_ = false;  // a part goes to a follower on this node
     fiber::Condition settled_;
   };
@@ -98,8 +99,8 @@ class Batcher {
  private:
   enum Kind : uint8_t { kCheapWrites, kUnits, kReads, kKinds };
   struct Shard {
-    std::array<std::weak_ptr<Batch>, kKinds> open;  // not sent yet, and take further parts
-    size_t lone_reads = 0;  // so many further reads are not joined, because joined ones were deferred
+    std::array<std::weak_ptr<Batch>, kKinds> open;  // The batches that are not sent yet, and take further parts.
+    size_t lone_reads = 0;  // This many further reads are sent alone, because joined ones were deferred.
     Instant reads_here_from{INT64_MIN};
   };
 
@@ -120,10 +121,11 @@ class Batcher {
   std::map<GroupId, Shard> shards_;
   std::vector<std::shared_ptr<Batch>> unsent_;
   ReadHints script_hints_;
-  size_t unsent_writers_ = 0;   // parts
-  size_t sent_writers_ = 0;     // parts that are not settled
-  size_t last_writers_ = 0;     // parts that left together
-  size_t awaited_writers_ = 0;  // parts that were settled lately, less those that have joined since
+  // The next four count parts with writes.
+  size_t unsent_writers_ = 0;
+  size_t sent_writers_ = 0;  // Sent, and not settled.
+  size_t last_writers_ = 0;  // Sent together by the last send_all().
+  size_t awaited_writers_ = 0;  // Settled lately, less those that have joined since.
   Instant awaited_until_;
   bool has_unsent_reads_ = false;
   bool has_pops_ = false;

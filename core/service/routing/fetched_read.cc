@@ -64,7 +64,8 @@ FetchedRead::Result FetchedRead::result_of_first_round() const {
   return result;
 }
 
-// An error, such as that for a long reply, says nothing about the keys. And a key that RANDOMKEY has found did exist.
+// An error, such as that for a long reply, says nothing about the keys, so it needs no check. Nor does a key that
+// RANDOMKEY has found: it did exist.
 bool FetchedRead::needs_checks() const {
   if (reads_.size() > 1) return true;
   const bool picks = reads_.front()->spec->traits.gather == kv::Gather::kAny;

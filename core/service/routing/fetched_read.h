@@ -28,7 +28,7 @@ class FetchedRead {
 
   enum class Result : uint8_t {
     kDone,
-    kChanged,  // or locked
+    kChanged,  // A key has changed, or is locked.
     kFailed,   // a shard has not answered, or was split
   };
   // Unless the result is kDone, the reads are kNotDone. `pick`: see Scatter.
@@ -41,7 +41,7 @@ class FetchedRead {
   bool needs_checks() const;
 
   const Requests reads_;
-  std::list<Scatter> scatters_;           // of the reads that need several shards
+  std::list<Scatter> scatters_;           // One for each read that needs several shards.
   std::vector<replica::Request*> parts_;  // their parts, and the other reads
   std::deque<replica::Request> tokens_;   // one for each shard and database
   std::deque<replica::Request> checks_;   // one for each token

@@ -67,7 +67,7 @@ bool LocalSnapshot::read_key_by_key(const kv::CommandSpec& spec, kv::Args keys, 
   return true;
 }
 
-// The shard refuses the keys of others.
+// Uses the shard of the first key. Returns false if another key belongs to a different shard.
 bool LocalSnapshot::read_in_one_shard(const kv::CommandSpec& spec, kv::Args args, uint8_t database, std::string& out) {
   Shard* shard = nullptr;
   bool has_keys = true;

@@ -1,5 +1,5 @@
-// Reads keys of several shards from the replicas on this node, all in one turn. The replicas may lag, so the replies
-// count only if holds() is true after each replica has applied a read index that was asked for later.
+// Reads keys of several shards from the replicas on this node, all without suspending. The replicas may lag, so the
+// replies count only if holds() is true after each replica has applied a read index that was asked for later.
 //
 // No function suspends.
 #pragma once
@@ -28,21 +28,22 @@ class LocalSnapshot final : private kv::KeyReader {
   struct Shard {  // NOLINT(bugprone-exception-escape): see kv::ReadSet
     GroupId group;
     ReplicaId replica;
-    kv::GroupState* state;  // valid only in the first turn
+    kv::GroupState* state;  // Valid only until the fiber first suspends.
     int64_t now_ms;
     kv::ReadSet keys;
   };
 
   explicit LocalSnapshot(const Parts& node) : node_(node), begun_(node.env.clock.now()) {}
 
-  // For a script, or a command with kv::reads_named_keys(). Sets the request's text. False: it needs another way.
+  // Takes a script, or a command with kv::reads_named_keys(). Sets the request's text. Returns false if the request
+  // must be executed in another way.
   bool execute(replica::Request& request);
   const std::vector<Shard>& shards() const { return shards_; }
   bool holds() const;
   void announce(uint64_t connection);  // for statistics and MONITOR
 
  private:
-  Shard* shard_of(GroupId group);  // null: it has no usable replica here
+  Shard* shard_of(GroupId group);  // Returns null if the group has no usable replica here.
   bool run_script(replica::Request& script);
   bool read(const kv::CommandSpec& spec, kv::Args args, uint8_t database, std::string& out) override;
   bool read_key_by_key(const kv::CommandSpec& spec, kv::Args keys, uint8_t database, std::string& out);
@@ -54,7 +55,7 @@ class LocalSnapshot final : private kv::KeyReader {
   std::vector<kv::Effects> effects_;
   std::forward_list<std::string> keys_of_scripts_;
   bool is_in_script_ = false;
-  bool is_untouching_ = false;  // of the current request
+  bool is_untouching_ = false;  // The flag of the current request.
   kv::Lookups lookups_;
   uint64_t work_ = 0;
 };

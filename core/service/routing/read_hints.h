@@ -44,8 +44,8 @@ class ReadHints {
   static constexpr int kLongestPause = 1023;
 
   struct Hint {
-    int pause = 0;    // skipped attempts between two others
-    int skipped = 0;  // of those, before the next one
+    int pause = 0;  // The number of attempts to skip between two that are made.
+    int skipped = 0;  // The number still to skip before the next attempt.
   };
 
   Hint& hint_of(uint64_t name) {

@@ -31,7 +31,10 @@ void SnapshotReads::run() {
       call.answers_at_once = true;
       call.on_settled = [&moved = round->moved] { moved.notify_all(); };
       replica::Replica* here = node_.replicas.find(group);
-      here != nullptr ? here->read(call) : call.settle(Outcome::kNotDone);
+      if (here != nullptr)
+        here->read(call);
+      else
+        call.settle(Outcome::kNotDone);
     }
   }
 }

@@ -1,7 +1,7 @@
 // Answers commands, transactions and scripts that only read several shards, without locks or log entries.
 //
 // 1. Read the replicas on this node, all at one moment (local_snapshot.h).
-// 2. Wait for a read index of each. All clients of a turn share these.
+// 2. Wait for a read index of each. All clients in one turn of the event loop share these.
 // 3. Check that no key has changed or is locked.
 //
 // Each value was committed before that moment and still was the newest after it, so the moment is the linearization
@@ -25,8 +25,8 @@ class SnapshotReads {
 
   // Asks for the read indexes, after all fibers that were ready have run. Runs until cancelled.
   void run();
-  // For routed units of one client. True: all are done. False: they need locks or the shards' leaders. Suspends for a
-  // quarter of a heartbeat interval at most.
+  // Takes routed units of one client. Returns true if all are done, and false if they need locks or the shards'
+  // leaders. Suspends for a quarter of a heartbeat interval at most.
   bool execute(Requests units);
 
  private:
@@ -44,7 +44,7 @@ class SnapshotReads {
   const Config& config_;
   replica::ReplyMemory& memory_;
   ReadHints hints_;
-  Instant resumes_at_{INT64_MIN};  // after a replica has been late
+  Instant resumes_at_{INT64_MIN};  // After a replica has been late, no snapshot is tried before this time.
   std::shared_ptr<Round> unsent_;
   fiber::Condition opened_;
 };

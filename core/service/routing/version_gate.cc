@@ -8,7 +8,7 @@ namespace mneme::node {
 
 namespace {
 
-// A node that is known to support only versions below `needed`; 0: none.
+// Returns a node that is known to support only versions below `needed`, or 0 if there is none.
 NodeId older_node(const LocalNode& local, uint32_t needed) {
   for (const auto& [id, node] : local.map.map().nodes()) {
     const uint32_t version =

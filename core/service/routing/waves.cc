@@ -54,14 +54,14 @@ Way way_over_shards(const Request& request, const shard::Map& map) {
   return spec.lists() && !request.meta.has_shard_lock ? Way::kValidatedRead : Way::kScatter;
 }
 
-// A numbered unit goes to the shard of its first key, because only that knows whether it is a retry.
+// A numbered unit goes to the shard of its first key, because only that shard knows whether it is a retry.
 Way way_in_session(const Request& first, const shard::Map& map) {
   const bool is_cut = kv::cuts_commands(first.meta.session) && !is_in_transaction(first) &&
                       route_of(*first.spec, first.args(), map.slot_rules()).spread == Spread::kSlots;
   return is_cut ? Way::kScatter : Way::kBatches;
 }
 
-// A failed WATCH would abort the whole piece, and a commit record has only one session.
+// A failed WATCH would abort the whole sub-batch, and a commit record has only one session.
 bool may_be_in_piece(Requests unit) {
   const auto may_share = [](const Request* one) {
     return !one->spec->is(kv::kInternal) && !one->spec->is(kv::kNoMulti) && !one->meta.session;
@@ -73,7 +73,7 @@ bool is_plain_read(const Request& request) {
   return kv::reads_named_keys(*request.spec) && !is_in_transaction(request);
 }
 
-// The successive units that go this way, each as it is.
+// Counts the requests of the successive units that go this way without sharing a commit.
 size_t size_of_run(Requests requests, Way way, const shard::Map& map, bool keeps_order) {
   size_t size = 0;
   GroupId data_shard;
@@ -95,7 +95,7 @@ size_t size_of_run(Requests requests, Way way, const shard::Map& map, bool keeps
   return size;
 }
 
-// The units that can share one commit or one read. Size 0: the first one cannot.
+// Returns the units that can share one commit or one read. The size is 0 if the first unit cannot.
 Wave piece_of(Requests requests, const shard::Map& map, const WaveRules& rules) {
   Wave piece{Way::kValidatedRead, 0};
   for (size_t units = 0, bytes = 0; piece.size < requests.size() && units < rules.piece_units; ++units) {

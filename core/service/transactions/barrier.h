@@ -19,11 +19,11 @@ class ClusterBarrier {
 
   // True if all shards have the barrier, and no locks.
   [[nodiscard]] bool raise(Instant deadline);
-  // True if it has stood on all shards since raise() returned true, and none was split.
+  // Returns true if the barrier has stood on all shards since raise() returned true, and no shard was split.
   bool lift(Instant deadline);
 
  private:
-  using Replies = std::map<GroupId, kv::BarrierReply>;  // of the shards that have answered
+  using Replies = std::map<GroupId, kv::BarrierReply>;  // Has only the shards that have answered.
 
   Replies send(const kv::BarrierChange& change, Instant deadline);
   bool has_stood(const Replies& replies) const;
@@ -32,7 +32,7 @@ class ClusterBarrier {
   const MapCache& map_;
   ShardCalls& calls_;
   const kv::BarrierChange terms_;
-  std::map<GroupId, int64_t> ends_ms_;  // as each shard has first replied
+  std::map<GroupId, int64_t> ends_ms_;  // The end of the barrier, as each shard first reported it.
 };
 
 }  // namespace mneme::node

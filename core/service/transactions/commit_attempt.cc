@@ -16,14 +16,15 @@ using replica::Request;
 
 namespace {
 
-// That the keys of a transaction may always have together.
+// The keys of a transaction may always have this many bytes together.
 constexpr size_t kLeastKeyBytes = limits::kMaxValueBytes / 2;
 constexpr size_t kBytesOfFetchedField = 48;  // in the coordinator's tree
 constexpr size_t kBytesOfWantedPart = 48;
 constexpr size_t kSharesOfParticipant = 3;
-constexpr size_t kBytesOfCopy = 384;  // of any key in the coordinator's tables
+constexpr size_t kBytesOfCopy = 384;  // The overhead of each key in the coordinator's tables.
 
-// A part that is dropped for an equal hash is missed again, and then comes first.
+// Used to drop duplicate parts. If a hash collision drops another part, the unit misses that part again, and then it
+// comes first.
 uint64_t hash_of(const kv::WantedPart& part) {
   const uint64_t kind =
       fold(fold(part.database, static_cast<uint64_t>(part.extent)), static_cast<uint64_t>(part.order));
@@ -80,7 +81,7 @@ void CommitAttempt::plan(const OwnerOfKey& owner_of) {
   }
 }
 
-// In one batch, so only the replica that answers reads the values.
+// PREPARE and FETCH go in one batch, so only the replica that answers reads the values.
 void CommitAttempt::add_requests(const Asking& asking, std::deque<Request>& requests) const {
   if (asking.prepares) {
     std::vector<std::string> words{"mneme.lend", kv::encode_word(kv::Claim{id_, age_})};
@@ -105,8 +106,9 @@ CommitAttempt::Answer CommitAttempt::take(GroupId group, const Asking& asking, s
   }
   clocks_.add(group, *reply, trip);
   const Answer answer = take_fetched(group, asking.fetch, requests.back());
-  // An absent key holds no time. If it moved the clock, a script that names keys after its TIME would never have all.
-  // Nor would one that asks for all jobs that are due, so the clock stops in the end.
+  // Only a key that exists advances the clock. If an absent key did, a script that names keys after its TIME would
+  // never have all of them. Nor would a script that asks for all jobs that are due, so the clock stops after a few
+  // rounds.
   constexpr size_t kRoundsWithClock = 8;
   const auto exists = [this](const kv::WantedPart& part) {
     const auto value = fetched_.values.find({part.key, part.database});
@@ -123,7 +125,8 @@ CommitAttempt::Answer CommitAttempt::take_fetched(GroupId group, const kv::Fetch
     exceeded_ = {kv::Refusal::kOverFetchedBytes, limit};
     return Answer::kTooLong;
   };
-  if (is_escalated_ && !shard_locks_.contains(group)) return Answer::kBroken;  // a split has made it
+  // A split has created this shard since the locks were taken.
+  if (is_escalated_ && !shard_locks_.contains(group)) return Answer::kBroken;
   if (request.refusal.is_over_budget()) {
     if (fetch.max_bytes <= kv::kMaxFetchBytes) return too_long(context_.max_bytes);
     if (fetch.parts.size() <= 1) return too_long(kv::kMaxFetchBytes);
@@ -160,7 +163,7 @@ void CommitAttempt::want(std::vector<kv::WantedPart> parts, std::vector<kv::Want
   std::set<uint64_t> seen;
   std::erase_if(parts, [&](const kv::WantedPart& part) {
     if (!seen.insert(hash_of(part)).second) return true;
-    const bool is_first = wanted_bytes == 0;  // may name the longest member
+    const bool is_first = wanted_bytes == 0;  // The first part is always kept, even if it names a very long member.
     wanted_bytes +=
         part.name.size() + (part.extent != kv::WantedPart::Extent::kFirst ? part.key.size() + kBytesOfWantedPart : 0);
     return !is_first && wanted_bytes > context_.tuning.wanted_bytes;
@@ -204,7 +207,8 @@ ShardBatches CommitAttempt::ask_for_shards(const shard::Map& map, bool passes_re
         std::vector<std::string>{"mneme.lock", kv::encode_word(kv::ShardClaim{claim, shard.slots, passes_restore})});
   }
   if (!shard_locks_.contains(id_.primary)) {
-    batches[id_.primary].emplace_back(std::vector<std::string>{"mneme.lend", kv::encode_word(claim)});  // for its round
+    // Learns the primary's round.
+    batches[id_.primary].emplace_back(std::vector<std::string>{"mneme.lend", kv::encode_word(claim)});
     home_ = map.owner_of(0);
   }
   return batches;
@@ -249,7 +253,7 @@ CommitAttempt::Answer CommitAttempt::take_shards(const ShardBatches& answered, S
     has_silent_shard |= answer == Answer::kAskAgain;
     worst = std::max(worst, answer);
   }
-  // A claim would hold others back in vain.
+  // While a shard is silent, a claim would hold other transactions back in vain.
   return has_silent_shard && worst == Answer::kGiveWay ? Answer::kAskAgain : worst;
 }
 

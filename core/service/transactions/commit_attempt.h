@@ -25,10 +25,11 @@
 
 namespace mneme::node {
 
-// What the coordinator has learnt from the replies to PREPARE and COMMIT.
+// The newest transaction age and the primaries' rounds, as the coordinator has learnt them from the replies to PREPARE
+// and COMMIT.
 struct ParticipantNews {
   kv::Age newest_age = 0;
-  std::map<GroupId, uint64_t> rounds;  // those above 0
+  std::map<GroupId, uint64_t> rounds;  // Only rounds above 0.
 
   void note_round(GroupId group, uint64_t round) {
     if (round > 0) rounds[group] = std::max(rounds[group], round);
@@ -41,7 +42,7 @@ class CommitAttempt {
     const Tuning& tuning;
     Probes& probes;
     ParticipantNews& news;
-    size_t max_bytes;  // that the transaction may fetch
+    size_t max_bytes;  // The max bytes that the transaction may fetch.
     size_t max_keys = tuning.locked_keys;
   };
   CommitAttempt(const Context& context, const kv::TransactionId& id, kv::Age age)
@@ -49,30 +50,31 @@ class CommitAttempt {
 
   bool is_escalated() const { return is_escalated_; }
 
-  // Begins to lock the keys of the parts, and to fetch these. Only the first call may ask the primary for scripts.
+  // Begins to lock the keys of the parts, and to fetch the parts. Only the first call may ask the primary for scripts.
   void want(std::vector<kv::WantedPart> parts, std::vector<kv::WantedScript> scripts = {});
   // Further parts for the last want(), which differ from all earlier ones.
   void want_also(std::span<const kv::WantedPart> parts) { wanted_.insert(wanted_.end(), parts.begin(), parts.end()); }
   // Before want(): asks only for this key, so a refusal leaves no lock behind.
   void want_first(kv::WantedPart part) { wanted_.push_back(std::move(part)); }
   bool wants_more() const { return !wanted_.empty(); }
-  // The requests for what is still wanted, or for a part of very many keys. Nothing: the transaction has too many.
+  // Returns the requests for the parts that are still wanted; with very many keys, only for some of them. Returns
+  // nullopt if the transaction has too many keys.
   std::optional<ShardBatches> ask(const OwnerOfKey& owner_of);
-  // The worst is last.
+  // Ordered from best to worst.
   enum class Answer : uint8_t {
     kTaken,
-    kWait,       // for a younger transaction, at obstacle()
-    kAskAgain,   // the participant at obstacle() has not answered, or was split
-    kGiveWay,    // to an older transaction or a barrier, at obstacle()
+    kWait,  // Wait for a younger transaction, at blocker().
+    kAskAgain,  // The participant at blocker() has not answered, or was split.
+    kGiveWay,  // Give way to an older transaction or a barrier, at blocker().
     kBroken,     // a lock is lost
     kTooLong,    // the values exceed Context::max_bytes
-    kTooLarge,   // for the caller: another limit is exceeded
+    kTooLarge,  // Set by the caller: another limit is exceeded.
     kRestoring,  // a participant is loading a backup
   };
   Answer take(ShardBatches& answered, ShardClocks::RoundTrip trip = {});
   // The first step of an escalated transaction, which then only fetches. Any answer but kTaken ends the attempt.
   ShardBatches ask_for_shards(const shard::Map& map, bool passes_restore);
-  // The unit counts in the time of `timekeeper`, or else of the first shard.
+  // The unit uses the log time of `timekeeper`, or else that of the first shard.
   Answer take_shards(const ShardBatches& answered, ShardClocks::RoundTrip trip, GroupId timekeeper);
   // Makes the transaction large. After kTooLong, the attempt may then go on.
   void allow(size_t max_bytes) {
@@ -80,29 +82,32 @@ class CommitAttempt {
     is_large_ = true;
   }
 
-  // `changes`: by key. `rest`: without transaction, releases and locks. The session of `meta` keeps its replies at
-  // `first_key`.
+  // Returns the COMMIT request. `changes` is keyed by key. This function fills in the transaction, releases and locks
+  // of `rest`. The session of `meta` keeps its replies at `first_key`.
   replica::Request commit(std::map<std::string, std::string> changes, kv::Commit rest,
                           std::optional<std::string_view> first_key, const kv::CommandMeta& meta);
   enum class State : uint8_t {
     kOpen,     // the transaction has no effect
     kInDoubt,  // COMMIT may commit at any time
     kCommitted,
-    kOldRound,  // the primary has refused COMMIT, and ParticipantNews has its round
+    kOldRound,  // The primary has refused COMMIT, and ParticipantInfo has its current round.
   };
   State take_commit(const replica::Request& run);
 
-  // Has no keys while the transaction is in doubt. Refers to this object. `reserving`: see kv::Unlock.
+  // The result has no keys while the transaction is in doubt, and refers to this object. For `reserving`, see
+  // kv::Unlock.
   Unlocking unlock(kv::Age reserving) const;
 
   struct Obstacle {
     GroupId group;
     std::vector<std::string> keys;
-    uint64_t lock_id = 0;  // that keeps the transaction from locking the shard
+    uint64_t lock_id = 0;  // The lock that keeps the transaction from locking the shard.
   };
   const Obstacle& obstacle() const { return obstacle_; }
-  const std::vector<uint64_t>& refused_keys() const { return refused_keys_; }  // their hashes, in the last take()
-  const kv::Refusal& exceeded() const { return exceeded_; }                    // after kTooLong, or nothing from ask()
+  // The hashes of the keys that were refused in the last take().
+  const std::vector<uint64_t>& refused_keys() const { return refused_keys_; }
+  // The limit that was exceeded, after kTooLong or after ask() has returned nullopt.
+  const kv::Refusal& exceeded() const { return exceeded_; }
   size_t key_bytes() const { return key_bytes_; }
   size_t fetched_bytes() const { return fetched_bytes_; }
   size_t participants() const { return clocks_.participants(); }
@@ -110,9 +115,9 @@ class CommitAttempt {
   kv::FetchedKeys& fetched() { return fetched_; }
 
  private:
-  // What one participant is asked for in a round.
+  // The request to one participant in a round.
   struct Asking {
-    std::vector<std::string> keys;  // that it must lock first
+    std::vector<std::string> keys;  // The keys that the participant must lock first.
     kv::Fetch fetch;
     bool prepares = false;
   };
@@ -120,8 +125,8 @@ class CommitAttempt {
   void plan(const OwnerOfKey& owner_of);
   bool has_too_many_keys();
   Answer take_shard(GroupId group, const replica::Request& request, ShardClocks::RoundTrip trip);
-  kv::KeyReleases releases(
-      bool with_changes) const;  // one for each key that may be locked, or has changed under a shard lock
+  // Returns one release for each key that may be locked, or has changed under a shard lock.
+  kv::KeyReleases releases(bool with_changes) const;
   void add_requests(const Asking& asking, std::deque<replica::Request>& requests) const;
   Answer take(GroupId group, const Asking& asking, std::deque<replica::Request>& requests, ShardClocks::RoundTrip trip);
   Answer take_fetched(GroupId group, const kv::Fetch& fetch, replica::Request& request);
@@ -129,15 +134,16 @@ class CommitAttempt {
   Context context_;
   const kv::TransactionId id_;
   const kv::Age age_;
-  std::map<std::string, uint64_t, std::less<>> lock_ids_;  // of all keys that may be locked; 0: not known
-  size_t key_bytes_ = 0;                                   // of those
+  // The lock id of each key that may be locked; 0 if it is unknown.
+  std::map<std::string, uint64_t, std::less<>> lock_ids_;
+  size_t key_bytes_ = 0;  // The size of those keys.
   bool is_escalated_ = false;
   bool is_large_ = false;
-  std::map<GroupId, kv::LockedSlots> shard_locks_;  // of all shards that may be locked
+  std::map<GroupId, kv::LockedSlots> shard_locks_;  // Has every shard that may be locked.
   ShardClocks clocks_;
-  GroupId home_ = id_.primary;  // is asked for the scripts
+  GroupId home_ = id_.primary;  // The shard that is asked for the scripts.
   bool has_home_answered_ = false;
-  size_t parts_of_round_ = SIZE_MAX;  // fewer after a reply that was too long
+  size_t parts_of_round_ = SIZE_MAX;  // The max parts in a round; lowered after a reply that was too long.
   kv::FetchedKeys fetched_;
   size_t fetched_bytes_ = 0;
   size_t gatherings_ = 0;

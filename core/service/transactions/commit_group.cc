@@ -136,8 +136,8 @@ std::vector<kv::PrivateUnit::Command> CommitGroup::commands() const {
   return all;
 }
 
-// Of several such keys the highest, because other nodes wait for the lowest (contention.h), and should not be woken
-// before the UNLOCKs have left.
+// Among the keys with the longest queues, chooses the highest, because other nodes wait for the lowest (contention.h),
+// and should not be woken before the UNLOCKs have left.
 std::optional<std::string_view> CommitGroup::primary_key() const {
   std::optional<std::pair<size_t, std::string_view>> best;
   for (const Request* request : requests_of(0)) {

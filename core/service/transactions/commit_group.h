@@ -6,8 +6,8 @@
 //   CommitGroup group(queues, place, requests, bounds);   // before the first PREPARE, which sets the time
 //   ... lock the keys, run group.commands(), and settle group.requests() ...
 //
-// The destructor gives each further member its outcome, or returns it to its queue if it has none. The group has copies
-// of their requests, so any member's fiber may be cancelled. No function suspends.
+// The destructor gives each further member its outcome, or returns the member to its queue if there is no outcome. The
+// group has copies of their requests, so any member's fiber may be cancelled. No function suspends.
 #pragma once
 
 #include <deque>
@@ -23,7 +23,7 @@ namespace mneme::node {
 // False for a unit that must go alone. A failed WATCH would abort all members, and a commit record has one session
 // and one writer.
 [[nodiscard]] bool may_share_commit(std::span<replica::Request* const> unit);
-// Commands outside of transactions, and transactions.
+// Counts each transaction, and each command outside a transaction.
 [[nodiscard]] size_t count_units(std::span<replica::Request* const> requests);
 // The named keys in ascending order, each with its token of WATCH, if any.
 [[nodiscard]] std::vector<kv::WantedPart> named_parts(std::span<replica::Request* const> requests);
@@ -32,7 +32,7 @@ class CommitGroup {
  public:
   struct Bounds {
     size_t units;
-    size_t bytes;  // of the requests
+    size_t bytes;  // The encoded size of the requests.
   };
   // `first` and its `requests` outlive the group.
   CommitGroup(KeyQueues& queues, KeyQueues::Place& first, std::span<replica::Request* const> requests, Bounds bounds);
@@ -44,18 +44,18 @@ class CommitGroup {
   std::span<replica::Request* const> requests() const { return requests_; }
   std::span<replica::Request* const> requests_of(size_t member) const;
   std::vector<kv::PrivateUnit::Command> commands() const;
-  // The key whose shard is the primary. For several members it is one that most of them need anyway.
+  // The key whose shard is the primary. With several members, it is a key that most of them need anyway.
   std::optional<std::string_view> primary_key() const;
 
   void settle(replica::Outcome outcome, std::string_view text) const;
-  // One of the members may have made the attempt fail, so from now on each goes alone.
+  // Makes each member go alone from now on, because one of them may have made the attempt fail.
   void dissolve();
 
  private:
   struct Follower {
     uint64_t ticket;
     size_t first_request;
-    std::span<replica::Request* const> originals;  // valid while its place exists
+    std::span<replica::Request* const> originals;  // Valid while the follower's place exists.
   };
 
   void add(KeyQueues::Place& place);
@@ -65,7 +65,7 @@ class CommitGroup {
   std::vector<replica::Request*> requests_;
   std::vector<Follower> followers_;
   std::deque<replica::Request> copies_;
-  std::forward_list<std::string> texts_;  // their permissions and audiences
+  std::forward_list<std::string> texts_;  // Owns the permissions and audiences of `copies_`.
 };
 
 // Settles the requests of a member whose changes are committed.

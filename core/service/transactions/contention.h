@@ -1,4 +1,5 @@
-// What a coordinator remembers of earlier transactions, to spare the logs refusals. Both are only hints, and pure.
+// A coordinator's memory of earlier transactions, which keeps refused requests out of the logs. Both classes are pure,
+// and only give hints.
 #pragma once
 
 #include <algorithm>
@@ -21,7 +22,7 @@ class HotKeys {
       heat_[key] = std::min(heat_[key] + 1, kHottest);
     }
   }
-  // After the key of hottest() was asked for.
+  // Call this after asking for the key of hottest().
   void note_turn(std::span<const kv::WantedPart> parts, bool was_free) {
     for (const kv::WantedPart& part : parts) {
       const auto found = heat_.find(kv::hash_of_key(part.key));
@@ -30,7 +31,7 @@ class HotKeys {
       if (found->second == 0) heat_.erase(found);
     }
   }
-  // The first of the hottest. Null: none is hot.
+  // Returns the first of the hottest parts, or null if none is hot.
   const kv::WantedPart* hottest(std::span<const kv::WantedPart> parts) const {
     const kv::WantedPart* best = nullptr;
     for (int most = 1; const kv::WantedPart& part : parts) {
@@ -51,7 +52,7 @@ class HotKeys {
     std::erase_if(heat_, [](const auto& one) { return one.second == 0; });
   }
 
-  std::map<uint64_t, int> heat_;  // by the key's hash; from 1
+  std::map<uint64_t, int> heat_;  // Keyed by the key's hash. The heat is at least 1.
 };
 
 // The scripts that have lately computed the name of a key in another shard. They go to the coordinator at once.

@@ -24,11 +24,11 @@ namespace {
 
 constexpr unsigned kNodeBitsOfAge = 16;
 
-// A group that has waited long, or without an answer, so often may have a member whose key stays locked. Short waits
-// do not count, because a group that dissolves leaves reservations behind, which stall their keys.
+// After this many long or unanswered waits, a group dissolves, because it may have a member whose key stays locked.
+// Short waits do not count, because a group that dissolves leaves reservations behind, which stall their keys.
 constexpr size_t kSlowWaitsOfGroup = 3;
 constexpr size_t kRestOfCommitBytes = 128 * limits::kKiB;
-// In place of keys.
+// These two name queues in KeyQueues, in place of key hashes.
 constexpr uint64_t kQueueOfEscalations = 0;
 constexpr uint64_t kQueueOfWideUnits = 1;
 
@@ -45,7 +45,8 @@ std::vector<uint64_t> queues_of(std::span<Request* const> unit, std::span<const 
   return hashes;
 }
 
-// Such units need the same shards even if they have no key in common, so they gain by sharing their commits.
+// True for a unit that needs many shards. Such units need the same shards even if they have no key in common, so they
+// gain by sharing their commits.
 bool is_wide(std::span<const kv::WantedPart> parts, const shard::Map& map) {
   constexpr size_t kLeastShards = 3;
   constexpr size_t kMaxKeys = 128;  // a longer unit would keep the others waiting
@@ -89,13 +90,13 @@ void rarely_dawdle(Env& env, Duration longest, uint64_t cause) {
 
 }  // namespace
 
-// What stays the same over all attempts of a unit.
+// The state that lasts over all attempts of a unit.
 struct Coordinator::Unit {
   Instant end_of_step(Instant now) const { return std::min(budget.deadline(), now + longest_step); }
   bool is_listing() const {
     return !(requests.front()->meta.flags & kv::kInTransaction) && requests.front()->spec->lists();
   }
-  bool had_group() const { return members > 1; }  // so the obstacle may be another member's
+  bool had_group() const { return members > 1; }  // If so, the blocker may concern another member.
 
   std::span<Request* const> requests;
   Need need;
@@ -104,14 +105,14 @@ struct Coordinator::Unit {
   RequestBudget& budget;
   const NodeCall& ask_node;
   bool escalates = false;
-  Duration longest_step;  // for which a transaction keeps its locks while it waits for a participant
+  Duration longest_step;  // How long a transaction keeps its locks while it waits for a participant.
   kv::Age age = 0;
   kv::PrivateUnit runnable;
   CommitAttempt::Obstacle obstacle;
-  size_t answer_bytes = 0;  // in `runnable`
-  size_t slow_waits = 0;    // of its groups
-  size_t members = 0;       // in its last attempt
-  bool has_turn = false;    // the keys for which it has waited are free
+  size_t answer_bytes = 0;  // The size of the answers in `runnable`.
+  size_t slow_waits = 0;  // Long or unanswered waits of the unit's groups.
+  size_t members = 0;  // The size of the group in the unit's last attempt.
+  bool has_turn = false;  // The keys for which the unit has waited are free.
   bool is_slow = false;
   bool is_large = false;
   bool unlocks_early = true;  // see list_under_locks()
@@ -230,12 +231,13 @@ Coordinator::Ending Coordinator::keep_attempting(Unit& unit) {
   return Ending::kTimeout;
 }
 
-// Without locks, so a shard that has no majority blocks no keys of others meanwhile. False: the time is over.
+// Waits for the blocker of the last attempt. The unit holds no locks meanwhile, so a shard without a majority blocks no
+// keys of other shards. Returns false if the time is over.
 bool Coordinator::await_obstacle(Unit& unit, const kv::TransactionId& id) {
   const CommitAttempt::Obstacle obstacle = std::exchange(unit.obstacle, {});
   if (!obstacle.group) return true;
   if (unit.escalates) {
-    // Without a lock in the way, it is the turn of other transactions.
+    // If no lock is in the way, other transactions go first, so pause before the next attempt.
     const bool goes_on = obstacle.lock_id != 0
                              ? calls_.await(obstacle.group, {.lock_id = obstacle.lock_id}, {}, unit.budget.deadline())
                              : unit.budget.retry();
@@ -251,12 +253,12 @@ bool Coordinator::await_obstacle(Unit& unit, const kv::TransactionId& id) {
   return has_answered || unit.had_group();
 }
 
-// After an answer of a participant.
+// Counts the wait as progress while all shards serve. Call this after an answer of a participant.
 void Coordinator::excuse_wait(Unit& unit) {
   if (calls_.excuse_wait(unit.budget)) unit.place.pass_time();
 }
 
-// The unit has fetched or computed much, which is no outage.
+// Extends the deadlines after the unit has fetched or computed much, because that is no outage.
 void Coordinator::note_progress(Try& one) {
   if (!one.unit.budget.has_aged()) return;
   one.unit.budget.note_progress();
@@ -277,7 +279,8 @@ Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<
   if (!open->share.wait(unit.is_large, unit.budget)) return Ending::kTimeout;
 
   CommitGroup group(queues_, unit.place, unit.requests, {env_.tuning.shared_units, piece_bytes()});
-  if (std::exchange(unit.members, group.members()) > group.members()) env_.trace.reached(Probe::group_shrank);
+  if (group.members() < unit.members) env_.trace.reached(Probe::group_shrank);
+  unit.members = group.members();
   const std::optional<std::string_view> key = group.primary_key();
   const GroupId primary = primary_of(unit, key);
   const auto round = news_.rounds.find(primary);
@@ -296,7 +299,7 @@ Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<
   return ending;
 }
 
-// For a transaction that is large from now on.
+// Raises the limits for a transaction that is large from now on.
 void Coordinator::give_room(Try& one) {
   one.attempt.allow(memory_.max_fetched_bytes());
   one.unit.longest_step = std::max<Duration>(one.unit.longest_step, config_.request_timeout / 2);
@@ -309,7 +312,7 @@ Coordinator::Answer Coordinator::lock_shards(Try& one) {
       one.attempt.ask_for_shards(map_.map(), std::ranges::none_of(one.unit.requests, waits_for_restore));
   const Instant sent = env_.clock.now();
   calls_.send(batches, one.unit.end_of_step(sent));
-  // As without escalation, the clock of a shard that has none of the unit's keys must not give it its time.
+  // A shard that has none of the unit's keys must not set the unit's time, just as without escalation.
   const std::optional<std::string_view> key = one.group.primary_key();
   const Answer answer =
       one.attempt.take_shards(batches, {sent, env_.clock.now()}, key ? map_.map().owner_of_key(*key) : GroupId());
@@ -321,7 +324,7 @@ Coordinator::Answer Coordinator::lock_shards(Try& one) {
   return answer;
 }
 
-// For which all shards stay locked while one of them does not answer.
+// The max time for which all shards stay locked while one of them does not answer.
 Duration Coordinator::longest_listing(const Unit& unit) const {
   return std::max<Duration>(unit.longest_step, config_.request_timeout / 2);
 }
@@ -356,10 +359,12 @@ Coordinator::Ending Coordinator::list_under_locks(Try& one) {
   return Ending::kSettled;
 }
 
-// True: another transaction has the key or is next, so the unit has reserved it, and has no lock.
+// Asks for the unit's hottest key alone. Returns true if another transaction has the key or is next; the unit has then
+// reserved the key, and has no lock.
 bool Coordinator::meets_hot_key(Try& one) {
   Unit& unit = one.unit;
-  const kv::WantedPart* hot = std::exchange(unit.has_turn, false) ? nullptr : hot_keys_.hottest(unit.parts);
+  const kv::WantedPart* hot = unit.has_turn ? nullptr : hot_keys_.hottest(unit.parts);
+  unit.has_turn = false;
   if (hot == nullptr) return false;
   one.attempt.want_first(*hot);
   const Answer answer = ask(one, unit.end_of_step(env_.clock.now()));
@@ -406,7 +411,8 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
     } else if (result.over_budget) {
       return refuse(one, result.over_budget);
     }
-    // Each round runs all members again. If each needs the keys of the one before, that cost grows with their square.
+    // Each round runs all members again. If each needs the keys of the one before, the cost is quadratic in their
+    // number.
     if (work > env_.tuning.shared_work / 2 && dissolve(one)) {
       unlock(one.open, one.unit.age);
       return Ending::kRestart;
@@ -417,7 +423,8 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
   }
 }
 
-// The caller must get memory for the result before it suspends. The result's work includes that before the pauses.
+// The caller must get memory for the result before it suspends. The result's `work` includes the work before each
+// pause.
 kv::PrivateResult Coordinator::run(Try& one) {
   Unit& unit = one.unit;
   uint64_t all_work = 0;
@@ -458,7 +465,7 @@ Coordinator::Answer Coordinator::ask(Try& one, Instant deadline) {
   return one.attempt.take(*batches, {sent, env_.clock.now()});
 }
 
-// False: the transaction has become large, and must wait for its turn.
+// Returns false if the transaction has become large, and must wait until no other large one is open.
 bool Coordinator::hold(Try& one, size_t result_bytes) {
   const size_t bytes = one.attempt.fetched_bytes() + one.attempt.key_bytes() + one.unit.answer_bytes + result_bytes;
   if (!one.open->share.hold(bytes, one.unit.budget)) return false;
@@ -481,7 +488,7 @@ Coordinator::Answer Coordinator::gather_named(Try& one, std::span<const kv::Want
   return answer;
 }
 
-// kWait, kAskAgain: the time for this step is over.
+// Returns kWait or kAskAgain only if the time for this step is over.
 Coordinator::Answer Coordinator::gather(Try& one) {
   CHECK(!one.open->is_unlocking);
   Unit& unit = one.unit;
@@ -519,7 +526,7 @@ Coordinator::Answer Coordinator::gather(Try& one) {
   }
 }
 
-// False: the group has only one member.
+// Returns false if the group has only one member.
 bool Coordinator::dissolve(Try& one) {
   if (one.group.members() == 1) return false;
   env_.trace.reached(Probe::group_dissolved);
@@ -528,7 +535,7 @@ bool Coordinator::dissolve(Try& one) {
   return true;
 }
 
-// Nothing: the unit can run again in this attempt.
+// Returns nullopt if the unit can run again in this attempt.
 std::optional<Coordinator::Ending> Coordinator::add_answer(Try& one, kv::OutsideCall call) {
   Unit& unit = one.unit;
   const size_t max_bytes = memory_.max_fetched_bytes();
@@ -569,7 +576,7 @@ Coordinator::Ending Coordinator::escalate(Try& one) {
   Unit& unit = one.unit;
   CHECK(!unit.escalates);
   if (unit.runnable.is_shared)
-    return refuse(one, {kv::Refusal::kOverLockedKeys, memory_.max_keys()});  // they run singly
+    return refuse(one, {kv::Refusal::kOverLockedKeys, memory_.max_keys()});  // The units then run singly.
   unlock(one.open, 0);
   unit.escalates = true;
   unit.place.shared_requests = {};
@@ -580,7 +587,7 @@ Coordinator::Ending Coordinator::stop(Try& one, Answer why) {
   CHECK(why != Answer::kTaken);
   Unit& unit = one.unit;
   if (why == Answer::kRestoring) {
-    // Unlike a limit, this also holds for each unit of a piece.
+    // Unlike a limit, this refusal also holds for each unit of a sub-batch.
     const Ending ending = refuse(one, {kv::Refusal::kRestoring});
     return ending == Ending::kRefused ? Ending::kSettled : ending;
   }
@@ -700,7 +707,7 @@ void Coordinator::unlock(const std::shared_ptr<OpenAttempt>& open, kv::Age reser
     const bool is_unlocked = calls_.unlock(unlocking, timeout);
     if (!is_unlocked || !unlocking.has_changes()) return;
     if (!open->share.is_large()) return finished_[id.primary].push_back(id);
-    // While the transaction is open. Otherwise the primary's leader would send all changes once more.
+    // Send FORGET while the transaction is open. Otherwise the primary's leader would send all changes once more.
     calls_.send(id.primary, forget_request({id}), env_.clock.now() + config_.election_timeout);
   });
 }

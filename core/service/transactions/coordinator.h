@@ -4,8 +4,8 @@
 //   coordinator.start(scope);
 //   coordinator.execute(unit, budget);   // suspends; then each request of the unit has its outcome and reply
 //
-// The client gets its reply when the primary has committed. The keys are unlocked in the background; whatever that
-// leaves undone, the leaders of the shards complete (resolver.h).
+// The client gets its reply when the primary has committed. The keys are unlocked in the background. If that fails, the
+// leaders of the shards complete the work (resolver.h).
 //
 // A unit queues for its keys (key_queues.h), waits for memory (transaction_memory.h), and then makes attempts
 // (commit_attempt.h), each together with the units behind it (commit_group.h). A slow unit pauses as on a replica, so
@@ -41,19 +41,19 @@ class Coordinator {
 
   // Why a unit comes here.
   enum class Need : uint8_t {
-    kLocks,     // it names keys of several shards, or has lost its keys too often
-    kComputed,  // its script has computed such a key, now or last time
+    kLocks,  // The unit names keys of several shards, or has had too many conflicts.
+    kComputed,  // The unit's script has computed a key of another shard, now or last time.
   };
-  // For a unit that names keys of only one shard: its script will probably compute a key of another.
+  // For a unit that names keys of only one shard: true if its script will probably compute a key of another.
   bool has_lately_crossed(std::span<replica::Request* const> unit) const;
 
-  // `unit`: one or more units of a client. kNotDone: the time is over; or the unit has a session that does not admit
-  // it, so sending it to its shard gives the reply. False: the unit exceeds a limit, and has the error as its
-  // reply; or it consists of several that must run singly.
+  // `unit` is one or more units of a client. The outcome kNotDone means that the time is over, or that the unit's
+  // session does not admit it, so sending it to its shard gives the reply. Returns false if the unit exceeds a limit
+  // and has the error as its reply, or if it consists of several units that must run singly.
   bool execute(std::span<replica::Request* const> unit, RequestBudget& budget, Need need, const NodeCall& ask_node);
-  void note_refusal(const kv::Refusal& refusal);  // that the client gets
+  void note_refusal(const kv::Refusal& refusal);  // Counts a refusal that the client gets.
 
-  // False: this node will neither commit the transaction nor unlock its keys.
+  // If this returns false, this node will neither commit the transaction nor unlock its keys.
   bool is_open(const kv::TransactionId& id) const { return open_.contains(id.number); }
   // Sends FORGET for the finished transactions that no later COMMIT has taken along. Suspends.
   void report_finished();
@@ -61,15 +61,16 @@ class Coordinator {
 
   struct Counts {
     uint64_t committed = 0;
-    uint64_t commits = 0;        // fewer, because units share them
-    uint64_t fetched_bytes = 0;  // for those
-    uint64_t waits = 0;          // for a younger transaction
-    uint64_t restarts = 0;       // of a unit, after it has unlocked its keys
+    uint64_t commits = 0;  // Fewer than `committed`, because units share commits.
+    uint64_t fetched_bytes = 0;  // Bytes fetched for those commits.
+    uint64_t waits = 0;  // Waits for a younger transaction.
+    uint64_t restarts = 0;  // Times that a unit has unlocked its keys and begun again.
     uint64_t escalations = 0;    // attempts that have locked all shards
-    uint64_t refused = 0;        // for a limit
+    uint64_t refused = 0;  // Units refused because of a limit.
     Crossings crossings;
   } counts;
-  size_t piece_bytes() const { return memory_.small_bytes() / 2; }  // of the requests that share a commit
+  // The max bytes of the requests that share a commit.
+  size_t piece_bytes() const { return memory_.small_bytes() / 2; }
   size_t large_bytes() const { return memory_.small_bytes(); }
   size_t open_attempts() const { return open_.size(); }
 
@@ -121,9 +122,9 @@ class Coordinator {
   CrossingScripts crossing_scripts_;
   ParticipantNews news_;
   kv::ScriptTable script_cache_;
-  uint64_t last_number_;  // begins at random, because locks may name the transactions of an earlier process
+  uint64_t last_number_;  // Begins at a random value, because locks may name the transactions of an earlier process.
   std::set<uint64_t> open_;
-  std::map<GroupId, std::vector<kv::TransactionId>> finished_;  // by primary
+  std::map<GroupId, std::vector<kv::TransactionId>> finished_;  // Keyed by primary.
 };
 
 }  // namespace mneme::node

@@ -8,7 +8,7 @@
 
 namespace mneme::node {
 
-// As in the summary of Misra and Gries, a prefix without a place lowers all counts, so the frequent ones stay.
+// A prefix that finds no room lowers all counts, so the frequent prefixes stay (the Misra-Gries summary).
 class Crossings {
  public:
   static constexpr size_t kPrefixes = 16;

@@ -54,7 +54,8 @@ bool KeyQueues::Place::wait(Duration longest_stall) {
       moved_.wait_until(clock.timers(), until, [this] { return state_ != State::kWaiting || is_first(); });
       continue;
     }
-    // The UNLOCKs of the group before leave first, and units that go on at the same moment form one group.
+    // Yield, so that the UNLOCKs of the previous group leave first, and units that go on at the same moment form one
+    // group.
     queues_.env_.scheduler.yield();
     if (state_ == State::kWaiting) break;
   }
@@ -75,8 +76,9 @@ void KeyQueues::Place::pass_time() const {
   }
 }
 
-// Not if one of its other keys is in use, because the whole group would wait for that. But a group that begins again
-// keeps its members: it has reserved their keys, which nobody could lock if it did not come back for them.
+// A unit cannot follow if one of its other keys is in use, because the whole group would wait for that key. But a group
+// that begins again keeps its members: it has reserved their keys, which nobody could lock if it did not come back for
+// them.
 bool KeyQueues::Place::can_follow(const Place& first) const {
   if (state_ != State::kWaiting || shared_requests.empty()) return false;
   return followed_ == first.ticket_ || std::ranges::all_of(keys_, [&](uint64_t key) {

@@ -3,11 +3,11 @@
 //
 //   KeyQueues::Place place(queues, key_hashes, budget);
 //   place.wait(stall);   // until it is first, or another unit has served it
-//   place.touch();       // whenever its attempt gets on
+//   place.touch();       // whenever its attempt makes progress
 //   place.pass_time();   // after its commit; the next unit goes on when `place` is destroyed
 //
-// A unit goes on without its turn if its queues do not move, because the first unit may be waiting for a shard that
-// this one does not need. Waiting behind units that commit is no outage, so it does not count against a unit's timeout.
+// A unit stops waiting if its queues do not move, because the first unit may be waiting for a shard that this one does
+// not need. Waiting behind units that commit is no outage, so it does not count against a unit's timeout.
 #pragma once
 
 #include <map>
@@ -33,20 +33,21 @@ class KeyQueues {
     Place(const Place&) = delete;
     Place& operator=(const Place&) = delete;
 
-    // Suspends. True: the caller runs its unit, unless the deadline has passed. False: the requests are settled.
+    // Suspends. Returns true if the caller should run its unit, unless the deadline has passed. Returns false if
+    // another unit has settled the requests.
     bool wait(Duration longest_stall);
     bool is_first() const;
     void touch() const;
-    void pass_time() const;  // this unit has got on, which is progress for those behind it
+    void pass_time() const;  // Counts this unit's progress as progress for the units behind it.
 
     // The waiting places that could share a commit with this one: those of its last group, then the others, each in
-    // their order. At most `most` of each queue.
+    // their order. Takes at most `max_count` from each queue.
     std::vector<Place*> followers(size_t most) const;
-    // wait() does not end before alight(). Returns the ticket for KeyQueues::find().
+    // Joins the group of `first`; wait() then does not end before alight(). Returns the ticket for KeyQueues::find().
     uint64_t board(const Place& first);
     void alight(bool is_served);
 
-    std::span<replica::Request* const> shared_requests;  // empty: the unit goes alone
+    std::span<replica::Request* const> shared_requests;  // Empty if the unit goes alone.
 
    private:
     enum class State : uint8_t { kWaiting, kRunning, kAboard, kServed };
@@ -65,11 +66,11 @@ class KeyQueues {
 
   size_t length(uint64_t key) const;
   void touch(uint64_t key);
-  Place* find(uint64_t ticket) const;  // null: its fiber was cancelled
+  Place* find(uint64_t ticket) const;  // Returns null if the place's fiber was cancelled.
 
  private:
   struct Queue {
-    std::map<uint64_t, Place*> places;  // by ticket
+    std::map<uint64_t, Place*> places;  // Keyed by ticket.
     Instant moved_at{INT64_MIN};
 
     Place* first() const { return places.begin()->second; }

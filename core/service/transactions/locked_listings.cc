@@ -19,7 +19,7 @@ bool LockedListings::answer(kv::OutsideCall call, std::map<kv::OutsideCall, std:
   for (bool is_wanted = true; answers.size() < max_answers && bytes <= max_bytes; is_wanted = false) {
     const std::vector<std::string_view> words(call.words.begin(), call.words.end());
     std::string error;
-    const kv::CommandSpec* spec = kv::store_commands().check(words, error);  // also of a sub-command
+    const kv::CommandSpec* spec = kv::store_commands().check(words, error);  // check() also finds sub-commands.
     CHECK(spec != nullptr);
     replica::Request listing(*spec, words, {.database = call.database});
     if (!read(listing)) return !is_wanted;

@@ -14,14 +14,14 @@ using Lister = std::function<void(replica::Request& listing, Instant deadline)>;
 
 class LockedListings {
  public:
-  // `list` outlives this object. `holder`: nothing before cluster version 6, where a listing has no lock.
+  // `list` outlives this object. `holder` is nullopt before cluster version 6, where a listing has no lock.
   LockedListings(const Lister& list, std::optional<kv::TransactionId> holder, Instant deadline)
       : list_(list), holder_(holder), deadline_(deadline) {}
 
-  // Both suspend. False: a shard has not answered, or no longer has the lock.
+  // Both suspend. They return false if a shard has not answered, or no longer has the lock.
   bool read(replica::Request& listing) const;
-  // Adds the reply to `answers`, and its size to `bytes`. Each new answer repeats the unit. So a SCAN also gets as
-  // many further pages as the unit has had.
+  // Adds the reply to `answers`, and its size to `bytes`. The unit runs again after each new answer, so a SCAN also
+  // fetches as many further pages as the unit has had.
   bool answer(kv::OutsideCall call, std::map<kv::OutsideCall, std::string>& answers, size_t& bytes,
               size_t max_bytes) const;
 

@@ -21,15 +21,17 @@ class OrderedCommands {
 
   // Settles the request. Goes on beyond `deadline` while shard after shard takes a long command.
   void execute(replica::Request& request, Instant deadline);
-  bool is_sending(uint64_t number) const { return sending_.contains(number); }  // for a client; does not suspend
+  // True while this node sends the command for a client. Does not suspend.
+  bool is_sending(uint64_t number) const { return sending_.contains(number); }
   // For the meta group's leader: one attempt to complete the first pending command.
   void adopt(uint64_t number, std::string_view command);
-  // Calls fn() if all shards answer; for a command on keys while no shard has a lock. False: not before `deadline`.
+  // Calls fn() if all shards answer. For a command on keys, it also waits until no shard has a lock. Returns false if
+  // that does not happen before `deadline`.
   bool with_all_shards(const kv::CommandSpec& spec, Instant deadline, const std::function<void()>& fn);
 
  private:
   void order(replica::Request& request, Instant deadline);
-  // Returns the command's reply, which may be empty. Nothing: some shard has not confirmed it.
+  // Returns the command's reply, which may be empty, or nullopt if some shard has not confirmed the command.
   std::optional<std::string> complete(uint64_t number, std::string_view command, Instant deadline);
 
   Env& env_;

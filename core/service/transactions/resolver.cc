@@ -36,8 +36,10 @@ void CommitResolver::start_tasks(fiber::Scope& scope, std::vector<Task> due) {
     scope.spawn("resolution", [this, task] {
       if (task.command != 0)
         finish_command(task);
+      else if (task.is_record)
+        finish_commit(task);
       else
-        task.is_record ? finish_commit(task) : resolve_locks(task);
+        resolve_locks(task);
       running_.erase(task);
     });
   }
@@ -48,11 +50,13 @@ Result<void> CommitResolver::run() {
   bool is_reporting = false;
   return fiber::with_scope(env_.scheduler, [&](fiber::Scope& scope) {
     for (std::set<Task> seen;; env_.clock.sleep_for(env_.scheduler, interval)) {
-      if (coordinator_.has_finished() && !std::exchange(is_reporting, true))
+      if (coordinator_.has_finished() && !is_reporting) {
+        is_reporting = true;
         scope.spawn("finished commits", [this, &is_reporting] {
           coordinator_.report_finished();
           is_reporting = false;
         });
+      }
       const std::set<Task> earlier = std::exchange(seen, find_tasks());
       std::vector<Task> due;
       std::ranges::set_intersection(earlier, seen, std::back_inserter(due));
@@ -79,7 +83,7 @@ bool CommitResolver::is_open(const kv::TransactionId& transaction) {
   return std::ranges::count(broadcast_.ask(kQuestion + kv::encode_word(transaction), &asked), kOpen) != 0;
 }
 
-// Null: the replica has gone meanwhile.
+// Returns null if the replica has gone meanwhile.
 const kv::CommitState* CommitResolver::state_of(GroupId group) const {
   const replica::Replica* replica = replicas_.find(group);
   return replica != nullptr ? &replica->machine().store().commits : nullptr;
@@ -108,7 +112,7 @@ void CommitResolver::finish_commit(const Task& task) {
   const size_t bytes = primary->records().at(task.transaction)->size();
   // The coordinator's own UNLOCK may take a while, and a second one would only slow it down.
   if (bytes > coordinator_.large_bytes() && is_open(task.transaction)) return;
-  primary = state_of(task.group);  // the record may have gone during the question
+  primary = state_of(task.group);  // The record may have gone while is_open() was suspended.
   if (primary == nullptr || !primary->records().contains(task.transaction)) return;
   if (!calls_.unlock(unlocking, timeout(bytes))) return;
   env_.trace.reached(Probe::commit_completed_by_primary);

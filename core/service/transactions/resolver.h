@@ -1,8 +1,8 @@
 // Completes the transactions whose coordinators have not: the part of the shards' leaders in
 // core/kv/locks/two_phase_commit.h.
 //
-// Four times in an election timeout, it looks at the shards that this node leads. For what has stayed since the last
-// look:
+// Four times in an election timeout, the resolver looks at the shards that this node leads. It acts on each item that
+// has stayed since the last look:
 //   a lock            It asks the coordinator. Unless the transaction is open there, it sends RESOLVE to the primary,
 //                     and unlocks the keys unchanged if the primary has no commit record.
 //   a commit record   It sends UNLOCK to the owners of the keys, and then FORGET.
@@ -21,7 +21,8 @@ namespace mneme::node {
 
 class CommitResolver {
  public:
-  static constexpr char kQuestion = 'O';  // for Broadcast; a TransactionId follows, and the answer is kOpen or empty
+  // The tag of the Broadcast request. A TransactionId follows, and the answer is kOpen or empty.
+  static constexpr char kQuestion = 'O';
 
   // All references outlive the CommitResolver.
   CommitResolver(Env& env, const Config& config, const Identity& identity, const replica::ReplicaTable& replicas,
@@ -35,7 +36,7 @@ class CommitResolver {
         ordered_(ordered),
         broadcast_(broadcast) {}
 
-  Result<void> run();  // until it is cancelled
+  Result<void> run();  // Runs until it is cancelled.
   std::string answer(std::string_view question) const;
   size_t tasks() const { return running_.size(); }
 
@@ -46,7 +47,7 @@ class CommitResolver {
     GroupId group;
     kv::TransactionId transaction;
     bool is_record = false;
-    uint64_t command = 0;  // the number of a pending one
+    uint64_t command = 0;  // The number of a pending command; 0 for other tasks.
 
     auto operator<=>(const Task&) const = default;
   };

@@ -22,8 +22,9 @@ class UnitScripts {
   UnitScripts(std::span<replica::Request* const> unit, kv::ScriptTable& cache, size_t cache_bytes);
 
   const std::vector<kv::WantedScript>& wanted() const { return wanted_; }
-  // `entries` has the primary's reply. Asks the other shards for the scripts that it lacks, and fills in all sources.
-  // Returns those that the primary should learn. Nothing: a script is unknown, and a shard has not answered. Suspends.
+  // `entries` has the primary's reply. Asks the other shards for the scripts that the primary lacks, and fills in all
+  // sources. Returns the scripts that the primary should learn, or nullopt if a script is unknown and a shard has not
+  // answered. Suspends.
   std::optional<std::vector<kv::ScriptEntry>> complete(std::map<std::string, std::string>& entries, ShardCalls& calls,
                                                        const shard::Map& map, Instant deadline);
 
@@ -34,9 +35,9 @@ class UnitScripts {
   kv::ScriptTable& cache_;
   const size_t cache_bytes_;
   std::vector<kv::WantedScript> wanted_;
-  std::set<std::pair<std::string, bool>> names_;                      // of those, and whether each is a function
+  std::set<std::pair<std::string, bool>> names_;  // The names in `wanted_`, and whether each is a function.
   std::map<std::string, std::string_view> evaluated_;                 // sources in the unit, by SHA-1
-  std::map<std::string, std::shared_ptr<const std::string>> cached_;  // the same, from the cache
+  std::map<std::string, std::shared_ptr<const std::string>> cached_;  // Sources from the cache, by SHA-1.
 };
 
 }  // namespace mneme::node

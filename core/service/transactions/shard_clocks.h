@@ -1,9 +1,9 @@
 // The time of a cross-shard transaction, from the clocks of its participants. Pure.
 //
-// The unit counts in the log time of the first participant. Times of other participants are converted by the wall
-// clocks, so PEXPIRETIME returns what PXAT has set, and keys with the same PX expire together. The coordinator checks
-// that against its own clock: each reply was stamped between its request and its arrival. If the wall clocks disagree
-// by more, durations are kept instead.
+// The unit uses the log time of the first participant. Times of other participants are converted by the wall clocks, so
+// PEXPIRETIME returns what PXAT has set, and keys with the same PX expire together. The coordinator checks the
+// conversion against its own clock: each reply was stamped between its request and its arrival. If the wall clocks
+// disagree by more, durations are kept instead.
 #pragma once
 
 #include <algorithm>
@@ -16,7 +16,7 @@ namespace mneme::node {
 
 class ShardClocks {
  public:
-  // By the coordinator's clock.
+  // Measured by the coordinator's clock.
   struct RoundTrip {
     Instant sent;
     Instant answered;

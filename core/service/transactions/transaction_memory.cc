@@ -12,7 +12,7 @@ constexpr uint64_t kLargeQueue = 0;
 constexpr uint64_t kSmallQueue = 1;
 constexpr Duration kEndlessStall = 24h;  // nobody overtakes in these queues
 constexpr size_t kCopiesOfChanges = 4;   // in the result, the commit record, its entry and the UNLOCK
-// That a transaction may write on all but the smallest nodes.
+// A transaction may write this much on all but the smallest nodes.
 constexpr size_t kUsualChangedBytes = 32 * limits::kMiB;
 
 }  // namespace
@@ -27,7 +27,7 @@ TransactionMemory::TransactionMemory(Env& env, replica::Storage& storage)
 size_t TransactionMemory::max_changed_bytes() const {
   const size_t usual = std::min<size_t>(kUsualChangedBytes, storage_.read_budget.bytes / 4);
   return std::min(env_.tuning.commit_bytes,
-                  std::max(usual, storage_.budgets.smallest() / 15));  // with 1 GiB, the longest value
+                  std::max(usual, storage_.budgets.smallest() / 15));  // With 1 GiB, this admits the longest value.
 }
 
 size_t TransactionMemory::max_fetched_bytes() const {
@@ -44,7 +44,7 @@ size_t TransactionMemory::max_keys() const {
 size_t TransactionMemory::small_bytes() const { return max_changed_bytes() / 32; }
 
 TransactionMemory::Share::~Share() {
-  if (turn_ && turn_->is_first()) {  // not if its fiber is cancelled while it waits
+  if (turn_ && turn_->is_first()) {  // The place is not first if its fiber was cancelled while it waited.
     turn_->pass_time();
     all_.large_bytes_ = 0;
   }

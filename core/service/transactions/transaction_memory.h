@@ -24,7 +24,7 @@ class TransactionMemory {
   size_t max_changed_bytes() const;
   size_t max_fetched_bytes() const;
   size_t max_keys() const;
-  size_t small_bytes() const;  // that a small transaction may fetch, write and return
+  size_t small_bytes() const;  // The max bytes that a small transaction may fetch, write and return.
 
   class Share {
    public:
@@ -34,12 +34,12 @@ class TransactionMemory {
     Share(const Share&) = delete;
     Share& operator=(const Share&) = delete;
 
-    // Suspends. The progress of earlier transactions counts for the budget. False: the time is over.
+    // Suspends. The progress of earlier transactions counts for the budget. Returns false if the time is over.
     [[nodiscard]] bool wait(bool is_large, RequestBudget& budget);
-    // These do not suspend. False: the transaction is large, and another large one is open.
+    // These do not suspend. They return false if the transaction is large, and another large one is open.
     [[nodiscard]] bool hold(size_t bytes, RequestBudget& budget);
     [[nodiscard]] bool enlarge(RequestBudget& budget);
-    void pass_time() const {  // the large transaction has got on
+    void pass_time() const {  // Notes that the large transaction has made progress.
       if (turn_) turn_->pass_time();
     }
     bool is_large() const { return turn_.has_value(); }
@@ -57,7 +57,7 @@ class TransactionMemory {
   replica::Storage& storage_;
   KeyQueues queues_;  // one for large transactions, and one for small ones that wait for room
   fiber::Condition freed_;
-  size_t large_bytes_ = 0;  // of the open large transaction
+  size_t large_bytes_ = 0;  // The memory of the open large transaction.
 };
 
 }  // namespace mneme::node

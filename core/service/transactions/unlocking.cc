@@ -18,7 +18,7 @@ kv::Unlock unlock_of(const kv::TransactionId& transaction, std::string_view reco
   return {transaction, 0, std::move(decoded.releases), std::move(decoded.shards)};
 }
 
-// A split has given the slots of one lock to several shards.
+// Divides the slots of one lock by owner, because a split may have given them to several shards.
 std::map<GroupId, shard::SlotSet> by_owner(const shard::SlotSet& slots, const shard::Map& map) {
   std::map<GroupId, shard::SlotSet> parts;
   for (const shard::SlotRange range : slots.ranges()) {

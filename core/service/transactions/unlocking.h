@@ -41,10 +41,10 @@ class Unlocking {
   ShardBatches ask(const OwnerOfKey& owner_of);
   // In place of ask(), if has_shard_locks(). Each shard gets all commands, so one round has only about `max_bytes`.
   ShardBatches ask_shards(const shard::Map& map, size_t max_bytes);
-  bool take(const ShardBatches& answered);  // false: a shard has not confirmed its part
+  bool take(const ShardBatches& answered);  // Returns false if a shard has not confirmed its part.
 
  private:
-  // What one UNLOCK is for.
+  // The keys or slots of one UNLOCK.
   struct Part {
     kv::KeyReleases releases;
     std::optional<kv::LockedSlots> shard;
@@ -55,7 +55,7 @@ class Unlocking {
 
   kv::Unlock left_;
   std::map<GroupId, std::vector<Part>> asked_;
-  std::shared_ptr<const std::string> bytes_;  // of the views; null: the caller has them
+  std::shared_ptr<const std::string> bytes_;  // Owns the bytes of the views; null if the caller owns them.
   bool has_changes_ = false;
 };
 

@@ -40,7 +40,7 @@ void Indexing::follow_budget() {
   host_.searches.memory.large_bytes = host_.step_memory.large_bytes = std::max(budget / 2, tuning.least_unit_bytes);
 }
 
-// False: a replica with indexes was in the middle of an entry, or more builds wait than one round begins.
+// Returns false if a replica with indexes was in the middle of an entry, or if more builds wait than one round begins.
 bool Indexing::add_steps() {
   bool has_seen_all = true;
   auto effort = static_cast<int64_t>(local_.env.tuning.slice_bytes);
@@ -55,7 +55,7 @@ bool Indexing::add_steps() {
   return has_seen_all;
 }
 
-// One round over all indexes. True: more is left than new writes bring.
+// Works a little on each index. Returns true if an index is still being built, or has vectors that are not linked yet.
 bool Indexing::work(storage::Pace& pace) {
   bool has_more = false;
   for (auto next = host_.indexes.begin(); next != host_.indexes.end(); ++next) {  // NOLINT(modernize-loop-convert)
@@ -75,7 +75,8 @@ bool Indexing::has_replayed() {
   return replay_ends_.empty();
 }
 
-// Tells the room and the guard how the indexes stand. True: further builds may begin. Suspends.
+// Reports the state of the indexes to the IndexRoom and the build guard. Returns true if further builds may begin.
+// Suspends.
 bool Indexing::review(bool has_read_all) {
   std::vector<const search::TableIndexes::Slot*> slots;
   search::IndexRoom::Conditions conditions{.written_bytes = local_.storage.cache->counts.applied_bytes};

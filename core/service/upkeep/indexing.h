@@ -19,7 +19,7 @@ namespace mneme::node {
 
 class Indexing {
  public:
-  explicit Indexing(const LocalNode& local);  // which outlives this object
+  explicit Indexing(const LocalNode& local);  // `local` outlives this object.
   ~Indexing();
   Indexing(const Indexing&) = delete;
   Indexing& operator=(const Indexing&) = delete;
@@ -30,7 +30,7 @@ class Indexing {
   void close();
 
   const search::IndexHost& host() const { return host_; }
-  // About how much the indexes of this node's keys would take if all slots had so many shards. Suspends.
+  // Estimates the memory that the indexes of this node's keys would take if the cluster had this many shards. Suspends.
   size_t bytes_with_shards(size_t shards) const;
 
  private:
@@ -43,9 +43,11 @@ class Indexing {
   Result<void> free_garbage();
 
   const LocalNode& local_;
-  const std::unique_ptr<search::IndexHost> owned_host_;  // so that most of the node need not compile its headers
+  // A pointer, so that most of the node need not compile its headers.
+  const std::unique_ptr<search::IndexHost> owned_host_;
   search::IndexHost& host_ = *owned_host_;
-  std::map<GroupId, LogIndex> replay_ends_;  // of the logs at the start, for replicas that have not got there yet
+  // The end of each log at the node's start, for replicas that have not applied it yet.
+  std::map<GroupId, LogIndex> replay_ends_;
 };
 
 }  // namespace mneme::node

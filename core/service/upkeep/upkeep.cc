@@ -36,7 +36,8 @@ Result<void> Upkeep::run() {
     scope.spawn("indexing", [this] { return indexing.run(); });
     // `job` must not suspend after it has found that the map no longer needs it.
     const auto start = [&](const char* name, bool& is_running, std::function<void()> job) {
-      if (std::exchange(is_running, true)) return;
+      if (is_running) return;
+      is_running = true;
       scope.spawn(name, [&is_running, job = std::move(job)] {
         job();
         is_running = false;

@@ -169,7 +169,7 @@ TEST_CASE("if a key is not in memory, one attempt shows all its waiters that it 
     std::vector<Talker> waiters;
     for (const uint64_t node : {1, 2, 3, 4})
       waiters.push_back(blocked(cluster, node, "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s >"));
-    // Each tries once on arrival. A turn for any but the first could take an entry that arrives meanwhile.
+    // Each waiter tries once on arrival. A grant for any but the first could take an entry that arrives meanwhile.
     CHECK(entries(cluster) == before + waiters.size() + 1);
     CHECK(writer.ask("XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XADD s 4 f v") == "1-0; 2-0; 3-0; 4-0");
     for (size_t i = 0; i < waiters.size(); ++i) CHECK(waiters[i].read() == fmt::format("[[s [[{}-0 [f v]]]]]", i + 1));

@@ -113,7 +113,7 @@ class LoanScript : Probes {
   }
 
  private:
-  using Owners = std::map<uint16_t, GroupId>;  // by first slot
+  using Owners = std::map<uint16_t, GroupId>;  // Keyed by first slot.
   struct Unit {
     std::deque<Request> commands;
     CommitAttempt transaction;
@@ -257,7 +257,10 @@ class LoanScript : Probes {
     send(name, transaction.ask(by(known_)).value(), [this, name, &transaction](ShardBatches& answered) {
       const CommitAttempt::Answer answer = transaction.take(answered);
       if (answer == CommitAttempt::Answer::kTaken) return run_unit(name);
-      answer <= CommitAttempt::Answer::kAskAgain ? gather(name) : end_loan(name);
+      if (answer <= CommitAttempt::Answer::kAskAgain)
+        gather(name);
+      else
+        end_loan(name);
     });
   }
 

@@ -6,7 +6,7 @@ using namespace mneme::node;
 
 TEST_CASE("a client with several round trips waits for one costly unit of a pipeline, not for one in each",
           "[costly]") {
-  // Each takes a third of a second, by its price. The script pays that again when it restarts in the lane.
+  // Each command is charged a third of a second. The script is charged again when it restarts in the slow lane.
   std::vector<std::string_view> costly{"EVAL", "loadstring(('or '):rep(11500))", "0"};
   const bool only_reads = GENERATE(false, true);
   Cluster cluster([](Config& config) { config.shards = 1; });
@@ -108,7 +108,7 @@ TEST_CASE("the cache has room for the largest flat collection while it is in use
       REQUIRE(cluster.ask(1, {"ZADD", "z", std::to_string(i), "1"}).kind == Reply::Kind::kInteger);
       taken = cluster.now() - begun;
     }
-    CHECK(taken < 20ms);  // loading takes 35
+    CHECK(taken < 20ms);  // Loading takes 35 ms.
     CHECK(!has_least_cache());
     CHECK(cluster.within(20, has_least_cache));
   });

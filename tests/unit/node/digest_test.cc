@@ -18,7 +18,7 @@ node::GroupDigests digests_of(const std::vector<Marks>& replicas) {
   return group;
 }
 
-// The index at which node 1 is outvoted; 0: it is not.
+// Returns the index at which node 1 is outvoted, or 0 if it is not.
 uint64_t first_outvoted_at(const std::vector<Marks>& replicas, const std::vector<uint64_t>& voters,
                            const std::vector<uint64_t>& outgoing = {}) {
   raft::Configuration configuration;
@@ -63,7 +63,8 @@ TEST_CASE("only a majority of all voters outvotes a replica", "[digests]") {
   CHECK(first_outvoted_at(three, {2, 3, 4}) == 70);            // node 1 is a learner
   CHECK(first_outvoted_at(three, {1, 2, 3, 4, 5}) == 0);       // two voters are silent
   CHECK(first_outvoted_at(three, {1, 2, 4}) == 0);             // node 3 is a learner
-  CHECK(first_outvoted_at(three, {1, 2, 3}, {1, 2, 4}) == 0);  // in only one half
+  // A majority in only one half of the joint configuration.
+  CHECK(first_outvoted_at(three, {1, 2, 3}, {1, 2, 4}) == 0);
   CHECK(first_outvoted_at({{{70, 1}}, {{70, 2}}, {{70, 1}}}, {1, 2, 3}) == 0);
   CHECK(first_outvoted_at({{{70, 1}}, {{70, 2}}, {{70, 3}}}, {1, 2, 3}) == 0);
   CHECK(first_outvoted_at({{{70, 1}}, {{70, 1}}, {{70, 2}}, {{70, 2}}, {{70, 2}}}, {1, 2, 3, 4, 5}) == 70);

@@ -33,7 +33,7 @@ void restart_empty(Cluster& cluster, uint64_t machine) {
   start(cluster, machine);
 }
 
-// Null: the machine's node is in no cluster.
+// Returns null if the machine's node is in no cluster.
 Json map_of(Cluster& cluster, uint64_t machine) {
   const Reply reply = cluster.try_to_ask(machine, {"MNEME.MAP"}).value_or(Reply());
   return reply.kind == Reply::Kind::kBulk ? Json::parse(reply.text) : Json();
@@ -137,7 +137,7 @@ TEST_CASE("one machine may lose its disk at any moment, while others lose power 
   Cluster cluster(as_pod);
   cluster.run([&] {
     AcknowledgedKeys written{cluster};
-    // The first round meets the founding, and the later ones meet the replacements.
+    // The faults of the first round hit the founding, and later ones hit the replacements.
     for (unsigned round = 0; round < 4; ++round) {
       cluster.sleep(1ms * (random() % (1200 + 2000 * round)));
       const uint64_t other = 1 + random() % 4;

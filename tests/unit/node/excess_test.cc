@@ -130,6 +130,6 @@ TEST_CASE("a node is distant after three late answers in a row, until it is time
   CHECK(distant.has(far, now + 9s));
   CHECK_FALSE(distant.has(near, now));
   CHECK_FALSE(distant.has(far, now + 10s));
-  distant.note({{near, 70ms}, {far, 80ms}}, now);  // it is the asking node that is far away
+  distant.note({{near, 70ms}, {far, 80ms}}, now);  // The asking node itself is far away.
   CHECK_FALSE(distant.has(far, now));
 }

@@ -100,12 +100,20 @@ TEST_CASE("a node that returns is ready only when it has applied what it has mis
   MonitoredCluster cluster;
   cluster.run([&] {
     REQUIRE(cluster.comes_to_rest());
-    restarts ? cluster.kill(3) : cluster.isolate(3);
+    if (restarts)
+      cluster.kill(3);
+    else
+      cluster.isolate(3);
     cluster.sleep(6s);
     for (uint64_t i = 0; i < 600; ++i)
       REQUIRE(cluster.ask(1, {"SET", std::to_string(i), fmt::format("{:x}{:x}", mix(i), mix(~i))}).text == "OK");
     const Json missed = cluster.status(1)["groups"];
-    cluster.in_world([&] { restarts ? cluster.boot(3) : cluster.world().network().heal(); });
+    cluster.in_world([&] {
+      if (restarts)
+        cluster.boot(3);
+      else
+        cluster.world().network().heal();
+    });
     CHECK(cluster.becomes(3, "catching up"));
     REQUIRE(cluster.becomes(3, "ready", 100));
     for (const Json& group : missed) CHECK(cluster.replica(3, group["group"])["applied"] >= group["applied"]);

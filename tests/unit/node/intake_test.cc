@@ -1,4 +1,4 @@
-// Long requests of many clients wait for their turn, and lose no connection (core/service/clients/intake.h).
+// Tests that long requests of many clients wait for admission, and lose no connection (core/service/clients/intake.h).
 #include "tests/unit/node/dialogue.h"
 
 using namespace mneme;
@@ -21,7 +21,7 @@ std::string long_set(size_t client) {
   return request;
 }
 
-// Each client sends its SET in twenty pieces, with a pause after each. Returns the replies.
+// Each client sends its SET in twenty chunks, with a pause after each. Returns the replies.
 std::vector<std::string> set_at_once(Cluster& cluster, uint64_t node, Duration pause) {
   std::vector<std::string> replies(kClients, "closed");
   const auto set = [&](size_t client) -> Result<Reply> {

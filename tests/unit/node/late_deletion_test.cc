@@ -21,7 +21,7 @@ TEST_CASE("deletions during a checkpoint cause the next one without a further wr
     for (const char* key : {"a", "b", "c", "d", "e"}) REQUIRE(cluster.ask(1, {"SET", key, value}).text == "OK");
     REQUIRE(cluster.within(5, [&] { return held.size() == 3; }));
     REQUIRE(cluster.ask(1, {"DEL", "a", "b", "c", "d"}).integer == 4);
-    cluster.sleep(1s);  // until all replicas have applied that
+    cluster.sleep(1s);  // Wait until all replicas have applied the DEL.
 
     world.trace().after_probe = {};
     for (const uint64_t fiber : held) world.release_fiber(fiber);

@@ -1,4 +1,4 @@
-// Tests the pure parts of numbered messages: the log of pieces, pending events, and the debts of scripts.
+// Tests the pure parts of numbered messages: the log of chunks, pending events, and the pending deliveries of scripts.
 #include "core/service/notify/pubsub/message_log.h"
 
 #include <deque>
@@ -31,8 +31,10 @@ struct LoggingNode {
     other.log.put_heard({}, status);
     Reader in(status);
     log.take_heard(in, {}, heard);
-    for (size_t before = SIZE_MAX; std::exchange(before, got.size()) != got.size();)
+    for (size_t before = SIZE_MAX; before != got.size();) {
+      before = got.size();
       for (const std::string_view piece : other.log.pieces_after(log.delivered(), 100)) log.add(piece, {});
+    }
   }
 
   std::vector<std::string> got;
@@ -163,8 +165,9 @@ TEST_CASE("a debt is paid by all its receipts, early or late, and is lost otherw
   CHECK(settlements(debts, 1s) == "paid 2");
   CHECK(settlements(debts, 9s).empty());
   CHECK(settlements(debts, 11s) == "lost 3");
-  CHECK_FALSE(debts.take(Settlement{kShard, {LogIndex(3), 0}, /*is_loss=*/true}));  // of another replica
-  add(3);                                                                           // in a replay
+  // Another replica reports the same loss.
+  CHECK_FALSE(debts.take(Settlement{kShard, {LogIndex(3), 0}, /*is_loss=*/true}));
+  add(3);  // The entry is replayed.
   CHECK(debts.is_idle());
   CHECK(debts.bytes() == 0);
 }

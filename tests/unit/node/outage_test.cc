@@ -7,7 +7,7 @@ using namespace mneme::node;
 namespace {
 
 constexpr sim::WorldTime kSecond = 1000 * sim::kMillisecond;
-constexpr uint32_t kClient = Cluster::kNodes + 1;  // its machine
+constexpr uint32_t kClient = Cluster::kNodes + 1;  // The client's machine.
 
 bool writes(Cluster& cluster) {
   const auto reply = cluster.try_to_ask(1, {"MSET", "a", "1", "b", "2", "c", "3", "d", "4"});

@@ -44,7 +44,7 @@ TEST_CASE("transactions and scripts publish once, in the publisher's order, and 
       crash_node(cluster, node);
       cluster.in_world([&] { cluster.boot(node); });
     }
-    CHECK(subscriber.read() == "closed");  // only the restarted nodes could have told what it has missed
+    CHECK(subscriber.read() == "closed");  // Only the restarted nodes knew what the subscriber has missed.
     Talker later(cluster, 4);
     CHECK(later.ask("SUBSCRIBE c") == "[subscribe c 1]");
     CHECK(later.read() == "silent");
@@ -80,7 +80,8 @@ TEST_CASE("a channel that is revoked while SUBSCRIBE waits is refused", "[node][
     CHECK(admin.ask("ACL SETUSER u on >p &c +@all") == "OK");
     CHECK(subscriber.ask("AUTH u p") == "OK");
     cluster.env().clock.sleep_for(cluster.env().scheduler, 2s);
-    crash_node(cluster, 4, sim::CrashKind::kPowerLoss);  // so the round before the first subscription takes long
+    // This makes the round before the first subscription take long.
+    crash_node(cluster, 4, sim::CrashKind::kPowerLoss);
     subscriber.send("SUBSCRIBE c");
     admin.send("ACL SETUSER u resetchannels");
     CHECK(subscriber.read().starts_with("NOPERM"));

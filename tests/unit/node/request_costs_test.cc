@@ -105,7 +105,7 @@ class CostedCluster {
   Result<void> exchange(size_t clients, const std::function<bench::RoundTrip(size_t)>& trip_of) {
     std::vector<bench::ReplyCounter> replies(clients);
     world_.machine(1).cpu().keep_busy_until(world_.now() +
-                                            Duration(100us).count());  // so it finds all requests at once
+                                            Duration(100us).count());  // The node then finds all requests at once.
     for (size_t client = 0; client < clients; ++client) {
       const bench::RoundTrip trip = trip_of(client);
       replies[client].expect(trip.commands);
@@ -126,7 +126,7 @@ class CostedCluster {
     return all;
   }
 
-  // The least of several rounds, because some have heartbeats, or teach the node about a script.
+  // Takes the minimum of several rounds, because some have heartbeats, or teach the node about a script.
   Result<void> add_columns(Env& env, const bench::ApplicationLoad& load, size_t clients) {
     constexpr int kRounds = 9;
     StepCounts least{UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX};

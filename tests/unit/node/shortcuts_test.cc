@@ -1,4 +1,4 @@
-// Tests the ways on which a node saves entries and round trips, and that each gives way when it cannot be right.
+// Tests the shortcuts by which a node saves entries and round trips, and that each is skipped when it cannot be right.
 #include "core/store/probes.h"
 #include "core/store/tuning.h"
 #include "core/transport/client_loads.h"

@@ -25,7 +25,7 @@ uint64_t leader_of(Cluster& cluster, uint64_t asked, uint64_t group = kShard) {
   return cluster.replica(asked, group)["leader"];
 }
 
-// Returns the leader of the shard, when the nodes tell each other their symptoms.
+// Waits until the nodes tell each other their symptoms, and returns the leader of the shard.
 uint64_t start(Cluster& cluster) {
   REQUIRE(cluster.serves());
   REQUIRE(cluster.ask(1, {"SET", "k", "v"}).text == "OK");
@@ -35,7 +35,7 @@ uint64_t start(Cluster& cluster) {
 
 bool is_ready(Cluster& cluster, uint64_t node) { return cluster.ask(node, {"INFO"}).text.contains("\nready:1"); }
 
-// Until a write and a read through the node have succeeded.
+// Returns the time until a write and a read through the node have succeeded.
 Duration time_to_serve(Cluster& cluster, uint64_t node) {
   const Instant begun = cluster.now();
   REQUIRE(cluster.within(20, [&] { return cluster.ask(node, {"SET", "k", "w"}).text == "OK"; }));

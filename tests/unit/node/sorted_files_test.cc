@@ -72,7 +72,7 @@ TEST_CASE("a snapshot that breaks off is continued where it ended", "[node]") {
     const uint64_t whole = sorted_bytes(cluster, leader);
     cluster.begin(1, {"MNEME.ADD", "2", "4"});
     REQUIRE(cluster.within(60, [&] { return sorted_bytes(cluster, 4) > whole * 2 / 3; }));
-    // From all nodes; otherwise one that reaches node 4 would take the lead, and complete the snapshot.
+    // Cut node 4 off from all nodes; otherwise one that reaches it would take the lead, and complete the snapshot.
     for (const uint64_t node : {1, 2, 3}) cluster.in_world([&] { cluster.cut(node, 4); });
     cluster.sleep(30s);  // both sides give the transfer up
     const uint64_t received = sorted_bytes(cluster, 4);
@@ -91,7 +91,8 @@ TEST_CASE("a snapshot that breaks off is continued where it ended", "[node]") {
 TEST_CASE("the files of a broken snapshot are removed if the log has overtaken it", "[node]") {
   Cluster cluster([](Config& config) {
     with_slow_snapshots(config);
-    if (config.id != NodeId(1)) config.checkpoint_log_bytes = 100 * limits::kMiB;  // so it has no files of its own
+    // These nodes take no checkpoints, so they have no files of their own.
+    if (config.id != NodeId(1)) config.checkpoint_log_bytes = 100 * limits::kMiB;
   });
   auto lead = [&](uint64_t node) {
     REQUIRE(cluster.within(30, [&] {

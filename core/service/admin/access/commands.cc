@@ -30,7 +30,7 @@ void put_field(std::string& out, std::string_view name, std::string_view value) 
   put_bulk(out, value);
 }
 
-// False, and an error reply: the change has failed.
+// If the change fails, writes an error reply and returns false.
 bool commit(Server& server, Client& client, const EditUsers& edit, Passwords passwords, std::string& out) {
   if (!server.local.ready) {
     put_error(out, kStarting);

@@ -20,7 +20,7 @@ DenialReason reason_of(Denial::Kind kind) {
 
 void note_denial(Clients& clients, const Client& client, DenialLog::Entry entry) {
   entry.client = describe_client(clients.local, client);
-  entry.client.pop_back();  // the line's end
+  entry.client.pop_back();  // Drops the newline.
   entry.at = clients.local.env.clock.now();
   ++clients.stats.denials[std::to_underlying(entry.reason)];
   clients.access.denials.add(std::move(entry));
@@ -43,7 +43,7 @@ bool may_stay_subscribed(const Client& client, const acl::User& user) {
   return true;
 }
 
-// False: the connection must be closed.
+// Returns false if the connection must be closed.
 bool review_login(const Clients& clients, Client& client) {
   Login& login = client.login;
   const SharedUser user = clients.access.users.find(login.user->name);
@@ -56,7 +56,8 @@ bool review_login(const Clients& clients, Client& client) {
   login.user = user;
   if (!is_revoked) return !client.is_subscribed() || may_stay_subscribed(client, *user);
   login.is_accepted = false;
-  return login.password_hash.empty() && !client.is_subscribed();  // NOAUTH tells this client what to do
+  // A client that never gave a password stays connected, and gets NOAUTH.
+  return login.password_hash.empty() && !client.is_subscribed();
 }
 
 }  // namespace
@@ -107,7 +108,8 @@ void note_script_reply(Clients& clients, const Client& client, const replica::Re
 void review_logins(Clients& clients) {
   for (const auto& [id, client] : clients.table) {
     if (review_login(clients, *client)) continue;
-    client->login.user = std::make_shared<const acl::User>();  // for commands that the connection has read already
+    // Commands that the connection has already read run as a user without permissions.
+    client->login.user = std::make_shared<const acl::User>();
     client->killed = true;
     if (!client->login.is_changing_users) client->stream->close();
   }

@@ -1,6 +1,7 @@
 // Logs clients in, checks their commands, and ends the logins that a change of the users has revoked.
 //
-// Functions with an optional text return the error for the client if they refuse, and note the refusal in ACL LOG.
+// Functions that return an optional text return the client's error message if they refuse, and note the refusal in ACL
+// LOG.
 #pragma once
 
 #include <optional>
@@ -19,14 +20,14 @@ std::optional<std::string_view> log_in(Clients& clients, Client& client, std::st
 std::optional<std::string> refusal_for_user(Clients& clients, const Client& client, const kv::CommandSpec& spec,
                                             kv::Args args, std::string_view context = "toplevel",
                                             std::optional<uint8_t> database = {});
-// Notes it if a script has ended with a denial. Its reply is all that this node learns of the run.
+// Adds an entry to ACL LOG if a script has ended with a denial. The reply is all that this node learns of the run.
 void note_script_reply(Clients& clients, const Client& client, const replica::Request& request);
 
 // Gives each client the current version of its user. Closes the connections of deleted users, and of subscribers that
 // have lost a channel.
 //
-// A login also ends if it would now be refused. Redis keeps such logins. But a node may hear of a change late, and a
-// login that it has accepted meanwhile must not last.
+// A login also ends if the current users would refuse it. Redis keeps such logins. But a node may hear of a change
+// late, and a login that it has accepted meanwhile must not last.
 void review_logins(Clients& clients);
 
 }  // namespace mneme::node

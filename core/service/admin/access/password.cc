@@ -31,7 +31,7 @@ Passwords effect_on_passwords(const LocalNode& local, std::string_view user, kv:
            equals_ignoring_case(rule, "reset");
   };
   if (user != acl::kDefaultUser || std::ranges::none_of(rules, drops_passwords)) return Passwords::kKept;
-  // During an upgrade the map refuses kReplaced, which is right only if there is a password that would stay.
+  // During an upgrade the map refuses kReplaced. That refusal is right only if a node's own password would stay valid.
   return local.map.map().rules().cluster_password || !local.config.password.empty() ? Passwords::kReplaced
                                                                                     : Passwords::kKept;
 }

@@ -11,7 +11,8 @@ namespace {
 
 constexpr Duration kUsersPoll = 5ms;
 constexpr Duration kLongestUsersPoll = 200ms;
-// A late founder, or a node that has lost its map file, makes this version itself while the cluster may have users.
+// A late founder, or a node that has lost its map file, creates this version of the map itself, although the cluster
+// may already have users.
 constexpr uint64_t kFoundedMapVersion = 1;
 
 bool has_other_members(const Clients& clients) {
@@ -110,7 +111,8 @@ Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUs
     const shard::ChangeUsers change{revision, TRY(edit(changed.users()))};
     const shard::Command command =
         passwords == Passwords::kReplaced ? shard::Command(shard::TakePasswords{change}) : shard::Command(change);
-    TRY(changed.apply(command));  // so the meta group refuses only if these users are old, or it has no map yet
+    // After this check, the meta group refuses only if these users are old, or if it has no map yet.
+    TRY(changed.apply(command));
     const Result<shard::Answer> answer = TRY(reconciler.tell({command}, deadline)).front();
     if (answer) {
       wait_for_all_nodes(clients, changed.users().revision);
@@ -120,14 +122,15 @@ Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUs
         std::min(deadline, clients.local.env.clock.now() + clients.local.config.heartbeat_interval);
     clients.access.updated.wait_until(clients.local.env.clock.timers(), next_try,
                                       [&] { return clients.access.users.revision() > revision; });
-    // This node has not heard of the other change in time. That passes, so the error is one that clients retry.
+    // This node has not heard of the other change in time. That is temporary, so the error is one that clients retry.
     if (clients.local.env.clock.now() >= deadline) return fail(ErrorCode::kUnavailable, answer.error().message);
   }
 }
 
 Result<void> change_users_for(Clients& clients, Reconciler& reconciler, Client& client, const EditUsers& edit,
                               Passwords passwords) {
-  // A change that overtook the password of this node's flags would be undone by it, or would lose it.
+  // Wait until this node has seeded the password of its flags. An earlier change could be undone by the seeding, or
+  // could lose that password.
   const Instant deadline = clients.local.env.clock.now() + clients.local.config.request_timeout;
   if (!clients.access.updated.wait_until(clients.local.env.clock.timers(), deadline,
                                          [&] { return !clients.access.users.is_seeding(); }))

@@ -2,7 +2,7 @@
 //
 // The node that gets ACL SETUSER computes the user's new rules, so no plain password leaves it. The meta group takes
 // them only if no other change came between. They reach all nodes with the shard map. The client gets its reply when
-// each reachable node answers kUsersQuestion with the new revision (u64), which says that it has saved and uses it.
+// each reachable node answers kUsersRequest with the new revision (u64), which says that it has saved and uses it.
 //
 // A node's users may be old, so it holds back commands:
 //   - while a ping has announced a revision that the node does not have;
@@ -28,7 +28,8 @@ void follow_users(Clients& clients);
 [[nodiscard]] inline bool knows_users(const Clients& clients) {
   return clients.access.has_started && clients.access.users.revision() >= clients.local.map.newest_users_revision();
 }
-// Suspends until knows_users(). False: Config::request_timeout has passed since the client's commands arrived.
+// Suspends until knows_users(). Returns false if Config::request_timeout has passed since the client's commands
+// arrived.
 bool wait_for_users(Clients& clients, const Client& client);
 // False for commands that show no data and change nothing, and for those that a starting node refuses anyway.
 // A node that is still in no cluster after the wait has neither data nor users, and executes the command.
@@ -37,10 +38,11 @@ bool wait_for_users(Clients& clients, const Client& client);
 // Commits the edits that `edit` returns for the current users, and calls it again if another change came between.
 // Fails like `edit`, Map::apply() or Reconciler::tell(). Suspends.
 using EditUsers = std::function<Result<std::vector<shard::UserEdit>>(const shard::Users&)>;
-// kReplaced: the edits give `default` all its passwords, so those of the nodes' own flags end (user_table.h).
+// With kReplaced, the edits set all passwords of `default`, so those from the nodes' own flags stop working
+// (user_table.h).
 enum class Passwords : uint8_t { kKept, kReplaced };
 Result<void> change_users(Clients& clients, Reconciler& reconciler, const EditUsers& edit, Passwords passwords);
-// The same on behalf of a client, whose own login outlasts the change.
+// Like change_users(), on behalf of a client. The client's own login outlasts the change.
 Result<void> change_users_for(Clients& clients, Reconciler& reconciler, Client& client, const EditUsers& edit,
                               Passwords passwords);
 

@@ -12,7 +12,7 @@ namespace {
 
 using shard::Appearance;
 
-// Nodes that disagree are asked ever less often, down to once in so many election timeouts.
+// Nodes that disagree are asked less and less often. This is the longest pause, in election timeouts.
 constexpr int kLongestSettingsPause = 16;
 
 bool set_settings(Server& server, const shard::SetSettings& command) {
@@ -53,7 +53,7 @@ void adopt_common_flags(Server& server) {
     (void)adopt_password(server.clients, server.reconciler, hashes.empty() ? "" : *hashes.begin());
 }
 
-// Suspends. True: there is nothing left to tell.
+// Sends this node's --appear to the meta group. Returns true if nothing is left to send. Suspends.
 bool tell_appearance(Server& server) {
   const Appearance own = appearance_of(server.local.config);
   if (own == Appearance::kUndecided) return true;

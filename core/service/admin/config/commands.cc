@@ -19,7 +19,7 @@ namespace mneme::node {
 
 namespace {
 
-// By name.
+// Sorted by name.
 std::vector<options::Setting> listed_settings() {
   std::vector<options::Setting> all = ignored_settings();
   for (const options::Row& row : options::rows())
@@ -63,7 +63,8 @@ void apply_settings(Server& server, LiveSettings next) {
   server.ignored_settings = std::move(next.ignored);
 }
 
-// Each of these is a change of its own. After the first one, an error must not say that nothing was done. Suspends.
+// Changes the cluster-wide settings one after the other. After the first change, an error must not say that nothing was
+// done. Suspends.
 Result<void> change_cluster(Server& server, Client& client, const LiveSettings& next) {
   std::vector<std::function<Result<void>()>> changes;
   if (next.eviction) changes.emplace_back([&] { return change_eviction(server, next.eviction); });
@@ -93,7 +94,7 @@ void config_get(Server& server, Client& client, kv::Args args, std::string& out)
     for (size_t at = 0; at < settings.size(); ++at) {
       if (is_wanted[at] || !budget.matches(pattern, settings[at].name)) continue;
       is_wanted[at] = true;
-      if (pattern == settings[at].name) settings[at].name = word;  // as the client wrote it
+      if (pattern == settings[at].name) settings[at].name = word;  // The reply spells the name as the client did.
     }
   }
   if (budget.is_spent()) return protocol::put_error(out, budget.error());

@@ -7,7 +7,7 @@
 
 namespace mneme::node {
 
-// Nothing: the setting stays.
+// A field without a value leaves that setting unchanged.
 struct EvictionChange {
   std::optional<shard::EvictionPolicy> policy;
   std::optional<uint64_t> max_data;

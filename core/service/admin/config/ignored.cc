@@ -72,7 +72,7 @@ struct IgnoredSetting {
   std::string_view name;
   std::string_view initial;
   Result<std::string> (*check)(std::string_view value);
-  std::string_view old_name = {};  // of Redis 6
+  std::string_view old_name = {};  // The name in Redis 6.
 };
 
 constexpr IgnoredSetting kIgnoredSettings[] = {

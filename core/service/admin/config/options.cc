@@ -15,7 +15,7 @@ namespace mneme::node::options {
 
 namespace {
 
-constexpr uint64_t kMegabyte = 1'000'000;  // the least size of several options, so that they take both 1M and 1Mi
+constexpr uint64_t kMegabyte = 1'000'000;  // The minimum of several size options, so that they accept both 1M and 1Mi.
 
 using Mistake = std::optional<std::string>;
 

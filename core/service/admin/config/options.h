@@ -5,9 +5,9 @@
 //    .help = "limit of client connections",
 //    .setting = {"maxclients", get, set}},
 //
-// cmd/store/node_flags.cc makes the flag of it, and with the flag the key max-clients of a configuration file, the
-// variable MNEME_MAX_CLIENTS and the entry of --help, from which the man pages are made. commands.cc makes
-// the parameter of CONFIG. The default is the initial value of the field.
+// From a row, cmd/store/node_flags.cc makes the flag, the key max-clients of a configuration file, the variable
+// MNEME_MAX_CLIENTS, and the entry of --help, from which the man pages are made. commands.cc makes the parameter of
+// CONFIG. The default is the initial value of the field.
 #pragma once
 
 #include <cstdint>
@@ -32,8 +32,8 @@ inline constexpr size_t kDefaultMemoryPercent = 45;
 struct NodeFlags {
   Config config{.segment_bytes = 16 * limits::kMiB};  // a start reads a whole segment into memory
 
-  // These depend on each other or on the machine, so cmd/store/node.cc completes `config` with them. 0, empty: not
-  // given.
+  // These depend on each other or on the machine, so cmd/store/node.cc completes `config` with them. 0 or empty means
+  // that the flag was not given.
   uint64_t id = 0;
   std::string listen = "127.0.0.1:6399";
   std::string advertise;
@@ -50,7 +50,7 @@ struct NodeFlags {
   std::string max_memory;
   std::string password_file;
 
-  // Of the process around the node.
+  // Options of the process that runs the node.
   std::string data = "./mneme-data";
   std::string admin;  // empty: no HTTP port
   std::vector<std::string> admin_names;
@@ -89,7 +89,7 @@ class Field {
 // The kinds of arguments. Bounds are inclusive.
 struct Text {
   Field<std::string> field;
-  std::string_view type = "TEXT";  // as --help calls it
+  std::string_view type = "TEXT";  // The name of the argument in --help.
 };
 struct Folder {
   Field<std::string> field;
@@ -128,17 +128,17 @@ struct Milliseconds {
 // In bytes.
 struct Size {
   Field<uint64_t> field;
-  uint64_t bare_unit;  // of a number without a unit
+  uint64_t bare_unit;  // The bytes that a number without a unit counts.
   uint64_t lowest;
   uint64_t highest;
-  uint64_t step = 1;  // the size is rounded up to a multiple
+  uint64_t step = 1;  // The size is rounded up to a multiple of this.
 };
 
 // A parameter of CONFIG.
 struct Setting {
   std::string_view name;  // in lower case; empty: CONFIG does not know the option
   std::string (*get)(const Server& server) = nullptr;
-  // Puts the value into `next`, or returns why it is invalid. Null: CONFIG SET accepts only the current value.
+  // Puts the value into `next`, or returns why it is invalid. If null, CONFIG SET accepts only the current value.
   std::optional<std::string> (*set)(std::string_view value, LiveSettings& next) = nullptr;
 };
 
@@ -148,12 +148,12 @@ struct Row {
                Milliseconds, Size>
       value;
   std::string_view help;
-  // A rule that `value` cannot express. Returns the mistake, as the rest of a sentence that begins with the flag.
+  // Checks a rule that `value` cannot express. Returns an error message that continues the flag's name: "must be ...".
   std::optional<std::string> (*check)(const Config& config) = nullptr;
   Setting setting;
 };
 
-// --help sorts them into groups.
+// Returns all rows. --help sorts them into groups.
 [[nodiscard]] std::span<const Row> rows();
 
 }  // namespace options

@@ -17,7 +17,7 @@ namespace mneme::node {
 
 class BatchMeter {
  public:
-  // `bytes`: of the commands for shards, as a log entry has them.
+  // `bytes` is the size of the commands that went to shards, as a log entry encodes them.
   BatchMeter(Latency& latency, CommandStats& stats, const Client& client, Duration taken, size_t bytes)
       : latency_(latency),
         stats_(stats),
@@ -52,10 +52,11 @@ class BatchMeter {
   // Pipelines often repeat one command. These last calls are not in `stats_` yet.
   const kv::CommandSpec* repeated_ = nullptr;
   uint64_t repeats_ = 0;
+  // The command that most likely took the batch's time.
   struct {
     const kv::CommandSpec* spec = nullptr;  // null: the batch is not slow
     kv::Args args;
-    std::pair<int, size_t> cost{-1, 0};  // by the kind of command, then by its size
+    std::pair<int, size_t> cost{-1, 0};  // Compared by the kind of command, then by its size.
   } costliest_;
 };
 

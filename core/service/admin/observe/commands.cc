@@ -45,7 +45,8 @@ void slowlog_get(Server& server, Client& /*client*/, Args args, std::string& out
   put_logged_commands(server.monitoring.latency.slow_log, args.size() == 3 ? args[2] : "10", out);
 }
 
-// The log that the last word of COMMANDLOG names; for SLOWLOG, the slow one. Null, and an error reply: there is none.
+// Returns the log that the last word of COMMANDLOG names, or the slow log for SLOWLOG. If there is no such log, writes
+// an error reply and returns null.
 CommandLog* log_named_by(Server& server, Args args, std::string& out) {
   if (args.size() == 2 || equals_ignoring_case(args.back(), "slow")) return &server.monitoring.latency.slow_log;
   if (equals_ignoring_case(args.back(), "large-request")) return &server.monitoring.latency.large_requests;

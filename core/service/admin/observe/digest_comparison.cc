@@ -8,14 +8,14 @@ namespace mneme::node {
 
 namespace {
 
-// Nothing: the replicas have no index in common.
+// Compares at the newest common index. Returns nullopt if the replicas have no index in common.
 std::optional<bool> have_equal_digests(const replica::Digests& one, const replica::Digests& other) {
   for (auto mark = one.rbegin(); mark != one.rend(); ++mark)
     if (const auto same = other.find(mark->first); same != other.end()) return same->second == mark->second;
   return std::nullopt;
 }
 
-// Of the indexes with different digests, judges by the one that most replicas know, and then by the newest.
+// Among the indexes with different digests, uses the one that most replicas know; in a tie, the newest.
 DigestMismatch find_odd_replicas(const GroupDigests& replicas) {
   std::map<LogIndex, std::map<NodeId, uint64_t>> by_index;
   for (const auto& [node, digests] : replicas)
@@ -45,7 +45,7 @@ bool is_majority(const std::set<NodeId>& nodes, const std::vector<ReplicaId>& vo
 std::optional<LogIndex> outvoted_at(NodeId node, const GroupDigests& replicas,
                                     const raft::Configuration& configuration) {
   const replica::Digests& own = replicas.at(node);
-  std::set<NodeId> agreeing;  // with `node`, at the indexes seen so far
+  std::set<NodeId> agreeing;  // The nodes that agree with `node` at an index seen so far.
   for (auto mark = own.rbegin(); mark != own.rend(); ++mark) {
     std::map<uint64_t, std::set<NodeId>> by_digest;
     for (const auto& [other, digests] : replicas)

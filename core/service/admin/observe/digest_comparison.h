@@ -34,9 +34,9 @@ using GroupDigests = std::map<NodeId, replica::Digests>;
 
 [[nodiscard]] DigestComparison compare_digests(const GroupDigests& replicas);
 
-// The newest index at which a majority of the voters agrees on another digest than the replica on `node`. A joint
-// configuration needs a majority of both halves. Nothing if there is no such index, or if the replica agrees with a
-// member of that majority at a newer one.
+// Returns the newest index at which a majority of the voters agrees on a digest that differs from the one on `node`. A
+// joint configuration needs a majority of both halves. Returns nullopt if there is no such index, or if the replica
+// agrees with a member of that majority at a newer one.
 [[nodiscard]] std::optional<LogIndex> outvoted_at(NodeId node, const GroupDigests& replicas,
                                                   const raft::Configuration& configuration);
 

@@ -44,10 +44,11 @@ void DigestWatch::run(const StopReplica& set_aside) {
     if (mismatches_.contains(shard::kMetaGroup)) {
       doubts_copy_of_map = true;
     } else if (meta != nullptr && !meta->raft().status().suspect &&
-               meta->machine().map().version() == local_.map.version() && std::exchange(doubts_copy_of_map, false)) {
+               meta->machine().map().version() == local_.map.version() && doubts_copy_of_map) {
+      doubts_copy_of_map = false;
       check_copy_of_map(meta->machine().map());
     }
-    // Otherwise two nodes could prompt each other without end.
+    // A prompted round prompts nobody; otherwise two nodes could prompt each other without end.
     if (!outvoted.empty() && !was_prompted) local_.peers.broadcast.ask(std::string(1, kQuestion), &outvoted);
   }
 }
@@ -148,8 +149,8 @@ void DigestWatch::note(GroupId group, const DigestComparison& comparison) {
   }
 }
 
-// Otherwise only a newer version would replace the copy. A difference is no alarm, because the loads of shards change
-// without a new version.
+// Corrects this node's copy of the map, which otherwise only a newer version would replace. A difference raises no
+// alarm, because the loads of shards change without a new version.
 void DigestWatch::check_copy_of_map(const shard::Map& agreed) {
   if (agreed.digest() != local_.map.map().digest()) local_.map.correct(agreed);
 }

@@ -10,11 +10,11 @@
 //
 // The node asks the nodes with which it shares a group (core/transport/broadcast.h):
 //
-//   question   kQuestion u8, the asking node u64
+//   request    kRequestTag u8, the asking node u64
 //   answer     the answering node u64; then for each mark (core/replica/digest_marks.h) of each replica whose group the
 //              asking node is in: group u64, index u64, digest u64. Suspect replicas are left out: they do not vote, so
 //              a majority with one of them would not keep the group available.
-//   prompt     kQuestion u8, and nothing else; only with Rules::digest_repair. Its answer is empty.
+//   prompt     kRequestTag u8, and nothing else; only with Rules::digest_repair. Its answer is empty.
 #pragma once
 
 #include <functional>
@@ -49,7 +49,7 @@ class DigestWatch {
 
  private:
   struct Gathered {
-    std::weak_ptr<const replica::Replica> own;  // the replica whose digests are among these
+    std::weak_ptr<const replica::Replica> own;  // This node's replica, whose digests are among `digests`.
     GroupDigests digests;
   };
 

@@ -10,9 +10,9 @@ namespace mneme::node {
 
 inline bool replaces_databases(const kv::CommandSpec& spec) { return spec.is(kv::kOrdered) && spec.is(kv::kDangerous); }
 
-// For a settled request. Writes nothing if it has certainly had no effect.
+// Logs a request that has its outcome. Writes nothing if the request has certainly had no effect.
 void log_flush(Env& env, const Client& client, const kv::CommandSpec& spec, const replica::Request& request);
-// `client`: null if it is not connected to this node.
+// `client` is null if the script's client is not connected to this node.
 void log_flush_in_script(Env& env, const Client* client, const kv::CommandSpec& spec);
 
 }  // namespace mneme::node

@@ -11,8 +11,8 @@ namespace mneme::node {
 
 using KeyspaceCounts = std::array<kv::DatabaseCounts, limits::kMaxDatabases>;
 
-// Reads the counts from the shards' leaders, so they include every acknowledged write. kUnavailable: a shard has not
-// answered within `timeout`. Suspends.
+// Reads the counts from the shards' leaders, so they include every acknowledged write. Fails with kUnavailable if a
+// shard does not answer within `timeout`. Suspends.
 Result<KeyspaceCounts> read_keyspace_counts(Server& server, Duration timeout);
 // The counts of this node's replicas, which may be behind, and may lack shards.
 [[nodiscard]] KeyspaceCounts local_keyspace_counts(const Server& server);

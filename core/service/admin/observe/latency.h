@@ -47,7 +47,7 @@ struct Spikes {
     int64_t ms = 0;  // the longest in that second
   };
   std::deque<Sample> samples;  // oldest first; never empty
-  int64_t longest_ms = 0;      // also of samples that are forgotten
+  int64_t longest_ms = 0;  // Includes samples that were dropped.
 };
 
 // The events of LATENCY, as Redis names them.
@@ -57,8 +57,8 @@ inline constexpr std::string_view kSyncEvent = "aof-fsync-always";
 
 class Latency {
  public:
-  static constexpr size_t kMaxSlowCommands = 4096;  // of each log, whatever its setting says; each takes up to 7 KiB
-  static constexpr size_t kMaxSamples = 160;        // of an event
+  static constexpr size_t kMaxSlowCommands = 4096;  // Per log, whatever its setting says. Each takes up to 7 KiB.
+  static constexpr size_t kMaxSamples = 160;  // Per event.
 
   explicit Latency(const env::Clock& clock) : clock_(clock) {}
 
@@ -68,7 +68,7 @@ class Latency {
   void log_if_large(const Client& client, const kv::CommandSpec& spec, kv::Args args, size_t reply_bytes);
   // Adds a sample if is_spike(taken). `event` is one of the constants above.
   void note(std::string_view event, Duration taken);
-  int64_t slow_commands() const { return slow_log.next_id; }  // ever logged
+  int64_t slow_commands() const { return slow_log.next_id; }  // The number ever logged.
 
   LatencySettings settings;
   CommandLog slow_log;

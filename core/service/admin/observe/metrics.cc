@@ -60,7 +60,7 @@ class Exposition {
   }
 
   std::string text_;
-  std::string_view name_;  // of the current family
+  std::string_view name_;  // The name of the current family.
 };
 
 void expose_commands(const Server& server, Exposition& out) {
@@ -191,7 +191,7 @@ void expose_map(const Server& server, Exposition& out) {
   size_t pending = 0;
   for (const auto& [group, shard] : map.shards()) {
     size_t voters = 0;
-    const replica::Replica* here = server.local.replicas.find(group);  // knows the lag only if it leads
+    const replica::Replica* here = server.local.replicas.find(group);  // Only a leader knows the followers' lag.
     for (const auto& [replica, role] : shard.configuration())
       voters += role != shard::Role::kLearner && server.local.peers.liveness.seems_alive(replica.node) &&
                 (here == nullptr || !here->followers().is_behind(ReplicaId(replica.node, replica.generation)));

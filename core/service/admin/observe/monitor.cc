@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kMaxMonitoredWordBytes = 4096;
 constexpr size_t kFullMonitorLineBytes = 32 * limits::kKiB;
 
-// As a string of C.
+// Quotes and escapes `word` like a C string literal.
 void append_quoted(std::string& line, std::string_view word) {
   constexpr std::string_view kSpecial = "\\\"\n\r\t\a\b";
   constexpr std::string_view kLetters = "\\\"nrtab";

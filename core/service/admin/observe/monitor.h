@@ -38,7 +38,7 @@ class Monitors final : public replica::ScriptWatcher {
   }
   void called(const kv::ScriptCalls& calls, bool is_counted, uint64_t connection) override;
 
-  std::weak_ptr<TrafficSample> sample;  // gets the node's units while it exists
+  std::weak_ptr<TrafficSample> sample;  // While the sample exists, it gets the node's units.
 
  private:
   void push(uint8_t database, std::string_view origin, kv::Args args, size_t secrets_from, uint64_t skipped);
@@ -48,7 +48,7 @@ class Monitors final : public replica::ScriptWatcher {
   replica::Announcer& announcer_;
   Stats& stats_;
   Latency& latency_;
-  std::set<uint64_t> ids_;  // of clients, some of which may have left
+  std::set<uint64_t> ids_;  // The ids of the monitoring clients. Some may have disconnected.
 };
 
 void begin_monitoring(Server& server, Client& client, kv::Args args, std::string& out);

@@ -16,13 +16,14 @@ class Saves {
 
   void begin();
   bool is_running() const;
-  // Unix time at which a save was last found to be complete; at first that of the start.
+  // The Unix time at which a save was last found complete. Before the first save, the time of the node's start.
   int64_t last_s();
 
  private:
   Env& env_;
   const replica::ReplicaTable& replicas_;
-  std::map<GroupId, LogIndex> wanted_;  // empty: last_s_ is up to date
+  // The index that each group's checkpoint must reach. Empty if last_s_ is up to date.
+  std::map<GroupId, LogIndex> wanted_;
   int64_t last_s_ = env_.clock.wall().ms / 1000;
 };
 

@@ -1,5 +1,5 @@
-// The keys of the commands, transactions and scripts that a node has served for a moment. With them,
-// `mneme cluster reshard --dry-run` tells how many would cross shards in another layout.
+// The keys of the commands, transactions and scripts that a node has served during a short time. With them, `mneme
+// cluster reshard --dry-run` tells how many would cross shards in another layout.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,7 @@ class TrafficSample {
  public:
   static constexpr size_t kMaxUnits = 2000;
   static constexpr size_t kMaxKeysOfUnit = 32;
-  static constexpr size_t kLongestKey = 256;  // longer ones are left out
+  static constexpr size_t kLongestKey = 256;  // Longer keys are left out.
 
   void add(const kv::CommandSpec& spec, kv::Args args) {
     kv::for_each_key(spec, args, [this](std::string_view key) {

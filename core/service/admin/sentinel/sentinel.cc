@@ -30,7 +30,7 @@ bool is_reachable(const Server& server, NodeId node) {
                              [&](const auto& link) { return link->node == node && link->connected; });
 }
 
-// Null: there is none that this node can reach.
+// Returns the leader of the shard with slot 0, or null if this node cannot reach one.
 const shard::Node* first_leader(const Server& server) {
   const shard::Map& map = server.local.map.map();
   const replica::Replica* here = server.local.replicas.find(map.owner_of(0));
@@ -42,14 +42,14 @@ const shard::Node* first_leader(const Server& server) {
   return leader != nullptr && is_listed(*leader) && is_reachable(server, id) ? leader : nullptr;
 }
 
-// Null: this node has no address for clients.
+// Returns that leader, or else this node. Returns null if that would be this node and it has no address for clients.
 const shard::Node* current_master(const Server& server) {
   if (const shard::Node* leader = first_leader(server)) return leader;
   const shard::Node* self = server.local.map.map().node(server.local.identity.node);
   return self != nullptr && is_listed(*self) ? self : nullptr;
 }
 
-// Nothing: this node is the master.
+// Returns nullopt if this node is the master.
 std::optional<Endpoint> other_master(const Server& server) {
   const shard::Node* leader = server.local.ready ? first_leader(server) : nullptr;
   if (leader == nullptr || leader->id == server.local.identity.node) return std::nullopt;
@@ -154,8 +154,10 @@ void about_master(Server& server, Client& /*client*/, Args args, std::string& ou
         out, fmt::format("ERR No such master with that name; --master-name is {}", server.local.config.master_name));
   if (!server.local.ready) return put_error(out, kStarting);  // clients then ask the next node
   const shard::Node* master = current_master(server);
-  master != nullptr ? put(server, *master, out)
-                    : put_error(out, "ERR this node has no address for clients; give it --advertise");
+  if (master != nullptr)
+    put(server, *master, out);
+  else
+    put_error(out, "ERR this node has no address for clients; give it --advertise");
 }
 
 // go-redis asks all nodes at once, and stays with the first that answers. If that one dies as the master, the client
@@ -165,20 +167,24 @@ void get_master_address(Server& server, Client& client, Args args, std::string& 
   const shard::Node* leader = first_leader(server);
   if (leader != nullptr && leader->id == server.local.identity.node && !nodes_but(server, leader->id).empty())
     server.local.env.clock.sleep_for(server.local.env.scheduler, kLeadOfOthers);
-  args[2] == server.local.config.master_name ? about_master<put_address>(server, client, args, out)
-                                             : put_null_array(out);
+  if (args[2] == server.local.config.master_name)
+    about_master<put_address>(server, client, args, out);
+  else
+    put_null_array(out);
 }
 
 void list_sentinels(Server& server, Client& client, Args args, std::string& out) {
-  client.is_on_sentinel_port ? about_master<put_sentinel_ports>(server, client, args, out)
-                             : about_master<put_sentinels>(server, client, args, out);
+  if (client.is_on_sentinel_port)
+    about_master<put_sentinel_ports>(server, client, args, out);
+  else
+    about_master<put_sentinels>(server, client, args, out);
 }
 
 void get_own_id(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
   put_bulk(out, cluster_node_id(server.local.identity.node, server.local.identity.incarnation));
 }
 
-// Not to subscribers of patterns: an application that listens to * expects only its own messages.
+// Skips subscribers of patterns: an application that listens to * expects only its own messages.
 void publish_switch(Server& server, std::string_view from, std::string_view to) {
   const Subscriptions::ByName& channels = server.notify.channels.subscriptions.of(Topic::kChannel);
   const auto listeners = channels.find(kSwitchChannel);
@@ -202,7 +208,7 @@ std::optional<Endpoint> master_in_info(const Server& server) {
   return server.local.config.sentinel.host.empty() ? std::nullopt : sentinel::other_master(server);
 }
 
-// As in INFO, all offsets are 0, and a master lists no replicas.
+// All offsets are 0, as in INFO, and a master lists no replicas.
 void put_role(const Server& server, const Client& client, std::string& out) {
   using namespace protocol;
   if (client.is_on_sentinel_port) {
@@ -241,7 +247,7 @@ void announce_masters(Server& server) {
       if (!announced.empty()) sentinel::publish_switch(server, announced, leader->client_address);
       announced = leader->client_address;
     }
-    // Nothing announces that a connection to the leader is made.
+    // No event announces a new connection to the leader, so poll while no leader is reachable.
     const Duration wait = leader != nullptr ? kLongestWait : server.local.config.heartbeat_interval;
     server.local.replicas.wait_for_change(server.local.env.clock.timers(), server.local.env.clock.now() + wait);
   }

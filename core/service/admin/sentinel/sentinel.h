@@ -23,10 +23,10 @@ namespace mneme::node {
 std::optional<Endpoint> master_in_info(const Server& server);
 // Appends the reply to ROLE.
 void put_role(const Server& server, const Client& client, std::string& out);
-// The line about the master in INFO of the Sentinel port; empty: there is no master.
+// The line about the master in INFO on the Sentinel port. Empty if there is no master.
 std::string master_summary(const Server& server);
 
-// Tells this node's subscribers of +switch-master of each new leader. Runs until it is cancelled.
+// Publishes each new leader to this node's subscribers of +switch-master. Runs until it is cancelled.
 void announce_masters(Server& server);
 
 }  // namespace mneme::node

@@ -12,19 +12,22 @@ namespace mneme::node {
 
 namespace {
 
-// Confirms a change, and tells how many subscriptions are left. Sharded ones are counted by themselves.
+// Confirms a change, and tells how many subscriptions are left. Shard channels are counted separately.
 void confirm(const Subscriber& subscriber, Topic topic, std::string_view verb, std::optional<std::string_view> name,
              std::string& out) {
   constexpr std::array<std::string_view, kTopics.size()> kPrefixes{"", "p", "s"};
   protocol::put_push(out, 3);
   protocol::put_bulk(out, std::string(kPrefixes[static_cast<size_t>(topic)]).append(verb));
-  name ? protocol::put_bulk(out, *name) : protocol::put_null(out);
+  if (name)
+    protocol::put_bulk(out, *name);
+  else
+    protocol::put_null(out);
   const auto count = [&](Topic counted) { return std::ssize(subscriber.names(counted)); };
   protocol::put_integer(out,
                         topic == Topic::kShardChannel ? count(topic) : count(Topic::kChannel) + count(Topic::kPattern));
 }
 
-// A reply that grows bit by bit takes up to three times its size.
+// Reserves the memory at once, because a string that grows step by step takes up to three times its size.
 void reserve_confirmations(kv::Args names, std::string& out) {
   constexpr size_t kBytesAroundName = 48;
   size_t bytes = out.size();
@@ -32,7 +35,7 @@ void reserve_confirmations(kv::Args names, std::string& out) {
   out.reserve(bytes);
 }
 
-// Appends an error if not.
+// Returns true if all names are within their limit. Otherwise appends an error reply.
 bool are_short(Topic topic, kv::Args names, std::string& out) {
   const size_t most = topic == Topic::kPattern ? limits::kMaxChannelPatternBytes : limits::kMaxKeyBytes;
   if (std::ranges::all_of(names, [&](std::string_view name) { return name.size() <= most; })) return true;
@@ -47,7 +50,8 @@ void subscribe(Server& server, Client& client, kv::Args args, std::string& out) 
   if (!are_short(topic, names, out)) return;
   if (!std::ranges::all_of(names, [](std::string_view name) { return Subscriptions::is_local(topic, name); }))
     server.notify.channels.prepare_subscription();
-  // That may suspend, and a change of the users meanwhile has not seen this client as a subscriber.
+  // Check the permissions again: prepare_subscription() may suspend, and a change of the users meanwhile has not seen
+  // this client as a subscriber.
   if (const auto refusal = refusal_for_user(server.clients, client, *commands().find(args[0]), args))
     return protocol::put_error(out, *refusal);
   if (!server.notify.channels.subscriptions.has_room_for(names))
@@ -103,7 +107,10 @@ void count_subscribers(Server& server, Client& /*client*/, kv::Args args, std::s
 
 void count_patterns(Server& server, Client& /*client*/, kv::Args /*args*/, std::string& out) {
   const auto names = server.notify.channels.pubsub.list(Topic::kPattern, "*");
-  names ? protocol::put_integer(out, std::ssize(*names)) : protocol::put_error(out, names.error().message);
+  if (names)
+    protocol::put_integer(out, std::ssize(*names));
+  else
+    protocol::put_error(out, names.error().message);
 }
 
 }  // namespace

@@ -32,7 +32,7 @@ Result<WaitArguments> parse_wait(kv::Args args) {
   return WaitArguments{replicas, std::min(ms, kEndlessMs) * 1ms};
 }
 
-// Without writes, that of slot 0.
+// Returns the shards that `written_slots` touches. Without writes, returns the shard of slot 0.
 std::vector<const shard::Shard*> written_shards(const shard::Map& map, uint64_t written_slots) {
   constexpr unsigned kSlotsPerBit = kSlots / 64;
   const auto is_written = [&](shard::SlotRange range) {
@@ -46,7 +46,7 @@ std::vector<const shard::Shard*> written_shards(const shard::Map& map, uint64_t 
   return shards;
 }
 
-// Empty: a shard has not answered. Suspends.
+// Builds the request for the other nodes. Returns an empty string if a shard has not answered. Suspends.
 std::string question_about(Server& server, const std::vector<const shard::Shard*>& shards) {
   std::vector<replica::Request> reads;
   reads.reserve(shards.size());
@@ -66,7 +66,7 @@ std::string question_about(Server& server, const std::vector<const shard::Shard*
   return question;
 }
 
-// The least number of replicas of any shard of the question. Suspends.
+// Returns the lowest number of replicas that have the entry, over the shards of the request. Suspends.
 int64_t ask_for_copies(Server& server, const std::string& question, size_t shards) {
   std::vector<std::string> answers = server.local.peers.broadcast.ask(question);
   answers.push_back(*answer_about_replicas(server, question));
@@ -102,7 +102,7 @@ int64_t count_replicas(Server& server, const Client& client, WaitArguments wante
   return count;
 }
 
-// In a transaction.
+// The variant for a transaction, which never waits.
 void count_at_once(Server& server, Client& client, kv::Args args, std::string& out) {
   put_replica_count(server, client, args, /*may_wait=*/false, out);
 }

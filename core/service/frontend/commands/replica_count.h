@@ -4,7 +4,7 @@
 // Then all nodes are asked how far their replicas have come. As in Redis, the count leaves one replica out: the
 // primary.
 //
-//   question   kReplicasQuestion; for each shard its group u64 and the index u64
+//   request    kReplicasRequest; for each shard its group u64 and the index u64
 //   answer     for each shard a u8: 1 if this node has that entry, committed and durable
 #pragma once
 
@@ -29,7 +29,7 @@ inline uint64_t written_slots_of(const replica::Request& request) {
 // passed, or the client is killed.
 void put_replica_count(Server& server, Client& client, kv::Args args, bool may_wait, std::string& out);
 
-// kCorrupt: the question is malformed. Does not suspend.
+// Fails with kCorrupt if the request is malformed. Does not suspend.
 Result<std::string> answer_about_replicas(const Server& server, std::string_view question);
 
 }  // namespace mneme::node

@@ -15,7 +15,7 @@ namespace mneme::node {
 
 namespace {
 
-// Errors are replies.
+// The message of an error is the reply for the client.
 Result<void> check_outcome(const replica::Request& request) {
   if (request.outcome == replica::Outcome::kNotDone) return kv::rejected("CLUSTERDOWN Hash slot not served");
   if (request.outcome == replica::Outcome::kUnknown)
@@ -61,7 +61,7 @@ class ClientsIndex final : public search::SearchedShards {
 
   Result<void> hold(size_t bytes) override {
     if (bytes > local_.env.tuning.reply_bytes) return kv::rejected(kv::kReplyTooLong);
-    // Short amounts would not be counted.
+    // ReplyMemory does not count amounts up to kShortBytes.
     if (bytes <= held_bytes_ + replica::ReplyMemory::kShortBytes) return {};
     held_.add(TRY(reserve(bytes - held_bytes_, held_bytes_)));
     held_bytes_ = bytes;
@@ -87,7 +87,8 @@ class ClientsIndex final : public search::SearchedShards {
       if (local_.env.clock.now() >= deadline)
         return done ? kv::rejected("TRYAGAIN the shards have changed during the search")
                     : std::unexpected(done.error());
-      // The other replica may be ready; and a follower cannot answer each round, as when a key must expire first.
+      // Alternate between this node's replica and the leader while the index is being built, because the other may be
+      // ready. Otherwise use the leader: a follower cannot answer every round, for example if a key must expire first.
       reads_here_ = !done && !reads_here_;
       local_.env.clock.sleep_for(local_.env.scheduler, pause);
     }
@@ -109,7 +110,7 @@ class ClientsIndex final : public search::SearchedShards {
   const std::string_view name_;
   const kv::Args query_;
   bool reads_here_;
-  std::optional<replica::Request> request_;  // the last one, which has the parts
+  std::optional<replica::Request> request_;  // The last request. Its reply holds the shards' answers.
   replica::ReplyMemory::Share held_;
   size_t held_bytes_ = 0;
 };

@@ -26,7 +26,7 @@ Result<uint64_t> parse_target(const Server& server, std::string_view text) {
       node.value));
 }
 
-// An error if one of the two begins with the other.
+// Fails if `prefix` begins with one of `prefixes`, or the other way round.
 Result<void> check_overlap(const TrackingMode::Prefixes& prefixes, std::string_view prefix, bool is_existing) {
   const auto after = prefixes.lower_bound(prefix);
   const bool has_longer = after != prefixes.end() && after->starts_with(prefix);
@@ -98,7 +98,10 @@ Result<void> switch_tracking(Server& server, Client& client, Args args) {
 
 void client_tracking(Server& server, Client& client, Args args, std::string& out) {
   const Result<void> switched = switch_tracking(server, client, args);
-  switched ? put_ok(out) : put_error(out, switched.error().message);
+  if (switched)
+    put_ok(out);
+  else
+    put_error(out, switched.error().message);
 }
 
 void client_caching(Server& /*server*/, Client& client, Args args, std::string& out) {

@@ -11,7 +11,8 @@ namespace mneme::node {
 namespace {
 
 constexpr Duration kEndlessWait = std::chrono::years(100);  // can be added to any Instant
-constexpr size_t kBytesPerAwaitedKey = 64;                  // beside its name; also has room for the id behind `$`
+// The overhead beside the key's name. It includes room for the id that replaces `$`.
+constexpr size_t kBytesPerAwaitedKey = 64;
 
 Duration wait_of(int64_t timeout_ms) {
   return timeout_ms == 0 || timeout_ms > kEndlessWait / 1ms ? kEndlessWait : timeout_ms * 1ms;

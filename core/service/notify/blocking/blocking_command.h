@@ -19,8 +19,8 @@ struct BlockingCommand {
   uint32_t count = 1;      // see WaitRequest
   Duration timeout{0};
 
-  // `spec` has the flag kBlocking. Nothing: the command does not wait, because it has no option BLOCK, or because its
-  // reply will be an error. Does not find all errors.
+  // `spec` has the flag kBlocking. Returns nullopt if the command does not wait, because it has no option BLOCK, or
+  // because its reply will be an error. Does not find all errors.
   static std::optional<BlockingCommand> parse(const kv::CommandSpec& spec, kv::Args args);
 
   bool reads_streams() const { return !ids.empty(); }

@@ -3,9 +3,9 @@
 // Any of them may be lost or late. That can delay a client, but it cannot lose or repeat an element, because only log
 // entries change data. Bodies of the frames, little-endian; a blob is a u32 length and the bytes:
 //
-//   kWait        waiter u64, group u64, epoch u64, arrival u64, used turn u64, blocked u8, database u8, source u8,
+//   kWait        waiter u64, group u64, epoch u64, arrival u64, used grant u64, blocked u8, database u8, source u8,
 //                count u32, then a key blob and a detail blob for each key
-//   kWaitNotice  waiter u64, kind u8, arrival u64, turn u64, leader u64
+//   kWaitNotice  waiter u64, kind u8, arrival u64, grant u64, leader u64
 #pragma once
 
 #include <cstdint>
@@ -29,13 +29,13 @@ struct AwaitedKey {
   auto operator<=>(const AwaitedKey&) const = default;
 };
 
-// Asks for a place in the queues of some keys, or renews it. Without keys: gives up the place.
+// Asks for a place in the queues of some keys, or renews it. A request without keys gives up the place.
 struct WaitRequest {
   uint64_t waiter = 0;  // unique on the sender
   GroupId group;
   Epoch epoch;
   uint64_t arrival = 0;     // the place that this or an earlier leader has assigned; 0: none yet
-  uint64_t used_turn = 0;   // the last turn in which the waiter has made an attempt
+  uint64_t used_turn = 0;  // The last grant for which the waiter has made an attempt.
   bool is_blocked = false;  // a leader has answered kQueued before
   uint8_t database = 0;
   WaitSource source = WaitSource::kList;
@@ -43,7 +43,7 @@ struct WaitRequest {
   std::vector<AwaitedKey> keys;
 
   void encode(std::string& out) const;
-  static Result<WaitRequest> decode(std::string_view body);  // kCorrupt: malformed
+  static Result<WaitRequest> decode(std::string_view body);  // Fails with kCorrupt if the body is malformed.
 };
 
 struct WaitNotice {
@@ -55,12 +55,12 @@ struct WaitNotice {
 
   uint64_t waiter = 0;
   Kind kind = Kind::kQueued;
-  uint64_t arrival = 0;  // kQueued, kTurn
-  uint64_t turn = 0;     // kTurn
-  NodeId leader;         // kRefused; 0: not known
+  uint64_t arrival = 0;  // Set with kQueued and kGrant.
+  uint64_t turn = 0;  // Set with kGrant.
+  NodeId leader;  // Set with kRefused; 0 if unknown.
 
   void encode(std::string& out) const;
-  static Result<WaitNotice> decode(std::string_view body);  // kCorrupt: malformed
+  static Result<WaitNotice> decode(std::string_view body);  // Fails with kCorrupt if the body is malformed.
 };
 
 // The words of a read whose reply tells how many elements `awaited` has for a waiter. They refer to `awaited`.

@@ -14,7 +14,8 @@ namespace {
 constexpr int kTimeoutsPerPlace = 3;  // election timeouts for which a place is kept; a waiter renews it after one
 constexpr uint64_t kStampsPerMs = 4096;
 
-// The number of elements by the reply to counting_read(). If the reply is not known, one waiter's attempt finds out.
+// The number of elements according to the reply to counting_read(). Without a reply, returns 1, so that one waiter's
+// attempt finds out.
 uint64_t counted_elements(const std::optional<std::string>& reply) {
   if (!reply) return 1;
   std::string_view rest = *reply;
@@ -109,7 +110,8 @@ void WaitQueues::remove(TicketId id) {
 
 void WaitQueues::end_turn(Ticket& ticket) {
   CHECK(!ticket.turn_in || (*ticket.turn_in)->second.promised >= ticket.count);
-  if (const auto queue = std::exchange(ticket.turn_in, std::nullopt)) (*queue)->second.promised -= ticket.count;
+  if (ticket.turn_in) (*ticket.turn_in)->second.promised -= ticket.count;
+  ticket.turn_in.reset();
 }
 
 bool WaitQueues::tell(const Ticket& ticket) {
@@ -132,7 +134,9 @@ void WaitQueues::review(const std::function<bool(NodeId node, uint64_t waiter)>&
 }
 
 void WaitQueues::make_due(Queues::iterator queue) {
-  if (!std::exchange(queue->second.is_due, true)) due_.push_back(queue);
+  if (queue->second.is_due) return;
+  queue->second.is_due = true;
+  due_.push_back(queue);
 }
 
 void WaitQueues::note_change(Queues::iterator queue) {
@@ -169,7 +173,10 @@ void WaitQueues::serve_due_queues() {
         queues_.erase(queue);
       } else if (replica != nullptr && replica->reads().can_peek()) {
         queue->second.is_due = false;
-        if (!serve(queue, *replica) && !std::exchange(queue->second.is_due, true)) later.push_back(queue);
+        if (!serve(queue, *replica) && !queue->second.is_due) {
+          queue->second.is_due = true;
+          later.push_back(queue);
+        }
       } else {
         later.push_back(queue);
       }
@@ -178,10 +185,11 @@ void WaitQueues::serve_due_queues() {
   due_ = std::move(later);
 }
 
-// A command pops from its first key that has elements, whichever queue has given the turn. True if that may be a key
-// before the one of `queue`: an attempt could then take an element that is due to an earlier waiter for that key.
+// A command pops from its first key that has elements, whichever queue has given the grant. Returns true if that may be
+// a key before the one of `queue`: an attempt could then take an element that belongs to an earlier waiter for that
+// key.
 bool WaitQueues::prefers_other_key(const Ticket& ticket, Queues::iterator queue, replica::Replica& replica) {
-  if (queue->first.source == WaitSource::kConsumerGroup) return false;  // reads all its keys
+  if (queue->first.source == WaitSource::kConsumerGroup) return false;  // XREADGROUP reads all its keys.
   return std::any_of(ticket.queues.begin(), std::ranges::find(ticket.queues, queue), [&](Queues::iterator earlier) {
     const auto& [name, state] = *earlier;
     if (state.promised != 0) return true;
@@ -192,11 +200,11 @@ bool WaitQueues::prefers_other_key(const Ticket& ticket, Queues::iterator queue,
   });
 }
 
-// Gives turns to the first waiters, until all elements are promised. False: a waiter depends on another key, so the
-// queue must be served again later.
+// Gives grants to the first waiters, until all elements are promised. Returns false if a waiter depends on another key,
+// so the queue must be served again later.
 //
-// Attempts from different nodes may overtake each other. So the elements of a blocked waiter are only set aside while
-// an earlier one of another node has its turn. A new waiter that finds elements beyond those takes them at once.
+// Attempts from different nodes may overtake each other. So while an earlier waiter of another node has a grant, the
+// elements of a blocked waiter are only set aside. A new waiter that finds elements beyond those takes them at once.
 bool WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
   const QueueName& name = queue->first;
   const std::optional<std::string> reply =
@@ -206,7 +214,7 @@ bool WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
   const uint64_t elements = is_error ? UINT64_MAX : counted_elements(reply);
   uint64_t set_aside = 0;
   bool is_deferred = false;
-  NodeId in_turn;  // the node whose blocked waiters have turns
+  NodeId in_turn;  // The node whose blocked waiters have grants.
   std::vector<TicketId> unreachable;
   for (const auto& [place, ticket] : queue->second.by_arrival) {
     if (queue->second.promised + set_aside >= elements) break;
@@ -229,7 +237,8 @@ bool WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
     if (is_ordered) in_turn = ticket->id.first;
     if (!tell(*ticket)) unreachable.push_back(ticket->id);
     for (const auto other : ticket->queues)
-      if (other != queue && other->second.promised != 0) make_due(other);  // may have set elements aside for the ticket
+      // The other queue may have set elements aside for the ticket.
+      if (other != queue && other->second.promised != 0) make_due(other);
   }
   for (const TicketId& id : unreachable) remove(id);
   return !is_deferred;

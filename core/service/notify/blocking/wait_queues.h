@@ -1,19 +1,20 @@
 // The leader's side of blocking commands: one queue of waiters for each key, from all nodes, in order of arrival.
 //
-// The leader never executes a waiter's command. It counts a key's elements in its applied state, and gives a *turn* to
-// as many waiters as will find one. The waiter's own node, which knows whether the client is still there, then sends
-// the command like any other (waiter.h). So a waiter costs no log entry until there is an element for it.
+// The leader never executes a waiter's command. It counts a key's elements in its applied state, and gives a *grant*,
+// the permission for one attempt, to as many waiters as will find an element. The waiter's own node, which knows
+// whether the client is still there, then sends the command like any other (waiter.h). So a waiter costs no log entry
+// until there is an element for it.
 //
 //   client's node                  leader
 //   WaitRequest              ->    queues the waiter, and assigns its arrival number
 //                            <-    kQueued
 //                                  applies RPUSH; counts 1 element
-//                            <-    kTurn: this element is not promised to anybody else
+//                            <-    kGrant: this element is not promised to anybody else
 //   BLPOP, as a batch        ->    log entry
 //   WaitRequest without keys ->    forgets the waiter
 //
 // The queues are soft state. Waiters renew their places, and bring their arrival numbers to the next leader. A place or
-// a turn that is not renewed expires, so a dead node delays the others for about an election timeout at most.
+// a grant that is not renewed expires, so a dead node delays the others for about an election timeout at most.
 //
 // No function suspends.
 #pragma once
@@ -33,18 +34,19 @@ namespace mneme::node {
 
 class WaitQueues final : public replica::KeyListener {
  public:
-  // Sends a notice to a waiter's node. False: the node cannot be reached. Must not call the WaitQueues.
+  // Sends a notice to a waiter's node. Returns false if the node cannot be reached. Must not call the WaitQueues.
   using Notify = std::function<bool(NodeId to, const WaitNotice& notice)>;
 
   WaitQueues(Env& env, const Config& config, const replica::ReplicaTable& replicas, Notify notify)
       : env_(env), config_(config), replicas_(replicas), notify_(std::move(notify)) {}
 
   void take(NodeId from, const WaitRequest& request);
-  // Forgets the waiters that have expired, and those of shards that this node no longer leads. `is_ready`: the waiter
-  // is known to act as soon as it runs, so it does not expire.
+  // Forgets the waiters that have expired, and those of shards that this node no longer leads. `is_ready` is true for a
+  // waiter that will act as soon as its fiber runs; such a waiter does not expire.
   void review(const std::function<bool(NodeId node, uint64_t waiter)>& is_ready);
   size_t size() const { return tickets_.size(); }
-  bool has_blocked(std::string_view key) const;  // in any database; may be true by a collision of hashes
+  // True if a client is blocked on the key in any database. A hash collision may give a false positive.
+  bool has_blocked(std::string_view key) const;
 
   bool has_waiters() const override { return !queues_.empty(); }
   void changed(uint64_t key_hash) override;
@@ -67,8 +69,8 @@ class WaitQueues final : public replica::KeyListener {
   };
   struct Queue {
     std::map<std::pair<uint64_t, TicketId>, Ticket*> by_arrival;
-    uint64_t changed_at = 1;  // a stamp() of the key's last change; above the `turn` of a new ticket
-    uint64_t promised = 0;    // elements that waiters with a turn will take
+    uint64_t changed_at = 1;  // A stamp() of the key's last change; above the `grant` of a new ticket.
+    uint64_t promised = 0;  // The number of elements that waiters with a grant will take.
     bool is_due = false;      // in due_
   };
   using Queues = std::map<QueueName, Queue>;
@@ -78,18 +80,19 @@ class WaitQueues final : public replica::KeyListener {
     TicketId id;
     GroupId group;
     Epoch epoch;
-    Term term;  // in which this node has accepted the waiter
+    Term term;  // The term in which this node accepted the waiter.
     uint64_t arrival = 0;
     uint32_t count = 0;
     bool is_blocked = false;  // has been told kQueued
     Instant expires_at;
     std::vector<Queues::iterator> queues;
-    uint64_t turn = 0;                        // a stamp() of its last turn
-    std::optional<Queues::iterator> turn_in;  // while that turn lasts: the queue that has promised elements
+    uint64_t turn = 0;  // A stamp() of the waiter's last grant.
+    std::optional<Queues::iterator> turn_in;  // While that grant lasts, the queue that has promised elements.
   };
 
   uint64_t stamp();
-  Term term_as_leader(GroupId group, Epoch epoch) const;  // 0: this node does not lead the shard at that epoch
+  // Returns 0 if this node does not lead the shard at that epoch.
+  Term term_as_leader(GroupId group, Epoch epoch) const;
   void refuse(const TicketId& id, GroupId group);
   Ticket& find_or_add(const TicketId& id, const WaitRequest& request, Term term);
   void remove(TicketId id);
@@ -107,7 +110,7 @@ class WaitQueues final : public replica::KeyListener {
   Notify notify_;
   std::map<TicketId, Ticket> tickets_;
   Queues queues_;
-  std::vector<Queues::iterator> due_;  // may have elements for a waiter, or be empty
+  std::vector<Queues::iterator> due_;  // Queues that may have elements for a waiter, or may be empty.
   uint64_t last_stamp_ = 1;
 };
 

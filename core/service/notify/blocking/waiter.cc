@@ -145,7 +145,8 @@ bool Waiter::attempt() {
   if (client_.tracking != nullptr) tracker_.before_request(client_, request_);
   is_attempting_ = true;
   router_.try_once(request_, has_claim_);
-  // The waiter keeps its turn meanwhile, or the next one would take its element.
+  // Retry while the leader is busy. The waiter keeps its grant meanwhile; otherwise the next waiter would take its
+  // element.
   const Instant until = now() + local_.config.election_timeout / 2;
   while (request_.outcome == Outcome::kNotDone && means_busy_leader(request_.text) && now() < until &&
          !client_.killed) {
@@ -172,8 +173,8 @@ bool Waiter::attempt() {
   return now() >= deadline_ && finish_with_null();
 }
 
-// A null says that the keys were empty. The silence of a leader does not prove that, because it may have been deposed.
-// So a waiter that has made no attempt reads the keys.
+// A null reply says that the keys were empty. The silence of a leader does not prove that, because the leader may have
+// been deposed. So a waiter that has made no attempt reads the keys.
 bool Waiter::time_out() {
   if (has_found_nothing_) return finish_with_null();
   if (now() >= deadline_ + local_.config.request_timeout && time_out_at_ != deadline_) {
@@ -195,7 +196,8 @@ bool Waiter::time_out() {
     });
   }
   time_out_at_ = now() + std::max(places_.front().pause, kShortestWaiterPause);
-  // A key of another type gives a blocked client no turn, but may have had its type all the time.
+  // A blocked client gets no grant for a key of another type. But the key may have had that type all the time, so
+  // attempt once.
   return has_error && attempt();
 }
 
@@ -218,14 +220,16 @@ bool Waiter::unblock(Unblock how) {
   return true;
 }
 
-// Keeps the places, except after a reshard, or a split that has divided the keys of one. The new places then inherit
-// the client's rank.
+// Divides the keys by shard. Keeps the existing places, except after a reshard, or after a split that has divided the
+// keys of one place. The new places then inherit the client's arrival numbers.
 void Waiter::make_places() {
-  if (std::exchange(map_version_, local_.map.version()) == local_.map.version() && !places_.empty()) return;
+  if (map_version_ == local_.map.version() && !places_.empty()) return;
+  map_version_ = local_.map.version();
   std::map<GroupId, std::vector<AwaitedKey>> by_shard;
   for (const AwaitedKey& awaited : keys_) by_shard[local_.map.map().owner_of_key(awaited.key)].push_back(awaited);
   const uint64_t layout = local_.map.map().layout().number;
-  if (std::exchange(layout_, layout) == layout && by_shard.size() == places_.size()) return;
+  if (layout_ == layout && by_shard.size() == places_.size()) return;
+  layout_ = layout;
   std::map<std::string, uint64_t> arrivals;
   for (const Place& place : places_)
     for (const AwaitedKey& awaited : place.request.keys) arrivals[awaited.key] = place.request.arrival;
@@ -269,7 +273,8 @@ void Waiter::renew(Place& place) {
 }
 
 void Waiter::leave(Place& place) {
-  if (const NodeId leader = std::exchange(place.leader, {})) waiters_.send(leader, {.waiter = place.request.waiter});
+  const NodeId leader = std::exchange(place.leader, {});
+  if (leader) waiters_.send(leader, {.waiter = place.request.waiter});
 }
 
 void Waiter::retry_soon(Place& place) {
@@ -279,7 +284,9 @@ void Waiter::retry_soon(Place& place) {
 
 void Waiter::end_turn() {
   has_turn_ = false;
-  if (std::exchange(has_claim_, false)) waiters_.release(request_);
+  if (!has_claim_) return;
+  has_claim_ = false;
+  waiters_.release(request_);
 }
 
 void Waiter::take(NodeId from, const WaitNotice& notice) {

@@ -8,7 +8,8 @@ namespace mneme::node {
 
 namespace {
 
-// An element may pass through a chain of blocked BLMOVEs. A busy key is always claimed, so reads wait only for so many.
+// An element may pass through a chain of blocked BLMOVEs. A busy key is always claimed, so a read waits for at most
+// this many grants to end.
 constexpr uint64_t kMaxAwaitedTurns = 4;
 
 template <class Message>
@@ -41,7 +42,8 @@ void Waiters::run() {
   }
 }
 
-// Such a waiter is late only if the whole process is, and must not lose its element to one that happens to run first.
+// A sleeping waiter on this node is late only if the whole process is. It must not lose its element to a waiter that
+// happens to run first.
 bool Waiters::is_asleep_here(NodeId node, uint64_t number) const {
   const auto found = waiters_.find(number);
   return node == identity_.node && found != waiters_.end() && found->second->is_asleep();
@@ -74,7 +76,7 @@ bool Waiters::notify(NodeId to, const WaitNotice& notice) {
 
 Result<void> Waiters::take_notice(NodeId from, std::string_view body) {
   const WaitNotice notice = TRY(WaitNotice::decode(body));
-  // The waiter may be one of this node's previous process. Its turn would delay the others until it expires.
+  // The waiter may be one of this node's previous process. Its grant would delay the others until it expires.
   if (notice.kind == WaitNotice::Kind::kTurn && !waiters_.contains(notice.waiter))
     send(from, {.waiter = notice.waiter});
   deliver(from, notice);

@@ -21,7 +21,7 @@ class Waiters {
 
   // Makes waiters and queues follow changes of leaders and shards. Needs a fiber of its own.
   void run();
-  // Take the frames kWait and kWaitNotice. kCorrupt: the frame is malformed.
+  // These take the frames kWait and kWaitNotice. They fail with kCorrupt if the frame is malformed.
   Result<void> take_request(NodeId from, std::string_view body);
   Result<void> take_notice(NodeId from, std::string_view body);
 
@@ -37,8 +37,8 @@ class Waiters {
 
   uint64_t add(Waiter& waiter);  // returns its number
   void remove(uint64_t number) { waiters_.erase(number); }
-  bool send(NodeId leader, const WaitRequest& request);  // false: the leader cannot be reached
-  // For let_turns_finish(): a blocked client has its turn from claim() to release().
+  bool send(NodeId leader, const WaitRequest& request);  // Returns false if the leader cannot be reached.
+  // For let_grants_finish(): a blocked client has its grant from claim() to release().
   void claim(const replica::Request& request);
   void release(const replica::Request& request);
   // The reply of a blocking pop if none of its keys exists. It shows whether the arguments are right.
@@ -56,8 +56,8 @@ class Waiters {
   replica::ReplicaTable& replicas_;
   Peers& peers_;
   WaitQueues queues_;
-  std::map<uint64_t, Waiter*> waiters_;  // by number, which is their order of arrival here
-  uint64_t last_number_;                 // begins at random, because leaders may know waiters of an earlier process
+  std::map<uint64_t, Waiter*> waiters_;  // Keyed by number, which is their order of arrival here.
+  uint64_t last_number_;  // Begins at a random value, because leaders may know waiters of an earlier process.
   fiber::Condition in_use_;              // wakes run()
   std::multiset<std::string, std::less<>> claimed_keys_;
   uint64_t releases_ = 0;

@@ -15,8 +15,9 @@ class Channels {
   explicit Channels(const LocalNode& local);  // `local` outlives this object
   ~Channels();
 
-  void run();  // until it is cancelled
-  // Answers the Channels of another node. kCorrupt: the question is malformed or of another kind. Does not suspend.
+  void run();  // Runs until it is cancelled.
+  // Answers a request from the Channels of another node. Fails with kCorrupt if the request is malformed or of another
+  // kind. Does not suspend.
   Result<std::string> answer(std::string_view question);
   // Call right before adding subscriptions. Suspends; see Relay::prepare_subscription().
   void prepare_subscription();

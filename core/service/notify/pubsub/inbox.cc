@@ -8,7 +8,7 @@ namespace {
 
 enum class Item : uint8_t { kMessage, kShardMessage, kReceipt, kEvents, kSettlement };
 
-constexpr std::string_view kEventChannels = "__key";  // begins the names of all of them
+constexpr std::string_view kEventChannels = "__key";  // The prefix of all channels of keyspace events.
 constexpr size_t kKeptReceivers = 1024;
 
 }  // namespace

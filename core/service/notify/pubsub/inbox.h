@@ -1,5 +1,5 @@
-// Takes the content of each piece that the MessageLog delivers: gives messages and keyspace events to this node's
-// subscribers, and receipts to MessageDebts.
+// Takes the content of each chunk that the MessageLog delivers: gives messages and keyspace events to this node's
+// subscribers, and receipts to PendingDeliveries.
 //
 // The content is a sequence of items. Each begins with its kind, a u8:
 //
@@ -8,7 +8,7 @@
 //   3     an EventRun (pending_events.h)
 //   4     a Settlement (message_debts.h)
 //
-// *Marks* say up to where the events and messages of each shard have been sent. A node that skips pieces takes the
+// *Marks* say up to where the events and messages of each shard have been sent. A node that skips chunks takes the
 // marks of another node instead. No function suspends.
 #pragma once
 
@@ -32,15 +32,15 @@ class Inbox {
   static void put(const EventRun& run, std::string& content);
   static void put(const Settlement& settlement, std::string& content);
 
-  // Both return the receivers of each message, which are valid until the next call.
+  // Both return the number of receivers of each message. The list is valid until the next call.
   const std::vector<uint64_t>& deliver(std::string_view content) { return read(content, /*delivers=*/true); }
   const std::vector<uint64_t>& count(std::string_view content) { return read(content, /*delivers=*/false); }
 
-  // Whether another node has restarted since this one has had subscribers without a break.
+  // Notes whether another node has restarted while this one has had subscribers without a break.
   void set_outlived_restart(bool has) { events_.has_outlived_restart = debts_.has_outlived_restart = has; }
 
   void put_marks(std::string& out) const;
-  void take_marks(std::string_view marks);  // may be empty
+  void take_marks(std::string_view marks);  // `marks` may be empty.
 
  private:
   const std::vector<uint64_t>& read(std::string_view content, bool delivers);

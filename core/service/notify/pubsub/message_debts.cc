@@ -52,7 +52,8 @@ void MessageDebts::add(const replica::EntryWatcher::Entry& entry, uint32_t posit
     debt.receipts = early.mapped().receipts;
   }
   LogPlace noted = place;
-  // Without room, one debt stands for all further ones. No receipt pays it, but another replica may settle it.
+  // Without room, one record stands for all further deliveries. No receipt confirms it, but another replica may settle
+  // it.
   if (debts_ >= max_debts_) {
     noted = shard.last = LogPlace::end_of(entry.index);
     if (!shard.unpaid.empty() && shard.unpaid.rbegin()->first.nth == noted.nth) {
@@ -81,7 +82,7 @@ void MessageDebts::take(const replica::Receipt& receipt) {
 
 bool MessageDebts::take(const Settlement& settlement) {
   Shard& shard = shards_[settlement.group];
-  // Several replicas may report the same loss, or one that another replica knows as paid.
+  // Several replicas may report the same loss, or one that another replica knows as confirmed.
   const bool is_new = settlement.through > shard.settled;
   settle(settlement.group, shard, settlement.through);
   const bool is_loss = settlement.is_loss || (settlement.is_replay && has_outlived_restart);
@@ -111,7 +112,7 @@ bool MessageDebts::needs_news(Instant now) const {
 std::optional<Settlement> MessageDebts::settlement_of(GroupId group, Shard& shard, Instant now) const {
   if (!shard.unsettled_since) shard.unsettled_since = now;
   if (!shard.unpaid.empty() && is_overdue(shard, shard.unpaid.begin()->second, now)) {
-    // One disconnection covers the debts of the same moments, which have probably failed for the same reason.
+    // One disconnection covers the deliveries of about the same time, which have probably failed for the same reason.
     Settlement settlement{group};
     for (const auto& [place, debt] : shard.unpaid) {
       if (now - debt.since < timeout_ / 2 && !(debt.is_replayed && !shard.settled)) break;
@@ -129,7 +130,7 @@ std::optional<Settlement> MessageDebts::settlement_of(GroupId group, Shard& shar
       shard.unbroken_after <= std::max(shard.settled.value_or(LogPlace()).index, kBeginOfSplitChild);
   if (now - *shard.unsettled_since < (has_seen_all ? delay(shard) : 2 * timeout_)) return std::nullopt;
   const LogPlace through = shard.unpaid.empty() ? shard.last : place_before(shard.unpaid.begin()->second.begin);
-  // A first settlement below replayed debts would make those look lost.
+  // A first settlement below replayed deliveries would make those look lost.
   const bool hides_replay = !shard.settled && !shard.unpaid.empty() && shard.unpaid.begin()->second.is_replayed;
   if (through <= shard.settled || hides_replay) return std::nullopt;
   return Settlement{group, through};

@@ -27,7 +27,7 @@ struct ParsedPiece {
   uint64_t stream = 0;
   uint64_t number = 0;
   uint64_t time = 0;
-  std::string_view needs;  // the pieces that must be delivered first
+  std::string_view needs;  // The chunks that must be delivered first.
   std::string_view content;
   bool is_valid = false;
 };
@@ -49,7 +49,7 @@ MessageLog::Stream& MessageLog::hear(uint64_t id, uint64_t number, Instant at) {
 }
 
 void MessageLog::append(std::string_view content, Instant now, std::string& out) {
-  // Other nodes may have forgotten an idle stream, and would take its next piece for the end of a gap.
+  // Other nodes may have forgotten an idle stream, and would see a gap before its next chunk. So begin a new stream.
   if (const auto own = streams_.find(own_); own != streams_.end() && now - own->second.heard_at >= bounds.recalled)
     own_ = mix(own_ + 1);
   const uint64_t number = streams_[own_].delivered + 1;
@@ -102,7 +102,7 @@ void MessageLog::keep(Stream& stream, uint64_t number, Piece piece) {
   ++pieces_;
 }
 
-// False: the stream's next piece is missing, or must wait for one of another stream.
+// Returns false if the stream's next chunk is missing, or must wait for one of another stream.
 bool MessageLog::deliver_next(Stream& stream, bool is_new) {
   CHECK(stream.delivered <= stream.heard);
   if (stream.delivered == stream.heard || stream.pieces.empty()) return false;
@@ -120,9 +120,11 @@ bool MessageLog::deliver_next(Stream& stream, bool is_new) {
 }
 
 void MessageLog::deliver_waiting() {
-  for (bool has_advanced = true; std::exchange(has_advanced, false);)
+  for (bool has_advanced = true; has_advanced;) {
+    has_advanced = false;
     for (auto& [id, stream] : streams_)
       while (deliver_next(stream, /*is_new=*/false)) has_advanced = true;
+  }
 }
 
 MessageLog::Numbers MessageLog::delivered() const {

@@ -1,18 +1,18 @@
 // The numbered messages of all nodes, as far as this node has them: delivers them once and in order, and keeps the
 // recent ones for nodes that have missed them.
 //
-// Each process of a node sends one *stream* of *pieces*, which are numbered from 1. A piece names the pieces of other
+// Each process of a node sends one *stream* of *chunks*, which are numbered from 1. A chunk names the chunks of other
 // streams that its sender had delivered, and every node delivers it only after those. So a node that catches up keeps
 // the order of messages from different nodes, too.
 //
 //   send(log.append(content, now));        // to the other nodes, which call add()
-//   if (log.lacks(log.heard())) ...        // gets pieces_after(log.delivered()) from another node; or else
+//   if (log.lacks(log.heard())) ...        // gets chunks_after(log.delivered()) from another node; or else
 //   log.skip_to(log.heard(), now);         // gives them up
 //
-// A piece; integers are little-endian:
+// The format of a chunk; integers are little-endian:
 //
 //   stream u64, number u64, its Lamport time u64
-//   the number of streams that have advanced since the sender's last piece u32; for each: stream u64, number u64
+//   the number of streams that have advanced since the sender's last chunk u32; for each: stream u64, number u64
 //   the content, which is opaque here
 //
 // No function suspends or does I/O.
@@ -31,44 +31,45 @@ namespace mneme::node {
 
 class MessageLog {
  public:
-  using Numbers = std::map<uint64_t, uint64_t>;  // a piece of each stream; an absent stream counts as 0
+  using Numbers = std::map<uint64_t, uint64_t>;  // A chunk number for each stream; an absent stream counts as 0.
   struct Bounds {
-    size_t bytes = 0;     // of all pieces; the newest one stays even if it is longer
-    Duration kept{};      // age of a piece
+    size_t bytes = 0;  // The max size of all chunks. The newest one stays even if it is longer.
+    Duration kept{};  // The max age of a chunk.
     Duration recalled{};  // a stream that is idle for longer is not mentioned to other nodes, and later forgotten
   };
-  // Gets the content of each piece in its turn. `is_new`: the running append() or add() has brought the piece.
+  // Gets the content of each chunk, in order. `is_new` means that the running append() or add() has brought the chunk.
   using Deliver = std::function<void(std::string_view content, bool is_new)>;
 
-  // `first_stream`: random.
+  // `first_stream` must be a random number.
   MessageLog(uint64_t first_stream, const Bounds& bounds, Deliver deliver)
       : bounds(bounds), own_(first_stream), deliver_(std::move(deliver)) {}
 
   Bounds bounds;
 
-  // Delivers the content as this node's next piece, and appends the piece to `out`.
+  // Delivers the content as this node's next chunk, and appends the chunk to `out`.
   void append(std::string_view content, Instant now, std::string& out);
-  // Delivers a piece of another node, unless it was delivered before or must wait for others. Returns its content.
-  // Nothing: the piece is malformed.
+  // Delivers a chunk of another node, unless it was delivered before or must wait for others. Returns its content, or
+  // nullopt if the chunk is malformed.
   std::optional<std::string_view> add(std::string_view piece, Instant now);
 
   Numbers delivered() const;
-  Numbers heard() const;  // the last pieces that are known to exist
+  Numbers heard() const;  // The last chunks that are known to exist.
   bool lacks(const Numbers& numbers) const;
   bool is_behind() const;  // lacks(heard())
 
-  // The kept pieces that follow `numbers`, in an order in which they can be delivered. Ends with the piece that exceeds
-  // `bytes`. The views are valid until the log changes.
+  // Returns the kept chunks that follow `numbers`, in an order in which they can be delivered. Ends with the chunk that
+  // exceeds `bytes`. The views are valid until the log changes.
   std::vector<std::string_view> pieces_after(const Numbers& numbers, size_t bytes) const;
-  // Counts these pieces as delivered, and delivers those that have waited for them.
+  // Counts the chunks up to `numbers` as delivered, and delivers those that have waited for them.
   void skip_to(const Numbers& numbers, Instant now);
 
-  // What this node has heard of: a count u32; for each stream: stream u64, number u64, idle milliseconds u32.
+  // Encodes the chunks that this node has heard of: a count u32; for each stream: stream u64, number u64, idle
+  // milliseconds u32.
   void put_heard(Instant now, std::string& out) const;
-  // Takes that from another node, and raises `numbers` to it. Check Reader::ok() afterwards.
+  // Reads put_heard() of another node, and raises `numbers` to match. Check Reader::ok() afterwards.
   void take_heard(Reader& in, Instant now, Numbers& numbers);
 
-  // Drops old pieces and streams. Returns when it should be called again; kNever: no piece is left.
+  // Drops old chunks and streams. Returns when it should be called again, or kNever if no chunk is left.
   Instant trim(Instant now);
   size_t bytes() const { return bytes_; }
 
@@ -81,7 +82,7 @@ class MessageLog {
   struct Stream {
     uint64_t delivered = 0;
     uint64_t heard = 0;  // at least `delivered`
-    uint64_t named = 0;  // `delivered` at this node's last piece
+    uint64_t named = 0;  // The value of `delivered` when this node sent its last chunk.
     Instant heard_at;    // when `heard` has risen last
     std::map<uint64_t, Piece> pieces;
   };
@@ -97,7 +98,7 @@ class MessageLog {
   uint64_t own_;  // the stream of append()
   Deliver deliver_;
   std::map<uint64_t, Stream> streams_;
-  uint64_t time_ = 0;  // the highest of all pieces
+  uint64_t time_ = 0;  // The highest Lamport time of all chunks.
   size_t bytes_ = 0;
   size_t pieces_ = 0;
 };

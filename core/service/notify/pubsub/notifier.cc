@@ -128,7 +128,7 @@ void Notifier::send_due() {
     pending_.forget_unless(exists);
     debts_.forget_unless(exists);
   }
-  // All pieces get their numbers before the first suspension, so the events of a split child follow its parent's.
+  // All chunks get their numbers before the first suspension, so the events of a split child follow its parent's.
   std::vector<std::string> questions;
   std::string content;
   const auto end_piece = [&] { questions.push_back(relay_.append(std::exchange(content, {}))); };

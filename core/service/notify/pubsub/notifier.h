@@ -1,13 +1,13 @@
-// Sends what this node's replicas owe to subscribers: keyspace events (pending_events.h) and settlements of messages
-// (message_debts.h). Before cluster version 6 it only publishes the events of the shards that this node leads
-// (kv::EventQueue). Also spreads the filter of the events.
+// Sends the keyspace events (pending_events.h) and the settlements of messages (message_debts.h) of this node's
+// replicas. Before cluster version 6 it only publishes the events of the shards that this node leads (kv::EventQueue).
+// Also spreads the filter of the events.
 //
 // The filter of the node's flag has stamp 0. CONFIG SET gives its filter a higher stamp than any that the reachable
 // nodes have, and the highest stamp wins. While such a filter is on, each node repeats it to the others, so a node that
 // has restarted, joined or been cut off learns it.
 //
-// The question is kFilterQuestion, a stamp u64 and the filter's letters. The answer is the same, for the filter that
-// the recipient has afterwards.
+// The request is kFilterRequest, a stamp u64 and the filter's letters. The answer has the same form, with the filter
+// that the recipient has afterwards.
 #pragma once
 
 #include "core/kv/events.h"
@@ -21,7 +21,7 @@ class PendingEvents;
 
 class Notifier final : private replica::EntryWatcher {
  public:
-  // The unit of the delays after which a replica sends what is not urgent.
+  // Replicas delay what is not urgent by multiples of this time.
   static Duration step(const Config& config) { return config.election_timeout / 4; }
 
   // All references outlive the Notifier.
@@ -30,15 +30,15 @@ class Notifier final : private replica::EntryWatcher {
   Notifier(const Notifier&) = delete;
   Notifier& operator=(const Notifier&) = delete;
 
-  void run();  // until it is cancelled
+  void run();  // Runs until it is cancelled.
 
   const kv::EventFilter& filter() const { return events_.filter; }
-  // Suspends until a majority of each shard's replicas has the filter, so each write then meets one that gathers its
-  // events. kTimeout: not within the timeout of a request.
+  // Suspends until a majority of each shard's replicas has the filter, so that each later write reaches a replica that
+  // gathers its events. Fails with kTimeout if that takes longer than the timeout of a request.
   Result<void> set_filter(const kv::EventFilter& filter);
 
-  static constexpr char kFilterQuestion = 3;  // follows the kinds of pubsub.h
-  // kCorrupt: the question is malformed. Does not suspend.
+  static constexpr char kFilterQuestion = 3;  // The value follows the request kinds of pubsub.h.
+  // Fails with kCorrupt if the request is malformed. Does not suspend.
   Result<std::string> answer(std::string_view question);
 
  private:
@@ -67,7 +67,7 @@ class Notifier final : private replica::EntryWatcher {
   size_t taken_bytes_ = 0;
   kv::EventQueue taken_;  // empty between two calls of add_events()
   uint64_t stamp_ = 0;
-  Instant next_step_ = kNever;  // kNever: nothing is owed
+  Instant next_step_ = kNever;  // The next time to send; kNever if nothing is pending.
   fiber::Condition has_work_;
 };
 

@@ -37,7 +37,7 @@ EventRun EventRun::decode(Reader& in) {
 
 // --- This node's replicas
 
-// The shard, with `reached` within the entry.
+// Returns the shard's state, after moving `reached` into the entry at `index`.
 PendingEvents::Shard& PendingEvents::enter(GroupId group, LogIndex index) {
   Shard& shard = shards_[group];
   if (shard.reached.index == index) return shard;
@@ -47,7 +47,7 @@ PendingEvents::Shard& PendingEvents::enter(GroupId group, LogIndex index) {
     bytes_ -= shard.events.back().event.bytes();
     shard.events.pop_back();
   }
-  // After a restart or a snapshot, or the filter was off.
+  // The replica has skipped entries: after a restart or a snapshot, or while the filter was off.
   if (shard.reached != before) shard.complete_after = before;
   shard.reached = {index, 0};
   return shard;
@@ -114,7 +114,7 @@ bool PendingEvents::sends_at_once(const Shard& shard) const {
 bool PendingEvents::is_due(Shard& shard, Instant now) const {
   if (!shard.wait) shard.wait = {shard.reached, now};
   int steps = shard.leads ? 1 : 2;
-  // The first run of a filter is taken on trust, so replicas with events go first.
+  // Receivers cannot check the first run of a filter for gaps, so replicas with events go first.
   if (shard.events.empty() && (!shard.mark || shard.mark->filter < filter_)) steps += 3;
   if (has_gap(shard)) steps = 6;
   return sends_at_once(shard) || now - shard.wait->since >= steps * step_;
@@ -159,7 +159,7 @@ PendingEvents::Verdict PendingEvents::take(const EventRun& run) {
   Shard& shard = shards_[run.group];
   Verdict verdict{.new_after = shard.sent(), .has_gap = run.follows_drop && run.after > shard.sent()};
   if (!shard.mark || run.filter > shard.mark->filter) {
-    // Nothing is owed for the time before the filter. But a restart may have taken the first events with it.
+    // No events are expected from the time before the filter. But a restart may have lost the first events.
     const LogPlace begin_of_split_child = LogPlace::end_of(LogIndex(1));
     verdict.has_gap |= has_outlived_restart && run.after > std::max(shard.sent(), begin_of_split_child);
     shard.mark = {run.filter, shard.sent()};

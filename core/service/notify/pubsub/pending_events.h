@@ -52,22 +52,24 @@ struct EventRun {
 
 class PendingEvents {
  public:
-  // `step`: the leader reports entries without events after this time, and followers step in after twice that.
-  // `max_bytes`: of the events of all shards; further ones are dropped.
+  // The leader reports entries without events after `step`, and followers send in its place after twice that.
+  // `max_bytes` bounds the events of all shards; further ones are dropped.
   PendingEvents(Duration step, size_t max_bytes) : step_(step), max_bytes_(max_bytes) {}
 
-  // Of this node's replicas, while the filter is on.
+  // This node's replicas call these while the filter is on.
   void add(GroupId group, LogIndex index, kv::Event event);
   void add_dropped(GroupId group, LogIndex index);  // the entry has had events that were not gathered
   void applied(GroupId group, LogIndex index, bool leads);
-  void hurry(GroupId group);  // its present events are due at once, because those of a split child may follow
+  // Makes the group's present events due at once, because those of a split child may follow.
+  void hurry(GroupId group);
   void set_filter(uint64_t stamp);
-  // After set_filter(), for each replica: its next run tells from where the shard has events, even if it stays idle.
+  // Call this for each replica after set_filter(). The replica's next run then tells from where the shard has events,
+  // even if the shard stays idle.
   void report(GroupId group, LogIndex applied, bool leads);
 
   bool is_idle() const { return active_.empty(); }
-  bool is_urgent() const { return is_urgent_; }  // take_due() has a run, whatever the time
-  // True if a run is due that this node cannot make well without the latest news of other nodes.
+  bool is_urgent() const { return is_urgent_; }  // True if take_due() has a run to send right now.
+  // True if a run is due for which this node should first fetch the latest marks and filter from the other nodes.
   bool needs_news(Instant now);
   // Calls `send` for all runs that are due, by ascending group. Each has about `run_bytes` at most. `send` may call
   // take().
@@ -78,7 +80,8 @@ class PendingEvents {
     bool has_gap = false;
   };
   Verdict take(const EventRun& run);
-  bool has_outlived_restart = false;  // this node's subscribers, of another node, and since set_filter()
+  // True if this node's subscribers have outlived a restart of another node since set_filter().
+  bool has_outlived_restart = false;
 
   void put_marks(std::string& out) const;
   void take_marks(Reader& in);
@@ -97,14 +100,15 @@ class PendingEvents {
   };
   struct Shard {
     std::optional<Mark> mark;
-    std::deque<PlacedEvent> events;  // beyond the mark; all of them between `complete_after` and `reached`
+    // The events beyond the mark. None is missing between `complete_after` and `reached`.
+    std::deque<PlacedEvent> events;
     LogPlace complete_after;
-    LogPlace reached;          // by this node's replica
+    LogPlace reached;  // The place that this node's replica has reached.
     LogPlace dropped;          // the last event that did not fit
-    std::optional<Wait> wait;  // for the mark to reach what the replica had reached then
+    std::optional<Wait> wait;  // Since when the replica has waited for the mark to reach a place.
     bool leads = false;
     bool is_hurried = false;
-    bool has_had_events = false;  // in a run that this node has taken
+    bool has_had_events = false;  // A run that this node has taken had events.
 
     LogPlace sent() const { return mark ? mark->through : LogPlace(); }
   };
@@ -121,7 +125,7 @@ class PendingEvents {
   size_t bytes_ = 0;
   uint64_t filter_ = 0;
   std::map<GroupId, Shard> shards_;
-  std::set<GroupId> active_;  // whose replica has passed the mark
+  std::set<GroupId> active_;  // The groups whose replica has passed the mark.
   bool is_urgent_ = false;
 };
 

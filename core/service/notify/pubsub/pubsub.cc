@@ -28,7 +28,7 @@ void answer_count(const Subscriptions::ByName& subscribers, Reader& question, Wr
   }
 }
 
-// Returns why the list is incomplete; empty: it is complete.
+// Returns why the list is incomplete, or an empty string if it is complete.
 std::string answer_list(const Subscriptions& subscriptions, Topic topic, Reader& question,
                         Writer<std::string>& answer) {
   const std::string_view pattern = as_text(question.raw(question.remaining()));

@@ -5,9 +5,9 @@
 // transactions and scripts take the same way, once the publisher's node knows of their commit
 // (replica::Request::published). Replicas that apply or replay the entry only check that (message_debts.h).
 //
-// A question begins with its kind, a u8. Integers are little-endian; a blob is a u32 length and the bytes.
+// A request begins with its kind, a u8. Integers are little-endian; a blob is a u32 length and the bytes.
 //
-//   kind       rest of the question                          answer
+//   kind       rest of the request                           answer
 //   0 publish  messages, as kv::Publication encodes them     receivers u64, for each message; before cluster version 6
 //   1 count    topic u8, a blob for each name                subscribers u64, for each name
 //   3 filter   see notifier.h
@@ -35,18 +35,18 @@ class PubSub {
 
   struct Outgoing {
     std::vector<const kv::Publication*> messages;
-    std::vector<replica::Receipt> receipts;  // of their units
-    bool must_be_safe = false;               // no replica would notice the loss of some message
+    std::vector<replica::Receipt> receipts;  // The receipts of the units that published the messages.
+    bool must_be_safe = false;  // True if no replica would notice the loss of some message.
   };
   struct Published {
-    std::vector<uint64_t> receivers;  // of each message
-    bool is_safe = true;              // false: too few nodes have answered, so the messages may vanish with this node
+    std::vector<uint64_t> receivers;  // The number of receivers of each message.
+    bool is_safe = true;  // False if too few nodes have answered, so the messages may vanish with this node.
   };
   // Sends the messages in order. If they must be safe, waits for that up to the timeout of a request.
   Published publish(const Outgoing& outgoing);
   std::vector<uint64_t> count_subscribers(Topic topic, kv::Args names);
-  // kTooLarge, with an error for the client: a node has more than limits::kMaxCommandBytes of such names, or the
-  // pattern is too slow.
+  // Fails with kTooLarge and an error message for the client if a node has more than limits::kMaxCommandBytes of
+  // matching names, or if the pattern is too slow.
   Result<Subscriber::Names> list(Topic topic, std::string_view pattern);
 
  private:
@@ -58,7 +58,7 @@ class PubSub {
   Relay& relay_;
 };
 
-// This node's answer to a question. kCorrupt: the question is malformed. Does not suspend.
+// Returns this node's answer to a request. Fails with kCorrupt if the request is malformed. Does not suspend.
 Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view question);
 
 }  // namespace mneme::node

@@ -9,9 +9,9 @@ namespace mneme::node {
 
 namespace {
 
-constexpr uint64_t kUnknownProcess = 0;  // of a node that has answered no confirmed round
+constexpr uint64_t kUnknownProcess = 0;  // Stands for a node that has answered no confirmed round.
 constexpr size_t kFetchPasses = 2;
-constexpr size_t kShareOfMemory = 16;  // the pieces take at most this fraction of the node's budget
+constexpr size_t kShareOfMemory = 16;  // The chunks take at most this fraction of the node's budget.
 
 size_t bytes_to_keep(const LocalNode& local) {
   if (local.map.map().nodes().size() == 1) return 0;
@@ -41,8 +41,9 @@ Relay::Relay(const LocalNode& local, Subscriptions& subscriptions, Inbox& inbox)
              const std::vector<uint64_t>& counts = inbox_.deliver(content);
              if (!is_new) return;
              for (size_t at = 0; at < std::min(counts.size(), receivers_.size()); ++at) receivers_[at] += counts[at];
-             if (std::string* answer = std::exchange(answer_, nullptr))
-               for (const uint64_t count : counts) Writer(*answer).u64(count);
+             if (answer_ == nullptr) return;
+             for (const uint64_t count : counts) Writer(*answer_).u64(count);
+             answer_ = nullptr;
            }),
       woken_(local.env.scheduler),
       round_ended_(local.env.scheduler) {}
@@ -160,7 +161,7 @@ void Relay::run() {
 }
 
 void Relay::wait_for_reason() {
-  // Under load, pieces wait all the time for others that are on their way. Only a lasting wait needs a round.
+  // Under load, chunks wait all the time for others that are on their way. Only a lasting wait needs a round.
   std::optional<MessageLog::Numbers> awaited;
   Instant awaited_until = kNever;
   for (;;) {
@@ -190,7 +191,7 @@ void Relay::wait_for_reason() {
 void Relay::round() {
   const Instant begun = now();
   const bool was_in_doubt = in_doubt_since_.has_value();
-  // Marks stand for skipped pieces, so only a round that may skip needs them.
+  // Marks stand in for skipped chunks, so only a round that may skip needs them.
   const bool may_skip = was_in_doubt || !subscriptions_.has_listeners();
   if (!subscriptions_.has_listeners()) {  // nobody depends on what earlier processes knew
     processes_.clear();
@@ -199,9 +200,9 @@ void Relay::round() {
   Findings findings = ask_all(/*wants_marks=*/may_skip || !confirmed_at_);
   for (const auto& [node, process] : findings.processes)
     if (may_have_restarted(node, process)) inbox_.set_outlived_restart(true);
-  // What was sent before this process began concerns nobody here.
+  // Chunks from before this process began matter to no subscriber here.
   const bool fetches = confirmed_at_ || subscriptions_.has_listeners();
-  // The pieces of one node may wait for those of the next.
+  // The chunks from one node may wait for those from the next, so fetch in several passes.
   for (size_t pass = 0; fetches && pass < kFetchPasses; ++pass)
     for (const auto& [node, process] : findings.processes)
       if (!fetch(node, findings.heard)) findings.have_all_answered = false;
@@ -252,7 +253,7 @@ Relay::Findings Relay::ask_all(bool wants_marks) {
   return findings;
 }
 
-// Takes what the node has of the wanted pieces. False: the node has not answered, or has more.
+// Fetches the wanted chunks that `node` has. Returns false if the node has not answered, or if time ran out.
 bool Relay::fetch(NodeId node, const MessageLog::Numbers& wanted) {
   const std::set<NodeId> only{node};
   const Instant deadline = now() + 2 * local_.config.election_timeout;

@@ -1,21 +1,21 @@
-// Brings the pieces of the MessageLog to all nodes, so that a subscriber either gets every message or is disconnected.
+// Brings the chunks of the MessageLog to all nodes, so that a subscriber either gets every message or is disconnected.
 //
-// The sender pushes a piece to all nodes, and does not wait for those that are silent or unreachable. Such a node
-// fetches the piece later, from any node that has it. It notices what it lacks in two ways: a later piece must wait,
-// or another node mentions the piece in a *round*, which a node with subscribers holds twice per election timeout.
+// The sender pushes a chunk to all nodes, and does not wait for those that are silent or unreachable. Such a node
+// fetches the chunk later, from any node that has it. It notices what it lacks in two ways: a later chunk must wait,
+// or another node mentions the chunk in a *round*, which a node with subscribers holds twice per election timeout.
 //
-// A piece is *safe* once half of the nodes know it. A round is *confirmed* if more than half have answered, not
+// A chunk is *safe* once half of the nodes know it. A round is *confirmed* if more than half have answered, not
 // counting those that have restarted since the last confirmed round, and this node has then delivered all that they
-// mention. The two sets overlap, so a confirmed round has found every piece that was safe when the round began. The
+// mention. The two sets overlap, so a confirmed round has found every chunk that was safe when the round began. The
 // node disconnects its subscribers if no round is confirmed for catch_up_timeout(), or two rounds in which all nodes
 // answer.
 //
-// The questions of core/transport/broadcast.h. Each answer begins with the id u64 of its node:
+// The requests go through core/transport/broadcast.h. Each answer begins with the id u64 of its node:
 //
-//   question                                      rest of the answer
-//   kPush, a piece                                the receivers u64 of each message in it
+//   request                                       rest of the answer
+//   kPush, a chunk                                the receivers u64 of each message in it
 //   kRound, RoundFlags u8                         process u64, MessageLog::put_heard(), the marks (Inbox) if wanted
-//   kFetch, for each stream: id u64, number u64   a blob for each later piece, up to about Tuning::batch_bytes
+//   kFetch, for each stream: id u64, number u64   a blob for each later chunk, up to about Tuning::batch_bytes
 #pragma once
 
 #include <set>
@@ -26,7 +26,7 @@
 
 namespace mneme::node {
 
-// For so long subscribers wait for what is missing.
+// How long subscribers wait for missing messages before they are disconnected.
 inline Duration catch_up_timeout(const Config& config) { return 10 * config.election_timeout; }
 
 class Relay {
@@ -36,39 +36,39 @@ class Relay {
 
   void run();  // holds the rounds, until it is cancelled
 
-  // Delivers the content on this node as its next piece, and returns the question for push() or push_quickly(). Adds
-  // the receivers of its messages to `receivers`. Does not suspend.
+  // Delivers the content on this node as its next chunk, and returns the request for push() or push_quickly(). Adds the
+  // receivers of its messages to `receivers`. Does not suspend.
   std::string append(std::string_view content, std::span<uint64_t> receivers = {});
-  // Suspends until all nodes have answered or are silent, and then while the piece is not safe, but not beyond
-  // `deadline`. Returns whether it is safe.
+  // Suspends until all nodes have answered or are silent, and then while the chunk is not safe, but not beyond
+  // `deadline`. Returns whether the chunk is safe.
   bool push(std::string_view question, std::span<uint64_t> receivers, Instant deadline);
-  void push_quickly(std::string_view question);  // waits only until the piece is safe, or the other nodes are silent
+  void push_quickly(std::string_view question);  // Waits only until the chunk is safe, or the other nodes are silent.
 
   // Suspends until a round that begins now has ended.
   void hold_round();
-  // Before a subscription. Suspends until this node has caught up, so that the subscriber is not disconnected for older
-  // messages; at most for two election timeouts.
+  // Call this before a subscription. Suspends for at most two election timeouts until this node has caught up, so that
+  // the subscriber is not disconnected because of older messages.
   void prepare_subscription();
 
   static bool answers(std::string_view question) {
     return question.starts_with(kPush) || question.starts_with(kRound) || question.starts_with(kFetch);
   }
-  // kCorrupt: the question is malformed. Does not suspend.
+  // Fails with kCorrupt if the request is malformed. Does not suspend.
   Result<std::string> answer(std::string_view question);
 
   size_t bytes() const { return log_.bytes(); }
 
  private:
-  static constexpr char kPush = 7;  // these follow the kinds of pubsub.h
+  static constexpr char kPush = 7;  // These values follow the request kinds of pubsub.h.
   static constexpr char kRound = 8;
   static constexpr char kFetch = 9;
 
   enum RoundFlags : uint8_t { kWantsMarks = 1, kHasStarted = 2 };
 
-  // What a round has learnt.
+  // The results of a round.
   struct Findings {
     MessageLog::Numbers heard;
-    std::map<NodeId, uint64_t> processes;  // of the nodes that have answered
+    std::map<NodeId, uint64_t> processes;  // The process id of each node that has answered.
     std::vector<std::string> marks;
     bool have_all_answered = false;
   };
@@ -92,21 +92,21 @@ class Relay {
   const LocalNode& local_;
   Subscriptions& subscriptions_;
   Inbox& inbox_;
-  const uint64_t process_;  // random
+  const uint64_t process_;  // A random id of this process.
   MessageLog log_;
-  std::span<uint64_t> receivers_;  // of the piece that is being appended
-  std::string* answer_ = nullptr;  // gets the receivers of the piece that is being pushed; null once it has them
+  std::span<uint64_t> receivers_;  // Gets the receivers of the chunk that is being appended.
+  std::string* answer_ = nullptr;  // Gets the receivers of the chunk that is being pushed; null once it has them.
 
-  fiber::Condition woken_;  // run()
+  fiber::Condition woken_;  // Wakes run().
   fiber::Condition round_ended_;
   uint64_t begun_rounds_ = 0;
   uint64_t ended_rounds_ = 0;
   uint64_t wanted_rounds_ = 0;
   Instant next_round_;
   Instant next_trim_ = kNever;
-  std::optional<Instant> confirmed_at_;    // the begin of the last round that was confirmed or has given up
+  std::optional<Instant> confirmed_at_;  // When the last round began that was confirmed or gave up.
   std::optional<Instant> in_doubt_since_;  // the end of the first round after that one
-  std::map<NodeId, uint64_t> processes_;   // as of confirmed_at_
+  std::map<NodeId, uint64_t> processes_;  // The nodes' process ids as of confirmed_at_.
 };
 
 }  // namespace mneme::node

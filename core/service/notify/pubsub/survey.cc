@@ -15,8 +15,8 @@ using replica::Request;
 
 namespace {
 
-constexpr size_t kFewSubscriptionsShare = 64;  // of Tuning::audience_bytes: 32 channels
-constexpr size_t kAudienceBytesPerHabit = 4;   // so 6,144 are kept
+constexpr size_t kFewSubscriptionsShare = 64;  // This fraction of Tuning::audience_bytes holds 32 channels.
+constexpr size_t kAudienceBytesPerHabit = 4;  // With the default tuning, 6,144 habits are kept.
 constexpr size_t kMaxComputedChannels = 16;
 constexpr size_t kMaxNamedChannelBytes = 512;  // a longer word is taken for a message
 
@@ -39,7 +39,7 @@ uint32_t subscribers_of(const Subscriptions& subscriptions, Topic topic, std::st
   return found == subscriptions.of(topic).end() ? 0 : static_cast<uint32_t>(found->second.size());
 }
 
-// Empty: the list would have more than `max_bytes`.
+// Returns an empty string if the list would have more than `max_bytes`.
 std::string whole_audience(const Subscriptions& subscriptions, size_t max_bytes) {
   kv::Audience audience{.is_whole = true};
   size_t bytes = (subscriptions.of(Topic::kChannel).size() + subscriptions.of(Topic::kShardChannel).size() +
@@ -94,14 +94,14 @@ std::string Survey::ask(std::string_view question, size_t whole_bytes) {
   }
   if (whole.is_whole)
     if (std::string encoded = whole.encode(); encoded.size() <= whole_bytes) return encoded;
-  // Only the answer of a faulty node makes the list longer than the question allows.
+  // Only the answer of a faulty node makes the list longer than the request allows.
   std::string encoded = named.encode();
   return encoded.size() <= 2 * Tuning().audience_bytes ? encoded : std::string();
 }
 
 std::string Survey::before(Requests requests) {
   const size_t max_bytes = subscriptions_.tuning().audience_bytes;
-  std::optional<size_t> whole_bytes;  // nothing: no script may publish
+  std::optional<size_t> whole_bytes;  // Stays nullopt if no script may publish.
   std::set<std::string_view> channels;
   const auto name = [&](const auto& words) {
     for (const std::string_view word : words)
@@ -125,7 +125,7 @@ std::string Survey::before(Requests requests) {
 }
 
 void Survey::after(Requests requests) {
-  const Request* first = nullptr;  // of the unit; it has the messages of the whole unit
+  const Request* first = nullptr;  // The first request of the unit, which has the messages of the whole unit.
   for (const Request* request : requests) {
     if (!(request->meta.flags & kv::kInTransaction) || (request->meta.flags & kv::kFirstOfTransaction)) first = request;
     if (!may_write_as_script(*request) || first->published.empty()) continue;

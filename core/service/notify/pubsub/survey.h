@@ -10,7 +10,7 @@
 // that are among the script's keys and arguments, if the script has never used others. Otherwise it lists all, up to
 // Tuning::audience_bytes; beyond that, those channels and the last ones that scripts of this node have computed.
 //
-//   question   kQuestion, bytes that a whole list may have u32, a blob for each named channel
+//   request    kRequestTag, bytes that a whole list may have u32, a blob for each named channel
 //   answer     a blob with the list of the named channels; then the whole list, unless it would be longer
 #pragma once
 
@@ -28,7 +28,7 @@ namespace mneme::node {
 
 class Survey {
  public:
-  static constexpr char kQuestion = 6;  // follows the kinds of pubsub.h
+  static constexpr char kQuestion = 6;  // The value follows the request kinds of pubsub.h.
   using Requests = std::span<replica::Request* const>;
 
   // All references outlive the Survey.
@@ -36,21 +36,21 @@ class Survey {
          const replica::ReplicaTable& replicas)
       : subscriptions_(subscriptions), broadcast_(broadcast), map_(map), replicas_(replicas) {}
 
-  // The encoded kv::Audience for the batch; empty: no script may publish. Suspends.
+  // Returns the encoded kv::Audience for the batch, or an empty string if no script may publish. Suspends.
   std::string before(Requests requests);
   // Learns from the messages that the scripts have published.
   void after(Requests requests);
 
-  // This node's answer to a question. kCorrupt: the question is malformed. Does not suspend.
+  // Returns this node's answer to a request. Fails with kCorrupt if the request is malformed. Does not suspend.
   static Result<std::string> answer(const Subscriptions& subscriptions, std::string_view question);
 
  private:
-  // What is known of a script's channels.
+  // The channels on which a script has published so far.
   enum class Habit : uint8_t {
-    kSilent,    // its source does not mention PUBLISH
-    kUntried,   // it may publish, but has not yet
-    kNamed,     // all were among its keys and arguments
-    kComputed,  // one was not
+    kSilent,  // The script's source does not mention PUBLISH.
+    kUntried,  // The script may publish, but has not yet.
+    kNamed,  // All channels were among the script's keys and arguments.
+    kComputed,  // Some channel was not among them.
   };
 
   Habit habit_of(const replica::Request& script);
@@ -61,7 +61,7 @@ class Survey {
   Broadcast& broadcast_;
   const MapCache& map_;
   const replica::ReplicaTable& replicas_;
-  std::map<uint64_t, Habit> habits_;  // by the hash of the source or SHA-1
+  std::map<uint64_t, Habit> habits_;  // Keyed by the hash of the script's source or SHA-1.
   std::deque<std::string> computed_;  // the last channels that were not among the words of their script
 };
 

@@ -27,10 +27,13 @@ replica::Request ChangeFeeds::read_for(const shard::Shard& shard, LogIndex after
   return replica::Request(words);
 }
 
-// The feeds of retired shards would never be confirmed again.
+// Drops all feeds after a reshard, because the feeds of retired shards would never be confirmed again.
 void ChangeFeeds::follow_layout() {
-  if (std::exchange(layout_, map_.map().layout().number) == map_.map().layout().number) return;
-  if (!std::exchange(feeds_, {}).empty()) listener_.lost();
+  if (layout_ == map_.map().layout().number) return;
+  layout_ = map_.map().layout().number;
+  if (feeds_.empty()) return;
+  feeds_.clear();
+  listener_.lost();
 }
 
 Duration ChangeFeeds::poll() {
@@ -59,7 +62,7 @@ Duration ChangeFeeds::poll() {
     const std::optional<kv::ChangeList> list = changes_in(reads[i]);
     // The list was too long for a reply, so begin anew.
     if (!list && reads[i].outcome == replica::Outcome::kDone) feed.reported.reset();
-    // After a split, the shard cannot speak for all the slots that this map gives it.
+    // After a split, the shard's list does not cover all the slots that this map gives it.
     if (!list || list->slots != shards[i]->slots.size()) continue;
     take(feed, *list);
     feed.confirmed_at = begun;

@@ -33,12 +33,13 @@ class ChangeFeeds {
   // Returns the pause before the next call. Suspends, for as long as a request may take.
   Duration poll();
   void follow_replicas();
-  // Reports all writes to these shards that have been acknowledged. Suspends like poll(). False: one has not answered.
+  // Reports all writes to these shards that have been acknowledged. Suspends like poll(). Returns false if a shard has
+  // not answered.
   bool catch_up_with(const std::set<GroupId>& groups);
-  std::set<GroupId> shards_with_locks() const;  // of the replicas on this node
-  // The node is alone, so follow_replicas() has every write within a shard before its client gets the reply.
+  std::set<GroupId> shards_with_locks() const;  // Looks only at the replicas on this node.
+  // True if the node is alone. Then follow_replicas() sees every single-shard write before its client gets the reply.
   bool has_no_lag() const { return map_.map().nodes().size() == 1; }
-  // All shards are confirmed for this time. Nothing: one has never been.
+  // The time for which all shards are confirmed, or nullopt if some shard has never been confirmed.
   std::optional<Instant> confirmed_at() const;
 
  private:
@@ -56,8 +57,8 @@ class ChangeFeeds {
   const replica::ReplicaTable& replicas_;
   Router& router_;
   Listener listener_;
-  std::map<GroupId, Feed> feeds_;  // of all shards in the map of the last poll
-  uint64_t layout_ = 0;            // of those shards
+  std::map<GroupId, Feed> feeds_;  // One for each shard in the map of the last poll.
+  uint64_t layout_ = 0;  // The layout number of those shards.
 };
 
 }  // namespace mneme::node

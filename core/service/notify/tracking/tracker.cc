@@ -15,7 +15,7 @@ namespace mneme::node {
 
 namespace {
 
-constexpr size_t kBytesOfTrackedText = 128;  // beside its own: a node of a tree, with a string and a set
+constexpr size_t kBytesOfTrackedText = 128;  // The overhead beside the text: a node of a tree, with a string and a set.
 constexpr size_t kBytesOfTrackingClient = 48;
 
 // For a client that speaks RESP3, or else for a subscriber. `keys`: a canonical array, or a null for all keys.
@@ -74,7 +74,10 @@ Tracker::Tracker(Env& env, const Config& config, const Identity& identity, const
 ChangeFeeds::Listener Tracker::listener_for(const Config& config, const Identity& identity) {
   const auto take = [this, &config, &identity](const kv::ChangeList::Change* change) {
     if (config.observer != nullptr) config.observer->change_reported(identity.node, change);
-    change != nullptr ? note_change(*change) : drop_all(/*has_changed=*/false);
+    if (change != nullptr)
+      note_change(*change);
+    else
+      drop_all(/*has_changed=*/false);
   };
   return {.changed = [take](const kv::ChangeList::Change& change) { take(&change); },
           .lost = [take] { take(nullptr); }};
@@ -108,7 +111,10 @@ Instant Tracker::overdue_at() const {
 }
 
 void Tracker::catch_up() {
-  if (std::exchange(has_news_, false)) feeds_.follow_replicas();
+  if (has_news_) {
+    has_news_ = false;
+    feeds_.follow_replicas();
+  }
   if (env_.clock.now() < overdue_at()) return;
   env_.trace.reached(Probe::caches_dropped_for_silence);
   drop_all(/*has_changed=*/false);
@@ -171,7 +177,10 @@ void Tracker::before_request(Client& client, replica::Request& request) {
     catch_up();
     tell_clients();
   }
-  if (!std::exchange(tracking.is_reading, true)) tracking.changes_before_read = changes_;
+  if (!tracking.is_reading) {
+    tracking.is_reading = true;
+    tracking.changes_before_read = changes_;
+  }
   const bool is_exception = tracking.exception_since != 0;
   if (tracking.mode.broadcasts || (tracking.mode.opts_in ? !is_exception : is_exception)) return;
   tracking.may_have_keys = true;
@@ -195,8 +204,9 @@ void Tracker::track_reads_of(replica::Request& script, uint64_t client) {
   }
 }
 
-// A broadcast cannot be sent ahead, because the feeds would repeat it. And the keys of a cross-shard transaction change
-// after its reply, even on a node that is alone.
+// Waits until the feeds have reported the client's own writes. With BCAST, an invalidation cannot be sent ahead,
+// because the feeds would repeat it. And the keys of a cross-shard transaction change after its reply, even on a node
+// that is alone.
 void Tracker::await_own_writes(const Client& client, std::span<replica::Request* const> requests) {
   const TrackingMode& mode = client.tracking->mode;
   if (mode.skips_own_writes) return;
@@ -220,7 +230,8 @@ void Tracker::await_own_writes(const Client& client, std::span<replica::Request*
   if (!groups.empty() && !feeds_.catch_up_with(groups)) drop_all_of(client.id);
 }
 
-// A client must not find its old value in its cache after its own write, so that does not wait for the next poll.
+// A client must not find its old value in its cache after its own write, so that invalidation does not wait for the
+// next poll.
 void Tracker::after_requests(Client& client, std::span<replica::Request* const> requests) {
   Tracking& tracking = *client.tracking;
   for (replica::Request* request : requests)
@@ -340,14 +351,15 @@ void Tracker::drop_all_of(uint64_t client) {
   untold_.insert(client);
 }
 
-// `has_changed`: a database was replaced, of which Redis tells even the clients without keys.
+// `has_changed` means that a database was replaced. Redis then tells even the clients without keys.
 void Tracker::drop_all(bool has_changed) {
   dropped_at_ = env_.clock.now();
   last_drop_ = ++changes_;
   keys_.clear();
   key_bytes_ = 0;
   for (auto& [client, tracking] : by_client_) {
-    if (!std::exchange(tracking.may_have_keys, false) && !has_changed && !tracking.mode.broadcasts) continue;
+    const bool may_have_keys = std::exchange(tracking.may_have_keys, false);
+    if (!may_have_keys && !has_changed && !tracking.mode.broadcasts) continue;
     drop_all_of(client);
   }
 }
@@ -370,7 +382,10 @@ void Tracker::tell(Client& client) {
     protocol::put_integer(message, static_cast<int64_t>(tracking.mode.target));
     if (client.protocol == 3) client.subscriber->push(message);
   } else if (to->protocol == 3 || (tracking.mode.target != 0 && to->is_subscribed())) {
-    tracking.must_drop_all ? push_invalidation(*to, "_\r\n") : push_changed_keys(*to, tracking);
+    if (tracking.must_drop_all)
+      push_invalidation(*to, "_\r\n");
+    else
+      push_changed_keys(*to, tracking);
   }
   forget_keys(tracking);
   tracking.must_drop_all = false;

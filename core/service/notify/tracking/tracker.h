@@ -32,24 +32,24 @@ struct TrackingMode {
   bool opts_in = false;
   bool opts_out = false;
   bool skips_own_writes = false;
-  Prefixes prefixes;  // only if it broadcasts; none begins with another
+  Prefixes prefixes;  // Only with `broadcasts`. No prefix begins with another.
 };
 
 // The state of one client.
 struct Tracking {
-  // CLIENT CACHING holds for the next command or transaction. `command`: as Client::commands counts.
+  // CLIENT CACHING holds for the next command or transaction. `command` is the value of Client::commands.
   void end_command(uint64_t command) {
     if (exception_since != command) exception_since = 0;
   }
 
   TrackingMode mode;
   uint64_t writer = 0;           // for kv::CommandMeta, if it skips its own writes; unique in the cluster
-  uint64_t exception_since = 0;  // the number of that CLIENT CACHING; 0: there is none
+  uint64_t exception_since = 0;  // The command number of the CLIENT CACHING that is in effect; 0 if there is none.
   bool has_lost_target = false;
-  bool may_have_keys = false;        // since it was last told to drop everything
-  bool is_reading = false;           // a message now could overtake the reply that it invalidates
+  bool may_have_keys = false;  // The client may have cached keys since it was last told to drop everything.
+  bool is_reading = false;  // While true, a message could overtake the reply that it invalidates.
   uint64_t changes_before_read = 0;  // Tracker::changes_ when is_reading became true
-  // What it has not been told yet.
+  // The changes that the client has not been told yet.
   std::set<std::string, std::less<>> changed_keys;
   size_t changed_bytes = 0;
   bool must_drop_all = false;
@@ -66,19 +66,19 @@ class Tracker {
   Tracker(const Tracker&) = delete;
   Tracker& operator=(const Tracker&) = delete;
 
-  void run();  // until it is cancelled
+  void run();  // Runs until it is cancelled.
 
-  // Adds to the prefixes that the client has. False: they do not fit into Tuning::tracked_bytes. Suspends for up to
-  // kBound.
+  // Adds to the prefixes that the client has. Returns false if they do not fit into Tuning::tracked_bytes. Suspends for
+  // up to kBound.
   [[nodiscard]] bool turn_on(Client& client, TrackingMode mode);
-  void turn_off(Client& client);  // also if it is not on
+  void turn_off(Client& client);  // Does nothing if tracking is off.
 
-  // Both only for a client that tracks. The second may suspend. The first may ask a script to report the keys that it
-  // reads (core/kv/script_reads.h), and the second then takes them out of its reply.
+  // Call these only for a client that tracks. before_request() may ask a script to report the keys that it reads
+  // (core/kv/script_reads.h), and after_requests() then takes them out of the reply. after_requests() may suspend.
   void before_request(Client& client, replica::Request& request);
   void after_requests(Client& client, std::span<replica::Request* const> requests);
 
-  // A bound beside that on bytes; 0: none.
+  // The limit on tracked keys, in addition to the limit on bytes; 0 if there is none.
   uint64_t max_keys() const { return max_keys_; }
   void set_max_keys(uint64_t count);
 
@@ -104,7 +104,7 @@ class Tracker {
   void evict(std::string_view after);
   void note_change(const kv::ChangeList::Change& change);
   void note_key(uint64_t client, std::string_view key);
-  void forget_keys(Tracking& tracking);  // that it has not been told yet
+  void forget_keys(Tracking& tracking);  // Drops the changed keys that the client has not been told yet.
   void drop_all_of(uint64_t client);
   void drop_all(bool has_changed);
   void tell_clients();
@@ -122,18 +122,18 @@ class Tracker {
   uint64_t max_keys_ = 0;
   size_t key_bytes_ = 0;
   size_t prefix_bytes_ = 0;
-  std::set<uint64_t> untold_;  // the clients with news
+  std::set<uint64_t> untold_;  // The clients with unsent invalidations.
   // Numbers the reported changes. A script's computed keys are known only after its reply, and may have changed by
   // then.
   uint64_t changes_ = 0;
   uint64_t last_drop_ = 0;                     // the number of the last drop_all()
   std::array<uint64_t, 1024> last_changes_{};  // the number of the last change, by the hash of its key
-  Instant dropped_at_{INT64_MIN / 2};          // of the last drop_all()
+  Instant dropped_at_{INT64_MIN / 2};  // The time of the last drop_all().
   size_t starting_ = 0;                        // clients that wait in turn_on()
   bool has_news_ = false;                      // a replica of this node has changes
-  fiber::Condition woken_;                     // run()
-  fiber::Condition wanted_;                    // keep_polling()
-  fiber::Condition polled_;                    // turn_on()
+  fiber::Condition woken_;  // Wakes run().
+  fiber::Condition wanted_;  // Wakes keep_polling().
+  fiber::Condition polled_;  // Wakes turn_on().
 };
 
 }  // namespace mneme::node

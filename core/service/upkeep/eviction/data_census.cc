@@ -24,7 +24,7 @@ bool has_replica(const shard::Shard* shard, NodeId node) {
 
 }  // namespace
 
-// A starved node would delay each round, and so all writers.
+// Leaves out starved nodes, which would delay each round, and so all writers.
 std::vector<std::string> DataCensus::ask_all(const std::string& question, bool needs_leaders) {
   std::set<NodeId> asked;
   for (const auto& [id, node] : local_.map.map().nodes())
@@ -146,7 +146,7 @@ std::string DataCensus::answer_about_sizes(Reader& in) {
 
 uint32_t DataCensus::own_crowding() {
   DiskUse use = disk_use();
-  // What the node itself takes or needs is no loss to another program, and counts at once.
+  // Only space that another program takes is smoothed. The space that the node itself takes or needs counts at once.
   const uint64_t own_bytes = local_.storage.activity.wal_bytes() + clients_.memory.disk.working_bytes();
   const uint64_t capacity = capacity_.note(use.room + own_bytes, local_.env.clock.now());
   use.room = capacity - own_bytes;

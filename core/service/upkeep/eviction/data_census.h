@@ -1,7 +1,7 @@
-// What nodes ask each other for eviction and for OBJECT, and their answers. Numbers are little-endian, and key hashes
-// are those of kv::AccessTimes.
+// The requests that nodes send each other for eviction and for OBJECT, and their answers. Numbers are little-endian,
+// and key hashes are those of kv::AccessTimes.
 //
-//   question                      answer
+//   request                       answer
 //   'E' 's' DataVerdict           node u64, crowding u32; for each shard that it leads: group, term, bytes, keys and
 //                                 expiring keys, u64 each
 //   'E' 'u' key hashes, u64 each  for each key: idle ticks u32, count u16
@@ -24,7 +24,7 @@ namespace mneme::node {
 
 class DataCensus {
  public:
-  static constexpr char kQuestion = 'E';  // for Broadcast
+  static constexpr char kQuestion = 'E';  // The tag of the Broadcast request.
 
   // `clients` outlives this object.
   explicit DataCensus(Clients& clients)
@@ -33,6 +33,7 @@ class DataCensus {
         distant_(local_.config.election_timeout),
         capacity_(local_.config.election_timeout) {}
 
+  // Until this time, a census does not wait for distant nodes.
   Instant hurries_until{INT64_MIN};
 
   // Both suspend. measure() also gives each node the verdict.
@@ -42,11 +43,12 @@ class DataCensus {
     uint64_t hash;
     GroupId shard;
   };
-  // As ask_for_uses(), but no idle time is longer than the true one because a replica has forgotten a use. Suspends.
+  // Like ask_for_uses(), but a use that a replica has forgotten never makes an idle time longer than the true one.
+  // Suspends.
   std::vector<kv::KeyUse> ask_for_idle_times(std::span<const Key> keys);
 
   std::string answer(std::string_view question);
-  DiskUse disk_use() const;  // of this node
+  DiskUse disk_use() const;  // Describes this node's disk.
 
  private:
   std::vector<std::string> ask_all(const std::string& question, bool needs_leaders);

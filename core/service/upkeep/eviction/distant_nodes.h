@@ -15,7 +15,7 @@ class DistantNodes {
  public:
   explicit DistantNodes(Duration election_timeout) : timeout_(election_timeout) {}
 
-  // How long each asked node took to answer one question, without the asking node and those that nobody waited for.
+  // Notes how long each node took to answer one request, without the asking node and those that nobody waited for.
   void note(const std::map<NodeId, Duration>& round_trips, Instant now) {
     auto sorted = std::ranges::to<std::vector>(round_trips | std::views::values);
     if (sorted.empty()) return;
@@ -28,7 +28,7 @@ class DistantNodes {
         late_[node] = {late_[node].answers + 1, now};
     }
   }
-  // Ends after a while, so that the node is timed again.
+  // True if the node is distant. That ends after a while, so that the node is timed again.
   bool has(NodeId node, Instant now) const {
     const auto found = late_.find(node);
     return found != late_.end() && found->second.answers >= kLateAnswers &&
@@ -36,13 +36,13 @@ class DistantNodes {
   }
 
  private:
-  static constexpr int kLeastShare = 100;  // of the election timeout; a shorter wait is no matter
+  static constexpr int kLeastShare = 100;  // An answer within this fraction of the election timeout is never late.
   static constexpr size_t kLateAnswers = 3;
   static constexpr int kRememberedTimeouts = 10;
 
   struct Late {
-    size_t answers = 0;  // in a row
-    Instant at;          // of the last one
+    size_t answers = 0;  // Late answers in a row.
+    Instant at;  // The time of the last one.
   };
 
   const Duration timeout_;

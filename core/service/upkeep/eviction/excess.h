@@ -12,26 +12,27 @@
 
 namespace mneme::node {
 
-// What the nodes have told.
+// The sizes that the nodes have reported.
 struct DataSizes {
   struct OfShard {
-    uint64_t bytes = 0;  // as in kv::Totals
+    uint64_t bytes = 0;  // Counted like kv::Totals::bytes.
     uint64_t keys = 0;
     uint64_t expiring = 0;
 
     bool operator==(const OfShard&) const = default;
   };
 
-  std::map<GroupId, OfShard> shards;    // those that have a leader
+  std::map<GroupId, OfShard> shards;  // Only shards that have a leader.
   std::map<NodeId, uint32_t> crowding;  // see DiskUse
 
   uint64_t bytes() const;
 };
 
-// Of one node, in bytes.
+// The disk use of one node, in bytes.
 struct DiskUse {
-  uint64_t live = 0;  // what the keys of its replicas would take without garbage
-  uint64_t room = 0;  // for sorted files, with all that exist; so files that a backup has pinned do not reduce it
+  uint64_t live = 0;  // The space that the keys of the node's replicas would take without garbage.
+  // The space for sorted files, including all existing ones, so files that a backup has pinned do not reduce it.
+  uint64_t room = 0;
 
   // The parts per million of its data that the node should lose.
   uint32_t crowding() const;
@@ -50,12 +51,12 @@ class LastingCapacity {
  private:
   const Duration timeout_;
   uint64_t bytes_ = 0;
-  Instant falls_at_;  // by the next percent
+  Instant falls_at_;  // When the capacity falls by the next percent.
 };
 
 struct Excess {
   uint64_t bytes = 0;
-  std::set<GroupId> shards;  // whose keys may go
+  std::set<GroupId> shards;  // The shards whose keys may be evicted.
 };
 
 [[nodiscard]] Excess excess_of(const shard::Map& map, const DataSizes& sizes);

@@ -13,7 +13,7 @@ namespace mneme::node {
 namespace {
 
 constexpr size_t kCandidatesPerVictim = 6;
-// Where few keys expire, a round looks at no more keys than so many samples have.
+// Where few keys expire, a round looks at no more keys than this many samples have.
 constexpr size_t kSamplesPerVisit = 16;
 constexpr int kHurriedTimeouts = 10;
 
@@ -38,7 +38,7 @@ Duration KeyEviction::run_round() {
       std::min(idle_pause, std::max<Duration>(idle_pause / 20, 1ms * local_.map.map().nodes().size()));
   Round round{.settings = eviction_in_force(local_.map.map()), .sizes = census.measure(verdict_)};
   round.excess = excess_of(local_.map.map(), round.sizes);
-  // Writers wait from an excess of a tenth on (data_bound.h).
+  // Hurry early, because writers wait once the excess reaches a tenth (data_bound.h).
   if (round.excess.bytes > round.sizes.bytes() / 32)
     census.hurries_until = local_.env.clock.now() + kHurriedTimeouts * local_.config.election_timeout;
   if (round.settings.evicts() && round.excess.bytes > 0) sample(round);
@@ -83,7 +83,7 @@ void KeyEviction::sample(Round& round) {
                  : settings.needs_expiry() ? kv::SampleChoice::kExpiring
                                            : kv::SampleChoice::kAny;
   round.sees_all = takes_soonest || width >= kv::kScanPositions;
-  // A short rest would have too few keys to choose from.
+  // A short remainder of the range would have too few keys to choose from, so it joins this sample.
   const uint64_t from = round.sees_all ? 0 : position_;
   const uint64_t to = from + 2 * width > kv::kScanPositions ? kv::kScanPositions : from + width;
   CHECK(from < to);

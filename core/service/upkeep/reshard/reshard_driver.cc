@@ -14,7 +14,7 @@ namespace {
 
 using Step = CopyStatus::Step;
 
-// Passes get shorter while the copy catches up. After so many, that has ended.
+// Passes get shorter while the copy catches up. After this many, no further gain is expected.
 constexpr uint64_t kMaxPasses = 20;
 constexpr int kTimeoutsWithoutProgress = 24;
 constexpr Duration kPollInPause = 2ms;
@@ -48,7 +48,7 @@ void ReshardDriver::run() {
   const bool has_paused = copied.has_value();
   if (has_paused) {
     const Instant begun = now();
-    // The rest is for the decision, and for the clients' next attempts.
+    // The last quarter of the pause is for the decision, and for the clients' next attempts.
     copied = finish_copy(barrier, begun + max_pause * 3 / 4);
     how.pause_ms = static_cast<uint64_t>((now() - begun) / 1ms);
   }
@@ -90,7 +90,10 @@ Result<void> ReshardDriver::check_copiers(const Statuses& statuses) {
     }
     const CopyStatus& status = found->second;
     progress.answered_at = now();
-    if (std::exchange(progress.rounds, status.rounds) != status.rounds) progress.advanced_at = now();
+    if (status.rounds != progress.rounds) {
+      progress.rounds = status.rounds;
+      progress.advanced_at = now();
+    }
     if (status.step == Step::kNone) return interrupt_reshard("n{} has restarted while it copied", node.value);
     if (status.step >= Step::kFailed)
       return fail(status.step == Step::kFailed ? ErrorCode::kUnavailable : ErrorCode::kTooLarge,
@@ -101,7 +104,7 @@ Result<void> ReshardDriver::check_copiers(const Statuses& statuses) {
   return {};
 }
 
-// The pause has the rest of one pass, and the whole of the next.
+// The pause must cover the rest of one pass, and the whole of the next.
 Result<bool> ReshardDriver::can_pause(const Statuses& statuses) const {
   bool all_are_quick = true;
   for (const NodeId node : copiers_) {
@@ -123,7 +126,7 @@ Result<bool> ReshardDriver::can_pause(const Statuses& statuses) const {
 
 // The barrier only makes success likely: it may expire at any time, and a shard with locks refuses its seal.
 Result<void> ReshardDriver::finish_copy(ClusterBarrier& barrier, Instant deadline) {
-  // Not in each attempt: beside steady transactions, none would succeed.
+  // Skip the barrier only in odd attempts: beside steady transactions, no attempt without it would succeed.
   const bool skips_barrier = attempt_ % 2 == 1 && local_.env.random.rarely(Site::kNoReshardBarrier, attempt_);
   if (!skips_barrier && !barrier.raise(deadline))
     return interrupt_reshard("a shard has not answered, or a transaction has not ended");

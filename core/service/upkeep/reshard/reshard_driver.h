@@ -21,8 +21,8 @@ namespace mneme::node {
 
 class ReshardDriver {
  public:
-  using Statuses = std::map<NodeId, CopyStatus>;  // of the nodes that have answered
-  // Asks these nodes, or with null all. With `starts`, the sources among them begin to copy. Suspends.
+  using Statuses = std::map<NodeId, CopyStatus>;  // Has only the nodes that have answered.
+  // Asks the nodes in `only`, or all if that is null. With `starts`, the sources among them begin to copy. Suspends.
   using Ask = std::function<Statuses(bool starts, const std::set<NodeId>* only)>;
 
   // The node's map has the staged shards of the attempt. All references outlive this object.
@@ -58,7 +58,7 @@ class ReshardDriver {
   const shard::ReshardPlan plan_;
   std::vector<GroupId> staged_;
   std::set<NodeId> copiers_;
-  std::map<NodeId, Progress> progress_;  // of these
+  std::map<NodeId, Progress> progress_;  // One for each of `copiers_`.
 };
 
 }  // namespace mneme::node

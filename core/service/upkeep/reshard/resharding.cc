@@ -62,7 +62,7 @@ Result<void> Resharding::abort() {
   return {};
 }
 
-// False: this node's map has not shown the attempt in time, or shows its end.
+// Returns false if this node's map has not shown the attempt in time, or shows its end.
 bool Resharding::await_staged_shards(uint64_t attempt) {
   const Instant deadline =
       local_.env.clock.now() + 2 * local_.config.election_timeout + 2 * local_.env.tuning.map_repeat;
@@ -94,8 +94,10 @@ void Resharding::copy(uint64_t attempt, const std::shared_ptr<CopyStatus>& statu
 void Resharding::watch() {
   Instant confirmed_at = local_.env.clock.now();
   for (uint64_t attempt = 0; local_.map.map().layout().staged;) {
-    if (std::exchange(attempt, local_.map.map().layout().attempts) != local_.map.map().layout().attempts)
+    if (attempt != local_.map.map().layout().attempts) {
+      attempt = local_.map.map().layout().attempts;
       confirmed_at = local_.env.clock.now();
+    }
     const NodeId driver = local_.map.map().layout().staged->plan.driver;
     if (local_.replicas.has_leader_of(shard::kMetaGroup)) {
       const std::set<NodeId> asked{driver};

@@ -3,7 +3,7 @@
 // Only the process that has begun an attempt drives it, and it starts each copier once. So no step is made twice. The
 // leader of the shard map aborts an attempt whose driver no longer answers for it, which unseals the old shards.
 //
-// Nodes ask each other with kQuestion, the attempt u64, and 1 if copiers are to start u8. The answer is a CopyStatus.
+// Nodes ask each other with kRequestTag, the attempt u64, and 1 if copiers are to start u8. The answer is a CopyStatus.
 #pragma once
 
 #include "core/service/upkeep/eviction/data_census.h"
@@ -14,13 +14,13 @@ namespace mneme::node {
 
 class Resharding {
  public:
-  static constexpr char kQuestion = 'M';  // for Broadcast
+  static constexpr char kQuestion = 'M';  // The tag of the Broadcast request.
 
   // All references outlive this object.
   Resharding(Clients& clients, Router& router, Reconciler& reconciler, const DataCensus& census)
       : clients_(clients), local_(clients.local), router_(router), reconciler_(reconciler), census_(census) {}
 
-  // Drivers and copiers run in this scope; null: the node is not running.
+  // Drivers and copiers run in this scope. It is null while the node is not running.
   void set_scope(fiber::Scope* scope) { scope_ = scope; }
   // The fiber of each node while the map has staged shards.
   void watch();
@@ -49,8 +49,8 @@ class Resharding {
   fiber::Scope* scope_ = nullptr;
   std::multiset<uint64_t> driven_;  // the attempts that this process drives, or is beginning
   uint64_t copied_attempt_ = 0;
-  std::shared_ptr<CopyStatus> copy_status_;  // of that attempt
-  const ShardCopier* copier_ = nullptr;      // while it runs
+  std::shared_ptr<CopyStatus> copy_status_;  // The status of `copied_attempt_`.
+  const ShardCopier* copier_ = nullptr;  // Set while the copier runs.
 };
 
 }  // namespace mneme::node

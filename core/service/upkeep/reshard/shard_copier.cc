@@ -95,7 +95,8 @@ Result<kv::GroupState*> ShardCopier::state_of(const Source& source) {
   }
 }
 
-// A replica that lags may still have the slots of a split child, and one without a leader may have the wrong time.
+// Waits for a replica that is current: one that lags may still have the slots of a split child, and one without a
+// leader may have the wrong time.
 Result<void> ShardCopier::attach(Source& source) {
   CHECK(!source.changed);  // new notes would lack the earlier changes
   for (;; local_.env.clock.sleep_for(local_.env.scheduler, local_.config.heartbeat_interval / 4)) {
@@ -249,12 +250,15 @@ Result<void> ShardCopier::copy_from_runs(const Source& source, const kv::Changed
   return {};
 }
 
-// Scripts are only added. Any other change is one of all shards, which the sources would copy in different states.
+// Copies scripts that were added. Any other change comes from a command for all shards, and fails the copy, because the
+// sources would copy it in different states.
 Result<void> ShardCopier::copy_scripts(Source& source) {
   const kv::GroupState& state = *TRY(state_of(source));
   if (state.store().commits.order.last() != source.last_ordered) return interrupted_by_all_shards();
   const bool is_first = source.scripts_digest == 0;
-  if (std::exchange(source.scripts_digest, state.scripts().digest() | 1) == (state.scripts().digest() | 1)) return {};
+  const uint64_t digest = state.scripts().digest() | 1;
+  if (digest == source.scripts_digest) return {};
+  source.scripts_digest = digest;
   const kv::ScriptTable::Scripts scripts = state.scripts().all();
   for (const auto& [name, text] : source.loaded)
     if (const auto now = scripts.find(name); now == scripts.end() || *now->second.source != *text)

@@ -25,21 +25,22 @@ class ShardCopier {
 
   // Suspends until the last pass has ended, or the attempt has.
   void run();
-  size_t bytes() const;  // of the notes about changed keys
+  size_t bytes() const;  // The memory of the notes about changed keys.
 
  private:
   struct Source {
     GroupId group;
-    std::shared_ptr<kv::ChangedKeys> changed;  // null: its first pass has not begun
+    std::shared_ptr<kv::ChangedKeys> changed;  // Null until the source's first pass has begun.
     SourceClock clock;
-    uint64_t last_ordered = 0;                                         // CommandOrder::last() at that beginning
-    uint64_t scripts_digest = 0;                                       // when its scripts were last copied
+    uint64_t last_ordered = 0;  // CommandOrder::last() when the first pass began.
+    uint64_t scripts_digest = 0;  // The digest of the scripts when they were last copied.
     std::map<std::string, std::shared_ptr<const std::string>> loaded;  // its scripts and libraries at that time
   };
 
   Result<void> copy_all();
   Result<void> attach(Source& source);
-  // Between two entries; valid until the caller suspends. Suspends while the replica is busy.
+  // Returns the state between two entries, which is valid until the caller suspends. Suspends while the replica is
+  // busy.
   Result<kv::GroupState*> state_of(const Source& source);
   Result<void> copy_keys(Source& source);
   Result<void> copy_changes();
@@ -60,8 +61,8 @@ class ShardCopier {
   StagedWriter writer_;
   std::deque<Source> sources_;
   GroupId source_of_libraries_;
-  std::map<std::string, bool> sent_scripts_;                         // whether as loaded
-  std::multimap<size_t, std::string, std::greater<>> largest_keys_;  // of this pass, by their bytes
+  std::map<std::string, bool> sent_scripts_;  // Maps a script's name to whether it was sent as loaded.
+  std::multimap<size_t, std::string, std::greater<>> largest_keys_;  // The largest keys of this pass, by size.
 };
 
 }  // namespace mneme::node

@@ -73,7 +73,7 @@ Result<void> StagedWriter::read_clock(GroupId group) {
   }
 }
 
-// As in a cross-shard transaction, the wall clocks count if the round trip confirms them, so EXPIRETIME stays the same.
+// The wall clocks count if the round trip confirms them, as in a cross-shard transaction, so EXPIRETIME stays the same.
 // Otherwise a key expires a little early rather than late, so none comes back that a client has seen expire.
 int64_t StagedWriter::shift_ms(const SourceClock& source, const TargetClock& target) {
   constexpr int64_t kAgreeingMs = 20;
@@ -139,7 +139,8 @@ Result<size_t> StagedWriter::put(const SourceClock& clock, const CopiedKey& key)
   return all_bytes + part_bytes;
 }
 
-// The first command finds out whether the key is there. The cuts may empty it for a moment, so the later ones must not.
+// The first command checks that the key exists. The cuts may empty the key for a moment, so later commands must not
+// check.
 Result<void> StagedWriter::edit(const SourceClock& clock, const kv::ChangedKeys::Name& key, const kv::ValueEdit& edit) {
   const auto& [database, name] = key;
   const GroupId group = target_of(name);

@@ -5,7 +5,8 @@
 //   if (writer.is_full()) TRY(writer.flush());
 //
 // A batch is sent again only if it was certainly not executed, so no command can arrive after a later one. After any
-// other failure the attempt must end. Errors: kUnavailable, with a sentence for operators; those of ValueReader.
+// other failure the attempt must end. The errors are kUnavailable, with a message for operators, and those of
+// ValueReader.
 #pragma once
 
 #include <map>
@@ -80,7 +81,7 @@ class StagedWriter {
   std::map<uint16_t, GroupId> by_first_slot_;
   std::map<GroupId, TargetClock> clocks_;
   ShardBatches batches_;
-  size_t bytes_ = 0;  // of these
+  size_t bytes_ = 0;  // The encoded size of `batches_`.
   kv::ChangedKeys::Names missing_;
 };
 
