@@ -1,6 +1,7 @@
 """Lints the files that were added after release 764077c, including untracked ones.
 
   C and C++   clang-tidy, see .clang-tidy; a header is linted in the new sources that include it, or else on its own
+              C++ also by script/style.py: kMost, a conditional expression as a statement, std::exchange in a condition
   Python      flake8, and outside tests/ also mypy --strict
   shell       shellcheck
   JavaScript  ESLint, see script/eslint.json; only the scripts of pages, which lie beside an HTML file
@@ -28,8 +29,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NoReturn
 
-ROOT = Path(__file__).resolve().parent.parent
-RELEASE = "764077c"
+import style
+from history import ROOT, exempt_files, git
+
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "mneme-lint"
 CACHE_DAYS = 30  # an entry that is not used for so long is removed
 WORK = Path("build/lint")
@@ -50,34 +52,6 @@ NEEDS_GLOBAL_NAMESPACE = re.compile(r"^(namespace [A-Za-z:]+ {|template <>|exter
 def refuse(sentence: str) -> NoReturn:
     print(f"lint: {sentence}", file=sys.stderr)
     sys.exit(2)
-
-
-def git(command: str, *arguments: str) -> list[str]:
-    """Returns the fields of the command's output."""
-    done = subprocess.run(["git", command, "-z", *arguments], stdout=subprocess.PIPE, check=True)
-    return [os.fsdecode(field) for field in done.stdout.split(b"\0") if field]
-
-
-def exempt_files() -> set[str]:
-    """Returns today's paths of the release's files.
-
-    Follows each commit, because one comparison with the release misses a file that has moved and has also changed a
-    lot over time.
-    """
-    if subprocess.run(["git", "merge-base", "--is-ancestor", RELEASE, "HEAD"], capture_output=True).returncode != 0:
-        refuse(f"needs the git history back to {RELEASE}: in a shallow clone, run 'git fetch --unshallow' (GitHub "
-               "Actions: fetch-depth: 0); or name the files to lint")
-    exempt = set(git("ls-tree", "-r", "--name-only", RELEASE))
-    moves = ["--name-status", "--find-renames", "-l0", "--diff-filter=DR"]
-    fields = iter(git("log", "--reverse", "--topo-order", "--format=", *moves, f"{RELEASE}..HEAD")
-                  + git("diff", *moves, "HEAD"))
-    for status in fields:
-        old = next(fields)
-        new = [next(fields)] if status.startswith("R") else []
-        if old in exempt:
-            exempt.remove(old)
-            exempt.update(new)
-    return exempt
 
 
 def new_files() -> list[Path]:
@@ -233,6 +207,13 @@ def eslint(script: Path) -> bool:
                   "--format=unix", *(f"--global={name}:true" for name in sorted(shared)), script)
 
 
+def has_style(paths: list[Path]) -> bool:
+    found = [f"{path}:{line}: error: {message}" for path in paths
+             for line, message in style.findings(path.read_text(errors="replace"))]
+    print(*found, sep="\n", end="\n" if found else "", flush=True)
+    return not found
+
+
 def lint(files: list[Path], jobs: int) -> bool:
     def having(*suffixes: str) -> list[Path]:
         return [path for path in files if suffix_of(path) in suffixes]
@@ -249,7 +230,7 @@ def lint(files: list[Path], jobs: int) -> bool:
         subprocess.run([CLANG, *LANGUAGE_FLAGS[".h"], *FLAGS, "-fpch-instantiate-templates", "cmd/cmake/precompiled.h",
                         "-o", str(PRECOMPILED)], check=True)
     with ThreadPoolExecutor(jobs) as pool:
-        runs = []
+        runs = [pool.submit(has_style, having(".h", ".cc"))]
         if scripts := having(".sh"):
             runs.append(pool.submit(passes, "shellcheck", *scripts))
         if python := having(".py"):

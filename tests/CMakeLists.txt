@@ -191,6 +191,7 @@ if(NOT MNEME_ASAN)
   add_test(NAME script_notices COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/scripts/notices.py $<TARGET_FILE:mneme>)
   set_tests_properties(script_notices PROPERTIES SKIP_RETURN_CODE 77)
 endif()
+add_test(NAME script_style COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/scripts/style_test.py)
 add_test(NAME script_progress COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/scripts/progress.py)
 add_test(NAME sim_command_line
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/command_line.py $<TARGET_FILE:mneme>)
