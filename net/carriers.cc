@@ -18,29 +18,29 @@ namespace {
 // The events that an I/O thread finds in one iteration of its loop.
 class Report {
  public:
-  void add(std::shared_ptr<Channel> channel, const Channel::News& news) { all_.emplace_back(std::move(channel), news); }
+  void add(std::shared_ptr<Channel> channel, const Channel::Events& found) { all_.emplace_back(std::move(channel), found); }
   void post_to(EventLoop& loop) {
     if (all_.empty()) return;
     loop.post([all = std::exchange(all_, {})] {
       // The call may close the channel, which destroys the function.
-      for (const auto& [channel, news] : all)
-        if (const auto take = channel->on_news) take(news);
+      for (const auto& [channel, found] : all)
+        if (const auto take = channel->on_events) take(found);
     });
   }
 
  private:
-  std::vector<std::pair<std::shared_ptr<Channel>, Channel::News>> all_;
+  std::vector<std::pair<std::shared_ptr<Channel>, Channel::Events>> all_;
 };
 
 }  // namespace
 
-Carrier::Carrier(EventLoop& loop)
+IoThread::IoThread(EventLoop& loop)
     : loop_(loop), epoll_(::epoll_create1(EPOLL_CLOEXEC)), alarm_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {
   epoll_event event{.events = EPOLLIN | EPOLLET, .data = {.ptr = nullptr}};
   CHECK(::epoll_ctl(epoll_, EPOLL_CTL_ADD, alarm_, &event) == 0);
 }
 
-Carrier::~Carrier() {
+IoThread::~IoThread() {
   {
     const std::scoped_lock lock(mutex_);
     ending_ = true;
@@ -52,9 +52,9 @@ Carrier::~Carrier() {
 }
 
 // The eventfd is watched edge-triggered, so its counter need not be read back.
-void Carrier::wake() const { (void)::eventfd_write(alarm_, 1); }
+void IoThread::wake() const { (void)::eventfd_write(alarm_, 1); }
 
-bool Carrier::adopt(Channel& channel, int descriptor) {
+bool IoThread::adopt(Channel& channel, int descriptor) {
   if (!has_begun_ && thread_->has_thread()) {
     has_begun_ = true;
     thread_->add([this] { serve(); });
@@ -67,17 +67,17 @@ bool Carrier::adopt(Channel& channel, int descriptor) {
 
 // The thread may have an event that points to the channel. It takes a batch only after its events, so the batch keeps
 // the channel long enough.
-void Carrier::release(std::shared_ptr<Channel> channel, int descriptor) {
+void IoThread::release(std::shared_ptr<Channel> channel, int descriptor) {
   ::epoll_ctl(epoll_, EPOLL_CTL_DEL, descriptor, nullptr);
   send_soon(std::move(channel));
 }
 
-void Carrier::send_soon(std::shared_ptr<Channel> channel) {
+void IoThread::send_soon(std::shared_ptr<Channel> channel) {
   batch_.push_back(std::move(channel));
   if (batch_.size() >= kBatch) hand_over();
 }
 
-void Carrier::hand_over() {
+void IoThread::hand_over() {
   if (batch_.empty()) return;
   std::unique_lock lock(mutex_);
   handed_.append_range(std::views::as_rvalue(batch_));
@@ -87,7 +87,7 @@ void Carrier::hand_over() {
   if (was_asleep) wake();
 }
 
-void Carrier::serve() {
+void IoThread::serve() {
   constexpr int kEventsAtOnce = 256;
   std::array<epoll_event, kEventsAtOnce> events;
   Channels batch;
@@ -105,16 +105,16 @@ void Carrier::serve() {
       sleeps = is_asleep_ = batch.empty();
     }
     for (std::shared_ptr<Channel>& channel : batch)
-      if (const Channel::News news = channel->send_posted(); news.is_stuck) report.add(std::move(channel), news);
+      if (const Channel::Events found = channel->send_posted(); found.is_stuck) report.add(std::move(channel), found);
     batch.clear();
   }
 }
 
-Carriers::Carriers(EventLoop& loop, size_t threads) : loop_(loop) {
+IoThreads::IoThreads(EventLoop& loop, size_t threads) : loop_(loop) {
   CHECK(threads > 0);
   while (all_.size() < threads) all_.emplace_back(loop);
   loop_.before_turn = [this] {
-    for (Carrier& carrier : all_) carrier.hand_over();
+    for (IoThread& io_thread : all_) io_thread.hand_over();
   };
 }
 

@@ -23,13 +23,13 @@
 
 namespace mneme::net {
 
-class Carrier {
+class IoThread {
  public:
   // `loop` outlives this object. Aborts if the kernel grants no descriptor.
-  explicit Carrier(EventLoop& loop);
-  ~Carrier();
-  Carrier(const Carrier&) = delete;
-  Carrier& operator=(const Carrier&) = delete;
+  explicit IoThread(EventLoop& loop);
+  ~IoThread();
+  IoThread(const IoThread&) = delete;
+  IoThread& operator=(const IoThread&) = delete;
 
   // Returns false if the system grants no thread, or has no memory for the watch.
   [[nodiscard]] bool adopt(Channel& channel, int descriptor);
@@ -59,13 +59,13 @@ class Carrier {
   std::unique_ptr<Threads> thread_ = std::make_unique<Threads>("mneme-io", 1);
 };
 
-class Carriers {
+class IoThreads {
  public:
   // `loop` outlives this object. `threads` is at least 1.
-  Carriers(EventLoop& loop, size_t threads);
-  ~Carriers() { loop_.before_turn = nullptr; }
-  Carriers(const Carriers&) = delete;
-  Carriers& operator=(const Carriers&) = delete;
+  IoThreads(EventLoop& loop, size_t threads);
+  ~IoThreads() { loop_.before_turn = nullptr; }
+  IoThreads(const IoThreads&) = delete;
+  IoThreads& operator=(const IoThreads&) = delete;
 
   // Call once for each reply. Returns false if few clients are active, because they would only wait for the threads to
   // wake up.
@@ -75,7 +75,7 @@ class Carriers {
     --busy_replies_;
     return true;
   }
-  Carrier& of_stream(uint64_t id) { return all_[id % all_.size()]; }
+  IoThread& of_stream(uint64_t id) { return all_[id % all_.size()]; }
 
  private:
   // The reactor counts as busy if this many fibers are ready.
@@ -85,7 +85,7 @@ class Carriers {
 
   EventLoop& loop_;
   size_t busy_replies_ = 0;
-  std::deque<Carrier> all_;
+  std::deque<IoThread> all_;
 };
 
 }  // namespace mneme::net

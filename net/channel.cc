@@ -30,7 +30,7 @@ void Channel::use(std::unique_ptr<Cipher> cipher, std::string_view received) {
 }
 
 void Channel::close() {
-  on_news = nullptr;
+  on_events = nullptr;
   const auto moving = lock(moving_);
   const int error = send_outbox();
   if (cipher_ && (error == 0 || error == kCipherFailed)) {
@@ -113,7 +113,7 @@ Channel::Moved Channel::receive(std::span<uint8_t> into, bool asks_kernel) {
   return taken;
 }
 
-Channel::News Channel::receive_ahead(uint32_t events) {
+Channel::Events Channel::receive_ahead(uint32_t events) {
   // The reactor finds out by itself how a connection has ended.
   if ((events & (EPOLLIN | EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != EPOLLIN) return {events};
   const auto moving = lock(moving_);
@@ -189,7 +189,7 @@ Channel::Posted Channel::post(ByteView data) {
   return is_first ? Posted::kFirst : Posted::kAdded;
 }
 
-Channel::News Channel::send_posted() {
+Channel::Events Channel::send_posted() {
   const auto moving = lock(moving_);
   return {.is_stuck = descriptor_ >= 0 && send_outbox() != 0};
 }

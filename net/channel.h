@@ -35,7 +35,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
     bool is_drained = false;  // the kernel has no more bytes to receive
   };
   // What an I/O thread has found.
-  struct News {
+  struct Events {
     uint32_t events = 0;  // The epoll events, without EPOLLIN if the I/O thread has received all there is.
     bool has_bytes = false;  // The inbox has bytes.
     bool is_stuck = false;   // the kernel has not taken all posted bytes, so the reactor must call send()
@@ -69,12 +69,12 @@ class Channel : public std::enable_shared_from_this<Channel> {
   void close();
   std::string failure() const { return cipher_->failure(); }  // after kCipherFailed
 
-  std::function<void(const News&)> on_news;  // called on the reactor's thread; empty after close()
+  std::function<void(const Events&)> on_events;  // called on the reactor's thread; empty after close()
 
   // --- For the I/O thread
 
-  News receive_ahead(uint32_t events);
-  News send_posted();
+  Events receive_ahead(uint32_t events);
+  Events send_posted();
 
  private:
   std::unique_lock<std::mutex> lock(std::mutex& mutex) const {

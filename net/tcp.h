@@ -21,7 +21,7 @@ class TcpNetwork final : public env::Network {
   // `loop` must outlive this object and its streams; this object must outlive its listeners. `carriers`: threads that
   // move the bytes of clients while the reactor is busy (carriers.h); with any, this object outlives its streams.
   explicit TcpNetwork(EventLoop& loop, size_t carriers = 0)
-      : loop_(loop), resolver_(loop), carriers_(carriers > 0 ? std::make_unique<Carriers>(loop, carriers) : nullptr) {}
+      : loop_(loop), resolver_(loop), carriers_(carriers > 0 ? std::make_unique<IoThreads>(loop, carriers) : nullptr) {}
 
   // Makes listen() wait for an address that no interface has yet, as at a boot with DHCP or a VPN. listen() logs that
   // it waits, and fails with kTimeout after `longest`, in place of kInvalid at once. `trace` must outlive those calls.
@@ -47,7 +47,7 @@ class TcpNetwork final : public env::Network {
 
   EventLoop& loop_;
   Resolver resolver_;
-  const std::unique_ptr<Carriers> carriers_;  // may be null
+  const std::unique_ptr<IoThreads> carriers_;  // may be null
   uint64_t streams_ = 0;                      // the number of streams so far; the source of Stream::id()
   std::optional<AddressWait> address_wait_;
 };

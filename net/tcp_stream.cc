@@ -11,14 +11,14 @@
 
 namespace mneme::net {
 
-TcpStream::TcpStream(EventLoop& loop, int descriptor, env::Address peer, uint64_t id, Carriers* carriers)
+TcpStream::TcpStream(EventLoop& loop, int descriptor, env::Address peer, uint64_t id, IoThreads* io_threads)
     : loop_(loop),
-      carriers_(carriers),
+      io_threads_(io_threads),
       socket_(loop, descriptor),
       channel_(std::make_shared<Channel>(descriptor)),
       peer_(std::move(peer)),
       id_(id) {
-  channel_->on_news = [this](const Channel::News& news) { take(news); };
+  channel_->on_events = [this](const Channel::Events& found) { take(found); };
 }
 
 // NOLINTNEXTLINE(bugprone-exception-escape): only if memory is exhausted, which ends the process anyway
@@ -68,7 +68,7 @@ Result<void> TcpStream::write(ByteView data) {
 }
 
 Result<size_t> TcpStream::write_some(ByteView data) {
-  if (carriers_ != nullptr && !broken_ && socket_.is_open()) choose_carrier();
+  if (io_threads_ != nullptr && !broken_ && socket_.is_open()) choose_io_thread();
   if (!post(data)) return send(data);
   if (silence_limit_) silence_limit_->sent();
   return data.size();
@@ -78,7 +78,7 @@ void TcpStream::close() {
   constexpr size_t kDiscardedBytes = 1 << 20;
   if (!socket_.is_open()) return;
   channel_->close();
-  if (carrier_ != nullptr) std::exchange(carrier_, nullptr)->release(channel_, socket_.descriptor());
+  if (io_thread_ != nullptr) std::exchange(io_thread_, nullptr)->release(channel_, socket_.descriptor());
   // Discard unread bytes. Otherwise the kernel sends a reset, and the other side may lose the last reply, which can
   // be the error message that explains why the connection is closed.
   ::recv(socket_.descriptor(), nullptr, kDiscardedBytes, MSG_TRUNC | MSG_DONTWAIT);
@@ -91,35 +91,35 @@ void TcpStream::limit_silence(Duration limit) {
 }
 
 // The new watch begins before the old one ends, and reports the socket's state first. So no event is lost.
-void TcpStream::choose_carrier() {
-  const bool wants_carrier = carriers_->is_worth_while();
-  if (wants_carrier == (carrier_ != nullptr)) return;
-  if (!wants_carrier) {
-    if (socket_.attach()) std::exchange(carrier_, nullptr)->release(channel_, socket_.descriptor());
-  } else if (Carrier& carrier = carriers_->of_stream(id_); carrier.adopt(*channel_, socket_.descriptor())) {
-    carrier_ = &carrier;
+void TcpStream::choose_io_thread() {
+  const bool wants_io_thread = io_threads_->is_worth_while();
+  if (wants_io_thread == (io_thread_ != nullptr)) return;
+  if (!wants_io_thread) {
+    if (socket_.attach()) std::exchange(io_thread_, nullptr)->release(channel_, socket_.descriptor());
+  } else if (IoThread& io_thread = io_threads_->of_stream(id_); io_thread.adopt(*channel_, socket_.descriptor())) {
+    io_thread_ = &io_thread;
     loop_.unwatch(socket_.descriptor());
   }
 }
 
-void TcpStream::take(const Channel::News& news) {
-  if (news.events != 0) socket_.ready(news.events);
-  if (news.has_bytes) socket_.wake_reader();
-  if (news.is_stuck) (void)send({});
+void TcpStream::take(const Channel::Events& found) {
+  if (found.events != 0) socket_.ready(found.events);
+  if (found.has_bytes) socket_.wake_reader();
+  if (found.is_stuck) (void)send({});
 }
 
 // Posts only bytes for which the kernel has room, so that close() loses none. Returns false if the caller must send the
 // data.
 bool TcpStream::post(ByteView data) {
   constexpr size_t kAddedByCipher = 32;
-  if (carrier_ == nullptr || broken_ || data.size() + kAddedByCipher > socket_.room) return false;
+  if (io_thread_ == nullptr || broken_ || data.size() + kAddedByCipher > socket_.room) return false;
   // An I/O thread may have seen the room before the reactor has filled it.
   if (pollfd watched{socket_.descriptor(), POLLOUT}; has_sent_itself_ && ::poll(&watched, 1, 0) != 1) return false;
   has_sent_itself_ = false;
   const Channel::Posted posted = channel_->post(data);
   if (posted == Channel::Posted::kRefused) return false;
   socket_.room -= data.size() + kAddedByCipher;
-  if (posted == Channel::Posted::kFirst) carrier_->send_soon(channel_);
+  if (posted == Channel::Posted::kFirst) io_thread_->send_soon(channel_);
   return true;
 }
 
@@ -133,7 +133,7 @@ Result<size_t> TcpStream::send(ByteView data) {
   if (sent.error == 0) return sent.bytes;
   socket_.full();
   // Posted bytes have no writer that waits for them.
-  if (carriers_ != nullptr) socket_.on_writable = [this] { (void)send({}); };
+  if (io_threads_ != nullptr) socket_.on_writable = [this] { (void)send({}); };
   return sent.bytes;
 }
 

@@ -19,7 +19,7 @@ namespace mneme::net {
 class TcpStream final : public env::Stream {
  public:
   // Takes ownership of the descriptor. `io_threads` may be null; it and `loop` must outlive the stream.
-  TcpStream(EventLoop& loop, int descriptor, env::Address peer, uint64_t id, Carriers* carriers);
+  TcpStream(EventLoop& loop, int descriptor, env::Address peer, uint64_t id, IoThreads* io_threads);
   ~TcpStream() override;
 
   // From now on, reads and writes go through the cipher. If the cipher fails, they fail with kInvalid and its error
@@ -37,16 +37,16 @@ class TcpStream final : public env::Stream {
   Socket& socket() { return socket_; }
 
  private:
-  void choose_carrier();
-  void take(const Channel::News& news);
+  void choose_io_thread();
+  void take(const Channel::Events& found);
   bool post(ByteView data);
   Result<size_t> send(ByteView data);
   std::unexpected<Error> closed_here() const;
   std::unexpected<Error> broken(int error);
 
   EventLoop& loop_;
-  Carriers* const carriers_;
-  Carrier* carrier_ = nullptr;  // The thread that watches the socket; null if the event loop does.
+  IoThreads* const io_threads_;
+  IoThread* io_thread_ = nullptr;  // The thread that watches the socket; null if the event loop does.
   Socket socket_;
   const std::shared_ptr<Channel> channel_;
   const env::Address peer_;

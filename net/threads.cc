@@ -21,7 +21,7 @@ Threads::~Threads() {
 
 void Threads::add(std::move_only_function<void()> task) {
   std::unique_lock lock(mutex_);
-  if (busy_ + tasks_.size() >= threads_.size() && threads_.size() < most_) start();
+  if (busy_ + tasks_.size() >= threads_.size() && threads_.size() < max_threads_) start();
   if (threads_.empty()) {
     lock.unlock();
     return task();
@@ -32,7 +32,7 @@ void Threads::add(std::move_only_function<void()> task) {
 }
 
 bool Threads::has_thread() {
-  if (threads_.empty() && most_ > 0) start();
+  if (threads_.empty() && max_threads_ > 0) start();
   return !threads_.empty();
 }
 
@@ -51,7 +51,7 @@ void Threads::start() {
   if (pthread_t thread{}; ::pthread_create(&thread, &attributes, main, this) == 0)
     threads_.push_back(thread);
   else
-    most_ = threads_.size();
+    max_threads_ = threads_.size();
   ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
   ::pthread_attr_destroy(&attributes);
 }

@@ -21,14 +21,14 @@ namespace mneme::net {
 class Threads {
  public:
   // `name` is for `top -H`, and must be a literal of at most 15 characters.
-  Threads(const char* name, size_t most) : name_(name), most_(most) {}
+  Threads(const char* name, size_t max_threads) : name_(name), max_threads_(max_threads) {}
   ~Threads();  // waits until all tasks have run
   Threads(const Threads&) = delete;
   Threads& operator=(const Threads&) = delete;
 
   // Runs the task itself if there is no thread and the system grants none.
   void add(std::move_only_function<void()> task);
-  size_t most() const { return most_; }
+  size_t max_threads() const { return max_threads_; }
   // Starts the first thread if there is none. Returns false if the system grants none.
   bool has_thread();
 
@@ -37,7 +37,7 @@ class Threads {
   void serve();
 
   const char* const name_;
-  size_t most_;
+  size_t max_threads_;
   std::vector<pthread_t> threads_;
 
   std::mutex mutex_;  // guards the fields below
@@ -52,7 +52,7 @@ class ThreadWorkers final : public env::Workers {
   // `loop` outlives this object.
   ThreadWorkers(EventLoop& loop, size_t threads) : loop_(loop), threads_("mneme-job", threads) {}
 
-  bool are_parallel() const override { return threads_.most() > 0; }
+  bool are_parallel() const override { return threads_.max_threads() > 0; }
 
  private:
   void execute(const std::function<void()>& work) const override;

@@ -22,8 +22,8 @@ struct Wire {
   std::string_view received;  // Bytes that OpenSSL has not taken yet.
   std::string unsent;
 
-  size_t take(void* into, size_t most) {
-    const size_t count = received.copy(static_cast<char*>(into), most);
+  size_t take(void* into, size_t max_bytes) {
+    const size_t count = received.copy(static_cast<char*>(into), max_bytes);
     received.remove_prefix(count);
     return count;
   }
@@ -32,8 +32,8 @@ struct Wire {
 BIO* make_bio(Wire& wire) {
   static BIO_METHOD* const method = [] {
     BIO_METHOD* made = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "wire");
-    BIO_meth_set_read_ex(made, [](BIO* bio, char* into, size_t most, size_t* count) {
-      *count = static_cast<Wire*>(BIO_get_data(bio))->take(into, most);
+    BIO_meth_set_read_ex(made, [](BIO* bio, char* into, size_t max_bytes, size_t* count) {
+      *count = static_cast<Wire*>(BIO_get_data(bio))->take(into, max_bytes);
       BIO_clear_retry_flags(bio);
       if (*count == 0) BIO_set_retry_read(bio);
       return *count == 0 ? -1 : 1;

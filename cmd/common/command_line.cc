@@ -63,12 +63,12 @@ std::string other_form(const CLI::App& command, const std::string& word) {
 }
 
 // Rewrites the error messages of CLI11 that people do not understand.
-std::string plain_sentence(std::string sentence) {
+std::string plain_message(std::string error_message) {
   constexpr std::string_view kNotConverted = "Could not convert: ";
-  if (sentence.starts_with(kNotConverted)) return sentence.substr(kNotConverted.size()) + " is not a valid value";
-  if (const size_t at = sentence.find(": At Most 1 required"); at != std::string::npos)
-    return sentence.substr(0, at) + " can be given only once";
-  return sentence;
+  if (error_message.starts_with(kNotConverted)) return error_message.substr(kNotConverted.size()) + " is not a valid value";
+  if (const size_t at = error_message.find(": At Most 1 required"); at != std::string::npos)
+    return error_message.substr(0, at) + " can be given only once";
+  return error_message;
 }
 
 // Returns the error message for a wrong command line. For an unknown argument, the message ends with advice, or else
@@ -80,7 +80,7 @@ std::string mistake(CLI::App& app, const CLI::ParseError& error, Advisor advisor
   for (const CLI::App* one : visible_commands(command)) commands.push_back(one->get_name());
   const std::vector<std::string> unknown = app.remaining(true);
   if (unknown.empty()) {
-    if (error.get_name() != "RequiredError") return plain_sentence(error.what());
+    if (error.get_name() != "RequiredError") return plain_message(error.what());
     if (!commands.empty()) return fmt::format("a command is missing: {}", fmt::join(commands, ", "));
     const std::string advice = advice_on("");
     return advice.empty() ? error.what() : fmt::format("{}; {}", error.what(), advice);
@@ -178,15 +178,15 @@ int parse_and_run(CLI::App& app, Run& run, int argc, char** argv, Advisor adviso
     refuse_wrong_variables(selected(app));
   } catch (const CLI::ParseError& error) {
     const bool wants_help = error.get_exit_code() == 0;
-    const std::string sentence =
+    const std::string error_message =
         wants_help ? help_with_value(app, {argv, static_cast<size_t>(argc)}, advisor) : mistake(app, error, advisor);
-    if (wants_help && sentence.empty()) return finish_output(app.exit(error));
+    if (wants_help && error_message.empty()) return finish_output(app.exit(error));
     std::string command = program;
     for (const CLI::App* at = &app; at != &selected(app);) {
       at = at->get_subcommands().front();
       command += " " + at->get_name();
     }
-    return complain(kUsage, fmt::format("{}; see '{} --help'", without_url_logins(sentence), command));
+    return complain(kUsage, fmt::format("{}; see '{} --help'", without_url_logins(error_message), command));
   }
   try {
     return finish_output(run());

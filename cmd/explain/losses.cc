@@ -40,10 +40,10 @@ int suspicion_of(const RecordedRun& run, const RecordedLoss& one) {
 }
 
 std::string loss_lines(const RecordedRun& run, const RecordedLoss& one) {
-  const std::string sentence = fmt::format(
+  const std::string description = fmt::format(
       "  lost  {} at {}: {}; {} would have saved it; ext4 {}", run.machines[one.actor], format_seconds(one.at),
       one.loss.what, one.loss.saved_by, one.loss.ext4_keeps ? "would have kept it" : "can lose it");
-  return wrapped(printable(sentence), 8) + '\n';
+  return wrapped(printable(description), 8) + '\n';
 }
 
 }  // namespace
@@ -104,10 +104,10 @@ std::set<std::string> find_needless_syncs(const RecordedRun& run, const Story& s
   };
   // Try all syncs at once, then all but the likeliest causes, then the rest in ever smaller groups.
   std::set<std::string> before;
-  for (const int most : {2, 1, 0}) {
+  for (const int max_suspicion : {2, 1, 0}) {
     std::set<std::string> syncs;
     for (const auto& [path, suspicion] : suspicions)
-      if (suspicion <= most) syncs.insert(path);
+      if (suspicion <= max_suspicion) syncs.insert(path);
     if (suspicions.size() > 1 && syncs != before) try_syncs(syncs);
     before = std::move(syncs);
   }

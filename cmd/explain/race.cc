@@ -24,8 +24,8 @@ std::vector<ThreadStep> thread_steps(const RecordedRun& run) {
   return steps;
 }
 
-std::string steps_text(const std::vector<ThreadStep>& steps, size_t most_steps, size_t max_callers) {
-  const std::span shown(steps.data(), std::min(steps.size(), most_steps));
+std::string steps_text(const std::vector<ThreadStep>& steps, size_t max_steps, size_t max_callers) {
+  const std::span shown(steps.data(), std::min(steps.size(), max_steps));
   size_t width = 0;
   for (const ThreadStep& step : shown) width = std::max(width, step.thread.size());
   std::string text;

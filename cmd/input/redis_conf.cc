@@ -93,7 +93,7 @@ class ConfTranslation {
     left_[name] = std::move(values);
   }
 
-  std::string sentence() && {
+  std::string description() && {
     translate_ports();
     if (const auto folder = take("dir")) add_option("data", (folder->empty() ? "." : *folder) + "/mneme-data");
     for (const Directive& directive : kDirectives)
@@ -205,7 +205,7 @@ std::optional<std::string> explain_redis_conf(std::string_view text) {
     translation.add(is_directive ? name : fmt::format("line {}", number), {words.begin() + 1, words.end()});
   }
   if (!is_recognised) return std::nullopt;
-  return std::move(translation).sentence();
+  return std::move(translation).description();
 }
 
 std::string advice_on_directive(std::string_view name) {

@@ -46,7 +46,7 @@ class TomlScanner {
     size_t depth;  // The depth of a value in the list, or of the table itself.
   };
 
-  static std::unexpected<Error> mistake(std::string sentence) { return fail(ErrorCode::kInvalid, std::move(sentence)); }
+  static std::unexpected<Error> mistake(std::string error_message) { return fail(ErrorCode::kInvalid, std::move(error_message)); }
   static bool is_bare(char c) {
     return is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z') || c == '_' || c == '-';
   }
@@ -169,11 +169,11 @@ std::string_view advice_for_syntax(std::string_view description) {
 }  // namespace
 
 Result<toml::table> parse_toml(std::string_view where, std::string text) {
-  const auto at_line = [where](auto line, std::string_view sentence) {
-    return fail(ErrorCode::kInvalid, fmt::format("{}:{}: {}", where, line, sentence));
+  const auto at_line = [where](auto line, std::string_view error_message) {
+    return fail(ErrorCode::kInvalid, fmt::format("{}:{}: {}", where, line, error_message));
   };
-  const auto at_byte = [&](size_t position, std::string_view sentence) {
-    return at_line(std::ranges::count(std::string_view(text).substr(0, position), '\n') + 1, sentence);
+  const auto at_byte = [&](size_t position, std::string_view error_message) {
+    return at_line(std::ranges::count(std::string_view(text).substr(0, position), '\n') + 1, error_message);
   };
   if (const size_t zero = text.find('\0'); zero != std::string::npos)
     return at_byte(zero, "the file has a zero byte, so it is binary or mixes encodings; save it as UTF-8");

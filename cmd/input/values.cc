@@ -129,12 +129,12 @@ Result<uint64_t> parse_size_within(std::string_view text, const SizeRule& rule) 
   if (const auto number = hexadecimal_number(decimal)) decimal = std::to_string(*number);
   const uint64_t bytes = TRY(parse_size(decimal, rule.bare_unit));
   if (bytes >= rule.lowest && bytes <= rule.highest) return bytes;
-  std::string sentence =
+  std::string error_message =
       fmt::format("{} is not from {} to {}", text, format_size(rule.lowest), format_size(rule.highest));
   if (is_bare_number(text))
-    sentence += fmt::format(": a number without a unit counts {}; write a unit, as in 64mb",
+    error_message += fmt::format(": a number without a unit counts {}; write a unit, as in 64mb",
                             rule.bare_unit == 1 ? "bytes" : "MiB");
-  return fail(ErrorCode::kInvalid, std::move(sentence));
+  return fail(ErrorCode::kInvalid, std::move(error_message));
 }
 
 std::vector<std::string> split_list(const std::vector<std::string>& arguments) {
@@ -173,8 +173,8 @@ Result<std::string> parse_host(std::string_view text) {
 }
 
 Result<env::Address> parse_address_of(const char* flag, std::string_view text) {
-  const auto refused = [flag](std::string_view sentence) {
-    return fail(ErrorCode::kInvalid, fmt::format("{}: {}", flag, sentence));
+  const auto refused = [flag](std::string_view error_message) {
+    return fail(ErrorCode::kInvalid, fmt::format("{}: {}", flag, error_message));
   };
   text = without_blanks(text);
   if (text.contains("://")) return refused(fmt::format("'{}' is a URL; write only HOST:PORT", text));

@@ -28,7 +28,7 @@ struct Command {
   using Lines = std::vector<std::string>;
 
   template <class F>
-  Command(std::string words, std::string sentence, F fn) : usage(std::move(words)), what(std::move(sentence)) {
+  Command(std::string words, std::string description, F fn) : usage(std::move(words)), what(std::move(description)) {
     wrap(std::function(std::move(fn)));
   }
 

@@ -73,10 +73,10 @@ std::vector<std::string> command_of_test(std::string_view selected) {
 
 void refuse_unreached_test() {
   if (selected_test().reached) return;
-  const std::string sentence =
+  const std::string error_message =
       fmt::format("{}={}: this program has no such test and system, or the test fails before its simulation",
                   kTestVariable, selected_test().name);
-  std::fputs((safe_line(sentence) + "\n").c_str(), stderr);
+  std::fputs((safe_line(error_message) + "\n").c_str(), stderr);
   ::_exit(kUsage);
 }
 

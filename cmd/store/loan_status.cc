@@ -80,28 +80,28 @@ std::string loans_text(const Json& loans, std::string_view rules) {
 
 std::vector<std::string> stuck_locks(const Survey& all) {
   constexpr uint64_t kStuckMs = 3000;
-  std::vector<std::string> sentences;
+  std::vector<std::string> messages;
   for (const auto& [group, locks] : locks_by_shard(all))
     if (const uint64_t ms = locks["oldest_ms"]; ms >= kStuckMs)
-      sentences.push_back(
+      messages.push_back(
           fmt::format("shard {0} has had keys locked by a transaction of shard {1} for {2} s; commands on "
                       "these keys wait until shard {1} has a majority",
                       group, locks["home"].get<uint64_t>(), ms / 1000));
-  return sentences;
+  return messages;
 }
 
 std::string repeated_refusals(const Survey& all) {
   constexpr uint64_t kRepeated = 3;
   uint64_t sum = 0;
-  std::pair<uint64_t, std::string> most;
+  std::pair<uint64_t, std::string> most_refused;
   for (const auto& [id, own] : all.nodes) {
     const Json refused = own.value("over_limit", Json::object());
     sum += refused.value("count", uint64_t{0});
-    most = std::max(most, std::pair(refused.value("count", uint64_t{0}), refused.value("error", "")));
+    most_refused = std::max(most_refused, std::pair(refused.value("count", uint64_t{0}), refused.value("error", "")));
   }
   if (sum < kRepeated) return {};
   return fmt::format("{} recent commands have exceeded a limit, so an application may be stuck: {}", grouped(sum),
-                     printable(most.second));
+                     printable(most_refused.second));
 }
 
 }  // namespace mneme::cmd

@@ -30,9 +30,9 @@ int verify_and_report(Env& env, const std::string& directory) {
     ++problems;
     exit = complain(error.code == ErrorCode::kUnsupported && exit != kIo ? kConfiguration : kIo, error.message);
   };
-  auto warning = [](std::string_view sentence) {
+  auto warning = [](std::string_view warning_text) {
     show_progress("");
-    warn(sentence);
+    warn(warning_text);
   };
   const auto counts = node::verify_directory(env, {.problem = problem, .warning = warning, .progress = show_progress});
   show_progress("");

@@ -20,8 +20,8 @@ class ClientsParser {
       : reader_(reader), table_(table), scenario_(scenario), clients_(scenario.clients) {}
 
   Result<void> parse() {
-    const int64_t most = GuestReader::kMaxServers + 2 - std::ssize(reader_.servers());
-    clients_.count = static_cast<uint32_t>(TRY(reader_.number(table_, "count", 3, most)));
+    const int64_t max_count = GuestReader::kMaxServers + 2 - std::ssize(reader_.servers());
+    clients_.count = static_cast<uint32_t>(TRY(reader_.number(table_, "count", 3, max_count)));
     const std::string protocol = TRY(reader_.text(table_, "protocol"));
     const bool is_known = protocol == "resp" || protocol == "http" || protocol == "python";
     if (table_.contains("run") ? !protocol.empty() : !is_known)

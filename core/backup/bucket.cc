@@ -129,9 +129,9 @@ bool BucketWriter::has(storage::FileInfo& file) {
   return false;
 }
 
-Result<void> BucketWriter::add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) {
+Result<void> BucketWriter::add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_chunk) {
   std::string bytes;
-  while (bytes.size() < file.bytes) bytes += TRY(next_piece());
+  while (bytes.size() < file.bytes) bytes += TRY(next_chunk());
   if (!has_hash_of(file, bytes)) return fail(ErrorCode::kCorrupt, "its bytes do not match their hash");
   TRY(bucket_.put(file.path(), bytes, std::nullopt));
   numbers_[content_number(file)] = file.number;

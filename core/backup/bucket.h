@@ -52,7 +52,7 @@ class BucketWriter final : public Destination {
   const std::optional<Catalogue>& earlier() const override { return earlier_; }
 
   bool has(storage::FileInfo& file) override;
-  Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) override;
+  Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_chunk) override;
   // Fails with kBusy if another backup has ended first, and kUnsupported if the server rejects a condition that holds.
   Result<void> commit(const Catalogue& catalogue) override;
   Result<void> remove_unfinished() override;  // Removes only the files of this backup.

@@ -26,7 +26,7 @@ class Destination {
   // is trusted; otherwise damage would pass from backup to backup.
   virtual bool has(storage::FileInfo& file) = 0;
   // Calls `next_chunk` until it has all bytes. Fails with kCorrupt if they do not match the file's hash.
-  virtual Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) = 0;
+  virtual Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_chunk) = 0;
   // Also removes the files that the catalogue does not name. Fails with kIo, and changes nothing, if a file of the new
   // generation is gone.
   virtual Result<void> commit(const Catalogue& catalogue) = 0;

@@ -21,7 +21,7 @@ class Folder final : public Destination {
   const std::optional<Catalogue>& earlier() const override { return earlier_; }
 
   bool has(storage::FileInfo& file) override;
-  Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_piece) override;
+  Result<void> add(const storage::FileInfo& file, const std::function<Result<std::string>()>& next_chunk) override;
   Result<void> commit(const Catalogue& catalogue) override;
   Result<void> remove_unfinished() override;
 

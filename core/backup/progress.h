@@ -22,7 +22,7 @@ enum class Phase : uint8_t {
 struct Progress {
   // Called often. `done` and `total` are about the one shard.
   std::function<void(Phase, GroupId, uint64_t done, uint64_t total)> advanced = [](auto...) {};
-  std::function<void(std::string_view sentence)> warn = [](std::string_view) {};
+  std::function<void(std::string_view warning)> warn = [](std::string_view) {};
 };
 
 }  // namespace mneme::backup

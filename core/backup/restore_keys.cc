@@ -120,9 +120,9 @@ Result<void> KeySender::send_key(ShardReader& reader, const SavedKey& key, const
     return expect_reply();
   }
   if (kv::is_large(key.value.kind) && !replaces()) {  // only saves work
-    client::Commands question;
-    question.add({"SELECT", fmt::to_string(int{key.database})}).add({"EXISTS", name_});
-    if (TRY(cluster_.execute(question)).integer != 0) {
+    client::Commands request;
+    request.add({"SELECT", fmt::to_string(int{key.database})}).add({"EXISTS", name_});
+    if (TRY(cluster_.execute(request)).integer != 0) {
       ++result_.existing;
       return {};
     }

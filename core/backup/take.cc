@@ -169,10 +169,10 @@ Result<void> Copier::blame(uint16_t slot, NodeId node, Result<void> result) {
   failed_.push_back(node);
   if (code == ErrorCode::kRefused) unusable_.insert({slot, node});
   (void)cluster_.renew_map();  // the old map may do, too
-  std::string sentence = fmt::format("shard {} cannot be copied: {}", shard_of(slot).group().value, message);
-  if (!choose_source(slot)) return fail(ErrorCode::kRefused, std::move(sentence));
+  std::string error_message = fmt::format("shard {} cannot be copied: {}", shard_of(slot).group().value, message);
+  if (!choose_source(slot)) return fail(ErrorCode::kRefused, std::move(error_message));
   if (code == ErrorCode::kRefused) progress_.warn("trying another replica, because " + message);
-  return fail(ErrorCode::kUnavailable, sentence + "; see `mneme cluster status`");
+  return fail(ErrorCode::kUnavailable, error_message + "; see `mneme cluster status`");
 }
 
 Result<void> Copier::advance() {

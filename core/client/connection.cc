@@ -149,13 +149,13 @@ Result<Reply> Connection::next_long_bulk(size_t size, const Sink& sink) {
   Reply reply{.kind = Reply::Kind::kBulk};
   consumed_ += unread().find('\n') + 1;
   for (;;) {
-    const std::string_view piece = unread().substr(0, size);
+    const std::string_view chunk = unread().substr(0, size);
     if (sink)
-      TRY(sink(piece));
+      TRY(sink(chunk));
     else
-      reply.text += piece;
-    consumed_ += piece.size();
-    size -= piece.size();
+      reply.text += chunk;
+    consumed_ += chunk.size();
+    size -= chunk.size();
     if (unread().size() >= 2) break;  // the final CR LF
     TRY(fill());
   }

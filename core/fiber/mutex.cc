@@ -19,12 +19,12 @@ struct Mutex::Wait {
 
 thread_local Mutex::Wait* Mutex::newest_wait_ = nullptr;
 
-void Mutex::wait_for_turn() {
-  Wait wait{*this, turn_.scheduler().current(), newest_wait_};
+void Mutex::wait_for_handover() {
+  Wait wait{*this, handover_.scheduler().current(), newest_wait_};
   if (wait.older) wait.older->newer = &wait;
   newest_wait_ = &wait;
   try {
-    turn_.wait();
+    handover_.wait();
   } catch (...) {  // a destructor would not run if the exception then abandons the fiber
     wait.unlink();
     throw;

@@ -8,7 +8,7 @@
 namespace mneme::kv {
 
 // Released nodes parse these error messages, and sessions store some of them, so none may change.
-std::string_view sentence_pattern(Refusal::Reason reason) {
+std::string_view error_message_pattern(Refusal::Reason reason) {
   switch (reason) {
     case Refusal::kNone: break;
     case Refusal::kDeferred: return "TRYAGAIN not executed, because earlier commands of the batch took long";
@@ -42,10 +42,10 @@ std::string_view sentence_pattern(Refusal::Reason reason) {
   return {};
 }
 
-std::string sentence_of(const Refusal& refusal) {
-  return fmt::format(fmt::runtime(sentence_pattern(refusal.reason)), refusal.number, refusal.second_number);
+std::string error_message_of(const Refusal& refusal) {
+  return fmt::format(fmt::runtime(error_message_pattern(refusal.reason)), refusal.number, refusal.second_number);
 }
 
-void put_refusal(std::string& out, const Refusal& refusal) { protocol::put_error(out, sentence_of(refusal)); }
+void put_refusal(std::string& out, const Refusal& refusal) { protocol::put_error(out, error_message_of(refusal)); }
 
 }  // namespace mneme::kv

@@ -44,7 +44,7 @@ struct Refusal {
   explicit operator bool() const { return reason != kNone; }
   bool is(Reason other) const { return reason == other; }
   // The router must wait for a lock, or run the unit as a cross-shard transaction.
-  bool is_obstacle() const { return is(kLocked) || is(kNeedsOtherShards); }
+  bool is_blocker() const { return is(kLocked) || is(kNeedsOtherShards); }
   bool is_over_budget() const { return is(kOverWork) || is(kOverMemory); }
   bool is_of_session() const {
     return is(kUnknownSession) || is(kAcknowledged) || is(kSessionFull) || is(kReplyNotKept);
@@ -52,8 +52,8 @@ struct Refusal {
 };
 
 // The error message for a reason, without RESP framing, and with {} for each number.
-[[nodiscard]] std::string_view sentence_pattern(Refusal::Reason reason);
-[[nodiscard]] std::string sentence_of(const Refusal& refusal);
+[[nodiscard]] std::string_view error_message_pattern(Refusal::Reason reason);
+[[nodiscard]] std::string error_message_of(const Refusal& refusal);
 // Appends the error message as a RESP error.
 void put_refusal(std::string& out, const Refusal& refusal);
 

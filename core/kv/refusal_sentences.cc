@@ -10,19 +10,19 @@ namespace mneme::kv {
 namespace {
 
 // Returns true and sets the numbers of `refusal` if the text is the error message of its reason.
-bool take_sentence(std::string_view sentence, Refusal& refusal) {
-  std::string_view pattern = sentence_pattern(refusal.reason);
+bool parse_error_message(std::string_view error_message, Refusal& refusal) {
+  std::string_view pattern = error_message_pattern(refusal.reason);
   for (uint64_t* number : {&refusal.number, &refusal.second_number}) {
     const size_t gap = pattern.find("{}");
     if (gap == std::string_view::npos) break;
-    if (!sentence.starts_with(pattern.substr(0, gap))) return false;
-    sentence.remove_prefix(gap);
-    const auto written = take_whole_number<uint64_t>(sentence);
+    if (!error_message.starts_with(pattern.substr(0, gap))) return false;
+    error_message.remove_prefix(gap);
+    const auto written = take_whole_number<uint64_t>(error_message);
     if (!written) return false;
     *number = *written;
     pattern.remove_prefix(gap + 2);
   }
-  return sentence == pattern;
+  return error_message == pattern;
 }
 
 bool makes_clients_retry(std::string_view error) {
@@ -37,11 +37,11 @@ bool makes_clients_retry(std::string_view error) {
 
 Refusal refusal_in_reply(std::string_view reply) {
   if (!reply.starts_with('-')) return {};
-  const std::string_view sentence = reply.substr(1, reply.find('\r') - 1);
+  const std::string_view error_message = reply.substr(1, reply.find('\r') - 1);
   for (uint8_t reason = 1; reason <= static_cast<uint8_t>(Refusal::kLastReason); ++reason)
-    if (Refusal refusal{static_cast<Refusal::Reason>(reason)}; take_sentence(sentence, refusal)) return refusal;
+    if (Refusal refusal{static_cast<Refusal::Reason>(reason)}; parse_error_message(error_message, refusal)) return refusal;
   constexpr std::string_view kOfLongFetch = "ERR command exceeded the limit of ";
-  return {sentence == kOfLongFetch ? Refusal::kOverMemory : Refusal::kNone};
+  return {error_message == kOfLongFetch ? Refusal::kOverMemory : Refusal::kNone};
 }
 
 void mark_script_error(std::string& reply) {

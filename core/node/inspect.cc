@@ -16,13 +16,13 @@ namespace {
 constexpr size_t kShownValueBytes = 100;
 
 // Escapes all bytes that are not printable ASCII, as redis-cli does.
-std::string in_quotes(std::string_view bytes, size_t most = std::string_view::npos) {
+std::string in_quotes(std::string_view bytes, size_t max_bytes = std::string_view::npos) {
   std::string text = "\"";
-  for (const char c : bytes.substr(0, most)) {
+  for (const char c : bytes.substr(0, max_bytes)) {
     if (c == '"' || c == '\\') text += '\\';
     text += c >= ' ' && c <= '~' ? std::string(1, c) : fmt::format("\\x{:02x}", static_cast<uint8_t>(c));
   }
-  return text + (bytes.size() > most ? fmt::format("\"... ({} bytes)", bytes.size()) : "\"");
+  return text + (bytes.size() > max_bytes ? fmt::format("\"... ({} bytes)", bytes.size()) : "\"");
 }
 
 std::string described_value(const kv::Value& value) {

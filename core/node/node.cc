@@ -184,17 +184,17 @@ void Node::serve(Connection& connection) {
 }
 
 Result<std::string> Node::answer(std::string_view question) {
-  if (question.starts_with(Census::kQuestion)) return report_json(server_);
-  if (question.starts_with(DigestWatch::kQuestion)) return server_.monitoring.digest_watch.answer(question);
-  if (question.starts_with(CommitResolver::kQuestion)) return server_.resolver.answer(question);
-  if (question.starts_with(DataCensus::kQuestion)) return server_.upkeep.eviction.census.answer(question);
-  if (question.starts_with(Resharding::kQuestion)) return server_.upkeep.resharding.answer(question);
-  if (question.starts_with(kRescueQuestion)) return answer_halted_replica(server_.local, question);
-  if (question.starts_with(kUsersQuestion)) return answer_about_users(server_.clients);
-  if (question.starts_with(kFlagsQuestion)) return answer_about_flags(server_.local);
-  if (question.starts_with(kClientsQuestion)) return answer_about_clients(server_, question);
-  if (question.starts_with(kReplicasQuestion)) return answer_about_replicas(server_, question);
-  if (question.starts_with(kSentinelPortQuestion)) return answer_about_sentinel_port(server_);
+  if (question.starts_with(Census::kRequestTag)) return report_json(server_);
+  if (question.starts_with(DigestWatch::kRequestTag)) return server_.monitoring.digest_watch.answer(question);
+  if (question.starts_with(CommitResolver::kRequestTag)) return server_.resolver.answer(question);
+  if (question.starts_with(DataCensus::kRequestTag)) return server_.upkeep.eviction.census.answer(question);
+  if (question.starts_with(Resharding::kRequestTag)) return server_.upkeep.resharding.answer(question);
+  if (question.starts_with(kRescueRequest)) return answer_halted_replica(server_.local, question);
+  if (question.starts_with(kUsersRequest)) return answer_about_users(server_.clients);
+  if (question.starts_with(kFlagsRequest)) return answer_about_flags(server_.local);
+  if (question.starts_with(kClientsRequest)) return answer_about_clients(server_, question);
+  if (question.starts_with(kReplicasRequest)) return answer_about_replicas(server_, question);
+  if (question.starts_with(kSentinelPortRequest)) return answer_about_sentinel_port(server_);
   return server_.notify.channels.answer(question);
 }
 

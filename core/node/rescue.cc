@@ -4,21 +4,21 @@ namespace mneme::node {
 
 void rescue_halted_replicas(const LocalNode& local) {
   for (;; local.env.clock.sleep_for(local.env.scheduler, local.config.election_timeout / 2)) {
-    std::vector<std::string> questions;
+    std::vector<std::string> requests;
     for (const auto& [group, replica] : local.replicas.all()) {
       if (replica->halt() == nullptr) continue;
-      Writer question(questions.emplace_back(1, kRescueQuestion));
-      question.id(group);
-      question.id(replica->id());
-      question.id(replica->halt()->index);
+      Writer request(requests.emplace_back(1, kRescueRequest));
+      request.id(group);
+      request.id(replica->id());
+      request.id(replica->halt()->index);
     }
-    if (questions.empty()) return;
-    for (const std::string& question : questions) local.peers.broadcast.ask(question);
+    if (requests.empty()) return;
+    for (const std::string& request : requests) local.peers.broadcast.ask(request);
   }
 }
 
-Result<std::string> answer_halted_replica(const LocalNode& local, std::string_view question) {
-  Reader in(question.substr(1));
+Result<std::string> answer_halted_replica(const LocalNode& local, std::string_view request) {
+  Reader in(request.substr(1));
   const auto group = in.id<GroupId>();
   const auto halted = in.id<ReplicaId>();
   const auto index = in.id<LogIndex>();

@@ -13,13 +13,13 @@
 
 namespace mneme::node {
 
-inline constexpr char kRescueQuestion = 'H';
+inline constexpr char kRescueRequest = 'H';
 
 // The fiber that sends the requests. Returns when no replica is halted, because replicas halt only when the node
 // starts.
 void rescue_halted_replicas(const LocalNode& local);
 
 // Fails with kCorrupt if the request is malformed. Does not suspend.
-Result<std::string> answer_halted_replica(const LocalNode& local, std::string_view question);
+Result<std::string> answer_halted_replica(const LocalNode& local, std::string_view request);
 
 }  // namespace mneme::node

@@ -20,7 +20,7 @@ struct VerifyListener {
   // The code kUnsupported means that a later release wrote the file. Other codes mean that the file is damaged,
   // missing, foreign or unreadable.
   std::function<void(const Error& problem)> problem;
-  std::function<void(std::string_view sentence)> warning;  // Reports something harmless.
+  std::function<void(std::string_view message)> warning;  // Reports something harmless.
   std::function<void(std::string_view text)> progress;
 };
 

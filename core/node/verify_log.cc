@@ -20,7 +20,7 @@ class LogVerifier {
 
  private:
   wal::Identity owner() const { return {identity_.cluster, identity_.node, identity_.incarnation}; }
-  void report(std::string sentence) const { listener_.problem({ErrorCode::kCorrupt, std::move(sentence)}); }
+  void report(std::string problem_text) const { listener_.problem({ErrorCode::kCorrupt, std::move(problem_text)}); }
   Result<wal::Anchor> read_anchor(const std::string& path);
   std::optional<wal::Anchor> newest_anchor();
   void check_copies(const wal::Chain::Segment& segment, const wal::Image& image, const std::string& path,

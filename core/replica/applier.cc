@@ -174,7 +174,7 @@ void Applier::announce(kv::Effects& effects, std::optional<size_t> position) {
     watcher->add_events(watched_entry(), effects.events);
   if (!effects.messages.empty() && watcher != nullptr && watched_entry().is_numbered) {
     const auto last_command = static_cast<uint32_t>(position.value_or(0));
-    watcher->add_debt(watched_entry(), last_command);
+    watcher->add_pending_delivery(watched_entry(), last_command);
     if (replying_) receipt_ = {group_, {entry_.index, last_command}};
   }
   for (kv::Publication& publication : effects.messages) keep_message(publication);

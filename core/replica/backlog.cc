@@ -15,7 +15,7 @@ constexpr size_t kHarmlessRequests = 16;
 
 // Call before work that takes much memory. Any replica's flush makes room.
 bool Backlog::waits_for_flush() {
-  if (!checkpointer_.taking() && storage_.flush_queue.take_turn(config_.group)) return false;
+  if (!checkpointer_.taking() && storage_.flush_queue.take_grant(config_.group)) return false;
   const bool has_long_logs = storage_.account.bytes(Consumer::kLogs) > storage_.read_budget.bytes / 3;
   return (storage_.cache->has_too_many_runs() || has_long_logs) &&
          storage_.flush_queue.wait(config_.group, owner_.wake_if_alive());
@@ -65,7 +65,7 @@ Result<void> Backlog::apply(bool stops_at_unlock) {
     const bool has_worked = machine().store().meter.total() - work_before > env_.tuning.turn_work;
     const bool may_have_unlocked = stops_at_unlock && machine().store().commits.locks.count() < locks;
     if ((has_waited || has_worked || may_have_unlocked || bytes >= env_.tuning.turn_bytes) && !entries_.empty()) {
-      owner_.take_another_turn();
+      owner_.take_another_time_slice();
       break;
     }
   }
@@ -86,7 +86,7 @@ void Backlog::wait_in_entry() {
     return storage_.loader.load(machine().waiting(), applier_.shared_machine(), owner_.wake_if_alive());
   }
   storage_.tidy();
-  if (machine().waits_for(Wait::kTurn)) return owner_.take_another_turn();
+  if (machine().waits_for(Wait::kTurn)) return owner_.take_another_time_slice();
   if (machine().waits_for(Wait::kSpill)) return checkpointer_.ask_for_spill();
   CHECK(machine().waits_for(Wait::kLane));
   if (waits_for_flush()) return;

@@ -26,7 +26,7 @@ class EntryWatcher {
   virtual bool takes_events(const Entry& entry) = 0;
   virtual void add_events(const Entry& entry, kv::UnitEvents& events) = 0;  // takes them all
   // Called when a unit has published messages. `position` is that of its last command.
-  virtual void add_debt(const Entry& entry, uint32_t position) = 0;
+  virtual void add_pending_delivery(const Entry& entry, uint32_t position) = 0;
   virtual void splits(const Entry& entry) = 0;
   virtual void applied(const Entry& entry) = 0;  // follows the other calls for the entry
 

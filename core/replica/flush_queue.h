@@ -20,8 +20,8 @@ class FlushQueue {
     --flushes_;
     ++ended_;
     if (waiting_.empty()) return;
-    const auto next = waiting_.upper_bound(last_turn_);
-    turn_ = last_turn_ = (next != waiting_.end() ? next : waiting_.begin())->first;
+    const auto next = waiting_.upper_bound(last_grant_);
+    grant_ = last_grant_ = (next != waiting_.end() ? next : waiting_.begin())->first;
     for (const auto& [group, wake] : std::exchange(waiting_, {})) wake();
   }
   // Calls `wake` when the next flush ends. Returns false, and never calls it, if no flush is running.
@@ -30,14 +30,14 @@ class FlushQueue {
     return flushes_ > 0;
   }
   // Flushes may follow each other without end. So after each, one of the waiting groups may take one step anyway.
-  bool take_turn(GroupId group) { return group == turn_ && std::exchange(turn_, {}); }
+  bool take_grant(GroupId group) { return group == grant_ && std::exchange(grant_, {}); }
 
  private:
   size_t flushes_ = 0;
   uint64_t ended_ = 0;
   std::map<GroupId, std::function<void()>> waiting_;
-  GroupId turn_;  // The group that may take one step; 0 once it has done so.
-  GroupId last_turn_;
+  GroupId grant_;  // The group that may take one step; 0 once it has done so.
+  GroupId last_grant_;
 };
 
 }  // namespace mneme::replica

@@ -13,11 +13,11 @@ void LookAhead::advance(const raft::EntryLog& log, const std::shared_ptr<kv::Sta
     pinned_keys_ -= wanted_.front().demand->pinned_keys();
   CHECK(!wanted_.empty() || pinned_keys_ == 0);
   if (machine->table().contents.keys.is_resident()) return;
-  const size_t most = machine->table().cache()->tuning().look_ahead_keys;
+  const size_t max_keys = machine->table().cache()->tuning().look_ahead_keys;
   next_ = std::max({next_, machine->applied().next(), log.first()});
   // Also bounded in entries, because a replay finds thousands at once whose keys may all be in memory.
-  const LogIndex last = std::min(log.last(), LogIndex(machine->applied().value + most));
-  for (; next_ <= last && pinned_keys_ < most; next_ = next_.next()) {
+  const LogIndex last = std::min(log.last(), LogIndex(machine->applied().value + max_keys));
+  for (; next_ <= last && pinned_keys_ < max_keys; next_ = next_.next()) {
     const raft::Entry& entry = log.at(next_);
     std::shared_ptr<kv::Demand> demand =
         entry.kind == raft::EntryKind::kData ? kv::demand_of_entry(machine->table(), *entry.payload) : nullptr;

@@ -70,7 +70,7 @@ Read ReadServer::answer_reads(Call& call, kv::Lane* lane) {
     storage_.announcer.lookups += reader.take_lookups();
     unit.reset();
     unit_begun = meter.total();
-    if (lane != nullptr || meter.total() > turn_ends_at_) break;
+    if (lane != nullptr || meter.total() > time_slice_ends_at_) break;
   }
   reads.wasted_work += meter.total() - unit_begun;
   const bool has_tried_enough = stop == Read::kWaiting && !call.requests[reads.answered]->spec->lists() &&
@@ -159,19 +159,19 @@ bool ReadServer::seems_idle(const Request& write) {
 
 void ReadServer::serve_reads() {
   const kv::Meter& meter = machine().table().meter;
-  turn_ends_at_ = meter.total() + env_.tuning.turn_work;
+  time_slice_ends_at_ = meter.total() + env_.tuning.turn_work;
   bool has_left_work = false;
   locked_reads_end_at_ = kNever;
   calls_.serve_reads(machine().applied(), [&](Call& call) {
-    const bool is_settled = meter.total() <= turn_ends_at_ && serve(call);
+    const bool is_settled = meter.total() <= time_slice_ends_at_ && serve(call);
     CHECK(is_settled == (call.outcome != Outcome::kPending));
     if (is_settled) return true;
-    has_left_work |= meter.total() > turn_ends_at_;
+    has_left_work |= meter.total() > time_slice_ends_at_;
     return false;
   });
   if (!has_left_work) return;
   calls_.rotate_reads();
-  owner_.take_another_turn();
+  owner_.take_another_time_slice();
 }
 
 void ReadServer::read_in_lane(Call& call) {
@@ -218,14 +218,14 @@ bool ReadServer::wait_for_lock(Call& call) {
     return false;
   }
   const std::span rest = std::span(call.requests).subspan(reads.answered);
-  const auto locked = std::ranges::find_if(rest, [](const Request* one) { return one->refusal.is_obstacle(); });
-  const kv::Refusal obstacle =
+  const auto locked = std::ranges::find_if(rest, [](const Request* one) { return one->refusal.is_blocker(); });
+  const kv::Refusal conflict =
       locked != rest.end() ? (*locked)->refusal : kv::Refusal();  // mneme.await keeps its reply
   for (bool is_locked_unit = true; Request * request : rest) {
     if (!is_locked_unit)
       request->defer();
-    else if (obstacle)
-      request->refuse(obstacle);
+    else if (conflict)
+      request->refuse(conflict);
     is_locked_unit = is_locked_unit && continues_transaction(*request);
   }
   call.settle(Outcome::kDone);

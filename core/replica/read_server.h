@@ -26,7 +26,7 @@ class ReadServer : private ReplicaPart {
              Observer* observer)
       : ReplicaPart(shared), time_(time), calls_(calls), backlog_(backlog), proposer_(proposer), observer_(observer) {}
 
-  void begin_turn(Instant now) {
+  void begin_time_slice(Instant now) {
     // Stays if the machine is too busy for serve_reads().
     if (locked_reads_end_at_ <= now) locked_reads_end_at_ = now + config_.raft.heartbeat_interval;
     if (next_slow_read_.at <= now) next_slow_read_.at.reset();
@@ -65,7 +65,7 @@ class ReadServer : private ReplicaPart {
   Backlog& backlog_;
   Proposer& proposer_;
   Observer* observer_;
-  uint64_t turn_ends_at_ = 0;  // The total of the machine's meter at which reads wait for another time slice.
+  uint64_t time_slice_ends_at_ = 0;  // The total of the machine's meter at which reads wait for another time slice.
   struct {
     LogIndex index;
     std::optional<Instant> at;

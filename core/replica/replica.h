@@ -232,7 +232,7 @@ class Replica final : public ReplicaOwner, public std::enable_shared_from_this<R
   void wake() override {  // ReplicaOwner
     if (!retired_) replica_scheduler_.wants_turn(*this);
   }
-  void take_another_turn() override;
+  void take_another_time_slice() override;
   void entry_applied(const raft::Entry& entry) override;
   std::shared_ptr<ReplicaOwner> hold() override { return shared_from_this(); }
   void raft_changed() override {

@@ -26,14 +26,14 @@ void ReplyMemory::Share::add(Share other) {
 
 void ReplyMemory::set_budget(size_t budget, const Tuning& tuning) {
   tuning_ = &tuning;
-  most_ = budget == 0 ? kUnbounded : std::clamp(budget / 2, tuning.reply_bytes / 2 * 3, kUnbounded);
+  max_bytes_ = budget == 0 ? kUnbounded : std::clamp(budget / 2, tuning.reply_bytes / 2 * 3, kUnbounded);
 }
 
 bool ReplyMemory::fits(size_t bytes, size_t earlier, bool may_use_reserve) const {
   if (bytes <= kShortBytes || earlier + bytes <= tuning_->reply_bytes / kFreeShare) return true;
   const bool has_reserve =
       may_use_reserve && earlier <= tuning_->batch_reply_bytes && bytes <= tuning_->kept_reply_bytes;
-  return this->bytes() + bytes <= most_ + (has_reserve ? most_ / 4 : 0);
+  return this->bytes() + bytes <= max_bytes_ + (has_reserve ? max_bytes_ / 4 : 0);
 }
 
 bool ReplyMemory::has_room(const kv::CommandSpec& spec, size_t bytes, size_t earlier) const {
@@ -55,7 +55,7 @@ ReplyMemory::Share ReplyMemory::hold(size_t bytes) {
 void ReplyMemory::refuse(const kv::CommandSpec& spec, std::string& text) const {
   std::string error;
   protocol::put_error(error, fmt::format("ERR replies exceed the {} bytes that maxmemory leaves them on a node; {}",
-                                         most_, may_have_effects(spec) ? "the command was executed" : "ask for less"));
+                                         max_bytes_, may_have_effects(spec) ? "the command was executed" : "ask for less"));
   text.swap(error);  // an assignment could keep the memory
 }
 

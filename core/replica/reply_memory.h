@@ -62,7 +62,7 @@ class ReplyMemory {
   size_t bytes() const { return *held_ + unsent_bytes; }
   // With more unsent bytes, connections wait for their clients instead of executing commands, which leaves room for the
   // replies of others.
-  size_t max_unsent_bytes() const { return most_ - tuning_->reply_bytes / 2; }
+  size_t max_unsent_bytes() const { return max_bytes_ - tuning_->reply_bytes / 2; }
 
   // Bytes that wait for slow clients, on all connections (core/service/frontend/reply_sender.h).
   size_t unsent_bytes = 0;
@@ -74,7 +74,7 @@ class ReplyMemory {
   bool fits(size_t bytes, size_t earlier, bool may_use_reserve) const;
 
   const Tuning* tuning_ = &kDefaults;
-  size_t most_ = kUnbounded;
+  size_t max_bytes_ = kUnbounded;
   std::shared_ptr<size_t> held_ = std::make_shared<size_t>(0);
 };
 

@@ -38,7 +38,7 @@ Result<void> SlowLane::work() {
   for (; !tasks_.empty(); tasks_.pop_front()) {
     const Task& task = tasks_.front();
     try {
-      const Turn turn(*this);
+      const Grant grant(*this);
       is_cancelled_ = !task.is_wanted();
       throw_if_cancelled();
       TRY(task.run(*this));

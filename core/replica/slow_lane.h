@@ -37,12 +37,12 @@ class SlowLane final : private kv::Lane {
   };
 
   // While this object exists, no other unit is in the lane. The constructor suspends.
-  class Turn {
+  class Grant {
    public:
-    explicit Turn(SlowLane& lane) : lane_(lane) { lane_.turns_.acquire(); }
-    ~Turn() { lane_.turns_.release(); }
-    Turn(const Turn&) = delete;
-    Turn& operator=(const Turn&) = delete;
+    explicit Grant(SlowLane& lane) : lane_(lane) { lane_.grants_.acquire(); }
+    ~Grant() { lane_.grants_.release(); }
+    Grant(const Grant&) = delete;
+    Grant& operator=(const Grant&) = delete;
 
    private:
     SlowLane& lane_;
@@ -50,7 +50,7 @@ class SlowLane final : private kv::Lane {
 
   // `paused` is called before each pause.
   SlowLane(Env& env, Loader& loader, std::function<void()> paused)
-      : env_(env), loader_(loader), paused_(std::move(paused)), loaded_(env.scheduler), turns_(env.scheduler, 1) {}
+      : env_(env), loader_(loader), paused_(std::move(paused)), loaded_(env.scheduler), grants_(env.scheduler, 1) {}
 
   // Tasks run in a fiber of `scope`, and none before this call.
   void start(fiber::Scope& scope);
@@ -73,7 +73,7 @@ class SlowLane final : private kv::Lane {
   std::function<void()> paused_;
   fiber::Scope* scope_ = nullptr;
   fiber::Condition loaded_;
-  fiber::Semaphore turns_;
+  fiber::Semaphore grants_;
   std::deque<Task> tasks_;  // the first one is running
   bool has_fiber_ = false;
   bool is_cancelled_ = false;  // True if the running task is cancelled.

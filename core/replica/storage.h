@@ -68,7 +68,7 @@ class Storage {
     storage::Pace merging = pace();
     merging.after_slice = [this] {
       if (slow_lane.is_busy() || loader.has_large_job() || flush_queue.has_waiters())
-        env_.clock.sleep_for(env_.scheduler, Duration(kTurnsBetweenSlices * env_.tuning.turn_work));
+        env_.clock.sleep_for(env_.scheduler, Duration(kTimeSlicesBetweenMergeSlices * env_.tuning.turn_work));
     };
     return merging;
   }
@@ -86,7 +86,7 @@ class Storage {
   MemoryAccount account;
   WritePressure pressure;
   FlushQueue flush_queue;
-  MergeTurn merge_turn;
+  MergeGrant merge_grant;
   const Rules* rules = &rules_of(0);  // The rules of the node's shard map.
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
@@ -95,7 +95,7 @@ class Storage {
   bool is_short_of_space = false;     // the disk is nearly full, so compaction is worth more effort
 
  private:
-  static constexpr size_t kTurnsBetweenSlices = 16;
+  static constexpr size_t kTimeSlicesBetweenMergeSlices = 16;
   static constexpr size_t kUntidiedShare = 512;
 
   // While writes have filled the cache with records that cannot be evicted, trying after each loaded key would be in

@@ -79,7 +79,7 @@ Result<void> Answer::answer(kv::Args args, const IndexAt& at, std::string& out) 
     const Ids readable = TRY(permitted(at.view.ids->copy(), args[kPermissionsAt], at.index, at.source.snapshot.pace));
     put_part(out, Description{.definition = *index->share.claim->definition,
                               .keys = readable.size(),
-                              .flawed_keys = at.view.flawed_keys,
+                              .invalid_keys = at.view.invalid_keys,
                               .words = at.view.words,
                               .bytes = index->share.bytes(),
                               .unlinked_vectors = index->unlinked_vectors()}

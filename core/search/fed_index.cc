@@ -19,18 +19,18 @@ size_t bytes_of_empty(const kv::indexes::Schema& schema) {
 
 // Gives one fiber exclusive access to the index. A cancellation leaves the index half changed, but happens only when
 // the node stops.
-class FedIndex::Turn {
+class FedIndex::Lock {
  public:
-  explicit Turn(FedIndex& index) : index_(index) {
-    index.turn_ended_.wait_until([&] { return !index.is_in_turn_; });
-    index.is_in_turn_ = true;
+  explicit Lock(FedIndex& index) : index_(index) {
+    index.unlocked_.wait_until([&] { return !index.is_locked_; });
+    index.is_locked_ = true;
   }
-  ~Turn() {
-    index_.is_in_turn_ = false;
-    index_.turn_ended_.notify_all();
+  ~Lock() {
+    index_.is_locked_ = false;
+    index_.unlocked_.notify_all();
   }
-  Turn(const Turn&) = delete;
-  Turn& operator=(const Turn&) = delete;
+  Lock(const Lock&) = delete;
+  Lock& operator=(const Lock&) = delete;
 
  private:
   FedIndex& index_;
@@ -62,10 +62,10 @@ std::shared_ptr<const FedIndex::Step> FedIndex::add_step(kv::Table& table, Chang
 
 void FedIndex::run_until(const Step& step, storage::Pace& pace, Instant deadline) {
   while (!step.has_run) {
-    const auto may_go_on = [&] { return step.has_run || !is_in_turn_; };
-    if (!may_go_on() && !turn_ended_.wait_until(host_.env.clock.timers(), deadline, may_go_on)) return;
+    const auto may_go_on = [&] { return step.has_run || !is_locked_; };
+    if (!may_go_on() && !unlocked_.wait_until(host_.env.clock.timers(), deadline, may_go_on)) return;
     if (step.has_run) return;
-    const Turn turn(*this);
+    const Lock lock(*this);
     run_first_step(pace);
   }
 }
@@ -167,7 +167,7 @@ void FedIndex::build(Reading& reading) {
 }
 
 bool FedIndex::work_a_little(storage::Pace& pace) {
-  const Turn turn(*this);
+  const Lock lock(*this);
   // Under constant writes there is always a step to run, so each call also works on the graphs.
   bool has_worked = !steps_.empty();
   if (has_worked) run_first_step(pace);
@@ -184,7 +184,7 @@ bool FedIndex::work_a_little(storage::Pace& pace) {
 }
 
 Ids FedIndex::candidates(size_t attribute, const Vector& query, size_t count, size_t breadth, const Ids& within) {
-  const Turn turn(*this);
+  const Lock lock(*this);
   Vectors* const vectors = index.vectors(attribute);
   return vectors != nullptr ? vectors->candidates(query, count, breadth, within) : Ids();
 }

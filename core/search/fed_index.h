@@ -53,7 +53,7 @@ class FedIndex {
   uint64_t unlinked_vectors();
 
  private:
-  class Turn;
+  class Lock;
   // What a running step works with.
   struct Reading {
     Step& step;
@@ -72,8 +72,8 @@ class FedIndex {
   uint64_t log_position_;
   ChangeLog::Batches changes_;  // The changes since the last step was added.
   std::deque<std::shared_ptr<Step>> steps_;  // The steps that have not finished.
-  bool is_in_turn_ = false;  // True while a fiber changes the index or uses its graphs.
-  fiber::Condition turn_ended_{host_.env.scheduler};
+  bool is_locked_ = false;  // True while a fiber changes the index or uses its graphs.
+  fiber::Condition unlocked_{host_.env.scheduler};
   // The build continues in this prefix of the schema, with this key or a later one.
   size_t next_prefix_ = 0;
   std::string next_key_;

@@ -9,15 +9,15 @@ namespace mneme::shard {
 
 namespace {
 
-std::vector<std::string> pieces_around(char separator, std::string_view text) {
-  std::vector<std::string> pieces(1);
+std::vector<std::string> segments_around(char separator, std::string_view text) {
+  std::vector<std::string> segments(1);
   for (const char c : text) {
     if (c == separator)
-      pieces.emplace_back();
+      segments.emplace_back();
     else
-      pieces.back() += c;
+      segments.back() += c;
   }
-  return pieces;
+  return segments;
 }
 
 // A rule cannot be corrected later, so whatever looks like a mistake is refused.
@@ -47,13 +47,13 @@ bool has_hash_tag(std::string_view key) {
 }
 
 // Returns the length of the shortest prefix that matches, or 0 if none does.
-size_t matching_prefix(std::span<const std::string> pieces, std::string_view key) {
-  if (!key.starts_with(pieces.front())) return 0;
-  size_t end = pieces.front().size();
-  for (const std::string& piece : pieces.subspan(1)) {
-    const size_t at = key.find(piece, end);
+size_t matching_prefix(std::span<const std::string> segments, std::string_view key) {
+  if (!key.starts_with(segments.front())) return 0;
+  size_t end = segments.front().size();
+  for (const std::string& segment : segments.subspan(1)) {
+    const size_t at = key.find(segment, end);
     if (at == std::string_view::npos) return 0;
-    end = at + piece.size();
+    end = at + segment.size();
   }
   return end;
 }
@@ -69,17 +69,17 @@ Result<SlotRules> SlotRules::parse(std::string_view text) {
     return fail(ErrorCode::kInvalid,
                 fmt::format("the rules have {} bytes; the limit is {} for each", text.size(), kLongestRule));
   Parsed parsed{std::string(text)};
-  for (const std::string& rule : pieces_around(',', text)) {
+  for (const std::string& rule : segments_around(',', text)) {
     TRY(check_rule(rule));
-    parsed.rules.push_back(pieces_around('*', rule));
+    parsed.rules.push_back(segments_around('*', rule));
   }
   rules.parsed_ = std::make_shared<const Parsed>(std::move(parsed));
   return rules;
 }
 
 std::string_view SlotRules::hashed_part(std::string_view key) const {
-  for (const std::vector<std::string>& pieces : parsed_->rules)
-    if (const size_t length = matching_prefix(pieces, key); length > 0)
+  for (const std::vector<std::string>& segments : parsed_->rules)
+    if (const size_t length = matching_prefix(segments, key); length > 0)
       return has_hash_tag(key) ? key : key.substr(0, length);
   return key;
 }

@@ -6,16 +6,16 @@
 
 namespace mneme::storage {
 
-void Cursor::begin_piece(std::string_view piece) {
-  rest_ = piece;
+void Cursor::begin_chunk(std::string_view chunk) {
+  rest_ = chunk;
   valid_ = !rest_.empty();
   CHECK(!valid_ || take_entry(rest_, entry_));
 }
 
-bool Cursor::begin_next_piece() {
-  const std::optional<std::string_view> piece = next_piece();
-  if (piece) begin_piece(*piece);
-  return piece.has_value();
+bool Cursor::begin_next_chunk() {
+  const std::optional<std::string_view> chunk = next_chunk();
+  if (chunk) begin_chunk(*chunk);
+  return chunk.has_value();
 }
 
 Result<void> Cursor::next() {
@@ -24,7 +24,7 @@ Result<void> Cursor::next() {
 }
 
 Result<void> Cursor::seek(std::string_view key) {
-  begin_piece(TRY(piece_with(key)));
+  begin_chunk(TRY(chunk_with(key)));
   while (valid_ && entry_.key < key) TRY(next());
   return {};
 }

@@ -32,7 +32,7 @@ class Cursor {
   // Moves to the first entry whose key is not less than `key`.
   Result<void> seek(std::string_view key);
   Result<void> next();
-  bool try_next() { return (!rest_.empty() && take_entry(rest_, entry_)) || begin_next_piece(); }
+  bool try_next() { return (!rest_.empty() && take_entry(rest_, entry_)) || begin_next_chunk(); }
   virtual Result<void> load() { return {}; }
   bool valid() const { return valid_; }  // False at the end.
   const Entry& entry() const { return entry_; }
@@ -40,12 +40,12 @@ class Cursor {
  protected:
   // Both functions return whole, valid entries, which stay in memory until the next call. An empty view means that the
   // run has no more.
-  virtual Result<std::string_view> piece_with(std::string_view key) = 0;  // The chunk may begin with smaller keys.
-  virtual std::optional<std::string_view> next_piece() = 0;  // Returns nullopt if load() must be called first.
+  virtual Result<std::string_view> chunk_with(std::string_view key) = 0;  // The chunk may begin with smaller keys.
+  virtual std::optional<std::string_view> next_chunk() = 0;  // Returns nullopt if load() must be called first.
 
  private:
-  void begin_piece(std::string_view piece);
-  bool begin_next_piece();
+  void begin_chunk(std::string_view chunk);
+  bool begin_next_chunk();
 
   std::string_view rest_;  // The part of the current chunk after entry_.
   Entry entry_;

@@ -31,8 +31,8 @@ class MemoryCursor final : public Cursor {
   explicit MemoryCursor(std::shared_ptr<const MemoryRun> run) : run_(std::move(run)) {}
 
  private:
-  Result<std::string_view> piece_with(std::string_view key) override { return run_->from(key); }
-  std::optional<std::string_view> next_piece() override { return std::string_view(); }
+  Result<std::string_view> chunk_with(std::string_view key) override { return run_->from(key); }
+  std::optional<std::string_view> next_chunk() override { return std::string_view(); }
 
   std::shared_ptr<const MemoryRun> run_;
 };

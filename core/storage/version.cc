@@ -26,7 +26,7 @@ class RunCursor final : public Cursor {
   }
 
  private:
-  Result<std::string_view> piece_with(std::string_view key) override {
+  Result<std::string_view> chunk_with(std::string_view key) override {
     key = std::max<std::string_view>(key, run_.from);
     file_ = run_.file_for(key);
     if (file_ == run_.files.size()) return std::string_view();
@@ -34,13 +34,13 @@ class RunCursor final : public Cursor {
     page_ = TRY(file().index_page(page_number_, true));
     block_ = page_->block_for(key);
     read_ = {};
-    std::string_view piece = TRY(first_piece());
+    std::string_view chunk = TRY(first_chunk());
     Entry entry;
-    for (std::string_view rest = piece; take_entry(rest, entry) && entry.key < key;) piece = rest;
-    return piece.empty() ? load_piece() : piece;
+    for (std::string_view rest = chunk; take_entry(rest, entry) && entry.key < key;) chunk = rest;
+    return chunk.empty() ? load_chunk() : chunk;
   }
 
-  std::optional<std::string_view> next_piece() override {
+  std::optional<std::string_view> next_chunk() override {
     if (file_ == run_.files.size()) return std::string_view();
     if (block_ == page_->blocks.size()) return std::nullopt;
     const BlockPlace place = page_->blocks[block_].place;
@@ -55,8 +55,8 @@ class RunCursor final : public Cursor {
     return *entries;
   }
 
-  Result<std::string_view> first_piece() {
-    if (block_ == page_->blocks.size()) return load_piece();
+  Result<std::string_view> first_chunk() {
+    if (block_ == page_->blocks.size()) return load_chunk();
     const uint64_t name = fold(file().info().identity, file().info().number);
     const BlockPlace place = page_->blocks[block_].place;
     sought_ = file().sought_blocks().find(name, place.offset);
@@ -64,24 +64,24 @@ class RunCursor final : public Cursor {
       ++block_;
       return *sought_;
     }
-    const std::string_view piece = TRY(load_piece());
-    if (piece.size() <= 2 * file().tuning().block_bytes) file().sought_blocks().add(name, place.offset, piece);
-    return piece;
+    const std::string_view chunk = TRY(load_chunk());
+    if (chunk.size() <= 2 * file().tuning().block_bytes) file().sought_blocks().add(name, place.offset, chunk);
+    return chunk;
   }
 
-  Result<std::string_view> load_piece() {
+  Result<std::string_view> load_chunk() {
     for (;;) {
-      if (const std::optional<std::string_view> piece = next_piece()) return *piece;
+      if (const std::optional<std::string_view> chunk = next_chunk()) return *chunk;
       TRY(load());
     }
   }
 
   // Reads the current block, and some that follow it in the same index page.
   Result<void> read_ahead() {
-    const uint64_t most = std::min(2 * read_.size, file().tuning().read_ahead_bytes);
+    const uint64_t max_bytes = std::min(2 * read_.size, file().tuning().read_ahead_bytes);
     const std::vector<Page::Block>& blocks = page_->blocks;
     read_ = blocks[block_].place;
-    for (size_t next = block_ + 1; next < blocks.size() && blocks[next].place.end() - read_.offset <= most; ++next)
+    for (size_t next = block_ + 1; next < blocks.size() && blocks[next].place.end() - read_.offset <= max_bytes; ++next)
       read_.size = blocks[next].place.end() - read_.offset;
     return file().read(read_, buffers_.stored);
   }

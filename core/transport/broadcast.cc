@@ -12,7 +12,7 @@ namespace {
 // How often a round looks at the connections of nodes that have not answered. An answer wakes it at once.
 constexpr Duration kRecipientCheck = 10ms;
 // A request whose number is less than this far behind the latest one is from the same process, and late.
-constexpr uint64_t kLateQuestions = uint64_t{1} << 32;
+constexpr uint64_t kLateRequests = uint64_t{1} << 32;
 constexpr uint64_t kPartFollows = 0;  // in place of a number
 
 }  // namespace
@@ -42,20 +42,20 @@ Broadcast::Broadcast(Env& env, const Config& config, const Identity& identity, c
       liveness_(liveness),
       last_number_(env.random.draw(Site::kRequestNumbers, identity.node.value, 2) / 2) {}
 
-std::vector<std::string> Broadcast::ask(std::string_view question, const std::set<NodeId>* only, size_t enough) {
+std::vector<std::string> Broadcast::ask(std::string_view request, const std::set<NodeId>* only, size_t enough) {
   Round round{*this, fiber::Condition(env_.scheduler)};
   address(round, only);
-  collect(round, question, enough);
+  collect(round, request, enough);
   return std::move(round.answers);
 }
 
-std::vector<std::string> Broadcast::ask(std::string_view question, const std::set<NodeId>& asked,
+std::vector<std::string> Broadcast::ask(std::string_view request, const std::set<NodeId>& asked,
                                         const std::set<NodeId>& awaited, std::map<NodeId, Duration>& round_trips) {
   Round round{*this, fiber::Condition(env_.scheduler)};
   address(round, &asked);
   for (Recipient& recipient : round.recipients) recipient.is_awaited = awaited.contains(recipient.node);
   const Instant begun = env_.clock.now();
-  collect(round, question, SIZE_MAX);
+  collect(round, request, SIZE_MAX);
   for (const Recipient& recipient : round.recipients)
     if (recipient.is_awaited && recipient.answered_at) round_trips[recipient.node] = *recipient.answered_at - begun;
   return std::move(round.answers);
@@ -67,13 +67,13 @@ void Broadcast::address(Round& round, const std::set<NodeId>* only) const {
       round.recipients.push_back({id});
 }
 
-void Broadcast::collect(Round& round, std::string_view question, size_t enough) {
+void Broadcast::collect(Round& round, std::string_view request, size_t enough) {
   const Instant deadline = env_.clock.now() + 2 * config_.election_timeout;
   for (;;) {
     CHECK(round.answers.size() <= round.recipients.size());
     size_t expected = round.answers.size();
     for (Recipient& recipient : round.recipients)
-      expected += advance(round, recipient, question) && recipient.is_awaited ? 1 : 0;
+      expected += advance(round, recipient, request) && recipient.is_awaited ? 1 : 0;
     expected = std::min(expected, enough);
     if (expected <= round.answers.size() || env_.clock.now() >= deadline) return;
     round.answered.wait_until(env_.clock.timers(), env_.clock.now() + kRecipientCheck,
@@ -82,13 +82,13 @@ void Broadcast::collect(Round& round, std::string_view question, size_t enough) 
 }
 
 // Sends the request if it is not sent yet and can be. Returns whether an answer is still expected.
-bool Broadcast::advance(Round& round, Recipient& recipient, std::string_view question) {
+bool Broadcast::advance(Round& round, Recipient& recipient, std::string_view request) {
   const Connections::Link* link = connections_.use(recipient.node);
   // Requests to a silent node would only fill its outbox.
   if (link == nullptr || liveness_.silent_for(recipient.node) >= config_.election_timeout) return false;
   if (recipient.number != 0)
     return unanswered_.contains(recipient.number) && link->connected && link->made == recipient.connection;
-  if (!send(recipient.node, protocol::FrameType::kQuestion, last_number_ + 1, question))
+  if (!send(recipient.node, protocol::FrameType::kQuestion, last_number_ + 1, request))
     return link->failures == 0 || !link->inbound.empty();  // the connection will soon be there, or have room
   recipient.number = ++last_number_;
   recipient.connection = link->made;
@@ -118,28 +118,28 @@ bool Broadcast::send(NodeId to, protocol::FrameType type, uint64_t number, std::
   return true;
 }
 
-Result<void> Broadcast::take_question(fiber::Scope& scope, NodeId from, std::string_view body, const Respond& respond) {
+Result<void> Broadcast::take_broadcast_request(fiber::Scope& scope, NodeId from, std::string_view body, const Respond& respond) {
   Reader reader(body);
   const uint64_t first = reader.u64();
   const uint64_t number = first == kPartFollows ? reader.u64() : first;
   if (!reader.ok()) return fail(ErrorCode::kCorrupt, "a question has no number");
   const std::string_view rest = as_text(reader.raw(reader.remaining()));
   // The bytes of a broken connection may arrive after those of the next one.
-  if (last_taken_[from] - number < kLateQuestions) return {};
+  if (last_taken_[from] - number < kLateRequests) return {};
   if (first != kPartFollows) {
-    partial_questions_.erase(from);
+    partial_requests_.erase(from);
     return respond_to(scope, from, number, rest, respond);
   }
-  PartialQuestion& partial = partial_questions_[from];
+  PartialRequest& partial = partial_requests_[from];
   if (partial.number != number) partial = {.number = number};
   if (!partial.bytes.add(rest) || !partial.bytes.is_complete()) return {};
   return respond_to(scope, from, number, partial.bytes.take(), respond);
 }
 
-Result<void> Broadcast::respond_to(fiber::Scope& scope, NodeId from, uint64_t number, std::string_view question,
+Result<void> Broadcast::respond_to(fiber::Scope& scope, NodeId from, uint64_t number, std::string_view request,
                                    const Respond& respond) {
   last_taken_[from] = number;
-  std::string answer = TRY(respond(question));
+  std::string answer = TRY(respond(request));
   if (send(from, protocol::FrameType::kAnswer, number, answer)) return {};
   scope.spawn("answer", [this, from, number, answer = std::move(answer)] {
     Connections::Link& link = connections_.link(from);

@@ -17,7 +17,7 @@ namespace {
 constexpr size_t kMaxForwardReplyBytes =
     2 * limits::kMaxReplyBytes + limits::kMaxScriptReplyBytes + limits::kMaxPublishedBytes;
 constexpr size_t kMaxReplies = limits::kMaxBatchBytes / kv::kBatchCommandBytes;  // no batch has more commands
-constexpr size_t kBytesAroundPiece = 128;  // more than the frame's header and authentication code
+constexpr size_t kBytesAroundChunk = 128;  // more than the frame's header and authentication code
 
 constexpr uint8_t kContinues = 1;
 constexpr uint8_t kWasCostly = 2;
@@ -89,32 +89,32 @@ std::optional<uint32_t> take_u32(std::string_view& rest) {
 
 }  // namespace
 
-void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size_t piece_bytes) {
+void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size_t chunk_bytes) {
   CHECK(call.outcome != Outcome::kPending);
   size_t left = 0;
   for_each_content_part(call, [&](std::string_view part) { left += part.size(); });
-  outbox.reserve(left + (left / piece_bytes + 1) * kBytesAroundPiece);
+  outbox.reserve(left + (left / chunk_bytes + 1) * kBytesAroundChunk);
   const uint8_t flags = call.was_costly ? kWasCostly : 0;
-  std::string piece;
-  piece.reserve(std::min(left, piece_bytes));
+  std::string chunk;
+  chunk.reserve(std::min(left, chunk_bytes));
   for_each_content_part(call, [&](std::string_view part) {
     while (!part.empty()) {
-      const size_t bytes = std::min(part.size(), piece_bytes - piece.size());
-      piece += part.substr(0, bytes);
+      const size_t bytes = std::min(part.size(), chunk_bytes - chunk.size());
+      chunk += part.substr(0, bytes);
       part.remove_prefix(bytes);
       left -= bytes;
-      if (left > 0 && piece.size() < piece_bytes) continue;
+      if (left > 0 && chunk.size() < chunk_bytes) continue;
       outbox.put(protocol::FrameType::kForwardReply, [&](std::string& out) {
         Writer writer(out);
         writer.u64(request);
         writer.u8(static_cast<uint8_t>(call.outcome));
         writer.u8(left == 0 ? flags : kContinues);
-        writer.raw(piece);
+        writer.raw(chunk);
       });
-      piece.clear();
+      chunk.clear();
     }
   });
-  CHECK(piece.empty());
+  CHECK(chunk.empty());
   for (Request* one : call.requests) outbox.keep(std::move(one->held));
 }
 

@@ -23,7 +23,7 @@
 namespace mneme::node {
 
 // Appends the frames for a settled call. The outbox takes over the memory that the call's requests hold.
-void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size_t piece_bytes);
+void put_forward_reply(Outbox& outbox, uint64_t request, const replica::Call& call, size_t chunk_bytes);
 
 // Reads the frames of one connection, and settles the calls.
 class ForwardReplyReader {

@@ -57,7 +57,7 @@ Result<void> Peers::serve_control(env::Stream& stream, const Handshakes::Accepte
         case FrameType::kMapChange: return map_gossip.take_change(body);
         case FrameType::kWait: return services.take_wait(from, body);
         case FrameType::kWaitNotice: return services.take_wait_notice(from, body);
-        case FrameType::kQuestion: return broadcast.take_question(scope, from, body, services.respond);
+        case FrameType::kQuestion: return broadcast.take_broadcast_request(scope, from, body, services.respond);
         case FrameType::kAnswer: return broadcast.take_answer(body);
         default: return fail(ErrorCode::kCorrupt, "a frame that does not belong on a control connection");
       }

@@ -105,10 +105,10 @@ void Sickness::log_changes() {
 void Sickness::put_report(NodeId to, Writer<std::string>& writer) const {
   writer.u32(static_cast<uint32_t>(std::min<size_t>(storage_.budgets.of(identity_.node) / limits::kKiB, UINT32_MAX)));
   const auto asked = reports_.find(to);
-  const bool has_questions = asked != reports_.end() && !asked->second.unreachable.empty();
+  const bool has_requests = asked != reports_.end() && !asked->second.unreachable.empty();
   const ClientLoads::Rates rates = liveness_.loads.own();
   uint8_t flags = rates.all > 0 ? kHasRates : 0;
-  if (flags == 0 && own_ == Symptoms() && unreachable_.empty() && !has_questions) return;
+  if (flags == 0 && own_ == Symptoms() && unreachable_.empty() && !has_requests) return;
   for (size_t bit = 0; bit < std::size(kFlags); ++bit) flags |= own_.*kFlags[bit] ? 1U << bit : 0U;
   writer.u8(flags);
   writer.u8(own_.cut_links);
@@ -120,7 +120,7 @@ void Sickness::put_report(NodeId to, Writer<std::string>& writer) const {
   };
   for (size_t i = 0; i < std::min(unreachable_.size(), kMaxReportedPeers); ++i)
     put(unreachable_[i], hears(unreachable_[i]) ? Reach::kUnhearing : Reach::kUnheard);
-  if (has_questions)
+  if (has_requests)
     for (const NodeId node : asked->second.unreachable)
       if (reaches(node)) put(node, Reach::kReached);
 }

@@ -63,7 +63,7 @@ struct ChainSearch {
   }
 
   // Returns why the segment cannot be read, or an empty string if it can.
-  std::string flaw_of(const Segment& segment) const {
+  std::string defect_of(const Segment& segment) const {
     const auto& header = segment.decoded.header;
     if (!header) return path(segment.number) + ": both copies of the segment's header are damaged";
     if (segment.file_bytes < header->segment_bytes || header->segment_bytes % kSector != 0 ||
@@ -76,7 +76,7 @@ struct ChainSearch {
   Result<bool> is_begun(const Segment& segment) {
     if (anchor && segment.number <= anchor->last.segment) return true;
     const auto& header = segment.decoded.header;
-    if (header && !flaw_of(segment).empty()) return true;
+    if (header && !defect_of(segment).empty()) return true;
     // Without an anchor, two damaged copies of the header may hide acknowledged frames in the same block.
     if (!header && !anchor && !segment.decoded.any(HeaderCheck::kZero)) return true;
     const uint64_t bytes = header ? header->segment_bytes : segment.file_bytes;
@@ -115,8 +115,8 @@ struct ChainSearch {
         continue;
       }
       if (segment.number < wanted) broken = missing(wanted);
-      if (std::string flaw = flaw_of(segment); !flaw.empty()) {
-        broken = std::move(flaw);
+      if (std::string defect = defect_of(segment); !defect.empty()) {
+        broken = std::move(defect);
         chain.void_ones.push_back(segment.number);
         wanted = segment.number - 1;
         continue;

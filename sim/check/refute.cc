@@ -175,7 +175,7 @@ class Refuter {
       any_integer_ |= op(i).kind == Kind::kIncr;
       if (op(i).kind != Kind::kAppend) return;
       ++appended_[op(i).a];
-      piece_lengths_.insert(values_.length(op(i).a));
+      fragment_lengths_.insert(values_.length(op(i).a));
     } else if (effect.needs && !has_relative_ && !has_source(*effect.needs)) {
       by_value_[*effect.needs].waiting.push_back(i);
     } else {
@@ -223,7 +223,7 @@ class Refuter {
     const bool by_increment = any_integer_ && value != kAbsent && values_.integer(value);
     const Cuts cuts = appended_.empty() || value == kAbsent ? Cuts() : cut(contents(value));
     if (!by_increment && cuts.ways == 0) return judge_by_sources(i, value, sources);
-    if (!by_increment && cuts.ways == 1 && sources.count == 0) return judge_by_pieces(i, cuts);
+    if (!by_increment && cuts.ways == 1 && sources.count == 0) return judge_by_fragments(i, cuts);
     return stale(i, at_call_[i].any, value, /*relative=*/true);
   }
 
@@ -233,14 +233,14 @@ class Refuter {
     if (auto found = stale(i, at_call_[i].any, value)) return found;
     if (sources.replaced > sources.count) return used_up(i, value);
     if (appended_.empty()) return std::nullopt;
-    return lacks_piece(i, {});
+    return lacks_fragment(i, {});
   }
 
-  std::optional<Refutation> judge_by_pieces(uint32_t i, const Cuts& cuts) {
-    for (const auto& [piece, uses] : cuts.uses) {
-      if (uses <= appended_.at(piece)) continue;
-      return refutation(i, called_where([&, piece = piece](uint32_t j) { return appends(j, piece); }),
-                        fmt::format("the value contains {} more often than it was appended", shown(piece)));
+  std::optional<Refutation> judge_by_fragments(uint32_t i, const Cuts& cuts) {
+    for (const auto& [fragment, uses] : cuts.uses) {
+      if (uses <= appended_.at(fragment)) continue;
+      return refutation(i, called_where([&, fragment = fragment](uint32_t j) { return appends(j, fragment); }),
+                        fmt::format("the value contains {} more often than it was appended", shown(fragment)));
     }
     // An empty base may be an absent key or an empty value.
     const ValueId text = values_.find(cuts.base);
@@ -249,14 +249,14 @@ class Refuter {
       const ValueId base = from_text ? text : kAbsent;
       if (auto found = stale(i, at_call_[i].writers, base)) return found;
     }
-    return lacks_piece(i, cuts.uses);
+    return lacks_fragment(i, cuts.uses);
   }
 
   // Goes from the end of `text` to its start. Counts only cuts with at least one fragment.
   Cuts cut(std::string_view text) const {
     size_t allowance = 256 * (text.size() + 64);  // bytes to hash, so that the time stays linear
     std::vector<uint8_t> ways(text.size() + 1, 0);
-    std::vector<ValueId> piece_at(text.size() + 1, kAbsent);
+    std::vector<ValueId> fragment_at(text.size() + 1, kAbsent);
     ways.back() = 1;
     Cuts cuts;
     auto afford = [&](size_t bytes) {
@@ -274,17 +274,17 @@ class Refuter {
           cuts = {.ways = 1, .base = head};
         }
       }
-      for (const size_t length : piece_lengths_) {
+      for (const size_t length : fragment_lengths_) {
         if (length > end) break;
         if (!afford(length)) return {.ways = 2};
-        const ValueId piece = key_.values->find(head.substr(end - length));
-        if (!appended_.contains(piece)) continue;
+        const ValueId fragment = key_.values->find(head.substr(end - length));
+        if (!appended_.contains(fragment)) continue;
         ways[end - length] = static_cast<uint8_t>(std::min(2, ways[end - length] + ways[end]));
-        piece_at[end - length] = piece;
+        fragment_at[end - length] = fragment;
       }
     }
-    for (size_t at = cuts.base.size(); cuts.ways == 1 && at < text.size(); at += values_.length(piece_at[at])) {
-      ++cuts.uses[piece_at[at]];
+    for (size_t at = cuts.base.size(); cuts.ways == 1 && at < text.size(); at += values_.length(fragment_at[at])) {
+      ++cuts.uses[fragment_at[at]];
     }
     return cuts;
   }
@@ -294,12 +294,12 @@ class Refuter {
     const ValueId value = values_.find(text);
     return value != kAbsent && has_source(value);
   }
-  bool appends(uint32_t j, ValueId piece) const {
-    return effects_[j].relative && op(j).kind == Kind::kAppend && op(j).a == piece;
+  bool appends(uint32_t j, ValueId fragment) const {
+    return effects_[j].relative && op(j).kind == Kind::kAppend && op(j).a == fragment;
   }
 
   // `uses` counts all fragments that were appended since a source wrote the key.
-  std::optional<Refutation> lacks_piece(uint32_t i, std::map<ValueId, uint32_t> uses) const {
+  std::optional<Refutation> lacks_fragment(uint32_t i, std::map<ValueId, uint32_t> uses) const {
     if (any_integer_) return std::nullopt;  // An increment may have replaced the fragment.
     auto must_be_there = [&](uint32_t j) { return op(j).call > last_source_return_ && return_of(j) < op(i).call; };
     size_t skips_left = 1024;  // Bounds the skipped appends that overlap a source, so that the time stays linear.
@@ -310,10 +310,10 @@ class Refuter {
         --skips_left;
         continue;
       }
-      const ValueId piece = op(append).a;
-      if (uses[piece]-- > 0) continue;
-      return refutation(i, called_where([&](uint32_t j) { return appends(j, piece) && must_be_there(j); }),
-                        fmt::format("the value lacks an acknowledged append of {}", shown(piece)));
+      const ValueId fragment = op(append).a;
+      if (uses[fragment]-- > 0) continue;
+      return refutation(i, called_where([&](uint32_t j) { return appends(j, fragment) && must_be_there(j); }),
+                        fmt::format("the value lacks an acknowledged append of {}", shown(fragment)));
     }
     return std::nullopt;
   }
@@ -338,14 +338,14 @@ class Refuter {
     if (!start || !number) return std::nullopt;
     const Amounts& certain = at_call_[i].increments;
     const __int128 least = *start + certain.up + increments_.down;
-    const __int128 most = *start + increments_.up + certain.down;
-    if (least <= *number && *number <= most) return std::nullopt;
+    const __int128 greatest = *start + increments_.up + certain.down;
+    if (least <= *number && *number <= greatest) return std::nullopt;
     auto is_certain = [&](uint32_t j) {
       return (effects_[j].relative || effects_[j].writes) && return_of(j) < op(i).call;
     };
     // The operation alone is impossible, unless it has seen the initial value.
     return refutation(i, *number == *start ? called_where(is_certain) : std::vector<uint32_t>(),
-                      fmt::format("the increments allow only values from {} to {}", least, most));
+                      fmt::format("the increments allow only values from {} to {}", least, greatest));
   }
 
   Refutation used_up(uint32_t i, ValueId value) const {
@@ -403,7 +403,7 @@ class Refuter {
   // The state of the sweep. These members cover the operations that have been called.
   std::unordered_map<ValueId, Sources> by_value_;
   std::unordered_map<ValueId, uint32_t> appended_;  // How many relative appends add each fragment.
-  std::set<size_t> piece_lengths_;
+  std::set<size_t> fragment_lengths_;
   std::set<size_t> source_lengths_;  // The lengths of the values that have a source.
   int64_t last_source_return_ = kBeforeAll;
   int64_t last_relative_return_ = kBeforeAll;

@@ -34,7 +34,7 @@ Waits::Waits(World& world, uint32_t servers, std::function<void(const Wait&)> en
     note({name_of(probe)});
     if (others) others(probe, actor);
   };
-  world.before_each_turn([this](const fiber::Fiber& fiber) { before_turn(fiber); });
+  world.before_each_turn([this](const fiber::Fiber& fiber) { before_time_slice(fiber); });
 }
 
 void Waits::stop() {
@@ -52,15 +52,15 @@ void Waits::note(const RunTrace::Step& step) {
   const fiber::Fiber& fiber = world_.scheduler().current();
   if (fiber.actor() == 0 || fiber.actor() > servers_) return;
   Trail& trail = trail_of(fiber);
-  trail.turn = fiber.turns();
+  trail.time_slice = fiber.turns();
   trail.step = step.what;
   if (!step.path.empty()) trail.path = step.path;
 }
 
-void Waits::before_turn(const fiber::Fiber& fiber) {
+void Waits::before_time_slice(const fiber::Fiber& fiber) {
   if (fiber.actor() > servers_) return;
   Trail& trail = trail_of(fiber);
-  const uint64_t suspensions = std::min(fiber.turns() - trail.turn, kSuspensionsPerStep + 1);
+  const uint64_t suspensions = std::min(fiber.turns() - trail.time_slice, kSuspensionsPerStep + 1);
   if (suspensions > kSuspensionsPerStep) {
     trail.step = {};
     trail.path.clear();

@@ -46,7 +46,7 @@ class Waits {
   struct Trail {
     uint64_t fiber = 0;  // Fiber::id()
     uint64_t name = 0;   // a hash of the fiber's name
-    uint64_t turn = 0;  // Fiber::turns() when the step was made.
+    uint64_t time_slice = 0;  // Fiber::turns() when the step was made.
     std::string_view step;
     std::string path;  // See Wait::path.
   };
@@ -55,7 +55,7 @@ class Waits {
 
   Trail& trail_of(const fiber::Fiber& fiber);
   void note(const RunTrace::Step& step);
-  void before_turn(const fiber::Fiber& fiber);
+  void before_time_slice(const fiber::Fiber& fiber);
 
   World& world_;
   uint32_t servers_;  // 0 after stop()

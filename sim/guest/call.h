@@ -19,7 +19,7 @@ namespace mneme::sim::guest {
 
 inline constexpr int64_t kNative = INT64_MIN;       // not after Call::execute()
 inline constexpr int64_t kAgain = INT64_MIN + 1;    // call the same function again; it then checks its arguments anew
-inline constexpr size_t kMostCallBytes = 64 << 20;  // that one call moves; the rest of a longer one is left to the next
+inline constexpr size_t kMaxCallBytes = 64 << 20;  // that one call moves; the rest of a longer one is left to the next
 
 enum class Waited : uint8_t { kReady, kTimeout, kSignal };
 
@@ -136,7 +136,7 @@ HostFd open_in_guest(Call& call, const std::string& path);
 // Answers the requests of ioctl() about interfaces and the queues of sockets; kNative for all others.
 int64_t control_socket(Call& call);
 
-// The guest's buffers of a call that reads or writes, or those of a list of iovecs; at most kMostCallBytes.
+// The guest's buffers of a call that reads or writes, or those of a list of iovecs; at most kMaxCallBytes.
 std::vector<iovec> buffers_of(Call& call);
 std::vector<iovec> buffers_at(Call& call, uint64_t address, size_t count);
 Bytes gather(Call& call, std::span<const iovec> buffers);

@@ -161,7 +161,7 @@ std::span<const CallKind> io_calls() { return kIoCalls; }
 std::vector<iovec> buffers_at(Call& call, uint64_t address, size_t count) {
   std::vector<iovec> buffers(std::min<size_t>(count, IOV_MAX));
   call.read(address, buffers.data(), buffers.size() * sizeof(iovec));
-  for (size_t room = kMostCallBytes; iovec & buffer : buffers) room -= buffer.iov_len = std::min(buffer.iov_len, room);
+  for (size_t room = kMaxCallBytes; iovec & buffer : buffers) room -= buffer.iov_len = std::min(buffer.iov_len, room);
   return buffers;
 }
 
@@ -169,7 +169,7 @@ std::vector<iovec> buffers_of(Call& call) {
   constexpr long kVectored[] = {SYS_readv, SYS_preadv, SYS_preadv2, SYS_writev, SYS_pwritev, SYS_pwritev2};
   if (std::ranges::count(kVectored, call.number) > 0) return buffers_at(call, call[1], call[2]);
   if (call.number != SYS_sendmsg && call.number != SYS_recvmsg)
-    return {{reinterpret_cast<void*>(call[1]), std::min<size_t>(call[2], kMostCallBytes)}};
+    return {{reinterpret_cast<void*>(call[1]), std::min<size_t>(call[2], kMaxCallBytes)}};
   const auto message = call.get<msghdr>(call[1]);
   return buffers_at(call, reinterpret_cast<uint64_t>(message.msg_iov), message.msg_iovlen);
 }

@@ -249,7 +249,7 @@ Stop Kernel::pass_traps(Thread& thread, Stop stop) {
   Observer* const observer = command.hooks.observer;
   thread.process->traps->note_mask(thread.tracee);
   for (Traps& traps = *thread.process->traps;; stop = Stop::kBusy) {
-    if (observer && thread.is_at_trap && observer->before_instruction(thread)) tracer_.begin_turn();
+    if (observer && thread.is_at_trap && observer->before_instruction(thread)) tracer_.begin_time_slice();
     if (std::exchange(thread.is_at_trap, false)) stop = traps.step_over(thread.tracee).value_or(Stop::kBusy);
     if (stop == Stop::kBusy) {
       if (observer) observer->before_resume(*this, thread);
@@ -269,8 +269,8 @@ Stop Kernel::run_to_stop(Thread& thread) {
   constexpr Duration kFirstPause = 10us, kLongestPause = 20ms;
   clocks.update();
   if (has_coverage_calls) clocks.set_coverage_calls(draw_coverage_calls(env));
-  staller.begin_turn(thread);
-  tracer_.begin_turn();
+  staller.begin_time_slice(thread);
+  tracer_.begin_time_slice();
   Stop stop = pass_traps(thread, Stop::kBusy);
   std::string name;  // of the thread, which has ended after an overrun
   uint64_t loop = 0;
@@ -279,7 +279,7 @@ Stop Kernel::run_to_stop(Thread& thread) {
     Spin spin(thread.tracee);
     if (spin.find(kStepsPerBusyMs * static_cast<size_t>(tracer_.busy_ms()))) {
       machine.world().trace().detail(machine.actor(), "call", "thread {}: spins", thread.number);
-      end_turn(thread);
+      end_time_slice(thread);
       Duration pause = kFirstPause;
       do {
         wait_while_spinning(thread, pause);
@@ -290,17 +290,17 @@ Stop Kernel::run_to_stop(Thread& thread) {
     if (const uint64_t address = spin.loop_address()) loop = address;
     stop = pass_traps(thread, spin.stop());
   }
-  end_turn(thread);
+  end_time_slice(thread);
   if (tracer_.take_overrun()) scope_->fail(overrun_of(thread, name, machine, command.workplace ? 0 : loop));
   return stop;
 }
 
-void Kernel::end_turn(Thread& thread) {
-  staller.end_turn(thread);
+void Kernel::end_time_slice(Thread& thread) {
+  staller.end_time_slice(thread);
   thread.is_waiting = false;
   thread.ran_at = machine.world().now();
-  ++turns_;
-  ++thread.process->turns;
+  ++time_slices_;
+  ++thread.process->time_slices;
   signals.update_files();
 }
 
@@ -308,11 +308,11 @@ void Kernel::end_turn(Thread& thread) {
 void Kernel::wait_while_spinning(Thread& thread, Duration pause) {
   thread.is_waiting = true;
   readiness.wait(
-      {}, kNever, [&, seen = turns_] { return turns_ != seen || signals.interrupts(thread); }, &thread.is_asleep);
+      {}, kNever, [&, seen = time_slices_] { return time_slices_ != seen || signals.interrupts(thread); }, &thread.is_asleep);
   clocks.spend(pause);
   clocks.update();
-  staller.begin_turn(thread);
-  tracer_.begin_turn();
+  staller.begin_time_slice(thread);
+  tracer_.begin_time_slice();
 }
 
 // A thread that has woken a thread which only computes, such as a compiler, waits until all such threads are idle.

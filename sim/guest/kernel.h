@@ -33,7 +33,7 @@ class Kernel {
   Thread* find_thread_in_guest(pid_t id_in_guest);
   // True if all threads wait without a deadline, and no timer runs. Only the network can end that.
   bool is_deadlocked();
-  uint64_t turns() const { return turns_; }
+  uint64_t time_slices() const { return time_slices_; }
   Duration wall_time() { return clocks.now(ClockKind::kWall); }  // since the Unix epoch
   std::string random_bytes(size_t count);
 
@@ -72,7 +72,7 @@ class Kernel {
   void set_yield_points(const Thread& thread);
   Stop run_to_stop(Thread& thread);
   Stop pass_traps(Thread& thread, Stop stop);
-  void end_turn(Thread& thread);
+  void end_time_slice(Thread& thread);
   void wait_while_spinning(Thread& thread, Duration pause);
   void give_way(Thread& thread);
   void terminate(const std::shared_ptr<Process>& process);
@@ -89,7 +89,7 @@ class Kernel {
   fiber::Scope* scope_ = nullptr;
   std::list<Thread> threads_;  // oldest first; each fiber removes its own
   uint32_t threads_made_ = 0;
-  uint64_t turns_ = 0;                                // times that a thread has run
+  uint64_t time_slices_ = 0;                                // times that a thread has run
   std::vector<std::shared_ptr<Process>> terminated_;  // have got SIGTERM for a shutdown
 };
 

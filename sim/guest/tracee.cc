@@ -177,7 +177,7 @@ Arguments Tracee::arguments() const {
 
 int64_t Tracee::execute(long number, const Arguments& a) {
   if (ended_) return -ESRCH;
-  tracer_.begin_turn();
+  tracer_.begin_time_slice();
   user_regs_struct r = registers_;
   r.orig_rax = static_cast<uint64_t>(number);
   r.rdi = a[0], r.rsi = a[1], r.rdx = a[2], r.r10 = a[3], r.r8 = a[4], r.r9 = a[5];

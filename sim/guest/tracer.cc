@@ -137,9 +137,9 @@ Tracer::~Tracer() {
   allow_cycle_counter();
 }
 
-void Tracer::begin_turn() {
-  constexpr uint64_t kTurnsPerTrap = 256;  // bounds the cost if the simulator often reads a real clock
-  if (turns_++ % kTurnsPerTrap == 0) trap_cycle_counter();
+void Tracer::begin_time_slice() {
+  constexpr uint64_t kTimeSlicesPerTrap = 256;  // bounds the cost if the simulator often reads a real clock
+  if (time_slices_++ % kTimeSlicesPerTrap == 0) trap_cycle_counter();
   watched.ticks = watched.busy_ms = 0;
 }
 

@@ -20,7 +20,7 @@ class Tracer {
   Tracer(const Tracer&) = delete;
 
   // Call before a thread runs, unless it has only been interrupted.
-  void begin_turn();
+  void begin_time_slice();
   // Blocks until the thread of this process stops or ends, and returns the status of waitpid(). A thread that is
   // `interruptible` and computes for long gets PTRACE_INTERRUPT each time its time slice has doubled in length.
   int wait(pid_t process, pid_t thread, bool interruptible);
@@ -37,7 +37,7 @@ class Tracer {
  private:
   std::map<pid_t, int> early_;  // statuses that arrived while another thread was awaited
   timer_t watchdog_{};
-  uint64_t turns_ = 0;
+  uint64_t time_slices_ = 0;
 };
 
 }  // namespace mneme::sim::guest

@@ -28,7 +28,7 @@ const GuestProcess* main_process(std::span<const GuestProcess> all, WorldTime at
       for (uint32_t above = one.parent; above != 0; above = all[above - 1].parent) delegates.insert(above);
   // Servers are the first machines.
   const auto rank = [&](const GuestProcess& one) {
-    return std::tuple(!one.is_runner, ~one.machine, !delegates.contains(one.number), one.turns);
+    return std::tuple(!one.is_runner, ~one.machine, !delegates.contains(one.number), one.time_slices);
   };
   const GuestProcess* best = nullptr;
   for (const GuestProcess& one : all)
@@ -52,7 +52,7 @@ const GuestProcess* prime_suspect(std::span<const GuestProcess> all, WorldTime a
   if (const GuestProcess* crashed = last_to_end(all, at, has_just_crashed)) return crashed;
   if (const GuestProcess* alive = main_process(all, at, is_wanted)) return alive;
   if (cause) return cause;
-  const auto rank = [&](const GuestProcess& one) { return std::tuple(one.began <= at, !one.is_runner, one.turns); };
+  const auto rank = [&](const GuestProcess& one) { return std::tuple(one.began <= at, !one.is_runner, one.time_slices); };
   const GuestProcess* best = nullptr;
   for (const GuestProcess& one : all)
     if (!one.program.empty() && is_wanted(one) && (!best || rank(one) >= rank(*best))) best = &one;

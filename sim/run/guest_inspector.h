@@ -31,7 +31,7 @@ struct GuestProcess {
   bool is_runner = false;  // a program such as sh, make or tee, which only runs or serves others
   WorldTime began = 0;
   WorldTime ended = kAlive;
-  uint64_t turns = 0;  // How many time slices its threads have had.
+  uint64_t time_slices = 0;  // How many time slices its threads have had.
   std::string failure = {};  // "exit code 1" or "SIGSEGV". Empty if it has not failed, or if its machine ended it.
   bool has_crashed = false;
   uint32_t cause = 0;  // After a failure: the `number` of the descendant whose failure it passes on, or else its own.
@@ -65,7 +65,7 @@ struct GdbSession {
   std::string folder;  // A private folder, which receives the program and its libraries.
   // Starts gdb, which runs the commands `before`, connects, and runs `after`. Returns the connection.
   std::function<int(const std::string& before, const std::string& after)> connect;
-  std::function<void(std::string_view sentence)> say;
+  std::function<void(std::string_view notice)> say;
   std::function<void()> quit;  // does not return
 };
 

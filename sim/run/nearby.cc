@@ -89,11 +89,11 @@ std::vector<Draft> in_other_gaps(const Draft& base, size_t count, const RunTrial
 }
 
 // Returns the first draft of each family, then the second of each, and so on.
-std::vector<Draft> in_turns(const std::vector<std::vector<Draft>>& families, size_t most) {
+std::vector<Draft> interleaved(const std::vector<std::vector<Draft>>& families, size_t max_runs) {
   std::vector<Draft> all;
-  for (size_t nth = 0; nth < most; ++nth)
+  for (size_t nth = 0; nth < max_runs; ++nth)
     for (const std::vector<Draft>& family : families)
-      if (nth < family.size() && all.size() < most) all.push_back(family[nth]);
+      if (nth < family.size() && all.size() < max_runs) all.push_back(family[nth]);
   return all;
 }
 
@@ -108,7 +108,7 @@ std::vector<std::string> unreached_cues(const Recipe& recipe, const RunResult& r
   return cues;
 }
 
-Nearby search_nearby(const Recipe& recipe, const RunResult& own, const std::string& property, size_t most,
+Nearby search_nearby(const Recipe& recipe, const RunResult& own, const std::string& property, size_t max_runs,
                      const RunTrials& run_trials) {
   Nearby nearby;
   if (!recipe.edits.written || recipe.edits.written->faults.empty()) return nearby;
@@ -118,9 +118,9 @@ Nearby search_nearby(const Recipe& recipe, const RunResult& own, const std::stri
     nearby.has_cues |= fault->cue.has_value();
     if (fault->cue && !time_struck(*fault, own)) unreached.push_back(fault);
   }
-  std::vector<Draft> gaps = in_other_gaps(base, most / 2, run_trials, nearby.runs);
+  std::vector<Draft> gaps = in_other_gaps(base, max_runs / 2, run_trials, nearby.runs);
   const std::vector<Draft> drafts =
-      in_turns({with_other_cues(base), std::move(gaps), with_other_timing(base, most / 3 + 1)}, most - nearby.runs);
+      interleaved({with_other_cues(base), std::move(gaps), with_other_timing(base, max_runs / 3 + 1)}, max_runs - nearby.runs);
 
   const auto take = [&](size_t nth, const RunResult& result) {
     ++nearby.runs;

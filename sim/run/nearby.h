@@ -23,7 +23,7 @@ struct Nearby {
 };
 
 // `recipe` has a written plan, and `own` is its result. Makes up to `max_runs` runs.
-Nearby search_nearby(const Recipe& recipe, const RunResult& own, const std::string& property, size_t most,
+Nearby search_nearby(const Recipe& recipe, const RunResult& own, const std::string& property, size_t max_runs,
                      const RunTrials& run_trials);
 
 // The cues of the plan at which no fault has struck in this run, as Cue::text().

@@ -41,8 +41,8 @@ class Datagrams {
     bool is_bounce = false;  // "port unreachable", about a datagram of this flow
   };
   // One direction between two machines. The event is the arrival of the first packet.
-  struct Lane : Event {
-    Lane(Datagrams& its_owner, uint32_t sender, uint32_t receiver, Link& its_link)
+  struct Direction : Event {
+    Direction(Datagrams& its_owner, uint32_t sender, uint32_t receiver, Link& its_link)
         : Event(EventKind::kDelivery, receiver), owner(its_owner), from(sender), to(receiver), link(its_link) {}
     void happen() override { owner.arrive(*this); }
     uint64_t task() const override { return mix(uint64_t{from} << 16 | to); }
@@ -57,12 +57,12 @@ class Datagrams {
   };
 
   void launch(uint32_t from, uint32_t to, Packet packet);
-  void arrive(Lane& lane);
-  void note(const Lane& lane, const Packet& packet, std::string_view what);
+  void arrive(Direction& direction);
+  void note(const Direction& direction, const Packet& packet, std::string_view what);
 
   World& world_;
   DatagramFaults faults_;
-  std::map<std::pair<uint32_t, uint32_t>, Lane> lanes_;  // Keyed by (from, to).
+  std::map<std::pair<uint32_t, uint32_t>, Direction> directions_;  // Keyed by (from, to).
 };
 
 }  // namespace mneme::sim

@@ -18,10 +18,10 @@ namespace {
 // Answers with fixed bytes, in chunks of a fixed size.
 class CannedStream final : public env::Stream {
  public:
-  CannedStream(std::string_view bytes, size_t piece) : bytes_(bytes), piece_(piece) {}
+  CannedStream(std::string_view bytes, size_t chunk_bytes) : bytes_(bytes), chunk_bytes_(chunk_bytes) {}
 
   Result<size_t> read(std::span<uint8_t> into) override {
-    const size_t got = bytes_.copy(reinterpret_cast<char*>(into.data()), std::min(into.size(), piece_));
+    const size_t got = bytes_.copy(reinterpret_cast<char*>(into.data()), std::min(into.size(), chunk_bytes_));
     bytes_.remove_prefix(got);
     return got;
   }
@@ -33,15 +33,15 @@ class CannedStream final : public env::Stream {
 
  private:
   std::string_view bytes_;
-  size_t piece_;
+  size_t chunk_bytes_;
   env::Address peer_;
 };
 
 void read_as_reply(std::string_view input) {
   const KeyRequest request{.key = "k", .node = {"n1", 80}};
   const HttpApi api{.get = {.method = "GET", .path = "/", .error = "/error", .value = "/kvs/0", .base64 = true}};
-  const auto ask = [&](size_t piece) {
-    CannedStream stream(input, piece);
+  const auto ask = [&](size_t chunk_bytes) {
+    CannedStream stream(input, chunk_bytes);
     return input.starts_with('H') ? ask_by_http(stream, request, api) : ask_by_resp(stream, request);
   };
   const Result<KeyReply> whole = ask(input.size()), cut = ask(1 + input.size() % 7);

@@ -19,8 +19,8 @@ std::vector<std::string> read_all(std::string_view file, size_t bytes_at_once) {
   });
   std::vector<std::string> seen;
   std::string payload;
-  const rdb::FileVisitor visitor{[&](std::string_view piece) -> Result<void> {
-                                   payload += piece;
+  const rdb::FileVisitor visitor{[&](std::string_view chunk) -> Result<void> {
+                                   payload += chunk;
                                    return {};
                                  },
                                  [&](const rdb::FileKey& key) -> Result<void> {

@@ -36,7 +36,7 @@ void read_back(std::string_view body) {
 // Reads the body as a chunk of the MessageLog, as a chunk's content, as marks, and as the streams of another node.
 void read_numbered(std::string_view body, Subscriptions& subscriptions) {
   PendingEvents events(1s, 1000);
-  MessageDebts debts(1s, 10s, 10);
+  PendingDeliveries debts(1s, 10s, 10);
   Inbox inbox(subscriptions, events, debts);
   size_t deliveries = 0;
   MessageLog log(1, {.bytes = 1000, .kept = 1s, .recalled = 1s}, [&](std::string_view content, bool /*is_new*/) {
@@ -55,15 +55,15 @@ void read_numbered(std::string_view body, Subscriptions& subscriptions) {
   require(!log.is_behind(), "a log that has skipped lacks nothing");
 }
 
-std::string piece_of_all_items() {
+std::string chunk_with_all_items() {
   const std::string event = encoded(PlacedEvent{{LogIndex(3), 1}, {.name = "set", .key = "k", .by_key = true}});
   std::string content = encoded(kv::Publication{"news", "text"});
   Inbox::put(replica::Receipt{GroupId(2), {LogIndex(3), 0}}, content);
   Inbox::put(EventRun{.group = GroupId(2), .through = {LogIndex(3), 1}, .events = event}, content);
   Inbox::put(Settlement{GroupId(2), {LogIndex(3), 0}}, content);
-  std::string piece;
-  MessageLog(2, {}, [](std::string_view /*content*/, bool /*is_new*/) {}).append(content, {}, piece);
-  return piece;
+  std::string chunk;
+  MessageLog(2, {}, [](std::string_view /*content*/, bool /*is_new*/) {}).append(content, {}, chunk);
+  return chunk;
 }
 
 }  // namespace
@@ -90,9 +90,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 std::vector<std::string> fuzz::corpus() {
   using namespace std::string_literals;
   return {encoded(WaitRequest{.waiter = 1, .count = 1, .keys = {{"a", ""}, {"s", "1-0"}}}),
-          encoded(WaitNotice{.waiter = 1, .kind = WaitNotice::Kind::kTurn, .turn = 2}),
+          encoded(WaitNotice{.waiter = 1, .kind = WaitNotice::Kind::kGrant, .grant = 2}),
           "\0"s + encoded(kv::Publication{"news", "text"}),
           "\1\0\4\0\0\0news"s,
           "\2\1n*"s,
-          piece_of_all_items()};
+          chunk_with_all_items()};
 }

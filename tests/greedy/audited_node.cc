@@ -155,7 +155,7 @@ class SimulatedNode final : public AuditedNode {
 
   void run(const std::function<void(AuditedNode&)>& body) {
     world_.run([&] {
-      world_.add_machine("n1", {.compute_ns = kTurnNs, .disk = {.tail_ppm = 0}});
+      world_.add_machine("n1", {.compute_ns = kTimeSliceNs, .disk = {.tail_ppm = 0}});
       sim::Machine& client = world_.add_machine("client", {});
       (void)fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) {
         world_.machine(kNodeMachine).boot(scope, std::bind_front(&SimulatedNode::run_node, this), [this](const auto&) {
@@ -195,7 +195,7 @@ class SimulatedNode final : public AuditedNode {
   }
 
  private:
-  static constexpr int64_t kTurnNs = 20'000;
+  static constexpr int64_t kTimeSliceNs = 20'000;
 
   Result<void> run_node(Env& own) {
     node::Config config{.id = NodeId(1), .listen = {"n1", kPort}};
@@ -231,10 +231,10 @@ class SimulatedNode final : public AuditedNode {
     const rlimit cpu{seconds, seconds + 1};
     const rlimit no_core{};
     CHECK(::setrlimit(RLIMIT_CPU, &cpu) == 0 && ::setrlimit(RLIMIT_CORE, &no_core) == 0);
-    const int64_t earlier_turn = world_.machine(kNodeMachine).cpu().longest_work();
+    const int64_t earlier_slice = world_.machine(kNodeMachine).cpu().longest_work();
     const PeakWatch watch(ledger_, server_->local.storage, cost);
     (void)fiber::with_scope(env_->scheduler, [&](fiber::Scope& scope) {
-      scope.spawn_daemon("clock", [&] { time_turns(cost); });
+      scope.spawn_daemon("clock", [&] { measure_time_slices(cost); });
       const Result<void> ended =
           fiber::with_deadline(env_->scheduler, env_->clock.timers(), env_->clock.now() + kPatience,
                                [&] { return exchange(*env_, *stream_, request, cost); });
@@ -244,17 +244,17 @@ class SimulatedNode final : public AuditedNode {
       else
         cost.end = ended.error().code == ErrorCode::kTimeout ? Cost::End::kSilent : Cost::End::kClosed;
     });
-    const int64_t turn = world_.machine(kNodeMachine).cpu().longest_work();
-    cost.longest_counted_turn_ns = turn > earlier_turn ? turn : 0;
+    const int64_t longest_slice = world_.machine(kNodeMachine).cpu().longest_work();
+    cost.longest_counted_slice_ns = longest_slice > earlier_slice ? longest_slice : 0;
   }
 
   // Each time slice of the node takes kTimeSliceNs of virtual time, so at most ten lie between two readings of the real
   // clock.
-  [[noreturn]] void time_turns(Cost& cost) {
+  [[noreturn]] void measure_time_slices(Cost& cost) {
     for (;;) {
       const int64_t before = cpu_time_ns();
-      sleep(Duration(10 * kTurnNs));
-      cost.longest_real_turn_ns = std::max(cost.longest_real_turn_ns, cpu_time_ns() - before);
+      sleep(Duration(10 * kTimeSliceNs));
+      cost.longest_real_slice_ns = std::max(cost.longest_real_slice_ns, cpu_time_ns() - before);
     }
   }
 

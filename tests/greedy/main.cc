@@ -37,8 +37,8 @@ or keeps other clients waiting. A PATTERN selects cases by name: 'json.*', 'hmge
 )";
 
 constexpr size_t kAllowance = limits::kMiB;
-constexpr int64_t kMaxCountedTurnNs = 250'000'000;
-constexpr int64_t kMaxRealTurnNs = 1'000'000'000;  // an election timeout
+constexpr int64_t kMaxCountedSliceNs = 250'000'000;
+constexpr int64_t kMaxRealSliceNs = 1'000'000'000;  // an election timeout
 
 struct Options {
   std::vector<std::string> patterns;
@@ -133,7 +133,7 @@ void report(std::string_view verdict, const Trial& trial, uint32_t shards, const
              cost.error.data());
   fmt::print("  allocated  {}\n  charged    {}: {}\n  turn       {} ms counted, {} ms of CPU time\n",
              size_text(cost.allocated_bytes), size_text(cost.charged_bytes()), charges,
-             cost.longest_counted_turn_ns / 1'000'000, cost.longest_real_turn_ns / 1'000'000);
+             cost.longest_counted_slice_ns / 1'000'000, cost.longest_real_slice_ns / 1'000'000);
   std::fflush(stdout);
 }
 
@@ -154,8 +154,8 @@ std::string_view fault_of_end(const kv::CommandSpec& row, const Cost& cost) {
 std::string_view fault_of(const Trial& trial, const Cost& cost, const Options& options) {
   if (const std::string_view fault = fault_of_end(trial.row(), cost); !fault.empty()) return fault;
   if (cost.allocated_bytes > 2 * cost.charged_bytes() + kAllowance) return "EXCEEDS ITS CHARGE";
-  if (cost.longest_counted_turn_ns > kMaxCountedTurnNs) return "DOES NOT PAUSE";
-  if (options.judges_times && cost.longest_real_turn_ns > kMaxRealTurnNs) return "STALLS THE NODE";
+  if (cost.longest_counted_slice_ns > kMaxCountedSliceNs) return "DOES NOT PAUSE";
+  if (options.judges_times && cost.longest_real_slice_ns > kMaxRealSliceNs) return "STALLS THE NODE";
   return {};
 }
 

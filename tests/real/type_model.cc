@@ -109,7 +109,7 @@ Result<void> check_that_model_objects(Model& model, Generator& generator) {
 }
 
 Result<void> compare_generator(uint64_t seed, bool with_streams, Release release) {
-  constexpr uint64_t kTurns = 40;
+  constexpr uint64_t kSteps = 40;
   Generator generator(fmt::format("{{{}}}", seed), mix(seed),
                       {.is_private = seed % 2 == 0, .is_redis = true, .release = release});
   if (!with_streams && generator.main_keys().contains(generator.tag() + "stream1")) return {};
@@ -117,10 +117,10 @@ Result<void> compare_generator(uint64_t seed, bool with_streams, Release release
   Model model;
   model.set_release(release);
   TRY(compare(model, {Words{"SELECT", "0"}, {"FLUSHALL"}, Words{"SCRIPT", "FLUSH"}}));
-  for (uint64_t turn = 0; turn < kTurns; ++turn) {
-    generator.begin_turn(mix(seed * kTurns + turn));
+  for (uint64_t nth_step = 0; nth_step < kSteps; ++nth_step) {
+    generator.begin_step(mix(seed * kSteps + nth_step));
     TRY(compare(model, generator.draw(kBlocks)));
-    if (turn % 4 != 3) continue;
+    if (nth_step % 4 != 3) continue;
     TRY(compare(model, model.reads_of_all(generator)));
     TRY(model.check_scan(generator.words_of("<key>")[0], generator, ask));
     if (generator.server().is_private) TRY(model.check_scan_of_keys(generator, ask));

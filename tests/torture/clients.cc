@@ -232,11 +232,11 @@ class Load {
     repeat("workloads", [&] { return condition() ? Result<void>() : fail(ErrorCode::kTimeout, complaint); });
   }
 
-  void check(Workload& workload, Result<void> (Workload::*step)(Turn&, Workload::Machines)) {
+  void check(Workload& workload, Result<void> (Workload::*step)(ClientStep&, Workload::Machines)) {
     repeat(workload.property(), [&] {
-      ++turns_;
-      Turn turn{env_, world_, nodes_, 5 * kReplyTimeout, kAuditor, turns_, turns_};
-      return (workload.*step)(turn, machines_);
+      ++steps_;
+      ClientStep client_step{env_, world_, nodes_, 5 * kReplyTimeout, kAuditor, steps_, steps_};
+      return (workload.*step)(client_step, machines_);
     });
   }
 
@@ -249,7 +249,7 @@ class Load {
   KvClientFactory factory_{world_, nodes_, history_, kReplyTimeout, [this](Finding one) { found(std::move(one)); }};
   std::vector<std::unique_ptr<KvClientProcess>> clients_;
   std::set<std::string> violated_;  // properties that have a finding, or were given up after another's
-  uint32_t turns_ = 0;  // The steps that the auditor has taken.
+  uint32_t steps_ = 0;  // The steps that the auditor has taken.
   size_t counted_ = 0;              // records that are in counts_ or open_
   std::vector<size_t> open_;        // records without an outcome
   std::map<ClientOutcome, uint64_t> counts_;

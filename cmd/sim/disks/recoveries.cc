@@ -18,13 +18,13 @@ void Recoveries::add(CrashRun run, const sim::Cue& cue, std::vector<sim::FileCha
   }
 }
 
-std::vector<Recoveries::Choice> Recoveries::choose(size_t most) const {
+std::vector<Recoveries::Choice> Recoveries::choose(size_t max_choices) const {
   std::multimap<std::pair<size_t, size_t>, Choice> ranked;
   for (const auto& [place, choices] : places_)
     for (size_t nth = 0; const auto& [kind, choice] : choices) ranked.emplace(std::pair(nth++, choice.point), choice);
   std::vector<Choice> chosen;
   for (const auto& [rank, choice] : ranked)
-    if (chosen.size() < most) chosen.push_back(choice);
+    if (chosen.size() < max_choices) chosen.push_back(choice);
   return chosen;
 }
 

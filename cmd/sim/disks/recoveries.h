@@ -30,7 +30,7 @@ class Recoveries {
 
   // `cue` says where `run` crashed, and `changes` are those of its recovery.
   void add(CrashRun run, const sim::Cue& cue, std::vector<sim::FileChange> changes);
-  std::vector<Choice> choose(size_t most) const;
+  std::vector<Choice> choose(size_t max_choices) const;
   uint64_t points() const { return points_; }  // The number of crash points in all recoveries.
 
  private:

@@ -122,7 +122,7 @@ SeedOutcome run_under_gdb(const sim::Recipe& recipe, bool white_box, const GdbWi
     guests = inspector.guests();
     guests->watch({.processes = &all, .on_output = show_output});
     guests->debug({choice.process, choice.programs, !wish.moment && !wish.at_failure, gdb.folder(), connect,
-                   [&](std::string_view sentence) { terminal.say(fmt::format("mneme: {}", sentence)); }, quit});
+                   [&](std::string_view notice) { terminal.say(fmt::format("mneme: {}", notice)); }, quit});
   };
   hooks.after_event = [&](uint64_t event, uint64_t) {
     if (!guests) return;

@@ -40,7 +40,7 @@ std::string list_processes(std::span<const sim::GuestProcess> all,
     if (!one.program.empty() && is_wanted(one)) listed.push_back(&one);
   const size_t count = listed.size();
   std::ranges::stable_sort(listed, std::greater(),
-                           [](const auto* one) { return std::pair(one->has_crashed, one->turns); });
+                           [](const auto* one) { return std::pair(one->has_crashed, one->time_slices); });
   listed.resize(std::min(count, kMaxListed));
   std::ranges::sort(listed, {}, &sim::GuestProcess::number);
   std::string lines;

@@ -81,8 +81,8 @@ http::Response AdminPort::respond(const http::Request& request) {
 
 http::Response AdminPort::readiness() const {
   if (!*server_) return node_is_absent();
-  if (const auto obstacle = (*server_)->monitoring.health.obstacle())
-    return {http::Status::kUnavailable, *obstacle + '\n'};
+  if (const auto not_ready_reason = (*server_)->monitoring.health.not_ready_reason())
+    return {http::Status::kUnavailable, *not_ready_reason + '\n'};
   return {.body = "ready\n"};
 }
 

@@ -24,7 +24,7 @@ Survey survey_of(const node::Census::Findings& findings, const RelayedStatus& re
     std::optional<Json> status = relayed.status_of(all, node);
     all.add(node["id"], status ? std::move(*status) : status_of_silent(node));
   }
-  for (const std::string& sentence : findings.obstacles) all.plan.push_back("obstacle: " + sentence);
+  for (const std::string& line : findings.obstacles) all.plan.push_back("obstacle: " + line);
   return all;
 }
 

@@ -44,9 +44,9 @@ void show_backup_retry(const Error& error) {
 }
 
 backup::Progress backup_progress() {
-  return {show_backup_phase, [](std::string_view sentence) {
+  return {show_backup_phase, [](std::string_view warning) {
             show_progress("");
-            warn(sentence);
+            warn(warning);
           }};
 }
 

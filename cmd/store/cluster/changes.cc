@@ -145,17 +145,17 @@ Result<void> carry_out(Context& context, const std::vector<std::string>& rebalan
     asked = context.asker.now();
     auto sentences = context.asker.sentences(rebalance);
     if (!sentences) continue;
-    for (std::string& sentence : *sentences)
-      if (sentence.starts_with("operation ")) {
+    for (std::string& plan_line : *sentences)
+      if (plan_line.starts_with("operation ")) {
         stirred = context.asker.now();
-        done.push_back(std::move(sentence));
+        done.push_back(std::move(plan_line));
       }
     if (context.asker.now() - stirred < kStuckAfter) continue;
     std::string why = "the cluster plans no further operation";
     if (auto plan = context.asker.sentences({"MNEME.PLAN"}))
-      for (const std::string& sentence : *plan)
-        if (sentence.starts_with("obstacle: ")) {
-          why = sentence.substr(sentence.find(' ') + 1);
+      for (const std::string& plan_line : *plan)
+        if (plan_line.starts_with("obstacle: ")) {
+          why = plan_line.substr(plan_line.find(' ') + 1);
           break;
         }
     return fail(ErrorCode::kUnavailable, fmt::format("the change makes no progress: {}", why));
@@ -163,7 +163,7 @@ Result<void> carry_out(Context& context, const std::vector<std::string>& rebalan
 }
 
 void print_list(const std::vector<std::string>& sentences, std::string_view none) {
-  for (const std::string& sentence : sentences) fmt::print("{}\n", sentence);
+  for (const std::string& plan_line : sentences) fmt::print("{}\n", plan_line);
   if (sentences.empty()) fmt::print("{}\n", none);
 }
 

@@ -40,7 +40,7 @@ std::map<uint64_t, const Json*> transfers_of(const Survey& all, const Json& shar
   return transfers;
 }
 
-std::string transfer_sentence(uint64_t node, const std::string& shard, const Json& transfer) {
+std::string transfer_message(uint64_t node, const std::string& shard, const Json& transfer) {
   if (transfer["is_stalled"])
     return fmt::format("n{0} makes no headway in catching up with {1}; its log says why, such as a lack of disk space",
                        node, shard);
@@ -72,7 +72,7 @@ std::vector<std::string> replica_troubles(const Survey& all, const Json& shard) 
   std::vector<std::string> out;
   const auto transfers = transfers_of(all, shard);
   out.reserve(transfers.size());
-  for (const auto& [node, transfer] : transfers) out.push_back(transfer_sentence(node, name, *transfer));
+  for (const auto& [node, transfer] : transfers) out.push_back(transfer_message(node, name, *transfer));
   size_t voters = 0;
   for (const Json& replica : shard["replicas"]) {
     voters += replica["role"] != "learner";

@@ -9,20 +9,20 @@
 
 namespace mneme::cmd::importing {
 
-void Account::Flaws::add(Flaw flaw) {
+void Account::Defects::add(Defect defect) {
   constexpr size_t kShownKeyBytes = 200;
   if (++count > kMaxListed) return;
   show_progress("");
-  warn(fmt::format("key '{}' of database {} {}: {}", printable(flaw.key, kShownKeyBytes), flaw.database, verb,
-                   flaw.reason));
+  warn(fmt::format("key '{}' of database {} {}: {}", printable(defect.key, kShownKeyBytes), defect.database, verb,
+                   defect.reason));
   if (count == kMaxListed) warn("further such keys are only counted");
-  listed.push_back(std::move(flaw));
+  listed.push_back(std::move(defect));
 }
 
-void Account::Flaws::add_once(Flaw flaw) {
+void Account::Defects::add_once(Defect defect) {
   if (std::ranges::none_of(listed,
-                           [&](const Flaw& one) { return one.database == flaw.database && one.key == flaw.key; }))
-    add(std::move(flaw));
+                           [&](const Defect& one) { return one.database == defect.database && one.key == defect.key; }))
+    add(std::move(defect));
 }
 
 }  // namespace mneme::cmd::importing

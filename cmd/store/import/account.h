@@ -15,19 +15,19 @@ inline constexpr std::string_view kLacksDefaultRules =
 struct Account {
   static constexpr size_t kMaxListed = 1000;
 
-  struct Flaw {
+  struct Defect {
     uint32_t database = 0;
     std::string key;
     std::string reason;
   };
   // Counts, lists and prints the defects of one kind.
-  struct Flaws {
+  struct Defects {
     const char* verb;
     uint64_t count = 0;
-    std::vector<Flaw> listed;  // Only the first kMaxListed.
+    std::vector<Defect> listed;  // Only the first kMaxListed.
 
-    void add(Flaw flaw);
-    void add_once(Flaw flaw);  // Does nothing if the key is already listed.
+    void add(Defect defect);
+    void add_once(Defect defect);  // Does nothing if the key is already listed.
   };
 
   std::map<uint32_t, uint64_t> keys_by_database;
@@ -44,10 +44,10 @@ struct Account {
   std::set<std::string> refused_users;
   bool lacks_default_rules = false;  // the source restricts the user `default` more than the cluster does
   uint64_t late_changes = 0;  // Changes on the source after the switch.
-  Flaws skipped{"is skipped"};
-  Flaws inexact{"may differ"};  // Only when importing a file.
-  Flaws refused{"is not copied"};
-  Flaws refused_writes{"lacks a write"};
+  Defects skipped{"is skipped"};
+  Defects inexact{"may differ"};  // Only when importing a file.
+  Defects refused{"is not copied"};
+  Defects refused_writes{"lacks a write"};
   uint64_t earlier_gaps = 0;  // keys and writes that were refused in the runs which this one continues
   // Commands that the source has executed and Mneme lacks, with their number of calls.
   std::map<std::string, uint64_t> missing_commands;
@@ -55,8 +55,8 @@ struct Account {
   uint64_t equal_keys = 0;
   uint64_t extra_keys = 0;  // Keys that only the cluster has.
   uint64_t differing_libraries = 0;
-  Flaws differing{"differs"};
-  Flaws uncompared{"is not compared"};
+  Defects differing{"differs"};
+  Defects uncompared{"is not compared"};
 
   uint64_t gaps() const { return refused.count + refused_writes.count + earlier_gaps; }
 };

@@ -51,7 +51,7 @@ Result<RedisUrl> source_url(const ImportFlags& flags) {
 }
 
 Result<void> check_modes(const ImportFlags& flags) {
-  const auto refuse = [](const char* sentence) { return fail(ErrorCode::kInvalid, sentence); };
+  const auto refuse = [](const char* text) { return fail(ErrorCode::kInvalid, text); };
   if (flags.finish && (flags.verify || flags.dry_run))
     return refuse("--finish goes with neither --verify nor --dry-run");
   if (flags.finish) return {};
@@ -86,9 +86,9 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
   if (report.has_followed) {
     // Otherwise a missing right would show only when the writers have stopped.
     if (flags.verify) TRY(with_advice(TRY(source.log_in(url.address)).call({"SCAN", "0"}), "--verify needs +scan"));
-    const auto tell = [&](std::string_view sentence) {
+    const auto tell = [&](std::string_view text) {
       show_progress("");
-      fmt::print(flags.json ? stderr : stdout, "{}\n", sentence);
+      fmt::print(flags.json ? stderr : stdout, "{}\n", text);
       (void)std::fflush(stdout);
     };
     TRY(follow_source(job, source, state, users, tell));

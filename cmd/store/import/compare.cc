@@ -114,16 +114,16 @@ class Comparer {
         const int64_t ours_ms = released_time(end_of(now_ms, replies[at].integer));
         const bool is_missing = dump.kind == Reply::Kind::kNull || is_error(replies[at]);
         if (!is_missing) found_.push_back(xxh3(keys[at].name, page.database));
-        Account::Flaw flaw{page.database, keys[at].name};
+        Account::Defect defect{page.database, keys[at].name};
         if (is_missing && theirs_ms <= job_.clock.wall().ms + kToleratedMs) continue;
         if (is_missing && job_.skips_unknown_types && keys[at].has_unknown_type()) continue;
         if (is_missing)
-          flaw.reason = "the cluster lacks it";
+          defect.reason = "the cluster lacks it";
         else if (std::abs(ours_ms - theirs_ms) > kToleratedMs)
-          flaw.reason = "it has another time to live";
+          defect.reason = "it has another time to live";
         else
           TRY(compare_value(page.database, keys[at], std::move(dump), std::move(spools[keys.size() + at])));
-        if (!flaw.reason.empty()) job_.account.differing.add(std::move(flaw));
+        if (!defect.reason.empty()) job_.account.differing.add(std::move(defect));
       }
       log_progress("compared " + number_of(job_.account.equal_keys + job_.account.differing.count, "key"));
     }

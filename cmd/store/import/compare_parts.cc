@@ -94,8 +94,8 @@ Result<void> PartComparer::compare_part(const kv::dump::Contents& part) {
   };
   switch (part.type) {
     case kv::Type::kString:
-      for (const std::string& piece : words)
-        if (!piece.empty()) TRY(expect(TRY(ask("GETRANGE", next_range(piece.size()))) == Texts{piece}));
+      for (const std::string& chunk : words)
+        if (!chunk.empty()) TRY(expect(TRY(ask("GETRANGE", next_range(chunk.size()))) == Texts{chunk}));
       return {};
     case kv::Type::kList: return expect(TRY(ask("LRANGE", next_range(words.size()))) == words);
     case kv::Type::kSet:

@@ -15,7 +15,7 @@ namespace mneme::cmd::importing {
 namespace {
 
 constexpr size_t kKeysOfUnit = 1000;  // a session must keep their replies
-constexpr size_t kBytesUnderWay = 4 * kFullPieceBytes;
+constexpr size_t kBytesUnderWay = 4 * kFullChunkBytes;
 
 // Returns nullopt if the key must be copied in chunks, or refused.
 std::optional<kv::dump::Contents> decode_short(const DumpedKey& key, kv::dump::Budget& budget) {
@@ -46,10 +46,10 @@ Result<void> Copier::copy(const Page& page) {
   std::map<GroupId, size_t> open_units;  // For each shard, the index in `units` of the unit being filled.
   uint64_t all_bytes = 0;
   for (const DumpedKey& key : page.keys) {
-    kv::dump::Budget budget{.limit = kFullPieceBytes};
+    kv::dump::Budget budget{.limit = kFullChunkBytes};
     const auto contents = target_ != nullptr ? decode_short(key, budget) : std::nullopt;
     if (!contents) {
-      TRY(copy_in_pieces(page, key));
+      TRY(copy_in_chunks(page, key));
       continue;
     }
     const auto [place, is_new] = open_units.try_emplace(target_->map().owner_of_key(key.name), units.size());
@@ -65,7 +65,7 @@ Result<void> Copier::copy(const Page& page) {
         key.name.size() + std::max<uint64_t>({key.payload().size(), budget.decompressed, budget.unpacked});
     unit.bytes += bytes;
     all_bytes += bytes;
-    if (unit.keys.size() == kKeysOfUnit || unit.bytes >= kFullPieceBytes) open_units.erase(place);
+    if (unit.keys.size() == kKeysOfUnit || unit.bytes >= kFullChunkBytes) open_units.erase(place);
     if (units.size() == Target::kMaxUnits || all_bytes >= kBytesUnderWay) {
       TRY(write_units(page, std::exchange(units, {})));
       open_units.clear();
@@ -102,26 +102,26 @@ Result<void> Copier::write_units(const Page& page, const std::vector<Unit>& unit
 }
 
 // `chunks` is the number of chunks of a large key that have been written so far, or 0 between such keys.
-void Copier::show(size_t pieces) const {
+void Copier::show(size_t chunks) const {
   if (expected_keys_ == kUncounted) return;
   log_progress(fmt::format("{} {}{} keys, {}{}", target_ != nullptr ? "copied" : "read", grouped(account_.keys),
                            expected_keys_ == 0 ? "" : " of about " + grouped(expected_keys_),
                            format_size(account_.bytes),
-                           pieces == 0 ? "" : fmt::format("; piece {} of a large key", grouped(pieces))));
+                           chunks == 0 ? "" : fmt::format("; piece {} of a large key", grouped(chunks))));
 }
 
-Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key) {
+Result<void> Copier::copy_in_chunks(const Page& page, const DumpedKey& key) {
   const Result<kv::dump::Contents> outline = outline_of(key);
   if (!outline || target_ == nullptr) {
     record(page, key, outline ? "" : outline.error().message);
     return {};
   }
-  size_t pieces = 0;
+  size_t chunks = 0;
   const std::string draft = draft_name(key.name, target_->map().slot_rules());
-  Result<void> written = for_each_piece(key, *outline, draft, [&](Commands piece, bool is_last) {
-    show(++pieces);
-    if (is_last && key.ttl_ms) piece.add({page.read_at ? "PEXPIRE" : "PEXPIREAT", key.name, ttl_of(page, key)});
-    return write_piece(page.database, piece);
+  Result<void> written = for_each_chunk(key, *outline, draft, [&](Commands chunk, bool is_last) {
+    show(++chunks);
+    if (is_last && key.ttl_ms) chunk.add({page.read_at ? "PEXPIRE" : "PEXPIREAT", key.name, ttl_of(page, key)});
+    return write_chunk(page.database, chunk);
   });
   if (!written && written.error().code != ErrorCode::kTooLarge) return written;
   if (!written) TRY(target_->erase(page.database, std::array{std::string_view(draft)}));
@@ -130,11 +130,11 @@ Result<void> Copier::copy_in_pieces(const Page& page, const DumpedKey& key) {
 }
 
 // Fails with kTooLarge if the key exceeds a limit of the target.
-Result<void> Copier::write_piece(uint32_t database, const Commands& piece) {
+Result<void> Copier::write_chunk(uint32_t database, const Commands& chunk) {
   const std::vector<std::string> refusals = TRY(target_->execute(database, 1, [&](size_t /*unit*/, Commands& out) {
     out.add({"MULTI"});
-    out.bytes += piece.bytes;
-    out.count += piece.count;
+    out.bytes += chunk.bytes;
+    out.count += chunk.count;
     out.add({"EXEC"});
   }));
   if (!refusals[0].empty()) return fail(ErrorCode::kTooLarge, refusals[0]);
@@ -151,8 +151,8 @@ std::string Copier::ttl_of(const Page& page, const DumpedKey& key) const {
 
 void Copier::record(const Page& page, const DumpedKey& key, const std::string& refusal) {
   if (!refusal.empty()) {
-    Account::Flaws& flaws = skips_unknown_types_ && key.has_unknown_type() ? account_.skipped : account_.refused;
-    return flaws.add_once({page.database, key.name, refusal});
+    Account::Defects& defects = skips_unknown_types_ && key.has_unknown_type() ? account_.skipped : account_.refused;
+    return defects.add_once({page.database, key.name, refusal});
   }
   if (expected_keys_ == kUncounted) return;
   ++account_.keys;

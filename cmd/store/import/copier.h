@@ -31,11 +31,11 @@ class Copier {
 
   Result<void> write_units(const Page& page, const std::vector<Unit>& units);
   void put_unit(const Page& page, const Unit& unit, Commands& out) const;
-  Result<void> copy_in_pieces(const Page& page, const DumpedKey& key);
-  Result<void> write_piece(uint32_t database, const Commands& piece);
+  Result<void> copy_in_chunks(const Page& page, const DumpedKey& key);
+  Result<void> write_chunk(uint32_t database, const Commands& chunk);
   std::string ttl_of(const Page& page, const DumpedKey& key) const;
   void record(const Page& page, const DumpedKey& key, const std::string& refusal);
-  void show(size_t pieces) const;
+  void show(size_t chunks) const;
 
   Target* target_;
   env::Clock& clock_;

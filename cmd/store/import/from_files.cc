@@ -71,7 +71,7 @@ Result<void> check_commands(ByteStream& in, Account* account) {
       ++account->missing_commands[printable(words[0], 64)];
     Write write = parser.parse(std::move(words));
     write.database = database;
-    note_flaws(write, *account);
+    note_defects(write, *account);
   }
   return {};
 }

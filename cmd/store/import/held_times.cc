@@ -71,9 +71,9 @@ Result<void> hold_times(Page& page, Account& account) {
     if (!has_timed_fields(key.payload()) || !key.check_checksum()) continue;
     account.has_held_fields = true;
     DumpedKey held{.name = key.name, .ttl_ms = key.ttl_ms};
-    Result<void> made = hold_fields(key.payload(), [&](std::string_view piece) {
+    Result<void> made = hold_fields(key.payload(), [&](std::string_view chunk) {
       if (key.long_payload) key.long_payload->release();
-      return held.append(piece);
+      return held.append(chunk);
     });
     if (!made && made.error().code == ErrorCode::kIo) return made;
     TRY(held.finish());

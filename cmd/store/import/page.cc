@@ -9,9 +9,9 @@
 
 namespace mneme::cmd::importing {
 
-Result<void> DumpedKey::append(std::string_view piece) {
-  if (long_payload) return long_payload->append(piece);
-  short_payload += piece;
+Result<void> DumpedKey::append(std::string_view chunk) {
+  if (long_payload) return long_payload->append(chunk);
+  short_payload += chunk;
   if (short_payload.size() <= Spool::kLeastBytes) return {};
   long_payload = std::make_unique<Spool>();
   return long_payload->append(std::exchange(short_payload, {}));
@@ -37,7 +37,7 @@ Result<void> DumpedKey::check_checksum() const {
 }
 
 Result<kv::dump::Contents> DumpedKey::decode_in_parts(const kv::dump::TakePart& take) const {
-  return kv::dump::decode_in_parts(payload(), kFullPieceBytes, [&](const kv::dump::Contents& part) {
+  return kv::dump::decode_in_parts(payload(), kFullChunkBytes, [&](const kv::dump::Contents& part) {
     if (long_payload) long_payload->release();
     return take(part);
   });
@@ -62,7 +62,7 @@ Result<void> read_pages(backup::rdb::ByteStream& in, const TakePage& take, std::
   };
   backup::rdb::FileVisitor visitor{.library = [&](std::string code) { libraries.push_back(std::move(code)); },
                                    .commands_follow = commands_follow};
-  if (take) visitor.payload = [&](std::string_view piece) { return next.append(piece); };
+  if (take) visitor.payload = [&](std::string_view chunk) { return next.append(chunk); };
   visitor.key = [&](backup::rdb::FileKey key) -> Result<void> {
     if (only_database && key.database != *only_database) {
       next = DumpedKey();

@@ -18,7 +18,7 @@ struct DumpedKey {
   std::optional<int64_t> ttl_ms;  // see Page::read_at
 
   // These two build the payload. They fail with kIo.
-  Result<void> append(std::string_view piece);
+  Result<void> append(std::string_view chunk);
   Result<void> finish() { return long_payload ? long_payload->finish() : Result<void>(); }
 
   bool has_unknown_type() const;  // such as a module's

@@ -18,8 +18,8 @@ using kv::dump::Contents;
 using kv::dump::StreamContents;
 
 constexpr size_t kWordBytes = kv::dump::Budget::kItemBytes;
-static_assert(kFullPieceBytes / (2 * kWordBytes) < limits::kMaxTransactionCommands);
-static_assert(kFullPieceBytes + limits::kMaxStreamEntryBytes + 2 * limits::kMaxKeyBytes <
+static_assert(kFullChunkBytes / (2 * kWordBytes) < limits::kMaxTransactionCommands);
+static_assert(kFullChunkBytes + limits::kMaxStreamEntryBytes + 2 * limits::kMaxKeyBytes <
               limits::kMaxLargeCommandBytes);
 
 // Pending entries of a stream beyond this number need XCLAIM, which marks their consumers as seen now.
@@ -30,9 +30,9 @@ constexpr std::string_view kDraftSeconds = "3600";
 
 std::string text_of(kv::streams::EntryId id) { return fmt::format("{}-{}", id.ms, id.sequence); }
 
-class PieceWriter {
+class ChunkWriter {
  public:
-  PieceWriter(const DumpedKey& key, const Contents& outline, const std::string& draft, const TakePiece& take)
+  ChunkWriter(const DumpedKey& key, const Contents& outline, const std::string& draft, const TakeChunk& take)
       : key_(key), outline_(outline), draft_(draft), take_(take) {}
 
   Result<void> write() {
@@ -44,11 +44,11 @@ class PieceWriter {
       TRY(add_stream());
     else
       TRY(for_each_part([this](const Contents& part) { return add_elements(part); }));
-    TRY(end_piece());
-    piece_.add({"PERSIST", draft_});
-    piece_.add({"RENAME", draft_, key_.name});
-    if (is_hash) piece_.add({"HDEL", key_.name, draft_});
-    return take_(std::move(piece_), /*is_last=*/true);
+    TRY(end_chunk());
+    chunk_.add({"PERSIST", draft_});
+    chunk_.add({"RENAME", draft_, key_.name});
+    if (is_hash) chunk_.add({"HDEL", key_.name, draft_});
+    return take_(std::move(chunk_), /*is_last=*/true);
   }
 
  private:
@@ -57,19 +57,19 @@ class PieceWriter {
     const StreamContents::Pending& pending;
   };
 
-  Result<void> end_piece() {
-    piece_.add({"EXPIRE", draft_, kDraftSeconds});
-    TRY(take_(std::exchange(piece_, {}), /*is_last=*/false));
-    piece_bytes_ = 0;
-    piece_.add({"RENAME", draft_, draft_});  // changes nothing, but fails without the draft
+  Result<void> end_chunk() {
+    chunk_.add({"EXPIRE", draft_, kDraftSeconds});
+    TRY(take_(std::exchange(chunk_, {}), /*is_last=*/false));
+    chunk_bytes_ = 0;
+    chunk_.add({"RENAME", draft_, draft_});  // changes nothing, but fails without the draft
     return {};
   }
 
   Result<void> add(std::string_view command, std::vector<std::string_view> words) {
-    if (piece_bytes_ >= kFullPieceBytes) TRY(end_piece());
+    if (chunk_bytes_ >= kFullChunkBytes) TRY(end_chunk());
     words.insert(words.begin(), {command, draft_});
-    for (const std::string_view word : words) piece_bytes_ += kWordBytes + word.size();
-    piece_.add(words);
+    for (const std::string_view word : words) chunk_bytes_ += kWordBytes + word.size();
+    chunk_.add(words);
     return {};
   }
 
@@ -114,7 +114,7 @@ class PieceWriter {
       std::vector<std::string_view> words;
       std::forward_list<kv::ScoreText> scores;
       for (size_t bytes = 0; at < all.size(); ++at) {
-        if (bytes >= kFullPieceBytes && (part.type != Type::kHash || at % 2 == 0)) break;
+        if (bytes >= kFullChunkBytes && (part.type != Type::kHash || at % 2 == 0)) break;
         if (part.type == Type::kSortedSet) words.emplace_back(scores.emplace_front(part.scores[at]));
         words.push_back(all[at]);
         bytes += kWordBytes + all[at].size();
@@ -172,9 +172,9 @@ class PieceWriter {
   const DumpedKey& key_;
   const Contents& outline_;
   const std::string& draft_;
-  const TakePiece& take_;
-  Commands piece_;
-  size_t piece_bytes_ = 0;
+  const TakeChunk& take_;
+  Commands chunk_;
+  size_t chunk_bytes_ = 0;
 };
 
 }  // namespace
@@ -187,9 +187,9 @@ std::string draft_name(std::string_view key, const shard::SlotRules& rules) {
   return fmt::format("{}draft:{{{}}}{:016x}", kv::kImportPrefix, tag, xxh3(key));
 }
 
-Result<void> for_each_piece(const DumpedKey& key, const Contents& outline, const std::string& draft,
-                            const TakePiece& take) {
-  return PieceWriter(key, outline, draft, take).write();
+Result<void> for_each_chunk(const DumpedKey& key, const Contents& outline, const std::string& draft,
+                            const TakeChunk& take) {
+  return ChunkWriter(key, outline, draft, take).write();
 }
 
 }  // namespace mneme::cmd::importing

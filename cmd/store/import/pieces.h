@@ -9,7 +9,7 @@
 namespace mneme::cmd::importing {
 
 // The size is measured as kv::dump::Budget does. A node applies a chunk in a few milliseconds.
-inline constexpr size_t kFullPieceBytes = 512 * limits::kKiB;
+inline constexpr size_t kFullChunkBytes = 512 * limits::kKiB;
 
 // A value is built under a draft name, so clients never see a partial value, and eviction never removes one. The name
 // has the key's slot, and is the same in a repeated import, which therefore removes the draft of an interrupted one.
@@ -18,8 +18,8 @@ inline constexpr size_t kFullPieceBytes = 512 * limits::kKiB;
 // Calls `take` for each chunk. Executed in order, each as a transaction, the chunks replace `key`, and leave it without
 // a time to live. Only the last chunk changes `key`. A chunk gets an error reply if the draft is gone. Ends at the
 // first error of `take`. `outline` is the result of key.decode_in_parts().
-using TakePiece = std::function<Result<void>(Commands piece, bool is_last)>;
-Result<void> for_each_piece(const DumpedKey& key, const kv::dump::Contents& outline, const std::string& draft,
-                            const TakePiece& take);
+using TakeChunk = std::function<Result<void>(Commands chunk, bool is_last)>;
+Result<void> for_each_chunk(const DumpedKey& key, const kv::dump::Contents& outline, const std::string& draft,
+                            const TakeChunk& take);
 
 }  // namespace mneme::cmd::importing

@@ -21,7 +21,7 @@ namespace {
 constexpr size_t kWritesOfBatch = 4096;
 constexpr uint64_t kBytesOfBatch = limits::kMiB;
 
-Account::Flaw flaw_of(const Write& write, std::string_view reason) {
+Account::Defect defect_of(const Write& write, std::string_view reason) {
   const std::vector<Write::Key> keys = write.keys();
   const auto written = std::ranges::find_if(keys, &Write::Key::is_written);
   return {write.database,
@@ -39,12 +39,12 @@ std::unexpected<Error> slots_have_moved() {
               "FLUSHALL to the cluster, and begin again");
 }
 
-void note_flaws(const Write& write, Account& account) {
+void note_defects(const Write& write, Account& account) {
   if (!write.refusal.empty())
-    account.refused_writes.add(flaw_of(write, write.refusal));
+    account.refused_writes.add(defect_of(write, write.refusal));
   else if (write.is_ambiguous())
     account.inexact.add_once(
-        flaw_of(write, "its ties or rounding depend on the server; a file after BGREWRITEAOF has the exact result"));
+        defect_of(write, "its ties or rounding depend on the server; a file after BGREWRITEAOF has the exact result"));
 }
 
 Replayer::Replayer(Target& target, Account& account, const std::string& part)
@@ -143,7 +143,7 @@ Result<void> Replayer::add(std::vector<std::string> words, const Position& after
   if (!needs_probes_) write.document.probes.clear();
   account_.has_held_fields |= write.holds_fields;
   if (live_ != nullptr && write.spec == nullptr) write.foreign_keys = TRY(live_->find_keys(write));
-  if (live_ == nullptr || (!write.refusal.empty() && write.keys().empty())) note_flaws(write, account_);
+  if (live_ == nullptr || (!write.refusal.empty() && write.keys().empty())) note_defects(write, account_);
   if ((live_ == nullptr || stale_.admit(write)) && write.spec != nullptr) batch_.push_back(std::move(write));
   return {};
 }
@@ -183,7 +183,7 @@ Result<void> Replayer::apply_alone(const Write& write, const Position& end) {
 
 void Replayer::note_refusal(const Write& write, std::string_view reason) {
   if (!write.refusal.empty()) return;  // add() has handled this refusal.
-  if (live_ == nullptr || write.keys().empty()) return account_.refused_writes.add(flaw_of(write, reason));
+  if (live_ == nullptr || write.keys().empty()) return account_.refused_writes.add(defect_of(write, reason));
   stale_.add_written(write);
   if (first_refused_ == nullptr) first_refused_ = &write;
 }

@@ -84,6 +84,6 @@ class Replayer {
 };
 
 // Reports the write in the account if the cluster does not get it, or its result may differ.
-void note_flaws(const Write& write, Account& account);
+void note_defects(const Write& write, Account& account);
 
 }  // namespace mneme::cmd::importing

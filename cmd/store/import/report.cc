@@ -31,10 +31,10 @@ void print_as_json(const Report& report) {
               {"source_changes", changes ? Object(*changes) : Object()},
               {"took_ms", report.took / 1ms}};
   for (const auto& [database, keys] : account.keys_by_database) json["databases"][std::to_string(database)] = keys;
-  const auto add = [&](const char* count, const char* list, const Account::Flaws& flaws) {
-    json[count] = flaws.count;
+  const auto add = [&](const char* count, const char* list, const Account::Defects& defects) {
+    json[count] = defects.count;
     if (!json.contains(list)) json[list] = Object::array();
-    for (const auto& [database, key, reason] : flaws.listed)
+    for (const auto& [database, key, reason] : defects.listed)
       json[list].push_back({{"database", database}, {"key", printable(key)}, {"reason", printable(reason)}});
   };
   add("refused_keys", "refused", account.refused);

@@ -34,8 +34,8 @@ Result<void> read_snapshot_of(const Job& job, const Source& source, const env::A
   Connection server = TRY(source.log_in(master));
   const SourceTime time = TRY(read_source_time(job, server));
   const MasterLink::Greeting greeting{.is_under_sentinel = has_sentinels(server), .wants_only_snapshot = true};
-  const std::string no_obstacle;
-  MasterLink link(job, std::move(server), no_obstacle);
+  const std::string no_blocker;
+  MasterLink link(job, std::move(server), no_blocker);
   const auto read = [&](const TakePage& pass) {
     return read_pages(
         link.in(), pass, libraries, [] {}, source.url().database);

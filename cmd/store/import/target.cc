@@ -28,7 +28,7 @@ bool concerns_one_value(std::string_view error) { return client::cause_of(error)
 
 Result<void> Target::open() {
   const env::Address first = nodes_.front();
-  std::optional<Connection>& node = lanes_[0].connection;
+  std::optional<Connection>& node = workers_[0].connection;
   node = TRY(Connection::open(dialer_, first));
   InfoFields info = TRY(info_of(*node));
   if (!info.contains("mneme_version")) return fail(ErrorCode::kRefused, env::to_string(first) + " is no node of Mneme");
@@ -88,7 +88,7 @@ Result<void> Target::open_session() {
   session_ = std::to_string(TRY(call(0, {"SESSION", "OPEN"})).integer);
   session_end_ = dialer_.clock.now() + std::chrono::milliseconds(kv::kSessionIdleMs / 4);
   answered_ = 0;
-  for (Lane& lane : lanes_) lane.connection.reset();  // new connections join the session
+  for (Worker& worker : workers_) worker.connection.reset();  // new connections join the session
   return {};
 }
 
@@ -129,12 +129,12 @@ Result<std::vector<std::string>> Target::execute(uint32_t database, size_t units
   CHECK(units <= kMaxUnits);
   if (dialer_.clock.now() >= session_end_) TRY(open_session());
   std::vector<std::string> results(units);
-  const size_t per_lane = (units + kLanes - 1) / kLanes;
+  const size_t per_worker = (units + kWorkers - 1) / kWorkers;
   const Result<void> done = fiber::with_scope(dialer_.scheduler, [&](fiber::Scope& scope) {
-    for (size_t first = 0; first < units; first += per_lane) {
+    for (size_t first = 0; first < units; first += per_worker) {
       scope.spawn("lane", [&, first] {
-        const auto part = std::span(results).subspan(first, std::min(per_lane, units - first));
-        return retry(lanes_[first / per_lane], database,
+        const auto part = std::span(results).subspan(first, std::min(per_worker, units - first));
+        return retry(workers_[first / per_worker], database,
                      [&](Connection& node) { return attempt(node, first, part, put); });
       });
     }
@@ -155,7 +155,7 @@ Result<void> Target::erase(uint32_t database, std::span<const std::string_view> 
 
 Result<Reply> Target::call(uint32_t database, std::initializer_list<std::string_view> words) {
   Reply reply;
-  TRY(retry(lanes_[0], database, [&](Connection& node) -> Result<void> {
+  TRY(retry(workers_[0], database, [&](Connection& node) -> Result<void> {
     reply = TRY(node.call(words));
     return {};
   }));
@@ -180,40 +180,40 @@ Result<void> Target::attempt(Connection& node, size_t first_unit, std::span<std:
   return {};
 }
 
-Result<void> Target::retry(Lane& lane, uint32_t database, const std::function<Result<void>(Connection&)>& step) const {
+Result<void> Target::retry(Worker& worker, uint32_t database, const std::function<Result<void>(Connection&)>& step) const {
   const auto try_next_node = [&](const Error&) {
-    lane.connection.reset();
-    lane.node = (lane.node + 1) % nodes_.size();
+    worker.connection.reset();
+    worker.node = (worker.node + 1) % nodes_.size();
   };
   return client::retry(dialer_, {retry_timeout_, try_next_node}, [&]() -> Result<void> {
-    TRY(prepare(lane, database));
-    return step(*lane.connection);
+    TRY(prepare(worker, database));
+    return step(*worker.connection);
   });
 }
 
-Result<void> Target::prepare(Lane& lane, uint32_t database) const {
-  if (!lane.connection) {
-    lane.connection = TRY(Connection::open(dialer_, nodes_[lane.node]));
-    lane.database = 0;
-    lane.import = 0;
+Result<void> Target::prepare(Worker& worker, uint32_t database) const {
+  if (!worker.connection) {
+    worker.connection = TRY(Connection::open(dialer_, nodes_[worker.node]));
+    worker.database = 0;
+    worker.import = 0;
     // From here, as through a tunnel, an advertised address may lead elsewhere.
-    if (!cluster_id_.empty() && TRY(info_of(*lane.connection))["cluster_id"] != cluster_id_)
-      return fail(ErrorCode::kUnavailable, env::to_string(nodes_[lane.node]) + " is no node of this cluster");
-    TRY(lane.connection->give_up_order());
-    if (!session_.empty()) TRY(lane.connection->call({"SESSION", "RESUME", session_}));
+    if (!cluster_id_.empty() && TRY(info_of(*worker.connection))["cluster_id"] != cluster_id_)
+      return fail(ErrorCode::kUnavailable, env::to_string(nodes_[worker.node]) + " is no node of this cluster");
+    TRY(worker.connection->give_up_order());
+    if (!session_.empty()) TRY(worker.connection->call({"SESSION", "RESUME", session_}));
   }
-  if (const int64_t import = *import_; import != lane.import) {
-    TRY(lane.connection->call({"MNEME.IMPORT", "JOIN", std::to_string(import)}));
-    lane.import = import;
+  if (const int64_t import = *import_; import != worker.import) {
+    TRY(worker.connection->call({"MNEME.IMPORT", "JOIN", std::to_string(import)}));
+    worker.import = import;
   }
   // A node may learn of more databases a moment later than another. It answers CONFIG SET only when it knows of them.
-  if (database != lane.database && database >= map_.settings().databases) {
-    TRY(lane.connection->send(Commands().add({"CONFIG", "SET", "databases", std::to_string(database + 1)})));
-    TRY(lane.connection->receive_any());  // an error if the number is higher by now
+  if (database != worker.database && database >= map_.settings().databases) {
+    TRY(worker.connection->send(Commands().add({"CONFIG", "SET", "databases", std::to_string(database + 1)})));
+    TRY(worker.connection->receive_any());  // an error if the number is higher by now
     *databases_ = std::max(*databases_, database + 1);
   }
-  if (database != lane.database) TRY(lane.connection->call({"SELECT", std::to_string(database)}));
-  lane.database = database;
+  if (database != worker.database) TRY(worker.connection->call({"SELECT", std::to_string(database)}));
+  worker.database = database;
   return {};
 }
 

@@ -41,7 +41,7 @@ class Target {
   Result<protocol::Reply> call(uint32_t database, std::initializer_list<std::string_view> words);
   Result<std::vector<protocol::Reply>> exchange(uint32_t database, const Commands& commands, Spools* spools = nullptr);
   Result<void> with_node(uint32_t database, const std::function<Result<void>(Connection&)>& step) {
-    return retry(lanes_[0], database, step);
+    return retry(workers_[0], database, step);
   }
   Result<bool> has_keys(uint32_t database);
   // Gives the names of all keys to `take`, some thousands at a time.
@@ -55,10 +55,10 @@ class Target {
 
  private:
   // A node commits about a hundred short commands of a connection at a time, but those of all connections together.
-  static constexpr size_t kLanes = 16;
+  static constexpr size_t kWorkers = 16;
 
   // A connection, which moves on to the next node when it fails.
-  struct Lane {
+  struct Worker {
     std::optional<Connection> connection;
     size_t node = 0;  // An index into nodes_.
     uint32_t database = 0;  // The database that the connection has selected.
@@ -68,13 +68,13 @@ class Target {
   Result<void> read_map();
   Result<void> open_session();
   Result<void> attempt(Connection& node, size_t first_unit, std::span<std::string> results, const PutUnit& put) const;
-  Result<void> retry(Lane& lane, uint32_t database, const std::function<Result<void>(Connection&)>& step) const;
-  Result<void> prepare(Lane& lane, uint32_t database) const;
+  Result<void> retry(Worker& worker, uint32_t database, const std::function<Result<void>(Connection&)>& step) const;
+  Result<void> prepare(Worker& worker, uint32_t database) const;
 
   Dialer dialer_;
   std::vector<env::Address> nodes_;
   Duration retry_timeout_;
-  std::array<Lane, kLanes> lanes_;
+  std::array<Worker, kWorkers> workers_;
   shard::Map map_;
   std::shared_ptr<int64_t> import_ = std::make_shared<int64_t>(0);  // The import's number; 0 if none.
   std::shared_ptr<uint32_t> databases_ = std::make_shared<uint32_t>(0);

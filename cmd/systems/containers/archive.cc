@@ -12,7 +12,7 @@ namespace mneme::cmd {
 
 namespace {
 
-constexpr size_t kPieceBytes = 256 << 10;
+constexpr size_t kChunkBytes = 256 << 10;
 
 using ArchiveReader = std::unique_ptr<archive, int (*)(archive*)>;
 
@@ -37,11 +37,11 @@ std::string without_outer_slashes(std::string_view path) {
 }
 
 Result<void> read_entries(archive* reader, const OnEntry& on_entry) {
-  std::string piece(kPieceBytes, '\0');
+  std::string chunk(kChunkBytes, '\0');
   const ByteSource content = [&]() -> Result<std::string_view> {
-    const ssize_t got = archive_read_data(reader, piece.data(), piece.size());
+    const ssize_t got = archive_read_data(reader, chunk.data(), chunk.size());
     if (got < 0) return error_of(reader);
-    return std::string_view(piece.data(), static_cast<size_t>(got));
+    return std::string_view(chunk.data(), static_cast<size_t>(got));
   };
   for (archive_entry* entry = nullptr;;) {
     const int status = archive_read_next_header(reader, &entry);
@@ -57,11 +57,11 @@ Result<bool> read_plain_file(const std::filesystem::path& path,
   std::error_code ignored;
   if (!std::filesystem::is_regular_file(path, ignored)) return false;
   std::ifstream file(path, std::ios::binary);
-  std::string piece(kPieceBytes, '\0');
+  std::string chunk(kChunkBytes, '\0');
   TRY(use([&]() -> Result<std::string_view> {
-    if (file.read(piece.data(), std::ssize(piece)).bad() || !file.is_open())
+    if (file.read(chunk.data(), std::ssize(chunk)).bad() || !file.is_open())
       return fail(ErrorCode::kInvalid, "cannot read " + path.string());
-    return std::string_view(piece.data(), static_cast<size_t>(file.gcount()));
+    return std::string_view(chunk.data(), static_cast<size_t>(file.gcount()));
   }));
   return true;
 }
@@ -70,9 +70,9 @@ Result<bool> read_plain_file(const std::filesystem::path& path,
 
 Result<void> read_archive(const ByteSource& source, const OnEntry& on_entry) {
   const auto read = [](archive* reader, void* from, const void** bytes) -> ssize_t {
-    const Result<std::string_view> piece = (*static_cast<const ByteSource*>(from))();
-    if (piece) return *bytes = piece->data(), std::ssize(*piece);
-    archive_set_error(reader, EIO, "%s", piece.error().message.c_str());
+    const Result<std::string_view> chunk = (*static_cast<const ByteSource*>(from))();
+    if (chunk) return *bytes = chunk->data(), std::ssize(*chunk);
+    archive_set_error(reader, EIO, "%s", chunk.error().message.c_str());
     return -1;
   };
   const ArchiveReader reader = new_reader();
@@ -102,7 +102,7 @@ Result<bool> read_member(const std::string& holder, const std::string& path,
   for (int links = 0; links <= kMaxLinks && is_link; ++links) {
     is_link = false;
     const ArchiveReader reader = new_reader();
-    if (archive_read_open_filename(reader.get(), holder.c_str(), kPieceBytes) != ARCHIVE_OK)
+    if (archive_read_open_filename(reader.get(), holder.c_str(), kChunkBytes) != ARCHIVE_OK)
       return error_of(reader.get());
     TRY(read_entries(reader.get(), look));
   }

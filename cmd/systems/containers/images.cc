@@ -52,7 +52,7 @@ Result<Json> json_in(const std::string& holder, const std::string& path) {
   constexpr int kMaxDepth = 16;
   std::string text;
   const bool is_found = TRY(read_member(holder, path, [&](const ByteSource& content) -> Result<void> {
-    for (std::string_view piece; text.size() <= kMaxBytes && !(piece = TRY(content())).empty();) text += piece;
+    for (std::string_view chunk; text.size() <= kMaxBytes && !(chunk = TRY(content())).empty();) text += chunk;
     return {};
   }));
   if (!is_found) return Json();

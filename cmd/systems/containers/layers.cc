@@ -32,9 +32,9 @@ void remove_whole(const std::string& real) {
 // Returns false, with the cause in errno, if writing fails. Chunks of zeros become holes.
 Result<bool> write_content(const HostFd& file, const ByteSource& content) {
   off_t size = 0;
-  for (std::string_view piece; !(piece = TRY(content())).empty(); size += std::ssize(piece))
-    if (piece.find_first_not_of('\0') != piece.npos &&
-        ::pwrite(file.get(), piece.data(), piece.size(), size) != std::ssize(piece))
+  for (std::string_view chunk; !(chunk = TRY(content())).empty(); size += std::ssize(chunk))
+    if (chunk.find_first_not_of('\0') != chunk.npos &&
+        ::pwrite(file.get(), chunk.data(), chunk.size(), size) != std::ssize(chunk))
       return errno = ENOSPC, false;
   return ::ftruncate(file.get(), size) == 0;
 }

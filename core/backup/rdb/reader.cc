@@ -224,9 +224,9 @@ class FileReader {
     return visitor_.key(std::move(key));
   }
 
-  Result<void> pass(std::string_view piece) {
-    payload_checksum_ = kv::dump::crc64(piece, payload_checksum_);
-    return visitor_.payload(piece);
+  Result<void> pass(std::string_view chunk) {
+    payload_checksum_ = kv::dump::crc64(chunk, payload_checksum_);
+    return visitor_.payload(chunk);
   }
 
   Result<void> pass_value(Encoding encoding, std::string_view shape) {

@@ -21,7 +21,7 @@ struct FileKey {
 // An error from a callback ends the reading.
 struct FileVisitor {
   // Gets the payload of the next key in chunks. May be unset.
-  std::function<Result<void>(std::string_view piece)> payload;
+  std::function<Result<void>(std::string_view chunk)> payload;
   std::function<Result<void>(FileKey)> key;
   std::function<void(std::string code)> library;
   std::function<void()> commands_follow;  // before any key, if the file begins an append-only log

@@ -148,16 +148,16 @@ class KeyWriter {
   }
 
   Result<void> put_document() {
-    std::map<uint64_t, std::string> pieces;
-    TRY(reader_.visit_fields(key_, [&](FieldView piece) -> Result<void> {
-      pieces.emplace(kv::leading_number(piece.name), piece.value);
+    std::map<uint64_t, std::string> chunks;
+    TRY(reader_.visit_fields(key_, [&](FieldView stored_chunk) -> Result<void> {
+      chunks.emplace(kv::leading_number(stored_chunk.name), stored_chunk.value);
       return {};
     }));
     // Each chunk is printed only once, so a cycle of references cannot loop forever.
     std::set<uint64_t> printed;
     kv::Meter unlimited;
     const kv::json::Document document(
-        [&](uint64_t number) { return printed.insert(number).second ? std::string_view(pieces[number]) : ""; },
+        [&](uint64_t number) { return printed.insert(number).second ? std::string_view(chunks[number]) : ""; },
         unlimited);
     kv::dump::put_document(out_.bytes, document.printed(document.root()));
     ++out_.written.documents;

@@ -125,10 +125,10 @@ Result<void> count_bits(Args args, Reading& reading, std::string& out) {
 size_t first_position(bool bit, const StringValue& value, size_t begin, size_t end) {
   const uint8_t without_bit = bit ? 0 : UINT8_MAX;
   size_t position = end;
-  value.visit(begin / 8, (end + 7) / 8, [&](size_t offset, std::string_view piece) {
-    for (size_t at = run_of(without_bit, piece); at < piece.size();
-         at += 1 + run_of(without_bit, piece.substr(at + 1))) {
-      const auto found = static_cast<uint8_t>((piece[at] ^ without_bit) & mask_of(offset + at, begin, end));
+  value.visit(begin / 8, (end + 7) / 8, [&](size_t offset, std::string_view chunk) {
+    for (size_t at = run_of(without_bit, chunk); at < chunk.size();
+         at += 1 + run_of(without_bit, chunk.substr(at + 1))) {
+      const auto found = static_cast<uint8_t>((chunk[at] ^ without_bit) & mask_of(offset + at, begin, end));
       if (found == 0) continue;
       position = 8 * (offset + at) + static_cast<size_t>(std::countl_zero(found));
       return false;
@@ -194,8 +194,8 @@ Result<void> combine_bits(Args args, Store& store, std::string& out) {
   }
   const BitOperation operation = is("and") ? BitOperation::kAnd : is("or") ? BitOperation::kOr : BitOperation::kXor;
   for (const StringValue& source : sources) {
-    source.visit(0, source.size, [&](size_t offset, std::string_view piece) {
-      fold_into(&result[offset], operation, piece);
+    source.visit(0, source.size, [&](size_t offset, std::string_view chunk) {
+      fold_into(&result[offset], operation, chunk);
       return true;
     });
     store.meter.spend_aside(source.bytes.size() / 8);

@@ -194,7 +194,7 @@ class Sorter {
     if (star == std::string_view::npos) return std::nullopt;
     const std::string_view field = make_key(pattern, star, element);
     if (key_.size() > limits::kMaxKeyBytes) return std::nullopt;
-    if (!reading_.store.serves(key_)) return rejected(sentence_of(reading_.store.refusal = {Refusal::kCrossSlot}));
+    if (!reading_.store.serves(key_)) return rejected(error_message_of(reading_.store.refusal = {Refusal::kCrossSlot}));
     reading_.store.meter.spend_aside(kWorkOfComputedKey);                      // charged by select()
     if (Lane* lane = reading_.store.meter.lane()) lane->throw_if_cancelled();  // A cancelled read's arguments are gone.
     reading_.next_key();

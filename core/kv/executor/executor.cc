@@ -77,7 +77,7 @@ UnitReplies Executor::Attempt::take_replies() {
 void Executor::Attempt::dispatch(Args args, const CommandMeta& meta, std::string& out) {
   const Tuning& tuning = *table_.tuning;
   const CommandSpec* spec = store_commands().check(args, out, Sender::kNode);
-  if (spec == nullptr || unit_.is_aborted || unit_.obstacle) return;
+  if (spec == nullptr || unit_.is_aborted || unit_.blocker) return;
   if ((meta.flags & kInTransaction) && spec->is(kNoMulti)) return protocol::put_error(out, kNotInTransaction);
   if (const auto* function = std::get_if<MachineFunction>(&spec->execute)) {
     CHECK(terms_.group != nullptr);
@@ -166,18 +166,18 @@ Executor::Ending Executor::Attempt::end() {
   if (unit_.must_wait() || (was_stopped_ && !is_exceeded)) return ending_ = Ending::kRepeat;
   // Where a unit is stopped depends on the pauses, so only its budget counts.
   if (is_exceeded) return ending_ = Ending::kOverBudget;
-  return ending_ = unit_.obstacle ? Ending::kObstacle : Ending::kDone;
+  return ending_ = unit_.blocker ? Ending::kBlocked : Ending::kDone;
 }
 
 void Executor::Attempt::finish(bool wants_changed_keys) {
   const Ending how = ending_;
   Effects& effects = unit_.effects;
-  if (how == Ending::kObstacle || how == Ending::kOverBudget) {
-    const Refusal refusal = how == Ending::kObstacle ? unit_.obstacle : table_.meter.overrun();
+  if (how == Ending::kBlocked || how == Ending::kOverBudget) {
+    const Refusal refusal = how == Ending::kBlocked ? unit_.blocker : table_.meter.overrun();
     put_refusal(replies_.replace_all(refusal), refusal);
   }
   if (how != Ending::kDone) unit_.undo();
-  if (how == Ending::kOverBudget) effects.exceeded_limit = sentence_of(replies_.refusal(0));
+  if (how == Ending::kOverBudget) effects.exceeded_limit = error_message_of(replies_.refusal(0));
   if (unit_.is_aborted) protocol::put_null_array(replies_.replace_all());
   effects.lookups = table_.lookups;
   if (wants_changed_keys)

@@ -50,7 +50,7 @@ class Executor {
   enum class Ending : uint8_t {
     kDone,
     kRepeat,      // the table has misses, the Demand has jobs, or the unit needs a lane
-    kObstacle,  // A script has met a lock or a key of another shard (obstacle.h). All commands are refused.
+    kBlocked,  // A script has met a lock or a key of another shard (obstacle.h). All commands are refused.
     kOverBudget,  // all commands are refused
   };
 

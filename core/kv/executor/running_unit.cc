@@ -73,11 +73,11 @@ void RunningUnit::publish(Publication publication) {
 // With up to 16 shards, each keeps Tuning::eval_script_bytes of scripts. With more shards each keeps less, because the
 // scripts of all are in a node's memory.
 void RunningUnit::remember_script(const std::string& sha, std::string_view source) {
-  const size_t most = table.tuning->eval_script_bytes;
+  const size_t max_bytes = table.tuning->eval_script_bytes;
   const bool is_shared = rules().scripts_use_unit_budget && !table.is_private;
   if (scripts.all().contains(sha)) return;
   scripts.remember(sha, source,
-                   is_shared ? std::clamp(16 * most * table.shard->slots.size() / kSlots, most / 8, most) : most);
+                   is_shared ? std::clamp(16 * max_bytes * table.shard->slots.size() / kSlots, max_bytes / 8, max_bytes) : max_bytes);
 }
 
 bool RunningUnit::may_cross_shards() const {
@@ -126,7 +126,7 @@ void RunningUnit::undo() {
   overruns = committed_overruns_;
   compiled.clear();
   is_aborted = lacks_writes = false;
-  obstacle = {};
+  blocker = {};
 }
 
 }  // namespace mneme::kv

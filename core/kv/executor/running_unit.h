@@ -72,7 +72,7 @@ class RunningUnit {
   bool is_aborted = false;          // a watched key has changed, so no more commands of the transaction are executed
   bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
   size_t overruns = 0;              // scripts of the entry that have exceeded their budget
-  Refusal obstacle;  // The lock or foreign key that a script has met. If set, the unit must be undone.
+  Refusal blocker;  // The lock or foreign key that a script has met. If set, the unit must be undone.
   // Set by a successful COMMIT: the replies that the session keeps in place of COMMIT's own. Points into the arguments.
   std::optional<std::string_view> committed_replies;
   Effects effects;  // The effects of this attempt.

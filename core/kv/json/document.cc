@@ -33,7 +33,7 @@ uint64_t directory_of(Text reference) {
 
 bool Run::take(std::string_view& directory, bool is_object) {
   const std::string_view before = directory;
-  if (!storage::take_varint(directory, piece) || !storage::take_varint(directory, count)) return false;
+  if (!storage::take_varint(directory, chunk) || !storage::take_varint(directory, count)) return false;
   if (count > limits::kMaxDocumentBytes || (is_object && count > directory.size() / sizeof(uint16_t))) return false;
   hashes = directory.substr(0, is_object ? count * sizeof(uint16_t) : 0);
   directory.remove_prefix(hashes.size());
@@ -41,8 +41,8 @@ bool Run::take(std::string_view& directory, bool is_object) {
   return true;
 }
 
-void Run::append(std::string& directory, uint64_t piece, std::span<const Member> members) {
-  storage::append_varint(directory, piece);
+void Run::append(std::string& directory, uint64_t chunk, std::span<const Member> members) {
+  storage::append_varint(directory, chunk);
   storage::append_varint(directory, members.size());
   for (const Member& member : members)
     if (!member.name.empty()) Writer(directory).u16(hash_of_name(member.name));
@@ -56,12 +56,12 @@ std::vector<const Match*> in_document_order(std::span<const Match> matches, Mete
   return sorted;
 }
 
-Document::Document(const CollectionView& pieces, Meter& meter, const Rules& rules)
-    : Document([&pieces](uint64_t number) { return pieces.find(ChunkName(number)).value_or(""); }, meter, rules) {}
+Document::Document(const CollectionView& chunks, Meter& meter, const Rules& rules)
+    : Document([&chunks](uint64_t number) { return chunks.find(ChunkName(number)).value_or(""); }, meter, rules) {}
 
 Document::Document(Meter& meter) : Document([](uint64_t) { return std::string_view(); }, meter) {}
 
-std::string_view Document::piece(uint64_t number) const {
+std::string_view Document::chunk(uint64_t number) const {
   const std::string_view bytes = find_(number);
   meter_.spend(kWorkOfVisit + work_of_copying(bytes.size()));
   meter_.check();
@@ -88,7 +88,7 @@ size_t Document::size(Text container) const {
     return count;
   }
   Run run;
-  for (std::string_view rest = piece(directory_of(container));
+  for (std::string_view rest = chunk(directory_of(container));
        take_run(rest, form_of(container) == Form::kObject, run);)
     count += run.count;
   return count;
@@ -105,9 +105,9 @@ void Document::visit(Text container, size_t first, const std::function<size_t(co
   if (!is_reference(container)) return visit_run(members_of(container), 0, kNoMore);
   Run run;
   size_t ordinal = 0;
-  for (std::string_view rest = piece(directory_of(container)); wanted != kNoMore && take_run(rest, is_object, run);
+  for (std::string_view rest = chunk(directory_of(container)); wanted != kNoMore && take_run(rest, is_object, run);
        ordinal += run.count)
-    if (wanted < ordinal + run.count) visit_run(piece(run.piece), ordinal, ordinal + run.count);
+    if (wanted < ordinal + run.count) visit_run(chunk(run.chunk), ordinal, ordinal + run.count);
 }
 
 std::optional<Child> Document::child(Text container, size_t ordinal) const {
@@ -131,9 +131,9 @@ std::optional<Child> Document::member(Text object, std::string_view quoted_name)
   const uint16_t hash = hash_of_name(quoted_name);
   Run run;
   size_t ordinal = 0;
-  for (std::string_view rest = piece(directory_of(object)); take_run(rest, true, run); ordinal += run.count)
+  for (std::string_view rest = chunk(directory_of(object)); take_run(rest, true, run); ordinal += run.count)
     if (has_hash(run.hashes, hash))
-      if (const std::optional<Child> found = find_in(piece(run.piece), ordinal)) return found;
+      if (const std::optional<Child> found = find_in(chunk(run.chunk), ordinal)) return found;
   return std::nullopt;
 }
 
@@ -150,8 +150,8 @@ void Document::print(Text value, std::string& out, size_t depth) const {
     const bool is_object = form_of(value) == Form::kObject;
     out += is_object ? '{' : '[';
     Run run;
-    for (std::string_view rest = piece(directory_of(value)); take_run(rest, is_object, run);) {
-      print(piece(run.piece), out, depth + 1);
+    for (std::string_view rest = chunk(directory_of(value)); take_run(rest, is_object, run);) {
+      print(chunk(run.chunk), out, depth + 1);
       if (!rest.empty()) out += ',';
     }
     out += is_object ? '}' : ']';

@@ -28,19 +28,19 @@ class CollectionView;
 
 namespace mneme::kv::json {
 
-inline constexpr uint64_t kRootPiece = 0;
+inline constexpr uint64_t kRootChunk = 0;
 [[nodiscard]] uint64_t directory_of(Text reference);
 
 // An entry of a directory.
 struct Run {
-  uint64_t piece = 0;
+  uint64_t chunk = 0;
   uint64_t count = 0;
   std::string_view hashes;
   std::string_view entry;  // All encoded bytes of this entry.
 
   // Reads and removes the first entry of `directory`. Returns false at the end, or at malformed bytes.
   bool take(std::string_view& directory, bool is_object);
-  static void append(std::string& directory, uint64_t piece, std::span<const Member> members);
+  static void append(std::string& directory, uint64_t chunk, std::span<const Member> members);
 };
 
 struct Child : Member {
@@ -61,19 +61,19 @@ struct Match {
 
 class Document {
  public:
-  using FindPiece = std::function<std::string_view(uint64_t number)>;  // Returns an empty view for a missing chunk.
+  using FindChunk = std::function<std::string_view(uint64_t number)>;  // Returns an empty view for a missing chunk.
 
   // `rules` decide what the meter is charged (charges.h). print() charges the same under all rules.
-  Document(FindPiece find, Meter& meter, const Rules& rules = kNewestRules)
+  Document(FindChunk find, Meter& meter, const Rules& rules = kNewestRules)
       : find_(std::move(find)), meter_(meter), charges_(meter, rules) {}
   // The chunks must outlive the Document.
-  Document(const CollectionView& pieces, Meter& meter, const Rules& rules = kNewestRules);
+  Document(const CollectionView& chunks, Meter& meter, const Rules& rules = kNewestRules);
   explicit Document(Meter& meter);  // For compact texts, which have no chunks.
 
   Meter& meter() const { return meter_; }
   Charges& charges() const { return charges_; }
-  std::string_view piece(uint64_t number) const;
-  Text root() const { return piece(kRootPiece); }
+  std::string_view chunk(uint64_t number) const;
+  Text root() const { return chunk(kRootChunk); }
 
   // A scalar has no children.
   size_t size(Text container) const;
@@ -101,7 +101,7 @@ class Document {
   Member take(std::string_view& members, bool have_names) const;
   bool take_run(std::string_view& directory, bool is_object, Run& run) const;
 
-  FindPiece find_;
+  FindChunk find_;
   Meter& meter_;
   mutable Charges charges_;
 };

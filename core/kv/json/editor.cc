@@ -78,21 +78,21 @@ class Editor::Splicer {
   size_t removed_until_ = 0;
 };
 
-Editor::Editor(Store& store, std::string_view key, const CollectionView& pieces)
+Editor::Editor(Store& store, std::string_view key, const CollectionView& chunks)
     : store_(store),
       key_(key),
-      pieces_(pieces),
+      chunks_(chunks),
       document_(
           [this](uint64_t number) {
             const auto found = changed_.find(number);
-            return found != changed_.end() ? found->second.bytes : stored_piece(number);
+            return found != changed_.end() ? found->second.bytes : stored_chunk(number);
           },
           store.meter, *store.rules) {}
 
-std::string_view Editor::stored_piece(uint64_t number) const { return pieces_.find(ChunkName(number)).value_or(""); }
+std::string_view Editor::stored_chunk(uint64_t number) const { return chunks_.find(ChunkName(number)).value_or(""); }
 
 uint64_t Editor::new_number() {
-  if (last_number_ == 0 && pieces_.ranks() > 0) last_number_ = leading_number(pieces_.nth(pieces_.ranks() - 1).name);
+  if (last_number_ == 0 && chunks_.ranks() > 0) last_number_ = leading_number(chunks_.nth(chunks_.ranks() - 1).name);
   return ++last_number_;
 }
 
@@ -114,16 +114,16 @@ Text Editor::named(std::string_view quoted_name, Text value) {
 
 void Editor::replace(Text root) {
   is_replaced_ = true;
-  pieces_ = CollectionView(Type::kDocument, {});
+  chunks_ = CollectionView(Type::kDocument, {});
   changed_.clear();
   new_references_.clear();
   last_number_ = 0;
   const Text text = stored(root);
-  changed_[kRootPiece] = {text};
+  changed_[kRootChunk] = {text};
 }
 
 Text Editor::stored(Text compact) {
-  if (compact.size() <= piece_bytes_ || !is_container(compact)) return compact;
+  if (compact.size() <= chunk_bytes_ || !is_container(compact)) return compact;
   MemberList members;
   document_.for_each(compact, [&](const Child& child) {
     const Text value = stored(child.value);
@@ -137,7 +137,7 @@ Text Editor::stored(Text compact) {
 
 // `members` must stay valid until commit().
 Text Editor::container_of(std::string_view members, bool is_object) {
-  if (members.size() <= piece_bytes_) return keep({is_object ? "{" : "[", members, is_object ? "}" : "]"});
+  if (members.size() <= chunk_bytes_) return keep({is_object ? "{" : "[", members, is_object ? "}" : "]"});
   const uint64_t number = new_number();
   std::string directory;
   put_runs(members, is_object, std::nullopt, directory);
@@ -147,24 +147,24 @@ Text Editor::container_of(std::string_view members, bool is_object) {
 
 // `members` must stay valid until commit(). The runs get equal sizes; otherwise each insertion into a full run would
 // leave a tiny one behind.
-void Editor::put_runs(std::string_view members, bool is_object, std::optional<uint64_t> first_piece,
+void Editor::put_runs(std::string_view members, bool is_object, std::optional<uint64_t> first_chunk,
                       std::string& directory) {
   std::vector<Member> run;
   while (!members.empty()) {
-    const size_t runs_left = (members.size() + piece_bytes_ - 1) / piece_bytes_;
+    const size_t runs_left = (members.size() + chunk_bytes_ - 1) / chunk_bytes_;
     const size_t wanted = members.size() / runs_left;
     const char* const begin = members.data();
     for (run.clear(); !members.empty() && std::cmp_less(members.data() - begin, wanted);) {
       std::string_view rest = members;
       const Member member = take_member(rest, is_object);
       // A long string gets a run of its own, so that changes of its neighbours do not copy it.
-      if (!run.empty() && member.value.size() > piece_bytes_) break;
+      if (!run.empty() && member.value.size() > chunk_bytes_) break;
       run.push_back(member);
       members = rest;
     }
-    const uint64_t piece = first_piece ? *std::exchange(first_piece, std::nullopt) : new_number();
-    changed_[piece] = {std::string_view(begin, run.back().value.end())};
-    Run::append(directory, piece, run);
+    const uint64_t chunk = first_chunk ? *std::exchange(first_chunk, std::nullopt) : new_number();
+    changed_[chunk] = {std::string_view(begin, run.back().value.end())};
+    Run::append(directory, chunk, run);
     store_.meter.spend(kWorkOfJsonMember * run.size() + wanted);
     store_.meter.check();
   }
@@ -177,7 +177,7 @@ Text Editor::splice(Text container, std::span<const Splice> ascending) {
   if (!is_reference(container))
     return container_of(keep(splicer.apply(members_of(container), 0, /*is_last=*/true).parts()), is_object);
 
-  const std::string_view old = document_.piece(directory_of(container));
+  const std::string_view old = document_.chunk(directory_of(container));
   std::string directory;
   Run run;
   size_t ordinal = 0;
@@ -186,9 +186,9 @@ Text Editor::splice(Text container, std::span<const Splice> ascending) {
       directory += run.entry;
       continue;
     }
-    const Text members = keep(splicer.apply(document_.piece(run.piece), ordinal, rest.empty()).parts());
-    changed_[run.piece] = {};
-    put_runs(members, is_object, run.piece, directory);
+    const Text members = keep(splicer.apply(document_.chunk(run.chunk), ordinal, rest.empty()).parts());
+    changed_[run.chunk] = {};
+    put_runs(members, is_object, run.chunk, directory);
   }
   if (directory.empty()) return is_object ? "{}" : "[]";
   if (directory != old) changed_[directory_of(container)] = {keep({directory}), /*is_directory=*/true};
@@ -202,7 +202,7 @@ void Editor::change(std::span<const Match> matches, const Change& change) {
   const Text old = document_.root();
   const Text root = change_value(old, sorted, 0, matches.data(), change);
   CHECK(!root.empty() || old.empty());
-  if (root.data() != old.data()) changed_[kRootPiece] = {root};
+  if (root.data() != old.data()) changed_[kRootChunk] = {root};
 }
 
 // `matches` are sorted, and their first `depth` ordinals lead to the value.
@@ -228,13 +228,13 @@ Text Editor::change_value(Text value, std::span<const Match* const> matches, siz
 
 // Each reference occurs in only one place. So a reference is unused if it is new or was in a changed chunk, and no
 // changed chunk has it any more.
-void Editor::drop_unused_pieces() {
+void Editor::drop_unused_chunks() {
   std::vector<Text> candidates = std::exchange(new_references_, {});
   std::set<uint64_t> used;
-  for (const auto& [number, piece] : changed_) {
-    if (piece.is_directory) continue;
-    for_each_reference(stored_piece(number), [&](Text reference) { candidates.push_back(reference); });
-    for_each_reference(piece.bytes, [&](Text reference) { used.insert(directory_of(reference)); });
+  for (const auto& [number, chunk] : changed_) {
+    if (chunk.is_directory) continue;
+    for_each_reference(stored_chunk(number), [&](Text reference) { candidates.push_back(reference); });
+    for_each_reference(chunk.bytes, [&](Text reference) { used.insert(directory_of(reference)); });
   }
   for (const Text reference : candidates)
     if (!used.contains(directory_of(reference))) drop(reference, 0);
@@ -242,34 +242,34 @@ void Editor::drop_unused_pieces() {
 
 void Editor::drop(Text reference, size_t depth) {
   if (depth > limits::kMaxDocumentDepth) return;
-  std::string_view rest = document_.piece(directory_of(reference));
+  std::string_view rest = document_.chunk(directory_of(reference));
   changed_[directory_of(reference)] = {};
-  for (Run run; run.take(rest, form_of(reference) == Form::kObject); changed_[run.piece] = {})
-    for_each_reference(document_.piece(run.piece), [&](Text inner) { drop(inner, depth + 1); });
+  for (Run run; run.take(rest, form_of(reference) == Form::kObject); changed_[run.chunk] = {})
+    for_each_reference(document_.chunk(run.chunk), [&](Text inner) { drop(inner, depth + 1); });
 }
 
 Result<void> Editor::check_size() {
-  drop_unused_pieces();
+  drop_unused_chunks();
   uint64_t added = 0;
   uint64_t removed = 0;
-  for (const auto& [number, piece] : changed_) {
-    added += piece.bytes.size();
-    removed += stored_piece(number).size();
+  for (const auto& [number, chunk] : changed_) {
+    added += chunk.bytes.size();
+    removed += stored_chunk(number).size();
   }
-  if (added <= removed || pieces_.bytes + added - removed <= store_.tuning->document_bytes) return {};
+  if (added <= removed || chunks_.bytes + added - removed <= store_.tuning->document_bytes) return {};
   return fail(ErrorCode::kTooLarge,
               fmt::format("ERR the document would exceed the limit of {} bytes", store_.tuning->document_bytes));
 }
 
 void Editor::commit() {
-  if (changed_.empty()) changed_[kRootPiece] = {document_.root()};  // WATCH must see even a write that changes nothing.
+  if (changed_.empty()) changed_[kRootChunk] = {document_.root()};  // WATCH must see even a write that changes nothing.
   // A text may still be a view into a chunk of the store, which the first write makes invalid.
   if (!is_replaced_)
-    for (auto& [number, piece] : changed_) piece.bytes = keep({piece.bytes});
+    for (auto& [number, chunk] : changed_) chunk.bytes = keep({chunk.bytes});
   const std::optional<Head> old = is_replaced_ ? store_.head(key_) : std::nullopt;
   if (old) store_.erase(key_);
   if (is_replaced_) {
-    std::erase_if(changed_, [](const auto& piece) { return piece.second.bytes.empty(); });
+    std::erase_if(changed_, [](const auto& chunk) { return chunk.second.bytes.empty(); });
     auto next = changed_.begin();
     ChunkName name(0);
     store_.fill(key_, Type::kDocument, changed_.size(), [&](size_t /*index*/) -> FieldView {
@@ -277,11 +277,11 @@ void Editor::commit() {
       return {name, next++->second.bytes};
     });
   } else {
-    for (const auto& [number, piece] : changed_) {
-      if (piece.bytes.empty())
+    for (const auto& [number, chunk] : changed_) {
+      if (chunk.bytes.empty())
         store_.erase_field(key_, ChunkName(number));
       else
-        store_.set_field(key_, Type::kDocument, ChunkName(number), piece.bytes);
+        store_.set_field(key_, Type::kDocument, ChunkName(number), chunk.bytes);
     }
   }
   if (!old) return;

@@ -31,7 +31,7 @@ struct Splice {
 class Editor {
  public:
   // The view has the key's stored chunks. It is empty if the key does not exist, or if replace() is called first.
-  Editor(Store& store, std::string_view key, const CollectionView& pieces);
+  Editor(Store& store, std::string_view key, const CollectionView& chunks);
   Editor(const Editor&) = delete;
   Editor& operator=(const Editor&) = delete;
 
@@ -61,28 +61,28 @@ class Editor {
   void commit();  // Call check_size() first. The key keeps its expiry.
 
  private:
-  struct Piece {
+  struct Chunk {
     std::string_view bytes;  // Empty if the chunk is removed.
     bool is_directory = false;
   };
   class Splicer;
 
-  std::string_view stored_piece(uint64_t number) const;
+  std::string_view stored_chunk(uint64_t number) const;
   uint64_t new_number();
   Text change_value(Text value, std::span<const Match* const> matches, size_t depth, const Match* first,
                     const Change& change);
   Text container_of(std::string_view members, bool is_object);
-  void put_runs(std::string_view members, bool is_object, std::optional<uint64_t> first_piece, std::string& directory);
-  void drop_unused_pieces();
+  void put_runs(std::string_view members, bool is_object, std::optional<uint64_t> first_chunk, std::string& directory);
+  void drop_unused_chunks();
   void drop(Text reference, size_t depth);
 
   Store& store_;
   const std::string_view key_;
-  const size_t piece_bytes_ = store_.tuning->document_piece_bytes;
-  CollectionView pieces_;
+  const size_t chunk_bytes_ = store_.tuning->document_piece_bytes;
+  CollectionView chunks_;
   bool is_replaced_ = false;
   const Document document_;
-  std::map<uint64_t, Piece> changed_;
+  std::map<uint64_t, Chunk> changed_;
   std::vector<Text> new_references_;
   std::forward_list<std::string> kept_;
   uint64_t last_number_ = 0;  // The highest chunk number, or 0 if it is not known yet.

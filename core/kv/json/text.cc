@@ -80,7 +80,7 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
  public:
   Parsed parsed;
   ParserAccount* account = nullptr;  // Null if the text is short, or the caller has no meter.
-  const char* flaw = nullptr;  // Why a method has returned false. Null then means that the text is too deep.
+  const char* defect = nullptr;  // Why a method has returned false. Null then means that the text is too deep.
 
   bool Null() { return add("null"); }
   bool Bool(bool value) { return add(value ? "true" : "false"); }
@@ -89,7 +89,7 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
     const bool may_be_huge = size > std::numeric_limits<double>::max_exponent10 ||
                              std::ranges::any_of(number, [](char c) { return c > '9'; });
     if (double real = 0; may_be_huge && std::from_chars(data, data + size, real).ec != std::errc()) {
-      flaw = "number out of range";
+      defect = "number out of range";
       return false;
     }
     return add(number);
@@ -99,7 +99,7 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
     // The reader lets the escape of a lone low surrogate pass.
     for (size_t at = string.find('\xed'); at != std::string_view::npos; at = string.find('\xed', at + 1)) {
       if (static_cast<uint8_t>(string[at + 1]) < 0xa0) continue;
-      flaw = "lone surrogate in an escape";
+      defect = "lone surrogate in an escape";
       return false;
     }
     separate();
@@ -229,7 +229,7 @@ Result<Parsed> compacted(std::string_view source, ParserAccount* account) {
   rapidjson::MemoryStream input(source.data(), source.size());
   const rapidjson::ParseResult result = rapidjson::Reader().Parse<kFlags>(input, compactor);
   if (result.Code() == rapidjson::kParseErrorTermination)
-    return compactor.flaw != nullptr ? malformed_at(source, result.Offset(), compactor.flaw) : too_deep();
+    return compactor.defect != nullptr ? malformed_at(source, result.Offset(), compactor.defect) : too_deep();
   if (result.IsError()) return malformed_at(source, result.Offset(), rapidjson::GetParseError_En(result.Code()));
   // The reader takes a zero byte for the end.
   if (input.Tell() != source.size()) return malformed_at(source, input.Tell(), "trailing characters");

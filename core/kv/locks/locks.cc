@@ -123,9 +123,9 @@ bool Locks::lock_shard(const TransactionId& transaction, Age age, int64_t now_ms
   if (shard_lock_ && shard_lock_->transaction == transaction) return true;
   if (has_older_claim(age, now_ms)) return false;
   // An older unit takes over the claim of a younger one, so a series of them holds nobody back for longer.
-  const int64_t since_ms = claim_ ? claim_->since_ms : std::max(now_ms, turn_until_ms_);
+  const int64_t since_ms = claim_ ? claim_->since_ms : std::max(now_ms, cooldown_until_ms_);
   claim_ = {age, since_ms, now_ms + kClaimMs};
-  if (count() > 0 || has_barrier(now_ms) || now_ms < turn_until_ms_) return false;
+  if (count() > 0 || has_barrier(now_ms) || now_ms < cooldown_until_ms_) return false;
   shard_lock_ = {transaction, age, ++last_lock_id_, now_ms};
   return true;
 }
@@ -134,9 +134,9 @@ void Locks::unlock_shard(bool keeps_claim, int64_t now_ms) {
   CHECK(shard_lock_ && locks_.empty());
   const Lock lock = *std::exchange(shard_lock_, std::nullopt);
   if (keeps_claim) return;
-  turn_until_ms_ = now_ms + std::min(now_ms - lock.at_ms, kClaimMs);
+  cooldown_until_ms_ = now_ms + std::min(now_ms - lock.at_ms, kClaimMs);
   if (claim_ && claim_->age == lock.age) claim_.reset();
-  if (claim_) claim_->since_ms = turn_until_ms_;
+  if (claim_) claim_->since_ms = cooldown_until_ms_;
 }
 
 // --- Reservations
@@ -166,7 +166,7 @@ void Locks::expire(int64_t now_ms) {
   constexpr int64_t kAbandonedMs = 10 * kReservedMs;
   std::erase_if(barriers_, [&](const auto& one) { return one.second.until_ms <= now_ms; });
   if (claim_ && claim_->until_ms <= now_ms) claim_.reset();
-  if (turn_until_ms_ <= now_ms) turn_until_ms_ = 0;
+  if (cooldown_until_ms_ <= now_ms) cooldown_until_ms_ = 0;
   for (auto next = reservations_.begin(); next != reservations_.end();) {
     const bool is_over = next->second <= now_ms && (next->second + kAbandonedMs <= now_ms || !find(next->first.first));
     next = is_over ? erase_reservation(next) : std::next(next);
@@ -239,7 +239,7 @@ void Locks::encode_escalation(std::string& out) const {
   writer.u64(claim.age);
   writer.i64(claim.since_ms);
   writer.i64(claim.until_ms);
-  writer.i64(turn_until_ms_);
+  writer.i64(cooldown_until_ms_);
 }
 
 void Locks::decode_escalation(Reader& in) {
@@ -248,7 +248,7 @@ void Locks::decode_escalation(Reader& in) {
     shard_lock_ = {TransactionId::decode(in), in.u64(), in.u64(), in.i64()};
   }
   if (const Claim claim{in.u64(), in.i64(), in.i64()}; claim.until_ms != 0) claim_ = claim;
-  turn_until_ms_ = in.i64();
+  cooldown_until_ms_ = in.i64();
 }
 
 void Locks::encode(std::string& out) const {

@@ -89,7 +89,7 @@ class Locks {
   void encode(std::string& out) const;
   void decode(Reader& in);  // Call this on a new object, and check in.ok() afterwards.
   // The shard lock, the claim and the cooldown are encoded separately, because earlier releases lack them.
-  bool has_escalation() const { return shard_lock_ || claim_ || turn_until_ms_ != 0; }
+  bool has_escalation() const { return shard_lock_ || claim_ || cooldown_until_ms_ != 0; }
   void encode_escalation(std::string& out) const;
   void decode_escalation(Reader& in);
 
@@ -112,7 +112,7 @@ class Locks {
   std::map<std::string, Lock, std::less<>> locks_;
   std::optional<Lock> shard_lock_;  // Set only while locks_ is empty.
   std::optional<Claim> claim_;  // Belongs to the oldest unit that wants the shard.
-  int64_t turn_until_ms_ = 0;
+  int64_t cooldown_until_ms_ = 0;
   Reservations reservations_;
   std::map<uint64_t, Barrier> barriers_;
   uint64_t seal_ = 0;  // The id of the barrier that is the seal, or 0.

@@ -69,22 +69,22 @@ Refusal Admission::check_restore() const {
 
 Refusal Admission::check_locks() const {
   Locks& locks = store_.commits.locks;
-  Refusal obstacle;
+  Refusal blocker;
   visit([&](const CommandSpec* spec, Args args) {
-    if (spec != nullptr && !obstacle) obstacle = lock_before(store_, *spec, args);
+    if (spec != nullptr && !blocker) blocker = lock_before(store_, *spec, args);
   });
   // A reservation is of no use against a barrier or a shard lock.
-  if (obstacle && (obstacle.number == 0 || locks.of_shard() != nullptr)) return obstacle;
+  if (blocker && (blocker.number == 0 || locks.of_shard() != nullptr)) return blocker;
   visit([&](const CommandSpec* spec, Args args) {
     if (spec == nullptr || spec->is(kCommitStep)) return;
     for_each_key(*spec, args, [&](std::string_view key) {
-      if (obstacle)
+      if (blocker)
         locks.reserve(key, kAgeOfPlainCommand, store_.log_time_ms());
       else
         locks.end_reservation(key, kAgeOfPlainCommand);
     });
   });
-  return obstacle;
+  return blocker;
 }
 
 }  // namespace mneme::kv

@@ -33,7 +33,7 @@ std::optional<Effects> ScriptReader::run(const Call& call, ScriptTable& scripts,
   } catch (const Meter::Stop&) {
     return std::nullopt;
   }
-  if (unit.obstacle || out.starts_with('-')) return std::nullopt;
+  if (unit.blocker || out.starts_with('-')) return std::nullopt;
   return std::move(unit.effects);
 }
 

@@ -56,8 +56,8 @@ ReadResult StateReader::read(const Command& command, std::shared_ptr<Demand>& de
       return ReadResult::kDone;
     }
   } else if (options_.heeds_locks && table_.commits.locks.count() > 0) {
-    if (const Refusal obstacle = lock_before(table_, command.spec, command.args, options_.last_lock_id)) {
-      table_.refuse(obstacle, out);
+    if (const Refusal blocker = lock_before(table_, command.spec, command.args, options_.last_lock_id)) {
+      table_.refuse(blocker, out);
       return ReadResult::kLocked;
     }
   }

@@ -127,17 +127,17 @@ UnitApplier::Step UnitApplier::execute(BatchReader& reader, ReplySink& sink, Lan
   attempt.finish(sink.wants_changed_keys());
 
   const UnitReplies& replies = attempt.replies();
-  if (ending == Ending::kObstacle) note_obstacle(replies.refusal(0));
+  if (ending == Ending::kBlocked) note_blocker(replies.refusal(0));
   if (must_block(replies.text(0))) entry_->defers_client = true;
   if (!attempt.effects().is_empty()) sink.announce(attempt.effects(), call.position + replies.size() - 1);
   for (size_t nth = 0; nth < replies.size(); ++nth, ++entry_->position) {
     if (replies.has_refusal() && replies.refusal(nth))
-      sink.refused(entry_->position, ending == Ending::kObstacle ? Execution::kRefused : Execution::kExecuted,
+      sink.refused(entry_->position, ending == Ending::kBlocked ? Execution::kRefused : Execution::kExecuted,
                    replies.refusal(nth));
     else
       sink.reply(entry_->position, Execution::kExecuted, replies.text(nth));
   }
-  if (kept == nullptr || ending == Ending::kObstacle) return Step::kApplied;
+  if (kept == nullptr || ending == Ending::kBlocked) return Step::kApplied;
   if (first == nullptr || !first->is(kCommitStep))
     *kept = encode_for_session(replies, *table_.rules, tuning.kept_reply_bytes);
   else if (const auto committed = attempt.committed_replies())
@@ -157,7 +157,7 @@ void UnitApplier::charge(const Executor::Attempt& attempt, Executor::Ending endi
     reached(Probe::unit_overran);
     return entry_->budget.add_overrun();
   }
-  if (ending == Executor::Ending::kObstacle) return entry_->budget.add_unit(table_.meter, true);
+  if (ending == Executor::Ending::kBlocked) return entry_->budget.add_unit(table_.meter, true);
   // After a few endless scripts the later ones are refused, which is better than running each in a later entry.
   entry_->budget.add_unit(table_.meter, !attempt.has_script_overrun());
   entry_->budget.add_replies(attempt.replicated_reply_bytes());
@@ -178,13 +178,13 @@ UnitApplier::Step UnitApplier::plan_next_attempt(bool was_stopped, uint64_t work
   return Step::kNeedsLane;
 }
 
-void UnitApplier::note_obstacle(const Refusal& obstacle) {
+void UnitApplier::note_blocker(const Refusal& blocker) {
   entry_->defers_client = true;
-  if (obstacle.number != 0) reached(Probe::command_met_lock);
+  if (blocker.number != 0) reached(Probe::command_met_lock);
 }
 
 UnitApplier::Step UnitApplier::refuse(BatchReader& reader, ReplySink& sink, const Refusal& refusal, Execution outcome) {
-  if (refusal.is_obstacle()) note_obstacle(refusal);
+  if (refusal.is_blocker()) note_blocker(refusal);
   do {
     sink.refused(entry_->position++, outcome, refusal);
   } while (next_of_unit(reader));

@@ -75,7 +75,7 @@ class UnitApplier {
   bool must_block(std::string_view reply) const;
   void charge(const Executor::Attempt& attempt, Executor::Ending ending);
   Step plan_next_attempt(bool was_stopped, uint64_t work);
-  void note_obstacle(const Refusal& obstacle);
+  void note_blocker(const Refusal& blocker);
   void reached(Probe probe) const { table_.cache()->reached(probe); }
 
   StateMachine& machine_;

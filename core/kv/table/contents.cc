@@ -34,8 +34,8 @@ void TableContents::exchange(Space space, uint16_t slot_number, uint64_t hash, c
 }
 
 // Without this, a node with memory to spare would keep a record for every key that was ever deleted.
-void TableContents::drop_graves(size_t most) {
-  for (; most > 0 && !graves_.empty() && runs.has_flushed(graves_.front().version); --most) {
+void TableContents::drop_graves(size_t max_graves) {
+  for (; max_graves > 0 && !graves_.empty() && runs.has_flushed(graves_.front().version); --max_graves) {
     const Grave grave = graves_.front();
     graves_.pop_front();
     Slot* slot = keys.find_slot(grave.space, grave.slot);

@@ -44,7 +44,7 @@ class TableContents {
   };
   void add_grave(const Grave& grave) { graves_.push_back(grave); }
   bool has_graves() const { return !graves_.empty(); }
-  void drop_graves(size_t most);
+  void drop_graves(size_t max_graves);
 
   // Ends a flush. `run` has the entries of the frozen runs, or is nullopt if they had none to keep. Returns the files
   // of the frozen state.

@@ -11,18 +11,18 @@ constexpr char kAbsentBytes[4096] = {};
 
 // Like StringValue::visit(). The visitor also gets the chunk that has the segment, or null for a whole string or for
 // absent bytes.
-void visit_pieces(const StringValue& value, size_t begin, size_t end, auto visitor) {
+void visit_segments(const StringValue& value, size_t begin, size_t end, auto visitor) {
   end = std::min(end, value.size);
   if (begin >= end) return;
   if (value.kind != Kind::kLargeString) {
     visitor(begin, value.bytes.substr(begin, end - begin), nullptr);
     return;
   }
-  const auto pass = [&](std::string_view piece, const Field* chunk) {
-    piece = piece.substr(0, end - begin);
-    value.meter->spend(kWorkOfVisit + piece.size() / 8);
+  const auto pass = [&](std::string_view segment, const Field* chunk) {
+    segment = segment.substr(0, end - begin);
+    value.meter->spend(kWorkOfVisit + segment.size() / 8);
     value.meter->check();
-    begin = visitor(begin, piece, chunk) ? begin + piece.size() : end;
+    begin = visitor(begin, segment, chunk) ? begin + segment.size() : end;
   };
   const auto pass_zeros = [&](size_t until) {
     while (begin < std::min(until, end)) pass({kAbsentBytes, std::min(sizeof kAbsentBytes, until - begin)}, nullptr);
@@ -47,21 +47,21 @@ void visit_pieces(const StringValue& value, size_t begin, size_t end, auto visit
 }  // namespace
 
 void StringValue::visit(size_t begin, size_t end, const Visitor& visitor) const {
-  visit_pieces(*this, begin, end,
-               [&](size_t offset, std::string_view piece, const Field*) { return visitor(offset, piece); });
+  visit_segments(*this, begin, end,
+               [&](size_t offset, std::string_view segment, const Field*) { return visitor(offset, segment); });
 }
 
 void StringValue::append_to(std::string& out, size_t begin, size_t end) const {
-  visit(begin, end, [&](size_t, std::string_view piece) {
-    out += piece;
+  visit(begin, end, [&](size_t, std::string_view segment) {
+    out += segment;
     return true;
   });
 }
 
 uint8_t StringValue::byte_at(size_t offset) const {
   char byte = 0;
-  visit(offset, offset + 1, [&](size_t, std::string_view piece) {
-    byte = piece[0];
+  visit(offset, offset + 1, [&](size_t, std::string_view segment) {
+    byte = segment[0];
     return true;
   });
   return static_cast<uint8_t>(byte);
@@ -69,15 +69,15 @@ uint8_t StringValue::byte_at(size_t offset) const {
 
 uint64_t StringValue::ones(size_t begin, size_t end) const {
   uint64_t sum = 0;
-  visit_pieces(*this, begin, end, [&](size_t, std::string_view piece, const Field* chunk) {
-    if (chunk != nullptr && piece.size() == chunk->value().size()) {
+  visit_segments(*this, begin, end, [&](size_t, std::string_view segment, const Field* chunk) {
+    if (chunk != nullptr && segment.size() == chunk->value().size()) {
       if (chunk->has_ones == 0) {
-        chunk->name_size_or_ones = bitmaps::ones_in(piece);
+        chunk->name_size_or_ones = bitmaps::ones_in(segment);
         chunk->has_ones = 1;
       }
       sum += chunk->name_size_or_ones;
-    } else if (piece.data() != kAbsentBytes) {
-      sum += bitmaps::ones_in(piece);
+    } else if (segment.data() != kAbsentBytes) {
+      sum += bitmaps::ones_in(segment);
     }
     return true;
   });

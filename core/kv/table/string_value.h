@@ -41,7 +41,7 @@ struct StringValue : Value {
 
   // Visits the bytes [begin, end) in consecutive segments, until the visitor returns false. Each segment is valid only
   // during its call. Ends at `size`.
-  using Visitor = std::function<bool(size_t offset, std::string_view piece)>;
+  using Visitor = std::function<bool(size_t offset, std::string_view segment)>;
   void visit(size_t begin, size_t end, const Visitor& visitor) const;
   void append_to(std::string& out, size_t begin, size_t end) const;
   uint8_t byte_at(size_t offset) const;  // 0 beyond the end

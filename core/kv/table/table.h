@@ -105,7 +105,7 @@ class Table final : public Store {
   // Removes expired keys and fields in the order of expiry and key, and commits that. Adds them to `expired`. Returns
   // the effort, which is 1 for a key or a short field, and at most `max_effort`. Stops early after a miss, after the
   // fields of one hash, or if the expiry window is used up.
-  size_t sweep(size_t most);
+  size_t sweep(size_t max_effort);
   // A lower bound on the time of the next sweep, or INT64_MAX if none is due. Sweeps stop at a locked key.
   int64_t next_sweep_ms() const;
 
@@ -151,7 +151,7 @@ class Table final : public Store {
   HashedKey hashed(std::string_view key) const { return HashedKey(key, contents.keys.spaces[database], slot_rules); }
   CollectionView view_of(std::string_view key, const Record& record);
   std::vector<std::string> reach_expired(std::string_view key, const Record& record, size_t count);
-  size_t sweep_fields(const HashedKey& key, size_t most);
+  size_t sweep_fields(const HashedKey& key, size_t max_effort);
   bool can_move(const HashedKey& key);
   void write_copy(const HashedKey& key, Record* old, const Record& source, int64_t expire_at_ms);
 

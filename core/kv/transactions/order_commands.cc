@@ -39,7 +39,7 @@ void apply_command(Args args, RunningUnit& unit, std::string& out) {
     return protocol::put_error(out, "ERR the command for all shards is malformed");
   if (!table.shard->begun()) return table.refuse({Refusal::kWrongShard}, out);
   if (!order.has_applied(command->cluster, number)) {
-    if (const Refusal obstacle = lock_before(table, *spec, command->words)) return table.refuse(obstacle, out);
+    if (const Refusal blocker = lock_before(table, *spec, command->words)) return table.refuse(blocker, out);
     // The shards' budgets may differ. Libraries have a bound of their own.
     table.meter.lift_budget();
     table.database = command->database;

@@ -186,7 +186,7 @@ void commit_transaction(Args args, RunningUnit& unit, std::string& out) {
   std::string is_unlocked;
   if (commit->transaction.round == table.commits.round()) {
     KeyReleases own;
-    CommitRecord owed{.shards = commit->shards};
+    CommitRecord commit_record{.shards = commit->shards};
     // An escalated transaction unlocks its primary like any other shard.
     const bool is_escalated = !commit->shards.locks.empty();
     for (const KeyRelease& release : commit->releases) {
@@ -194,11 +194,11 @@ void commit_transaction(Args args, RunningUnit& unit, std::string& out) {
       if (is_unlocked.back() != 0)
         own.push_back(release);
       else if (!release.changes.empty())
-        owed.releases.push_back(release);
+        commit_record.releases.push_back(release);
     }
     if (!release_keys(unit, commit->transaction, own)) return;
-    if (!owed.releases.empty() || owed.shards.has_changes())
-      table.commits.add_record(commit->transaction, encode_word(owed));
+    if (!commit_record.releases.empty() || commit_record.shards.has_changes())
+      table.commits.add_record(commit->transaction, encode_word(commit_record));
     for (const auto& [sha, source] : commit->scripts)
       if (ScriptTable::is_script(sha)) unit.remember_script(sha, source);
     CHECK(!unit.must_wait());  // CommitState has no undo

@@ -127,20 +127,20 @@ void PrivateListings::list_matching(Args args, std::string& out) {
 void PrivateListings::list_slot(Args args, std::string& out) {
   const bool counts = args.size() == 3;
   const std::optional<int64_t> slot = parse_integer(args[2]);
-  const std::optional<int64_t> most = counts ? 0 : parse_integer(args[3]);
-  if (!slot || !most) return protocol::put_error(out, kNotAnInteger);
-  if (*slot < 0 || *slot >= kSlots || *most < 0)
+  const std::optional<int64_t> max_keys = counts ? 0 : parse_integer(args[3]);
+  if (!slot || !max_keys) return protocol::put_error(out, kNotAnInteger);
+  if (*slot < 0 || *slot >= kSlots || *max_keys < 0)
     return protocol::put_error(out, counts ? "ERR Invalid slot" : "ERR Invalid slot or number of keys");
   const auto is_in_slot = [&](std::string_view name, Kind /*kind*/) { return unit_.slot_rules.slot_of(name) == *slot; };
   if (counts) return count(args, is_in_slot, out);
 
   std::vector<std::string> words = words_of(args);
-  words.back() = raised_limit(*most, own_keys().size());
+  words.back() = raised_limit(*max_keys, own_keys().size());
   const std::optional<std::string_view> reply = ask_shards(std::move(words), kNoKeys, out);
   if (!reply) return;
   std::vector<std::string_view> names = corrected(protocol::bulk_strings_in(*reply), is_in_slot, /*adds_new=*/true);
   std::ranges::sort(names);
-  names.resize(std::min(names.size(), static_cast<size_t>(*most)));
+  names.resize(std::min(names.size(), static_cast<size_t>(*max_keys)));
   put_names(names, out);
 }
 

@@ -168,8 +168,8 @@ class PrivateTable final : private Lane, private KeyCopies {
   // A missed key takes memory before any limit has counted it.
   bool has_missed_enough() const override {
     constexpr uint64_t kBudgetOfMiss = 16 * limits::kKiB;
-    const uint64_t most = std::clamp<uint64_t>(unit_.budget.bytes / kBudgetOfMiss, 1024, limits::kMaxLargeCommandArgs);
-    return table_.residency.has_missed() && result_.wanted.size() + table_.residency.misses().size() >= most;
+    const uint64_t max_misses = std::clamp<uint64_t>(unit_.budget.bytes / kBudgetOfMiss, 1024, limits::kMaxLargeCommandArgs);
+    return table_.residency.has_missed() && result_.wanted.size() + table_.residency.misses().size() >= max_misses;
   }
 
   bool guess_absent() override {

@@ -108,9 +108,9 @@ struct FieldPlace {
   std::string_view rest;
 };
 
-std::vector<FieldPlace> places_in(std::span<const Window> windows, Order order, size_t most) {
+std::vector<FieldPlace> places_in(std::span<const Window> windows, Order order, size_t max_places) {
   std::vector<FieldPlace> places;
-  places.reserve(most);
+  places.reserve(max_places);
   for (const Window& window : windows) {
     Reader in(window.fields);
     for (uint64_t rank = window.first_rank; window.order == order && !in.at_end(); ++rank) {
@@ -219,16 +219,16 @@ ElementSums ValueCopy::sums_of(Order order) const {
   return order == Order::kByName || head_.kind == Kind::kLargeSortedSet ? head.sums : head.deadlines;
 }
 
-void ValueCopy::divide(WantedPart window, uint64_t max_bytes, std::vector<WantedPart>& pieces) const {
+void ValueCopy::divide(WantedPart window, uint64_t max_bytes, std::vector<WantedPart>& segments) const {
   const ElementSums sums = sums_of(window.order);
   const uint64_t bytes_of_field = sums.bytes / std::max<uint64_t>(sums.count, 1) + 1;
-  const uint64_t fields_of_piece = std::max<uint64_t>(max_bytes / bytes_of_field, 1);
-  for (window.count = std::min(window.count, sums.count); window.count > fields_of_piece;
-       window.count -= fields_of_piece) {
-    pieces.emplace_back(window).count = fields_of_piece;
-    window.offset += static_cast<int64_t>(fields_of_piece);
+  const uint64_t fields_per_segment = std::max<uint64_t>(max_bytes / bytes_of_field, 1);
+  for (window.count = std::min(window.count, sums.count); window.count > fields_per_segment;
+       window.count -= fields_per_segment) {
+    segments.emplace_back(window).count = fields_per_segment;
+    window.offset += static_cast<int64_t>(fields_per_segment);
   }
-  pieces.push_back(std::move(window));
+  segments.push_back(std::move(window));
 }
 
 bool ValueCopy::is_covered_by(Order order, uint64_t windows, uint64_t window_bytes) const {

@@ -45,7 +45,7 @@ class ValueCopy {
 
   // Divides the window of a large value into segments of about `max_bytes`, so that a FETCH can return each, and
   // appends them.
-  void divide(WantedPart window, uint64_t max_bytes, std::vector<WantedPart>& pieces) const;
+  void divide(WantedPart window, uint64_t max_bytes, std::vector<WantedPart>& segments) const;
 
  private:
   ElementSums sums_of(Order order) const;

@@ -31,7 +31,7 @@ class SurvivorReader {
   void note_map(const shard::Map& map);
   Result<std::shared_ptr<kv::StateMachine>> state_before_log(const wal::GroupState& state);
   Result<void> read_replica(const wal::GroupState& state);
-  void warn(std::string_view sentence) { remains_.warnings.push_back(fmt::format("{}: {}", survivor_.name, sentence)); }
+  void warn(std::string_view warning) { remains_.warnings.push_back(fmt::format("{}: {}", survivor_.name, warning)); }
 
   Survivor& survivor_;
   Remains& remains_;

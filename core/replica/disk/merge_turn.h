@@ -12,7 +12,7 @@
 
 namespace mneme::replica {
 
-class MergeTurn {
+class MergeGrant {
  public:
   // Returns false if another group has the grant. `wake` is then called when that group releases it.
   bool take(GroupId group, const std::function<void()>& wake) {

@@ -16,10 +16,10 @@ JsonSettings& settings_for(lua_State* lua, int arguments) {
   return upvalue_of<JsonSettings>(lua);
 }
 
-void update_integer(lua_State* lua, int index, int& setting, int least, int most) {
+void update_integer(lua_State* lua, int index, int& setting, int min_value, int max_value) {
   const int value = luaL_optint(lua, index, setting);
-  if (value < least || value > most) {
-    luaL_argerror(lua, 1, lua_pushfstring(lua, "expected integer between %d and %d", least, most));
+  if (value < min_value || value > max_value) {
+    luaL_argerror(lua, 1, lua_pushfstring(lua, "expected integer between %d and %d", min_value, max_value));
   }
   setting = value;
   lua_pushinteger(lua, value);

@@ -112,11 +112,11 @@ bool Matcher::repeat(size_t at, std::string_view item, char quantifier, std::str
     }
     return true;
   }
-  const size_t least = quantifier == '+' ? 1 : 0;
-  const size_t most = quantifier == '?' ? 1 : SIZE_MAX;
+  const size_t min_count = quantifier == '+' ? 1 : 0;
+  const size_t max_count = quantifier == '?' ? 1 : SIZE_MAX;
   size_t available = 0;
-  while (available < most && accepts(item, at + available)) ++available;
-  for (size_t taken = available + 1; taken-- > least;) {
+  while (available < max_count && accepts(item, at + available)) ++available;
+  for (size_t taken = available + 1; taken-- > min_count;) {
     if (match(at + taken, rest, depth)) return true;
   }
   return false;

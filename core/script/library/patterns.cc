@@ -129,14 +129,14 @@ int string_gsub(lua_State* lua) {
   const std::string_view subject = text_at(lua, 1);
   std::string_view pattern = pattern_at(lua, 2);
   const bool is_anchored = take_anchor(pattern);
-  const int most = std::min(luaL_optint(lua, 4, INT32_MAX), is_anchored ? 1 : INT32_MAX);
+  const int max_count = std::min(luaL_optint(lua, 4, INT32_MAX), is_anchored ? 1 : INT32_MAX);
   luaL_argcheck(lua, lua_isstring(lua, 3) || lua_istable(lua, 3) || lua_isfunction(lua, 3), 3,
                 "string/function/table expected");
   Matcher matcher(lua, subject, pattern);
   TextBuilder out(lua);
   int count = 0;
   size_t copied = 0;
-  for (size_t from = 0; count < most && matcher.search(from, is_anchored); from = behind_match(matcher)) {
+  for (size_t from = 0; count < max_count && matcher.search(from, is_anchored); from = behind_match(matcher)) {
     out.add(subject.substr(copied, matcher.begin() - copied));
     add_replacement(lua, matcher, out);
     copied = matcher.end();

@@ -84,11 +84,11 @@ int base_collectgarbage(lua_State* lua) {
 }
 
 int string_rep(lua_State* lua) {
-  const std::string_view piece = text_at(lua, 1);
-  const size_t size = piece.size() * static_cast<size_t>(std::clamp<int64_t>(luaL_checkinteger(lua, 2), 0, INT32_MAX));
+  const std::string_view repeated = text_at(lua, 1);
+  const size_t size = repeated.size() * static_cast<size_t>(std::clamp<int64_t>(luaL_checkinteger(lua, 2), 0, INT32_MAX));
   TextBuilder text(lua);
   char* out = text.extend(size);
-  for (size_t done = piece.copy(out, size); done < size; done *= 2) {
+  for (size_t done = repeated.copy(out, size); done < size; done *= 2) {
     std::copy_n(out, std::min(done, size - done), out + done);
   }
   text.push();

@@ -179,7 +179,7 @@ Id Index::add(std::string_view key, const Values& values, Footprint& footprint) 
   for (; attribute < parts_.size(); ++attribute) {
     is_first_value = true;
     if (values(attribute, add_one)) continue;
-    ++flawed_keys_;
+    ++invalid_keys_;
     return id;
   }
   own_ids().add(id);
@@ -240,7 +240,7 @@ void Index::retire(Id id, Footprint& footprint) {
     words_ -= entries_[id].words;
     length_ -= entries_[id].length;
   } else {
-    --flawed_keys_;
+    --invalid_keys_;
   }
   if (frozen_.empty())
     purge(id, footprint);
@@ -284,7 +284,7 @@ void Index::purge_all(Footprint& footprint) {
 }
 
 Index::View Index::view() const {
-  return {ids_, words_, length_, flawed_keys_, by_due_.empty() ? 0 : by_due_.begin()->first};
+  return {ids_, words_, length_, invalid_keys_, by_due_.empty() ? 0 : by_due_.begin()->first};
 }
 
 std::string_view Index::sorting_text_of(Id id, size_t attribute) const {

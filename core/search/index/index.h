@@ -55,7 +55,7 @@ class Index {
     std::shared_ptr<const Ids> ids;
     uint64_t words = 0;        // The number of words in the TEXT attributes of these keys.
     uint64_t length = 0;       // The sum of their length_of().
-    uint64_t flawed_keys = 0;  // The number of invalid keys, which are not in `ids`.
+    uint64_t invalid_keys = 0;  // The number of invalid keys, which are not in `ids`.
     int64_t first_due_ms = 0;  // The earliest time of set_due(), or 0.
   };
   View view() const;
@@ -125,7 +125,7 @@ class Index {
   std::map<uint64_t, Ids> by_length_;
   uint64_t words_ = 0;
   uint64_t length_ = 0;
-  uint64_t flawed_keys_ = 0;
+  uint64_t invalid_keys_ = 0;
 };
 
 }  // namespace mneme::search

@@ -68,7 +68,7 @@ std::span<const double> Numbers::values_of(Id id) const {
 // Returns an upper bound on the entries in the range, but stops counting at `enough`.
 size_t Numbers::estimate(const NumberRange& range, size_t enough) const {
   size_t entries = 0;
-  for (auto bucket = std::prev(buckets_.upper_bound({range.least, 0}));
+  for (auto bucket = std::prev(buckets_.upper_bound({range.min_value, 0}));
        bucket != buckets_.end() && !range.is_below(bucket->first.first) && entries < enough; ++bucket)
     entries += bucket->second.entries.size();
   return entries;
@@ -87,7 +87,7 @@ Ids Numbers::find(const NumberRange& range, const Ids& within, storage::Pace& pa
     return found;
   }
   // Buckets may be split or erased during a pause, so each iteration seeks again.
-  for (Entry from{range.least, 0};; pace.spend(kBucketsAtOnce * bucket_entries_)) {
+  for (Entry from{range.min_value, 0};; pace.spend(kBucketsAtOnce * bucket_entries_)) {
     std::vector<const Ids*> whole;
     std::vector<Id> single;
     auto next = std::prev(buckets_.upper_bound(from));

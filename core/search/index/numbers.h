@@ -14,14 +14,14 @@ namespace mneme::search {
 struct NumberRange {
   static constexpr double kInfinity = std::numeric_limits<double>::infinity();
 
-  double least = -kInfinity;
-  double most = kInfinity;
-  bool excludes_least = false;
-  bool excludes_most = false;
+  double min_value = -kInfinity;
+  double max_value = kInfinity;
+  bool excludes_min = false;
+  bool excludes_max = false;
 
   auto operator<=>(const NumberRange&) const = default;
-  bool is_above(double value) const { return value < least || (excludes_least && value == least); }
-  bool is_below(double value) const { return value > most || (excludes_most && value == most); }
+  bool is_above(double value) const { return value < min_value || (excludes_min && value == min_value); }
+  bool is_below(double value) const { return value > max_value || (excludes_max && value == max_value); }
   bool contains(double value) const { return !is_above(value) && !is_below(value); }
 };
 

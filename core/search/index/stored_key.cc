@@ -85,13 +85,13 @@ void StoredKey::visit_fields(const std::function<void(kv::FieldView)>& visitor) 
   for (std::string_view rest = packed_; take_entry(rest, entry);) noting_error(visit({entry.key, entry.value}));
 }
 
-std::string_view StoredKey::piece(uint64_t number) {
-  constexpr size_t kBytesOfPiece = 112;
+std::string_view StoredKey::chunk(uint64_t number) {
+  constexpr size_t kBytesOfChunk = 112;
   if (!pages_) return stored_field(kv::ChunkName(number)).value_or("");
-  if (const auto known = pieces_.find(number); known != pieces_.end()) return known->second;
+  if (const auto known = chunks_.find(number); known != chunks_.end()) return known->second;
   const std::string_view text = stored_field(kv::ChunkName(number)).value_or("");
-  held_.grow(kBytesOfPiece + text.size());
-  return pieces_.emplace(number, text).first->second;
+  held_.grow(kBytesOfChunk + text.size());
+  return chunks_.emplace(number, text).first->second;
 }
 
 bool StoredKey::select(const kv::json::Path& path, const UseMatches& use) {
@@ -110,7 +110,7 @@ bool StoredKey::select(const kv::json::Path& path, const UseMatches& use) {
                                      {.budget = {.work = max_work - std::min(path_work_, max_work), .bytes = bytes},
                                       .lane = this,
                                       .pause_work = snapshot_.tuning->turn_work});
-    const kv::json::Document document([this](uint64_t number) { return piece(number); }, meter);
+    const kv::json::Document document([this](uint64_t number) { return chunk(number); }, meter);
     try {
       use(document, kv::json::select(path, document));
     } catch (const kv::Meter::Stop&) {

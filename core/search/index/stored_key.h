@@ -48,7 +48,7 @@ class StoredKey final : private kv::Lane {
  private:
   void open(std::string_view key, const kv::Value& value);
   std::optional<std::string_view> stored_field(std::string_view name);
-  std::string_view piece(uint64_t number);
+  std::string_view chunk(uint64_t number);
   bool is_live(std::string_view name);
   template <class T>
   T noting_error(Result<T> result);
@@ -68,7 +68,7 @@ class StoredKey final : private kv::Lane {
   storage::ReadBuffers buffers_;
   std::string flat_;                        // the fields of a large value without pages
   // The loaded chunks of a paged document; otherwise each path would load them again.
-  std::map<uint64_t, std::string> pieces_;
+  std::map<uint64_t, std::string> chunks_;
   uint64_t path_work_ = 0;
 };
 

@@ -71,7 +71,7 @@ std::string Description::encoded() const {
   std::string encoding;
   Writer out(encoding);
   out.blob(definition);
-  for (const uint64_t number : {keys, flawed_keys, words, bytes, unlinked_vectors}) out.u64(number);
+  for (const uint64_t number : {keys, invalid_keys, words, bytes, unlinked_vectors}) out.u64(number);
   return encoding;
 }
 
@@ -80,7 +80,7 @@ Result<Description> Description::merged(kv::Args parts) {
   for (const std::string_view part : parts) {
     Reader in(part);
     all.definition = in.blob();
-    for (uint64_t* sum : {&all.keys, &all.flawed_keys, &all.words, &all.bytes, &all.unlinked_vectors}) *sum += in.u64();
+    for (uint64_t* sum : {&all.keys, &all.invalid_keys, &all.words, &all.bytes, &all.unlinked_vectors}) *sum += in.u64();
     if (!in.ok() || !in.at_end()) return malformed_part();
   }
   return all;
@@ -123,7 +123,7 @@ Result<void> Description::put_reply(std::string& out, std::string_view name, boo
   put_null(named("total_inverted_index_blocks"));
   put_unknown({"offset_vectors_sz_mb", "doc_table_size_mb", "sortable_values_size_mb", "key_table_size_mb",
                "records_per_doc_avg", "bytes_per_record_avg", "offsets_per_term_avg", "offset_bits_per_record_avg"});
-  kv::put_number(named("hash_indexing_failures"), flawed_keys);
+  kv::put_number(named("hash_indexing_failures"), invalid_keys);
   put_integer(named("indexing"), 0);  // an incomplete index gives an error
   put_double(named("percent_indexed"), "1");
   put_map(named("gc_stats"), 0);

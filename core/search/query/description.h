@@ -12,7 +12,7 @@ namespace mneme::search {
 struct Description {
   std::string definition;  // The stored form (core/kv/commands/indexes/schema.h).
   uint64_t keys = 0;
-  uint64_t flawed_keys = 0;
+  uint64_t invalid_keys = 0;
   uint64_t words = 0;
   uint64_t bytes = 0;
   uint64_t unlinked_vectors = 0;

@@ -35,11 +35,11 @@ Result<Condition> parse_filter(WordReader& in, const kv::indexes::Schema& schema
   const std::optional<size_t> attribute = schema.find(name);
   if (!attribute || schema.attributes[*attribute].type != Attribute::Type::kNumeric)
     return rejected(fmt::format("ERR FILTER needs a NUMERIC field, which {} is not", kv::quoted_word(name)));
-  const std::string_view least = TRY(in.word("FILTER"));
-  const std::string_view most = TRY(in.word("FILTER"));
-  NumberRange range{.excludes_least = least.starts_with('('), .excludes_most = most.starts_with('(')};
-  range.least = TRY(parse_bound(least.substr(range.excludes_least ? 1 : 0)));
-  range.most = TRY(parse_bound(most.substr(range.excludes_most ? 1 : 0)));
+  const std::string_view min_value = TRY(in.word("FILTER"));
+  const std::string_view max_value = TRY(in.word("FILTER"));
+  NumberRange range{.excludes_min = min_value.starts_with('('), .excludes_max = max_value.starts_with('(')};
+  range.min_value = TRY(parse_bound(min_value.substr(range.excludes_min ? 1 : 0)));
+  range.max_value = TRY(parse_bound(max_value.substr(range.excludes_max ? 1 : 0)));
   return Condition{.sort = Condition::Sort::kRange, .attributes = {*attribute}, .range = range};
 }
 

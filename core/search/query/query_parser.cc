@@ -363,10 +363,10 @@ class QueryParser {
       TRY(demand_type(attribute, Attribute::Type::kNumeric));
       const double bound = TRY(number());
       Condition range{.sort = Sort::kRange, .attributes = {attribute}};
-      if (sign[0] != '<') range.range.least = bound;
-      if (sign[0] != '>') range.range.most = bound;
-      range.range.excludes_least = sign == ">";
-      range.range.excludes_most = sign == "<";
+      if (sign[0] != '<') range.range.min_value = bound;
+      if (sign[0] != '>') range.range.max_value = bound;
+      range.range.excludes_min = sign == ">";
+      range.range.excludes_max = sign == "<";
       if (sign != "!=") return range;
       TRY(grow(kBytesOfCondition));
       return negated(std::move(range));
@@ -380,10 +380,10 @@ class QueryParser {
     TRY(demand_type(attribute, Attribute::Type::kNumeric));
     take();
     NumberRange range;
-    range.excludes_least = take("(");
-    range.least = TRY(number());
-    range.excludes_most = take("(");
-    range.most = next_.is("]") && !range.excludes_least && !range.excludes_most ? range.least : TRY(number());
+    range.excludes_min = take("(");
+    range.min_value = TRY(number());
+    range.excludes_max = take("(");
+    range.max_value = next_.is("]") && !range.excludes_min && !range.excludes_max ? range.min_value : TRY(number());
     TRY(demand("]"));
     return Condition{.sort = Sort::kRange, .attributes = {attribute}, .range = range};
   }

@@ -27,7 +27,7 @@ std::string rank_of_text(std::string_view text, bool is_descending) {
   return rank;
 }
 
-// A list that grows by doubling takes up to three times its size.
+// A list that grows by doubling has room for up to twice its elements.
 size_t memory_of(const Ranking::Ranked& hit) { return 2 * sizeof hit + heap_bytes_of(hit.order.size()); }
 
 }  // namespace

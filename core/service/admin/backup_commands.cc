@@ -109,8 +109,8 @@ Result<void> read_pinned_file(Server& server, Client& client, kv::Args args, std
   const auto file = pin->files[TRY(backup_argument(args[2], pin->files.size() - 1))]->shared_from_this();
   // A read beyond the end would mark the file as damaged.
   const uint64_t offset = TRY(backup_argument(args[3], file->info().bytes));
-  const uint64_t most = std::min<uint64_t>(file->info().bytes - offset, limits::kSnapshotChunkBytes);
-  const uint64_t size = TRY(backup_argument(args[4], most));
+  const uint64_t max_bytes = std::min<uint64_t>(file->info().bytes - offset, limits::kSnapshotChunkBytes);
+  const uint64_t size = TRY(backup_argument(args[4], max_bytes));
   pin->renew(server.local.env);
   std::string bytes;
   TRY(file->read({offset, size}, bytes));

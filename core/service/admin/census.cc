@@ -28,7 +28,7 @@ Census::Findings Census::take(Server& server) {
     findings.asked_peers = true;
   }
   if (findings.asked_peers)
-    for (std::string& answer : server.local.peers.broadcast.ask({&kQuestion, 1}))
+    for (std::string& answer : server.local.peers.broadcast.ask({&kRequestTag, 1}))
       findings.reports.push_back(std::move(answer));
   return findings;
 }

@@ -26,7 +26,7 @@ struct Server;
 
 class Census {
  public:
-  static constexpr char kQuestion = 'C';  // The tag of the Broadcast request. The answer is the report.
+  static constexpr char kRequestTag = 'C';  // The tag of the Broadcast request. The answer is the report.
   static constexpr size_t kMaxStatusBytes = limits::kMiB;  // Limited because Raft's messages wait behind a report.
 
   struct Findings {

@@ -67,10 +67,10 @@ Result<Affected> apply_to_clients(Server& server, const Client& caller, ClientAc
   if (all.count == Affected::kTooLong) return kv::rejected(kv::kReplyTooLong);
   if (!filter.covers_all_nodes.value_or(server.local.appears_standalone())) return all;
 
-  std::string question{kClientsQuestion, static_cast<char>(action)};
-  Writer(question).u64(caller.id);
-  for (const std::string_view word : words) Writer(question).blob(word);
-  for (const std::string& answer : server.local.peers.broadcast.ask(question)) {
+  std::string request{kClientsRequest, static_cast<char>(action)};
+  Writer(request).u64(caller.id);
+  for (const std::string_view word : words) Writer(request).blob(word);
+  for (const std::string& answer : server.local.peers.broadcast.ask(request)) {
     Reader in(answer);
     const uint64_t count = in.u64();
     if (count == Affected::kTooLong || all.lines.size() + in.remaining() > max_bytes)
@@ -148,17 +148,17 @@ void client_pause(Server& server, Client& /*client*/, Args args, std::string& ou
                                                : ClientAction::kPause;
   pause_here(server, action, static_cast<uint64_t>(*ms));
   if (server.local.appears_standalone()) {
-    std::string question{kClientsQuestion, static_cast<char>(action)};
-    Writer(question).i64(*ms);
-    server.local.peers.broadcast.ask(question);
+    std::string request{kClientsRequest, static_cast<char>(action)};
+    Writer(request).i64(*ms);
+    server.local.peers.broadcast.ask(request);
   }
   put_ok(out);
 }
 
 }  // namespace
 
-Result<std::string> answer_about_clients(Server& server, std::string_view question) {
-  Reader in(question.substr(1));
+Result<std::string> answer_about_clients(Server& server, std::string_view request) {
+  Reader in(request.substr(1));
   const auto action = static_cast<ClientAction>(in.u8());
   const uint64_t caller = in.u64();  // For a pause, this field is its length in milliseconds.
   std::vector<std::string_view> words;

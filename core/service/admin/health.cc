@@ -29,7 +29,7 @@ void Health::look() {
   for (const auto& [group, replica] : replicas_.all())
     if (votes_in(group))
       update(*replica, watches_.try_emplace(group, env_.clock.now(), trusts_new_voters).first->second);
-  was_ready_ = was_ready_ || !obstacle();
+  was_ready_ = was_ready_ || !not_ready_reason();
 }
 
 void Health::update(replica::Replica& replica, Watch& watch) {
@@ -61,7 +61,7 @@ bool Health::has_lost_leader(const Watch& watch) const {
   return env_.clock.now() - watch.led_at > kGraceTimeouts * config_.election_timeout;
 }
 
-std::optional<std::string> Health::obstacle() const {
+std::optional<std::string> Health::not_ready_reason() const {
   if (stopping_) return "stopping: the node is handing over its shards, was removed, or has failed";
   if (!identity_.founded()) return "starting: the node is waiting for others, to found or join its cluster";
   if (map_.map().cluster() && map_.map().cluster_version() < kLeastPeerClusterVersion)
@@ -79,7 +79,7 @@ std::optional<std::string> Health::obstacle() const {
   for (const auto& [group, watch] : watches_)
     if (auto sentence = missing_majority(group)) return sentence;
   for (const auto& [group, watch] : watches_)
-    if (auto sentence = obstacle_in(group, watch)) return sentence;
+    if (auto sentence = not_ready_reason_in(group, watch)) return sentence;
   return was_ready_ ? std::nullopt : pending_replacement();
 }
 
@@ -106,7 +106,7 @@ std::optional<std::string> Health::missing_majority(GroupId group) const {
   return std::nullopt;
 }
 
-std::optional<std::string> Health::obstacle_in(GroupId group, const Watch& watch) const {
+std::optional<std::string> Health::not_ready_reason_in(GroupId group, const Watch& watch) const {
   const replica::Replica* replica = replicas_.find(group);
   if (!replica) return std::nullopt;
   const raft::Status& status = replica->raft().status();

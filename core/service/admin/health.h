@@ -41,7 +41,7 @@ class Health {
 
   // Returns why the node is not ready, such as "no leader: shard 3 has none", or nullopt if it is ready. Does not
   // suspend.
-  [[nodiscard]] std::optional<std::string> obstacle() const;
+  [[nodiscard]] std::optional<std::string> not_ready_reason() const;
 
  private:
   // The state of one group in which this node votes.
@@ -58,7 +58,7 @@ class Health {
   bool votes_in(GroupId group) const;
   bool has_lost_leader(const Watch& watch) const;
   std::optional<std::string> missing_majority(GroupId group) const;
-  std::optional<std::string> obstacle_in(GroupId group, const Watch& watch) const;
+  std::optional<std::string> not_ready_reason_in(GroupId group, const Watch& watch) const;
   std::optional<std::string> pending_replacement() const;
 
   Env& env_;

@@ -312,7 +312,7 @@ Json latency_counts(const CommandStats& stats) {
 
 Json own_vitals(const Server& server) {
   const Instant now = server.local.env.clock.now();
-  const auto obstacle = server.monitoring.health.obstacle();
+  const auto not_ready_reason = server.monitoring.health.not_ready_reason();
   return json_object(
       {{"release", MNEME_VERSION},
        {"uptime_s", (now - server.monitoring.started) / 1s},
@@ -323,7 +323,7 @@ Json own_vitals(const Server& server) {
        {"memory_bytes", server.clients.memory.bytes()},
        {"memory_limit_bytes", server.clients.memory.limit()},
        {"disk_bytes", server.local.storage.activity.wal_bytes() + server.local.storage.files.counts().bytes},
-       {"obstacle", obstacle ? json_bytes(*obstacle) : Json()}});
+       {"obstacle", not_ready_reason ? json_bytes(*not_ready_reason) : Json()}});
 }
 
 }  // namespace

@@ -57,13 +57,13 @@ size_t descriptors_for_files(const Config& config, const Tuning& tuning) {
 
 Result<void> ClientTable::check_descriptors() const {
   if (places() == config_.max_clients) return {};
-  std::string sentence = fmt::format(
+  std::string message = fmt::format(
       "the limit of {} open files leaves room for {} clients, because the node needs {} itself; for --max-clients {}, "
       "raise it to {} (ulimit -n, or LimitNOFILE of systemd)",
       config_.max_descriptors, places(), own_descriptors(), config_.max_clients,
       own_descriptors() + config_.max_clients);
-  if (places() == 0) return fail(ErrorCode::kInvalid, std::move(sentence));
-  env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kWarn, "node", "{}", sentence);
+  if (places() == 0) return fail(ErrorCode::kInvalid, std::move(message));
+  env::log_event(env_.trace, {env::TraceEvent::kRoutine}, env::Level::kWarn, "node", "{}", message);
   return {};
 }
 

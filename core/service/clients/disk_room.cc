@@ -32,9 +32,9 @@ uint64_t DiskRoom::flush_bytes() const {
 
 // The merge may follow a flush, and then has that file among its inputs.
 uint64_t DiskRoom::merge_bytes() const {
-  const uint64_t most = storage::kFilesOfRoom * env_.tuning.file_bytes;
+  const uint64_t max_bytes = storage::kFilesOfRoom * env_.tuning.file_bytes;
   const uint64_t in_files = storage_.files.counts().bytes;
-  return in_files >= most ? most : std::min(in_files + flush_bytes(), most);
+  return in_files >= max_bytes ? max_bytes : std::min(in_files + flush_bytes(), max_bytes);
 }
 
 uint64_t DiskRoom::left_bytes() const { return std::min(env_.disk.free_bytes(), UINT64_MAX / 2) + reserve_.bytes(); }

@@ -21,8 +21,8 @@ inline RequestBounds request_bounds(const LocalNode& local) {
   const Tuning& tuning = local.env.tuning;
   const size_t budget = std::clamp(local.storage.budgets.smallest(), kSmallBudget, kAmpleBudget);
   const size_t spare = budget - kSmallBudget;
-  const auto between = [spare](size_t least, size_t most) {
-    return least + (most - least) * spare / (kAmpleBudget - kSmallBudget);
+  const auto between = [spare](size_t min_value, size_t max_value) {
+    return min_value + (max_value - min_value) * spare / (kAmpleBudget - kSmallBudget);
   };
   const bool has_long_elements = local.map.map().rules().long_elements;
   const protocol::CommandBounds& largest = has_long_elements ? protocol::kLargestCommand : protocol::kLargestOldCommand;

@@ -254,7 +254,7 @@ uint64_t ClientBatch::execute() {
   const std::string audience = server_.notify.channels.survey.before(pending);
   for (replica::Request* request : pending)
     if (request->spec->is(kv::kScript)) request->audience = audience;
-  server_.notify.waiters.let_turns_finish(pending);
+  server_.notify.waiters.let_grants_finish(pending);
   if (replica::writes(pending)) server_.local.peers.liveness.loads.note_write(client_.redirected);
   server_.local.storage.cache->access_times.set_time(
       server_.local.env.clock.now());  // this node may coordinate a transaction

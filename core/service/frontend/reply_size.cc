@@ -44,12 +44,12 @@ size_t bytes_of_keys(const LocalNode& local, const kv::CommandSpec& spec, kv::Ar
 size_t bytes_of_elements(const LocalNode& local, const kv::CommandSpec& spec, kv::Args args, uint8_t database) {
   if (spec.traits.max_values == nullptr) return local.env.tuning.batch_reply_bytes;
   const size_t values = std::min(spec.traits.max_values(args), local.env.tuning.batch_reply_bytes);
-  const size_t most = values * (local.storage.cache->longest.entry + kBytesAroundValue);
-  if (most <= local.env.tuning.batch_reply_bytes / kScriptsPerBatch) return most;
+  const size_t max_bytes = values * (local.storage.cache->longest.entry + kBytesAroundValue);
+  if (max_bytes <= local.env.tuning.batch_reply_bytes / kScriptsPerBatch) return max_bytes;
   const uint16_t slot = kv::slot_of_command(spec, args, local.map.map().slot_rules());
-  if (slot == kv::kNoSlot || local.replicas.find(local.map.map().owner_of(slot)) == nullptr) return most;
+  if (slot == kv::kNoSlot || local.replicas.find(local.map.map().owner_of(slot)) == nullptr) return max_bytes;
   return local.env.tuning.batch_reply_bytes / kScriptsPerBatch +
-         bytes_of_keys(local, spec, args, database, values, most);
+         bytes_of_keys(local, spec, args, database, values, max_bytes);
 }
 
 }  // namespace

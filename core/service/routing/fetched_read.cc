@@ -54,7 +54,7 @@ std::vector<Request*> FetchedRead::first_round() {
 
 FetchedRead::Result FetchedRead::result_of(const Request& request) {
   if (request.outcome != Outcome::kDone || request.refusal.is(kv::Refusal::kWrongShard)) return Result::kFailed;
-  return request.is_deferred() || request.refusal.is_obstacle() ? Result::kChanged : Result::kDone;
+  return request.is_deferred() || request.refusal.is_blocker() ? Result::kChanged : Result::kDone;
 }
 
 FetchedRead::Result FetchedRead::result_of_first_round() const {

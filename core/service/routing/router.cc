@@ -208,7 +208,7 @@ Wave Router::choose_wave(Work& work) {
   const auto by_rules = [&] {
     return next_wave(
         work.unfinished, map_.map(),
-        {work.options.keeps_order, work.runs_singly ? 1 : env_.tuning.shared_units, coordinator_.piece_bytes()});
+        {work.options.keeps_order, work.runs_singly ? 1 : env_.tuning.shared_units, coordinator_.sub_batch_bytes()});
   };
   const Wave wave = by_rules();
   if (wave.way != Way::kCommit && wave.way != Way::kValidatedRead) return wave;
@@ -302,7 +302,7 @@ Router::Next Router::attempt_batches(Work& work, Requests wave) {
   std::optional<Next> next;
   for (Requests rest = wave, unit; !rest.empty(); rest = rest.subspan(unit.size())) {
     unit = first_unit_of(rest);
-    if (unit.front()->refusal.is_obstacle())
+    if (unit.front()->refusal.is_blocker())
       next = std::max(next.value_or(Next::kPause), overcome(work, unit, unit.front()->refusal));
   }
   // An entry that defers requests for their cost has executed others.

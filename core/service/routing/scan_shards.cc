@@ -22,12 +22,12 @@ void scan_shards(Env& env, const MapCache& map, const ShardFilter& covers, repli
     replica::Request part(*ask->spec, ask->args, request.meta.for_read());
     part.slot = ask->slot;
     attempt(part);
-    if (part.outcome != Outcome::kDone || part.refusal.is_obstacle()) {
+    if (part.outcome != Outcome::kDone || part.refusal.is_blocker()) {
       if (!budget.retry()) return request.settle(Outcome::kNotDone, part.text);
     } else if (part.refusal.is(kv::Refusal::kWrongShard)) {
       return request.settle(Outcome::kNotDone, "a shard no longer has its slots, or its lock");
     } else if (part.refusal.is(kv::Refusal::kRestoring)) {
-      return refuse(kv::sentence_of(part.refusal));
+      return refuse(kv::error_message_of(part.refusal));
     } else if (auto taken = scan->take(part.text); !taken) {
       return refuse(fmt::format("ERR {}", taken.error().message));
     }

@@ -165,7 +165,7 @@ void Scatter::finish(uint64_t pick, size_t reply_bytes) {
   };
   if (const auto refused = std::ranges::find_if(parts_, is_refused);
       refused != parts_.end() && !whole_.spec->is(kv::kRead) && !std::ranges::all_of(parts_, is_refused))
-    return whole_.settle(Outcome::kUnknown, "only some parts were executed: " + kv::sentence_of(refused->refusal));
+    return whole_.settle(Outcome::kUnknown, "only some parts were executed: " + kv::error_message_of(refused->refusal));
   size_t bytes = 0;
   for (const std::string_view text : texts) bytes += text.size();
   std::string reply;

@@ -62,7 +62,7 @@ Way way_in_session(const Request& first, const shard::Map& map) {
 }
 
 // A failed WATCH would abort the whole sub-batch, and a commit record has only one session.
-bool may_be_in_piece(Requests unit) {
+bool may_be_in_sub_batch(Requests unit) {
   const auto may_share = [](const Request* one) {
     return !one->spec->is(kv::kInternal) && !one->spec->is(kv::kNoMulti) && !one->meta.session;
   };
@@ -96,20 +96,20 @@ size_t size_of_run(Requests requests, Way way, const shard::Map& map, bool keeps
 }
 
 // Returns the units that can share one commit or one read. The size is 0 if the first unit cannot.
-Wave piece_of(Requests requests, const shard::Map& map, const WaveRules& rules) {
-  Wave piece{Way::kValidatedRead, 0};
-  for (size_t units = 0, bytes = 0; piece.size < requests.size() && units < rules.piece_units; ++units) {
-    const Requests unit = first_unit_of(requests.subspan(piece.size));
-    if (!may_be_in_piece(unit)) break;
+Wave sub_batch_of(Requests requests, const shard::Map& map, const WaveRules& rules) {
+  Wave sub_batch{Way::kValidatedRead, 0};
+  for (size_t units = 0, bytes = 0; sub_batch.size < requests.size() && units < rules.sub_batch_units; ++units) {
+    const Requests unit = first_unit_of(requests.subspan(sub_batch.size));
+    if (!may_be_in_sub_batch(unit)) break;
     const Way way = way_of(unit, map);
     if (way == Way::kBatches && !rules.keeps_order) break;
-    const bool only_reads = piece.way == Way::kValidatedRead && way != Way::kCommit && is_plain_read(*unit.front());
+    const bool only_reads = sub_batch.way == Way::kValidatedRead && way != Way::kCommit && is_plain_read(*unit.front());
     for (const Request* request : unit) bytes += request->encoded_bytes();
-    if (!only_reads && bytes > rules.piece_bytes) break;
-    piece = {only_reads ? Way::kValidatedRead : Way::kCommit, piece.size + unit.size()};
+    if (!only_reads && bytes > rules.sub_batch_bytes) break;
+    sub_batch = {only_reads ? Way::kValidatedRead : Way::kCommit, sub_batch.size + unit.size()};
     if (unit.front()->may_block) break;
   }
-  return piece;
+  return sub_batch;
 }
 
 }  // namespace
@@ -169,8 +169,8 @@ Wave next_wave(Requests requests, const shard::Map& map, const WaveRules& rules)
   const bool is_sent_as_it_is = way == Way::kBatches || way == Way::kScatter;
   const Wave singly{way, is_sent_as_it_is ? size_of_run(requests, way, map, rules.keeps_order) : first.size()};
   if (singly.size == requests.size()) return singly;
-  const Wave piece = piece_of(requests, map, rules);
-  return piece.size > singly.size ? piece : singly;
+  const Wave sub_batch = sub_batch_of(requests, map, rules);
+  return sub_batch.size > singly.size ? sub_batch : singly;
 }
 
 }  // namespace mneme::node

@@ -32,8 +32,8 @@ struct Wave {
 
 struct WaveRules {
   bool keeps_order = true;
-  size_t piece_units = 0;  // The max units that share a commit or a read. With 0 or 1, each unit goes alone.
-  size_t piece_bytes = 0;  // The max bytes of the requests that share a commit.
+  size_t sub_batch_units = 0;  // The max units that share a commit or a read. With 0 or 1, each unit goes alone.
+  size_t sub_batch_bytes = 0;  // The max bytes of the requests that share a commit.
 };
 
 // Gives each request its slot. Call it again after a reshard.

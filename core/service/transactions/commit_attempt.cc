@@ -98,8 +98,8 @@ CommitAttempt::Answer CommitAttempt::take(GroupId group, const Asking& asking, s
   if (requests.front().refusal.is(kv::Refusal::kRestoring)) return Answer::kRestoring;
   const auto reply = reply_of<kv::PrepareReply>(requests.front());
   if (!reply) return Answer::kAskAgain;
-  context_.news.newest_age = std::max(context_.news.newest_age, reply->newest_age);
-  context_.news.note_round(group, reply->round);
+  context_.participant_info.newest_age = std::max(context_.participant_info.newest_age, reply->newest_age);
+  context_.participant_info.note_round(group, reply->round);
   if (reply->verdict != kv::PrepareVerdict::kTake) {
     for (const std::string& key : asking.keys) refused_keys_.push_back(kv::hash_of_key(key));
     return reply->verdict == kv::PrepareVerdict::kWait ? Answer::kWait : Answer::kGiveWay;
@@ -223,11 +223,11 @@ CommitAttempt::Answer CommitAttempt::take_shard(GroupId group, const Request& re
                : reply_of<kv::PrepareReply>(request).transform(
                      [](const kv::PrepareReply& one) { return kv::ShardLockReply{one}; });
   if (!reply) return Answer::kAskAgain;
-  context_.news.newest_age = std::max(context_.news.newest_age, reply->prepared.newest_age);
-  context_.news.note_round(group, reply->prepared.round);
+  context_.participant_info.newest_age = std::max(context_.participant_info.newest_age, reply->prepared.newest_age);
+  context_.participant_info.note_round(group, reply->prepared.round);
   if (reply->prepared.verdict != kv::PrepareVerdict::kTake) {
     shard_locks_.erase(group);
-    if (obstacle_.lock_id == 0) obstacle_ = {.group = group, .lock_id = reply->lock_id};
+    if (blocker_.lock_id == 0) blocker_ = {.group = group, .lock_id = reply->lock_id};
     return Answer::kGiveWay;
   }
   if (has_keys) {
@@ -263,7 +263,7 @@ CommitAttempt::Answer CommitAttempt::take(ShardBatches& answered, ShardClocks::R
   Answer worst = Answer::kTaken;
   for (auto& [group, asking] : std::exchange(askings_, {})) {
     const Answer answer = take(group, asking, answered.at(group), trip);
-    if (answer > worst) obstacle_ = {group, std::move(asking.keys)};
+    if (answer > worst) blocker_ = {group, std::move(asking.keys)};
     worst = std::max(worst, answer);
     if (answer != Answer::kTaken) std::ranges::move(asking.fetch.parts, std::back_inserter(wanted_));
   }
@@ -300,7 +300,7 @@ CommitAttempt::State CommitAttempt::take_commit(const Request& run) {
   if (run.outcome == replica::Outcome::kUnknown) return state_;
   state_ = State::kOpen;
   if (auto reply = reply_of<kv::CommitReply>(run); reply && reply->transaction == id_) {
-    context_.news.note_round(id_.primary, reply->round);
+    context_.participant_info.note_round(id_.primary, reply->round);
     is_unlocked_ = std::move(reply->is_unlocked);
     state_ = reply->round == id_.round ? State::kCommitted : State::kOldRound;
   }

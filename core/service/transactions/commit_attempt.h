@@ -27,7 +27,7 @@ namespace mneme::node {
 
 // The newest transaction age and the primaries' rounds, as the coordinator has learnt them from the replies to PREPARE
 // and COMMIT.
-struct ParticipantNews {
+struct ParticipantInfo {
   kv::Age newest_age = 0;
   std::map<GroupId, uint64_t> rounds;  // Only rounds above 0.
 
@@ -41,7 +41,7 @@ class CommitAttempt {
   struct Context {
     const Tuning& tuning;
     Probes& probes;
-    ParticipantNews& news;
+    ParticipantInfo& participant_info;
     size_t max_bytes;  // The max bytes that the transaction may fetch.
     size_t max_keys = tuning.locked_keys;
   };
@@ -98,12 +98,12 @@ class CommitAttempt {
   // kv::Unlock.
   Unlocking unlock(kv::Age reserving) const;
 
-  struct Obstacle {
+  struct Blocker {
     GroupId group;
     std::vector<std::string> keys;
     uint64_t lock_id = 0;  // The lock that keeps the transaction from locking the shard.
   };
-  const Obstacle& obstacle() const { return obstacle_; }
+  const Blocker& blocker() const { return blocker_; }
   // The hashes of the keys that were refused in the last take().
   const std::vector<uint64_t>& refused_keys() const { return refused_keys_; }
   // The limit that was exceeded, after kTooLong or after ask() has returned nullopt.
@@ -150,7 +150,7 @@ class CommitAttempt {
   std::deque<kv::WantedPart> wanted_;
   std::vector<kv::WantedScript> wanted_scripts_;
   std::map<GroupId, Asking> askings_;  // between ask() and take()
-  Obstacle obstacle_;
+  Blocker blocker_;
   std::vector<uint64_t> refused_keys_;
   kv::Refusal exceeded_;
   State state_ = State::kOpen;

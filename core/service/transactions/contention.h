@@ -23,7 +23,7 @@ class HotKeys {
     }
   }
   // Call this after asking for the key of hottest().
-  void note_turn(std::span<const kv::WantedPart> parts, bool was_free) {
+  void note_attempt(std::span<const kv::WantedPart> parts, bool was_free) {
     for (const kv::WantedPart& part : parts) {
       const auto found = heat_.find(kv::hash_of_key(part.key));
       if (found == heat_.end()) continue;
@@ -34,10 +34,10 @@ class HotKeys {
   // Returns the first of the hottest parts, or null if none is hot.
   const kv::WantedPart* hottest(std::span<const kv::WantedPart> parts) const {
     const kv::WantedPart* best = nullptr;
-    for (int most = 1; const kv::WantedPart& part : parts) {
+    for (int max_heat = 1; const kv::WantedPart& part : parts) {
       const auto found = heat_.find(kv::hash_of_key(part.key));
-      if (found == heat_.end() || found->second <= most) continue;
-      most = found->second;
+      if (found == heat_.end() || found->second <= max_heat) continue;
+      max_heat = found->second;
       best = &part;
     }
     return best;

@@ -108,11 +108,11 @@ struct Coordinator::Unit {
   Duration longest_step;  // How long a transaction keeps its locks while it waits for a participant.
   kv::Age age = 0;
   kv::PrivateUnit runnable;
-  CommitAttempt::Obstacle obstacle;
+  CommitAttempt::Blocker blocker;
   size_t answer_bytes = 0;  // The size of the answers in `runnable`.
   size_t slow_waits = 0;  // Long or unanswered waits of the unit's groups.
   size_t members = 0;  // The size of the group in the unit's last attempt.
-  bool has_turn = false;  // The keys for which the unit has waited are free.
+  bool keys_are_free = false;  // The keys for which the unit has waited are free.
   bool is_slow = false;
   bool is_large = false;
   bool unlocks_early = true;  // see list_under_locks()
@@ -182,8 +182,8 @@ bool Coordinator::execute(std::span<Request* const> requests, RequestBudget& bud
   // Escalations need the same shards, so one that overtakes only adds its refusals to the log of each.
   if (!place.wait(escalates ? config_.election_timeout : 2 * config_.heartbeat_interval)) return true;
 
-  const kv::Age ticks = (news_.newest_age >> kNodeBitsOfAge) + 1;
-  news_.newest_age = ticks << kNodeBitsOfAge | identity_.node.value % (1U << kNodeBitsOfAge);
+  const kv::Age ticks = (participant_info_.newest_age >> kNodeBitsOfAge) + 1;
+  participant_info_.newest_age = ticks << kNodeBitsOfAge | identity_.node.value % (1U << kNodeBitsOfAge);
   Unit unit{.requests = requests,
             .need = need,
             .parts = std::move(parts),
@@ -192,7 +192,7 @@ bool Coordinator::execute(std::span<Request* const> requests, RequestBudget& bud
             .ask_node = ask_node,
             .escalates = escalates,
             .longest_step = config_.election_timeout / 2,
-            .age = news_.newest_age,
+            .age = participant_info_.newest_age,
             .runnable = {.pick = mix(++last_number_)}};
   const Ending ending = keep_attempting(unit);
   CHECK(ending != Ending::kTimeout || is_unexecuted(*requests.front()));
@@ -205,7 +205,7 @@ bool Coordinator::execute(std::span<Request* const> requests, RequestBudget& bud
 
 void Coordinator::note_refusal(const kv::Refusal& refusal) {
   ++counts.refused;
-  storage_.announcer.limits.add(kv::sentence_of(refusal), env_.clock.now());
+  storage_.announcer.limits.add(kv::error_message_of(refusal), env_.clock.now());
 }
 
 Coordinator::Ending Coordinator::keep_attempting(Unit& unit) {
@@ -221,7 +221,7 @@ Coordinator::Ending Coordinator::keep_attempting(Unit& unit) {
     if (ending != Ending::kRestart && ending != Ending::kRestartLater) return ending;
     const kv::TransactionId id = open->attempt->id();
     const std::shared_ptr<fiber::Condition> closed = std::exchange(open, nullptr)->closed;
-    if (!await_obstacle(unit, id)) break;
+    if (!await_blocker(unit, id)) break;
     if (ending == Ending::kRestartLater && !unit.budget.retry()) break;
     // Otherwise the next attempt could meet the locks of this one, and leave its own for the attempt after it. But a
     // shard that only another member needs must not hold this unit up.
@@ -233,22 +233,22 @@ Coordinator::Ending Coordinator::keep_attempting(Unit& unit) {
 
 // Waits for the blocker of the last attempt. The unit holds no locks meanwhile, so a shard without a majority blocks no
 // keys of other shards. Returns false if the time is over.
-bool Coordinator::await_obstacle(Unit& unit, const kv::TransactionId& id) {
-  const CommitAttempt::Obstacle obstacle = std::exchange(unit.obstacle, {});
-  if (!obstacle.group) return true;
+bool Coordinator::await_blocker(Unit& unit, const kv::TransactionId& id) {
+  const CommitAttempt::Blocker blocker = std::exchange(unit.blocker, {});
+  if (!blocker.group) return true;
   if (unit.escalates) {
     // If no lock is in the way, other transactions go first, so pause before the next attempt.
-    const bool goes_on = obstacle.lock_id != 0
-                             ? calls_.await(obstacle.group, {.lock_id = obstacle.lock_id}, {}, unit.budget.deadline())
+    const bool goes_on = blocker.lock_id != 0
+                             ? calls_.await(blocker.group, {.lock_id = blocker.lock_id}, {}, unit.budget.deadline())
                              : unit.budget.retry();
     if (goes_on) excuse_wait(unit);
     return goes_on;
   }
   const Instant begun = env_.clock.now();
-  const bool has_answered = calls_.await(obstacle.group, {{id, unit.age}}, obstacle.keys,
+  const bool has_answered = calls_.await(blocker.group, {{id, unit.age}}, blocker.keys,
                                          unit.had_group() ? unit.end_of_step(begun) : unit.budget.deadline());
-  unit.has_turn = env_.clock.now() < begun + config_.heartbeat_interval;
-  if (unit.had_group() && !(has_answered && unit.has_turn)) ++unit.slow_waits;
+  unit.keys_are_free = env_.clock.now() < begun + config_.heartbeat_interval;
+  if (unit.had_group() && !(has_answered && unit.keys_are_free)) ++unit.slow_waits;
   if (has_answered) excuse_wait(unit);
   return has_answered || unit.had_group();
 }
@@ -278,14 +278,14 @@ Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<
   CHECK(is_unexecuted(*unit.requests.back()));
   if (!open->share.wait(unit.is_large, unit.budget)) return Ending::kTimeout;
 
-  CommitGroup group(queues_, unit.place, unit.requests, {env_.tuning.shared_units, piece_bytes()});
+  CommitGroup group(queues_, unit.place, unit.requests, {env_.tuning.shared_units, sub_batch_bytes()});
   if (group.members() < unit.members) env_.trace.reached(Probe::group_shrank);
   unit.members = group.members();
   const std::optional<std::string_view> key = group.primary_key();
   const GroupId primary = primary_of(unit, key);
-  const auto round = news_.rounds.find(primary);
-  const kv::TransactionId id{primary, round != news_.rounds.end() ? round->second : 0, identity_.node, open->number};
-  const CommitAttempt::Context context{env_.tuning, env_.trace, news_, memory_.small_bytes(), memory_.max_keys()};
+  const auto round = participant_info_.rounds.find(primary);
+  const kv::TransactionId id{primary, round != participant_info_.rounds.end() ? round->second : 0, identity_.node, open->number};
+  const CommitAttempt::Context context{env_.tuning, env_.trace, participant_info_, memory_.small_bytes(), memory_.max_keys()};
   open->attempt = std::make_unique<CommitAttempt>(context, id, unit.age);
   Try one{unit, group, open, *open->attempt, primary != shard::kMetaGroup ? key : std::nullopt};
   if (unit.is_large) give_room(one);
@@ -363,17 +363,17 @@ Coordinator::Ending Coordinator::list_under_locks(Try& one) {
 // reserved the key, and has no lock.
 bool Coordinator::meets_hot_key(Try& one) {
   Unit& unit = one.unit;
-  const kv::WantedPart* hot = unit.has_turn ? nullptr : hot_keys_.hottest(unit.parts);
-  unit.has_turn = false;
+  const kv::WantedPart* hot = unit.keys_are_free ? nullptr : hot_keys_.hottest(unit.parts);
+  unit.keys_are_free = false;
   if (hot == nullptr) return false;
   one.attempt.want_first(*hot);
   const Answer answer = ask(one, unit.end_of_step(env_.clock.now()));
   const bool is_taken = answer == Answer::kWait || answer == Answer::kGiveWay;
-  hot_keys_.note_turn(unit.parts, !is_taken);
+  hot_keys_.note_attempt(unit.parts, !is_taken);
   if (!is_taken) return false;
   env_.trace.reached(Probe::hot_key_reserved);
   queues_.touch(kv::hash_of_key(hot->key));
-  unit.obstacle = one.attempt.obstacle();
+  unit.blocker = one.attempt.blocker();
   return true;
 }
 
@@ -440,14 +440,14 @@ kv::PrivateResult Coordinator::run(Try& one) {
                             env_.scheduler.yield();
                           },
                           [this] { env_.scheduler.throw_if_cancelled(); }};
-  std::optional<replica::SlowLane::Turn> turn;
+  std::optional<replica::SlowLane::Grant> grant;
   if (unit.is_slow) {
     env_.scheduler.yield();
-    turn.emplace(storage_.slow_lane);
+    grant.emplace(storage_.slow_lane);
   }
   unit.runnable.wanted_effects = storage_.announcer.wanted(/*is_responsible=*/true);
   kv::PrivateResult result =
-      kv::run_privately(storage_.resources, unit.runnable, one.attempt.fetched(), turn ? &pauses : nullptr);
+      kv::run_privately(storage_.resources, unit.runnable, one.attempt.fetched(), grant ? &pauses : nullptr);
   spend(result.work);
   result.work = all_work;
   unit.is_slow |= result.is_slow;
@@ -512,12 +512,12 @@ Coordinator::Answer Coordinator::gather(Try& one) {
     } else if (answer == Answer::kTooLong && !share.is_large() && share.enlarge(unit.budget)) {
       give_room(one);
     } else if (answer == Answer::kWait) {
-      const GroupId participant = one.attempt.obstacle().group;
+      const GroupId participant = one.attempt.blocker().group;
       ++counts.waits;
       env_.trace.reached(Probe::transaction_waited);
       if (config_.observer != nullptr) config_.observer->transaction_waits(one.attempt.id(), participant);
       const kv::Await await{.claim = {one.attempt.id(), unit.age}, .keeps_locks = true};
-      if (!calls_.await(participant, await, one.attempt.obstacle().keys, deadline) || env_.clock.now() >= deadline)
+      if (!calls_.await(participant, await, one.attempt.blocker().keys, deadline) || env_.clock.now() >= deadline)
         return answer;
       excuse_wait(unit);
     } else if (answer != Answer::kAskAgain || !unit.budget.retry(deadline)) {
@@ -592,14 +592,14 @@ Coordinator::Ending Coordinator::stop(Try& one, Answer why) {
     return ending == Ending::kRefused ? Ending::kSettled : ending;
   }
   if (why == Answer::kTooLarge && map_.map().rules().lock_escalation) return escalate(one);
-  const bool needs_turn = why == Answer::kTooLong && !one.open->share.is_large();
-  if (why >= Answer::kTooLong && !needs_turn) return refuse(one, one.attempt.exceeded());
+  const bool must_become_large = why == Answer::kTooLong && !one.open->share.is_large();
+  if (why >= Answer::kTooLong && !must_become_large) return refuse(one, one.attempt.exceeded());
   const bool gives_way = why == Answer::kGiveWay && !(unit.had_group() && unit.slow_waits >= kSlowWaitsOfGroup);
   unlock(one.open, gives_way ? unit.age : 0);
-  unit.is_large |= needs_turn;
-  if (needs_turn || (!gives_way && dissolve(one))) return Ending::kRestart;
+  unit.is_large |= must_become_large;
+  if (must_become_large || (!gives_way && dissolve(one))) return Ending::kRestart;
   if (why == Answer::kBroken) return Ending::kRestartLater;
-  if (gives_way || !unit.escalates) unit.obstacle = one.attempt.obstacle();
+  if (gives_way || !unit.escalates) unit.blocker = one.attempt.blocker();
   if (gives_way)
     env_.trace.reached(Probe::transaction_gave_way);
   else

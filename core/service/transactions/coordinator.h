@@ -70,7 +70,7 @@ class Coordinator {
     Crossings crossings;
   } counts;
   // The max bytes of the requests that share a commit.
-  size_t piece_bytes() const { return memory_.small_bytes() / 2; }
+  size_t sub_batch_bytes() const { return memory_.small_bytes() / 2; }
   size_t large_bytes() const { return memory_.small_bytes(); }
   size_t open_attempts() const { return open_.size(); }
 
@@ -82,7 +82,7 @@ class Coordinator {
   enum class Ending : uint8_t { kSettled, kRefused, kRestart, kRestartLater, kTimeout };
 
   Ending keep_attempting(Unit& unit);
-  bool await_obstacle(Unit& unit, const kv::TransactionId& id);
+  bool await_blocker(Unit& unit, const kv::TransactionId& id);
   void excuse_wait(Unit& unit);
   Ending open_attempt(Unit& unit, const std::shared_ptr<OpenAttempt>& open);
   GroupId primary_of(const Unit& unit, std::optional<std::string_view> key) const;
@@ -120,7 +120,7 @@ class Coordinator {
   TransactionMemory memory_;
   HotKeys hot_keys_;
   CrossingScripts crossing_scripts_;
-  ParticipantNews news_;
+  ParticipantInfo participant_info_;
   kv::ScriptTable script_cache_;
   uint64_t last_number_;  // Begins at a random value, because locks may name the transactions of an earlier process.
   std::set<uint64_t> open_;

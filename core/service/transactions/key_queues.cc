@@ -87,10 +87,10 @@ bool KeyQueues::Place::can_follow(const Place& first) const {
          });
 }
 
-std::vector<KeyQueues::Place*> KeyQueues::Place::followers(size_t most) const {
+std::vector<KeyQueues::Place*> KeyQueues::Place::followers(size_t max_count) const {
   std::vector<Place*> all;
   for (const uint64_t key : keys_) {
-    const size_t end = all.size() + most;
+    const size_t end = all.size() + max_count;
     for (const auto& [ticket, place] : queues_.by_key_.at(key).places) {
       if (all.size() == end) break;
       if (place->state_ == State::kWaiting) all.push_back(place);

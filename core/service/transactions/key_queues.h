@@ -42,7 +42,7 @@ class KeyQueues {
 
     // The waiting places that could share a commit with this one: those of its last group, then the others, each in
     // their order. Takes at most `max_count` from each queue.
-    std::vector<Place*> followers(size_t most) const;
+    std::vector<Place*> followers(size_t max_count) const;
     // Joins the group of `first`; wait() then does not end before alight(). Returns the ticket for KeyQueues::find().
     uint64_t board(const Place& first);
     void alight(bool is_served);

@@ -65,8 +65,8 @@ Result<void> CommitResolver::run() {
   });
 }
 
-std::string CommitResolver::answer(std::string_view question) const {
-  const auto transaction = kv::decode_word<kv::TransactionId>(question.substr(1));
+std::string CommitResolver::answer(std::string_view request) const {
+  const auto transaction = kv::decode_word<kv::TransactionId>(request.substr(1));
   if (!transaction) return {};
   const bool is_command = !transaction->coordinator;  // see finish_command()
   return std::string(
@@ -80,7 +80,7 @@ Duration CommitResolver::timeout(size_t bytes) const {
 bool CommitResolver::is_open(const kv::TransactionId& transaction) {
   if (transaction.coordinator == identity_.node) return coordinator_.is_open(transaction);
   const std::set<NodeId> asked{transaction.coordinator};
-  return std::ranges::count(broadcast_.ask(kQuestion + kv::encode_word(transaction), &asked), kOpen) != 0;
+  return std::ranges::count(broadcast_.ask(kRequestTag + kv::encode_word(transaction), &asked), kOpen) != 0;
 }
 
 // Returns null if the replica has gone meanwhile.
@@ -121,10 +121,10 @@ void CommitResolver::finish_commit(const Task& task) {
 
 // The client's node needs a while for a long command, and a second sender would only slow it down.
 void CommitResolver::finish_command(const Task& task) {
-  const std::string question =
-      kQuestion + kv::encode_word(kv::TransactionId{.primary = task.group, .number = task.command});
+  const std::string request =
+      kRequestTag + kv::encode_word(kv::TransactionId{.primary = task.group, .number = task.command});
   const bool is_doubted = env_.random.rarely(Site::kSlowCommit, ~task.command);
-  if (!is_doubted && (ordered_.is_sending(task.command) || std::ranges::count(broadcast_.ask(question), kOpen) != 0))
+  if (!is_doubted && (ordered_.is_sending(task.command) || std::ranges::count(broadcast_.ask(request), kOpen) != 0))
     return;
   const kv::CommitState* meta = state_of(task.group);
   if (meta == nullptr || !meta->order.pending().contains(task.command)) return;

@@ -22,7 +22,7 @@ namespace mneme::node {
 class CommitResolver {
  public:
   // The tag of the Broadcast request. A TransactionId follows, and the answer is kOpen or empty.
-  static constexpr char kQuestion = 'O';
+  static constexpr char kRequestTag = 'O';
 
   // All references outlive the CommitResolver.
   CommitResolver(Env& env, const Config& config, const Identity& identity, const replica::ReplicaTable& replicas,
@@ -37,7 +37,7 @@ class CommitResolver {
         broadcast_(broadcast) {}
 
   Result<void> run();  // Runs until it is cancelled.
-  std::string answer(std::string_view question) const;
+  std::string answer(std::string_view request) const;
   size_t tasks() const { return running_.size(); }
 
  private:

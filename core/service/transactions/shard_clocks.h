@@ -34,11 +34,11 @@ class ShardClocks {
       first_ms_ = reply.log_time_ms;
       first_trip_ = trip;
     }
-    const int64_t least = first_ms_ - reply.log_time_ms + (trip.sent - first_trip_.answered) / 1ms;
-    const int64_t most = first_ms_ - reply.log_time_ms + (trip.answered - first_trip_.sent) / 1ms;
+    const int64_t min_ms = first_ms_ - reply.log_time_ms + (trip.sent - first_trip_.answered) / 1ms;
+    const int64_t max_ms = first_ms_ - reply.log_time_ms + (trip.answered - first_trip_.sent) / 1ms;
     const int64_t by_wall = reply.wall_minus_log_ms - now_.wall_minus_log_ms;
-    const bool agrees = by_wall >= least - kAgreeingMs && by_wall <= most + kAgreeingMs;
-    shifts_ms_.try_emplace(group, agrees ? by_wall : least + (most - least) / 2);
+    const bool agrees = by_wall >= min_ms - kAgreeingMs && by_wall <= max_ms + kAgreeingMs;
+    shifts_ms_.try_emplace(group, agrees ? by_wall : min_ms + (max_ms - min_ms) / 2);
   }
 
   // Moves the unit's time behind all writes that precede this PREPARE.

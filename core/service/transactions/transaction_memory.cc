@@ -44,8 +44,8 @@ size_t TransactionMemory::max_keys() const {
 size_t TransactionMemory::small_bytes() const { return max_changed_bytes() / 32; }
 
 TransactionMemory::Share::~Share() {
-  if (turn_ && turn_->is_first()) {  // The place is not first if its fiber was cancelled while it waited.
-    turn_->pass_time();
+  if (large_place_ && large_place_->is_first()) {  // The place is not first if its fiber was cancelled while it waited.
+    large_place_->pass_time();
     all_.large_bytes_ = 0;
   }
   all_.freed_.notify_one();
@@ -53,16 +53,16 @@ TransactionMemory::Share::~Share() {
 
 bool TransactionMemory::Share::wait(bool is_large, RequestBudget& budget) {
   // No transaction waits for memory while it has some.
-  CHECK(!turn_);
+  CHECK(!large_place_);
   CHECK(reserved_.bytes() == 0);
   if (is_large) {
-    turn_.emplace(all_.queues_, std::vector{kLargeQueue}, budget).wait(kEndlessStall);
-    if (!turn_->is_first()) turn_.reset();
-    CHECK(!turn_ || all_.large_bytes_ == 0);
+    large_place_.emplace(all_.queues_, std::vector{kLargeQueue}, budget).wait(kEndlessStall);
+    if (!large_place_->is_first()) large_place_.reset();
+    CHECK(!large_place_ || all_.large_bytes_ == 0);
     // The primary would refuse the COMMIT, while the transaction holds its locks and its copies.
-    while (turn_ && all_.has_too_many_records())
+    while (large_place_ && all_.has_too_many_records())
       if (!budget.retry()) return false;
-    return turn_.has_value();
+    return large_place_.has_value();
   }
   const size_t bytes = std::min(all_.small_bytes() / 32, all_.storage_.account.budget / 512);
   if (all_.queues_.length(kSmallQueue) == 0 && reserved_.try_resize(bytes)) return true;
@@ -75,17 +75,17 @@ bool TransactionMemory::Share::wait(bool is_large, RequestBudget& budget) {
 }
 
 bool TransactionMemory::Share::enlarge(RequestBudget& budget) {
-  if (!turn_ && all_.queues_.length(kLargeQueue) == 0 && !all_.has_too_many_records())
-    turn_.emplace(all_.queues_, std::vector{kLargeQueue}, budget);
-  return turn_.has_value();
+  if (!large_place_ && all_.queues_.length(kLargeQueue) == 0 && !all_.has_too_many_records())
+    large_place_.emplace(all_.queues_, std::vector{kLargeQueue}, budget);
+  return large_place_.has_value();
 }
 
 bool TransactionMemory::Share::hold(size_t bytes, RequestBudget& budget) {
   const size_t with_copies = kCopiesOfChanges * bytes;
-  if (!turn_ && bytes <= all_.small_bytes() && reserved_.try_resize(std::max(with_copies, reserved_.bytes())))
+  if (!large_place_ && bytes <= all_.small_bytes() && reserved_.try_resize(std::max(with_copies, reserved_.bytes())))
     return true;
   if (!enlarge(budget)) return false;
-  CHECK(turn_->is_first());  // one large transaction at a time
+  CHECK(large_place_->is_first());  // one large transaction at a time
   all_.large_bytes_ = with_copies;
   all_.storage_.ask_for_review();  // so that the cache makes room
   return true;

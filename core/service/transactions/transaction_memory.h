@@ -40,14 +40,14 @@ class TransactionMemory {
     [[nodiscard]] bool hold(size_t bytes, RequestBudget& budget);
     [[nodiscard]] bool enlarge(RequestBudget& budget);
     void pass_time() const {  // Notes that the large transaction has made progress.
-      if (turn_) turn_->pass_time();
+      if (large_place_) large_place_->pass_time();
     }
-    bool is_large() const { return turn_.has_value(); }
+    bool is_large() const { return large_place_.has_value(); }
 
    private:
     TransactionMemory& all_;
     replica::MemoryAccount::Reservation reserved_;
-    std::optional<KeyQueues::Place> turn_;
+    std::optional<KeyQueues::Place> large_place_;
   };
 
  private:

@@ -67,10 +67,10 @@ Result<ModelVerdict> check_counter(const HistoryPart& part, const BuiltInModel& 
     const RunningSums::Sums certain = returned.before(read.call);
     const RunningSums::Sums possible = called.before(read.ret);
     const __int128 least = certain.positive + possible.negative;
-    const __int128 most = certain.negative + possible.positive;
+    const __int128 greatest = certain.negative + possible.positive;
     const int64_t value = *read.result.number();
-    if (value >= least && value <= most) continue;
-    const std::string range = least == most ? fmt::format("{}", least) : fmt::format("{} to {}", least, most);
+    if (value >= least && value <= greatest) continue;
+    const std::string range = least == greatest ? fmt::format("{}", least) : fmt::format("{} to {}", least, greatest);
     std::vector<Witness> witnesses = {{id, "possible: " + range}};
     if (certain.at > 0) {
       witnesses.push_back(

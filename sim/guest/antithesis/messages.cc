@@ -24,10 +24,10 @@ std::string with_quoted_non_numbers(std::string_view json) {
   for (bool is_in_string = false; !json.empty();) {
     const auto* word = std::ranges::find_if(kWords, [&](std::string_view one) { return json.starts_with(one); });
     const bool is_word = !is_in_string && word != std::end(kWords);
-    const std::string_view piece = json.substr(0, is_word ? word->size() : json[0] == '\\' ? 2 : 1);
-    valid += is_word ? fmt::format("\"{}\"", piece) : piece;
-    is_in_string ^= piece == "\"";
-    json.remove_prefix(piece.size());
+    const std::string_view token = json.substr(0, is_word ? word->size() : json[0] == '\\' ? 2 : 1);
+    valid += is_word ? fmt::format("\"{}\"", token) : token;
+    is_in_string ^= token == "\"";
+    json.remove_prefix(token.size());
   }
   return valid;
 }

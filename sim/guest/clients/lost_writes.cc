@@ -47,7 +47,7 @@ class LossFinder {
 
  private:
   void called(const check::Operation& op) {
-    if (op.kind == check::Kind::kGet) owed_[op.call] = newest_[op.key];
+    if (op.kind == check::Kind::kGet) must_see_[op.call] = newest_[op.key];
     if (const auto value = written_value(op)) {
       check::Position& end = written_until_[{op.key, *value}];
       end = std::max(end, op.ret);
@@ -65,14 +65,14 @@ class LossFinder {
     if (const auto missed = losses.find(seen); missed != losses.end() && missed->second.read->ret < op.call &&
                                                written_until_[seen] == missed->second.write->ret)
       losses.erase(missed);
-    if (const check::Operation* write = owed_[op.call]; write && written_until_[seen] <= write->call)
+    if (const check::Operation* write = must_see_[op.call]; write && written_until_[seen] <= write->call)
       losses.try_emplace({op.key, *written_value(*write)}, Loss{write, &op});
   }
 
   // For each key, the acknowledged write that was called last.
   std::map<check::KeyId, const check::Operation*> newest_;
   // Maps the call position of each read to the write that it must see: its key's entry in newest_ at that moment.
-  std::map<check::Position, const check::Operation*> owed_;
+  std::map<check::Position, const check::Operation*> must_see_;
   // For each key and value, the latest return among the writes of that value that have been called so far.
   std::map<KeyAndValue, check::Position> written_until_;
 };

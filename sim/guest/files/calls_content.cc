@@ -40,8 +40,8 @@ bool is_misaligned(int flags, off_t offset, std::span<const iovec> buffers) {
 }
 
 // Reads up to `max_bytes` into `bytes`. Returns 0, or the error.
-int64_t read_content(Call& c, const FileTransfer& from, off_t offset, size_t most, Bytes& bytes) {
-  bytes.resize(std::min(most, static_cast<size_t>(std::max<off_t>(from.status.st_size - offset, 0))));
+int64_t read_content(Call& c, const FileTransfer& from, off_t offset, size_t max_bytes, Bytes& bytes) {
+  bytes.resize(std::min(max_bytes, static_cast<size_t>(std::max<off_t>(from.status.st_size - offset, 0))));
   const auto file = c.kernel.mirror.find(from.status);
   const int64_t got = file ? c.kernel.mirror.read(*file, from.fd, static_cast<uint64_t>(offset), bytes)
                            : or_errno(::pread(from.fd.get(), bytes.data(), bytes.size(), offset));
@@ -86,7 +86,7 @@ int64_t write_private_file(Call& c, const FileTransfer& to, size_t bytes) {
 
 bool is_open_for_writing(const HostFd& fd) { return fd && (fd.flags() & O_ACCMODE) != O_RDONLY; }
 
-int64_t send_piece(Call& c, const HostFd& out, std::string_view bytes) {
+int64_t send_chunk(Call& c, const HostFd& out, std::string_view bytes) {
   const struct stat status = out.status();
   if (is_sdk_output(c.kernel, out, status))
     return add_sdk_output(c.kernel, *c.thread.process, bytes), std::ssize(bytes);
@@ -106,15 +106,15 @@ int64_t send_file(Call& c) {
   if (!is_open_for_writing(out)) return -EBADF;
   const bool to_pipe = S_ISFIFO(out.status().st_mode);
   if ((!S_ISREG(status.st_mode) && c[3] > 0) || (!to_pipe && (out.flags() & O_APPEND))) return -EINVAL;
-  const auto most = static_cast<int64_t>(std::min(c[3], to_pipe ? kSentAtOnce : kMostCallBytes));
+  const auto max_bytes = static_cast<int64_t>(std::min(c[3], to_pipe ? kSentAtOnce : kMaxCallBytes));
   int64_t total = 0;
-  for (Bytes piece; total < most;) {
+  for (Bytes chunk; total < max_bytes;) {
     int64_t sent =
-        read_content(c, from, begin + total, std::min(static_cast<size_t>(most - total), kSentAtOnce), piece);
-    if (!piece.empty()) sent = send_piece(c, out, as_text(piece));
+        read_content(c, from, begin + total, std::min(static_cast<size_t>(max_bytes - total), kSentAtOnce), chunk);
+    if (!chunk.empty()) sent = send_chunk(c, out, as_text(chunk));
     if (sent < 0 && total == 0) return sent;
     total += std::max<int64_t>(sent, 0);
-    if (piece.empty() || sent < std::ssize(piece)) break;
+    if (chunk.empty() || sent < std::ssize(chunk)) break;
   }
   from.ends_at(begin + total);
   c.put(c[2], begin + total);

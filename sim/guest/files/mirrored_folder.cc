@@ -26,11 +26,11 @@ void copy_to(const HostFd& real, const SparseBytes& content) {
 SparseBytes content_of(const HostFd& file) {
   SparseBytes content;
   const HostFd readable(::open(file.link().c_str(), O_RDONLY));
-  Bytes piece(limits::kMiB);
-  for (ssize_t got = 0; (got = ::read(readable.get(), piece.data(), piece.size())) > 0;) {
+  Bytes chunk(limits::kMiB);
+  for (ssize_t got = 0; (got = ::read(readable.get(), chunk.data(), chunk.size())) > 0;) {
     const uint64_t offset = content.size();
     content.resize(offset + static_cast<uint64_t>(got));
-    content.write(offset, ByteView(piece).first(static_cast<size_t>(got)));
+    content.write(offset, ByteView(chunk).first(static_cast<size_t>(got)));
   }
   return content;
 }

@@ -28,7 +28,7 @@ bool is_runner(const Process& process) {
 
 }  // namespace
 
-const GuestProcess& ProcessLog::note_turn(Kernel& kernel, const Thread& thread) {
+const GuestProcess& ProcessLog::note_time_slice(Kernel& kernel, const Thread& thread) {
   const Process& process = *thread.process;
   world_ = &kernel.machine.world();
   Living& living = living_[process.id];
@@ -52,7 +52,7 @@ const GuestProcess& ProcessLog::note_turn(Kernel& kernel, const Thread& thread) 
     noted.is_runner = is_runner(process);
   }
   living.has_new_program = false;
-  noted.turns = process.turns;
+  noted.time_slices = process.time_slices;
   return noted;
 }
 
@@ -77,7 +77,7 @@ uint32_t ProcessLog::cause_of(const Living& living, int code) const {
   const FailedChild& last = living.failed.back();
   const GuestProcess& child = all_[last.number - 1];
   if (parent.has_crashed || !last.is_last || was_told_to_end(last.code)) return parent.number;
-  const bool is_other = all_[child.cause - 1].program != parent.program, is_soon = parent.turns - last.turns <= kSoon;
+  const bool is_other = all_[child.cause - 1].program != parent.program, is_soon = parent.time_slices - last.time_slices <= kSoon;
   const bool passes_on =
       (is_other && all_[child.cause - 1].has_crashed) || (is_soon && (is_other || last.code == code));
   return passes_on ? child.cause : parent.number;
@@ -109,7 +109,7 @@ void ProcessLog::note_end(const Process& process) {
   if (!parent || !living_.contains(parent->id)) return;
   std::deque<FailedChild>& failed = living_.at(parent->id).failed;
   if (!failed.empty()) failed.back().is_last = false;
-  if (*process.status != 0) failed.push_back({noted.number, shell_code_of(*process.status), parent->turns});
+  if (*process.status != 0) failed.push_back({noted.number, shell_code_of(*process.status), parent->time_slices});
   if (failed.size() > kMaxFailedChildren) failed.pop_front();
 }
 

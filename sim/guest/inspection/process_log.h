@@ -23,7 +23,7 @@ class ProcessLog {
   explicit ProcessLog(std::vector<GuestProcess>& all) : all_(all) { all_.clear(); }
 
   // Call before a thread runs. The result is valid until the next call.
-  const GuestProcess& note_turn(Kernel& kernel, const Thread& thread);
+  const GuestProcess& note_time_slice(Kernel& kernel, const Thread& thread);
   void note_exec(const Thread& thread);
   // The process is about to end with this status of waitpid(). Returns null if the process has never run.
   const GuestProcess* note_failure(const Process& process, int status);
@@ -40,7 +40,7 @@ class ProcessLog {
   struct FailedChild {
     uint32_t number = 0;
     int code = 0;         // The exit code that a shell would report.
-    uint64_t turns = 0;  // The parent's count of time slices when the child ended.
+    uint64_t time_slices = 0;  // The parent's count of time slices when the child ended.
     bool is_last = true;  // no other child has ended since
   };
   struct Living {

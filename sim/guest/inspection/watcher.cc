@@ -39,7 +39,7 @@ bool Watcher::before_instruction(Thread& thread) {
 }
 
 void Watcher::before_resume(Kernel& kernel, Thread& thread) {
-  const GuestProcess& process = log_->note_turn(kernel, thread);
+  const GuestProcess& process = log_->note_time_slice(kernel, thread);
   if (session_ && process.number == session_->process && process.programs == session_->programs)
     debugger_.emplace(*std::exchange(session_, std::nullopt), kernel, thread.process);
   if (is_debugged(thread)) debugger_->before_resume(thread);

@@ -36,11 +36,11 @@ bool waits_here(const Call& c, const FutexWaiter& waiter) {
   return !waiter.woken && waiter.address == c[0] && waiter.thread.process == c.thread.process;
 }
 
-int64_t futex_wake(Call& c, int most, uint32_t bits) {
+int64_t futex_wake(Call& c, int max_woken, uint32_t bits) {
   if (bits == 0) return -EINVAL;
   int woken = 0;
   for (FutexWaiter* waiter : c.kernel.futexes) {
-    if (woken == most || !waits_here(c, *waiter) || !(waiter->bits & bits)) continue;
+    if (woken == max_woken || !waits_here(c, *waiter) || !(waiter->bits & bits)) continue;
     waiter->woken = true;
     ++woken;
     waiter->thread.is_waiting = false;

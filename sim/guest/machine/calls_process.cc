@@ -51,7 +51,7 @@ int64_t resident_pages(Call& c) {
 }
 
 int64_t get_random(Call& c) {
-  const std::string bytes = c.kernel.random_bytes(std::min<size_t>(c[1], kMostCallBytes));
+  const std::string bytes = c.kernel.random_bytes(std::min<size_t>(c[1], kMaxCallBytes));
   c.write(c[0], bytes.data(), bytes.size());
   return std::ssize(bytes);
 }

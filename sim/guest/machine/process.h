@@ -54,7 +54,7 @@ struct Process {
   GuestTimer alarm;
   std::map<int, PosixTimer> timers;  // Keyed by timer id.
   int timers_made = 0;
-  uint64_t turns = 0;  // How many time slices its threads have had. Each counts as a microsecond of CPU time.
+  uint64_t time_slices = 0;  // How many time slices its threads have had. Each counts as a microsecond of CPU time.
   uint64_t signal_events = 0;  // Increases whenever a signal may have been sent to the process.
   uint32_t giving_way = 0;  // The number of its threads in Kernel::give_way().
   bool lacks_io_uring = false;  // True from the process's request for io_uring until it goes on without io_uring.

@@ -11,9 +11,9 @@ namespace {
 SignalState& state_of(Thread& thread) {
   SignalState& state = thread.signals;
   const Process& process = *thread.process;
-  if (state.events == process.signal_events && ((state.own | state.shared) == 0 || state.turns == process.turns))
+  if (state.events == process.signal_events && ((state.own | state.shared) == 0 || state.time_slices == process.time_slices))
     return state;
-  state = {.events = process.signal_events, .turns = process.turns};
+  state = {.events = process.signal_events, .time_slices = process.time_slices};
   for (const siginfo_t& info : thread.tracee.queued_signals(false)) state.own |= bit_of(info.si_signo);
   for (const siginfo_t& info : thread.tracee.queued_signals(true)) state.shared |= bit_of(info.si_signo);
   if ((state.own | state.shared) != 0) state.blocked = thread.tracee.blocked_signals();
@@ -93,7 +93,7 @@ std::optional<siginfo_t> Signals::take(Thread& thread, uint64_t wanted) {
   const uint64_t at = request.address();
   const int64_t signal = thread.tracee.execute(
       SYS_rt_sigtimedwait, {at, at + offsetof(Request, info), at + offsetof(Request, timeout), sizeof wanted});
-  ++thread.process->turns;
+  ++thread.process->time_slices;
   if (signal < 0) return {};
   siginfo_t info = request.get().info;
   complete(*thread.process, info);

@@ -33,8 +33,8 @@ struct OptionRule {
   OptionName option;
   Form form = kNumber;
   int initial = 0;
-  int least = INT_MIN;
-  int most = INT_MAX;
+  int min_value = INT_MIN;
+  int max_value = INT_MAX;
 };
 
 // All other options are numbers without a range, and initially 0.
@@ -104,12 +104,12 @@ int64_t normalise(const OptionRule& rule, Bytes& value) {
   const int number = unpacked<int>(value);
   switch (rule.form) {
     case OptionRule::kNumber:
-      if (number < rule.least || number > rule.most) return -EINVAL;
-      value = packed(number == -1 && rule.least == -1 ? rule.initial : number);
+      if (number < rule.min_value || number > rule.max_value) return -EINVAL;
+      value = packed(number == -1 && rule.min_value == -1 ? rule.initial : number);
       break;
     case OptionRule::kFlag: value = packed(number != 0 ? 1 : 0); break;
     case OptionRule::kBuffer:
-      value = packed(std::max(2 * (number < 0 ? kMaxBufferBytes : std::min(number, kMaxBufferBytes)), rule.least));
+      value = packed(std::max(2 * (number < 0 ? kMaxBufferBytes : std::min(number, kMaxBufferBytes)), rule.min_value));
       break;
     case OptionRule::kLowWater: value = packed(number < 0 ? INT_MAX : std::max(number, 1)); break;
     case OptionRule::kTimeout: {

@@ -21,8 +21,8 @@ Sockets::Sockets(Machine& machine, Readiness& readiness, fiber::Scope& scope)
     : machine_(machine),
       readiness_(readiness),
       scope_(scope),
-      news_(scope.scheduler()),
-      tcp_(machine, scope, [this] { announce_news(); }),
+      new_events_(scope.scheduler()),
+      tcp_(machine, scope, [this] { announce_events(); }),
       udp_(machine) {}
 
 Sockets::~Sockets() {
@@ -38,7 +38,7 @@ void Sockets::start(HostFd switchboard) {
   machine_.world().network().plug(machine_.actor(), *this);
   scope_.spawn_daemon("arrivals", [this] {
     for (;;) {
-      news_.wait_until([this] { return std::exchange(has_news_, false); });
+      new_events_.wait_until([this] { return std::exchange(has_new_events_, false); });
       scope_.scheduler().throw_if_cancelled();
       catch_up();
       readiness_.look();
@@ -121,9 +121,9 @@ epoll_event Sockets::translate(epoll_event event) const {
 
 // --- Arrivals
 
-void Sockets::announce_news() {
-  has_news_ = true;
-  news_.notify_one();
+void Sockets::announce_events() {
+  has_new_events_ = true;
+  new_events_.notify_one();
 }
 
 ip::Admission Sockets::admit(const ip::Flow& flow) {
@@ -134,16 +134,16 @@ ip::Admission Sockets::admit(const ip::Flow& flow) {
 
 void Sockets::accept(const ip::Flow& flow, std::unique_ptr<MachineStream> stream) {
   tcp_.listener_for(flow)->enqueue(flow, std::move(stream));
-  announce_news();
+  announce_events();
 }
 
 bool Sockets::deliver(const ip::Flow& flow, ByteView datagram) {
-  announce_news();
+  announce_events();
   return udp_.deliver(flow, datagram);
 }
 
 void Sockets::bounce(const ip::Flow& flow) {
-  announce_news();
+  announce_events();
   udp_.bounce(flow);
 }
 

@@ -54,15 +54,15 @@ class Sockets final : ip::Stack {
   void bounce(const ip::Flow& flow) override;
   size_t listeners() const override { return tcp_.listeners(); }
 
-  void announce_news();
+  void announce_events();
 
   Machine& machine_;
   Readiness& readiness_;
   fiber::Scope& scope_;
   HostFd switchboard_;
   HostFd hangups_;  // an epoll instance with all other ends
-  bool has_news_ = false;
-  fiber::Condition news_;
+  bool has_new_events_ = false;
+  fiber::Condition new_events_;
   Tcp tcp_;
   Udp udp_;
   uint32_t added_ = 0;

@@ -164,16 +164,16 @@ void TcpSocket::end_handshake(Result<std::unique_ptr<MachineStream>> stream) {
     open(std::move(*stream));
   else
     finish(errno_of_handshake(stream.error()));
-  tcp_.has_news_();
+  tcp_.has_new_events_();
 }
 
 void TcpSocket::open(std::unique_ptr<MachineStream> stream) {
   state_ = State::kOpen;
   stream_ = std::move(stream);
   auto report = [this] {
-    if (!has_news()) return;
+    if (!has_new_events()) return;
     tcp_.behind_.push_back(weak_from_this());
-    tcp_.has_news_();
+    tcp_.has_new_events_();
   };
   stream_->watch(report);
   report();  // the server's first bytes can overtake its answer to the handshake
@@ -234,14 +234,14 @@ uint32_t TcpSocket::events() const {
   return ready;
 }
 
-bool TcpSocket::has_news() const {
+bool TcpSocket::has_new_events() const {
   if (!stream_ || !stream_->connection()) return false;
   return is_full_ || connection().unread(stream_->side()) > unread_ || own_side().ended != got_fin_ || own_side().reset;
 }
 
 // Bytes, a FIN and a reset can only have arrived in this order.
 void TcpSocket::catch_up() {
-  if (!has_news()) return;
+  if (!has_new_events()) return;
   if (const size_t arrived = connection().unread(stream_->side()); arrived > unread_) {
     if (input_is_shut_ && own_side().sent_fin) return finish(ECONNRESET);
     unread_ = arrived;

@@ -21,8 +21,8 @@ class TcpSocket;
 class Tcp {
  public:
   // Handshakes run in fibers of `scope`. `has_new_events` asks the owner to call catch_up() and then Readiness::look().
-  Tcp(Machine& machine, fiber::Scope& scope, std::function<void()> has_news)
-      : machine_(machine), scope_(scope), has_news_(std::move(has_news)) {}
+  Tcp(Machine& machine, fiber::Scope& scope, std::function<void()> has_new_events)
+      : machine_(machine), scope_(scope), has_new_events_(std::move(has_new_events)) {}
 
   // Lets the sockets react to what has arrived for them, and drops old orphans.
   void catch_up();
@@ -36,7 +36,7 @@ class Tcp {
 
   Machine& machine_;
   fiber::Scope& scope_;
-  const std::function<void()> has_news_;
+  const std::function<void()> has_new_events_;
   Ports ports_;
   std::vector<IpSocket*> listeners_;                                      // oldest first
   std::vector<std::weak_ptr<TcpSocket>> behind_;  // The sockets with events that catch_up() must process.
@@ -89,7 +89,7 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
   void end_handshake(Result<std::unique_ptr<MachineStream>> stream);
   void open(std::unique_ptr<MachineStream> stream);
   void apply_options();
-  bool has_news() const;
+  bool has_new_events() const;
   void catch_up();
   void send_fin();
   void finish(int error);

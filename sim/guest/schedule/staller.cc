@@ -123,7 +123,7 @@ void Staller::map_code(const Thread& thread, uint64_t begin, uint64_t end) {
   if (plan_) code_of(thread).code_was_mapped(begin, end);
 }
 
-void Staller::begin_turn(const Thread& thread) {
+void Staller::begin_time_slice(const Thread& thread) {
   if (!plan_ || thread.tracee.ended()) return;
   State& state = state_of(thread);
   kernel_.clocks.free_reads() = state.free_reads;
@@ -142,7 +142,7 @@ void Staller::begin_turn(const Thread& thread) {
     if (!at->second.file.empty()) code.lay_written(thread, at->second);
 }
 
-void Staller::end_turn(const Thread& thread) {
+void Staller::end_time_slice(const Thread& thread) {
   if (plan_) state_of(thread).free_reads = kernel_.clocks.free_reads();
   if (narrator_) narrator_->has_run(thread);
 }
@@ -169,8 +169,8 @@ void Staller::before_call(Thread& thread) {
   // The first reads of a clock all stop the thread, and then ever fewer.
   if (state.free_reads < 0) {
     constexpr uint64_t kFirstReads = 16;
-    const uint64_t most = std::max(++state.stopped_reads, kFirstReads) - kFirstReads;
-    state.free_reads = static_cast<int64_t>(Fate::scale(draw(state, ~state.stopped_reads), most + 1));
+    const uint64_t max_free_reads = std::max(++state.stopped_reads, kFirstReads) - kFirstReads;
+    state.free_reads = static_cast<int64_t>(Fate::scale(draw(state, ~state.stopped_reads), max_free_reads + 1));
   }
   pass(thread, false);
 }

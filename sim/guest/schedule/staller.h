@@ -36,8 +36,8 @@ class Staller {
   void end(Thread& thread);
   void share_memory(const Thread& thread);
   void map_code(const Thread& thread, uint64_t begin, uint64_t end);
-  void begin_turn(const Thread& thread);
-  void end_turn(const Thread& thread);
+  void begin_time_slice(const Thread& thread);
+  void end_time_slice(const Thread& thread);
   void will_wait(Thread& thread);
 
   // These may suspend.

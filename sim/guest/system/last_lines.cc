@@ -34,12 +34,12 @@ void LastLines::add(WorldTime now, std::string_view line) {
   if (errors_.size() > kShownErrors) errors_.pop_front();
 }
 
-std::string LastLines::text(const std::string& machine, size_t most) const {
+std::string LastLines::text(const std::string& machine, size_t max_lines) const {
   if (lines_.empty()) return machine + " has printed nothing\n";
   std::map<uint64_t, std::string_view> shown;  // Keyed by Line::number.
   for (const Line& line : errors_)
     if (line.number + kLongestStackTrace > count_) shown[line.number] = line.text;
-  for (auto line = lines_.rbegin(); line != lines_.rend() && shown.size() < most; ++line)
+  for (auto line = lines_.rbegin(); line != lines_.rend() && shown.size() < max_lines; ++line)
     shown[line->number] = line->text;
   std::string text = fmt::format("the last lines of {}{}:\n", machine,
                                  shown.begin()->first + shown.size() <= count_ ? ", after earlier errors" : "");

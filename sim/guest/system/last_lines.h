@@ -15,7 +15,7 @@ class LastLines {
   void forget_errors() { errors_.clear(); }
   // Returns at most `max_lines` lines; no more than kMaxLines are kept. A stack trace often follows the line that
   // matters, so earlier error lines are included.
-  std::string text(const std::string& machine, size_t most = kUsualLines) const;
+  std::string text(const std::string& machine, size_t max_lines = kUsualLines) const;
   static constexpr size_t kUsualLines = 10, kMaxLines = 30;
 
  private:

@@ -234,9 +234,9 @@ void Launcher::work_until(Env& env, const std::function<void()>& work, const std
 
 void Launcher::keep_line(std::string_view line) { lines_[builder_.own_machine().actor()].add(now(), line); }
 
-std::string Launcher::last_lines(uint32_t machine, size_t most) const {
+std::string Launcher::last_lines(uint32_t machine, size_t max_lines) const {
   const std::string& name = builder_.own_machine().world().machine(machine).name();
-  return lines_.contains(machine) ? lines_.at(machine).text(name, most) : LastLines().text(name);
+  return lines_.contains(machine) ? lines_.at(machine).text(name, max_lines) : LastLines().text(name);
 }
 
 std::string Launcher::last_lines_and_threads(uint32_t machine) const {

@@ -54,7 +54,7 @@ class Launcher {
   // Adds a line to the output of the caller's machine.
   void keep_line(std::string_view line);
   // Lines for Verdict::details.
-  std::string last_lines(uint32_t machine, size_t most = LastLines::kUsualLines) const;
+  std::string last_lines(uint32_t machine, size_t max_lines = LastLines::kUsualLines) const;
   // The same with its first threads, for a machine that seems to hang.
   std::string last_lines_and_threads(uint32_t machine) const;
   // Ends the run without a verdict.

@@ -19,8 +19,8 @@ constexpr size_t kMaxReportBytes = 16 << 10;
 constexpr size_t kShownReportLines = 30;
 
 // The first bytes of a write(), without colours.
-std::string written_text(const Call& call, size_t most) {
-  std::string bytes(std::min<size_t>(call[2], most), '\0'), text;
+std::string written_text(const Call& call, size_t max_bytes) {
+  std::string bytes(std::min<size_t>(call[2], max_bytes), '\0'), text;
   if (!call.thread.tracee.read(call[1], bytes.data(), bytes.size())) return "";
   if (!bytes.contains('\033')) return bytes;
   for (size_t at = 0; at < bytes.size(); ++at) {

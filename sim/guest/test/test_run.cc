@@ -119,12 +119,12 @@ class TestRun final : public System {
   std::optional<Verdict> wait_for_end(Env& env) {
     constexpr WorldTime kQuiet = 2000 * kMillisecond;  // so that no data is on its way between sockets
     const WorldTime limit = launcher_->time_option("time_limit");
-    uint64_t turns = 0;
+    uint64_t time_slices = 0;
     WorldTime active_at = 0;
     const auto is_deadlocked = [&] {
       Kernel* kernel = launcher_->inspection.kernel_of(kMachine);
-      if (!kernel || kernel->turns() != turns) active_at = launcher_->now();
-      if (kernel) turns = kernel->turns();
+      if (!kernel || kernel->time_slices() != time_slices) active_at = launcher_->now();
+      if (kernel) time_slices = kernel->time_slices();
       return launcher_->now() - active_at >= kQuiet && kernel->is_deadlocked();
     };
     const bool is_over = launcher_->wait_until(

@@ -44,9 +44,9 @@ class CacheUsers final : public RunPart {
     const auto examine = [this](Env& env) -> Result<void> {
       TRY(write_until(env, world_.now() + 3000 * kMillisecond));  // heavy faults leave few writes
       KvPlayer player(env, cluster_);
-      Result<void> examined = player.repeat([&] { return fill(turn_of(env, 110)); });
-      if (examined) examined = player.repeat([&] { return compare_uses(turn_of(env, 110)); });
-      const Result<void> switched = player.repeat([&] { return switch_off(turn_of(env, 110)); });
+      Result<void> examined = player.repeat([&] { return fill(next_step(env, 110)); });
+      if (examined) examined = player.repeat([&] { return compare_uses(next_step(env, 110)); });
+      const Result<void> switched = player.repeat([&] { return switch_off(next_step(env, 110)); });
       return examined ? switched : examined;
     };
     machine.boot(cluster_.scope(), examine, [&](Result<void> end) { result = std::move(end); });
@@ -56,8 +56,8 @@ class CacheUsers final : public RunPart {
   }
 
  private:
-  Turn turn_of(Env& env, uint32_t client) {
-    const uint32_t nth = ++turns_[client];
+  ClientStep next_step(Env& env, uint32_t client) {
+    const uint32_t nth = ++steps_[client];
     const uint64_t bits = world_.fate().draw(Choice::kClient, client, nth);
     return {env, world_, nodes_, duration_of(KvOption::request_timeout) + 2s, client, nth, bits};
   }
@@ -75,8 +75,8 @@ class CacheUsers final : public RunPart {
     world_.machine(n).disk().failures.space = UINT64_MAX;
   }
 
-  Words write_of(const std::string& key, const Turn& turn) const {
-    return {"SET", key, fmt::format("{:.<{}}", turn.name(), room_ / kValuesInBound), "EX", "100000000"};
+  Words write_of(const std::string& key, const ClientStep& step) const {
+    return {"SET", key, fmt::format("{:.<{}}", step.name(), room_ / kValuesInBound), "EX", "100000000"};
   }
 
   // The size of the keys that the policy must keep, as far as running replicas show it.
@@ -113,14 +113,14 @@ class CacheUsers final : public RunPart {
 
   Result<void> keep_configuring(Env& env, WorldTime end) {
     while (world_.now() < end) {
-      Turn turn = turn_of(env, 115);
-      const bool evicts = turn.draw(8) != 0;
-      const std::string_view policy = evicts ? policies_[turn.draw(policies_.size())] : "noeviction";
-      const uint64_t bound = lasting_bytes(policy) + room_ * (2 + turn.draw(4)) / 4;
-      Result<Caller> caller = turn.connect_anywhere();
+      ClientStep step = next_step(env, 115);
+      const bool evicts = step.draw(8) != 0;
+      const std::string_view policy = evicts ? policies_[step.draw(policies_.size())] : "noeviction";
+      const uint64_t bound = lasting_bytes(policy) + room_ * (2 + step.draw(4)) / 4;
+      Result<Caller> caller = step.connect_anywhere();
       Result<void> configured = caller ? configure(*caller, policy, bound) : error_of(caller);
       if (is_corrupt(configured)) return configured;
-      const Duration pause = 1ms * (configured ? 200 + turn.draw(evicts ? 3000 : 500) : 100);
+      const Duration pause = 1ms * (configured ? 200 + step.draw(evicts ? 3000 : 500) : 100);
       sleep_for(env, std::min(pause, Duration(end - world_.now())));
     }
     return {};
@@ -128,28 +128,28 @@ class CacheUsers final : public RunPart {
 
   Result<void> keep_writing(Env& env, uint32_t client, WorldTime end) {
     for (; world_.now() < end; sleep_for(env, 20ms)) {
-      Result<Caller> caller = turn_of(env, client).connect_anywhere();
+      Result<Caller> caller = next_step(env, client).connect_anywhere();
       if (!caller) continue;
       Result<void> result;
-      for (int left = 40; result && left > 0; --left, sleep_for(env, 15ms)) result = act(turn_of(env, client), *caller);
+      for (int left = 40; result && left > 0; --left, sleep_for(env, 15ms)) result = act(next_step(env, client), *caller);
       if (is_corrupt(result)) return result;
     }
     return {};
   }
 
-  Result<void> act(Turn turn, Caller& caller) const {
-    const auto any_key = [&] { return fmt::format("c{}", turn.draw(2 * kValuesInBound)); };
-    const std::string kept = fmt::format("kept{}", turn.draw(kValuesInBound / 8));
-    const uint64_t choice = turn.draw(100);
-    if (choice < 50) return error_of(caller.call(write_of(any_key(), turn)));
+  Result<void> act(ClientStep step, Caller& caller) const {
+    const auto any_key = [&] { return fmt::format("c{}", step.draw(2 * kValuesInBound)); };
+    const std::string kept = fmt::format("kept{}", step.draw(kValuesInBound / 8));
+    const uint64_t choice = step.draw(100);
+    if (choice < 50) return error_of(caller.call(write_of(any_key(), step)));
     if (choice < 60) return error_of(caller.call({"GET", any_key()}));
-    if (choice < 65) return error_of(caller.call(write_of(kept, turn)));
+    if (choice < 65) return error_of(caller.call(write_of(kept, step)));
     if (choice < 75) return error_of(caller.call({"PERSIST", kept}));
-    if (choice < 77) return error_of(caller.call(write_of(fmt::format("mneme:import:{}", turn.draw(2)), turn)));
+    if (choice < 77) return error_of(caller.call(write_of(fmt::format("mneme:import:{}", step.draw(2)), step)));
     if (choice < 99)
-      return error_of(caller.transact({write_of(any_key(), turn), {"STRLEN", any_key()}, {"STRLEN", any_key()}}));
+      return error_of(caller.transact({write_of(any_key(), step), {"STRLEN", any_key()}, {"STRLEN", any_key()}}));
     TRY(caller.call({"MNEME.BACKUP", "PAUSE", "300"}, {.error = ""}));
-    sleep_for(turn.env, 100ms);
+    sleep_for(step.env, 100ms);
     return error_of(caller.call({"MNEME.BACKUP", "RESUME"}, {.error = ""}));
   }
 
@@ -169,24 +169,24 @@ class CacheUsers final : public RunPart {
   }
 
   // Writes faster than keys are evicted, so the writes must wait for eviction.
-  Result<void> write_bursts(const Turn& turn, Caller& writer) const {
+  Result<void> write_bursts(const ClientStep& step, Caller& writer) const {
     constexpr uint64_t kBurst = kValuesInBound / 4;
     for (uint64_t nth = 0; nth < 2 * kValuesInBound;) {
       std::vector<Words> writes;
-      while (writes.size() < kBurst) writes.push_back(write_of(fmt::format("{}+{}", turn.name(), nth++), turn));
+      while (writes.size() < kBurst) writes.push_back(write_of(fmt::format("{}+{}", step.name(), nth++), step));
       TRY(writer.send(writes));
       for (const Words& write : writes) TRY(writer.receive(write[0], {}));
     }
     return {};
   }
 
-  Result<void> fill(Turn turn) {
+  Result<void> fill(ClientStep step) {
     const std::vector<uint32_t> serving = cluster_.serving();
     if (serving.empty() || map_.layout().staged) return not_yet("the cluster is not at rest");
-    Caller writer = TRY(turn.connect_to_one_of(serving));
-    Caller reader = TRY(turn.connect_to_one_of(serving));
-    Caller subscriber = TRY(turn.connect_to_one_of(serving));
-    Caller watcher = TRY(turn.connect_to_one_of(serving));
+    Caller writer = TRY(step.connect_to_one_of(serving));
+    Caller reader = TRY(step.connect_to_one_of(serving));
+    Caller subscriber = TRY(step.connect_to_one_of(serving));
+    Caller watcher = TRY(step.connect_to_one_of(serving));
     const std::string database = pick(2, 35) == 1 ? "0" : "7";  // only audits use 7 and 8
     for (Caller* caller : {&writer, &reader, &watcher}) TRY(caller->call({"SELECT", database}));
     // Eviction keeps a margin below the bound, which must not take all the room.
@@ -195,13 +195,13 @@ class CacheUsers final : public RunPart {
     TRY(configure(writer, policy_, lasting + room_));
     if (database != "0" && !has_swapped_) TRY(writer.call({"SWAPDB", database, "8"}));
     has_swapped_ = true;  // a further attempt must not swap them back
-    TRY(write_bursts(turn, writer));
+    TRY(write_bursts(step, writer));
     TRY(subscriber.call({"CONFIG", "SET", "notify-keyspace-events", "E$e"}, {.error = ""}));
     TRY(subscriber.call({"SUBSCRIBE", fmt::format("__keyevent@{}__:evicted", database)}));
     TRY(reader.call({"READONLY"}));
-    sleep_for(turn.env, duration_of(KvOption::election_timeout));
+    sleep_for(step.env, duration_of(KvOption::election_timeout));
 
-    const auto key = [&](uint64_t nth) { return fmt::format("{}-{}", turn.name(), nth); };
+    const auto key = [&](uint64_t nth) { return fmt::format("{}-{}", step.name(), nth); };
     std::set<std::string> announced;
     const auto listen = [&]() -> Result<void> {
       for (const protocol::Reply& message : TRY(take_messages(subscriber)))
@@ -211,16 +211,16 @@ class CacheUsers final : public RunPart {
     uint64_t late_misses = 0;
     bool is_watched = false;
     for (uint64_t nth = 0; nth < kKeys; ++nth) {
-      TRY(insist(writer, write_of(key(nth), turn)));
+      TRY(insist(writer, write_of(key(nth), step)));
       if (nth == kHotKeys) is_watched = TRY(watch(watcher, key(nth)));
       if (is_null(TRY(insist(reader, {"GET", key(nth % kHotKeys)})))) {
-        TRY(insist(writer, write_of(key(nth % kHotKeys), turn)));
+        TRY(insist(writer, write_of(key(nth % kHotKeys), step)));
         late_misses += nth >= kKeys / 2 ? 1 : 0;
       }
       TRY(listen());
-      sleep_for(turn.env, 10ms);
+      sleep_for(step.env, 10ms);
     }
-    sleep_for(turn.env, duration_of(KvOption::election_timeout));
+    sleep_for(step.env, duration_of(KvOption::election_timeout));
     std::set<std::string> gone;
     for (uint64_t nth = 0; nth < kKeys; ++nth)
       if (TRY(insist(writer, {"EXISTS", key(nth)})).integer == 0) gone.insert(key(nth));
@@ -237,13 +237,13 @@ class CacheUsers final : public RunPart {
   }
 
   // The key belongs to an import, so no policy evicts it.
-  Result<void> compare_uses(Turn turn) const {
+  Result<void> compare_uses(ClientStep step) const {
     const std::vector<uint32_t> serving = cluster_.serving();
     if (!map_.rules().access_of_keys) return {};
     if (serving.empty()) return not_yet("the cluster is not at rest");
-    Caller reader = TRY(turn.connect_to_one_of(serving));
-    Caller asker = TRY(turn.connect_to_one_of(serving));
-    const std::string key = "mneme:import:" + turn.name();
+    Caller reader = TRY(step.connect_to_one_of(serving));
+    Caller asker = TRY(step.connect_to_one_of(serving));
+    const std::string key = "mneme:import:" + step.name();
     const bool counts = policy_.ends_with("lfu");
     const auto seems_used = [&]() -> Result<bool> {
       const int64_t figure = TRY(insist(asker, {"OBJECT", counts ? "FREQ" : "IDLETIME", key})).integer;
@@ -252,7 +252,7 @@ class CacheUsers final : public RunPart {
     TRY(configure(asker, policy_, lasting_bytes(policy_) + room_));  // other clients may still be writing
     TRY(reader.call({"CLIENT", "NO-TOUCH", "ON"}));
     TRY(insist(reader, {"SET", key, "v"}));
-    sleep_for(turn.env, counts ? 0s : 3s);
+    sleep_for(step.env, counts ? 0s : 3s);
     TRY(insist(reader, {"GET", key}));
     if (TRY(seems_used())) return not_yet("a read after CLIENT NO-TOUCH ON counts as a use of {}", key);
     TRY(reader.call({"CLIENT", "NO-TOUCH", "OFF"}));
@@ -261,8 +261,8 @@ class CacheUsers final : public RunPart {
     return error_of(insist(reader, {"DEL", key}));
   }
 
-  Result<void> switch_off(const Turn& turn) const {
-    Caller caller = TRY(turn.connect_anywhere());
+  Result<void> switch_off(const ClientStep& step) const {
+    Caller caller = TRY(step.connect_anywhere());
     TRY(caller.call({"CONFIG", "SET", "maxmemory-policy", "noeviction", "max-data", "0"}, {.error = ""}));
     return map_.eviction().is_on() ? not_yet("the policy cannot be switched off") : Result<void>();
   }
@@ -275,7 +275,7 @@ class CacheUsers final : public RunPart {
   const std::string_view policy_ = policies_[pick(policies_.size(), 31) - 1];  // The policy in the healed cluster.
   uint64_t room_ = size_of(KvOption::max_data) * limits::kKiB;
   bool has_swapped_ = false;
-  std::map<uint32_t, uint32_t> turns_;  // The number of steps so far, indexed by client.
+  std::map<uint32_t, uint32_t> steps_;  // The number of steps so far, indexed by client.
 };
 
 }  // namespace

@@ -38,21 +38,21 @@ class ReshardUsers final : public RunPart {
   }
 
  private:
-  using Use = Result<void> (ReshardUsers::*)(Turn&, Caller&);
+  using Use = Result<void> (ReshardUsers::*)(ClientStep&, Caller&);
 
-  Turn turn_of(Env& env, uint32_t client) {
-    const uint32_t nth = ++turns_[client];
+  ClientStep next_step(Env& env, uint32_t client) {
+    const uint32_t nth = ++steps_[client];
     const uint64_t bits = world_.fate().draw(Choice::kClient, client, nth);
     return {env, world_, nodes_, duration_of(KvOption::request_timeout) + 2s, client, nth, bits};
   }
 
   // Placement rules cover these keys, so a reshard may change their slots.
-  static std::string key_of(const Turn& turn, uint64_t nth) { return fmt::format("u{}:{}", turn.client, nth); }
+  static std::string key_of(const ClientStep& client_step, uint64_t nth) { return fmt::format("u{}:{}", client_step.client, nth); }
 
-  Result<Caller> connect(Turn& turn) const {
+  Result<Caller> connect(ClientStep& client_step) const {
     const std::vector<uint32_t> serving = cluster_.serving();
     if (serving.empty()) return not_yet("no node runs");
-    Caller caller = TRY(turn.connect_to_one_of(serving));
+    Caller caller = TRY(client_step.connect_to_one_of(serving));
     caller.may_lack_memory = true;  // a reshard needs room for a second copy
     TRY(caller.call({"SELECT", kSwitchedDatabase}));
     return caller;
@@ -66,9 +66,9 @@ class ReshardUsers final : public RunPart {
     goes_on_ = goes_on;
     const auto repeat = [this, &env](Use use, uint32_t client) -> Result<void> {
       for (; goes_on_(); sleep_for(env, 10 * kAttemptPoll)) {
-        Turn turn = turn_of(env, client);
-        Result<Caller> caller = connect(turn);
-        if (const Result<void> used = caller ? (this->*use)(turn, *caller) : Result<void>(); is_corrupt(used))
+        ClientStep client_step = next_step(env, client);
+        Result<Caller> caller = connect(client_step);
+        if (const Result<void> used = caller ? (this->*use)(client_step, *caller) : Result<void>(); is_corrupt(used))
           report_error("reshard", used);
       }
       return {};
@@ -79,16 +79,16 @@ class ReshardUsers final : public RunPart {
   }
 
   // Calls `work` again and again from the beginning of the next attempt until shortly after its end.
-  Result<void> during_attempt(const Turn& turn, const std::function<Result<void>()>& work) const {
-    while (!map_.layout().staged && goes_on_()) sleep_for(turn.env, kAttemptPoll);
+  Result<void> during_attempt(const ClientStep& client_step, const std::function<Result<void>()>& work) const {
+    while (!map_.layout().staged && goes_on_()) sleep_for(client_step.env, kAttemptPoll);
     const uint64_t attempt = map_.layout().attempts;
     for (int after = 0; after < 3; after += map_.layout().is_under_way(attempt) ? 0 : 1) TRY(work());
     return {};
   }
 
-  Result<void> await_attempt(const Turn& turn) const {
-    return during_attempt(turn, [&]() -> Result<void> {
-      sleep_for(turn.env, kAttemptPoll);
+  Result<void> await_attempt(const ClientStep& client_step) const {
+    return during_attempt(client_step, [&]() -> Result<void> {
+      sleep_for(client_step.env, kAttemptPoll);
       return {};
     });
   }
@@ -98,11 +98,11 @@ class ReshardUsers final : public RunPart {
 
   // --- The uses
 
-  Result<void> count(Turn& turn, Caller& caller) {
-    const std::string key = key_of(turn, turn.nth);
+  Result<void> count(ClientStep& client_step, Caller& caller) {
+    const std::string key = key_of(client_step, client_step.nth);
     int64_t expected = 0;
-    return during_attempt(turn, [&]() -> Result<void> {
-      sleep_for(turn.env, pause_of_writers());
+    return during_attempt(client_step, [&]() -> Result<void> {
+      sleep_for(client_step.env, pause_of_writers());
       const auto [asked, layout] = std::pair(world_.now(), map_.layout().number);
       const Result<protocol::Reply> reply = caller.call({"INCR", key});
       const bool is_early = world_.now() < asked + time_of(KvOption::request_timeout) / 4;
@@ -113,11 +113,11 @@ class ReshardUsers final : public RunPart {
     });
   }
 
-  Result<void> transfer(Turn& turn, Caller& caller) {
-    const auto account = [&](uint64_t nth) { return fmt::format("account{}-{}", turn.client, nth); };
-    TRY(during_attempt(turn, [&] {
-      sleep_for(turn.env, pause_of_writers());
-      return error_of(caller.transact({{"INCR", account(turn.draw(3))}, {"DECR", account(turn.draw(3))}}));
+  Result<void> transfer(ClientStep& client_step, Caller& caller) {
+    const auto account = [&](uint64_t nth) { return fmt::format("account{}-{}", client_step.client, nth); };
+    TRY(during_attempt(client_step, [&] {
+      sleep_for(client_step.env, pause_of_writers());
+      return error_of(caller.transact({{"INCR", account(client_step.draw(3))}, {"DECR", account(client_step.draw(3))}}));
     }));
     int64_t sum = 0;
     for (const std::string& balance : texts_of(TRY(caller.call({"MGET", account(0), account(1), account(2)}))))
@@ -125,7 +125,7 @@ class ReshardUsers final : public RunPart {
     return demand(sum == 0, "transfers between {} and two more keys have left a sum of {}", account(0), sum);
   }
 
-  Result<void> scan(Turn& turn, Caller& caller) {
+  Result<void> scan(ClientStep& client_step, Caller& caller) {
     constexpr size_t kScannedKeys = 16;
     std::set<std::string> missing;
     std::vector<Words> writes;
@@ -143,40 +143,40 @@ class ReshardUsers final : public RunPart {
     };
     do TRY(step());
     while (missing.size() > kScannedKeys / 2 && cursor != "0");
-    TRY(await_attempt(turn));
+    TRY(await_attempt(client_step));
     while (cursor != "0") TRY(step());
     return missing.empty() ? Result<void>() : corrupt("a SCAN across a reshard skips {}", *missing.begin());
   }
 
-  Result<void> watch(Turn& turn, Caller& caller) {
-    const std::string key = key_of(turn, 0);
-    Caller writer = TRY(connect(turn));
+  Result<void> watch(ClientStep& client_step, Caller& caller) {
+    const std::string key = key_of(client_step, 0);
+    Caller writer = TRY(connect(client_step));
     TRY(writer.call({"INCR", key}));
     TRY(caller.call({"WATCH", key}));
     TRY(writer.call({"INCR", key}));
-    TRY(await_attempt(turn));
+    TRY(await_attempt(client_step));
     return demand(is_null(TRY(caller.transact({{"GET", key}}))), "a reshard hides a change of {} from WATCH", key);
   }
 
-  Result<void> erase(Turn& turn, Caller& caller) {
-    return remove_when_copied(turn, caller, {"DEL", key_of(turn, turn.nth)});
+  Result<void> erase(ClientStep& client_step, Caller& caller) {
+    return remove_when_copied(client_step, caller, {"DEL", key_of(client_step, client_step.nth)});
   }
 
   // A flush interrupts the attempt, so most steps flush only before it begins.
-  Result<void> flush(Turn& turn, Caller& caller) {
+  Result<void> flush(ClientStep& client_step, Caller& caller) {
     if (map_.layout().staged) return {};
     TRY(caller.call({"SELECT", kFlushedDatabase}));
     TRY(caller.call({"FLUSHDB"}));
-    const bool interrupts = turn.draw(2) == 0 && attempts_ < kRiskyAttempts;
-    return interrupts ? remove_when_copied(turn, caller, {"FLUSHDB"}) : await_attempt(turn);
+    const bool interrupts = client_step.draw(2) == 0 && attempts_ < kRiskyAttempts;
+    return interrupts ? remove_when_copied(client_step, caller, {"FLUSHDB"}) : await_attempt(client_step);
   }
 
-  Result<void> remove_when_copied(const Turn& turn, Caller& caller, const Words& removal) const {
-    const std::string key = key_of(turn, turn.nth);
+  Result<void> remove_when_copied(const ClientStep& client_step, Caller& caller, const Words& removal) const {
+    const std::string key = key_of(client_step, client_step.nth);
     TRY(caller.call({"SET", key, "x"}));
     bool is_removed = false;
-    TRY(during_attempt(turn, [&]() -> Result<void> {
-      sleep_for(turn.env, kAttemptPoll / 4);
+    TRY(during_attempt(client_step, [&]() -> Result<void> {
+      sleep_for(client_step.env, kAttemptPoll / 4);
       if (is_removed || !copied_keys_.contains(key)) return {};
       is_removed = true;
       return error_of(caller.call(removal));
@@ -185,8 +185,8 @@ class ReshardUsers final : public RunPart {
     return demand(TRY(caller.call({"EXISTS", key})).integer == 0, "a reshard undoes {} for {}", removal[0], key);
   }
 
-  Result<void> retry(Turn& turn, Caller& caller) {
-    const std::string key = key_of(turn, turn.nth);
+  Result<void> retry(ClientStep& client_step, Caller& caller) {
+    const std::string key = key_of(client_step, client_step.nth);
     const auto increment = [&]() -> Result<void> {
       TRY(caller.call({"SESSION", "SEQ", "1"}));
       return demand(TRY(caller.call({"INCR", key})).integer == 1, "a reshard lets a session repeat INCR {}", key);
@@ -194,33 +194,33 @@ class ReshardUsers final : public RunPart {
     caller.may_lose_session = true;
     TRY(caller.call({"SESSION", "RESUME", std::to_string(TRY(caller.call({"SESSION", "OPEN"})).integer)}));
     TRY(increment());
-    TRY(await_attempt(turn));
+    TRY(await_attempt(client_step));
     return increment();
   }
 
   // Only a healed cluster must wake a client in time.
-  Result<void> pop(Turn& turn, Caller& caller) {
-    const std::string key = key_of(turn, turn.nth);
-    if (!is_healed_) return await_attempt(turn);
-    Caller pusher = TRY(connect(turn));
+  Result<void> pop(ClientStep& client_step, Caller& caller) {
+    const std::string key = key_of(client_step, client_step.nth);
+    if (!is_healed_) return await_attempt(client_step);
+    Caller pusher = TRY(connect(client_step));
     TRY(caller.send({{"BLPOP", key, "0"}}));
-    TRY(await_attempt(turn));
+    TRY(await_attempt(client_step));
     TRY(pusher.call({"RPUSH", key, "job"}));
     const Result<protocol::Reply> popped = caller.receive("BLPOP", {.wait = duration_of(WorldOption::heal_timeout)});
     if (popped || !caller.last_reply().empty() || !must_succeed_()) return error_of(popped);
-    return demand(TRY(TRY(connect(turn)).call({"LLEN", key})).integer == 0,
+    return demand(TRY(TRY(connect(client_step)).call({"LLEN", key})).integer == 0,
                   "after a reshard, a client that waits for {} does not get its element", key);
   }
 
   // Only without an outage does a time to live not depend on wall clocks (model/lifetimes.h).
-  Result<void> age(Turn& turn, Caller& caller) {
+  Result<void> age(ClientStep& client_step, Caller& caller) {
     constexpr int64_t kLifeMs = 100'000'000;
-    const std::string key = key_of(turn, 0);
-    if (!is_healed_) return await_attempt(turn);
+    const std::string key = key_of(client_step, 0);
+    if (!is_healed_) return await_attempt(client_step);
     const WorldTime asked = world_.now();
     TRY(caller.call({"SET", key, "x", "PX", std::to_string(kLifeMs)}));
     const WorldTime set = world_.now();
-    TRY(await_attempt(turn));
+    TRY(await_attempt(client_step));
     const int64_t least_ms = (world_.now() - set) / kMillisecond;
     const int64_t aged_ms = kLifeMs - TRY(caller.call({"PTTL", key})).integer;
     const int64_t max_ms = (world_.now() - asked) / kMillisecond;
@@ -247,7 +247,7 @@ class ReshardUsers final : public RunPart {
     std::vector<Caller> caches;
     TRY(player.repeat([&]() -> Result<void> {
       if (map_.layout().staged) return not_yet("reshard {} does not end", map_.layout().attempts);
-      caches = TRY(cache_at_each_node(turn_of(env, 119)));
+      caches = TRY(cache_at_each_node(next_step(env, 119)));
       return {};
     }));
     Result<void> resharded = not_yet("no attempt was made");
@@ -260,7 +260,7 @@ class ReshardUsers final : public RunPart {
     }));
     TRY(std::move(resharded));
     caches.clear();
-    return player.repeat([&] { return demand_quiet_caches(turn_of(env, 119)); });
+    return player.repeat([&] { return demand_quiet_caches(next_step(env, 119)); });
   }
 
   // The seal alone must keep transactions whole.
@@ -278,8 +278,8 @@ class ReshardUsers final : public RunPart {
                       map_.slot_rules() == shard::SlotRules() ? kPlacementRules : "", "10000"};
     TRY(player.repeat([&]() -> Result<void> {
       if (map_.layout().staged || map_.layout().number != layout) return {};
-      Turn turn = turn_of(player.env(), 119);
-      const protocol::Reply reply = TRY(TRY(connect(turn)).call(begin, {.error = ""}));
+      ClientStep client_step = next_step(player.env(), 119);
+      const protocol::Reply reply = TRY(TRY(connect(client_step)).call(begin, {.error = ""}));
       return is_error(reply) ? not_yet("the healed cluster refuses a reshard: {}", reply.text) : Result<void>();
     }));
     for (const WorldTime until = world_.now() + 2 * time_of(WorldOption::heal_timeout);
@@ -301,10 +301,10 @@ class ReshardUsers final : public RunPart {
   }
 
   // Each connection gets its own invalidations.
-  Result<std::vector<Caller>> cache_at_each_node(const Turn& turn) const {
+  Result<std::vector<Caller>> cache_at_each_node(const ClientStep& client_step) const {
     std::vector<Caller> caches;
     for (const uint32_t n : cluster_.serving()) {
-      Caller& caller = caches.emplace_back(TRY(turn.connect(n)));
+      Caller& caller = caches.emplace_back(TRY(client_step.connect(n)));
       const std::string id = std::to_string(TRY(caller.call({"CLIENT", "ID"})).integer);
       const Words track{"CLIENT", "TRACKING", "ON", "REDIRECT", id, "BCAST", "PREFIX", "unwritten"};
       if (is_error(TRY(caller.call(track, {.error = "tracked prefixes"}))))
@@ -314,9 +314,9 @@ class ReshardUsers final : public RunPart {
     return caches;
   }
 
-  Result<void> demand_quiet_caches(const Turn& turn) const {
-    std::vector<Caller> caches = TRY(cache_at_each_node(turn));
-    sleep_for(turn.env, 2 * node::Tracker::kBound);
+  Result<void> demand_quiet_caches(const ClientStep& client_step) const {
+    std::vector<Caller> caches = TRY(cache_at_each_node(client_step));
+    sleep_for(client_step.env, 2 * node::Tracker::kBound);
     for (Caller& cache : caches)
       if (TRY(take_messages(cache)).empty()) return {};
     return not_yet("after a reshard, all nodes keep emptying the caches of their clients");
@@ -334,7 +334,7 @@ class ReshardUsers final : public RunPart {
   bool has_copied_disks_ = false;
   int attempts_ = 0;  // Counts only the attempts in the healed cluster.
   std::set<std::string, std::less<>> copied_keys_;  // The keys that the current attempt has copied.
-  std::map<uint32_t, uint32_t> turns_;  // The number of steps so far, indexed by client.
+  std::map<uint32_t, uint32_t> steps_;  // The number of steps so far, indexed by client.
 };
 
 }  // namespace

@@ -32,8 +32,8 @@ class SettingChanges final : public RunPart {
           time_of(WorldOption::duration) * (int64_t{100} * nth + static_cast<int64_t>(bits % 100)) / (100 * count);
       if (at < world_.now()) continue;  // the previous change has taken too long
       sleep_for(env, Duration(at - world_.now()));
-      const Turn turn{env, world_, nodes_, duration_of(KvOption::request_timeout) + 1s, kClient, nth, bits};
-      Result<Caller> caller = turn.connect_anywhere();
+      const ClientStep step{env, world_, nodes_, duration_of(KvOption::request_timeout) + 1s, kClient, nth, bits};
+      Result<Caller> caller = step.connect_anywhere();
       if (!caller) continue;
       const auto changed = caller->call(types::Generator("", bits, {}).words_of(kChanges), {.error = ""});
       if (is_corrupt(changed)) return error_of(changed);

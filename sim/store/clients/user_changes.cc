@@ -42,9 +42,9 @@ class UserChanges final : public RunPart {
     if (is_corrupt(result)) report_error("replies", result);
   }
 
-  Result<void> change(const Turn& turn) {
-    Caller caller = TRY(turn.connect_anywhere());
-    const std::string pattern = fmt::format("~{};", turn.name());
+  Result<void> change(const ClientStep& step) {
+    Caller caller = TRY(step.connect_anywhere());
+    const std::string pattern = fmt::format("~{};", step.name());
     if (TRY(caller.call({"ACL", "SETUSER", kUser, "on", ">secret", pattern}, {.error = ""})).text == "OK")
       acknowledged_.push_back(pattern);
     for (const std::string& kept : acknowledged_)
@@ -52,9 +52,9 @@ class UserChanges final : public RunPart {
     return {};
   }
 
-  Result<void> look(const Turn& turn) const {
+  Result<void> look(const ClientStep& step) const {
     constexpr size_t kKeysAt = 7;  // in the reply to ACL GETUSER
-    Caller caller = TRY(turn.connect_anywhere());
+    Caller caller = TRY(step.connect_anywhere());
     const protocol::Reply user = TRY(caller.call({"ACL", "GETUSER", kUser}));
     if (user.elements.size() > kKeysAt && !agreed_patterns().starts_with(user.elements[kKeysAt].text))
       return corrupt("a node shows the patterns {} instead of {}", user.elements[kKeysAt].text, agreed_patterns());

@@ -58,7 +58,7 @@ class BackupDrill {
   Result<void> round(uint64_t nth) {
     TRY(connection_.call(
         {"ACL", "SETUSER", kWeakUser, "reset", "on", fmt::format(">{}", LoneNode::kPassword), "+mneme.backup"}));
-    TRY(node_.take_turns(client_, draw(1, 6)));
+    TRY(node_.take_steps(client_, draw(1, 6)));
     if (draw(0, 1) == 0) TRY(race_for_bucket());
     const bool is_large = draw(0, 3) == 0;
     if (is_large)
@@ -67,7 +67,7 @@ class BackupDrill {
     TRY(run_with_failures(Tool::kBackup));
     has_backup_ = true;
     if (draw(0, 1) == 0) {  // the folder has some of the files, or all
-      TRY(node_.take_turns(client_, is_large ? 0 : draw(0, 3)));
+      TRY(node_.take_steps(client_, is_large ? 0 : draw(0, 3)));
       TRY(run_with_failures(Tool::kBackup));
     }
     if (node_.has_previous_version()) return {};  // a later round restores its flat collections
@@ -170,7 +170,7 @@ class BackupDrill {
           return fails_with(taken, ErrorCode::kIo) || fails_with(taken, ErrorCode::kBusy) ? Result<void>() : taken;
         });
         env_.clock.sleep_for(env_.scheduler, 1ms * draw(0, 300));
-        TRY(node_.take_turns(client_, 1));
+        TRY(node_.take_steps(client_, 1));
       }
       return {};
     }));

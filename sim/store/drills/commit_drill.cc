@@ -98,13 +98,13 @@ class CommitDrill {
 
   Result<void> work() {
     constexpr int kSeries = 40;
-    node::ParticipantNews news;
+    node::ParticipantInfo participant_info;
     for (int nth = 0; nth < kSeries; ++nth) {
       sleep_for(env_, 1ms * draw(0, 500));
-      generator_.begin_turn(draw(0, UINT32_MAX));
+      generator_.begin_step(draw(0, UINT32_MAX));
       types::Commands commands = generator_.draw(draw(0, 5) == 0 ? types::kReads : types::kWrites);
       commands.resize(std::min<size_t>(commands.size(), draw(2, 8)));
-      TRY(draw(0, 3) == 0 ? send_plainly(commands) : transact(commands, news));
+      TRY(draw(0, 3) == 0 ? send_plainly(commands) : transact(commands, participant_info));
     }
     return {};
   }
@@ -157,15 +157,15 @@ class CommitDrill {
     return {};
   }
 
-  Result<void> transact(const types::Commands& commands, node::ParticipantNews& news) {
+  Result<void> transact(const types::Commands& commands, node::ParticipantInfo& participant_info) {
     const auto requests = std::make_shared<Requests>(requests_of(commands));
     if (requests->empty()) return {};
     const std::vector<kv::WantedPart> keys = keys_of(*requests);
     const kv::Age age = ++last_number_;
     for (int attempts = 0; attempts < 4; ++attempts, sleep_for(env_, 1ms * draw(1, 90))) {
       const GroupId primary = known_(keys[0].key);
-      node::CommitAttempt transaction({env_.tuning, env_.trace, news, limits::kMiB},
-                                      {primary, news.rounds[primary], NodeId(1), ++last_number_}, age);
+      node::CommitAttempt transaction({env_.tuning, env_.trace, participant_info, limits::kMiB},
+                                      {primary, participant_info.rounds[primary], NodeId(1), ++last_number_}, age);
       const int64_t began_ms = judge_.now_ms();
       transaction.want(keys);
       std::optional<kv::PrivateResult> result = TRY(prepare(transaction, *requests));
@@ -194,7 +194,7 @@ class CommitDrill {
       const Answer answer = transaction.take(batches, {sent, env_.clock.now()});
       if (answer > Answer::kAskAgain) break;
       if (answer == Answer::kWait)
-        if (const Violation wrong = shards_.spec().waits(transaction.id(), transaction.obstacle().group))
+        if (const Violation wrong = shards_.spec().waits(transaction.id(), transaction.blocker().group))
           return corrupt("{}", *wrong);
       if (answer != Answer::kTaken) {
         ++refusals;

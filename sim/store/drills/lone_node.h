@@ -147,7 +147,7 @@ class LoneNode {
 
   Mixer& mixer() { return mixer_; }
 
-  Result<void> take_turns(const Mixer::Client& client, uint64_t count) {
+  Result<void> take_steps(const Mixer::Client& client, uint64_t count) {
     // Each FLUSHDB moves its database to a higher space, and high spaces are stored in another form.
     if (machine_.draw(0, 7) == 0 && config_.shards == 1) {
       types::Commands flushes{Words{"SELECT", mixer_.other_database()}};
@@ -159,7 +159,7 @@ class LoneNode {
       // Keys that are seldom used give files, merges and backups more than one step.
       if (machine_.draw(0, 5) == 0) TRY(mixer_.write_idle_keys(client.caller));
       mixer_.may_delay_waiters = has_split_or_lock();
-      TRY(mixer_.turn(client, machine_.draw(0, UINT32_MAX)));
+      TRY(mixer_.step(client, machine_.draw(0, UINT32_MAX)));
       TRY(check_inside());
       if (mixer_.is_lost()) TRY(begin_anew(client.caller));
     }

@@ -20,14 +20,14 @@ Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
   LoneNode node(machine, memory_bytes);
   install(machine.disk(), {{LoneNode::kDirectory, std::nullopt}});
   for (DiskImage strays; rounds > 0; --rounds) {
-    auto take_turns = [&](const Mixer::Client& client) -> Result<void> {
+    auto take_steps = [&](const Mixer::Client& client) -> Result<void> {
       if (machine.draw(0, 3) == 0) TRY(node.begin_split(client.caller));
-      TRY(node.take_turns(client, machine.draw(2, 8)));
+      TRY(node.take_steps(client, machine.draw(2, 8)));
       if (machine.draw(0, 1) == 0) sleep_for(client.env, 1s);  // until stalled fibers have gone on
       return node.check_inside();
     };
     const uint64_t events_before = machine.world().trace().event_count();
-    Result<void> ended = node.run(take_turns, kCallKinds);
+    Result<void> ended = node.run(take_steps, kCallKinds);
     TRY(machine.verdict());
     const uint64_t events = machine.world().trace().event_count() - events_before;
     TRY(demand(events < kMaxEvents, "the node spins: a few turns of its client take {} events", events));

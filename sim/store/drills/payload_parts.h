@@ -11,12 +11,12 @@ namespace mneme::sim {
 
 class PayloadParts {
  public:
-  struct Flaw {
+  struct Defect {
     std::string_view error;  // A part of the expected reply; empty if there is no defect.
     uint64_t nth = 0;  // Selects one of the places with this error.
   };
 
-  PayloadParts(uint64_t seed, Flaw flaw) : bits_(seed), flaw_(flaw) {}
+  PayloadParts(uint64_t seed, Defect defect) : bits_(seed), defect_(defect) {}
 
   uint64_t draw(uint64_t count) {
     bits_ = mix(bits_ + 1);
@@ -40,14 +40,14 @@ class PayloadParts {
     return std::to_string(static_cast<int64_t>(draw(2) == 0 ? bits : ~bits));
   }
 
-  bool has_flaw(std::string_view error) { return places_[error]++ == flaw_.nth && error == flaw_.error; }
+  bool has_defect(std::string_view error) { return places_[error]++ == defect_.nth && error == defect_.error; }
   // How often has_defect() was called for each error.
   const std::map<std::string_view, uint64_t>& places() const { return places_; }
 
   // These append to `out`.
   void length(uint64_t number) {
     const bool is_wide = draw(16) == 0;
-    if (has_flaw("a length has an unknown form"))
+    if (has_defect("a length has an unknown form"))
       out += draw(2) == 0 ? '\x82' : '\xc4';
     else if (number < 0x4000 && !is_wide)
       out += number < 0x40 ? big_endian(number, 1) : big_endian(0x4000 + number, 2);
@@ -72,8 +72,8 @@ class PayloadParts {
     for (const std::string& word : items) {
       const std::string item = listpack_item(word);
       bytes += item;
-      if (has_flaw("an item of a listpack has a wrong size")) bytes.append(5, '\0');  // a size has at most five bytes
-      const size_t size = item.size() + has_flaw("an item of a listpack has a wrong size");
+      if (has_defect("an item of a listpack has a wrong size")) bytes.append(5, '\0');  // a size has at most five bytes
+      const size_t size = item.size() + has_defect("an item of a listpack has a wrong size");
       bytes += size < 0x80 ? big_endian(size, 1) : big_endian(size / 0x80, 1) + big_endian(0x80 + size % 0x80, 1);
     }
     packed("", items.size(), bytes);
@@ -84,7 +84,7 @@ class PayloadParts {
     std::string bytes;
     size_t last = 0;  // offset of the latest item
     for (const std::string& word : items) {
-      const size_t previous = bytes.size() - last + has_flaw("an item of a ziplist has a wrong size");
+      const size_t previous = bytes.size() - last + has_defect("an item of a ziplist has a wrong size");
       last = bytes.size();
       bytes += previous < 0xfe && draw(8) != 0 ? big_endian(previous, 1) : '\xfe' + little_endian(previous, 4);
       bytes += ziplist_item(word);
@@ -95,10 +95,10 @@ class PayloadParts {
   void intset(const Words& items) {
     size_t bytes = 2;
     for (const std::string& word : items) bytes = std::max(bytes, std::bit_ceil(packed_integer(word)->width) / 8);
-    std::string body = little_endian(bytes + has_flaw("an intset has an unknown form"), 4);
-    body += little_endian(items.size() + has_flaw("a packed sequence has a wrong count"), 4);
+    std::string body = little_endian(bytes + has_defect("an intset has an unknown form"), 4);
+    body += little_endian(items.size() + has_defect("a packed sequence has a wrong count"), 4);
     for (const std::string& word : items) body += little_endian(packed_integer(word)->bits, bytes);
-    string(has_flaw("Bad data format") ? body.substr(0, draw(body.size())) : body);
+    string(has_defect("Bad data format") ? body.substr(0, draw(body.size())) : body);
   }
 
   static std::string little_endian(uint64_t number, size_t bytes) {
@@ -136,8 +136,8 @@ class PayloadParts {
       codes += run < 9 ? std::string{'\0', text[at]} : std::string{'\xe0', static_cast<char>(run - 9), '\0'};
       at += run < 9 ? 1 : run;
     }
-    size_t size = text.size() + has_flaw("a compressed string is damaged");
-    if (has_flaw("a compressed string has a wrong length")) size = draw(2) * (88 * codes.size() + 1);
+    size_t size = text.size() + has_defect("a compressed string is damaged");
+    if (has_defect("a compressed string has a wrong length")) size = draw(2) * (88 * codes.size() + 1);
     decompressed += size;
     out += '\xc3';
     length(codes.size());
@@ -146,7 +146,7 @@ class PayloadParts {
   }
 
   std::string listpack_item(const std::string& word) {
-    if (has_flaw("an item of a listpack has an unknown form")) return "\xf5";
+    if (has_defect("an item of a listpack has an unknown form")) return "\xf5";
     if (const auto number = packed_integer(word)) {
       if (number->bits < 0x80) return big_endian(number->bits, 1);
       if (number->width <= 13) return big_endian(0xc000 + number->bits % 0x2000, 2);
@@ -160,7 +160,7 @@ class PayloadParts {
 
   std::string ziplist_item(const std::string& word) {
     constexpr std::string_view kFormOfSize = "\xfe\xc0\xf0\xd0";
-    if (has_flaw("an item of a ziplist has an unknown form")) return draw(2) == 0 ? "\x81" : "\xff";
+    if (has_defect("an item of a ziplist has an unknown form")) return draw(2) == 0 ? "\x81" : "\xff";
     if (const auto number = packed_integer(word)) {
       if (number->bits <= 12) return big_endian(0xf1 + number->bits, 1);
       const size_t bytes = (number->width + 7) / 8;
@@ -174,20 +174,20 @@ class PayloadParts {
   void packed(const std::string& tail_offset, size_t count, const std::string& items) {
     constexpr size_t kUnknown = 0xffff;
     constexpr std::string_view kWrongSize = "a packed sequence has a wrong size";
-    const bool is_cut = has_flaw("Bad data format");
-    if (has_flaw("a packed sequence has a wrong count"))
+    const bool is_cut = has_defect("Bad data format");
+    if (has_defect("a packed sequence has a wrong count"))
       ++count;
     else if (!is_cut && draw(4) == 0)
       count = kUnknown;
     std::string body = tail_offset + little_endian(count, 2) + items;
     if (is_cut) body.resize(draw(body.size()));
-    body += has_flaw(kWrongSize) ? '\0' : '\xff';
-    body.insert(0, little_endian(4 + body.size() + has_flaw(kWrongSize), 4));
-    string(has_flaw("the value ends too early") ? body.substr(0, draw(6)) : body);
+    body += has_defect(kWrongSize) ? '\0' : '\xff';
+    body.insert(0, little_endian(4 + body.size() + has_defect(kWrongSize), 4));
+    string(has_defect("the value ends too early") ? body.substr(0, draw(6)) : body);
   }
 
   uint64_t bits_;
-  Flaw flaw_;
+  Defect defect_;
   std::map<std::string_view, uint64_t> places_;
 };
 

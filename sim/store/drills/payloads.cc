@@ -25,7 +25,7 @@ namespace {
 // A drawn value: its payload without the footer, and lines of a transcript that read it from the key ~a.
 class DrawnPayload : public PayloadParts {
  public:
-  DrawnPayload(uint64_t seed, Flaw flaw) : PayloadParts(seed, flaw) {
+  DrawnPayload(uint64_t seed, Defect defect) : PayloadParts(seed, defect) {
     switch (draw(8)) {
       case 0: put_string(); break;
       case 1: put_list(); break;
@@ -34,7 +34,7 @@ class DrawnPayload : public PayloadParts {
       case 4: put_sorted_set(); break;
       default: put_stream();
     }
-    if (has_flaw("bytes follow the value")) out += '\0';
+    if (has_defect("bytes follow the value")) out += '\0';
   }
 
   std::string reads;
@@ -88,9 +88,9 @@ class DrawnPayload : public PayloadParts {
       if (std::string name = are_integers ? draw_integer() : draw_word(); std::ranges::count(names, name) == 0)
         names.push_back(std::move(name));
     if (are_integers) std::ranges::sort(names, {}, [](const std::string& name) { return std::stoll(name); });
-    if (has_flaw("occurs twice")) names.push_back(names.front());
-    if (has_flaw("the collection is empty")) names.clear();
-    if (out[0] == 4 && has_flaw("of 65536 bytes exceeds maximum allowed size of 65535")) names.emplace_back(65536, 'n');
+    if (has_defect("occurs twice")) names.push_back(names.front());
+    if (has_defect("the collection is empty")) names.clear();
+    if (out[0] == 4 && has_defect("of 65536 bytes exceeds maximum allowed size of 65535")) names.emplace_back(65536, 'n');
     charge(names);
     return names;
   }
@@ -106,10 +106,10 @@ class DrawnPayload : public PayloadParts {
     put_encoding({0});
     string(word);
     reads = fmt::format("GET ~a -> '{}'\n", word);
-    if (has_flaw("values of type 23 in RDB version 10 are not supported")) out[0] = 23;
-    if (has_flaw("values of the module type ABAAAAAA_ are not supported"))
+    if (has_defect("values of type 23 in RDB version 10 are not supported")) out[0] = 23;
+    if (has_defect("values of the module type ABAAAAAA_ are not supported"))
       out = "\x07\x81" + big_endian(0x0010'0000'0000'fc00, 8);
-    if (has_flaw("the value ends too early")) out = "\x07\x81";
+    if (has_defect("the value ends too early")) out = "\x07\x81";
   }
 
   void put_list() {
@@ -123,7 +123,7 @@ class DrawnPayload : public PayloadParts {
       if (encoding == 1 || (encoding == 18 && words.size() == 1 && !words[0].empty())) {
         put_strings(words.size(), words);
       } else if (encoding == 18) {
-        length(2 + has_flaw("a node of the list has an unknown form"));
+        length(2 + has_defect("a node of the list has an unknown form"));
         listpack(words);
       } else {
         ziplist(words);
@@ -156,7 +156,7 @@ class DrawnPayload : public PayloadParts {
       const uint64_t digit = encoding < 22 ? 0 : draw(3);  // 0: the field persists
       uint64_t deadline_ms = digit == 0 ? 0 : kFirstDeadlineMs + (digit - 1) * 1'000'000'000'000;
       add(deadlines, digit == 0 ? ":-1" : fmt::format(":{}<12?>", 3 + digit));
-      if (encoding >= 22 && has_flaw("a field has a negative expiry")) deadline_ms = static_cast<uint64_t>(-2);
+      if (encoding >= 22 && has_defect("a field has a negative expiry")) deadline_ms = static_cast<uint64_t>(-2);
       items.insert(items.end(), {names[i], values[i]});
       if (encoding == 25) items.push_back(std::to_string(static_cast<int64_t>(deadline_ms)));
       if (encoding == 24) length(deadline_ms == 0 ? 0 : deadline_ms - kFirstDeadlineMs + 1);
@@ -169,7 +169,7 @@ class DrawnPayload : public PayloadParts {
     if (encoding == 13) ziplist(items);
     if (encoding == 16 || encoding == 25) listpack(items);
     if (encoding == 22 || (encoding < 22 && draw(4) == 0)) version = 80;  // The RDB version of Valkey 9.
-    if (encoding == 25 && has_flaw("values of type 25 in RDB version 80 are not supported")) version = 80;
+    if (encoding == 25 && has_defect("values of type 25 in RDB version 80 are not supported")) version = 80;
     reads = fmt::format("HLEN ~a -> :{0}\nHMGET ~a {1} -> {2}\nHPEXPIRETIME ~a FIELDS {0} {1} -> [{3}]\n", names.size(),
                         as_arguments(names), as_reply(values), deadlines);
   }
@@ -182,7 +182,7 @@ class DrawnPayload : public PayloadParts {
     Words items, scores;
     for (const std::string& member : members) {
       const std::string& score =
-          scores.emplace_back(has_flaw("a score is not a number") ? "nan" : kScores[draw(std::size(kScores))]);
+          scores.emplace_back(has_defect("a score is not a number") ? "nan" : kScores[draw(std::size(kScores))]);
       items.insert(items.end(), {member, score});
       if (encoding <= 5) string(member);
       if (encoding == 5) out += little_endian(std::bit_cast<uint64_t>(std::stod(score)), 8);
@@ -209,21 +209,21 @@ class DrawnPayload : public PayloadParts {
     const uint64_t nodes = draw(3);
     length(nodes);
     for (uint64_t node = 0; node < nodes; ++node) put_node();
-    length(live_.size() + has_flaw(kWrongLength));
-    put_id(!live_.empty() && has_flaw("the stream has an entry beyond its last id") ? Id() : last_);
+    length(live_.size() + has_defect(kWrongLength));
+    put_id(!live_.empty() && has_defect("the stream has an entry beyond its last id") ? Id() : last_);
     const uint64_t added = live_.size() + (encoding == 15 ? 0 : draw(3));
     const Id first = live_.empty() ? Id() : live_[0];
     if (encoding != 15) {
       put_id(first);
       put_id(deleted_);
-      length(!live_.empty() && has_flaw(kWrongLength) ? live_.size() - 1 : added);
+      length(!live_.empty() && has_defect(kWrongLength) ? live_.size() - 1 : added);
     }
     const uint64_t groups = draw(3);
     length(groups);
     std::string described;
     for (uint64_t group = 0; group < groups; ++group) add(described, put_group(encoding, group));
     if (encoding >= 26)
-      for (int nth = 0; nth < 5; ++nth) length(nth == 2 ? has_flaw("idempotent producers are not supported") : 100);
+      for (int nth = 0; nth < 5; ++nth) length(nth == 2 ? has_defect("idempotent producers are not supported") : 100);
     reads += fmt::format(
         "XRANGE ~a - + -> [{}]\nXINFO STREAM ~a FULL -> ['length' :{} ...'last-generated-id' {} 'max-deleted-entry-id' "
         "{} "
@@ -239,21 +239,21 @@ class DrawnPayload : public PayloadParts {
     unpacked_ += common.size() * kItemBytes;
     Words items{"", "", std::to_string(common.size())};
     items.insert(items.end(), common.begin(), common.end());
-    items.emplace_back(has_flaw("a node of the stream has a wrong header") ? "1" : "0");
-    if (has_flaw("a string stands in place of an integer")) items.back() = "x";
+    items.emplace_back(has_defect("a node of the stream has a wrong header") ? "1" : "0");
+    if (has_defect("a string stands in place of an integer")) items.back() = "x";
     const size_t before = live_.size();
     const uint64_t count = 1 + draw(3);
     for (uint64_t nth = 0; nth < count; ++nth) add_entry(items, base, common, nth == 0 || draw(2) == 0);
-    items[0] = std::to_string(live_.size() - before + has_flaw(kWrongCount));
-    items[1] = std::to_string(count - (live_.size() - before) + has_flaw(kWrongCount));
-    string(base.raw().substr(has_flaw("a node of the stream has no id")));
+    items[0] = std::to_string(live_.size() - before + has_defect(kWrongCount));
+    items[1] = std::to_string(count - (live_.size() - before) + has_defect(kWrongCount));
+    string(base.raw().substr(has_defect("a node of the stream has no id")));
     listpack(items);
   }
 
   void add_entry(Words& items, Id base, const Words& common, bool is_live) {
     constexpr uint64_t kSteps[] = {1, 127, 128, 16383, 32767, 32768, uint64_t{1} << 32};
     last_ = {last_.ms + kSteps[draw(std::size(kSteps))], draw(3)};
-    if (is_live && has_flaw("the ids of the stream do not ascend")) last_ = live_.empty() ? Id() : live_.back();
+    if (is_live && has_defect("the ids of the stream do not ascend")) last_ = live_.empty() ? Id() : live_.back();
     const bool has_common = draw(2) == 0;
     const Words names = has_common ? common : draw_words(1 + draw(2));
     const size_t begin = items.size();
@@ -261,14 +261,14 @@ class DrawnPayload : public PayloadParts {
     for (const uint64_t difference : {last_.ms - base.ms, last_.sequence - base.sequence})
       items.push_back(std::to_string(static_cast<int64_t>(difference)));
     constexpr std::string_view kWrongFields = "an entry of the stream has a wrong number of fields";
-    if (!has_common) items.push_back(std::to_string(has_flaw(kWrongFields) ? 0 : names.size()));
+    if (!has_common) items.push_back(std::to_string(has_defect(kWrongFields) ? 0 : names.size()));
     Words pairs;
     for (const std::string& name : names) {
       if (!has_common) items.push_back(name);
       items.push_back(draw_word());
       pairs.insert(pairs.end(), {name, items.back()});
     }
-    items.push_back(std::to_string(items.size() - begin + has_flaw(kWrongFields)));
+    items.push_back(std::to_string(items.size() - begin + has_defect(kWrongFields)));
     (is_live ? live_.emplace_back() : deleted_) = last_;
     if (is_live) charge(pairs);
     if (is_live) add(entries_, fmt::format("[{} {}]", last_.text(), as_reply(pairs)));
@@ -276,7 +276,7 @@ class DrawnPayload : public PayloadParts {
 
   // Returns the pattern for the group in XINFO STREAM. Two consumers own the pending entries in turn.
   std::string put_group(char encoding, uint64_t nth) {
-    string(fmt::format("g{}", nth > 0 && has_flaw("a group name occurs twice") ? 0 : nth));
+    string(fmt::format("g{}", nth > 0 && has_defect("a group name occurs twice") ? 0 : nth));
     const std::span<const Id> pending = std::span(live_).first(draw(live_.size() + 1));
     const Id delivered = pending.empty() ? Id() : pending.back();
     put_id(delivered);
@@ -288,14 +288,14 @@ class DrawnPayload : public PayloadParts {
     std::string listed;
     for (size_t i = 0; i < pending.size(); ++i) {
       const Id previous = i == 0 ? Id() : pending[i - 1];
-      out += (has_flaw("the ids of pending entries do not ascend") ? previous : pending[i]).raw();
+      out += (has_defect("the ids of pending entries do not ascend") ? previous : pending[i]).raw();
       out += little_endian(kDeliveredMs, 8);
       length(1 + i);
       add(listed, fmt::format("[{} 'c{}' :150<10?> :{}]", pending[i].text(), i % 2, 1 + i));
     }
     length(2);
     for (size_t consumer = 0; consumer < 2; ++consumer) put_consumer(encoding, consumer, pending);
-    if (encoding == 27) length(has_flaw("pending entries that XNACK has released are not supported"));
+    if (encoding == 27) length(has_defect("pending entries that XNACK has released are not supported"));
     return fmt::format(
         "['name' 'g{}' 'last-delivered-id' {} 'entries-read' {} 'lag' ... 'pending' [{}] 'consumers' "
         "[<0..1:['name' 'c#' 'seen-time' :150<10?> ...]>]]",
@@ -307,13 +307,13 @@ class DrawnPayload : public PayloadParts {
   }
 
   void put_consumer(char encoding, size_t nth, std::span<const Id> pending) {
-    string(fmt::format("c{}", nth > 0 && has_flaw("a consumer name occurs twice") ? 0 : nth));
+    string(fmt::format("c{}", nth > 0 && has_defect("a consumer name occurs twice") ? 0 : nth));
     for (int times = encoding >= 21 ? 2 : 1; times > 0; --times) out += little_endian(kDeliveredMs, 8);
     std::vector<Id> owned;
     for (size_t i = nth; i < pending.size(); i += 2)
-      if (!has_flaw("a pending entry has no consumer")) owned.push_back(pending[i]);
-    if (has_flaw("a consumer has an entry that is not pending")) owned.push_back({0, 1});
-    if (!pending.empty() && has_flaw("a pending entry has two consumers")) owned.push_back(pending[0]);
+      if (!has_defect("a pending entry has no consumer")) owned.push_back(pending[i]);
+    if (has_defect("a consumer has an entry that is not pending")) owned.push_back({0, 1});
+    if (!pending.empty() && has_defect("a pending entry has two consumers")) owned.push_back(pending[0]);
     length(owned.size());
     for (const Id id : owned) out += id.raw();
   }
@@ -353,8 +353,8 @@ std::string draw_restore_lines(uint64_t seed, int rounds) {
     const auto cut = intact.places().find("Bad data format");  // Has far more variants than the other defects.
     for (const auto place : {any, cut}) {
       if (place == intact.places().end()) continue;
-      const DrawnPayload flawed(seed, {place->first, intact.draw(place->second)});
-      lines += restore_line(flawed.out, flawed.version, fmt::format("-ERR ...{}...", place->first));
+      const DrawnPayload invalid(seed, {place->first, intact.draw(place->second)});
+      lines += restore_line(invalid.out, invalid.version, fmt::format("-ERR ...{}...", place->first));
     }
   }
   return lines + restore_line(intact.out, intact.version, "+OK") + intact.reads +

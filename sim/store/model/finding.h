@@ -28,8 +28,8 @@ using Violation = std::optional<std::string>;
 
 // A check that can also fail for other reasons reports a violation as an error with kCorrupt.
 template <class... Args>
-std::unexpected<Error> corrupt(fmt::format_string<Args...> sentence, Args&&... args) {
-  return fail(ErrorCode::kCorrupt, fmt::format(sentence, std::forward<Args>(args)...));
+std::unexpected<Error> corrupt(fmt::format_string<Args...> description, Args&&... args) {
+  return fail(ErrorCode::kCorrupt, fmt::format(description, std::forward<Args>(args)...));
 }
 template <class... Args>
 Result<void> demand(bool holds, fmt::format_string<Args...> otherwise, Args&&... args) {
@@ -37,8 +37,8 @@ Result<void> demand(bool holds, fmt::format_string<Args...> otherwise, Args&&...
 }
 // Like corrupt(), but for a check that may hold later. The error has kUnavailable.
 template <class... Args>
-std::unexpected<Error> not_yet(fmt::format_string<Args...> sentence, Args&&... args) {
-  return fail(ErrorCode::kUnavailable, fmt::format(sentence, std::forward<Args>(args)...));
+std::unexpected<Error> not_yet(fmt::format_string<Args...> description, Args&&... args) {
+  return fail(ErrorCode::kUnavailable, fmt::format(description, std::forward<Args>(args)...));
 }
 bool fails_with(const auto& result, ErrorCode code) { return !result && result.error().code == code; }
 bool is_corrupt(const auto& result) { return fails_with(result, ErrorCode::kCorrupt); }

@@ -169,7 +169,7 @@ uint64_t Generator::below(uint64_t count) {
   return bits_ % count;
 }
 
-void Generator::begin_turn(uint64_t seed) {
+void Generator::begin_step(uint64_t seed) {
   bits_ = seed;
   prefers_generic_ = below(8) == 0;
   std::ranges::sort(families_);
@@ -183,7 +183,7 @@ Set Generator::main_keys() const {
   return keys;
 }
 
-const Row& Generator::draw_row(Access most, bool is_generic) {
+const Row& Generator::draw_row(Access max_access, bool is_generic) {
   const Family& family = kFamilies[families_[0]];
   const Rows of_server = server_.is_private && !server_.is_sharded ? server_rows() : Rows();
   using Tables = std::array<Rows, 6>;
@@ -193,7 +193,7 @@ const Row& Generator::draw_row(Access most, bool is_generic) {
                                              publishes ? message_rows() : Rows()}
                                     : Tables{family.rows(), family.more_rows()})
     for (const Row& row : rows) {
-      if (row.access > most || row.since > server_.release) continue;
+      if (row.access > max_access || row.since > server_.release) continue;
       const uint64_t weight =
           row.access == kReads ? row.weight : 2 * row.weight;  // reads also have series of their own
       total += weight;
@@ -228,14 +228,14 @@ Commands Generator::draw_observed(const Row& row) {
   return {words_of(key_rows()[1].form, *key), write, words_of(key_rows()[0].form, *key), read_whole(*key)};
 }
 
-Words Generator::draw_script(Access most) {
+Words Generator::draw_script(Access max_access) {
   constexpr const char* kEndings[] = {"returns", "returns", "fails", "greedy"};
-  Words script{most == kReads ? "EVAL_RO" : "EVAL", kRunCommandsLua, "1", tag_ + "script",
-               kEndings[below(most == kReads     ? 1
+  Words script{max_access == kReads ? "EVAL_RO" : "EVAL", kRunCommandsLua, "1", tag_ + "script",
+               kEndings[below(max_access == kReads     ? 1
                               : server_.is_redis ? 3
                                                  : 4)]};
   for (uint64_t left = 1 + below(5); left > 0; --left) {
-    const Words command = words_of(draw_row(std::min(most, kWrites), below(4) == 0).form);
+    const Words command = words_of(draw_row(std::min(max_access, kWrites), below(4) == 0).form);
     if (command[0] == "EVAL" || command[0] == "SCRIPT") continue;
     script.push_back(std::to_string(command.size()));
     script.insert(script.end(), command.begin(), command.end());
@@ -243,16 +243,16 @@ Words Generator::draw_script(Access most) {
   return script;
 }
 
-Commands Generator::draw(Access most) {
+Commands Generator::draw(Access max_access) {
   constexpr size_t kEnoughBytes = 2048;
   constexpr uint64_t kMaxCommands = 48;
   const size_t enough_commands = 2 + below(kMaxCommands);
   Commands commands{words_of("SELECT (<home>|<home>|<database>)")};
   bool has_overrun = false;  // the store then refuses the other scripts of the pipeline
   for (size_t bytes = 0; commands.size() < enough_commands;) {
-    const Row& row = draw_row(most, (below(6) == 0) != prefers_generic_);
+    const Row& row = draw_row(max_access, (below(6) == 0) != prefers_generic_);
     const uint64_t way = below(row.access == kReads ? 24 : 8);
-    for (Words& command : way == 0                          ? Commands{draw_script(most)}
+    for (Words& command : way == 0                          ? Commands{draw_script(max_access)}
                           : way > 2 || row.access == kReads ? Commands{words_of(row.form)}
                           : way == 1                        ? draw_repeated(row)
                                                             : draw_observed(row)) {

@@ -43,12 +43,12 @@ class Generator {
   Generator(std::string tag, std::array<std::string_view, 2> families, uint64_t size);
 
   // Begins a step with one of the two families. All further draws follow from `seed`.
-  void begin_turn(uint64_t seed);
+  void begin_step(uint64_t seed);
   uint64_t below(uint64_t count);
   // A SELECT, and some commands of any kind that need at most this access.
-  Commands draw(Access most);
+  Commands draw(Access max_access);
   // One command of the family.
-  Words draw_one(Access most) { return words_of(draw_row(most, false).form); }
+  Words draw_one(Access max_access) { return words_of(draw_row(max_access, false).form); }
   // The result is empty if no command of the family blocks.
   Wait draw_wait(std::string_view key);
   Words read_whole(std::string_view key);  // for a key of the family
@@ -65,8 +65,8 @@ class Generator {
   bool publishes = false;  // If set, some commands publish to <channel>.
 
  private:
-  const Row& draw_row(Access most, bool is_generic);
-  Words draw_script(Access most);
+  const Row& draw_row(Access max_access, bool is_generic);
+  Words draw_script(Access max_access);
   Commands draw_repeated(const Row& row);
   Commands draw_observed(const Row& row);
   std::string expand_rule(std::string_view name);

@@ -374,7 +374,7 @@ types::Expected KvModel::execute_on_keys(types::Words command, uint8_t database,
 types::Expected KvModel::read(LogIndex at, uint8_t database, const Words& args, uint32_t cluster_version) const {
   if (!types::rows_by_name().contains(args[0])) return types::Expected::error(kUnknownCommand);
   types::State state = state_for(args, database, at);
-  state.clock.now.ms.most += types::kLargestClockErrorMs;  // a read sees its replica's estimate of log time
+  state.clock.now.ms.max_value += types::kLargestClockErrorMs;  // a read sees its replica's estimate of log time
   state.has_old_replies = cluster_version < 4;
   return types::execute(state, args);
 }

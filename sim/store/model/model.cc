@@ -101,7 +101,7 @@ Result<void> Model::check(const Words& command, const protocol::Reply& reply) {
 bool Model::set_clock(const Clock& clock) {
   state_.clock = clock;
   expire(clock.now.ms.least);
-  return expiring_by(clock.now.ms.most).reads.empty();
+  return expiring_by(clock.now.ms.max_value).reads.empty();
 }
 
 Model::Expiring Model::expiring_by(int64_t ms) const {
@@ -109,7 +109,7 @@ Model::Expiring Model::expiring_by(int64_t ms) const {
   const auto add = [&](int64_t database, const Moment& deadline, Words read) {
     expiring.reads.push_back({"SELECT", std::to_string(database)});
     expiring.reads.push_back(std::move(read));
-    expiring.last_ms = std::max(expiring.last_ms, deadline.ms.most);
+    expiring.last_ms = std::max(expiring.last_ms, deadline.ms.max_value);
   };
   for (const auto& [database, keys] : state_.databases)
     for (const auto& [key, stored] : keys) {

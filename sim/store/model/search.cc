@@ -203,9 +203,9 @@ Result<void> SearchCase::judge(const protocol::Reply& reply, const Schema& schem
     const bool is_due = found.size() < limit_ || (!may_miss && std::ranges::max(ranks) < last_rank);
     if (is_due && !found.contains(key)) return wrong(fmt::format("lacks {}, whose write was acknowledged", key));
   }
-  const size_t most = order_ == Order::kNearest ? limit_ : SIZE_MAX;
+  const size_t max_count = order_ == Order::kNearest ? limit_ : SIZE_MAX;
   const auto total = static_cast<size_t>(reply.elements[0].integer);
-  if (total < std::min(sure, most) || total > std::min(possible, most) || found.size() != std::min(total, limit_))
+  if (total < std::min(sure, max_count) || total > std::min(possible, max_count) || found.size() != std::min(total, limit_))
     return wrong(fmt::format("counts {} keys and has {}, but {} to {} match", total, found.size(), sure, possible));
   return {};
 }

@@ -35,8 +35,8 @@ inline uint64_t leading_number(std::string_view text, int base = 10) {
   return take_whole_number<uint64_t>(text, base).value_or(0);
 }
 
-inline std::string abridged(std::string_view text, size_t most) {
-  return fmt::format("{}{}", text.substr(0, most), text.size() > most ? "..." : "");
+inline std::string abridged(std::string_view text, size_t max_bytes) {
+  return fmt::format("{}{}", text.substr(0, max_bytes), text.size() > max_bytes ? "..." : "");
 }
 
 // `also` has printable characters that need an escape, too.

@@ -100,7 +100,7 @@ class KvAvailability final : public RunPart {
   // A process that is blocked does not answer a probe.
   bool is_ready(uint32_t machine) const {
     const node::Server* server = cluster_.service(machine);
-    return server && !server->monitoring.health.obstacle() &&
+    return server && !server->monitoring.health.not_ready_reason() &&
            world_.machine(machine).cpu().held_until() <= world_.now();
   }
 
@@ -164,9 +164,9 @@ class KvAvailability final : public RunPart {
     if (!server) return {};
     if (auto wrong = judge_leaders_of(*server)) return wrong;
     if (!server->local.config.monitored) return {};
-    const std::optional<std::string> obstacle = server->monitoring.health.obstacle();
-    if (lasted("not ready", machine, obstacle.has_value()) <= within) return {};
-    return fmt::format("has not been ready for {} ({})", format_seconds(within), *obstacle);
+    const std::optional<std::string> not_ready_reason = server->monitoring.health.not_ready_reason();
+    if (lasted("not ready", machine, not_ready_reason.has_value()) <= within) return {};
+    return fmt::format("has not been ready for {} ({})", format_seconds(within), *not_ready_reason);
   }
 
   Violation judge_sick(uint32_t machine) {
@@ -196,11 +196,11 @@ class KvAvailability final : public RunPart {
   }
 
   Violation judge_leaders_of(const node::Server& server) const {
-    const Duration most =
+    const Duration max_silence =
         (has_late_timers_ ? 3 : 2) * server.local.config.election_timeout + server.local.config.heartbeat_interval;
     const NodeId sick = nodes_.id(episode_.fault->server);
-    if (episode_.fault->peer != 0 || Duration(world_.now() - episode_.begun) <= most ||
-        server.local.peers.liveness.silent_for(sick) <= most)
+    if (episode_.fault->peer != 0 || Duration(world_.now() - episode_.begun) <= max_silence ||
+        server.local.peers.liveness.silent_for(sick) <= max_silence)
       return {};
     for (const auto& [group, replica] : server.local.replicas.all()) {
       const raft::Status& status = replica->raft().status();
@@ -208,7 +208,7 @@ class KvAvailability final : public RunPart {
           replica->raft().memberships().now().votes(status.id) && !status.reluctant && !status.suspect;
       if (may_stand && status.leader.node() == sick)
         return fmt::format("still follows a leader of group {} that has been silent for {}", group,
-                           format_seconds(most.count()));
+                           format_seconds(max_silence.count()));
     }
     return {};
   }

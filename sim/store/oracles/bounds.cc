@@ -148,7 +148,7 @@ class KvBounds final : public RunPart {
   // The most uncommitted bytes of a replica that leads. The first proposal is exempt: it may have any size, and many
   // parts.
   size_t max_uncommitted(uint32_t n) const {
-    size_t most = 0;
+    size_t max_bytes = 0;
     for (const auto& replica : replicas_of(n)) {
       const raft::Status& status = replica->raft().status();
       if (status.role != raft::Role::kLeader || !nodes_.last_seen(n, replica->group())) continue;
@@ -157,12 +157,12 @@ class KvBounds final : public RunPart {
         const raft::Entry& entry = replica->raft().log().at(LogIndex(index));
         if (entry.term != status.term || entry.kind != raft::EntryKind::kData) continue;
         bytes += entry.payload_bytes();
-        if (!is_first_proposal) most = std::max(most, bytes);
+        if (!is_first_proposal) max_bytes = std::max(max_bytes, bytes);
         const auto batch = kv::BatchReader::open(*entry.payload);
         is_first_proposal &= batch && !batch->part().empty() && !batch->header().origin.node;
       }
     }
-    return most;
+    return max_bytes;
   }
 
   KvGrowth growth_;

@@ -205,15 +205,15 @@ Violation CommitSpec::take_escalation(Shard& primary, const kv::Commit& commit, 
 Violation CommitSpec::judge_unlock(const ShardUnlock& unlock) {
   const auto escalation = escalations_.find(unlock.transaction);
   if (escalation == escalations_.end()) return {};
-  shard::SlotSet& owed = escalation->second.owed;
+  shard::SlotSet& pending = escalation->second.pending;
   // This unlock ends a LOCK that has come again.
-  if (!owed.contains(unlock.slots.nth(0)) && unlock.changes == 0) return {};
+  if (!pending.contains(unlock.slots.nth(0)) && unlock.changes == 0) return {};
   const kv::CommitRecord record = kv::decode_word<kv::CommitRecord>(escalation->second.record).value();
-  if (!owed.contains(unlock.slots.nth(0)) ||
+  if (!pending.contains(unlock.slots.nth(0)) ||
       unlock.changes != hash_of_changes(record.releases, record.shards, unlock.slots, unlock.rules))
     return fmt::format("the slots {} are unlocked with other changes than group {} has committed", unlock.slots.text(),
                        unlock.transaction.primary);
-  owed.remove(unlock.slots);
+  pending.remove(unlock.slots);
   return {};
 }
 
@@ -294,9 +294,9 @@ Violation CommitSpec::check_forgetting(Shard& shard, const Step& step) {
   for (const auto& record : shard.records) {
     if (!is_forgotten(record)) continue;
     if (!step.finished.contains(record.first)) return "drops a commit record without PAID";
-    if (const auto escalation = escalations_.extract(record.first); escalation && !escalation.mapped().owed.empty())
+    if (const auto escalation = escalations_.extract(record.first); escalation && !escalation.mapped().pending.empty())
       return fmt::format("drops a commit record before the slots {} have their changes",
-                         escalation.mapped().owed.text());
+                         escalation.mapped().pending.text());
     for (const LockName& name : record.second)
       if (committed_.contains(name)) return fmt::format("drops a commit record before {:?} has its change", name.first);
   }

@@ -53,7 +53,7 @@ class CommitSpec {
   };
   struct Escalation {
     std::string record;
-    shard::SlotSet owed = shard::SlotSet::all();  // The slots of the shards that have not applied the record.
+    shard::SlotSet pending = shard::SlotSet::all();  // The slots of the shards that have not applied the record.
   };
 
   struct Shard {

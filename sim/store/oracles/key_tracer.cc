@@ -30,7 +30,7 @@ class KeyTracer final : public RunPart {
   }
 
   void explain(RunResult& result) const override {
-    auto add = [&](const std::string& sentence) { result.cause += (result.cause.empty() ? "" : "; ") + sentence; };
+    auto add = [&](const std::string& description) { result.cause += (result.cause.empty() ? "" : "; ") + description; };
     if (!difference_.empty()) add(difference_);
     if (!result.evidence.empty() && moves_.contains(result.evidence.back().key))
       add(moves_.at(result.evidence.back().key));

@@ -45,10 +45,10 @@ Result<void> bound_drift(Options& drawn, const Options& asked) {
 }  // namespace
 
 Result<void> derive_timeouts(Options& drawn, const Options& asked) {
-  const auto keep_within = [&](auto option, int64_t least, int64_t most = INT64_MAX) {
+  const auto keep_within = [&](auto option, int64_t least, int64_t max_value = INT64_MAX) {
     const OptionSpec& spec = drawn.spec(option);
     if (!asked.given(option))
-      drawn.fix(option, std::clamp(std::min(std::max(drawn[option], least), most), spec.lowest, spec.highest));
+      drawn.fix(option, std::clamp(std::min(std::max(drawn[option], least), max_value), spec.lowest, spec.highest));
   };
   const int64_t reply = slowest_reply_ms(drawn), transmission = longest_transmission_ms(drawn);
   keep_within(KvOption::election_timeout, std::max(reply, 2 * drawn[KvOption::heartbeat]));

@@ -218,10 +218,10 @@ std::vector<DiskTree::Change> FileSystem::lose(uint64_t cause, bool loses_all) {
   return lost;
 }
 
-DiskStates FileSystem::states_after_power_loss(size_t most) {
+DiskStates FileSystem::states_after_power_loss(size_t max_states) {
   catch_up();
   std::set<uint64_t> changed;
-  return find_disk_states(most, [&](LossScript& script) {
+  return find_disk_states(max_states, [&](LossScript& script) {
     std::map<uint64_t, std::shared_ptr<Inode>> copies;
     DiskTree tree = tree_.copy(copies);
     for (const auto& [number, inode] : copies)

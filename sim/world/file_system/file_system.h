@@ -56,7 +56,7 @@ class FileSystem {
   void script_next_loss(uint64_t code) { next_loss_ = code; }
   // Returns up to `max_states` states that a power loss could leave now. Changes nothing that a process or a later loss
   // could notice.
-  DiskStates states_after_power_loss(size_t most);
+  DiskStates states_after_power_loss(size_t max_states);
 
  private:
   void change_tree(const std::function<void()>& change);

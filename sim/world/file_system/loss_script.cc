@@ -36,9 +36,9 @@ uint64_t LossScript::choose(uint64_t alternatives) {
   return chosen;
 }
 
-uint64_t LossScript::combinations(uint64_t most) const {
+uint64_t LossScript::combinations(uint64_t limit) const {
   uint64_t product = 1;
-  for (const Made& one : made_) product = one.alternatives > most / product ? most : product * one.alternatives;
+  for (const Made& one : made_) product = one.alternatives > limit / product ? limit : product * one.alternatives;
   return product;
 }
 
@@ -55,7 +55,7 @@ std::optional<uint64_t> LossScript::next_code() const {
   return code_of(kDigits, number);
 }
 
-DiskStates find_disk_states(size_t most, const std::function<uint64_t(LossScript&)>& state_after) {
+DiskStates find_disk_states(size_t limit, const std::function<uint64_t(LossScript&)>& state_after) {
   DiskStates found;
   std::set<uint64_t> states;
   const auto attempt = [&](uint64_t code) {
@@ -63,24 +63,24 @@ DiskStates find_disk_states(size_t most, const std::function<uint64_t(LossScript
     if (states.insert(state_after(script)).second) found.codes.push_back(code);
     return script;
   };
-  const uint64_t tries = kTriesPerState * most;
+  const uint64_t tries = kTriesPerState * limit;
   const LossScript newest = attempt(LossScript::kKeepsAll);
   attempt(LossScript::kLosesAll);
   const size_t extremes = found.codes.size();
 
   std::optional<uint64_t> next = newest.combinations(tries + 1) <= tries ? newest.next_code() : std::nullopt;
   for (uint64_t left = tries; next && *next != 0 && left > 0; --left) next = attempt(*next).next_code();
-  found.is_complete = next == 0 && found.codes.size() <= most;
+  found.is_complete = next == 0 && found.codes.size() <= limit;
   std::ranges::sort(found.codes.begin() + static_cast<ptrdiff_t>(extremes), found.codes.end(), {},
                     [](uint64_t code) { return mix(code); });
 
   // Most crash bugs need only one change that overtakes others, or is overtaken (Pillai et al., OSDI '14).
   constexpr Pattern kSampled[] = {kOneLost, kOldestFirst, kNewestFirst, kOneKept, kHashed};
-  for (uint64_t nth = 0; next != 0 && found.codes.size() < most && nth < tries; ++nth) {
+  for (uint64_t nth = 0; next != 0 && found.codes.size() < limit && nth < tries; ++nth) {
     const Pattern pattern = kSampled[nth % std::size(kSampled)];
     attempt(code_of(pattern, pattern == kHashed ? nth : mix(nth + 1) % newest.choices()));
   }
-  found.codes.resize(std::min(found.codes.size(), most));
+  found.codes.resize(std::min(found.codes.size(), limit));
   return found;
 }
 

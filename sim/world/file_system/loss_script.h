@@ -33,7 +33,7 @@ class LossScript {
   // Call the remaining functions after the script's power loss.
   size_t choices() const { return made_.size(); }
   // Returns the product of the alternatives of all choices, or `limit` if that is less.
-  uint64_t combinations(uint64_t most) const;
+  uint64_t combinations(uint64_t limit) const;
   // Returns the code of the next sequence in a depth-first search that begins with kKeepsAll. Returns 0 if this was the
   // last sequence, and nullopt if the next code would be too large.
   std::optional<uint64_t> next_code() const;
@@ -55,6 +55,6 @@ struct DiskStates {
 };
 
 // Finds up to `limit` states. `state_after` applies the script to a copy of the disk, and returns a hash of the result.
-DiskStates find_disk_states(size_t most, const std::function<uint64_t(LossScript&)>& state_after);
+DiskStates find_disk_states(size_t limit, const std::function<uint64_t(LossScript&)>& state_after);
 
 }  // namespace mneme::sim

@@ -168,8 +168,8 @@ TEST_CASE("brute force confirms every refutation and its operations, and every r
       // A value that is made of the history's values, as appends would make it.
       std::string text;
       for (uint64_t n = dice.below(4); n > 0; --n) {
-        const ValueId piece = dice.of(history.operations).a;
-        if (piece != kAnyValue) text += history.values.text(piece);
+        const ValueId fragment = dice.of(history.operations).a;
+        if (fragment != kAnyValue) text += history.values.text(fragment);
       }
       if (op.reply == ReplyKind::kValue) op.reply_value = history.value(text);
     }

@@ -118,8 +118,8 @@ TEST_CASE("a long bulk string goes to its sink or its reply, and later bytes are
     Commands commands;
     commands.add({"SAY"}).add({"SAY", "$700", "00\r\n" + value + "\r", "\n$70000\r\n" + value, "\r\nrest"});
     std::string sunk;
-    const Connection::Sink sink = [&](std::string_view piece) -> Result<void> {
-      sunk += piece;
+    const Connection::Sink sink = [&](std::string_view chunk) -> Result<void> {
+      sunk += chunk;
       return {};
     };
     const auto replies = TRY(connection.exchange(commands, [&](size_t n, size_t) { return n == 1 ? sink : nullptr; }));

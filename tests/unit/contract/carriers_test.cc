@@ -17,19 +17,19 @@ namespace {
 using World = RealWorld<disk::Way::kBlocking, 2>;
 
 constexpr size_t kRounds = 60;
-constexpr size_t kPieces = 3;  // per round
+constexpr size_t kChunks = 3;  // per round
 
 size_t size_of(Numbers& sizes) { return 1 + sizes.below(sizes.below(8) == 0 ? 20'000 : 300); }
 
 // Answers each byte with chunks of its text, mostly by write_some(), and closes right after the last chunk.
 Result<void> answer(env::Stream& stream, uint64_t text) {
   Numbers sizes(text);
-  for (size_t n = 0, sent = 0; n < kRounds * kPieces; ++n) {
-    if (std::array<uint8_t, 1> request{}; n % kPieces == 0) TRY(env::read_exactly(stream, request));
-    const Bytes piece = content(text, size_of(sizes), sent);
-    const size_t accepted = n % 7 == 1 ? 0 : TRY(stream.write_some(piece));
-    if (accepted < piece.size()) TRY(stream.write(ByteView(piece).subspan(accepted)));
-    sent += piece.size();
+  for (size_t n = 0, sent = 0; n < kRounds * kChunks; ++n) {
+    if (std::array<uint8_t, 1> request{}; n % kChunks == 0) TRY(env::read_exactly(stream, request));
+    const Bytes chunk = content(text, size_of(sizes), sent);
+    const size_t accepted = n % 7 == 1 ? 0 : TRY(stream.write_some(chunk));
+    if (accepted < chunk.size()) TRY(stream.write(ByteView(chunk).subspan(accepted)));
+    sent += chunk.size();
   }
   stream.close();
   return {};
@@ -37,12 +37,12 @@ Result<void> answer(env::Stream& stream, uint64_t text) {
 
 Result<void> ask(env::Stream& stream, uint64_t text) {
   Numbers sizes(text);
-  for (size_t n = 0, received = 0; n < kRounds * kPieces; ++n) {
-    if (n % kPieces == 0) TRY(stream.write(as_bytes("?")));
-    Bytes piece(size_of(sizes));
-    TRY(env::read_exactly(stream, piece));
-    CHECK(piece == content(text, piece.size(), received));
-    received += piece.size();
+  for (size_t n = 0, received = 0; n < kRounds * kChunks; ++n) {
+    if (n % kChunks == 0) TRY(stream.write(as_bytes("?")));
+    Bytes chunk(size_of(sizes));
+    TRY(env::read_exactly(stream, chunk));
+    CHECK(chunk == content(text, chunk.size(), received));
+    received += chunk.size();
   }
   return {};
 }

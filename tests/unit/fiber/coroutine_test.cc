@@ -79,7 +79,7 @@ TEST_CASE_METHOD(Coroutines, "an exception passes from a call to its coroutine, 
 }
 
 TEST_CASE_METHOD(Coroutines, "a cancellation at any turn ends all coroutines, whatever they wait for", "[coroutine]") {
-  const int turns = GENERATE(1, 2, 3);
+  const int yields = GENERATE(1, 2, 3);
   const auto task = [&](Bridge& bridge) -> Task<> {
     const std::shared_ptr<int> local = token;
     bridge.spawn(add_received(bridge));
@@ -88,7 +88,7 @@ TEST_CASE_METHOD(Coroutines, "a cancellation at any turn ends all coroutines, wh
   run([&] {
     (void)with_scope(scheduler, [&](Scope& scope) {
       scope.spawn("bridge", [&] { CHECK_THROWS_AS(run_coroutine(scheduler, task), Cancelled); });
-      for (int i = 0; i < turns; ++i) scheduler.yield();
+      for (int i = 0; i < yields; ++i) scheduler.yield();
       CHECK(token.use_count() == 3);
       scope.cancel();
     });

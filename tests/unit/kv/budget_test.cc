@@ -109,7 +109,7 @@ TEST_CASE("replicas agree, whichever of them pauses, spills, runs in a lane or s
       if (random.next() % 9 == 0) follower.driver.replace(load(checkpoint_of(follower.driver.machine()), tiny).value());
       for (const std::string& reply : expected.replies) {
         overruns += reply.starts_with(kOverrun) ? 1 : 0;
-        deferred += reply == error(sentence_of({Refusal::kDeferred})) ? 1 : 0;
+        deferred += reply == error(error_message_of({Refusal::kDeferred})) ? 1 : 0;
       }
     }
     CHECK(verify(strained.driver.machine()).has_value());
@@ -177,7 +177,7 @@ TEST_CASE("a pipeline over large collections is cut, unless the leader has them 
     return host.driver.machine().has_cached(host.payload_of(units), 440 * limits::kKiB);
   };
   CHECK(host.run(pipeline_of(going_round("SREM", 1, 10))) == Words(10, integer(0)));
-  CHECK(std::ranges::count(host.run(pipeline), error(sentence_of({Refusal::kDeferred}))) == 8);
+  CHECK(std::ranges::count(host.run(pipeline), error(error_message_of({Refusal::kDeferred}))) == 8);
   CHECK(!is_cached(pipeline));  // The last entry had to load values.
   host.run(pipeline);
   CHECK(is_cached(pipeline));

@@ -217,12 +217,12 @@ TEST_CASE("a cache stays within its limit with twenty times as much data") {
     if (i % 20 == 19) d.flush();
     d.compact();
   }
-  size_t most = 0;
+  size_t peak = 0;
   for (int i = 0; i < 2000; ++i) {
     REQUIRE((d.read({"GET", "k" + std::to_string(i)}) == bulk(std::string(1000, static_cast<char>('a' + i % 26)))));
-    most = std::max(most, d.engine().bytes());
+    peak = std::max(peak, d.engine().bytes());
   }
-  CHECK(most <= kLimit);
+  CHECK(peak <= kLimit);
   CHECK(d.machine().table().contents.keys.resident_keys() > 0);
 }
 

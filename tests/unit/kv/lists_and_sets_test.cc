@@ -29,10 +29,10 @@ TEST_CASE("scores keep their value as text and as bytes, and the bytes sort as t
 }
 
 TEST_CASE("scores are parsed as by strtod", "[kv][sets]") {
-  const Words pieces = {"0", "1", "9999", "320", ".", "-", "+", "e", "e-", "0x", "p", "f", "inf", "inity", "nan", " "};
+  const Words fragments = {"0", "1", "9999", "320", ".", "-", "+", "e", "e-", "0x", "p", "f", "inf", "inity", "nan", " "};
   for (uint64_t i = 0; i < 20'000; ++i) {
     std::string text;
-    for (uint64_t n = 0; n <= i % 5; ++n) text += pieces[mix(5 * i + n) % pieces.size()];
+    for (uint64_t n = 0; n <= i % 5; ++n) text += fragments[mix(5 * i + n) % fragments.size()];
     char* end = nullptr;
     errno = 0;
     const double number = std::strtod(text.c_str(), &end);
@@ -149,13 +149,13 @@ TEST_CASE("a command that meets a limit of a list or set changes nothing", "[kv]
 
 TEST_CASE("the arguments of ranges and pops bound their replies, so that pipelines of them form batches",
           "[kv][lists][sets]") {
-  const auto most = [](const Words& words) {
+  const auto max_elements = [](const Words& words) {
     return store_commands().find(words[0])->traits.max_values(views(words));
   };
-  CHECK(most({"RPOP", "l"}) == 1);
-  CHECK(most({"LRANGE", "l", "-3", "-1"}) == 3);
-  CHECK(most({"LRANGE", "l", "0", "-1"}) == SIZE_MAX);
-  CHECK(most({"ZRANGE", "z", "10", "19", "WITHSCORES"}) == 10);
-  CHECK(most({"ZRANGE", "z", "10", "19", "BYSCORE"}) == SIZE_MAX);
-  CHECK(most({"ZRANGEBYSCORE", "z", "10", "19", "LIMIT", "7", "2"}) == 2);
+  CHECK(max_elements({"RPOP", "l"}) == 1);
+  CHECK(max_elements({"LRANGE", "l", "-3", "-1"}) == 3);
+  CHECK(max_elements({"LRANGE", "l", "0", "-1"}) == SIZE_MAX);
+  CHECK(max_elements({"ZRANGE", "z", "10", "19", "WITHSCORES"}) == 10);
+  CHECK(max_elements({"ZRANGE", "z", "10", "19", "BYSCORE"}) == SIZE_MAX);
+  CHECK(max_elements({"ZRANGEBYSCORE", "z", "10", "19", "LIMIT", "7", "2"}) == 2);
 }

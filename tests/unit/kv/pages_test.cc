@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint32_t kVersionWithoutPages = kVersionWithPages - 1;
 
-std::string flaw_of(Driver& driver) {
+std::string defect_of(Driver& driver) {
   const Result<void> verified = verify(driver.machine());
   return verified ? "none" : verified.error().message;
 }
@@ -147,10 +147,10 @@ TEST_CASE("replicas with other pages and caches agree with each other, and with 
       for (Host* host : {&flat, &cached, &cold}) host->driver.now += 3;
       if (step % 5 == 0) cold.driver.flush();
       cold.driver.compact();
-      if (step % 23 == 0) REQUIRE(flaw_of(cold.driver) == "none");
+      if (step % 23 == 0) REQUIRE(defect_of(cold.driver) == "none");
       if (step % 97 == 0) cold.driver.replace(load(checkpoint_of(cold.driver.machine()), tiny).value());
     }
-    REQUIRE(flaw_of(cached.driver) == "none");
+    REQUIRE(defect_of(cached.driver) == "none");
   }
 }
 
@@ -180,7 +180,7 @@ TEST_CASE("a cold command on one element loads one path, and writes only its cha
     CHECK(cost.pages == pages);
     CHECK(cost.written < 400);
   }
-  REQUIRE(flaw_of(host.driver) == "none");
+  REQUIRE(defect_of(host.driver) == "none");
 }
 
 TEST_CASE("a short field is read without the long ones beside it", "[kv][pages]") {
@@ -203,7 +203,7 @@ TEST_CASE("long members with equal scores and a common prefix keep their order, 
   CHECK(host.call({"ZREMRANGEBYRANK", "z", "1", "-2"}) == integer(88));
   host.flush();
   CHECK(host.call({"ZRANGE", "z", "0", "-1"}) == "*2\r\n" + bulk(member(10)) + bulk(member(99)));
-  REQUIRE(flaw_of(host.driver) == "none");
+  REQUIRE(defect_of(host.driver) == "none");
 }
 
 TEST_CASE("an entry of version 3 adds no long member, and keeps one that it copies in pages", "[kv][pages]") {
@@ -229,7 +229,7 @@ TEST_CASE("an entry of version 3 adds no long member, and keeps one that it copi
               ->collection()
               .generation.is_paged());
   }
-  REQUIRE(flaw_of(host.driver) == "none");
+  REQUIRE(defect_of(host.driver) == "none");
 }
 
 TEST_CASE("trimming a list loads only inner and border pages, and frees the others on disk", "[kv][pages]") {
@@ -239,7 +239,7 @@ TEST_CASE("trimming a list loads only inner and border pages, and frees the othe
   CHECK(host.cost_of({"LTRIM", "l", "60000", "-1"}, kOk).pages < 40);
   CHECK(host.call({"LPOP", "l"}) == bulk("60001"));
   host.driver.compact_fully();
-  REQUIRE(flaw_of(host.driver) == "none");
+  REQUIRE(defect_of(host.driver) == "none");
   CHECK(host.driver.machine().table().files()->entry_bytes() < stored / 10);
 }
 
@@ -301,7 +301,7 @@ TEST_CASE("an old collection becomes paged at its first write, with the same dig
   CHECK(host.cost_of({"ZREM", "z", "new"}, integer(1)).pages == 6);
   CHECK(host.driver.machine().table().digest() == digest);
   CHECK(decode_manifest(checkpoint_of(host.driver.machine()).manifest)->version == kManifestVersionWithPages);
-  REQUIRE(flaw_of(host.driver) == "none");
+  REQUIRE(defect_of(host.driver) == "none");
 }
 
 TEST_CASE("a write that changes nothing leaves the larger page of another replica as it is", "[kv][pages]") {
@@ -309,7 +309,7 @@ TEST_CASE("a write that changes nothing leaves the larger page of another replic
   host.repeat(50, "'hset', 'h', i, ('v'):rep(100)");
   host.driver.replace(load(checkpoint_of(host.driver.machine()), Tuning{.tree_node_items = 4}).value());
   CHECK(host.cost_of({"HDEL", "h", "absent"}, integer(0)).written == 0);
-  REQUIRE(flaw_of(host.driver) == "none");
+  REQUIRE(defect_of(host.driver) == "none");
 }
 
 TEST_CASE("a renamed value follows its new slot through a split, and leaves the shard of its home", "[kv][pages]") {

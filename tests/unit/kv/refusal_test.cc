@@ -23,9 +23,9 @@ TEST_CASE("the sentences of released nodes give their refusals", "[kv]") {
 TEST_CASE("only a whole sentence is a refusal", "[kv]") {
   for (uint64_t seed = 1; seed <= 2000; ++seed) {
     const auto reason = static_cast<Refusal::Reason>(1 + seed % Refusal::kLastReason);
-    const std::string sentence = sentence_of({reason, mix(seed) >> seed % 64, seed});
+    const std::string sentence = error_message_of({reason, mix(seed) >> seed % 64, seed});
     INFO(sentence);
-    REQUIRE(sentence_of(refusal_in_reply(error(sentence))) == sentence);
+    REQUIRE(error_message_of(refusal_in_reply(error(sentence))) == sentence);
     std::string changed = sentence;
     changed.insert(mix(seed + 1) % (sentence.size() + 1), "x");
     REQUIRE_FALSE(refusal_in_reply(error(changed)));

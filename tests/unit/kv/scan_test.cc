@@ -47,10 +47,10 @@ TEST_CASE("a walk gives the same keys in the same order if it alternates between
   Words whole;
   CHECK(walk(tables[0], 0, 1000, whole) == kScanPositions);
   CHECK(std::set(whole.begin(), whole.end()).size() == 500);
-  Words pieces;
+  Words paged;
   for (uint32_t from = 0, call = 0; from < kScanPositions; ++call)
-    from = walk(tables[call % 3], from, 1 + call % 4, pieces);
-  CHECK(pieces == whole);
+    from = walk(tables[call % 3], from, 1 + call % 4, paged);
+  CHECK(paged == whole);
 }
 
 TEST_CASE("a walk does not stop between keys of the same position") {

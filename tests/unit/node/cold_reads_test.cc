@@ -55,10 +55,10 @@ TEST_CASE("a pipeline on large hashes keeps only a few of them in memory", "[nod
     cluster.sleep(5s);
     const uint64_t leader = cluster.shard(1, 2)["leader"];
     const auto stream = send_together(cluster, leader, commands);
-    size_t most = 0;
-    for (int look = 0; look < 300; ++look) most = std::max(most, cache_bytes(cluster, leader));
+    size_t max_bytes = 0;
+    for (int look = 0; look < 300; ++look) max_bytes = std::max(max_bytes, cache_bytes(cluster, leader));
     CHECK(all_replies(*stream) == expected + "+OK\r\n");
-    CHECK(most < 5 * limits::kMiB);
+    CHECK(max_bytes < 5 * limits::kMiB);
   });
 }
 

@@ -244,8 +244,8 @@ class LoanScript : Probes {
     }
     const GroupId primary = by(known_)(parts.at(0).key);
     const uint64_t number = static_cast<uint8_t>(name[0]);
-    CommitAttempt transaction({kRealTuning, *this, news_, limits::kMiB},
-                              {primary, news_.rounds[primary], NodeId(1), number}, number);
+    CommitAttempt transaction({kRealTuning, *this, participant_info_, limits::kMiB},
+                              {primary, participant_info_.rounds[primary], NodeId(1), number}, number);
     transaction.want(std::move(parts));
     REQUIRE(!units_.contains(name));
     units_.emplace(name, Unit{std::move(commands), std::move(transaction)});
@@ -318,7 +318,7 @@ class LoanScript : Probes {
   std::map<GroupId, Driver> shards_;
   Owners owners_;
   Owners known_;
-  node::ParticipantNews news_;
+  node::ParticipantInfo participant_info_;
   std::map<std::string, Unit> units_;
   std::deque<Exchange> exchanges_;
   std::deque<Message> messages_;

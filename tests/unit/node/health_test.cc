@@ -21,7 +21,7 @@ struct MonitoredCluster : Cluster {
   }
 
   std::string state(uint64_t node) {
-    return servers[node] ? servers[node]->monitoring.health.obstacle().value_or("ready") : "";
+    return servers[node] ? servers[node]->monitoring.health.not_ready_reason().value_or("ready") : "";
   }
   bool becomes(uint64_t node, std::string_view beginning, int seconds = 30) {
     return within(seconds, [&] { return state(node).starts_with(beginning); });

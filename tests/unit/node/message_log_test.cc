@@ -21,9 +21,9 @@ struct LoggingNode {
       : log(stream, bounds, [this](std::string_view content, bool) { got.emplace_back(content); }) {}
 
   std::string send(std::string_view content, Instant now = {}) {
-    std::string piece;
-    log.append(content, now, piece);
-    return piece;
+    std::string chunk;
+    log.append(content, now, chunk);
+    return chunk;
   }
   void fetch_from(const LoggingNode& other) {
     MessageLog::Numbers heard;
@@ -33,7 +33,7 @@ struct LoggingNode {
     log.take_heard(in, {}, heard);
     for (size_t before = SIZE_MAX; before != got.size();) {
       before = got.size();
-      for (const std::string_view piece : other.log.pieces_after(log.delivered(), 100)) log.add(piece, {});
+      for (const std::string_view chunk : other.log.chunks_after(log.delivered(), 100)) log.add(chunk, {});
     }
   }
 
@@ -64,10 +64,10 @@ struct EventReplica {
   PendingEvents pending{1s, 1000};
 };
 
-std::string settlements(MessageDebts& debts, Duration now) {
+std::string settlements(PendingDeliveries& deliveries, Duration now) {
   std::string text;
-  debts.take_due(Instant() + now, [&](const Settlement& one) {
-    text += (debts.take(one) ? "lost " : "paid ") + std::to_string(one.through.index.value);
+  deliveries.take_due(Instant() + now, [&](const Settlement& one) {
+    text += (deliveries.take(one) ? "lost " : "paid ") + std::to_string(one.through.index.value);
   });
   return text;
 }
@@ -81,23 +81,23 @@ TEST_CASE("pieces that are lost, repeated and reordered are delivered once, afte
     const auto draw = [&](uint64_t count) { return (bits = mix(bits + 1)) % count; };
     std::deque<LoggingNode> nodes;
     for (uint64_t stream = 1; stream <= 4; ++stream) nodes.emplace_back(stream);
-    std::vector<std::string> pieces;
+    std::vector<std::string> chunks;
     std::map<std::string, std::vector<std::string>> earlier;
     for (int step = 0; step < 200; ++step) {
       LoggingNode& node = nodes[draw(nodes.size())];
-      if (const std::string content = std::to_string(step); pieces.empty() || draw(4) == 0) {
+      if (const std::string content = std::to_string(step); chunks.empty() || draw(4) == 0) {
         earlier[content] = node.got;
-        pieces.push_back(node.send(content));
+        chunks.push_back(node.send(content));
       } else if (draw(8) == 0) {
         node.fetch_from(nodes[draw(nodes.size())]);
       } else {
-        REQUIRE(node.log.add(pieces[pieces.size() - 1 - draw(std::min<size_t>(pieces.size(), 4))], {}));
+        REQUIRE(node.log.add(chunks[chunks.size() - 1 - draw(std::min<size_t>(chunks.size(), 4))], {}));
       }
     }
     for (LoggingNode& node : nodes) {
       for (int pass = 0; pass < 2; ++pass)
         for (const LoggingNode& other : nodes) node.fetch_from(other);
-      REQUIRE(node.got.size() == pieces.size());
+      REQUIRE(node.got.size() == chunks.size());
       std::set<std::string> seen;
       for (const std::string& content : node.got) {
         REQUIRE(std::ranges::all_of(earlier.at(content), [&](const auto& one) { return seen.contains(one); }));
@@ -154,20 +154,20 @@ TEST_CASE("events that no replica has show as a gap, after other replicas have h
 }
 
 TEST_CASE("a debt is paid by all its receipts, early or late, and is lost otherwise", "[pubsub]") {
-  MessageDebts debts(1s, 10s, 100);
+  PendingDeliveries deliveries(1s, 10s, 100);
   const auto add = [&](uint64_t index) {
-    debts.add({.group = kShard, .index = LogIndex(index), .leads = true}, 0, {});
+    deliveries.add({.group = kShard, .index = LogIndex(index), .leads = true}, 0, {});
   };
-  debts.take(replica::Receipt{kShard, {LogIndex(1), 0}});
+  deliveries.take(replica::Receipt{kShard, {LogIndex(1), 0}});
   for (const uint64_t index : {1U, 2U, 3U}) add(index);
-  debts.take(replica::Receipt{kShard, {LogIndex(2), 0}});
-  debts.take(replica::Receipt{kShard, {LogIndex(3), 0}, /*parts=*/2});
-  CHECK(settlements(debts, 1s) == "paid 2");
-  CHECK(settlements(debts, 9s).empty());
-  CHECK(settlements(debts, 11s) == "lost 3");
+  deliveries.take(replica::Receipt{kShard, {LogIndex(2), 0}});
+  deliveries.take(replica::Receipt{kShard, {LogIndex(3), 0}, /*parts=*/2});
+  CHECK(settlements(deliveries, 1s) == "paid 2");
+  CHECK(settlements(deliveries, 9s).empty());
+  CHECK(settlements(deliveries, 11s) == "lost 3");
   // Another replica reports the same loss.
-  CHECK_FALSE(debts.take(Settlement{kShard, {LogIndex(3), 0}, /*is_loss=*/true}));
+  CHECK_FALSE(deliveries.take(Settlement{kShard, {LogIndex(3), 0}, /*is_loss=*/true}));
   add(3);  // The entry is replayed.
-  CHECK(debts.is_idle());
-  CHECK(debts.bytes() == 0);
+  CHECK(deliveries.is_idle());
+  CHECK(deliveries.bytes() == 0);
 }

@@ -106,7 +106,7 @@ TEST_CASE("the error of an executed script never looks like a refusal", "[node][
 
 TEST_CASE("a script's error is its own, even in the words of a refusal", "[node][routing]") {
   const std::string error = GENERATE(as<std::string>(), "ERR session expired", "ERR command exceeded the limit of 5",
-                                     kv::sentence_of({kv::Refusal::kOverWork, 5}));
+                                     kv::error_message_of({kv::Refusal::kOverWork, 5}));
   with_cluster([](Config&) {},
                [&](Cluster& cluster) {
                  int writes = 0;

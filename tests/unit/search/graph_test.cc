@@ -24,7 +24,7 @@ struct Cloud {
   double recall(size_t breadth) {
     constexpr size_t kQueries = 100;
     size_t hits = 0;
-    for (size_t turn = 0; turn < kQueries; ++turn) {
+    for (size_t iteration = 0; iteration < kQueries; ++iteration) {
       const Vector query = draw();
       const auto distance = [&](Id id) { return metric.distance(query.data(), vectors[id].data()); };
       const std::vector<Id> found = graph.nearest(query.data(), breadth);

@@ -95,7 +95,7 @@ TEST_CASE("vectors that come and go during their linking leave no memory and no 
   std::vector<std::vector<float>> pool{std::vector<float>(kLength)};
   while (pool.size() < 2000) pool.push_back(keys.draw());
   std::map<search::Id, std::vector<size_t>> owned;
-  for (int turn = 0; turn < 1500; ++turn) {
+  for (int iteration = 0; iteration < 1500; ++iteration) {
     const search::Id id = keys.chance() % 200;
     keys.remove(id);
     owned.erase(id);

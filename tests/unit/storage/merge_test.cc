@@ -201,9 +201,9 @@ TEST_CASE("while room is scarce, a merge of all runs waits for its turn, and tak
     }
     has_turn = true;
     const uint64_t before = tree.stored_bytes();
-    uint64_t most = before;
-    while (tree.step(0)) most = std::max(most, tree.stored_bytes());
-    CHECK((most <= before + (kFilesOfRoom - 1) * kFileBytes) == is_scarce);
+    uint64_t peak = before;
+    while (tree.step(0)) peak = std::max(peak, tree.stored_bytes());
+    CHECK((peak <= before + (kFilesOfRoom - 1) * kFileBytes) == is_scarce);
     CHECK(tree.layers.files->runs.size() == 1);
     CHECK((tree.read() == tree.model));
   }

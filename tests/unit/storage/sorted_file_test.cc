@@ -174,14 +174,14 @@ TEST_CASE("a store keeps at most open_files descriptors, however many files are 
   Files files({.open_files = 3});
   std::vector<std::shared_ptr<SortedFile>> written(20);
   for (size_t i = 0; i < written.size(); ++i) written[i] = file_of(files, {{"k", std::to_string(i)}});
-  size_t most = 0;
-  files.disk.on_io = [&] { most = std::max(most, files.disk.descriptors); };
+  size_t peak = 0;
+  files.disk.on_io = [&] { peak = std::max(peak, files.disk.descriptors); };
   SplitMix random(1);
   for (int round = 0; round < 200; ++round) {
     const size_t i = random.below(written.size());
     REQUIRE(look_up(*written[i], "k").value() == std::to_string(i));
   }
-  CHECK(most == 3);
+  CHECK(peak == 3);
   written.clear();
   CHECK(files.disk.descriptors == 0);
 }

@@ -54,10 +54,10 @@ TEST_CASE("a replay in memory blames no command of a correct store", "[model]") 
                                {.is_private = true, .has_documents = release == types::kCurrent, .release = release});
     generator.lifetimes.has_brief = true;
     SentCommands commands;
-    for (int64_t turn = 0; turn < 20; ++turn) {
-      generator.begin_turn(fold(seed, turn));
+    for (int64_t step = 0; step < 20; ++step) {
+      generator.begin_step(fold(seed, step));
       for (types::Words& words : generator.draw(types::kBlocks))
-        if (words[0] != "SELECT") commands.push_back({std::move(words), 0, 10 * turn});
+        if (words[0] != "SELECT") commands.push_back({std::move(words), 0, 10 * step});
     }
     const std::string told = explain_wrong_reply(commands, "{t}", kRealTuning, release);
     INFO(told);

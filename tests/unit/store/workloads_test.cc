@@ -84,7 +84,7 @@ TEST_CASE("a message that a subscriber misses is found", "[workloads]") {
   for (const char* message : {"before", "a", "b"}) ledger.acknowledged(message);
   CHECK(ledger.in_doubt(7) == std::vector<std::string>{"unit"});
   ledger.committed("unit");
-  CHECK(ledger.owed(7) == std::vector<std::string>{"a", "b", "unit"});
+  CHECK(ledger.pending(7) == std::vector<std::string>{"a", "b", "unit"});
   CHECK(violation(ledger.received(7, "b")).contains("b without a"));
 }
 

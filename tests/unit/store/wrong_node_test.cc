@@ -16,7 +16,7 @@ using namespace mneme::sim;
 namespace {
 
 using Replies = std::map<std::string, std::string>;  // Indexed by the name of the command; other commands get +OK.
-using Operation = std::function<Result<void>(Turn&, Caller&)>;
+using Operation = std::function<Result<void>(ClientStep&, Caller&)>;
 
 constexpr uint32_t kMachines[] = {1};
 constexpr const char* kEmptyBank = "*3\r\n$-1\r\n$-1\r\n$-1\r\n";
@@ -51,9 +51,9 @@ std::string first_error(const Replies& replies, const Operation& operation) {
       });
       library.start(scope);
       for (uint32_t nth = 0; nth < 300; ++nth) {
-        Turn turn{env, world, nodes, 10s, 1, nth, nth, 0, &library};
-        Caller caller = TRY(turn.connect(1));
-        TRY(operation(turn, caller));
+        ClientStep step{env, world, nodes, 10s, 1, nth, nth, 0, &library};
+        Caller caller = TRY(step.connect(1));
+        TRY(operation(step, caller));
       }
       return {};
     });
@@ -90,14 +90,14 @@ TEST_CASE("a worker that stays blocked beside a job is found", "[workloads]") {
     const std::string client = fmt::format("id=1 name={{jobs}} flags={}\n", flag);
     return first_error(
         {{"CLIENT", fmt::format("${}\r\n{}\r\n", client.size(), client)}, {"LRANGE", "*1\r\n$1\r\na\r\n"}},
-        [&](Turn& turn, Caller&) { return queue->release(turn, kMachines); });
+        [&](ClientStep& step, Caller&) { return queue->release(step, kMachines); });
   };
   CHECK(release_with('N').empty());
   CHECK(release_with('b') == "1 workers stay blocked on {jobs}, which has 1 jobs");
 }
 
 TEST_CASE("a message that does not arrive in a cluster at rest is found", "[workloads]") {
-  auto audit = [](Turn& turn, Caller&) { return make_subscribers()->audit(turn, kMachines); };
+  auto audit = [](ClientStep& step, Caller&) { return make_subscribers()->audit(step, kMachines); };
   const Replies counted{{"PUBSUB", "*2\r\n+news\r\n:1\r\n"}, {"PUBLISH", ":1\r\n"}, {"SPUBLISH", ":1\r\n"}};
   CHECK(first_error(counted, audit).starts_with("a subscriber at n1 waits for message"));
 }

@@ -11,7 +11,7 @@
 
 namespace mneme::cmd::importing {
 
-using Tell = std::function<void(std::string_view sentence)>;
+using Tell = std::function<void(std::string_view text)>;
 
 // Returns once the import is finished; `source` then names a current master. Fails with kClosed if the import was
 // interrupted. Suspends.

@@ -70,13 +70,13 @@ Result<void> Follower::keep_linked() {
 
 Result<void> Follower::link_once() {
   if (failed_at_ != kNever) TRY(watch_.find_master());
-  if (!watch_.obstacle().empty()) return fail(ErrorCode::kUnavailable, watch_.obstacle());
+  if (!watch_.blocker().empty()) return fail(ErrorCode::kUnavailable, watch_.blocker());
   Connection server = TRY(source_.log_in(watch_.master().address));
   const ServerState state = ServerState::parse(TRY(info_of(server)));
   if (state.master && !watch_.master().slots.empty())
     return fail(ErrorCode::kUnavailable, "the source is failing over");
   is_under_sentinel_ = is_under_sentinel_ || has_sentinels(server);  // a failover disconnects them for a moment
-  MasterLink link(job_, std::move(server), watch_.obstacle());
+  MasterLink link(job_, std::move(server), watch_.blocker());
   return fiber::with_scope(job_.scheduler, [&](fiber::Scope& scope) { return follow_link(link, scope, state); });
 }
 

@@ -77,17 +77,17 @@ Result<void> MasterLink::read_snapshot(const std::function<Result<void>()>& read
 Result<void> MasterLink::keep_alive() {
   Commands ack;
   ack.add({"REPLCONF", "ACK", "0"});
-  for (; obstacle_.empty(); job_.clock.sleep_for(job_.scheduler, 100ms))
+  for (; blocker_.empty(); job_.clock.sleep_for(job_.scheduler, 100ms))
     if (is_accepted_) (void)master_->send(ack);  // receive() notices a broken connection
-  return fail(ErrorCode::kUnavailable, obstacle_);
+  return fail(ErrorCode::kUnavailable, blocker_);
 }
 
-bool MasterLink::await_bytes(Duration most) {
+bool MasterLink::await_bytes(Duration timeout) {
   const auto wait = [this]() -> Result<void> {
     arrived_.wait_until([this] { return in_.has_buffered() || has_queued() || !receiving_; });
     return {};
   };
-  return fiber::with_deadline(job_.scheduler, job_.clock.timers(), job_.clock.now() + most, wait).has_value();
+  return fiber::with_deadline(job_.scheduler, job_.clock.timers(), job_.clock.now() + timeout, wait).has_value();
 }
 
 Result<void> MasterLink::receive() {

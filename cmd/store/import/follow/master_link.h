@@ -27,8 +27,8 @@ class MasterLink {
   };
 
   // The connection is closed as soon as the string `blocker` is not empty.
-  MasterLink(const Job& job, Connection master, const std::string& obstacle)
-      : job_(job), master_(std::move(master)), obstacle_(obstacle), arrived_(job.scheduler) {}
+  MasterLink(const Job& job, Connection master, const std::string& blocker)
+      : job_(job), master_(std::move(master)), blocker_(blocker), arrived_(job.scheduler) {}
   ~MasterLink();
   MasterLink(const MasterLink&) = delete;
   MasterLink& operator=(const MasterLink&) = delete;
@@ -42,7 +42,7 @@ class MasterLink {
   backup::rdb::ByteStream& in() { return in_; }  // Reads fail with kUnavailable when the connection has ended.
   bool has_queued() const { return read_at_ < write_at_; }
   bool is_exhausted() const { return is_exhausted_; }  // in() has reported the end of the connection
-  bool await_bytes(Duration most);  // Returns true if in() has bytes or an error. Suspends.
+  bool await_bytes(Duration timeout);  // Returns true if in() has bytes or an error. Suspends.
 
  private:
   Result<void> receive();
@@ -52,7 +52,7 @@ class MasterLink {
 
   const Job& job_;
   std::optional<Connection> master_;
-  const std::string& obstacle_;
+  const std::string& blocker_;
   bool is_accepted_ = false;  // PSYNC has succeeded
   bool has_snapshot_ = false;
   bool is_exhausted_ = false;

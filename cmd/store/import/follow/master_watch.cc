@@ -49,7 +49,7 @@ Result<void> MasterWatch::run() {
       Result<void> ended = keep_sampling();
       if (!ended && ended.error().code == kLostTrack) return ended;
       failure_ = ended ? "the source has a new master" : ended.error().message;
-      obstacle_.clear();
+      blocker_.clear();
     }
   });
 }
@@ -89,13 +89,13 @@ Result<void> MasterWatch::sample(Connection& server) {
   if (state_.is_failing_over && !before.is_failing_over && !before.history.empty() && !state_.master &&
       state_.replicas.empty() && before.replicas.empty())
     abort_failover(server);
-  obstacle_ = TRY(find_obstacle(server));
+  blocker_ = TRY(find_blocker(server));
   return {};
 }
 
 // The import acknowledges no offset, so WAIT and FAILOVER ignore it. But a shutdown and min-replicas-to-write count
 // every replica.
-Result<std::string> MasterWatch::find_obstacle(Connection& server) const {
+Result<std::string> MasterWatch::find_blocker(Connection& server) const {
   if (state_.is_shutting_down && state_.offset <= applied_.offset) return "the source is shutting down";
   if (!state_.needs_replicas || state_.master) return "";
   const int64_t needed = TRY(setting_of(server, "min-replicas-to-write", 1));
@@ -108,7 +108,7 @@ std::string MasterWatch::doubt() const {
   if (!failure_.empty()) return failure_;
   if (!rivals_.empty()) return rivals_.begin()->second;
   if (state_.is_failing_over || (state_.master && !master_.slots.empty())) return "the source is failing over";
-  return state_.has_lost_master ? "the source is a replica that has lost its master" : obstacle_;
+  return state_.has_lost_master ? "the source is a replica that has lost its master" : blocker_;
 }
 
 void MasterWatch::note_progress(bool has_client_write) {

@@ -30,7 +30,7 @@ class MasterWatch {
   const Master& master() const { return master_; }
   const ServerState& state() const { return state_; }  // The state at the last sample.
   // Why the import must not be a replica now; empty if it may be one.
-  const std::string& obstacle() const { return obstacle_; }
+  const std::string& blocker() const { return blocker_; }
   // Why the source may have writes that this master does not show; empty if no reason is known.
   std::string doubt() const;
 
@@ -45,7 +45,7 @@ class MasterWatch {
  private:
   Result<void> sample(Connection& server);
   Result<void> keep_sampling();
-  Result<std::string> find_obstacle(Connection& server) const;
+  Result<std::string> find_blocker(Connection& server) const;
   void remember(const env::Address& peer);
   Result<ServerState> probe(const env::Address& address) const;
   env::Address find_successor();
@@ -58,7 +58,7 @@ class MasterWatch {
   std::optional<bool> began_on_replica_;
   std::vector<env::Address>& peers_;  // masters and replicas of this data that the watch has seen, the latest first
   std::string failure_;  // Why the last sample failed; empty if it succeeded.
-  std::string obstacle_;
+  std::string blocker_;
   std::map<env::Address, std::string> rivals_;  // Peers that may take writes, each with its text for doubt().
   // Samples of the master's offset that the import has not reached yet.
   std::deque<std::pair<Instant, int64_t>> offsets_;

@@ -29,8 +29,8 @@ void hold_options(std::vector<std::string>& command, size_t first) {
 bool hold_payload(std::string& payload) {
   if (!has_timed_fields(payload) || !kv::dump::check_checksum(payload)) return false;
   std::string held;
-  const auto append = [&](std::string_view piece) -> Result<void> {
-    held += piece;
+  const auto append = [&](std::string_view chunk) -> Result<void> {
+    held += chunk;
     return {};
   };
   if (hold_fields(payload, append)) payload = std::move(held);
@@ -69,28 +69,28 @@ bool has_timed_fields(std::string_view payload) {
 }
 
 // Reads the payload twice, because the number of fields comes first.
-Result<void> hold_fields(std::string_view payload, const std::function<Result<void>(std::string_view piece)>& take) {
+Result<void> hold_fields(std::string_view payload, const std::function<Result<void>(std::string_view chunk)>& take) {
   using namespace kv::dump;
   uint64_t fields = 0;
   TRY(decode_in_parts(payload, limits::kMiB, [&](const Contents& part) {
     fields += part.words.size() / 2;
     return take({});
   }));
-  std::string piece(1, static_cast<char>(Encoding::kExpiringHashOfValkey));
-  put_length(piece, fields);
+  std::string chunk(1, static_cast<char>(Encoding::kExpiringHashOfValkey));
+  put_length(chunk, fields);
   uint64_t checksum = 0;
   TRY(decode_in_parts(payload, limits::kMiB, [&](const Contents& part) {
     for (size_t at = 0; at < part.words.size() / 2; ++at) {
-      put_string(piece, part.words[2 * at]);
-      put_string(piece, part.words[2 * at + 1]);
-      Writer(piece).i64(at < part.deadlines.size() && part.deadlines[at] != 0 ? held_time(part.deadlines[at]) : -1);
+      put_string(chunk, part.words[2 * at]);
+      put_string(chunk, part.words[2 * at + 1]);
+      Writer(chunk).i64(at < part.deadlines.size() && part.deadlines[at] != 0 ? held_time(part.deadlines[at]) : -1);
     }
-    checksum = crc64(piece, checksum);
-    return take(std::exchange(piece, {}));
+    checksum = crc64(chunk, checksum);
+    return take(std::exchange(chunk, {}));
   }));
-  Writer(piece).u16(kFirstVersionOfValkey);
-  Writer(piece).u64(crc64(piece, checksum));
-  return take(piece);
+  Writer(chunk).u16(kFirstVersionOfValkey);
+  Writer(chunk).u64(crc64(chunk, checksum));
+  return take(chunk);
 }
 
 }  // namespace mneme::cmd::importing

@@ -19,6 +19,6 @@ bool hold_time(std::vector<std::string>& command);
 
 // These two take a payload of DUMP. hold_fields() passes the new payload on in chunks, some of which are empty.
 [[nodiscard]] bool has_timed_fields(std::string_view payload);
-Result<void> hold_fields(std::string_view payload, const std::function<Result<void>(std::string_view piece)>& take);
+Result<void> hold_fields(std::string_view payload, const std::function<Result<void>(std::string_view chunk)>& take);
 
 }  // namespace mneme::cmd::importing

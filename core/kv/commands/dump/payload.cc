@@ -154,10 +154,10 @@ bool has_right_checksum(std::string_view payload, const Budget& budget) {
   if (payload.size() < kFooterBytes) return false;
   uint64_t checksum = 0;
   while (payload.size() > sizeof checksum) {
-    const std::string_view piece = payload.substr(0, std::min(payload.size() - sizeof checksum, limits::kMiB / 4));
-    budget.step(piece.size());
-    checksum = crc64(piece, checksum);
-    payload.remove_prefix(piece.size());
+    const std::string_view chunk = payload.substr(0, std::min(payload.size() - sizeof checksum, limits::kMiB / 4));
+    budget.step(chunk.size());
+    checksum = crc64(chunk, checksum);
+    payload.remove_prefix(chunk.size());
   }
   return checksum == Reader(payload).u64();
 }

@@ -119,8 +119,8 @@ Result<void> Input::end_element(bool are_last) {
   return {};
 }
 
-Result<void> Input::pass_piece(std::string_view piece) {
-  contents.words.push_back(piece);
+Result<void> Input::pass_chunk(std::string_view chunk) {
+  contents.words.push_back(chunk);
   return end_element(/*are_last=*/true);
 }
 
@@ -147,12 +147,12 @@ Result<void> Input::pass_compressed() {
       for (; count > 0; --count) text += text[text.size() - distance];
     }
     if (text.size() < part_bytes + kWindowBytes) continue;
-    TRY(pass_piece(std::string_view(text).substr(0, part_bytes)));
+    TRY(pass_chunk(std::string_view(text).substr(0, part_bytes)));
     text.erase(0, part_bytes);
     left -= part_bytes;
   }
   if (text.size() != left) return malformed("a compressed string is damaged");
-  return pass_piece(text);
+  return pass_chunk(text);
 }
 
 Result<void> Input::pass_string() {
@@ -162,8 +162,8 @@ Result<void> Input::pass_string() {
   }
   std::string_view text = TRY(string());
   TRY(check_size(text.size(), limits::kMaxStringBytes, "string"));
-  for (; text.size() > part_bytes; text.remove_prefix(part_bytes)) TRY(pass_piece(text.substr(0, part_bytes)));
-  return pass_piece(text);
+  for (; text.size() > part_bytes; text.remove_prefix(part_bytes)) TRY(pass_chunk(text.substr(0, part_bytes)));
+  return pass_chunk(text);
 }
 
 Result<void> Input::charge(uint64_t& spent, uint64_t bytes) const {

@@ -71,7 +71,7 @@ class Input : public ByteCursor {
 
  private:
   Result<std::string_view> decompress();
-  Result<void> pass_piece(std::string_view piece);
+  Result<void> pass_chunk(std::string_view chunk);
   Result<void> pass_compressed();
   Result<void> charge(uint64_t& spent, uint64_t bytes) const;
 

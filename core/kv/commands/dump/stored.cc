@@ -121,8 +121,8 @@ Result<Contents> contents_of(Reading& reading, std::string_view key, Type type) 
   if (type == Type::kString) {
     contents.words.push_back(reading.find(key).value_or(Value()).bytes);
   } else if (type == Type::kDocument) {
-    const CollectionView pieces = reading.collection(key, type).value_or(CollectionView());
-    const json::Document document(pieces, reading.store.meter);
+    const CollectionView chunks = reading.collection(key, type).value_or(CollectionView());
+    const json::Document document(chunks, reading.store.meter);
     contents.words.push_back(contents.keep(document.printed(document.root())));
   } else if (type == Type::kStream) {
     TRY(collect_stream(contents, TRY(streams::Stream::open(reading, key)), reading.store));

@@ -26,10 +26,10 @@ class WordReader {
     if (rest_.empty()) return rejected(fmt::format("ERR an argument for {} is missing", what));
     return std::exchange(rest_, rest_.subspan(1))[0];
   }
-  Result<size_t> integer(std::string_view what, size_t least, size_t most) {
+  Result<size_t> integer(std::string_view what, size_t min_value, size_t max_value) {
     const std::optional<size_t> number = whole_number<size_t>(TRY(word(what)));
-    if (number && *number >= least && *number <= most) return *number;
-    return rejected(fmt::format("ERR {} must be an integer from {} to {}", what, least, most));
+    if (number && *number >= min_value && *number <= max_value) return *number;
+    return rejected(fmt::format("ERR {} must be an integer from {} to {}", what, min_value, max_value));
   }
   Result<double> real(std::string_view what) {
     const std::optional<double> number = parse_score(TRY(word(what)));

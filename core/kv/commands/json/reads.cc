@@ -88,12 +88,12 @@ Result<void> get_values(Args args, Reading& reading, std::string& out) {
       paths.push_back(args[at]);
     }
   }
-  const CollectionView pieces = TRY(pieces_of(reading, args[1]));
-  if (pieces.bytes == 0) {
+  const CollectionView chunks = TRY(chunks_of(reading, args[1]));
+  if (chunks.bytes == 0) {
     put_null(out);
     return {};
   }
-  const Document document(pieces, store.meter, *store.rules);
+  const Document document(chunks, store.meter, *store.rules);
   std::string text;
   if (paths.size() > 1)
     TRY(print_paths(document, paths, are_lists, *store.rules, text));
@@ -110,10 +110,10 @@ Result<void> get_of_keys(Args args, Reading& reading, std::string& out) {
   const ReplyBound bound(reading, out);
   put_array(out, args.size() - 2);
   for (const std::string_view key : args.subspan(1, args.size() - 2)) {
-    const CollectionView pieces = reading.collection(key, Type::kDocument).value_or(CollectionView());
+    const CollectionView chunks = reading.collection(key, Type::kDocument).value_or(CollectionView());
     std::string text;
-    const Document document(pieces, reading.store.meter, *reading.store.rules);
-    if (pieces.bytes > 0 && TRY(print_matches(document, path, !path.is_old, text)))
+    const Document document(chunks, reading.store.meter, *reading.store.rules);
+    if (chunks.bytes > 0 && TRY(print_matches(document, path, !path.is_old, text)))
       put_bulk(out, text);
     else
       put_null(out);
@@ -134,9 +134,9 @@ using PutValue = std::function<Result<void>(const Document& document, Text value
 // Returns false and appends nothing if the key does not exist, or if an old path has no match.
 Result<bool> put_any(Args args, Reading& reading, const PutValue& put, std::string& out) {
   const Path path = TRY(path_at(args, 2, reading.store));
-  const CollectionView pieces = TRY(pieces_of(reading, args[1]));
-  if (pieces.bytes == 0) return false;
-  const Document document(pieces, reading.store.meter, *reading.store.rules);
+  const CollectionView chunks = TRY(chunks_of(reading, args[1]));
+  if (chunks.bytes == 0) return false;
+  const Document document(chunks, reading.store.meter, *reading.store.rules);
   Matches matches = TRY(matches_of(path, document));
   if (path.is_old && matches.empty()) return false;
   if (path.is_old)

@@ -6,7 +6,7 @@
 
 namespace mneme::kv::json {
 
-std::unexpected<Error> no_path_or(std::string_view flaw) { return rejected(fmt::format("{} or {}", kNoPath, flaw)); }
+std::unexpected<Error> no_path_or(std::string_view defect) { return rejected(fmt::format("{} or {}", kNoPath, defect)); }
 
 std::unexpected<Error> wrong_form(std::string_view expected) {
   return rejected(fmt::format("WRONGTYPE wrong type of path value - expected {}", expected));
@@ -58,13 +58,13 @@ Result<Parsed> parse_argument(std::string_view source, Store& store) {
 
 Result<void> inspect(Args args, Reading& reading, const Inspection& how, std::string& out) {
   const Path path = TRY(path_at(args, 2, reading.store));
-  const CollectionView pieces = TRY(pieces_of(reading, args[1]));
-  if (pieces.bytes == 0) {
+  const CollectionView chunks = TRY(chunks_of(reading, args[1]));
+  if (chunks.bytes == 0) {
     if (!path.is_old) return rejected(kNoDocument);
     protocol::put_null(out);
     return {};
   }
-  const Document document(pieces, reading.store.meter, *reading.store.rules);
+  const Document document(chunks, reading.store.meter, *reading.store.rules);
   Matches matches = TRY(matches_of(path, document));
   if (path.is_old) {
     if (matches.empty() && !how.if_absent.empty()) return rejected(how.if_absent);
@@ -86,9 +86,9 @@ Result<void> inspect(Args args, Reading& reading, const Inspection& how, std::st
 }
 
 Result<std::vector<std::string>> update(Store& store, std::string_view key, const Path& path, const Update& how) {
-  const CollectionView pieces = TRY(pieces_of(store, key));
-  if (pieces.bytes == 0) return rejected(kNoDocument);
-  Editor editor(store, key, pieces);
+  const CollectionView chunks = TRY(chunks_of(store, key));
+  if (chunks.bytes == 0) return rejected(kNoDocument);
+  Editor editor(store, key, chunks);
   const Matches matches = TRY(matches_of(path, editor.document()));
   const bool is_as_in_redis = store.rules->redis_8_paths;
   const std::optional<size_t> answered = is_as_in_redis && path.is_old && how.moves_elements
@@ -109,7 +109,7 @@ Result<std::vector<std::string>> update(Store& store, std::string_view key, cons
   TRY(outcome);
   // The reply has each number twice at most, and a null for each other match.
   if (2 * reply_bytes + kBytesOfMember + 8 * matches.size() > store.max_reply_bytes()) return rejected(kReplyTooLong);
-  if (reply_bytes == 0 && path.is_old) return no_path_or(how.flaw);
+  if (reply_bytes == 0 && path.is_old) return no_path_or(how.defect);
   // JSON.ARRPOP replies with a null for an empty array.
   const auto shows_change = [](const std::string& reply) { return !reply.empty() && !reply.starts_with('_'); };
   if (is_as_in_redis && !path.is_old ? std::ranges::any_of(replies, shows_change) : reply_bytes > 0)

@@ -14,7 +14,7 @@ inline constexpr uint64_t kShrinksDocument = kWrite | kVersion6;
 
 inline constexpr std::string_view kNoDocument = "ERR could not perform this operation on a key that doesn't exist";
 inline constexpr std::string_view kNoPath = "ERR Path does not exist";
-[[nodiscard]] std::unexpected<Error> no_path_or(std::string_view flaw);  // `defect` is, for example, "not an array".
+[[nodiscard]] std::unexpected<Error> no_path_or(std::string_view defect);  // `defect` is, for example, "not an array".
 [[nodiscard]] std::unexpected<Error> wrong_form(std::string_view expected);
 
 void put_json_number(std::string& out, const Number& number, const Rules& rules);  // Appends an integer or a double.
@@ -36,8 +36,8 @@ Result<Parsed> parse_argument(std::string_view source, Store& store);
 
 // Returns the stored chunks of a document. They have no bytes if the key does not exist.
 template <class Source>
-Result<CollectionView> pieces_of(Source& source, std::string_view key) {
-  if (const std::optional<CollectionView> pieces = source.collection(key, Type::kDocument)) return *pieces;
+Result<CollectionView> chunks_of(Source& source, std::string_view key) {
+  if (const std::optional<CollectionView> chunks = source.collection(key, Type::kDocument)) return *chunks;
   return rejected(kWrongType);
 }
 
@@ -57,7 +57,7 @@ Result<void> inspect(Args args, Reading& reading, const Inspection& how, std::st
 struct Update {
   Form form;
   std::string_view event;
-  std::string_view flaw;  // The argument of no_path_or().
+  std::string_view defect;  // The argument of no_path_or().
   // Returns the new value, and appends one reply. `depth` is the number of containers around the value.
   std::function<Result<Text>(Editor& editor, Text value, size_t depth, std::string& reply)> change;
   bool moves_elements = false;  // If true, Redis sorts the matches before it changes them (redis_order.h).

@@ -62,11 +62,11 @@ class Writes {
     if (!exists && !path.is_root()) return rejected("ERR new objects must be created at the root");
     const bool replaces = path.is_root() && (!exists || combine == replaced);
     // A document that is replaced need not be loaded.
-    const CollectionView pieces = replaces ? CollectionView() : TRY(pieces_of(store_, words[0]));
-    const auto [entry, is_first] = editors_.try_emplace(words[0], store_, words[0], pieces);
+    const CollectionView chunks = replaces ? CollectionView() : TRY(chunks_of(store_, words[0]));
+    const auto [entry, is_first] = editors_.try_emplace(words[0], store_, words[0], chunks);
     Editor& editor = entry->second;
-    if (store_.rules->redis_8_paths && !is_first && pieces.bytes > 0)
-      TRY(check_repeated_key(path, Document(pieces, store_.meter, *store_.rules), editor.document()));
+    if (store_.rules->redis_8_paths && !is_first && chunks.bytes > 0)
+      TRY(check_repeated_key(path, Document(chunks, store_.meter, *store_.rules), editor.document()));
     if (replaces) editor.replace(given.text);
     const bool has_changed = replaces || TRY(put_inside(editor, path, given, condition, combine));
     if (has_changed) changed_.push_back(words[0]);
@@ -181,10 +181,10 @@ size_t count_outermost(const Matches& matches, bool counts_repeats, Meter& meter
 Result<void> erase_values(Args args, Store& store, std::string& out) {
   if (args.size() > 3) return rejected(kSyntaxError);
   const Path path = TRY(path_at(args, 2, store));
-  const CollectionView pieces = TRY(pieces_of(store, args[1]));
-  size_t count = pieces.bytes > 0 ? 1 : 0;
+  const CollectionView chunks = TRY(chunks_of(store, args[1]));
+  size_t count = chunks.bytes > 0 ? 1 : 0;
   if (count > 0 && !path.is_root()) {
-    Editor editor(store, args[1], pieces);
+    Editor editor(store, args[1], chunks);
     const Matches matches = TRY(matches_of(path, editor.document()));
     if (store.rules->redis_8_paths) TRY(check_removal(editor.document(), matches));
     editor.change({matches.data(), matches.size()}, [](size_t, Text) { return Text(); });
@@ -203,9 +203,9 @@ Result<void> erase_values(Args args, Store& store, std::string& out) {
 Result<void> clear_values(Args args, Store& store, std::string& out) {
   if (args.size() > 3) return rejected(kSyntaxError);
   const Path path = TRY(path_at(args, 2, store));
-  const CollectionView pieces = TRY(pieces_of(store, args[1]));
-  if (pieces.bytes == 0) return rejected(kNoDocument);
-  Editor editor(store, args[1], pieces);
+  const CollectionView chunks = TRY(chunks_of(store, args[1]));
+  if (chunks.bytes == 0) return rejected(kNoDocument);
+  Editor editor(store, args[1], chunks);
   const auto cleared = [](Text value) -> Text {
     if (form_of(value) == Form::kNumber) return Number::of(value).real != 0 ? "0" : value;
     return form_of(value) == Form::kArray ? "[]" : form_of(value) == Form::kObject ? "{}" : value;

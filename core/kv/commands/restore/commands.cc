@@ -63,7 +63,7 @@ void begin_restore_attempt(Args args, RunningUnit& unit, std::string& out) {
     return protocol::put_error(out, "REFUSED the cluster is not empty");
   // A lock may belong to a write that is acknowledged, and whose key has yet to arrive here.
   if (const Lock* lock = unit.table.commits.locks.oldest(); loads && lock != nullptr) {
-    unit.obstacle = {Refusal::kLocked, lock->lock_id};
+    unit.blocker = {Refusal::kLocked, lock->lock_id};
     return;
   }
   mark = {attempt, backup, unit.table.wall_minus_log_ms(), /*is_open=*/true, /*is_loading=*/loads};

@@ -85,20 +85,20 @@ Result<void> install(std::span<const CompiledLibrary> libraries, Policy policy, 
     for (const script::Function& function : library.functions)
       if (find_function(table.all(), function.name))
         return refuse(fmt::format("ERR Function {} already exists", function.name));
-    const size_t most = unit.table.tuning->loaded_script_bytes;
+    const size_t max_bytes = unit.table.tuning->loaded_script_bytes;
     // Each function has a copy of the library's name.
     const size_t copied = library.functions.size() * library.name.size();
-    if (copied <= most && unit.rules().full_charges) {
+    if (copied <= max_bytes && unit.rules().full_charges) {
       unit.table.meter.borrow(copied);
       unit.table.meter.check();
     }
-    if (copied <= most) add_library(table, {library.name, library.sha, library.code}, library.functions);
+    if (copied <= max_bytes) add_library(table, {library.name, library.sha, library.code}, library.functions);
     // Shards may differ in their scripts, but must agree on their libraries.
-    if (unit.rules().ordered_commands && std::max(copied, table.library_bytes()) > most)
-      return refuse(fmt::format("ERR libraries exceed {} bytes; remove some with FUNCTION DELETE", most));
-    if (!unit.rules().ordered_commands && std::max(copied, table.loaded_bytes()) > most)
+    if (unit.rules().ordered_commands && std::max(copied, table.library_bytes()) > max_bytes)
+      return refuse(fmt::format("ERR libraries exceed {} bytes; remove some with FUNCTION DELETE", max_bytes));
+    if (!unit.rules().ordered_commands && std::max(copied, table.loaded_bytes()) > max_bytes)
       return refuse(fmt::format(
-          "ERR libraries and loaded scripts exceed {} bytes; remove some with FUNCTION DELETE or SCRIPT FLUSH", most));
+          "ERR libraries and loaded scripts exceed {} bytes; remove some with FUNCTION DELETE or SCRIPT FLUSH", max_bytes));
   }
   return {};
 }

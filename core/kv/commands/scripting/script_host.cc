@@ -175,14 +175,14 @@ bool ScriptHost::call(Args args, std::string& reply) {
   return calls_after_miss_ > 0 && (unit_.copies == nullptr || !unit_.copies->has_missed_enough());
 }
 
-bool ScriptHost::meets_obstacle(const CommandSpec& spec, Args args) {
+bool ScriptHost::meets_blocker(const CommandSpec& spec, Args args) {
   const Table& table = unit_.table;
   const auto serves = [&](std::string_view key) { return table.serves(key); };
   if (unit_.may_cross_shards() && (concerns_all_keys(spec) || !has_all_keys(spec, args, serves)))
-    unit_.obstacle = {Refusal::kNeedsOtherShards};
+    unit_.blocker = {Refusal::kNeedsOtherShards};
   else if (!table.commits.locks.is_idle())
-    unit_.obstacle = lock_before(table, spec, args);
-  return static_cast<bool>(unit_.obstacle);
+    unit_.blocker = lock_before(table, spec, args);
+  return static_cast<bool>(unit_.blocker);
 }
 
 // Without a reply the script is abandoned, which pcall cannot catch.
@@ -193,7 +193,7 @@ void ScriptHost::read_outside_log(const CommandSpec& spec, Args args, std::strin
       unit_.reader->read(spec, args, unit_.table.database, reply))
     return unit_.effects.script_calls.add(spec, args, unit_.table.database, unit_.shows_script_calls);
   reply.resize(begin);
-  unit_.obstacle = {Refusal::kDeferred};
+  unit_.blocker = {Refusal::kDeferred};
 }
 
 // Appends no reply if a listing must be made first, if the command meets a lock or needs other shards, or if the disk
@@ -210,7 +210,7 @@ void ScriptHost::execute(Args args, std::string& reply) {
   if (unit_.reader != nullptr) return read_outside_log(*spec, args, reply);
   if (const std::string_view refusal = refusal_of(*spec, args); !refusal.empty()) return put_error(reply, refusal);
   if (const auto denial = denial_of(*spec, args)) return put_error(reply, acl::error_for_script(*denial));
-  if (meets_obstacle(*spec, args)) return;
+  if (meets_blocker(*spec, args)) return;
   lacks_room_ = !may_add_ && spec->is(kDenyOom) && !spec->is(kDrains);
   if (lacks_room_) return;
   unit_.effects.script_calls.add(*spec, args, unit_.table.database, unit_.shows_script_calls);
@@ -219,7 +219,7 @@ void ScriptHost::execute(Args args, std::string& reply) {
 
 void ScriptHost::ask_node(Args args, std::string& reply) {
   if (unit_.copies != nullptr) return unit_.copies->ask_node(args, reply);
-  unit_.obstacle = {Refusal::kNeedsOtherShards};
+  unit_.blocker = {Refusal::kNeedsOtherShards};
 }
 
 void ScriptHost::run(const CommandSpec& spec, Args args, std::string& reply) {

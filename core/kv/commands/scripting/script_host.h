@@ -83,7 +83,7 @@ class ScriptHost : public script::Host {
 
  private:
   uint64_t allowed_work() const;
-  bool meets_obstacle(const CommandSpec& spec, Args args);
+  bool meets_blocker(const CommandSpec& spec, Args args);
   void read_outside_log(const CommandSpec& spec, Args args, std::string& reply);
   void execute(Args args, std::string& reply);
   std::optional<acl::Denial> denial_of(const CommandSpec& spec, Args args);

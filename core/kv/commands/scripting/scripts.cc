@@ -60,7 +60,7 @@ void eval_known(Args args, RunningUnit& unit, std::string& out) {
   if (args[1].size() == kShaDigits && !parse_invocation(args, invocation, out)) return;
   const auto* known = find_script(unit.scripts, args[1]);
   if (known == nullptr && unit.may_cross_shards() && args[1].size() == kShaDigits)
-    unit.obstacle = {Refusal::kNeedsOtherShards};  // Another shard may know the script.
+    unit.blocker = {Refusal::kNeedsOtherShards};  // Another shard may know the script.
   if (known == nullptr) return put_error(out, kUnknownScript);
   invocation.sha = known->first;
   invocation.source = *known->second.source;
@@ -170,7 +170,7 @@ void run_script(script::Invocation& invocation, script::Traits traits, bool read
   if (host.lacks_room()) return unit.table.refuse({Refusal::kDiskFull}, out);
   ++unit.overruns;
   if (ending == script::Ending::kAbandoned) put_error(out, host.error_of_overrun());
-  if (!unit.must_wait() && !unit.obstacle) unit.effects.exceeded_limit = out.substr(begin + 1, out.size() - begin - 3);
+  if (!unit.must_wait() && !unit.blocker) unit.effects.exceeded_limit = out.substr(begin + 1, out.size() - begin - 3);
 }
 
 std::span<const CommandSpec> script_commands() {

@@ -62,7 +62,7 @@ struct Pending {
   uint64_t deliveries = 0;
 };
 
-inline Ranks oldest(Ranks ranks, size_t most) { return ranks.part(Direction::kForward, 0, most); }
+inline Ranks oldest(Ranks ranks, size_t max_count) { return ranks.part(Direction::kForward, 0, max_count); }
 
 // Appends the id, and the fields with their values.
 void put_entry(std::string& out, const StreamEntry& entry);

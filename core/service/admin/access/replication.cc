@@ -42,7 +42,7 @@ uint64_t settled_users_revision(const Clients& clients) {
 
 bool have_all_nodes(Clients& clients, uint64_t revision) {
   if (settled_users_revision(clients) < revision) return false;
-  return std::ranges::all_of(clients.local.peers.broadcast.ask({&kUsersQuestion, 1}),
+  return std::ranges::all_of(clients.local.peers.broadcast.ask({&kUsersRequest, 1}),
                              [&](std::string_view answer) { return Reader(answer).u64() >= revision; });
 }
 

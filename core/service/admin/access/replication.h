@@ -18,7 +18,7 @@
 
 namespace mneme::node {
 
-inline constexpr char kUsersQuestion = Notifier::kFilterQuestion + 1;
+inline constexpr char kUsersRequest = Notifier::kFilterRequest + 1;
 inline constexpr std::string_view kUsersUnknown = "LOADING the node does not know the cluster's users yet";
 
 // Needs a fiber of its own, from when the node is ready. Runs until cancelled.

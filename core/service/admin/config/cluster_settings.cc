@@ -23,7 +23,7 @@ bool set_settings(Server& server, const shard::SetSettings& command) {
 
 // The flags of all nodes; empty if one has not answered. Suspends.
 std::vector<std::string> ask_for_flags(const LocalNode& local) {
-  std::vector<std::string> answers = local.peers.broadcast.ask({&kFlagsQuestion, 1});
+  std::vector<std::string> answers = local.peers.broadcast.ask({&kFlagsRequest, 1});
   answers.push_back(answer_about_flags(local));
   std::erase(answers, "");
   const auto members = std::ranges::count_if(

@@ -13,7 +13,7 @@
 
 namespace mneme::node {
 
-inline constexpr char kFlagsQuestion = 'F';  // The tag of the Broadcast request.
+inline constexpr char kFlagsRequest = 'F';  // The tag of the Broadcast request.
 
 [[nodiscard]] std::string answer_about_flags(const LocalNode& local);
 // Returns when this node's map has at least this many databases. Fails like Reconciler::tell(). Suspends.

@@ -49,17 +49,17 @@ void DigestWatch::run(const StopReplica& set_aside) {
       check_copy_of_map(meta->machine().map());
     }
     // A prompted round prompts nobody; otherwise two nodes could prompt each other without end.
-    if (!outvoted.empty() && !was_prompted) local_.peers.broadcast.ask(std::string(1, kQuestion), &outvoted);
+    if (!outvoted.empty() && !was_prompted) local_.peers.broadcast.ask(std::string(1, kRequestTag), &outvoted);
   }
 }
 
-std::string DigestWatch::answer(std::string_view question) {
-  if (question.size() == 1) {
+std::string DigestWatch::answer(std::string_view request) {
+  if (request.size() == 1) {
     is_prompted_ = true;
     prompted_.notify_one();
     return {};
   }
-  const auto asker = Reader(question.substr(1)).id<NodeId>();
+  const auto asker = Reader(request.substr(1)).id<NodeId>();
   std::string bytes;
   Writer out(bytes);
   out.id(local_.identity.node);
@@ -93,9 +93,9 @@ std::map<GroupId, DigestWatch::Gathered> DigestWatch::gather_digests() {
     groups[group] = {replica, {{self, replica->digests()}}};
     for (const ReplicaId member : replica->raft().memberships().now().members()) peers.insert(member.node());
   }
-  std::string question(1, kQuestion);
-  Writer(question).id(self);
-  for (const std::string& answer : local_.peers.broadcast.ask(question, &peers)) {
+  std::string request(1, kRequestTag);
+  Writer(request).id(self);
+  for (const std::string& answer : local_.peers.broadcast.ask(request, &peers)) {
     Reader in(answer);
     const auto node = in.id<NodeId>();
     while (in.ok() && !in.at_end()) {

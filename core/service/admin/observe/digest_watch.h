@@ -28,7 +28,7 @@ namespace mneme::node {
 
 class DigestWatch {
  public:
-  static constexpr char kQuestion = 'D';
+  static constexpr char kRequestTag = 'D';
   static constexpr int kIntervalTimeouts = 5;  // election timeouts between two rounds
 
   // Stops this node's replica of the group, which is outvoted at the index. Does not suspend.
@@ -39,7 +39,7 @@ class DigestWatch {
 
   // Runs until the fiber is cancelled.
   void run(const StopReplica& set_aside);
-  std::string answer(std::string_view question);
+  std::string answer(std::string_view request);
 
   const std::map<GroupId, DigestMismatch>& mismatches() const { return mismatches_; }
   // False during an upgrade of the group's nodes.

@@ -273,9 +273,9 @@ void put_consensus(const Server& server, Fields field) {
     field("cluster_version", server.local.map.map().cluster_version());
   }
   if (server.local.config.monitored) {
-    const auto obstacle = server.monitoring.health.obstacle();
-    field("ready", obstacle ? 0 : 1);
-    if (obstacle) field("not_ready_reason", *obstacle);
+    const auto not_ready_reason = server.monitoring.health.not_ready_reason();
+    field("ready", not_ready_reason ? 0 : 1);
+    if (not_ready_reason) field("not_ready_reason", *not_ready_reason);
   }
   field("supported_cluster_version", server.local.config.cluster_version);
   const replica::Replica* meta = server.local.replicas.find(shard::kMetaGroup);

@@ -127,7 +127,7 @@ void expose_transactions(const Server& server, const Readings& readings, Exposit
             "Age of the oldest lock of a cross-shard transaction in the shards that this node leads.")
       .add(Duration(1ms * readings.oldest_lock_ms));
   out.gauge("mneme_loan_debts", "Committed cross-shard transactions whose writes some shard may not have applied yet.")
-      .add(readings.debts);
+      .add(readings.commit_records);
 }
 
 void expose_raft(const Server& server, const Readings& readings, Exposition& out) {

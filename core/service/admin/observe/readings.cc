@@ -9,8 +9,8 @@ namespace mneme::node {
 
 namespace {
 
-void raise_to_lag(uint64_t& most, LogIndex commit, LogIndex reached) {
-  if (reached < commit) most = std::max(most, commit.value - reached.value);
+void raise_to_lag(uint64_t& max_lag, LogIndex commit, LogIndex reached) {
+  if (reached < commit) max_lag = std::max(max_lag, commit.value - reached.value);
 }
 
 }  // namespace
@@ -39,7 +39,7 @@ Readings take_readings(const Clients& clients) {
     if (raft.status().role != raft::Role::kLeader) continue;
     ++all.leading;
     all.locked_keys += machine.store().commits.locks.count();
-    all.debts += machine.store().commits.records().size();
+    all.commit_records += machine.store().commits.records().size();
     all.oldest_lock_ms = std::max(all.oldest_lock_ms, oldest_lock_ms(*replica, clients.local.env.clock.now()));
     if (group != shard::kMetaGroup && machine.seal() == 0) all.led_keys += machine.table().totals().keys;
     const replica::Followers& followers = replica->followers();

@@ -33,7 +33,7 @@ struct Readings {
   size_t script_bytes = 0;
   // The next three cover the shards that this node leads.
   size_t locked_keys = 0;
-  size_t debts = 0;
+  size_t commit_records = 0;
   int64_t oldest_lock_ms = 0;
 };
 [[nodiscard]] Readings take_readings(const Clients& clients);

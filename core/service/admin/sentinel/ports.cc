@@ -14,7 +14,7 @@ std::optional<std::string> refusal_on_sentinel_port(const kv::CommandSpec& spec)
 
 void follow_sentinel_ports(Server& server) {
   for (;; server.local.env.clock.sleep_for(server.local.env.scheduler, server.local.env.tuning.member_pause)) {
-    for (const std::string& answer : server.local.peers.broadcast.ask({&kSentinelPortQuestion, 1})) {
+    for (const std::string& answer : server.local.peers.broadcast.ask({&kSentinelPortRequest, 1})) {
       Reader reader(answer);
       const auto node = reader.id<NodeId>();
       if (reader.ok() && server.local.map.map().node(node) != nullptr)

@@ -9,7 +9,7 @@
 
 namespace mneme::node {
 
-inline constexpr char kSentinelPortQuestion = 'W';
+inline constexpr char kSentinelPortRequest = 'W';
 
 // The text of an error reply, if the Sentinel port does not serve the command.
 std::optional<std::string> refusal_on_sentinel_port(const kv::CommandSpec& spec);

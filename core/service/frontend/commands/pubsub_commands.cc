@@ -37,10 +37,10 @@ void reserve_confirmations(kv::Args names, std::string& out) {
 
 // Returns true if all names are within their limit. Otherwise appends an error reply.
 bool are_short(Topic topic, kv::Args names, std::string& out) {
-  const size_t most = topic == Topic::kPattern ? limits::kMaxChannelPatternBytes : limits::kMaxKeyBytes;
-  if (std::ranges::all_of(names, [&](std::string_view name) { return name.size() <= most; })) return true;
+  const size_t max_bytes = topic == Topic::kPattern ? limits::kMaxChannelPatternBytes : limits::kMaxKeyBytes;
+  if (std::ranges::all_of(names, [&](std::string_view name) { return name.size() <= max_bytes; })) return true;
   protocol::put_error(out, fmt::format("ERR {} exceeds maximum allowed size of {} bytes",
-                                       topic == Topic::kPattern ? "pattern" : "channel", most));
+                                       topic == Topic::kPattern ? "pattern" : "channel", max_bytes));
   return false;
 }
 

@@ -47,15 +47,15 @@ std::vector<const shard::Shard*> written_shards(const shard::Map& map, uint64_t 
 }
 
 // Builds the request for the other nodes. Returns an empty string if a shard has not answered. Suspends.
-std::string question_about(Server& server, const std::vector<const shard::Shard*>& shards) {
+std::string request_about(Server& server, const std::vector<const shard::Shard*>& shards) {
   std::vector<replica::Request> reads;
   reads.reserve(shards.size());
   for (const shard::Shard* shard : shards)
     reads.emplace_back(
         std::vector<std::string>{"mneme.index", "0", std::to_string(shard->slots.ranges().front().begin)});
   server.router.read(reads, 0);
-  std::string question(1, kReplicasQuestion);
-  Writer out(question);
+  std::string request(1, kReplicasRequest);
+  Writer out(request);
   for (size_t i = 0; i < shards.size(); ++i) {
     const std::string_view reply = reads[i].text;
     const auto index = reads[i].succeeded() ? parse_integer(reply.substr(1, reply.size() - 3)) : std::nullopt;
@@ -63,13 +63,13 @@ std::string question_about(Server& server, const std::vector<const shard::Shard*
     out.id(shards[i]->group());
     out.u64(static_cast<uint64_t>(*index));
   }
-  return question;
+  return request;
 }
 
 // Returns the lowest number of replicas that have the entry, over the shards of the request. Suspends.
-int64_t ask_for_copies(Server& server, const std::string& question, size_t shards) {
-  std::vector<std::string> answers = server.local.peers.broadcast.ask(question);
-  answers.push_back(*answer_about_replicas(server, question));
+int64_t ask_for_copies(Server& server, const std::string& request, size_t shards) {
+  std::vector<std::string> answers = server.local.peers.broadcast.ask(request);
+  answers.push_back(*answer_about_replicas(server, request));
   int64_t least = std::ssize(answers);
   for (size_t i = 0; i < shards; ++i)
     least = std::min<int64_t>(
@@ -91,10 +91,10 @@ int64_t count_replicas(Server& server, const Client& client, WaitArguments wante
   Env& env = server.local.env;
   const Instant deadline = !may_wait || wanted.timeout == 0s ? kNever : env.clock.now() + wanted.timeout;
   (void)fiber::with_deadline(env.scheduler, env.clock.timers(), deadline, [&]() -> Result<void> {
-    std::string question;
+    std::string request;
     for (Duration pause = kFirstCountPause;; pause = std::min(2 * pause, kLongestCountPause)) {
-      if (question.empty()) question = question_about(server, shards);
-      if (!question.empty()) count = std::max(count, ask_for_copies(server, question, shards.size()) - 1);
+      if (request.empty()) request = request_about(server, shards);
+      if (!request.empty()) count = std::max(count, ask_for_copies(server, request, shards.size()) - 1);
       if (count >= wanted.replicas || !may_wait || client.killed) return {};
       env.clock.sleep_for(env.scheduler, pause);
     }
@@ -121,8 +121,8 @@ void put_replica_count(Server& server, Client& client, kv::Args args, bool may_w
   protocol::put_integer(out, count);
 }
 
-Result<std::string> answer_about_replicas(const Server& server, std::string_view question) {
-  Reader in(question.substr(1));
+Result<std::string> answer_about_replicas(const Server& server, std::string_view request) {
+  Reader in(request.substr(1));
   std::string answer;
   while (in.ok() && !in.at_end()) {
     const replica::Replica* here = server.local.replicas.find(in.id<GroupId>());

@@ -15,7 +15,7 @@
 
 namespace mneme::node {
 
-inline constexpr char kReplicasQuestion = 'R';
+inline constexpr char kReplicasRequest = 'R';
 
 // For Client::written_slots, which has one bit for each 64th of the slots.
 inline uint64_t written_slots_of(const replica::Request& request) {
@@ -30,6 +30,6 @@ inline uint64_t written_slots_of(const replica::Request& request) {
 void put_replica_count(Server& server, Client& client, kv::Args args, bool may_wait, std::string& out);
 
 // Fails with kCorrupt if the request is malformed. Does not suspend.
-Result<std::string> answer_about_replicas(const Server& server, std::string_view question);
+Result<std::string> answer_about_replicas(const Server& server, std::string_view peer_request);
 
 }  // namespace mneme::node

@@ -11,7 +11,7 @@ void WaitRequest::encode(std::string& out) const {
   writer.id(group);
   writer.id(epoch);
   writer.u64(arrival);
-  writer.u64(used_turn);
+  writer.u64(used_grant);
   writer.u8(is_blocked ? 1 : 0);
   writer.u8(database);
   writer.u8(static_cast<uint8_t>(source));
@@ -28,7 +28,7 @@ Result<WaitRequest> WaitRequest::decode(std::string_view body) {
                       .group = reader.id<GroupId>(),
                       .epoch = reader.id<Epoch>(),
                       .arrival = reader.u64(),
-                      .used_turn = reader.u64(),
+                      .used_grant = reader.u64(),
                       .is_blocked = reader.u8() != 0,
                       .database = reader.u8(),
                       .source = static_cast<WaitSource>(reader.u8()),
@@ -47,7 +47,7 @@ void WaitNotice::encode(std::string& out) const {
   writer.u64(waiter);
   writer.u8(static_cast<uint8_t>(kind));
   writer.u64(arrival);
-  writer.u64(turn);
+  writer.u64(grant);
   writer.id(leader);
 }
 
@@ -56,7 +56,7 @@ Result<WaitNotice> WaitNotice::decode(std::string_view body) {
   WaitNotice notice{.waiter = reader.u64(),
                     .kind = static_cast<Kind>(reader.u8()),
                     .arrival = reader.u64(),
-                    .turn = reader.u64(),
+                    .grant = reader.u64(),
                     .leader = reader.id<NodeId>()};
   if (!reader.ok() || !reader.at_end() || notice.kind > Kind::kRefused)
     return fail(ErrorCode::kCorrupt, "a notice for a waiting client is malformed");

@@ -35,7 +35,7 @@ struct WaitRequest {
   GroupId group;
   Epoch epoch;
   uint64_t arrival = 0;     // the place that this or an earlier leader has assigned; 0: none yet
-  uint64_t used_turn = 0;  // The last grant for which the waiter has made an attempt.
+  uint64_t used_grant = 0;  // The last grant for which the waiter has made an attempt.
   bool is_blocked = false;  // a leader has answered kQueued before
   uint8_t database = 0;
   WaitSource source = WaitSource::kList;
@@ -49,14 +49,14 @@ struct WaitRequest {
 struct WaitNotice {
   enum class Kind : uint8_t {
     kQueued,   // there is nothing for the waiter yet
-    kTurn,     // the waiter should make one attempt now
+    kGrant,     // the waiter should make one attempt now
     kRefused,  // the sender does not lead the shard at this epoch, and has forgotten the waiter
   };
 
   uint64_t waiter = 0;
   Kind kind = Kind::kQueued;
   uint64_t arrival = 0;  // Set with kQueued and kGrant.
-  uint64_t turn = 0;  // Set with kGrant.
+  uint64_t grant = 0;  // Set with kGrant.
   NodeId leader;  // Set with kRefused; 0 if unknown.
 
   void encode(std::string& out) const;

@@ -47,18 +47,18 @@ void WaitQueues::take(NodeId from, const WaitRequest& request) {
     refuse(id, request.group);
   } else {
     Ticket& ticket = find_or_add(id, request, term);
-    if (ticket.turn_in && ticket.turn != request.used_turn) {
+    if (ticket.granted_in && ticket.grant != request.used_grant) {
       tell(ticket);  // the notice may have been lost
       return;
     }
-    end_turn(ticket);
+    end_grant(ticket);
     ticket.expires_at = env_.clock.now() + kTimeoutsPerPlace * config_.election_timeout;
     for (const auto queue : ticket.queues) make_due(queue);
   }
   serve_due_queues();
   // If the keys could not be counted yet, the waiter gets no answer and asks again.
   const auto found = tickets_.find(id);
-  if (found == tickets_.end() || found->second.turn_in || !replicas_.find(request.group)->reads().can_peek()) return;
+  if (found == tickets_.end() || found->second.granted_in || !replicas_.find(request.group)->reads().can_peek()) return;
   found->second.is_blocked = true;
   tell(found->second);
 }
@@ -78,7 +78,7 @@ WaitQueues::Ticket& WaitQueues::find_or_add(const TicketId& id, const WaitReques
     if (ticket.group == request.group && ticket.term == term) return ticket;
     remove(id);
   }
-  last_stamp_ = std::max({last_stamp_, request.arrival, request.used_turn});
+  last_stamp_ = std::max({last_stamp_, request.arrival, request.used_grant});
   Ticket& ticket = tickets_[id];
   ticket = {.id = id,
             .group = request.group,
@@ -99,7 +99,7 @@ void WaitQueues::remove(TicketId id) {
   const auto found = tickets_.find(id);
   if (found == tickets_.end()) return;
   Ticket& ticket = found->second;
-  end_turn(ticket);
+  end_grant(ticket);
   for (const auto queue : ticket.queues) {
     const size_t places = queue->second.by_arrival.erase({ticket.arrival, id});
     CHECK(places == 1);
@@ -108,17 +108,17 @@ void WaitQueues::remove(TicketId id) {
   tickets_.erase(found);
 }
 
-void WaitQueues::end_turn(Ticket& ticket) {
-  CHECK(!ticket.turn_in || (*ticket.turn_in)->second.promised >= ticket.count);
-  if (ticket.turn_in) (*ticket.turn_in)->second.promised -= ticket.count;
-  ticket.turn_in.reset();
+void WaitQueues::end_grant(Ticket& ticket) {
+  CHECK(!ticket.granted_in || (*ticket.granted_in)->second.promised >= ticket.count);
+  if (ticket.granted_in) (*ticket.granted_in)->second.promised -= ticket.count;
+  ticket.granted_in.reset();
 }
 
 bool WaitQueues::tell(const Ticket& ticket) {
   return notify_(ticket.id.first, {.waiter = ticket.id.second,
-                                   .kind = ticket.turn_in ? WaitNotice::Kind::kTurn : WaitNotice::Kind::kQueued,
+                                   .kind = ticket.granted_in ? WaitNotice::Kind::kGrant : WaitNotice::Kind::kQueued,
                                    .arrival = ticket.arrival,
-                                   .turn = ticket.turn});
+                                   .grant = ticket.grant});
 }
 
 void WaitQueues::review(const std::function<bool(NodeId node, uint64_t waiter)>& is_ready) {
@@ -193,7 +193,7 @@ bool WaitQueues::prefers_other_key(const Ticket& ticket, Queues::iterator queue,
   return std::any_of(ticket.queues.begin(), std::ranges::find(ticket.queues, queue), [&](Queues::iterator earlier) {
     const auto& [name, state] = *earlier;
     if (state.promised != 0) return true;
-    if (!state.is_due || ticket.turn > state.changed_at) return false;
+    if (!state.is_due || ticket.grant > state.changed_at) return false;
     const std::optional<std::string> reply =
         replica.reads().peek(counting_read(name.source, name.awaited), name.database);
     return reply && !reply->starts_with('-') && counted_elements(reply) != 0;
@@ -214,27 +214,27 @@ bool WaitQueues::serve(Queues::iterator queue, replica::Replica& replica) {
   const uint64_t elements = is_error ? UINT64_MAX : counted_elements(reply);
   uint64_t set_aside = 0;
   bool is_deferred = false;
-  NodeId in_turn;  // The node whose blocked waiters have grants.
+  NodeId granted_node;  // The node whose blocked waiters have grants.
   std::vector<TicketId> unreachable;
   for (const auto& [place, ticket] : queue->second.by_arrival) {
     if (queue->second.promised + set_aside >= elements) break;
     const bool is_ordered = ticket->is_blocked && ticket->count != 0;
-    if (is_ordered && ticket->turn_in == queue) in_turn = ticket->id.first;
+    if (is_ordered && ticket->granted_in == queue) granted_node = ticket->id.first;
     // This waiter has found the key empty. An attempt of a later one could take the next element out of order.
-    if (!reply && !ticket->turn_in && ticket->turn > queue->second.changed_at) break;
-    if (ticket->turn_in || ticket->turn > queue->second.changed_at) continue;
+    if (!reply && !ticket->granted_in && ticket->grant > queue->second.changed_at) break;
+    if (ticket->granted_in || ticket->grant > queue->second.changed_at) continue;
     // As in Redis, a key of another type ends only the wait of a consumer group. A restore ends all waits.
     if (is_error && ticket->is_blocked && name.source != WaitSource::kConsumerGroup && !is_restoring) continue;
     is_deferred = is_deferred || (is_ordered && prefers_other_key(*ticket, queue, replica));
-    if (is_ordered && (is_deferred || set_aside != 0 || (in_turn && in_turn != ticket->id.first))) {
+    if (is_ordered && (is_deferred || set_aside != 0 || (granted_node && granted_node != ticket->id.first))) {
       set_aside += ticket->count;
       continue;
     }
-    ticket->turn = stamp();
-    ticket->turn_in = queue;
+    ticket->grant = stamp();
+    ticket->granted_in = queue;
     ticket->expires_at = env_.clock.now() + config_.election_timeout;
     queue->second.promised += ticket->count;
-    if (is_ordered) in_turn = ticket->id.first;
+    if (is_ordered) granted_node = ticket->id.first;
     if (!tell(*ticket)) unreachable.push_back(ticket->id);
     for (const auto other : ticket->queues)
       // The other queue may have set elements aside for the ticket.

@@ -86,8 +86,8 @@ class WaitQueues final : public replica::KeyListener {
     bool is_blocked = false;  // has been told kQueued
     Instant expires_at;
     std::vector<Queues::iterator> queues;
-    uint64_t turn = 0;  // A stamp() of the waiter's last grant.
-    std::optional<Queues::iterator> turn_in;  // While that grant lasts, the queue that has promised elements.
+    uint64_t grant = 0;  // A stamp() of the waiter's last grant.
+    std::optional<Queues::iterator> granted_in;  // While that grant lasts, the queue that has promised elements.
   };
 
   uint64_t stamp();
@@ -96,7 +96,7 @@ class WaitQueues final : public replica::KeyListener {
   void refuse(const TicketId& id, GroupId group);
   Ticket& find_or_add(const TicketId& id, const WaitRequest& request, Term term);
   void remove(TicketId id);
-  void end_turn(Ticket& ticket);
+  void end_grant(Ticket& ticket);
   bool tell(const Ticket& ticket);
   void make_due(Queues::iterator queue);
   void note_change(Queues::iterator queue);

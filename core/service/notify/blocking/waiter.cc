@@ -59,21 +59,21 @@ bool Waiter::run_at_once() {
   if (client_.killed) return false;
   make_places();
   for (Place& place : places_) renew(place);
-  if (!has_turn_) return false;
+  if (!has_grant_) return false;
   if (!attempt()) {
     client_.killed |= client_.stream->has_ended();
     return false;
   }
   local_.env.trace.reached(Probe::pop_served_at_once);
   drop_places();
-  end_turn();
+  end_grant();
   return true;
 }
 
 void Waiter::run() {
   for (bool is_settled = command_.reads_streams() && prepare(); !is_settled;) is_settled = step();
   drop_places();
-  end_turn();
+  end_grant();
 }
 
 bool Waiter::is_blocked() const {
@@ -81,8 +81,8 @@ bool Waiter::is_blocked() const {
 }
 
 bool Waiter::prepare() {
-  if (const size_t most = local_.env.tuning.awaited_bytes; command_.awaited_bytes() > most)
-    return finish_with_error(fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", most));
+  if (const size_t max_bytes = local_.env.tuning.awaited_bytes; command_.awaited_bytes() > max_bytes)
+    return finish_with_error(fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", max_bytes));
   if (!command_.reads_streams()) {
     request_.settle(Outcome::kDone, waiters_.reply_without_keys(request_));
     if (!is_null_reply(request_.text)) return true;
@@ -121,20 +121,20 @@ bool Waiter::resolve_last_ids() {
 bool Waiter::step() {
   if (unblocked_ == Unblock::kError) return finish_with_error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
   if (unblocked_ || client_.killed) return finish_with_null();
-  if (has_turn_) return attempt();
+  if (has_grant_) return attempt();
   make_places();
   if (now() >= next_renewal()) {
     if (command_.reads_streams() && !has_found_nothing_) return attempt();
     for (Place& place : places_)
       if (now() >= place.renew_at) renew(place);
-    if (has_turn_) return attempt();
+    if (has_grant_) return attempt();
   }
   if (now() >= time_out_at_) return time_out();
   const Instant until = std::min(next_renewal(), time_out_at_);
   const Instant since = now();
   is_asleep_ = true;
   woken_.wait_until(local_.env.clock.timers(), until,
-                    [&] { return has_turn_ || unblocked_ || next_renewal() < until; });
+                    [&] { return has_grant_ || unblocked_ || next_renewal() < until; });
   is_asleep_ = false;
   waited_ += now() - since;
   return false;
@@ -155,13 +155,13 @@ bool Waiter::attempt() {
   }
   is_attempting_ = false;
   CHECK(request_.outcome != Outcome::kPending);
-  end_turn();
+  end_grant();
   // Invalidations wait for a reply with data, but not while the client is blocked.
   if (client_.tracking != nullptr && (request_.outcome == Outcome::kNotDone || is_null_reply(request_.text)))
     tracker_.after_requests(client_, {});
   if (request_.outcome == Outcome::kNotDone) {
     for (Place& place : places_) {
-      place.request.used_turn = 0;  // a leader that misses the leave must not conclude that the keys were empty
+      place.request.used_grant = 0;  // a leader that misses the leave must not conclude that the keys were empty
       leave(place);
       retry_soon(place);
     }
@@ -282,8 +282,8 @@ void Waiter::retry_soon(Place& place) {
   place.renew_at = now() + place.pause;
 }
 
-void Waiter::end_turn() {
-  has_turn_ = false;
+void Waiter::end_grant() {
+  has_grant_ = false;
   if (!has_claim_) return;
   has_claim_ = false;
   waiters_.release(request_);
@@ -300,10 +300,10 @@ void Waiter::take(NodeId from, const WaitNotice& notice) {
       place.pause = Duration(0);
       place.renew_at = now() + local_.config.election_timeout;
       return;
-    case WaitNotice::Kind::kTurn:
-      if (has_turn_ || notice.turn == place.request.used_turn) return;
-      place.request.used_turn = notice.turn;
-      has_turn_ = true;
+    case WaitNotice::Kind::kGrant:
+      if (has_grant_ || notice.grant == place.request.used_grant) return;
+      place.request.used_grant = notice.grant;
+      has_grant_ = true;
       CHECK(!has_claim_);  // each claim() has one release()
       has_claim_ = is_blocked() && command_.count != 0;
       if (has_claim_) waiters_.claim(request_);

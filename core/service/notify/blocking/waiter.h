@@ -84,7 +84,7 @@ class Waiter {
   void renew(Place& place);
   void leave(Place& place);
   void retry_soon(Place& place);
-  void end_turn();
+  void end_grant();
   Instant now() const { return local_.env.clock.now(); }
 
   const LocalNode& local_;
@@ -105,7 +105,7 @@ class Waiter {
   uint64_t layout_ = 0;  // The layout number of that map.
   Duration waited_{0};
 
-  bool has_turn_ = false;
+  bool has_grant_ = false;
   bool has_claim_ = false;  // see Waiters::claim()
   bool is_asleep_ = false;
   bool is_attempting_ = false;

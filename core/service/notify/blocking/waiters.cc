@@ -10,7 +10,7 @@ namespace {
 
 // An element may pass through a chain of blocked BLMOVEs. A busy key is always claimed, so a read waits for at most
 // this many grants to end.
-constexpr uint64_t kMaxAwaitedTurns = 4;
+constexpr uint64_t kMaxAwaitedGrants = 4;
 
 template <class Message>
 bool send_message(Peers& peers, NodeId to, protocol::FrameType type, const Message& message) {
@@ -77,7 +77,7 @@ bool Waiters::notify(NodeId to, const WaitNotice& notice) {
 Result<void> Waiters::take_notice(NodeId from, std::string_view body) {
   const WaitNotice notice = TRY(WaitNotice::decode(body));
   // The waiter may be one of this node's previous process. Its grant would delay the others until it expires.
-  if (notice.kind == WaitNotice::Kind::kTurn && !waiters_.contains(notice.waiter))
+  if (notice.kind == WaitNotice::Kind::kGrant && !waiters_.contains(notice.waiter))
     send(from, {.waiter = notice.waiter});
   deliver(from, notice);
   return {};
@@ -106,14 +106,14 @@ bool Waiters::reads_claimed_key(std::span<replica::Request* const> requests) con
   return found;
 }
 
-void Waiters::let_turns_finish(std::span<replica::Request* const> requests) {
+void Waiters::let_grants_finish(std::span<replica::Request* const> requests) {
   if (claimed_keys_.empty()) return;
   if (replica::writes(requests)) {
     // A write follows the attempts in the log.
     for (replica::Request* const& request : requests) request->follows_pops = reads_claimed_key({&request, 1});
     return;
   }
-  const uint64_t last = releases_ + kMaxAwaitedTurns;
+  const uint64_t last = releases_ + kMaxAwaitedGrants;
   released_.wait_until(env_.clock.timers(), env_.clock.now() + config_.heartbeat_interval,
                        [&] { return releases_ >= last || !reads_claimed_key(requests); });
 }

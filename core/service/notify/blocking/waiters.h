@@ -28,7 +28,7 @@ class Waiters {
   // Redis serves blocked clients before the next command, so LLEN after RPUSH does not count an element that a blocked
   // client gets. To the same effect, this suspends briefly while blocked clients of this node are taking elements from
   // keys that the requests read, or are moving elements there.
-  void let_turns_finish(std::span<replica::Request* const> requests);
+  void let_grants_finish(std::span<replica::Request* const> requests);
 
   size_t size() const { return waiters_.size(); }
   WaitQueues& queues() { return queues_; }

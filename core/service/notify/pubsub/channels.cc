@@ -5,16 +5,16 @@
 namespace mneme::node {
 
 struct Channels::Numbered {
-  static constexpr size_t kMaxDebts = 128 * limits::kKiB;
+  static constexpr size_t kMaxDeliveries = 128 * limits::kKiB;
 
   Numbered(const LocalNode& local, Subscriptions& subscriptions)
       : events(Notifier::step(local.config), local.env.tuning.event_bytes),
-        debts(Notifier::step(local.config), catch_up_timeout(local.config), kMaxDebts),
-        inbox(subscriptions, events, debts),
+        deliveries(Notifier::step(local.config), catch_up_timeout(local.config), kMaxDeliveries),
+        inbox(subscriptions, events, deliveries),
         relay(local, subscriptions, inbox) {}
 
   PendingEvents events;
-  MessageDebts debts;
+  PendingDeliveries deliveries;
   Inbox inbox;
   Relay relay;
 };
@@ -25,7 +25,7 @@ Channels::Channels(const LocalNode& local)
       numbered_(std::make_unique<Numbered>(local, subscriptions)),
       pubsub(local, subscriptions, numbered_->relay),
       survey(subscriptions, local.peers.broadcast, local.map, local.replicas),
-      notifier(local, pubsub, numbered_->relay, numbered_->events, numbered_->debts) {}
+      notifier(local, pubsub, numbered_->relay, numbered_->events, numbered_->deliveries) {}
 
 Channels::~Channels() = default;
 
@@ -36,17 +36,17 @@ void Channels::run() {
   });
 }
 
-Result<std::string> Channels::answer(std::string_view question) {
-  if (Relay::answers(question)) return numbered_->relay.answer(question);
-  if (question.starts_with(Notifier::kFilterQuestion)) return notifier.answer(question);
-  if (question.starts_with(Survey::kQuestion)) return Survey::answer(subscriptions, question);
-  return answer_pubsub(subscriptions, question);
+Result<std::string> Channels::answer(std::string_view request) {
+  if (Relay::answers(request)) return numbered_->relay.answer(request);
+  if (request.starts_with(Notifier::kFilterRequest)) return notifier.answer(request);
+  if (request.starts_with(Survey::kRequestTag)) return Survey::answer(subscriptions, request);
+  return answer_pubsub(subscriptions, request);
 }
 
 void Channels::prepare_subscription() { numbered_->relay.prepare_subscription(); }
 
 size_t Channels::bytes() const {
-  return subscriptions.bytes() + numbered_->relay.bytes() + numbered_->events.bytes() + numbered_->debts.bytes();
+  return subscriptions.bytes() + numbered_->relay.bytes() + numbered_->events.bytes() + numbered_->deliveries.bytes();
 }
 
 }  // namespace mneme::node

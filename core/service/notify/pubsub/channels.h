@@ -18,7 +18,7 @@ class Channels {
   void run();  // Runs until it is cancelled.
   // Answers a request from the Channels of another node. Fails with kCorrupt if the request is malformed or of another
   // kind. Does not suspend.
-  Result<std::string> answer(std::string_view question);
+  Result<std::string> answer(std::string_view request);
   // Call right before adding subscriptions. Suspends; see Relay::prepare_subscription().
   void prepare_subscription();
   size_t bytes() const;

@@ -42,7 +42,7 @@ const std::vector<uint64_t>& Inbox::read(std::string_view content, bool delivers
       }
       case Item::kReceipt:
         if (const auto receipt = replica::Receipt::decode(in); in.ok() && delivers) {
-          debts_.take(receipt);
+          deliveries_.take(receipt);
           if (receipt.is_lost) subscriptions_.cut_off_listeners("messages of a script were dropped for lack of memory");
         }
         break;
@@ -50,7 +50,7 @@ const std::vector<uint64_t>& Inbox::read(std::string_view content, bool delivers
         if (const EventRun run = EventRun::decode(in); in.ok() && delivers) deliver_events(run);
         break;
       case Item::kSettlement:
-        if (const Settlement settlement = Settlement::decode(in); in.ok() && delivers && debts_.take(settlement))
+        if (const Settlement settlement = Settlement::decode(in); in.ok() && delivers && deliveries_.take(settlement))
           subscriptions_.cut_off_listeners("a transaction or script has committed, but its messages were not sent");
         break;
       default: is_known = false;
@@ -76,13 +76,13 @@ void Inbox::deliver_events(const EventRun& run) {
 
 void Inbox::put_marks(std::string& out) const {
   events_.put_marks(out);
-  debts_.put_marks(out);
+  deliveries_.put_marks(out);
 }
 
 void Inbox::take_marks(std::string_view marks) {
   Reader in(marks);
   events_.take_marks(in);
-  debts_.take_marks(in);
+  deliveries_.take_marks(in);
 }
 
 }  // namespace mneme::node

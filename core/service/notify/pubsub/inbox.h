@@ -24,8 +24,8 @@ namespace mneme::node {
 class Inbox {
  public:
   // All references outlive the Inbox.
-  Inbox(Subscriptions& subscriptions, PendingEvents& events, MessageDebts& debts)
-      : subscriptions_(subscriptions), events_(events), debts_(debts) {}
+  Inbox(Subscriptions& subscriptions, PendingEvents& events, PendingDeliveries& deliveries)
+      : subscriptions_(subscriptions), events_(events), deliveries_(deliveries) {}
 
   // These append an item.
   static void put(const replica::Receipt& receipt, std::string& content);
@@ -37,7 +37,7 @@ class Inbox {
   const std::vector<uint64_t>& count(std::string_view content) { return read(content, /*delivers=*/false); }
 
   // Notes whether another node has restarted while this one has had subscribers without a break.
-  void set_outlived_restart(bool has) { events_.has_outlived_restart = debts_.has_outlived_restart = has; }
+  void set_outlived_restart(bool has) { events_.has_outlived_restart = deliveries_.has_outlived_restart = has; }
 
   void put_marks(std::string& out) const;
   void take_marks(std::string_view marks);  // `marks` may be empty.
@@ -48,7 +48,7 @@ class Inbox {
 
   Subscriptions& subscriptions_;
   PendingEvents& events_;
-  MessageDebts& debts_;
+  PendingDeliveries& deliveries_;
   std::vector<uint64_t> receivers_;
 };
 

@@ -36,7 +36,7 @@ Settlement Settlement::decode(Reader& in) {
   return {group, through, (flags & 1) != 0, (flags & 2) != 0};
 }
 
-void MessageDebts::add(const replica::EntryWatcher::Entry& entry, uint32_t position, Instant now) {
+void PendingDeliveries::add(const replica::EntryWatcher::Entry& entry, uint32_t position, Instant now) {
   Shard& shard = shards_[entry.group];
   const LogPlace place{entry.index, position};
   if (place <= shard.settled) return;
@@ -45,42 +45,42 @@ void MessageDebts::add(const replica::EntryWatcher::Entry& entry, uint32_t posit
   shard.unbroken_after = entry.unbroken_after;
   if (!shard.unsettled_since) shard.unsettled_since = now;
   active_.insert(entry.group);
-  Debt debt{.begin = place, .since = now, .is_replayed = entry.is_replayed};
+  Delivery delivery{.begin = place, .since = now, .is_replayed = entry.is_replayed};
   if (const auto early = shard.early.extract(place)) {
-    --debts_;
+    --deliveries_;
     if (early.mapped().receipts >= early.mapped().parts) return;
-    debt.receipts = early.mapped().receipts;
+    delivery.receipts = early.mapped().receipts;
   }
   LogPlace noted = place;
   // Without room, one record stands for all further deliveries. No receipt confirms it, but another replica may settle
   // it.
-  if (debts_ >= max_debts_) {
+  if (deliveries_ >= max_deliveries_) {
     noted = shard.last = LogPlace::end_of(entry.index);
-    if (!shard.unpaid.empty() && shard.unpaid.rbegin()->first.nth == noted.nth) {
-      const auto merged = shard.unpaid.extract(std::prev(shard.unpaid.end()));
-      --debts_;
-      debt.since = merged.mapped().since;
-      debt.begin = merged.mapped().begin;
+    if (!shard.unconfirmed.empty() && shard.unconfirmed.rbegin()->first.nth == noted.nth) {
+      const auto merged = shard.unconfirmed.extract(std::prev(shard.unconfirmed.end()));
+      --deliveries_;
+      delivery.since = merged.mapped().since;
+      delivery.begin = merged.mapped().begin;
     }
   }
-  debts_ += shard.unpaid.emplace(noted, debt).second ? 1 : 0;
+  deliveries_ += shard.unconfirmed.emplace(noted, delivery).second ? 1 : 0;
 }
 
-void MessageDebts::take(const replica::Receipt& receipt) {
+void PendingDeliveries::take(const replica::Receipt& receipt) {
   Shard& shard = shards_[receipt.group];
   if (receipt.place <= shard.settled) return;
-  if (const auto debt = shard.unpaid.find(receipt.place); debt != shard.unpaid.end()) {
-    if (++debt->second.receipts < receipt.parts) return;
-    shard.unpaid.erase(debt);
-    --debts_;
-  } else if (receipt.place > shard.last && debts_ < max_debts_ / 2) {
+  if (const auto delivery = shard.unconfirmed.find(receipt.place); delivery != shard.unconfirmed.end()) {
+    if (++delivery->second.receipts < receipt.parts) return;
+    shard.unconfirmed.erase(delivery);
+    --deliveries_;
+  } else if (receipt.place > shard.last && deliveries_ < max_deliveries_ / 2) {
     const auto [early, is_new] = shard.early.try_emplace(receipt.place, Early{.parts = receipt.parts});
     ++early->second.receipts;
-    debts_ += is_new ? 1 : 0;
+    deliveries_ += is_new ? 1 : 0;
   }
 }
 
-bool MessageDebts::take(const Settlement& settlement) {
+bool PendingDeliveries::take(const Settlement& settlement) {
   Shard& shard = shards_[settlement.group];
   // Several replicas may report the same loss, or one that another replica knows as confirmed.
   const bool is_new = settlement.through > shard.settled;
@@ -89,35 +89,35 @@ bool MessageDebts::take(const Settlement& settlement) {
   return is_loss && is_new;
 }
 
-void MessageDebts::settle(GroupId group, Shard& shard, LogPlace through) {
+void PendingDeliveries::settle(GroupId group, Shard& shard, LogPlace through) {
   if (through <= shard.settled) return;
   shard.settled = through;
-  debts_ -= erase_through(shard.unpaid, through) + erase_through(shard.early, through);
-  CHECK(debts_ >= shard.unpaid.size() + shard.early.size());
+  deliveries_ -= erase_through(shard.unconfirmed, through) + erase_through(shard.early, through);
+  CHECK(deliveries_ >= shard.unconfirmed.size() + shard.early.size());
   shard.unsettled_since.reset();
   if (shard.last <= through) active_.erase(group);
 }
 
-bool MessageDebts::is_overdue(const Shard& shard, const Debt& debt, Instant now) const {
-  return now - debt.since >= timeout_ + delay(shard);
+bool PendingDeliveries::is_overdue(const Shard& shard, const Delivery& delivery, Instant now) const {
+  return now - delivery.since >= timeout_ + delay(shard);
 }
 
-bool MessageDebts::needs_news(Instant now) const {
+bool PendingDeliveries::needs_round(Instant now) const {
   return std::ranges::any_of(active_, [&](GroupId group) {
     const Shard& shard = shards_.at(group);
-    return !shard.unpaid.empty() && is_overdue(shard, shard.unpaid.begin()->second, now);
+    return !shard.unconfirmed.empty() && is_overdue(shard, shard.unconfirmed.begin()->second, now);
   });
 }
 
-std::optional<Settlement> MessageDebts::settlement_of(GroupId group, Shard& shard, Instant now) const {
+std::optional<Settlement> PendingDeliveries::settlement_of(GroupId group, Shard& shard, Instant now) const {
   if (!shard.unsettled_since) shard.unsettled_since = now;
-  if (!shard.unpaid.empty() && is_overdue(shard, shard.unpaid.begin()->second, now)) {
+  if (!shard.unconfirmed.empty() && is_overdue(shard, shard.unconfirmed.begin()->second, now)) {
     // One disconnection covers the deliveries of about the same time, which have probably failed for the same reason.
     Settlement settlement{group};
-    for (const auto& [place, debt] : shard.unpaid) {
-      if (now - debt.since < timeout_ / 2 && !(debt.is_replayed && !shard.settled)) break;
+    for (const auto& [place, delivery] : shard.unconfirmed) {
+      if (now - delivery.since < timeout_ / 2 && !(delivery.is_replayed && !shard.settled)) break;
       settlement.through = place;
-      if (debt.is_replayed && !shard.settled)
+      if (delivery.is_replayed && !shard.settled)
         settlement.is_replay = true;
       else
         settlement.is_loss = true;
@@ -129,19 +129,19 @@ std::optional<Settlement> MessageDebts::settlement_of(GroupId group, Shard& shar
   const bool has_seen_all =
       shard.unbroken_after <= std::max(shard.settled.value_or(LogPlace()).index, kBeginOfSplitChild);
   if (now - *shard.unsettled_since < (has_seen_all ? delay(shard) : 2 * timeout_)) return std::nullopt;
-  const LogPlace through = shard.unpaid.empty() ? shard.last : place_before(shard.unpaid.begin()->second.begin);
+  const LogPlace through = shard.unconfirmed.empty() ? shard.last : place_before(shard.unconfirmed.begin()->second.begin);
   // A first settlement below replayed deliveries would make those look lost.
-  const bool hides_replay = !shard.settled && !shard.unpaid.empty() && shard.unpaid.begin()->second.is_replayed;
+  const bool hides_replay = !shard.settled && !shard.unconfirmed.empty() && shard.unconfirmed.begin()->second.is_replayed;
   if (through <= shard.settled || hides_replay) return std::nullopt;
   return Settlement{group, through};
 }
 
-void MessageDebts::take_due(Instant now, const std::function<void(const Settlement&)>& send) {
+void PendingDeliveries::take_due(Instant now, const std::function<void(const Settlement&)>& send) {
   for (const GroupId group : std::vector(active_.begin(), active_.end()))
     if (const auto settlement = settlement_of(group, shards_.at(group), now)) send(*settlement);
 }
 
-void MessageDebts::put_marks(std::string& out) const {
+void PendingDeliveries::put_marks(std::string& out) const {
   for (const auto& [group, shard] : shards_) {
     if (!shard.settled) continue;
     Writer(out).id(group);
@@ -150,15 +150,15 @@ void MessageDebts::put_marks(std::string& out) const {
   Writer(out).id(GroupId());
 }
 
-void MessageDebts::take_marks(Reader& in) {
+void PendingDeliveries::take_marks(Reader& in) {
   while (const auto group = in.id<GroupId>())
     if (const LogPlace through = LogPlace::decode(in); in.ok()) settle(group, shards_[group], through);
 }
 
-void MessageDebts::forget_unless(const std::function<bool(GroupId)>& exists) {
+void PendingDeliveries::forget_unless(const std::function<bool(GroupId)>& exists) {
   std::erase_if(shards_, [&](const auto& one) {
     if (active_.contains(one.first) || exists(one.first)) return false;
-    debts_ -= one.second.early.size();
+    deliveries_ -= one.second.early.size();
     return true;
   });
 }

@@ -40,11 +40,11 @@ struct Settlement {
   static Settlement decode(Reader& in);  // check Reader::ok() afterwards
 };
 
-class MessageDebts {
+class PendingDeliveries {
  public:
   // The leader settles after `step`, and followers after twice that. `max_deliveries` also counts early receipts.
-  MessageDebts(Duration step, Duration timeout, size_t max_debts)
-      : step_(step), timeout_(timeout), max_debts_(max_debts) {}
+  PendingDeliveries(Duration step, Duration timeout, size_t max_deliveries)
+      : step_(step), timeout_(timeout), max_deliveries_(max_deliveries) {}
 
   void add(const replica::EntryWatcher::Entry& entry, uint32_t position, Instant now);
   void take(const replica::Receipt& receipt);
@@ -54,7 +54,7 @@ class MessageDebts {
 
   bool is_idle() const { return active_.empty(); }
   // True if a loss is due to be reported. Receipts that other nodes have may still prevent that.
-  bool needs_news(Instant now) const;
+  bool needs_round(Instant now) const;
   // Calls `send` for all settlements that are due. `send` may call take().
   void take_due(Instant now, const std::function<void(const Settlement&)>& send);
 
@@ -62,12 +62,12 @@ class MessageDebts {
   void take_marks(Reader& in);
   void forget_unless(const std::function<bool(GroupId)>& exists);  // Keeps shards with pending deliveries.
 
-  size_t bytes() const { return kDebtBytes * debts_; }
+  size_t bytes() const { return kDeliveryBytes * deliveries_; }
 
  private:
-  static constexpr size_t kDebtBytes = 96;
+  static constexpr size_t kDeliveryBytes = 96;
 
-  struct Debt {
+  struct Delivery {
     LogPlace begin;  // The delivery's place. If this record stands for several deliveries, the place of the first.
     Instant since;  // When the unit was applied.
     uint32_t receipts = 0;
@@ -79,7 +79,7 @@ class MessageDebts {
   };
   struct Shard {
     std::optional<LogPlace> settled;
-    std::map<LogPlace, Debt> unpaid;  // Deliveries of units that this node's replica has applied.
+    std::map<LogPlace, Delivery> unconfirmed;  // Deliveries of units that this node's replica has applied.
     std::map<LogPlace, Early> early;  // Receipts of units that the replica has not applied yet.
     LogPlace last;  // The latest delivery that the replica has applied.
     LogIndex unbroken_after;          // see EntryWatcher::Entry
@@ -88,14 +88,14 @@ class MessageDebts {
   };
 
   Duration delay(const Shard& shard) const { return shard.leads ? step_ : 2 * step_; }
-  bool is_overdue(const Shard& shard, const Debt& debt, Instant now) const;
+  bool is_overdue(const Shard& shard, const Delivery& delivery, Instant now) const;
   std::optional<Settlement> settlement_of(GroupId group, Shard& shard, Instant now) const;
   void settle(GroupId group, Shard& shard, LogPlace through);
 
   const Duration step_;
   const Duration timeout_;
-  const size_t max_debts_;
-  size_t debts_ = 0;  // The number of items in `unconfirmed` and `early` of all shards.
+  const size_t max_deliveries_;
+  size_t deliveries_ = 0;  // The number of items in `unconfirmed` and `early` of all shards.
   std::map<GroupId, Shard> shards_;
   std::set<GroupId> active_;  // The groups whose replica has applied a delivery that is not settled.
 };

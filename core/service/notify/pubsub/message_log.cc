@@ -13,8 +13,8 @@ namespace {
 constexpr size_t kBytesAroundPiece = 112;  // a node of a tree, and the allocator's headers
 constexpr size_t kNeedBytes = 16;
 
-struct ParsedPiece {
-  explicit ParsedPiece(std::string_view bytes) {
+struct ParsedChunk {
+  explicit ParsedChunk(std::string_view bytes) {
     Reader in(bytes);
     stream = in.u64();
     number = in.u64();
@@ -77,8 +77,8 @@ void MessageLog::append(std::string_view content, Instant now, std::string& out)
   fit();
 }
 
-std::optional<std::string_view> MessageLog::add(std::string_view piece, Instant now) {
-  const ParsedPiece parsed(piece);
+std::optional<std::string_view> MessageLog::add(std::string_view chunk, Instant now) {
+  const ParsedChunk parsed(chunk);
   if (!parsed.is_valid) return std::nullopt;
   Stream& stream = hear(parsed.stream, parsed.number, now);
   if (parsed.number <= stream.delivered || parsed.stream == own_) return parsed.content;
@@ -87,29 +87,29 @@ std::optional<std::string_view> MessageLog::add(std::string_view piece, Instant 
     hear(id, needs.u64(), now);
   }
   time_ = std::max(time_, parsed.time);
-  keep(stream, parsed.number, {std::string(piece), parsed.time, now});
+  keep(stream, parsed.number, {std::string(chunk), parsed.time, now});
   if (deliver_next(stream, /*is_new=*/parsed.number == stream.delivered + 1)) deliver_waiting();
   fit();
   return parsed.content;
 }
 
-void MessageLog::keep(Stream& stream, uint64_t number, Piece piece) {
-  const size_t bytes = kBytesAroundPiece + piece.bytes.size();
-  const size_t before = stream.pieces.size();
-  stream.pieces.emplace_hint(stream.pieces.end(), number, std::move(piece));
-  if (stream.pieces.size() == before) return;
+void MessageLog::keep(Stream& stream, uint64_t number, Chunk chunk) {
+  const size_t bytes = kBytesAroundPiece + chunk.bytes.size();
+  const size_t before = stream.chunks.size();
+  stream.chunks.emplace_hint(stream.chunks.end(), number, std::move(chunk));
+  if (stream.chunks.size() == before) return;
   bytes_ += bytes;
-  ++pieces_;
+  ++chunks_;
 }
 
 // Returns false if the stream's next chunk is missing, or must wait for one of another stream.
 bool MessageLog::deliver_next(Stream& stream, bool is_new) {
   CHECK(stream.delivered <= stream.heard);
-  if (stream.delivered == stream.heard || stream.pieces.empty()) return false;
-  auto next = std::prev(stream.pieces.end());
-  if (next->first != stream.delivered + 1) next = stream.pieces.find(stream.delivered + 1);
-  if (next == stream.pieces.end()) return false;
-  const ParsedPiece parsed(next->second.bytes);
+  if (stream.delivered == stream.heard || stream.chunks.empty()) return false;
+  auto next = std::prev(stream.chunks.end());
+  if (next->first != stream.delivered + 1) next = stream.chunks.find(stream.delivered + 1);
+  if (next == stream.chunks.end()) return false;
+  const ParsedChunk parsed(next->second.bytes);
   for (Reader needs(parsed.needs); !needs.at_end();) {
     const auto other = streams_.find(needs.u64());
     if (const uint64_t number = needs.u64(); other != streams_.end() && other->second.delivered < number) return false;
@@ -148,19 +148,19 @@ bool MessageLog::is_behind() const {
   return std::ranges::any_of(streams_, [](const auto& one) { return one.second.delivered < one.second.heard; });
 }
 
-std::vector<std::string_view> MessageLog::pieces_after(const Numbers& numbers, size_t bytes) const {
-  using Cursor = std::map<uint64_t, Piece>::const_iterator;
+std::vector<std::string_view> MessageLog::chunks_after(const Numbers& numbers, size_t bytes) const {
+  using Cursor = std::map<uint64_t, Chunk>::const_iterator;
   std::vector<std::pair<Cursor, Cursor>> ranges;
   for (const auto& [id, stream] : streams_)
-    if (const Cursor first = stream.pieces.upper_bound(number_in(numbers, id)); first != stream.pieces.end())
-      ranges.emplace_back(first, stream.pieces.end());
-  std::vector<std::string_view> pieces;
+    if (const Cursor first = stream.chunks.upper_bound(number_in(numbers, id)); first != stream.chunks.end())
+      ranges.emplace_back(first, stream.chunks.end());
+  std::vector<std::string_view> chunks;
   for (size_t taken = 0; !ranges.empty() && taken <= bytes;) {
     const auto earliest = std::ranges::min_element(ranges, {}, [](const auto& one) { return one.first->second.time; });
-    taken += pieces.emplace_back(earliest->first->second.bytes).size();
+    taken += chunks.emplace_back(earliest->first->second.bytes).size();
     if (++earliest->first == earliest->second) ranges.erase(earliest);
   }
-  return pieces;
+  return chunks;
 }
 
 void MessageLog::skip_to(const Numbers& numbers, Instant now) {
@@ -194,36 +194,36 @@ void MessageLog::take_heard(Reader& in, Instant now, Numbers& numbers) {
   }
 }
 
-MessageLog::Stream* MessageLog::stream_with_oldest_piece() {
-  const auto first_time = [](const Stream& stream) { return stream.pieces.begin()->second.time; };
+MessageLog::Stream* MessageLog::stream_with_oldest_chunk() {
+  const auto first_time = [](const Stream& stream) { return stream.chunks.begin()->second.time; };
   Stream* oldest = nullptr;
   for (auto& [id, stream] : streams_)
-    if (!stream.pieces.empty() && (oldest == nullptr || first_time(stream) < first_time(*oldest))) oldest = &stream;
+    if (!stream.chunks.empty() && (oldest == nullptr || first_time(stream) < first_time(*oldest))) oldest = &stream;
   return oldest;
 }
 
-void MessageLog::drop_first_piece(Stream& stream) {
-  bytes_ -= kBytesAroundPiece + stream.pieces.begin()->second.bytes.size();
-  --pieces_;
-  stream.pieces.erase(stream.pieces.begin());
+void MessageLog::drop_first_chunk(Stream& stream) {
+  bytes_ -= kBytesAroundPiece + stream.chunks.begin()->second.bytes.size();
+  --chunks_;
+  stream.chunks.erase(stream.chunks.begin());
 }
 
 void MessageLog::fit() {
-  while (bytes_ > bounds.bytes && pieces_ > 1) drop_first_piece(*stream_with_oldest_piece());
+  while (bytes_ > bounds.bytes && chunks_ > 1) drop_first_chunk(*stream_with_oldest_chunk());
 }
 
 Instant MessageLog::trim(Instant now) {
   for (auto& [id, stream] : streams_)
-    while (!stream.pieces.empty() && now - stream.pieces.begin()->second.came_at >= bounds.kept)
-      drop_first_piece(stream);
+    while (!stream.chunks.empty() && now - stream.chunks.begin()->second.came_at >= bounds.kept)
+      drop_first_chunk(stream);
   // Twice the time, so that no other node still mentions a stream that this node has forgotten.
   std::erase_if(streams_, [&](const auto& one) {
     const Stream& stream = one.second;
-    return one.first != own_ && stream.pieces.empty() && stream.delivered == stream.heard &&
+    return one.first != own_ && stream.chunks.empty() && stream.delivered == stream.heard &&
            now - stream.heard_at >= 2 * bounds.recalled;
   });
-  CHECK((pieces_ == 0) == (bytes_ == 0));
-  return pieces_ == 0 ? kNever : now + bounds.kept / 4;
+  CHECK((chunks_ == 0) == (bytes_ == 0));
+  return chunks_ == 0 ? kNever : now + bounds.kept / 4;
 }
 
 }  // namespace mneme::node

@@ -50,7 +50,7 @@ class MessageLog {
   void append(std::string_view content, Instant now, std::string& out);
   // Delivers a chunk of another node, unless it was delivered before or must wait for others. Returns its content, or
   // nullopt if the chunk is malformed.
-  std::optional<std::string_view> add(std::string_view piece, Instant now);
+  std::optional<std::string_view> add(std::string_view chunk, Instant now);
 
   Numbers delivered() const;
   Numbers heard() const;  // The last chunks that are known to exist.
@@ -59,7 +59,7 @@ class MessageLog {
 
   // Returns the kept chunks that follow `numbers`, in an order in which they can be delivered. Ends with the chunk that
   // exceeds `bytes`. The views are valid until the log changes.
-  std::vector<std::string_view> pieces_after(const Numbers& numbers, size_t bytes) const;
+  std::vector<std::string_view> chunks_after(const Numbers& numbers, size_t bytes) const;
   // Counts the chunks up to `numbers` as delivered, and delivers those that have waited for them.
   void skip_to(const Numbers& numbers, Instant now);
 
@@ -74,7 +74,7 @@ class MessageLog {
   size_t bytes() const { return bytes_; }
 
  private:
-  struct Piece {
+  struct Chunk {
     std::string bytes;
     uint64_t time = 0;
     Instant came_at;
@@ -84,15 +84,15 @@ class MessageLog {
     uint64_t heard = 0;  // at least `delivered`
     uint64_t named = 0;  // The value of `delivered` when this node sent its last chunk.
     Instant heard_at;    // when `heard` has risen last
-    std::map<uint64_t, Piece> pieces;
+    std::map<uint64_t, Chunk> chunks;
   };
 
   Stream& hear(uint64_t id, uint64_t number, Instant at);
-  void keep(Stream& stream, uint64_t number, Piece piece);
+  void keep(Stream& stream, uint64_t number, Chunk chunk);
   bool deliver_next(Stream& stream, bool is_new);
   void deliver_waiting();
-  Stream* stream_with_oldest_piece();
-  void drop_first_piece(Stream& stream);
+  Stream* stream_with_oldest_chunk();
+  void drop_first_chunk(Stream& stream);
   void fit();
 
   uint64_t own_;  // the stream of append()
@@ -100,7 +100,7 @@ class MessageLog {
   std::map<uint64_t, Stream> streams_;
   uint64_t time_ = 0;  // The highest Lamport time of all chunks.
   size_t bytes_ = 0;
-  size_t pieces_ = 0;
+  size_t chunks_ = 0;
 };
 
 }  // namespace mneme::node

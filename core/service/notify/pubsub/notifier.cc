@@ -16,13 +16,13 @@ constexpr Duration kFilterPeriod = 500ms;
 
 }  // namespace
 
-Notifier::Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, PendingEvents& pending, MessageDebts& debts)
+Notifier::Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, PendingEvents& pending, PendingDeliveries& deliveries)
     : local_(local),
       events_(local.storage.announcer.events),
       pubsub_(pubsub),
       relay_(relay),
       pending_(pending),
-      debts_(debts),
+      deliveries_(deliveries),
       taken_(SIZE_MAX, taken_bytes_),
       has_work_(local.env.scheduler) {
   events_.filter = kv::EventFilter::parse(local.config.notify_keyspace_events).value_or(kv::EventFilter());
@@ -50,8 +50,8 @@ void Notifier::add_events(const Entry& entry, kv::UnitEvents& events) {
   if (taken_.take_dropped() > 0) pending_.add_dropped(entry.group, entry.index);
 }
 
-void Notifier::add_debt(const Entry& entry, uint32_t position) {
-  debts_.add(entry, position, local_.env.clock.now());
+void Notifier::add_pending_delivery(const Entry& entry, uint32_t position) {
+  deliveries_.add(entry, position, local_.env.clock.now());
   if (next_step_ == kNever) has_work_.notify_one();
 }
 
@@ -66,7 +66,7 @@ void Notifier::applied(const Entry& entry) {
 
 // --- Sending
 
-bool Notifier::is_idle() const { return pending_.is_idle() && debts_.is_idle(); }
+bool Notifier::is_idle() const { return pending_.is_idle() && deliveries_.is_idle(); }
 
 void Notifier::run() {
   env::Clock& clock = local_.env.clock;
@@ -89,14 +89,14 @@ void Notifier::wait_for_work(Instant next_exchange) {
     next_step_ = local_.env.clock.now() + step(local_.config);
   const bool repeats = repeats_filter();
   const Instant until = std::min(next_step_, repeats ? next_exchange : kNever);
-  const auto has_news = [&] {
+  const auto should_wake = [&] {
     return events_.can_take() || pending_.is_urgent() || repeats_filter() != repeats ||
            (next_step_ == kNever && !is_idle());
   };
   if (until == kNever)
-    has_work_.wait_until(has_news);
+    has_work_.wait_until(should_wake);
   else
-    has_work_.wait_until(local_.env.clock.timers(), until, has_news);
+    has_work_.wait_until(local_.env.clock.timers(), until, should_wake);
 }
 
 void Notifier::publish_queued() {
@@ -117,7 +117,7 @@ void Notifier::publish_queued() {
 void Notifier::send_due() {
   const Instant now = local_.env.clock.now();
   if (now >= next_step_) next_step_ = kNever;  // wait_for_work() sets the next one
-  if (pending_.needs_news(now) || debts_.needs_news(now)) {
+  if (pending_.needs_round(now) || deliveries_.needs_round(now)) {
     exchange_filters();
     relay_.hold_round();
     // A split child may send before the map has it, but its number is higher than any there.
@@ -126,20 +126,20 @@ void Notifier::send_due() {
     for (const auto& [group, shard] : map.shards()) highest = std::max(highest, group);
     const auto exists = [&](GroupId group) { return group > highest || map.live_or_staged(group) != nullptr; };
     pending_.forget_unless(exists);
-    debts_.forget_unless(exists);
+    deliveries_.forget_unless(exists);
   }
   // All chunks get their numbers before the first suspension, so the events of a split child follow its parent's.
-  std::vector<std::string> questions;
+  std::vector<std::string> requests;
   std::string content;
-  const auto end_piece = [&] { questions.push_back(relay_.append(std::exchange(content, {}))); };
+  const auto end_chunk = [&] { requests.push_back(relay_.append(std::exchange(content, {}))); };
   const auto put = [&](const auto& item) {
     Inbox::put(item, content);
-    if (content.size() >= local_.env.tuning.batch_bytes) end_piece();
+    if (content.size() >= local_.env.tuning.batch_bytes) end_chunk();
   };
   pending_.take_due(now, local_.env.tuning.batch_bytes, put);
-  debts_.take_due(now, put);
-  if (!content.empty()) end_piece();
-  for (const std::string& question : questions) relay_.push_quickly(question);
+  deliveries_.take_due(now, put);
+  if (!content.empty()) end_chunk();
+  for (const std::string& request : requests) relay_.push_quickly(request);
 }
 
 // --- The filter
@@ -186,7 +186,7 @@ void Notifier::adopt_filter(uint64_t stamp, const kv::EventFilter& filter) {
 }
 
 std::string Notifier::encoded_filter() const {
-  std::string bytes(1, kFilterQuestion);
+  std::string bytes(1, kFilterRequest);
   Writer(bytes).u64(stamp_);
   return bytes + filter().text();
 }
@@ -195,12 +195,12 @@ void Notifier::exchange_filters() {
   for (const std::string& theirs : local_.peers.broadcast.ask(encoded_filter())) (void)answer(theirs);
 }
 
-Result<std::string> Notifier::answer(std::string_view question) {
-  Reader reader(question);
+Result<std::string> Notifier::answer(std::string_view request) {
+  Reader reader(request);
   const uint8_t kind = reader.u8();
   const uint64_t stamp = reader.u64();
   const auto theirs = kv::EventFilter::parse(as_text(reader.raw(reader.remaining())));
-  if (!reader.ok() || kind != kFilterQuestion || !theirs)
+  if (!reader.ok() || kind != kFilterRequest || !theirs)
     return fail(ErrorCode::kCorrupt, "a filter of keyspace events is malformed");
   if (stamp != 0 && std::tie(stamp, theirs->text()) > std::tie(stamp_, filter().text())) adopt_filter(stamp, *theirs);
   return encoded_filter();

@@ -16,7 +16,7 @@
 
 namespace mneme::node {
 
-class MessageDebts;
+class PendingDeliveries;
 class PendingEvents;
 
 class Notifier final : private replica::EntryWatcher {
@@ -25,7 +25,7 @@ class Notifier final : private replica::EntryWatcher {
   static Duration step(const Config& config) { return config.election_timeout / 4; }
 
   // All references outlive the Notifier.
-  Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, PendingEvents& pending, MessageDebts& debts);
+  Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, PendingEvents& pending, PendingDeliveries& deliveries);
   ~Notifier();
   Notifier(const Notifier&) = delete;
   Notifier& operator=(const Notifier&) = delete;
@@ -37,14 +37,14 @@ class Notifier final : private replica::EntryWatcher {
   // gathers its events. Fails with kTimeout if that takes longer than the timeout of a request.
   Result<void> set_filter(const kv::EventFilter& filter);
 
-  static constexpr char kFilterQuestion = 3;  // The value follows the request kinds of pubsub.h.
+  static constexpr char kFilterRequest = 3;  // The value follows the request kinds of pubsub.h.
   // Fails with kCorrupt if the request is malformed. Does not suspend.
-  Result<std::string> answer(std::string_view question);
+  Result<std::string> answer(std::string_view request);
 
  private:
   bool takes_events(const Entry& entry) override;  // replica::EntryWatcher
   void add_events(const Entry& entry, kv::UnitEvents& events) override;
-  void add_debt(const Entry& entry, uint32_t position) override;
+  void add_pending_delivery(const Entry& entry, uint32_t position) override;
   void splits(const Entry& entry) override;
   void applied(const Entry& entry) override;
 
@@ -63,7 +63,7 @@ class Notifier final : private replica::EntryWatcher {
   PubSub& pubsub_;
   Relay& relay_;
   PendingEvents& pending_;
-  MessageDebts& debts_;
+  PendingDeliveries& deliveries_;
   size_t taken_bytes_ = 0;
   kv::EventQueue taken_;  // empty between two calls of add_events()
   uint64_t stamp_ = 0;

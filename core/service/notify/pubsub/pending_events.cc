@@ -120,7 +120,7 @@ bool PendingEvents::is_due(Shard& shard, Instant now) const {
   return sends_at_once(shard) || now - shard.wait->since >= steps * step_;
 }
 
-bool PendingEvents::needs_news(Instant now) {
+bool PendingEvents::needs_round(Instant now) {
   return std::ranges::any_of(active_, [&](GroupId group) {
     Shard& shard = shards_.at(group);
     // After a reshard, the first events of a shard must follow the last ones of the old shards.

@@ -70,7 +70,7 @@ class PendingEvents {
   bool is_idle() const { return active_.empty(); }
   bool is_urgent() const { return is_urgent_; }  // True if take_due() has a run to send right now.
   // True if a run is due for which this node should first fetch the latest marks and filter from the other nodes.
-  bool needs_news(Instant now);
+  bool needs_round(Instant now);
   // Calls `send` for all runs that are due, by ascending group. Each has about `run_bytes` at most. `send` may call
   // take().
   void take_due(Instant now, size_t run_bytes, const std::function<void(const EventRun&)>& send);

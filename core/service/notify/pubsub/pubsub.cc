@@ -11,27 +11,27 @@ namespace mneme::node {
 
 namespace {
 
-enum class Question : uint8_t { kPublish, kCount, kList = 5 };
+enum class RequestKind : uint8_t { kPublish, kCount, kList = 5 };
 
-std::string question_about(Question kind, Topic topic) { return {static_cast<char>(kind), static_cast<char>(topic)}; }
+std::string request_about(RequestKind kind, Topic topic) { return {static_cast<char>(kind), static_cast<char>(topic)}; }
 
-void answer_publish(Subscriptions& subscriptions, Reader& question, Writer<std::string>& answer) {
-  while (!question.at_end())
-    if (const auto published = kv::Publication::decode(question); question.ok())
+void answer_publish(Subscriptions& subscriptions, Reader& request, Writer<std::string>& answer) {
+  while (!request.at_end())
+    if (const auto published = kv::Publication::decode(request); request.ok())
       answer.u64(subscriptions.deliver({published.channel, published.message, published.is_sharded}));
 }
 
-void answer_count(const Subscriptions::ByName& subscribers, Reader& question, Writer<std::string>& answer) {
-  for (size_t names = 0; names < limits::kMaxCommandArgs && !question.at_end(); ++names) {
-    const auto found = subscribers.find(question.blob());
+void answer_count(const Subscriptions::ByName& subscribers, Reader& request, Writer<std::string>& answer) {
+  for (size_t names = 0; names < limits::kMaxCommandArgs && !request.at_end(); ++names) {
+    const auto found = subscribers.find(request.blob());
     answer.u64(found == subscribers.end() ? 0 : found->second.size());
   }
 }
 
 // Returns why the list is incomplete, or an empty string if it is complete.
-std::string answer_list(const Subscriptions& subscriptions, Topic topic, Reader& question,
+std::string answer_list(const Subscriptions& subscriptions, Topic topic, Reader& request,
                         Writer<std::string>& answer) {
-  const std::string_view pattern = as_text(question.raw(question.remaining()));
+  const std::string_view pattern = as_text(request.raw(request.remaining()));
   uint64_t steps = 0;
   PatternBudget budget(subscriptions.tuning(), steps);
   for (const auto& [name, clients] : subscriptions.of(topic)) {
@@ -44,18 +44,18 @@ std::string answer_list(const Subscriptions& subscriptions, Topic topic, Reader&
 
 }  // namespace
 
-Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view question) {
+Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view request) {
   const auto malformed = [] { return fail(ErrorCode::kCorrupt, "a question about channels is malformed"); };
-  Reader reader(question);
-  const auto kind = static_cast<Question>(reader.u8());
-  const auto topic = kind == Question::kPublish ? Topic::kChannel : static_cast<Topic>(reader.u8());
-  if ((kind > Question::kCount && kind != Question::kList) || topic > Topic::kShardChannel) return malformed();
+  Reader reader(request);
+  const auto kind = static_cast<RequestKind>(reader.u8());
+  const auto topic = kind == RequestKind::kPublish ? Topic::kChannel : static_cast<Topic>(reader.u8());
+  if ((kind > RequestKind::kCount && kind != RequestKind::kList) || topic > Topic::kShardChannel) return malformed();
   std::string answer;
   Writer writer(answer);
   switch (kind) {
-    case Question::kPublish: answer_publish(subscriptions, reader, writer); break;
-    case Question::kCount: answer_count(subscriptions.of(topic), reader, writer); break;
-    case Question::kList: {
+    case RequestKind::kPublish: answer_publish(subscriptions, reader, writer); break;
+    case RequestKind::kCount: answer_count(subscriptions.of(topic), reader, writer); break;
+    case RequestKind::kList: {
       std::string error;
       Writer(error).blob(answer_list(subscriptions, topic, reader, writer));
       answer.insert(0, error);
@@ -66,16 +66,16 @@ Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view
   return answer;
 }
 
-std::vector<std::string> PubSub::ask_all(std::string_view question) {
-  Result<std::string> own = answer_pubsub(subscriptions_, question);
+std::vector<std::string> PubSub::ask_all(std::string_view request) {
+  Result<std::string> own = answer_pubsub(subscriptions_, request);
   CHECK(own.has_value());
-  std::vector<std::string> answers = local_.peers.broadcast.ask(question);
+  std::vector<std::string> answers = local_.peers.broadcast.ask(request);
   answers.push_back(std::move(*own));
   return answers;
 }
 
-void PubSub::add_up(std::string_view question, std::span<uint64_t> sums) {
-  for (const std::string& answer : ask_all(question)) {
+void PubSub::add_up(std::string_view request, std::span<uint64_t> sums) {
+  for (const std::string& answer : ask_all(request)) {
     Reader reader(answer);
     for (uint64_t& sum : sums) sum += reader.u64();
   }
@@ -94,7 +94,7 @@ PubSub::Published PubSub::publish(const Outgoing& outgoing) {
       messages[end++]->encode(content);
     const std::span receivers = std::span(published.receivers).subspan(begin, end - begin);
     if (!local_.map.map().rules().numbered_messages) {
-      add_up(static_cast<char>(Question::kPublish) + content, receivers);
+      add_up(static_cast<char>(RequestKind::kPublish) + content, receivers);
       continue;
     }
     if (end == messages.size())
@@ -106,16 +106,16 @@ PubSub::Published PubSub::publish(const Outgoing& outgoing) {
 }
 
 std::vector<uint64_t> PubSub::count_subscribers(Topic topic, kv::Args names) {
-  std::string question = question_about(Question::kCount, topic);
-  for (const std::string_view name : names) Writer(question).blob(name);
+  std::string request = request_about(RequestKind::kCount, topic);
+  for (const std::string_view name : names) Writer(request).blob(name);
   std::vector<uint64_t> subscribers(names.size());
-  add_up(question, subscribers);
+  add_up(request, subscribers);
   return subscribers;
 }
 
 Result<Subscriber::Names> PubSub::list(Topic topic, std::string_view pattern) {
   Subscriber::Names names;
-  for (const std::string& answer : ask_all(question_about(Question::kList, topic).append(pattern))) {
+  for (const std::string& answer : ask_all(request_about(RequestKind::kList, topic).append(pattern))) {
     Reader reader(answer);
     std::string error(reader.blob());
     if (!error.empty()) return fail(ErrorCode::kTooLarge, std::move(error));

@@ -50,8 +50,8 @@ class PubSub {
   Result<Subscriber::Names> list(Topic topic, std::string_view pattern);
 
  private:
-  std::vector<std::string> ask_all(std::string_view question);
-  void add_up(std::string_view question, std::span<uint64_t> sums);
+  std::vector<std::string> ask_all(std::string_view request);
+  void add_up(std::string_view request, std::span<uint64_t> sums);
 
   const LocalNode& local_;
   Subscriptions& subscriptions_;
@@ -59,6 +59,6 @@ class PubSub {
 };
 
 // Returns this node's answer to a request. Fails with kCorrupt if the request is malformed. Does not suspend.
-Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view question);
+Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view request);
 
 }  // namespace mneme::node

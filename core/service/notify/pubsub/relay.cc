@@ -63,22 +63,22 @@ bool Relay::is_member(NodeId node) const {
 
 std::string Relay::append(std::string_view content, std::span<uint64_t> receivers) {
   constexpr size_t kUsualHeaderBytes = 96;
-  std::string question;
-  question.reserve(kUsualHeaderBytes + content.size());
-  question += kPush;
+  std::string request;
+  request.reserve(kUsualHeaderBytes + content.size());
+  request += kPush;
   receivers_ = receivers;
-  log_.append(content, now(), question);
+  log_.append(content, now(), request);
   receivers_ = {};
   note_change();
-  return question;
+  return request;
 }
 
-bool Relay::push(std::string_view question, std::span<uint64_t> receivers, Instant deadline) {
+bool Relay::push(std::string_view request, std::span<uint64_t> receivers, Instant deadline) {
   std::vector<NodeId> reached;
   size_t holders = is_member(local_.identity.node) ? 1 : 0;
   std::optional<std::set<NodeId>> missing;
   for (;;) {
-    for (const std::string& answer : local_.peers.broadcast.ask(question, missing ? &*missing : nullptr)) {
+    for (const std::string& answer : local_.peers.broadcast.ask(request, missing ? &*missing : nullptr)) {
       Reader in(answer);
       holders += is_member(reached.emplace_back(in.id<NodeId>())) ? 1 : 0;
       for (uint64_t& sum : receivers) sum += in.u64();
@@ -92,24 +92,24 @@ bool Relay::push(std::string_view question, std::span<uint64_t> receivers, Insta
   }
 }
 
-void Relay::push_quickly(std::string_view question) {
-  local_.peers.broadcast.ask(question, nullptr, /*enough=*/std::max<size_t>(safe_nodes(), 2) - 1);
+void Relay::push_quickly(std::string_view request) {
+  local_.peers.broadcast.ask(request, nullptr, /*enough=*/std::max<size_t>(safe_nodes(), 2) - 1);
 }
 
-Result<std::string> Relay::answer(std::string_view question) {
+Result<std::string> Relay::answer(std::string_view request) {
   const auto malformed = [] { return fail(ErrorCode::kCorrupt, "a question about numbered messages is malformed"); };
   std::string answer;
   Writer(answer).id(local_.identity.node);
-  Reader in(question.substr(1));
-  if (question.starts_with(kPush)) {
+  Reader in(request.substr(1));
+  if (request.starts_with(kPush)) {
     answer_ = &answer;
-    const std::optional<std::string_view> content = log_.add(question.substr(1), now());
+    const std::optional<std::string_view> content = log_.add(request.substr(1), now());
     const bool is_counted = std::exchange(answer_, nullptr) == nullptr;
     if (!content) return malformed();
     if (!is_counted)
       for (const uint64_t count : inbox_.count(*content)) Writer(answer).u64(count);
     note_change();
-  } else if (question.starts_with(kRound)) {
+  } else if (request.starts_with(kRound)) {
     Writer(answer).u64(process_);
     log_.put_heard(now(), answer);
     const uint8_t flags = in.u8();
@@ -122,8 +122,8 @@ Result<std::string> Relay::answer(std::string_view question) {
       const uint64_t stream = in.u64();
       numbers[stream] = in.u64();
     }
-    for (const std::string_view piece : log_.pieces_after(numbers, local_.env.tuning.batch_bytes))
-      Writer(answer).blob(piece);
+    for (const std::string_view chunk : log_.chunks_after(numbers, local_.env.tuning.batch_bytes))
+      Writer(answer).blob(chunk);
   }
   if (!in.ok()) return malformed();
   return answer;
@@ -177,14 +177,14 @@ void Relay::wait_for_reason() {
     const Instant poll_at = subscriptions_.has_listeners() ? next_round_ : kNever;
     const Instant trim_at = next_trim_;
     const Instant until = std::min({awaited_until, poll_at, trim_at});
-    const auto has_news = [&] {
+    const auto should_wake = [&] {
       return wanted_rounds_ > begun_rounds_ || next_trim_ != trim_at || (!awaited && log_.is_behind()) ||
              (poll_at == kNever && subscriptions_.has_listeners());
     };
     if (until == kNever)
-      woken_.wait_until(has_news);
+      woken_.wait_until(should_wake);
     else
-      woken_.wait_until(local_.env.clock.timers(), until, has_news);
+      woken_.wait_until(local_.env.clock.timers(), until, should_wake);
   }
 }
 
@@ -259,12 +259,12 @@ bool Relay::fetch(NodeId node, const MessageLog::Numbers& wanted) {
   const Instant deadline = now() + 2 * local_.config.election_timeout;
   while (log_.lacks(wanted)) {
     const MessageLog::Numbers before = log_.delivered();
-    std::string question(1, kFetch);
+    std::string request(1, kFetch);
     for (const auto& [stream, number] : before) {
-      Writer(question).u64(stream);
-      Writer(question).u64(number);
+      Writer(request).u64(stream);
+      Writer(request).u64(number);
     }
-    const std::vector<std::string> answers = local_.peers.broadcast.ask(question, &only);
+    const std::vector<std::string> answers = local_.peers.broadcast.ask(request, &only);
     if (answers.empty()) return false;
     Reader in(answers.front());
     in.id<NodeId>();

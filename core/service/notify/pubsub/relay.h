@@ -41,8 +41,8 @@ class Relay {
   std::string append(std::string_view content, std::span<uint64_t> receivers = {});
   // Suspends until all nodes have answered or are silent, and then while the chunk is not safe, but not beyond
   // `deadline`. Returns whether the chunk is safe.
-  bool push(std::string_view question, std::span<uint64_t> receivers, Instant deadline);
-  void push_quickly(std::string_view question);  // Waits only until the chunk is safe, or the other nodes are silent.
+  bool push(std::string_view request, std::span<uint64_t> receivers, Instant deadline);
+  void push_quickly(std::string_view request);  // Waits only until the chunk is safe, or the other nodes are silent.
 
   // Suspends until a round that begins now has ended.
   void hold_round();
@@ -50,11 +50,11 @@ class Relay {
   // the subscriber is not disconnected because of older messages.
   void prepare_subscription();
 
-  static bool answers(std::string_view question) {
-    return question.starts_with(kPush) || question.starts_with(kRound) || question.starts_with(kFetch);
+  static bool answers(std::string_view request) {
+    return request.starts_with(kPush) || request.starts_with(kRound) || request.starts_with(kFetch);
   }
   // Fails with kCorrupt if the request is malformed. Does not suspend.
-  Result<std::string> answer(std::string_view question);
+  Result<std::string> answer(std::string_view request);
 
   size_t bytes() const { return log_.bytes(); }
 

@@ -59,8 +59,8 @@ std::string whole_audience(const Subscriptions& subscriptions, size_t max_bytes)
 
 }  // namespace
 
-Result<std::string> Survey::answer(const Subscriptions& subscriptions, std::string_view question) {
-  Reader in(question.substr(1));
+Result<std::string> Survey::answer(const Subscriptions& subscriptions, std::string_view peer_request) {
+  Reader in(peer_request.substr(1));
   const size_t whole_bytes = std::min<size_t>(in.u32(), subscriptions.tuning().audience_bytes);
   kv::Audience named;
   uint64_t steps = 0;
@@ -82,9 +82,9 @@ Result<std::string> Survey::answer(const Subscriptions& subscriptions, std::stri
   return answer + whole_audience(subscriptions, whole_bytes);
 }
 
-std::string Survey::ask(std::string_view question, size_t whole_bytes) {
-  std::vector<std::string> answers = broadcast_.ask(question);
-  answers.push_back(*answer(subscriptions_, question));
+std::string Survey::ask(std::string_view peer_request, size_t whole_bytes) {
+  std::vector<std::string> answers = broadcast_.ask(peer_request);
+  answers.push_back(*answer(subscriptions_, peer_request));
   kv::Audience named;
   kv::Audience whole{.is_whole = true};
   for (const std::string& one : answers) {
@@ -118,10 +118,10 @@ std::string Survey::before(Requests requests) {
     name(words_of_script(*request));
   }
   if (!whole_bytes) return {};
-  std::string question(1, kQuestion);
-  Writer(question).u32(static_cast<uint32_t>(*whole_bytes));
-  for (const std::string_view channel : channels) Writer(question).blob(channel);
-  return ask(question, *whole_bytes);
+  std::string peer_request(1, kRequestTag);
+  Writer(peer_request).u32(static_cast<uint32_t>(*whole_bytes));
+  for (const std::string_view channel : channels) Writer(peer_request).blob(channel);
+  return ask(peer_request, *whole_bytes);
 }
 
 void Survey::after(Requests requests) {

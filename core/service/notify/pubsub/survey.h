@@ -28,7 +28,7 @@ namespace mneme::node {
 
 class Survey {
  public:
-  static constexpr char kQuestion = 6;  // The value follows the request kinds of pubsub.h.
+  static constexpr char kRequestTag = 6;  // The value follows the request kinds of pubsub.h.
   using Requests = std::span<replica::Request* const>;
 
   // All references outlive the Survey.
@@ -42,7 +42,7 @@ class Survey {
   void after(Requests requests);
 
   // Returns this node's answer to a request. Fails with kCorrupt if the request is malformed. Does not suspend.
-  static Result<std::string> answer(const Subscriptions& subscriptions, std::string_view question);
+  static Result<std::string> answer(const Subscriptions& subscriptions, std::string_view request);
 
  private:
   // The channels on which a script has published so far.
@@ -55,7 +55,7 @@ class Survey {
 
   Habit habit_of(const replica::Request& script);
   void remember(std::string_view script, Habit habit);
-  std::string ask(std::string_view question, size_t whole_bytes);
+  std::string ask(std::string_view request, size_t whole_bytes);
 
   const Subscriptions& subscriptions_;
   Broadcast& broadcast_;

@@ -66,7 +66,7 @@ Tracker::Tracker(Env& env, const Config& config, const Identity& identity, const
     return all;
   });
   announcer_.on_recent_changes = [this] {
-    has_news_ = true;
+    has_changes_ = true;
     if (!by_client_.empty()) woken_.notify_one();
   };
 }
@@ -89,7 +89,7 @@ void Tracker::run() {
     scope.spawn("changes", [this] { keep_polling(); });
     for (;;) {
       woken_.wait_until([this] { return !by_client_.empty(); });
-      woken_.wait_until(env_.clock.timers(), overdue_at(), [this] { return has_news_; });
+      woken_.wait_until(env_.clock.timers(), overdue_at(), [this] { return has_changes_; });
       catch_up();
       tell_clients();
     }
@@ -111,8 +111,8 @@ Instant Tracker::overdue_at() const {
 }
 
 void Tracker::catch_up() {
-  if (has_news_) {
-    has_news_ = false;
+  if (has_changes_) {
+    has_changes_ = false;
     feeds_.follow_replicas();
   }
   if (env_.clock.now() < overdue_at()) return;
@@ -173,7 +173,7 @@ void Tracker::before_request(Client& client, replica::Request& request) {
   Tracking& tracking = *client.tracking;
   const kv::CommandSpec& spec = *request.spec;
   if (!spec.is(kv::kRead) && !spec.is(kv::kScript)) return;
-  if (!tracking.is_reading && has_news_) {  // earlier writes do not concern this read
+  if (!tracking.is_reading && has_changes_) {  // earlier writes do not concern this read
     catch_up();
     tell_clients();
   }
@@ -237,7 +237,7 @@ void Tracker::after_requests(Client& client, std::span<replica::Request* const> 
   for (replica::Request* request : requests)
     if ((request->meta.flags & kv::kReportsReads) != 0) track_reads_of(*request, client.id);
   await_own_writes(client, requests);
-  has_news_ |= feeds_.has_no_lag();  // a replica that does not record its changes announces none
+  has_changes_ |= feeds_.has_no_lag();  // a replica that does not record its changes announces none
   catch_up();
   for (const replica::Request* request : feeds_.has_no_lag() ? requests.first(0) : requests) {
     if (!request->spec->is(kv::kWrite) || request->spec->is(kv::kInternal) || tracking.mode.skips_own_writes) continue;

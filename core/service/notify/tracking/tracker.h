@@ -130,7 +130,7 @@ class Tracker {
   std::array<uint64_t, 1024> last_changes_{};  // the number of the last change, by the hash of its key
   Instant dropped_at_{INT64_MIN / 2};  // The time of the last drop_all().
   size_t starting_ = 0;                        // clients that wait in turn_on()
-  bool has_news_ = false;                      // a replica of this node has changes
+  bool has_changes_ = false;                      // a replica of this node has changes
   fiber::Condition woken_;  // Wakes run().
   fiber::Condition wanted_;  // Wakes keep_polling().
   fiber::Condition polled_;  // Wakes turn_on().

@@ -25,7 +25,7 @@ bool has_replica(const shard::Shard* shard, NodeId node) {
 }  // namespace
 
 // Leaves out starved nodes, which would delay each round, and so all writers.
-std::vector<std::string> DataCensus::ask_all(const std::string& question, bool needs_leaders) {
+std::vector<std::string> DataCensus::ask_all(const std::string& request, bool needs_leaders) {
   std::set<NodeId> asked;
   for (const auto& [id, node] : local_.map.map().nodes())
     if (!local_.peers.liveness.symptoms_of(id).starved ||
@@ -39,20 +39,20 @@ std::vector<std::string> DataCensus::ask_all(const std::string& question, bool n
     if (awaited != asked) local_.env.trace.reached(Probe::eviction_hurried);
   }
   std::map<NodeId, Duration> round_trips;
-  std::vector<std::string> answers = local_.peers.broadcast.ask(question, asked, awaited, round_trips);
+  std::vector<std::string> answers = local_.peers.broadcast.ask(request, asked, awaited, round_trips);
   distant_.note(round_trips, local_.env.clock.now());
-  answers.push_back(answer(question));
+  answers.push_back(answer(request));
   return answers;
 }
 
 DataSizes DataCensus::measure(const DataVerdict& verdict) {
-  std::string question{kQuestion, kAboutSizes};
-  Writer out(question);
+  std::string request{kRequestTag, kAboutSizes};
+  Writer out(request);
   for (const uint64_t number : {verdict.revision, verdict.bytes, verdict.ceiling}) out.u64(number);
   out.u8(verdict.can_evict ? 1 : 0);
   DataSizes sizes;
   std::map<GroupId, Term> terms;
-  for (const std::string& answer : ask_all(question, /*needs_leaders=*/true)) {
+  for (const std::string& answer : ask_all(request, /*needs_leaders=*/true)) {
     Reader in(answer);
     const auto node = in.id<NodeId>();
     sizes.crowding[node] = in.u32();
@@ -69,10 +69,10 @@ DataSizes DataCensus::measure(const DataVerdict& verdict) {
 }
 
 std::vector<kv::KeyUse> DataCensus::ask_for_uses(std::span<const uint64_t> key_hashes) {
-  std::string question{kQuestion, kAboutUses};
-  for (const uint64_t hash : key_hashes) Writer(question).u64(hash);
+  std::string request{kRequestTag, kAboutUses};
+  for (const uint64_t hash : key_hashes) Writer(request).u64(hash);
   std::vector<kv::KeyUse> uses(key_hashes.size());
-  for (const std::string& answer : ask_all(question, /*needs_leaders=*/false)) {
+  for (const std::string& answer : ask_all(request, /*needs_leaders=*/false)) {
     Reader in(answer);
     for (kv::KeyUse& use : uses) {
       const kv::KeyUse told{in.u32(), in.u16()};
@@ -84,10 +84,10 @@ std::vector<kv::KeyUse> DataCensus::ask_for_uses(std::span<const uint64_t> key_h
 }
 
 std::vector<kv::KeyUse> DataCensus::ask_for_idle_times(std::span<const Key> keys) {
-  std::string question{kQuestion, kAboutIdleTimes};
-  for (const Key& key : keys) Writer(question).u64(key.hash);
-  std::vector<std::string> answers = local_.peers.broadcast.ask(question);
-  answers.push_back(answer(question));
+  std::string request{kRequestTag, kAboutIdleTimes};
+  for (const Key& key : keys) Writer(request).u64(key.hash);
+  std::vector<std::string> answers = local_.peers.broadcast.ask(request);
+  answers.push_back(answer(request));
   std::vector<kv::KeyUse> uses(keys.size());
   for (const std::string& answer : answers) {
     Reader in(answer);
@@ -104,9 +104,9 @@ std::vector<kv::KeyUse> DataCensus::ask_for_idle_times(std::span<const Key> keys
   return uses;
 }
 
-std::string DataCensus::answer(std::string_view question) {
+std::string DataCensus::answer(std::string_view request) {
   if (!local_.ready) return {};
-  Reader in(question.substr(1));
+  Reader in(request.substr(1));
   const uint8_t subject = in.u8();
   return subject == kAboutSizes ? answer_about_sizes(in) : answer_about_uses(in, subject == kAboutIdleTimes);
 }

@@ -24,7 +24,7 @@ namespace mneme::node {
 
 class DataCensus {
  public:
-  static constexpr char kQuestion = 'E';  // The tag of the Broadcast request.
+  static constexpr char kRequestTag = 'E';  // The tag of the Broadcast request.
 
   // `clients` outlives this object.
   explicit DataCensus(Clients& clients)
@@ -47,11 +47,11 @@ class DataCensus {
   // Suspends.
   std::vector<kv::KeyUse> ask_for_idle_times(std::span<const Key> keys);
 
-  std::string answer(std::string_view question);
+  std::string answer(std::string_view request);
   DiskUse disk_use() const;  // Describes this node's disk.
 
  private:
-  std::vector<std::string> ask_all(const std::string& question, bool needs_leaders);
+  std::vector<std::string> ask_all(const std::string& request, bool needs_leaders);
   uint32_t own_crowding();
   std::string answer_about_sizes(Reader& in);
   std::string answer_about_uses(Reader& in, bool with_bounds) const;

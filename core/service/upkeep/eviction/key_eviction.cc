@@ -55,8 +55,8 @@ Duration KeyEviction::run_round() {
   const DataVerdict before = verdict_;
   judge(round, evicted.bytes);
   if (evicted.keys > 0) return Duration(0);
-  const bool has_news = verdict_.bytes != before.bytes || verdict_.revision != before.revision;
-  return has_news || (round.excess.bytes > 0 && verdict_.can_evict && !round.sees_all) ? busy_pause : idle_pause;
+  const bool has_changed = verdict_.bytes != before.bytes || verdict_.revision != before.revision;
+  return has_changed || (round.excess.bytes > 0 && verdict_.can_evict && !round.sees_all) ? busy_pause : idle_pause;
 }
 
 void KeyEviction::sample(Round& round) {
@@ -90,12 +90,12 @@ void KeyEviction::sample(Round& round) {
   position_ = static_cast<uint32_t>(to % kv::kScanPositions);
 
   for (const GroupId group : round.excess.shards) {
-    const uint64_t most = settings.policy == kVolatileTtl
+    const uint64_t max_count = settings.policy == kVolatileTtl
                               ? 2 * round.victims * round.sizes.shards.at(group).expiring / allowed + 8
                               : 4 * wanted;
     round.replies[group].emplace_back(
         std::vector<std::string>{"mneme.sample", std::to_string(static_cast<int>(round.choice)), std::to_string(from),
-                                 std::to_string(to), std::to_string(most)});
+                                 std::to_string(to), std::to_string(max_count)});
   }
   calls_.send(round.replies, deadline() + 2 * local_.config.request_timeout);  // the files may be cold
   for (const auto& [group, requests] : round.replies) {
@@ -125,10 +125,10 @@ void KeyEviction::rank(Round& round) {
                       round.settings.counts_uses() ? uses[at].count : 0, ~uses[at].idle_ticks,
                       mix(hashes[at] + position_ + verdict_.bytes), at);
   };
-  const size_t most = round.sees_all ? count : std::max<size_t>(count / kCandidatesPerVictim, 1);
+  const size_t max_count = round.sees_all ? count : std::max<size_t>(count / kCandidatesPerVictim, 1);
   std::vector<size_t> order(count);
   std::iota(order.begin(), order.end(), 0);
-  const auto end = order.begin() + static_cast<ptrdiff_t>(std::min(round.victims, most));
+  const auto end = order.begin() + static_cast<ptrdiff_t>(std::min(round.victims, max_count));
   std::ranges::partial_sort(order, end, {}, worth);
   std::vector<Candidate> victims;
   for (auto at = order.begin(); at != end; ++at) victims.push_back(round.candidates[*at]);

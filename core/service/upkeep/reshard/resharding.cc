@@ -116,19 +116,19 @@ void Resharding::watch() {
 }
 
 ReshardDriver::Statuses Resharding::ask(uint64_t attempt, bool starts, const std::set<NodeId>* only) {
-  std::string question(1, kQuestion);
-  Writer(question).u64(attempt);
-  Writer(question).u8(starts ? 1 : 0);
-  std::vector<std::string> answers = local_.peers.broadcast.ask(question, only);
-  answers.push_back(answer(question));
+  std::string request(1, kRequestTag);
+  Writer(request).u64(attempt);
+  Writer(request).u8(starts ? 1 : 0);
+  std::vector<std::string> answers = local_.peers.broadcast.ask(request, only);
+  answers.push_back(answer(request));
   ReshardDriver::Statuses statuses;
   for (const std::string& bytes : answers)
     if (const std::optional<CopyStatus> status = CopyStatus::decode(bytes)) statuses[status->node] = *status;
   return statuses;
 }
 
-std::string Resharding::answer(std::string_view question) {
-  Reader in(question.substr(1));
+std::string Resharding::answer(std::string_view request) {
+  Reader in(request.substr(1));
   const uint64_t attempt = in.u64();
   if (in.u8() != 0 && in.ok() && scope_ != nullptr && attempt > copied_attempt_) {
     copied_attempt_ = attempt;

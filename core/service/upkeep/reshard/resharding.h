@@ -14,7 +14,7 @@ namespace mneme::node {
 
 class Resharding {
  public:
-  static constexpr char kQuestion = 'M';  // The tag of the Broadcast request.
+  static constexpr char kRequestTag = 'M';  // The tag of the Broadcast request.
 
   // All references outlive this object.
   Resharding(Clients& clients, Router& router, Reconciler& reconciler, const DataCensus& census)
@@ -32,7 +32,7 @@ class Resharding {
   Result<void> abort();
   ReshardDriver::Statuses ask(uint64_t attempt, bool starts, const std::set<NodeId>* only);
 
-  std::string answer(std::string_view question);
+  std::string answer(std::string_view request);
   size_t bytes() const { return copier_ != nullptr ? copier_->bytes() : 0; }
 
  private:

@@ -77,10 +77,10 @@ Result<void> StagedWriter::read_clock(GroupId group) {
 // Otherwise a key expires a little early rather than late, so none comes back that a client has seen expire.
 int64_t StagedWriter::shift_ms(const SourceClock& source, const TargetClock& target) {
   constexpr int64_t kAgreeingMs = 20;
-  const int64_t least = target.log_time_ms - source.log_time_ms - (target.answered - source.at) / 1ms;
-  const int64_t most = target.log_time_ms - source.log_time_ms - (target.asked - source.at) / 1ms;
+  const int64_t min_ms = target.log_time_ms - source.log_time_ms - (target.answered - source.at) / 1ms;
+  const int64_t max_ms = target.log_time_ms - source.log_time_ms - (target.asked - source.at) / 1ms;
   const int64_t by_wall = source.wall_minus_log_ms - target.wall_minus_log_ms;
-  return by_wall >= least - kAgreeingMs && by_wall <= most + kAgreeingMs ? by_wall : least;
+  return by_wall >= min_ms - kAgreeingMs && by_wall <= max_ms + kAgreeingMs ? by_wall : min_ms;
 }
 
 GroupId StagedWriter::target_of(std::string_view name) const {

@@ -51,15 +51,15 @@ void Debugger::stop(const Thread& thread, uint8_t signal, std::string_view detai
   stub_.reset();
 }
 
-void Debugger::end_turn() {
+void Debugger::end_time_slice() {
   is_spinning_ = false;
   visits_.clear();
 }
 
 void Debugger::note_thread(const Thread& thread) {
-  if (last_thread_ == thread.id_in_guest) return;
-  last_thread_ = thread.id_in_guest;
-  end_turn();
+  if (last_run_thread_id_ == thread.id_in_guest) return;
+  last_run_thread_id_ = thread.id_in_guest;
+  end_time_slice();
 }
 
 // Reading all memory is slow, so this compares it only after 2, 4, 8, ... visits.
@@ -127,7 +127,7 @@ bool Debugger::stop_at_watchpoint(const Thread& thread) {
 bool Debugger::takes_stop(Thread& thread, Stop reached) {
   if (!stub_ || reached == Stop::kBusy) return false;
   if (reached == Stop::kBreakpoint && stop_at_watchpoint(thread)) return true;
-  end_turn();
+  end_time_slice();
   // Remove the helper trap, because it may lie in the vdso, which all processes share. But keep it for a new child,
   // which has inherited the trap and must learn of it.
   if (reached != Stop::kNewProcess) stub_->breakpoints.set_helper({});
@@ -139,7 +139,7 @@ bool Debugger::takes_stop(Thread& thread, Stop reached) {
 void Debugger::before_stall(Thread& thread, Duration time) {
   if (!stub_) return;
   stub_->breakpoints.set_helper({});
-  end_turn();
+  end_time_slice();
   if (has_stepped(thread)) stop(thread, kTrap);
   if (!stub_ || !stub_->stops_at_stalls || !may_stop(thread) || time == 0ns) return;
   session_.say(fmt::format("a thread is stalled {} for {}, so others can overtake it",
@@ -150,7 +150,7 @@ void Debugger::before_stall(Thread& thread, Duration time) {
 
 void Debugger::before_lap() {
   if (stub_) stub_->breakpoints.lift(true);
-  end_turn();
+  end_time_slice();
 }
 
 void Debugger::before_failure(Thread& thread, int status) {
@@ -173,7 +173,7 @@ void Debugger::forget(const Thread& thread) {
 
 // Returns null if the process is ending.
 const Thread* Debugger::any_thread() {
-  for (const int id : {only_thread_, last_thread_, process_->id_in_guest})
+  for (const int id : {only_thread_, last_run_thread_id_, process_->id_in_guest})
     if (const Thread* thread = kernel_.find_thread_in_guest(id); thread && has(*thread)) return thread;
   return nullptr;
 }

@@ -50,7 +50,7 @@ class Debugger {
   const Thread* any_thread();
   bool stop_at_watchpoint(const Thread& thread);
   void note_thread(const Thread& thread);
-  void end_turn();
+  void end_time_slice();
   bool spins(const Thread& thread);
 
   const GdbSession session_;
@@ -62,7 +62,7 @@ class Debugger {
   std::optional<uint64_t> step_from_;  // The address of the step's instruction, once its execution has begun.
   int only_thread_ = 0;  // See Request::only_thread.
   int ready_ = 0;  // The thread that is stopped in before_instruction(), or 0.
-  int last_thread_ = 0;  // The thread that ran last.
+  int last_run_thread_id_ = 0;  // The thread that ran last.
   bool is_spinning_ = false;  // True while the last thread spins, and so runs without stops.
   std::map<Tracee::Place, Visits> visits_;  // The places that the last thread has visited since its last system call.
 };

@@ -88,11 +88,11 @@ Result<void> FunctionLibrary::change(Caller& caller, int64_t edition, const Word
 // The new edition does not compile, fails while it is loaded, or has a function of another library.
 Result<void> FunctionLibrary::change_in_vain(Caller& caller) {
   const std::string taken = fmt::format("\nserver.register_function('{}_taken', function() end)", name_);
-  const std::string flaws[] = {"\nend", "\nerror('no')", taken};
-  const std::string& flaw = flaws[below(std::size(flaws))];
+  const std::string defects[] = {"\nend", "\nerror('no')", taken};
+  const std::string& defect = defects[below(std::size(defects))];
   const Words other{"FUNCTION", "LOAD", "REPLACE", fmt::format("#!lua name={}_other{}", name_, taken)};
-  if (flaw == taken && !TRY(is_done_everywhere(caller, other))) return {};
-  const Words load{"FUNCTION", "LOAD", "REPLACE", code_of(++last_edition_) + flaw};
+  if (defect == taken && !TRY(is_done_everywhere(caller, other))) return {};
+  const Words load{"FUNCTION", "LOAD", "REPLACE", code_of(++last_edition_) + defect};
   return demand(is_error(TRY(caller.call(load, {.error = ""}))), "FUNCTION LOAD accepts a flawed edition of {}", name_);
 }
 

@@ -12,7 +12,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr Caller::Expected kAnyError{.error = ""};  // the model judges errors, too
-constexpr Duration kUsualTurn = 4s;  // The longest that a step usually takes if the mixer is alone.
+constexpr Duration kUsualStep = 4s;  // The longest that a step usually takes if the mixer is alone.
 constexpr int64_t kBriefMs = types::Generator::Lifetimes::kLongestBriefMs;
 
 }  // namespace
@@ -116,7 +116,7 @@ Result<void> Mixer::catch_up(const Client& client) {
   judge_.take_evictions();
   forbidden_.reset();
   judge_.model.limit_user(false);
-  pass_near_deadlines(client.env, kUsualTurn);
+  pass_near_deadlines(client.env, kUsualStep);
   if (is_alone() || is_lost()) return {};
   // The clocks of a cluster may stand still, so only the store can tell when a brief time to live is over.
   const auto [reads, last_ms] = judge_.model.expiring_by(judge_.now_ms() + kBriefMs);
@@ -129,7 +129,7 @@ Result<void> Mixer::catch_up(const Client& client) {
 }
 
 void Mixer::pass_near_deadlines(Env& env, Duration near) {
-  for (; is_alone() && !is_lost(); near = kUsualTurn) {
+  for (; is_alone() && !is_lost(); near = kUsualStep) {
     const auto [reads, last_ms] = judge_.model.expiring_by(judge_.now_ms() + near / 1ms);
     if (reads.empty()) return;
     sleep_for(env, 1ms * (last_ms + judge_.clock_error_ms() - judge_.now_ms()));
@@ -139,12 +139,12 @@ void Mixer::pass_near_deadlines(Env& env, Duration near) {
 
 // --- A step
 
-Result<void> Mixer::turn(const Client& client, uint64_t bits) {
-  generator_.begin_turn(fold(seed_, bits));
+Result<void> Mixer::step(const Client& client, uint64_t bits) {
+  generator_.begin_step(fold(seed_, bits));
   // The old release whose entries a node may write had no functions.
   if (uses(Feature::kFunctions, 4) && !has_previous_version()) TRY(library_->use(client.caller));
   if (uses(Feature::kFunctions, 32) && is_alone()) TRY(library_->check_dump(client.caller));
-  pass_near_deadlines(client.env, kUsualTurn);
+  pass_near_deadlines(client.env, kUsualStep);
   const bool is_limited = uses(Feature::kLimitedUser, 5), is_numbered = uses(Feature::kSession, 4),
              tracks = uses(Feature::kTrackingWriter, 5) && !has_previous_version(),
              expires = uses(Feature::kBriefLives, is_alone() ? 4 : 6) && uses_transactions_ && !client.is_at_rest;
@@ -188,7 +188,7 @@ Result<void> Mixer::write_among_witnesses(Writer& writer, bool tracks, bool expi
   if (forbidden_ && !forbidden_->empty() && (is_alone() || !expires)) TRY(pipeline(writer.caller, *forbidden_));
   forbidden_.reset();
   judge_.model.limit_user(false);
-  if (uses(Feature::kLivesOfSeconds, 8)) pass_near_deadlines(env, 5 * kUsualTurn);
+  if (uses(Feature::kLivesOfSeconds, 8)) pass_near_deadlines(env, 5 * kUsualStep);
   witnesses_ = {};
   const types::Effects effects = judge_.model.take_effects();
   for (const WitnessPtr& witness : witnesses)
@@ -225,7 +225,7 @@ Result<std::vector<WitnessPtr>> Mixer::call_witnesses(const Scene& scene, Caller
 }
 
 Result<void> Mixer::read(const Client& client) {
-  pass_near_deadlines(client.env, kUsualTurn);
+  pass_near_deadlines(client.env, kUsualStep);
   judge_.take_evictions();
   const std::string key = generator_.words_of("<key>")[0];
   types::Commands reads = generator_.draw(types::kReads);
@@ -242,7 +242,7 @@ Result<void> Mixer::read(const Client& client) {
 
 Result<void> Mixer::audit(const Client& client) {
   TRY(library_->check(client.caller));
-  pass_near_deadlines(client.env, kUsualTurn);
+  pass_near_deadlines(client.env, kUsualStep);
   return pipeline(client.caller, judge_.model.reads_of_all(generator_));
 }
 
@@ -385,7 +385,7 @@ Result<void> Mixer::write_and_expire(Writer& writer) {
   TRY(watcher.call(select_home()));
   TRY(watcher.call({"WATCH", key}));
   const bool was_alive = TRY(watcher.call({"EXISTS", key})).integer == 1;
-  pass_near_deadlines(client.env, kUsualTurn);
+  pass_near_deadlines(client.env, kUsualStep);
   if (generator_.below(2) == 0)
     TRY(pipeline(writer.caller,
                  {select_home(), generator_.words_of("(STRLEN|HLEN|LLEN|SCARD|ZCARD|XLEN) (<key>|<tag>brief1)", key)}));

@@ -63,7 +63,7 @@ class Mixer {
   // Brings the model up to date. Must succeed after each error and, unless the mixer is alone, before each other call.
   // Returns kUnavailable if a key has not expired yet.
   Result<void> catch_up(const Client& client);
-  Result<void> turn(const Client& client, uint64_t bits);
+  Result<void> step(const Client& client, uint64_t bits);
   // `commands` begin with a SELECT.
   Result<void> write(Caller& caller, const types::Commands& commands) { return write(caller, commands, {}); }
   Result<void> write_idle_keys(Caller& caller);

@@ -294,7 +294,7 @@ class MessageSubscriber final : public Witness {
     for (Duration pause = 10ms;; pause *= 4) {
       for (const protocol::Reply& message : TRY(take_messages(listener_))) {
         const std::string& text = message.elements.back().text;
-        if (leading_number(text) <= last_of_earlier_turns_) continue;
+        if (leading_number(text) <= last_of_earlier_steps_) continue;
         next = std::find(next, effects.messages.end(), text);
         if (next == effects.messages.end())
           return corrupt("message {} is repeated, late or was never published; these were: {}", text,
@@ -311,7 +311,7 @@ class MessageSubscriber final : public Witness {
  private:
   const Scene& scene_;
   Caller listener_;
-  const uint64_t last_of_earlier_turns_ = leading_number(scene_.generator.words_of("<last>")[0]);
+  const uint64_t last_of_earlier_steps_ = leading_number(scene_.generator.words_of("<last>")[0]);
 };
 
 class RevokedUser final : public Witness {

@@ -45,10 +45,10 @@ class Bank final : public Workload {
   const char* property() const override { return "bank"; }
   bool uses_library() const override { return true; }
 
-  Result<void> act(Turn& turn, Caller& caller) override {
-    const Transfer transfer = draw_transfer(turn);
-    const uint64_t choice = turn.draw(32);
-    if (choice < 2) return read_through_library(turn, transfer.bank);
+  Result<void> act(ClientStep& step, Caller& caller) override {
+    const Transfer transfer = draw_transfer(step);
+    const uint64_t choice = step.draw(32);
+    if (choice < 2) return read_through_library(step, transfer.bank);
     if (choice < 4) return error_of(balances(caller, reading(transfer.bank)));
     if (choice < 8) return error_of(balances(caller, {"EVAL_RO", kBalancesLua, "1", transfer.bank}));
     if (choice >= 26) {
@@ -57,21 +57,21 @@ class Bank final : public Workload {
         reads.push_back({"GET", transfer.bank + std::to_string(account)});
       return check_total(TRY(caller.transact(reads)), transfer.bank);
     }
-    if (choice == 21) return fail_like_store(turn, caller, transfer.bank);
+    if (choice == 21) return fail_like_store(step, caller, transfer.bank);
     if (choice >= 22)
       return error_of(caller.transact({{"DECRBY", transfer.bank + std::to_string(transfer.from), "5"},
                                        {"INCRBY", transfer.bank + std::to_string(transfer.to), "5"}}));
     TRY(load_script(caller));
-    if (choice == 8) return call_greedy_script(turn, caller, by_script(transfer, "greedy"));
+    if (choice == 8) return call_greedy_script(step, caller, by_script(transfer, "greedy"));
     const Words command = by_script(transfer, "random");
     TRY(choice < 14 ? caller.transact({command, command}) : caller.call(command));
-    turn.world.trace().note(Probe::script_moved_amount);
+    step.world.trace().note(Probe::script_moved_amount);
     return {};
   }
 
   // Moves all of one account to another, by values that were read before the transaction.
-  Result<void> attend(Turn& turn, Caller& caller) override {
-    const Transfer transfer = draw_transfer(turn);
+  Result<void> attend(ClientStep& step, Caller& caller) override {
+    const Transfer transfer = draw_transfer(step);
     const std::string from = transfer.bank + std::to_string(transfer.from);
     const std::string to = transfer.bank + std::to_string(transfer.to);
     // Some clients ignore an error of WATCH, which must then make EXEC fail.
@@ -80,17 +80,17 @@ class Bank final : public Workload {
     const protocol::Reply read = TRY(balances(caller, reading(transfer.bank)));
     auto balance = [&](uint64_t account) { return parse_integer(read.elements[account].text).value_or(0); };
     const int64_t sum = balance(transfer.from) + balance(transfer.to);
-    const bool interferes = turn.draw(4) == 0 || !watched;
-    if (interferes) TRY(move_and_return(turn, {transfer.bank, transfer.from, third_account(transfer)}));
-    sleep_for(turn.env, std::chrono::milliseconds(uint64_t{1} << turn.draw(11)));
+    const bool interferes = step.draw(4) == 0 || !watched;
+    if (interferes) TRY(move_and_return(step, {transfer.bank, transfer.from, third_account(transfer)}));
+    sleep_for(step.env, std::chrono::milliseconds(uint64_t{1} << step.draw(11)));
     if (is_null(TRY(caller.transact({{"DEL", from}, {"SET", to, std::to_string(sum)}})))) return {};
-    if (interferes) return corrupt("EXEC of {} ignores a write to the watched {}", turn.name(), from);
-    turn.world.trace().note(Probe::watcher_moved_amount);
+    if (interferes) return corrupt("EXEC of {} ignores a write to the watched {}", step.name(), from);
+    step.world.trace().note(Probe::watcher_moved_amount);
     return {};
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    Caller caller = TRY(turn.connect_to_one_of(machines));
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    Caller caller = TRY(step.connect_to_one_of(machines));
     TRY(load_script(caller));
     for (const char* bank : names_) {
       TRY(caller.call(by_script({bank, 0, 1}, "random")));
@@ -107,10 +107,10 @@ class Bank final : public Workload {
     uint64_t to;
   };
 
-  Transfer draw_transfer(Turn& turn) const {
-    const uint64_t from = turn.draw(3);
-    const uint64_t to = (from + 1 + turn.draw(2)) % 3;
-    return {names_[std::min<size_t>(turn.draw(2 * names_.size() - 2), names_.size() - 1)], from, to};
+  Transfer draw_transfer(ClientStep& step) const {
+    const uint64_t from = step.draw(3);
+    const uint64_t to = (from + 1 + step.draw(2)) % 3;
+    return {names_[std::min<size_t>(step.draw(2 * names_.size() - 2), names_.size() - 1)], from, to};
   }
   static uint64_t third_account(const Transfer& transfer) { return 3 - transfer.from - transfer.to; }
   static Words reading(const std::string& bank) { return {"MGET", bank + "0", bank + "1", bank + "2"}; }
@@ -125,14 +125,14 @@ class Bank final : public Workload {
     return reply;
   }
 
-  static Result<void> read_through_library(const Turn& turn, const std::string& bank) {
-    const client::Answer answer = turn.call_library(reading(bank));
+  static Result<void> read_through_library(const ClientStep& step, const std::string& bank) {
+    const client::Answer answer = step.call_library(reading(bank));
     return answer.outcome == client::Outcome::kDone ? check_total(TRY(answer.reply()), bank) : Result<void>();
   }
 
-  static Result<void> fail_like_store(Turn& turn, Caller& caller, const std::string& bank) {
+  static Result<void> fail_like_store(ClientStep& step, Caller& caller, const std::string& bank) {
     constexpr const char* kCodes[] = {"CLUSTERDOWN", "LOADING", "MOVED", "OOM", "UNCERTAIN"};
-    const std::string error = fmt::format("{} says a script", kCodes[turn.draw(std::size(kCodes))]);
+    const std::string error = fmt::format("{} says a script", kCodes[step.draw(std::size(kCodes))]);
     const auto reply = caller.call({"EVAL", "return redis.error_reply(ARGV[1])", "1", bank, error}, {.error = error});
     TRY(demand(!caller.last_reply().starts_with('-' + error), "a script's {} looks like an error of the store", error));
     return error_of(reply);
@@ -144,8 +144,8 @@ class Bank final : public Workload {
   }
 
   // Leaves the values as they were, so only versions show the writes. An empty account is created and deleted again.
-  Result<void> move_and_return(const Turn& turn, const Transfer& transfer) {
-    Caller other = TRY(turn.connect_anywhere());
+  Result<void> move_and_return(const ClientStep& step, const Transfer& transfer) {
+    Caller other = TRY(step.connect_anywhere());
     TRY(load_script(other));
     for (const char* amount : {"1", "-1"}) TRY(other.call(by_script(transfer, amount)));
     return {};

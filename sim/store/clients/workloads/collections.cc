@@ -21,28 +21,28 @@ class Collections final : public Workload {
   explicit Collections(ClientHistory& history) : history_(history) {}
   const char* property() const override { return "collections"; }
 
-  Result<void> act(Turn& turn, Caller& caller) override {
-    const uint8_t database = kDatabases[turn.draw(kDatabases.size())];
-    types::Generator& generator = generators_[turn.draw(generators_.size())];
-    generator.begin_turn(turn.bits);
+  Result<void> act(ClientStep& step, Caller& caller) override {
+    const uint8_t database = kDatabases[step.draw(kDatabases.size())];
+    types::Generator& generator = generators_[step.draw(generators_.size())];
+    generator.begin_step(step.bits);
     TRY(caller.call({"SELECT", std::to_string(database)}));
-    auto perform = [&](const Words& command) { return record(turn, caller, database, command); };
-    const uint64_t choice = turn.draw(40);
-    if (choice < 3 && database != 0) return flush(turn, caller);
+    auto perform = [&](const Words& command) { return record(step, caller, database, command); };
+    const uint64_t choice = step.draw(40);
+    if (choice < 3 && database != 0) return flush(step, caller);
     if (choice >= 7 && &generator == &generators_.back())
-      for (uint64_t left = turn.draw(4); left > 0; --left) TRY(perform(generator.words_of(kFieldExpiries)));
+      for (uint64_t left = step.draw(4); left > 0; --left) TRY(perform(generator.words_of(kFieldExpiries)));
     if (choice < 7)
       return perform(generator.words_of("DEL <key>|MOVE <key> (0|11)|MOVE <own key> (0|11)|RENAME <own key> <key>"));
     TRY(perform(generator.draw_one(types::kWrites)));
     return perform(choice < 24 ? generator.draw_one(types::kWrites) : generator.read_whole({}));
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    Caller caller = TRY(turn.connect_to_one_of(machines));
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    Caller caller = TRY(step.connect_to_one_of(machines));
     for (const uint8_t database : kDatabases) {
       TRY(caller.call({"SELECT", std::to_string(database)}));
       for (types::Generator& generator : generators_)
-        for (const Words& read : generator.reads_of_own_keys()) TRY(record(turn, caller, database, read));
+        for (const Words& read : generator.reads_of_own_keys()) TRY(record(step, caller, database, read));
     }
     return {};
   }
@@ -56,10 +56,10 @@ class Collections final : public Workload {
       "HLEN <own key>|HRANDFIELD <own key> <signed count>|HMGET <own key> m0 m2 m4 m<n>|COPY <own key> <own key> "
       "REPLACE";
 
-  Result<void> record(const Turn& turn, Caller& caller, uint8_t database, const Words& command) {
-    HistoryRecorder recorder(turn.world, history_, turn.client);
+  Result<void> record(const ClientStep& step, Caller& caller, uint8_t database, const Words& command) {
+    HistoryRecorder recorder(step.world, history_, step.client);
     const size_t at =
-        recorder.begin_other({.nth = turn.nth, .args = command, .on_collection = true, .database = database});
+        recorder.begin_other({.nth = step.nth, .args = command, .on_collection = true, .database = database});
     recorder.sent(at, caller.id(), caller.sent() + 1);
     const auto reply = caller.call(command, {.error = ""});
     recorder.finish(at, outcome_of(reply), caller.last_reply());
@@ -73,11 +73,11 @@ class Collections final : public Workload {
     return error_of(reply);
   }
 
-  static Result<void> flush(const Turn& turn, Caller& caller) {
+  static Result<void> flush(const ClientStep& step, Caller& caller) {
     constexpr int kKeys = 16;  // so that most shards have one, also a child that has just been split off
     std::vector<Words> writes, reads;
     for (int nth = 0; nth < kKeys; ++nth) {
-      writes.push_back({"SET", fmt::format("flushed:{}.{}", turn.name(), nth), "1"});
+      writes.push_back({"SET", fmt::format("flushed:{}.{}", step.name(), nth), "1"});
       reads.push_back({"EXISTS", writes.back()[1]});
     }
     TRY(caller.send(writes));
@@ -86,7 +86,7 @@ class Collections final : public Workload {
     TRY(caller.send(reads));
     for (const Words& read : reads)
       TRY(demand(TRY(caller.receive(read[0], {})).integer == 0, "FLUSHDB has left {}", read[1]));
-    turn.world.trace().note(Probe::flushed_database_checked);
+    step.world.trace().note(Probe::flushed_database_checked);
     return {};
   }
 

@@ -22,19 +22,19 @@ class Connections final : public Workload {
   const char* property() const override { return "connections"; }
   bool attends() const override { return false; }
 
-  Result<void> act(Turn& turn, Caller& caller) override {
-    const auto machine = static_cast<uint32_t>(1 + turn.draw(turn.nodes.size()));
-    if (turn.nodes.is_off(machine)) return {};
-    NamedConnection named = TRY(open(turn, machine));
-    if (turn.draw(3) == 0) TRY(watch(named, TRY(turn.connect(machine))));
-    return error_of(list_and_kill(turn, caller, named));
+  Result<void> act(ClientStep& step, Caller& caller) override {
+    const auto machine = static_cast<uint32_t>(1 + step.draw(step.nodes.size()));
+    if (step.nodes.is_off(machine)) return {};
+    NamedConnection named = TRY(open(step, machine));
+    if (step.draw(3) == 0) TRY(watch(named, TRY(step.connect(machine))));
+    return error_of(list_and_kill(step, caller, named));
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    Caller caller = TRY(turn.connect_to_one_of(machines));
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    Caller caller = TRY(step.connect_to_one_of(machines));
     for (const uint32_t machine : machines) {
-      NamedConnection named = TRY(open(turn, machine));
-      if (!TRY(list_and_kill(turn, caller, named)) && !caller.last_reply().contains(*kVersionError.error))
+      NamedConnection named = TRY(open(step, machine));
+      if (!TRY(list_and_kill(step, caller, named)) && !caller.last_reply().contains(*kVersionError.error))
         return fail(ErrorCode::kUnavailable, fmt::format("a client of n{} is not listed and killed", machine));
     }
     return {};
@@ -43,8 +43,8 @@ class Connections final : public Workload {
  private:
   static constexpr Caller::Expected kVersionError{.error = "cluster version"};
 
-  Result<NamedConnection> open(const Turn& turn, uint32_t machine) {
-    NamedConnection named{TRY(turn.connect(machine)), fmt::format("named{}", ++opened_)};
+  Result<NamedConnection> open(const ClientStep& step, uint32_t machine) {
+    NamedConnection named{TRY(step.connect(machine)), fmt::format("named{}", ++opened_)};
     TRY(named.caller.call({"CLIENT", "SETNAME", named.name}));
     named.id = std::to_string(TRY(named.caller.call({"CLIENT", "ID"})).integer);
     return named;
@@ -62,14 +62,14 @@ class Connections final : public Workload {
   }
 
   // Returns false if the connection was not found, as happens when its node is silent.
-  static Result<bool> list_and_kill(Turn& turn, Caller& caller, NamedConnection& named) {
+  static Result<bool> list_and_kill(ClientStep& step, Caller& caller, NamedConnection& named) {
     const std::pair<Words, bool> filters[] = {{{"TYPE", "normal"}, true},    {{"TYPE", "pubsub"}, false},
                                               {{"USER", "default"}, true},   {{"NOT-USER", "default"}, false},
                                               {{"ID", named.id}, true},      {{"NOT-ID", named.id}, false},
                                               {{"DB", "0"}, true},           {{"DB", "1"}, false},
                                               {{"NOT-FLAGS", "b"}, true},    {{"FLAGS", "x"}, false},
                                               {{"NOT-LIB-NAME", "x"}, true}, {{"LIB-VER", "1"}, false}};
-    const auto& [filter, passes] = filters[turn.draw(std::size(filters))];
+    const auto& [filter, passes] = filters[step.draw(std::size(filters))];
     const protocol::Reply list =
         TRY(caller.call({"CLIENT", "LIST", "NAME", named.name, "NODES", "ALL", filter[0], filter[1]}, kVersionError));
     if (is_error(list)) return false;
@@ -79,7 +79,7 @@ class Connections final : public Workload {
     if (TRY(caller.call({"CLIENT", "KILL", "ID", named.id, "NAME", named.name}, kVersionError)).integer == 0)
       return false;
     if (named.caller.call({"PING"})) return corrupt("{} answers after it was killed", named.name);
-    turn.world.trace().note(Probe::connection_killed);
+    step.world.trace().note(Probe::connection_killed);
     return list.text.empty() != passes;
   }
 

@@ -19,51 +19,51 @@ class ConsumerGroup final : public Workload {
  public:
   const char* property() const override { return "consumer group"; }
 
-  Result<void> act(Turn& turn, Caller& caller) override {
-    TRY(find_group(turn, caller));
-    if (turn.draw(6) != 0) return submit(turn, caller);
-    const protocol::Reply claimed = TRY(caller.call(claim(turn, 3)));
+  Result<void> act(ClientStep& step, Caller& caller) override {
+    TRY(find_group(step, caller));
+    if (step.draw(6) != 0) return submit(step, caller);
+    const protocol::Reply claimed = TRY(caller.call(claim(step, 3)));
     for (const Entry& entry : entries_of(claimed)) {
-      turn.world.trace().note(Probe::pending_job_claimed);
+      step.world.trace().note(Probe::pending_job_claimed);
       TRY(acknowledge(caller, entry));
     }
     return {};
   }
 
-  Result<void> attend(Turn& turn, Caller& caller) override {
-    TRY(find_group(turn, caller));
-    if (turn.draw(5) == 0) return follow(turn, caller);
+  Result<void> attend(ClientStep& step, Caller& caller) override {
+    TRY(find_group(step, caller));
+    if (step.draw(5) == 0) return follow(step, caller);
     TRY(caller.call({"CLIENT", "SETNAME", kStream}));
-    const uint64_t timeout_ms = turn.draw(2) == 0 ? 0 : uint64_t{1} << turn.draw(12);
-    const protocol::Reply reply = TRY(caller.call({"XREADGROUP", "GROUP", kGroup, consumer(turn), "COUNT", "3", "BLOCK",
+    const uint64_t timeout_ms = step.draw(2) == 0 ? 0 : uint64_t{1} << step.draw(12);
+    const protocol::Reply reply = TRY(caller.call({"XREADGROUP", "GROUP", kGroup, consumer(step), "COUNT", "3", "BLOCK",
                                                    std::to_string(timeout_ms), "STREAMS", kStream, ">"},
                                                   blocking_for(timeout_ms)));
     const std::vector<Entry> entries = entries_of(reply);
     if (entries.empty() && (timeout_ms == 0 || !is_null(reply)))
-      return corrupt("XREADGROUP of {} ends early, without a job", turn.name());
+      return corrupt("XREADGROUP of {} ends early, without a job", step.name());
     for (const Entry& entry : entries) TRY(ledger_.delivered(entry.job));
     for (const Entry& entry : entries)
-      if (turn.draw(4) != 0) TRY(acknowledge(caller, entry));
+      if (step.draw(4) != 0) TRY(acknowledge(caller, entry));
     return {};
   }
 
-  Result<void> release(Turn& turn, Machines machines) override {
-    const size_t blocked = count_blocked(turn, machines, kStream);
+  Result<void> release(ClientStep& step, Machines machines) override {
+    const size_t blocked = count_blocked(step, machines, kStream);
     if (blocked == 0) return {};
-    Caller caller = TRY(turn.connect_to_one_of(machines));
-    TRY(find_group(turn, caller));
-    for (size_t nth = 0; nth < blocked; ++nth) TRY(submit(turn, caller, nth));
+    Caller caller = TRY(step.connect_to_one_of(machines));
+    TRY(find_group(step, caller));
+    for (size_t nth = 0; nth < blocked; ++nth) TRY(submit(step, caller, nth));
     return fail(ErrorCode::kTimeout, fmt::format("{} consumers stay blocked, although jobs are added", blocked));
   }
 
   // Reading the unread jobs makes them pending, too.
-  Result<void> audit(Turn& turn, Machines machines) override {
+  Result<void> audit(ClientStep& step, Machines machines) override {
     constexpr int kAll = 1'000'000;
-    Caller caller = TRY(turn.connect_to_one_of(machines));
-    TRY(find_group(turn, caller));
-    const auto unread = TRY(caller.call({"XREADGROUP", "GROUP", kGroup, consumer(turn), "STREAMS", kStream, ">"}));
+    Caller caller = TRY(step.connect_to_one_of(machines));
+    TRY(find_group(step, caller));
+    const auto unread = TRY(caller.call({"XREADGROUP", "GROUP", kGroup, consumer(step), "STREAMS", kStream, ">"}));
     for (const Entry& entry : entries_of(unread)) TRY(ledger_.delivered(entry.job));
-    const protocol::Reply claimed = TRY(caller.call(claim(turn, kAll)));
+    const protocol::Reply claimed = TRY(caller.call(claim(step, kAll)));
     std::vector<std::string> pending;
     for (const Entry& entry : entries_of(claimed)) pending.push_back(entry.job);
     return ledger_.check_stored(pending);
@@ -85,20 +85,20 @@ class ConsumerGroup final : public Workload {
       if (texts[i] == kField) entries.push_back({texts[i - 1], texts[i + 1]});
     return entries;
   }
-  static std::string consumer(const Turn& turn) { return fmt::format("c{}", turn.client); }
-  static Words claim(const Turn& turn, int count) {
-    return {"XAUTOCLAIM", kStream, kGroup, consumer(turn), "0", "0", "COUNT", std::to_string(count)};
+  static std::string consumer(const ClientStep& step) { return fmt::format("c{}", step.client); }
+  static Words claim(const ClientStep& step, int count) {
+    return {"XAUTOCLAIM", kStream, kGroup, consumer(step), "0", "0", "COUNT", std::to_string(count)};
   }
 
-  Result<void> find_group(const Turn& turn, Caller& caller) {
-    TRY(turn.select_database_of(property(), caller));
+  Result<void> find_group(const ClientStep& step, Caller& caller) {
+    TRY(step.select_database_of(property(), caller));
     if (!has_group_) TRY(caller.call({"XGROUP", "CREATE", kStream, kGroup, "0", "MKSTREAM"}, {.error = "BUSYGROUP"}));
     has_group_ = true;
     return {};
   }
 
-  Result<void> submit(const Turn& turn, Caller& caller, size_t nth = 0) {
-    const std::string job = fmt::format("{}.{}", turn.name(), nth);
+  Result<void> submit(const ClientStep& step, Caller& caller, size_t nth = 0) {
+    const std::string job = fmt::format("{}.{}", step.name(), nth);
     TRY(ledger_.submitted(job, ClientOutcome::kOpen));
     const auto reply = caller.call({"XADD", kStream, "*", kField, job});
     TRY(ledger_.submitted(job, outcome_of(reply)));
@@ -106,13 +106,13 @@ class ConsumerGroup final : public Workload {
     return error_of(reply);
   }
 
-  Result<void> follow(Turn& turn, Caller& caller) const {
+  Result<void> follow(ClientStep& step, Caller& caller) const {
     const size_t earlier = places_.size();
-    const uint64_t timeout_ms = uint64_t{1} << turn.draw(11);
+    const uint64_t timeout_ms = uint64_t{1} << step.draw(11);
     const Words read{"XREAD", "BLOCK", std::to_string(timeout_ms), "STREAMS", kStream, "$"};
     for (const Entry& entry : entries_of(TRY(caller.call(read, blocking_for(timeout_ms)))))
       if (const auto place = places_.find(entry.job); place != places_.end() && place->second < earlier)
-        return corrupt("XREAD with $ of {} gets the earlier job {}", turn.name(), entry.job);
+        return corrupt("XREAD with $ of {} gets the earlier job {}", step.name(), entry.job);
     return {};
   }
 

@@ -17,16 +17,16 @@ class OwnHashes final : public Workload {
   bool attends() const override { return false; }
   bool uses_library() const override { return true; }
 
-  Result<void> act(Turn& turn, Caller& /*caller*/) override {
-    std::optional<Hashes>& hashes = hashes_[{turn.client, turn.draw(2)}];  // an unknown outcome loses only one
+  Result<void> act(ClientStep& step, Caller& /*caller*/) override {
+    std::optional<Hashes>& hashes = hashes_[{step.client, step.draw(2)}];  // an unknown outcome loses only one
     if (!hashes || hashes->is_lost)
-      hashes = Hashes{{fmt::format("{{h{}}}{}.", turn.client, turn.nth), {"hash", "hash"}, 24}};
+      hashes = Hashes{{fmt::format("{{h{}}}{}.", step.client, step.nth), {"hash", "hash"}, 24}};
     types::Generator& generator = hashes->generator;
-    generator.begin_turn(turn.bits);
+    generator.begin_step(step.bits);
     const bool writes = generator.below(3) != 0;
     auto ask = [&](const Words& command) -> Result<protocol::Reply> {
       hashes->is_lost = writes;  // this process may be killed during the call
-      const client::Answer answer = turn.call_library(command);
+      const client::Answer answer = step.call_library(command);
       hashes->is_lost = writes && answer.outcome == client::Outcome::kUnknown;
       if (answer.outcome == client::Outcome::kDone && !(writes && answer.raw.starts_with("-OOM ")))
         return answer.reply();
@@ -36,7 +36,7 @@ class OwnHashes final : public Workload {
       return hashes->model.check_scan(generator.words_of("<key>")[0], generator, ask);
     // The hash then stays in another slot than its pages name, where splits and the oracle of storage meet it.
     if (writes && generator.below(10) == 0) {
-      const Words rename = generator.words_of(fmt::format("RENAME <own key> moved{}.{}", turn.client, turn.nth));
+      const Words rename = generator.words_of(fmt::format("RENAME <own key> moved{}.{}", step.client, step.nth));
       const protocol::Reply reply = TRY(ask(rename));
       return reply.text.starts_with("CROSSSLOT") || reply.text.contains(kCrossShardLimit)
                  ? Result<void>()
@@ -49,8 +49,8 @@ class OwnHashes final : public Workload {
     return hashes->model.check(command, TRY(ask(command)));
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    Caller caller = TRY(turn.connect_to_one_of(machines));
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    Caller caller = TRY(step.connect_to_one_of(machines));
     for (auto& [owner, hashes] : hashes_)
       if (!hashes->is_lost)
         for (const Words& read : hashes->generator.reads_of_own_keys())

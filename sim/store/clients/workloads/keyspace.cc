@@ -32,21 +32,21 @@ class KeysOfClient {
  public:
   explicit KeysOfClient(uint32_t client) : prefix_(fmt::format("c{}:", client)) {}
 
-  Result<void> act(Turn& turn) {
+  Result<void> act(ClientStep& step) {
     constexpr size_t kMaxKeys = 100;  // each read covers all of them
-    const uint64_t choice = turn.draw(16);
-    if (choice < 2) return remove(turn);
-    if (choice < 8 && keys_.size() < kMaxKeys) return create(turn);
-    switch (turn.draw(10)) {
-      case 0: return get(turn);
-      case 1: return count(turn, with_all_keys("EXISTS"));
-      case 2: return count(turn, {"DBSIZE"});
-      case 3: return count_by_info(turn);
-      case 4: return check_list(TRY(ask(turn, listing())), false);
-      case 5: return check_list(TRY(ask(turn, {"RANGE", prefix_, prefix_, "PREFIX"})), true);
-      case 6: return list_in_script(turn, "return redis.call('KEYS', ARGV[1])");
-      case 7: return list_in_script(turn, kScanLua);
-      default: return scan(turn, turn.draw(2) == 0);
+    const uint64_t choice = step.draw(16);
+    if (choice < 2) return remove(step);
+    if (choice < 8 && keys_.size() < kMaxKeys) return create(step);
+    switch (step.draw(10)) {
+      case 0: return get(step);
+      case 1: return count(step, with_all_keys("EXISTS"));
+      case 2: return count(step, {"DBSIZE"});
+      case 3: return count_by_info(step);
+      case 4: return check_list(TRY(ask(step, listing())), false);
+      case 5: return check_list(TRY(ask(step, {"RANGE", prefix_, prefix_, "PREFIX"})), true);
+      case 6: return list_in_script(step, "return redis.call('KEYS', ARGV[1])");
+      case 7: return list_in_script(step, kScanLua);
+      default: return scan(step, step.draw(2) == 0);
     }
   }
 
@@ -59,43 +59,43 @@ class KeysOfClient {
     return corrupt("the reply to {} for the keys {}* {}", command, prefix_, how);
   }
 
-  Result<protocol::Reply> ask(const Turn& turn, const Words& command) const {
-    const client::Answer answer = turn.call_library(command);
+  Result<protocol::Reply> ask(const ClientStep& step, const Words& command) const {
+    const client::Answer answer = step.call_library(command);
     if (answer.outcome != client::Outcome::kDone) return fail(ErrorCode::kUnavailable, answer.why);
     if (answer.raw.starts_with('-')) return wrong(command[0], "is " + shown_reply(answer.raw));
     return answer.reply();
   }
 
-  Result<protocol::Reply> ask_next_node(const Turn& turn, const Words& command) {
-    Caller caller = TRY(turn.connect(1 + asked_nodes_++ % turn.nodes.size()));
-    caller.begin(turn.nth);
+  Result<protocol::Reply> ask_next_node(const ClientStep& step, const Words& command) {
+    Caller caller = TRY(step.connect(1 + asked_nodes_++ % step.nodes.size()));
+    caller.begin(step.nth);
     return caller.call(command);
   }
 
   // --- Writes
 
-  Result<void> create(const Turn& turn) {
+  Result<void> create(const ClientStep& step) {
     Words command{"MSET"};
     Words keys;
     for (const char letter : {'a', 'b', 'c'})
-      command.insert(command.end(), 2, keys.emplace_back(fmt::format("{}{}{}", prefix_, letter, turn.nth)));
-    return write(turn, command, keys, Exists::kYes);
+      command.insert(command.end(), 2, keys.emplace_back(fmt::format("{}{}{}", prefix_, letter, step.nth)));
+    return write(step, command, keys, Exists::kYes);
   }
 
-  Result<void> remove(const Turn& turn) {
+  Result<void> remove(const ClientStep& step) {
     Words command{"DEL"};
     for (const auto& [key, exists] : keys_)
       if (exists == Exists::kYes && command.size() <= 2) command.push_back(key);
     if (command.size() == 1) return {};
-    return write(turn, command, Words(command.begin() + 1, command.end()), Exists::kNo);
+    return write(step, command, Words(command.begin() + 1, command.end()), Exists::kNo);
   }
 
-  Result<void> write(const Turn& turn, const Words& command, const Words& keys, Exists after) {
+  Result<void> write(const ClientStep& step, const Words& command, const Words& keys, Exists after) {
     const auto note = [&](Exists exists) {
       for (const std::string& key : keys) keys_[key] = exists;
     };
     note(Exists::kUnknown);  // this process may be killed during the call
-    const client::Answer answer = turn.call_library(command);
+    const client::Answer answer = step.call_library(command);
     if (answer.outcome == client::Outcome::kUnknown) return {};
     const bool has_effect = answer.outcome == client::Outcome::kDone && !answer.raw.starts_with("-OOM");
     note(has_effect == (after == Exists::kYes) ? Exists::kYes : Exists::kNo);
@@ -115,9 +115,9 @@ class KeysOfClient {
     return words;
   }
 
-  Result<void> get(const Turn& turn) const {
+  Result<void> get(const ClientStep& step) const {
     const Words command = with_all_keys("MGET");
-    const protocol::Reply reply = TRY(ask(turn, command));
+    const protocol::Reply reply = TRY(ask(step, command));
     if (reply.elements.size() != keys_.size()) return wrong("MGET", "has another number of values than of keys");
     std::set<std::string> listed;
     for (size_t i = 1; const protocol::Reply& value : reply.elements) {
@@ -130,17 +130,17 @@ class KeysOfClient {
   }
 
   // DBSIZE counts the keys of all clients, so it has no upper bound.
-  Result<void> count(const Turn& turn, const Words& command) const {
-    const int64_t counted = TRY(ask(turn, command)).integer;
+  Result<void> count(const ClientStep& step, const Words& command) const {
+    const int64_t counted = TRY(ask(step, command)).integer;
     const int64_t sure = count_of(Exists::kYes), unsure = count_of(Exists::kUnknown);
     if (counted >= sure && (command[0] == "DBSIZE" || counted <= sure + unsure)) return {};
     return wrong(command[0], fmt::format("is {}, but {} of them exist and {} more may", counted, sure, unsure));
   }
 
   // Dump tools scan only the databases that INFO lists. Before cluster version 6, a node counts its own replicas.
-  Result<void> count_by_info(const Turn& turn) {
+  Result<void> count_by_info(const ClientStep& step) {
     constexpr std::string_view kField = "db0:keys=";
-    const std::string info = TRY(ask_next_node(turn, {"INFO", "consensus", "keyspace"})).text;
+    const std::string info = TRY(ask_next_node(step, {"INFO", "consensus", "keyspace"})).text;
     std::string_view version = info;
     take_until(version, "\ncluster_version:");
     if (!rules_of(static_cast<uint32_t>(leading_number(version))).database_counts) return {};
@@ -161,18 +161,18 @@ class KeysOfClient {
     return check_listed(command, std::move(listed));
   }
 
-  Result<void> list_in_script(Turn& turn, const char* script) const {
-    Caller caller = TRY(turn.connect_anywhere());
-    caller.begin(turn.nth);
+  Result<void> list_in_script(ClientStep& step, const char* script) const {
+    Caller caller = TRY(step.connect_anywhere());
+    caller.begin(step.nth);
     const protocol::Reply reply =
-        TRY(caller.call({turn.draw(2) == 0 ? "EVAL" : "EVAL_RO", script, "0", prefix_ + "*"}, {.error = "exceed"}));
+        TRY(caller.call({step.draw(2) == 0 ? "EVAL" : "EVAL_RO", script, "0", prefix_ + "*"}, {.error = "exceed"}));
     const std::vector<std::string> keys = texts_of(reply);
     return is_error(reply) ? Result<void>() : check_listed("a script's listing", {keys.begin(), keys.end()});
   }
 
   // With `in_turn`, the calls go to the nodes in turn. COUNT is then a fraction of all keys, so a scan that starts
   // again on each node does not end. If a call fails, the next node gets the same cursor.
-  Result<void> scan(const Turn& turn, bool in_turn) {
+  Result<void> scan(const ClientStep& step, bool in_turn) {
     constexpr int kMaxPages = 10'000;
     constexpr int kPagesPerCount = 16;
     constexpr int kMaxFailures = 4;
@@ -182,10 +182,10 @@ class KeysOfClient {
     std::string cursor = "0";
     int64_t size = 0;
     for (int page = 1, failures = 0; page <= kMaxPages; ++page) {
-      if (in_turn && page % kPagesPerCount == 1) size = TRY(ask(turn, {"DBSIZE"})).integer;
+      if (in_turn && page % kPagesPerCount == 1) size = TRY(ask(step, {"DBSIZE"})).integer;
       const auto reply =
-          in_turn ? ask_next_node(turn, {"SCAN", cursor, "COUNT", std::to_string(1 + size / 8)})
-                  : ask(turn, {"SCAN", cursor, "MATCH", prefix_ + "*", "COUNT", std::to_string(page * page)});
+          in_turn ? ask_next_node(step, {"SCAN", cursor, "COUNT", std::to_string(1 + size / 8)})
+                  : ask(step, {"SCAN", cursor, "MATCH", prefix_ + "*", "COUNT", std::to_string(page * page)});
       if (!reply && in_turn && !is_corrupt(reply) && ++failures < kMaxFailures) continue;
       if (!reply) return error_of(reply);
       if (reply->elements.size() != 2) return wrong("SCAN", "is not a cursor and a list");
@@ -220,12 +220,12 @@ class KeyspaceWorkload final : public Workload {
   bool attends() const override { return false; }
   bool uses_library() const override { return true; }
 
-  Result<void> act(Turn& turn, Caller& /*caller*/) override {
-    return keys_.try_emplace(turn.client, turn.client).first->second.act(turn);
+  Result<void> act(ClientStep& step, Caller& /*caller*/) override {
+    return keys_.try_emplace(step.client, step.client).first->second.act(step);
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    Caller caller = TRY(turn.connect_to_one_of(machines));
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    Caller caller = TRY(step.connect_to_one_of(machines));
     for (const auto& [client, keys] : keys_) TRY(keys.audit(caller));
     return {};
   }

@@ -69,24 +69,24 @@ class ListAppend final : public Workload {
  public:
   const char* property() const override { return "strict serializability"; }
 
-  Result<void> act(Turn& turn, Caller& caller) override {
-    const uint64_t way = turn.draw(12);
-    KeyAccesses accesses = draw_accesses(turn, way < 2 ? 1 : 2 + turn.draw(3));
-    if (way < 2) return record(turn, accesses, [&] { return in_array(caller.call(accesses[0].command())); });
-    if (way < 5) return record(turn, accesses, [&] { return caller.transact(commands_of_accesses(accesses)); });
-    if (way < 8) return record(turn, accesses, [&] { return evaluate(turn, caller, accesses); });
-    if (way == 8) return record(turn, accesses, [&] { return transact_with_retries(turn, caller, accesses); });
-    if (way == 9) return pipeline(turn, caller, accesses.back().key);
+  Result<void> act(ClientStep& step, Caller& caller) override {
+    const uint64_t way = step.draw(12);
+    KeyAccesses accesses = draw_accesses(step, way < 2 ? 1 : 2 + step.draw(3));
+    if (way < 2) return record(step, accesses, [&] { return in_array(caller.call(accesses[0].command())); });
+    if (way < 5) return record(step, accesses, [&] { return caller.transact(commands_of_accesses(accesses)); });
+    if (way < 8) return record(step, accesses, [&] { return evaluate(step, caller, accesses); });
+    if (way == 8) return record(step, accesses, [&] { return transact_with_retries(step, caller, accesses); });
+    if (way == 9) return pipeline(step, caller, accesses.back().key);
     Words mget{"MGET"};
-    for (KeyAccess& access : accesses) mget.push_back((access = {draw_key(turn, "text")}).key);
-    return record(turn, accesses, [&] { return caller.call(mget); });
+    for (KeyAccess& access : accesses) mget.push_back((access = {draw_key(step, "text")}).key);
+    return record(step, accesses, [&] { return caller.call(mget); });
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    Caller caller = TRY(turn.connect_to_one_of(machines));
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    Caller caller = TRY(step.connect_to_one_of(machines));
     std::map<std::string, std::vector<int64_t>> stored;
     for (const std::string& key : keys_)
-      TRY(record(turn, {{key}}, [&] {
+      TRY(record(step, {{key}}, [&] {
         Result<protocol::Reply> reply = caller.call(KeyAccess{key}.command());
         if (reply) stored[key] = elements_in(*reply);
         return in_array(std::move(reply));
@@ -98,22 +98,22 @@ class ListAppend final : public Workload {
                        first.element);
     const check::ModelVerdict verdict = TRY(check::check_built_in(history_, {"list-append"}));
     if (verdict.validity == check::Validity::kViolation) return corrupt("{}: {}", verdict.anomaly, verdict.summary);
-    if (verdict.judged > 0) turn.world.trace().note(Probe::units_over_shards_judged);
+    if (verdict.judged > 0) step.world.trace().note(Probe::units_over_shards_judged);
     return {};
   }
 
  private:
   // Clients move on to new keys, so that values stay short.
-  std::string draw_key(Turn& turn, std::string_view type) {
+  std::string draw_key(ClientStep& step, std::string_view type) {
     constexpr uint64_t kOperationsOfGeneration = 100;
-    return *keys_.insert(fmt::format("{}{}.{}", type, operations_ / kOperationsOfGeneration, turn.draw(3))).first;
+    return *keys_.insert(fmt::format("{}{}.{}", type, operations_ / kOperationsOfGeneration, step.draw(3))).first;
   }
-  KeyAccesses draw_accesses(Turn& turn, size_t count) {
+  KeyAccesses draw_accesses(ClientStep& step, size_t count) {
     ++operations_;
     KeyAccesses accesses;
     while (accesses.size() < count) {
-      std::string key = draw_key(turn, turn.draw(2) == 0 ? "list" : "text");
-      accesses.push_back({std::move(key), turn.draw(3) == 0 ? 0 : ++last_element_});
+      std::string key = draw_key(step, step.draw(2) == 0 ? "list" : "text");
+      accesses.push_back({std::move(key), step.draw(3) == 0 ? 0 : ++last_element_});
     }
     return accesses;
   }
@@ -124,31 +124,31 @@ class ListAppend final : public Workload {
     return array;
   }
 
-  check::OpId invoke(const Turn& turn, const KeyAccesses& accesses) {
+  check::OpId invoke(const ClientStep& step, const KeyAccesses& accesses) {
     const auto client = static_cast<uint32_t>(history_.operations.size());  // the operations of a process may overlap
-    return history_.invoke({client, "txn", transaction_of(accesses, nullptr)}, turn.world.now());
+    return history_.invoke({client, "txn", transaction_of(accesses, nullptr)}, step.world.now());
   }
 
-  Result<void> complete(const Turn& turn, check::OpId id, const KeyAccesses& accesses,
+  Result<void> complete(const ClientStep& step, check::OpId id, const KeyAccesses& accesses,
                         const Result<protocol::Reply>& reply) {
-    if (outcome_of(reply) == ClientOutcome::kFailed) history_.did_not_happen(id, turn.world.now());
+    if (outcome_of(reply) == ClientOutcome::kFailed) history_.did_not_happen(id, step.world.now());
     if (!reply) return error_of(reply);
     if (reply->elements.size() != accesses.size())
-      return corrupt("{} has {} replies to {} commands", turn.name(), reply->elements.size(), accesses.size());
-    history_.complete(id, transaction_of(accesses, reply->elements.data()), turn.world.now());
+      return corrupt("{} has {} replies to {} commands", step.name(), reply->elements.size(), accesses.size());
+    history_.complete(id, transaction_of(accesses, reply->elements.data()), step.world.now());
     return {};
   }
 
-  Result<void> record(const Turn& turn, const KeyAccesses& accesses,
+  Result<void> record(const ClientStep& step, const KeyAccesses& accesses,
                       const std::function<Result<protocol::Reply>()>& call) {
-    const check::OpId id = invoke(turn, accesses);
-    return complete(turn, id, accesses, call());
+    const check::OpId id = invoke(step, accesses);
+    return complete(step, id, accesses, call());
   }
 
   // The script names its first key, its first and its last, or none.
-  Words script_of(Turn& turn, const KeyAccesses& accesses) const {
-    Words words = is_script_known_ && turn.draw(4) != 0 ? Words{"EVALSHA", kCommandsSha} : Words{"EVAL", kCommandsLua};
-    const uint64_t named = std::min<uint64_t>(turn.draw(4), 2);
+  Words script_of(ClientStep& step, const KeyAccesses& accesses) const {
+    Words words = is_script_known_ && step.draw(4) != 0 ? Words{"EVALSHA", kCommandsSha} : Words{"EVAL", kCommandsLua};
+    const uint64_t named = std::min<uint64_t>(step.draw(4), 2);
     words.push_back(std::to_string(named));
     if (named > 0) words.push_back(accesses.front().key);
     if (named > 1) words.push_back(accesses.back().key);
@@ -159,29 +159,29 @@ class ListAppend final : public Workload {
     return words;
   }
 
-  Result<protocol::Reply> evaluate(Turn& turn, Caller& caller, const KeyAccesses& accesses) {
-    protocol::Reply reply = TRY(caller.call(script_of(turn, accesses)));
+  Result<protocol::Reply> evaluate(ClientStep& step, Caller& caller, const KeyAccesses& accesses) {
+    protocol::Reply reply = TRY(caller.call(script_of(step, accesses)));
     is_script_known_ = true;
     return reply;
   }
 
   // Some scripts, which may share a commit, and a command. Each appends to `key`.
-  Result<void> pipeline(Turn& turn, Caller& caller, const std::string& key) {
-    std::vector<KeyAccesses> units(2 + turn.draw(4));
+  Result<void> pipeline(ClientStep& step, Caller& caller, const std::string& key) {
+    std::vector<KeyAccesses> units(2 + step.draw(4));
     std::vector<Words> commands;
     std::vector<check::OpId> ids;
     for (KeyAccesses& unit : units) {
       const bool is_script = &unit != &units.back();
-      if (is_script) unit = draw_accesses(turn, 1 + turn.draw(2));
+      if (is_script) unit = draw_accesses(step, 1 + step.draw(2));
       unit.push_back({key, ++last_element_});
-      commands.push_back(is_script ? script_of(turn, unit) : unit[0].command());
-      ids.push_back(invoke(turn, unit));
+      commands.push_back(is_script ? script_of(step, unit) : unit[0].command());
+      ids.push_back(invoke(step, unit));
     }
     TRY(caller.send(commands));
     for (size_t at = 0; at < units.size(); ++at) {
       Result<protocol::Reply> reply = caller.receive(commands[at][0], {});
       if (at + 1 == units.size()) reply = in_array(std::move(reply));
-      TRY(complete(turn, ids[at], units[at], reply));
+      TRY(complete(step, ids[at], units[at], reply));
       if (at > 0) pipelined_.emplace_back(units[at - 1].back(), units[at].back());
     }
     return {};
@@ -199,19 +199,19 @@ class ListAppend final : public Workload {
   }
 
   // Each attempt has a connection of its own, so the client's is never bound to a session.
-  static Result<protocol::Reply> transact_with_retries(Turn& turn, Caller& caller, const KeyAccesses& accesses) {
+  static Result<protocol::Reply> transact_with_retries(ClientStep& step, Caller& caller, const KeyAccesses& accesses) {
     const auto session = caller.call({"SESSION", "OPEN"});
     if (!session) return is_corrupt(session) ? session : fail(ErrorCode::kUnavailable, session.error().message);
     Result<protocol::Reply> known = fail(ErrorCode::kUnavailable, "no attempt has reached a shard");
     std::string first_reply;
-    for (uint64_t left = 2 + turn.draw(2); left > 0; --left) {
-      turn.draw(2);  // so that connect_anywhere() may choose another node
-      auto own = turn.connect_anywhere();
+    for (uint64_t left = 2 + step.draw(2); left > 0; --left) {
+      step.draw(2);  // so that connect_anywhere() may choose another node
+      auto own = step.connect_anywhere();
       if (!own) continue;
       const auto reply = transact_in_session(*own, session->integer, accesses);
       if (is_corrupt(reply)) return reply;
       if (reply && known && own->last_reply() != first_reply)
-        return corrupt("a retry of {} gets another reply", turn.name());
+        return corrupt("a retry of {} gets another reply", step.name());
       if (reply) first_reply = own->last_reply();
       if (reply || (!known && outcome_of(reply) == ClientOutcome::kUnknown)) known = reply;
     }

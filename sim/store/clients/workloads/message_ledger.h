@@ -34,7 +34,7 @@ class MessageLedger {
   }
 
   // The executed messages that the subscriber has not got yet.
-  std::vector<std::string> owed(uint64_t subscriber) const {
+  std::vector<std::string> pending(uint64_t subscriber) const {
     return awaited(subscriber, [](const Message& one) { return one.acknowledged || one.committed; });
   }
   // The messages that the subscriber must still get if their unit has committed.

@@ -9,12 +9,12 @@ namespace mneme::sim {
 class MovingToken {
  public:
   // Call only if the run evicts no keys. Suspends.
-  Result<void> act(Turn& turn);
+  Result<void> act(ClientStep& step);
 
  private:
-  Result<void> place(Turn& turn, Caller& caller);
-  Result<void> move(Turn& turn, Caller& caller);
-  Result<void> find(Turn& turn, Caller& caller, bool is_scored);
+  Result<void> place(ClientStep& step, Caller& caller);
+  Result<void> move(ClientStep& step, Caller& caller);
+  Result<void> find(ClientStep& step, Caller& caller, bool is_scored);
 
   uint64_t token_ = 0;  // after a write with an unknown outcome, the client takes another one
   bool is_placed_ = false;

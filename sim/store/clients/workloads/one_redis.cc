@@ -45,27 +45,27 @@ return replies)";
 
 class Race {
  public:
-  Race(Turn& turn, int64_t database, bool swaps) : turn_(turn), database_(database), swaps_(swaps) {}
+  Race(ClientStep& step, int64_t database, bool swaps) : step_(step), database_(database), swaps_(swaps) {}
 
   // Suspends.
   Result<void> run() {
-    Caller referee = TRY(turn_.connect_anywhere());
-    referee.begin(turn_.nth);
+    Caller referee = TRY(step_.connect_anywhere());
+    referee.begin(step_.nth);
     if (!TRY(rules_at(referee)).lock_escalation) return {};
     // A node that has not raised the number itself may not know of it yet.
     TRY(provide_databases(referee));
     std::vector<Caller> racers;
-    for (uint64_t left = 2 + turn_.draw(3); left > 0; --left) {
-      turn_.draw(2);  // so that connect_anywhere() may choose another node
-      Caller& racer = racers.emplace_back(TRY(turn_.connect_anywhere()));
-      racer.begin(turn_.nth);
+    for (uint64_t left = 2 + step_.draw(3); left > 0; --left) {
+      step_.draw(2);  // so that connect_anywhere() may choose another node
+      Caller& racer = racers.emplace_back(TRY(step_.connect_anywhere()));
+      racer.begin(step_.nth);
       TRY(provide_databases(racer));
       TRY(racer.call({"SELECT", std::to_string(database_)}));
     }
-    const int64_t session = turn_.draw(4) == 0 ? TRY(begin_session(racers.front())) : 0;
+    const int64_t session = step_.draw(4) == 0 ? TRY(begin_session(racers.front())) : 0;
     TRY(clear(referee));
 
-    Result<void> raced = fiber::with_scope(turn_.env.scheduler, [&](fiber::Scope& scope) {
+    Result<void> raced = fiber::with_scope(step_.env.scheduler, [&](fiber::Scope& scope) {
       for (size_t at = 0; at < racers.size(); ++at)
         scope.spawn("racer", [&, at]() -> Result<void> {
           const Result<void> played = play(racers[at], at, at == 0 && session != 0);
@@ -76,7 +76,7 @@ class Race {
     if (is_corrupt(raced)) return raced;
     TRY(demand(is_sequential(units_, database_), "no order of these units gives their replies\n{}",
                fmt::join(story_, "\n")));
-    turn_.world.trace().note(Probe::units_over_shards_judged);
+    step_.world.trace().note(Probe::units_over_shards_judged);
     return {};
   }
 
@@ -122,12 +122,12 @@ class Race {
   }
 
   Words draw_command() {
-    const uint64_t first = turn_.draw(kKeys);
+    const uint64_t first = step_.draw(kKeys);
     const std::string key = key_of(first);
-    const std::string other = key_of((first + 1 + turn_.draw(kKeys - 1)) % kKeys);
+    const std::string other = key_of((first + 1 + step_.draw(kKeys - 1)) % kKeys);
     const std::string value = std::to_string(++values_);
     const std::string second_database = std::to_string(database_ + 1);
-    switch (turn_.draw(29)) {
+    switch (step_.draw(29)) {
       case 0: return {"FLUSHDB"};
       case 1: return swaps_ ? Words{"SWAPDB", std::to_string(database_), second_database} : Words{"FLUSHDB"};
       case 2: return {"MOVE", key, second_database};
@@ -144,15 +144,15 @@ class Race {
       case 13: return {"COPY", key, other, "REPLACE"};
       case 14: return {"APPEND", key, value};
       case 15: return {"CLUSTER", "COUNTKEYSINSLOT", std::to_string(slot_of(key))};
-      default: return turn_.draw(2) == 0 ? Words{"GET", key} : Words{"SET", key, value};
+      default: return step_.draw(2) == 0 ? Words{"GET", key} : Words{"SET", key, value};
     }
   }
 
   Unit draw_unit() {
     constexpr Way kWays[] = {Way::kTransaction, Way::kTransaction, Way::kScript, Way::kScanningScript};
-    const uint64_t choice = turn_.draw(4 * std::size(kWays));
+    const uint64_t choice = step_.draw(4 * std::size(kWays));
     Unit unit{choice < std::size(kWays) ? kWays[choice] : Way::kPlain, {draw_command()}};
-    for (uint64_t left = unit.way == Way::kPlain ? 0 : 1 + turn_.draw(3); left > 0; --left)
+    for (uint64_t left = unit.way == Way::kPlain ? 0 : 1 + step_.draw(3); left > 0; --left)
       unit.commands.push_back(draw_command());
     return unit;
   }
@@ -174,8 +174,8 @@ class Race {
   }
 
   Result<void> play(Caller& caller, size_t connection, bool is_numbered) {
-    for (uint64_t pipelines = 1 + turn_.draw(2); pipelines > 0; --pipelines) {
-      std::vector<Unit> pipeline(1 + turn_.draw(4));
+    for (uint64_t pipelines = 1 + step_.draw(2); pipelines > 0; --pipelines) {
+      std::vector<Unit> pipeline(1 + step_.draw(4));
       for (Unit& unit : pipeline) unit = draw_unit();
       TRY(exchange(caller, connection, pipeline, is_numbered));
     }
@@ -230,7 +230,7 @@ class Race {
 
   static constexpr uint64_t kKeys = 4;
 
-  Turn& turn_;
+  ClientStep& step_;
   const int64_t database_;
   const bool swaps_;
   std::vector<SequentialUnit> units_;
@@ -252,21 +252,21 @@ class OneRedis final : public Workload {
   bool attends() const override { return false; }
 
   // A race takes as long as many other operations, so few run at once.
-  Result<void> act(Turn& turn, Caller& /*caller*/) override {
+  Result<void> act(ClientStep& step, Caller& /*caller*/) override {
     constexpr size_t kMaxRaces = 2;
     if (!may_cross_ || free_databases_.empty() || races_ == kMaxRaces) return {};
     const int64_t database = free_databases_.back();
     free_databases_.pop_back();
     ++races_;
-    Race race(turn, database, swaps_);
-    const fiber::Finally end(turn.env.scheduler, [&] {
+    Race race(step, database, swaps_);
+    const fiber::Finally end(step.env.scheduler, [&] {
       --races_;
       if (!race.may_have_late_units()) free_databases_.push_back(database);
     });
     return race.run();
   }
 
-  Result<void> audit(Turn& /*turn*/, Machines /*machines*/) override { return {}; }
+  Result<void> audit(ClientStep& /*step*/, Machines /*machines*/) override { return {}; }
 
  private:
   const bool may_cross_;

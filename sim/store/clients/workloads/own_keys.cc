@@ -26,19 +26,19 @@ class OwnKeys final : public Workload {
   }
   bool attends() const override { return false; }
 
-  Result<void> act(Turn& turn, Caller& caller) override {
-    Owner& owner = owners_.try_emplace(turn.client, turn).first->second;
-    const uint32_t machine = turn.any_machine();  // a cache redirects from one connection to another of the same node
-    const Mixer::Client client{turn.env, caller, [&] { return turn.connect(machine); }};
+  Result<void> act(ClientStep& step, Caller& caller) override {
+    Owner& owner = owners_.try_emplace(step.client, step).first->second;
+    const uint32_t machine = step.any_machine();  // a cache redirects from one connection to another of the same node
+    const Mixer::Client client{step.env, caller, [&] { return step.connect(machine); }};
     if (owner.mixer) TRY(owner.mixer->catch_up(client));
-    if (!owner.mixer || owner.mixer->is_lost()) take_new_keys(turn, owner);
-    return owner.mixer->turn(client, turn.bits);
+    if (!owner.mixer || owner.mixer->is_lost()) take_new_keys(step, owner);
+    return owner.mixer->step(client, step.bits);
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    Caller caller = TRY(turn.connect_to_one_of(machines));
-    const uint32_t other = machines[turn.draw(machines.size())];
-    const Mixer::Client client{turn.env, caller, [&] { return turn.connect(other); }, /*is_at_rest=*/true};
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    Caller caller = TRY(step.connect_to_one_of(machines));
+    const uint32_t other = machines[step.draw(machines.size())];
+    const Mixer::Client client{step.env, caller, [&] { return step.connect(other); }, /*is_at_rest=*/true};
     for (auto& [number, owner] : owners_) {
       Result<void> caught_up = owner.mixer ? owner.mixer->catch_up(client) : Result<void>();
       if (!caught_up && has_memory_limit_ && fails_with(caught_up, ErrorCode::kNoSpace)) continue;
@@ -48,35 +48,35 @@ class OwnKeys final : public Workload {
     if (has_memory_limit_) return {};  // the nodes may refuse writes
     if (!has_gone_on_) {
       has_gone_on_ = true;
-      TRY(go_on(turn, client));
+      TRY(go_on(step, client));
     }
     for (auto& [number, owner] : owners_) TRY(owner.library.check_dump(caller));
     // The same in each attempt; otherwise a mode that works would hide one that does not.
-    const uint64_t mode = turn.world.fate().draw(Choice::kClient, turn.client, 31);
+    const uint64_t mode = step.world.fate().draw(Choice::kClient, step.client, 31);
     for (const uint32_t machine : machines)
       TRY(demand_invalidation_by_name(
-          turn.env, [&] { return turn.connect(machine); }, caller, mode));
-    turn.world.trace().note(Probe::caches_audited);
+          step.env, [&] { return step.connect(machine); }, caller, mode));
+    step.world.trace().note(Probe::caches_audited);
     return {};
   }
 
  private:
   struct Owner {
-    explicit Owner(const Turn& turn) : library(turn.world.trace(), fold(mix(turn.client), turn.key)) {}
+    explicit Owner(const ClientStep& step) : library(step.world.trace(), fold(mix(step.client), step.key)) {}
 
     FunctionLibrary library;
     std::optional<Mixer> mixer;
   };
 
-  void take_new_keys(const Turn& turn, Owner& owner) {
-    const uint64_t seed = fold(mix(turn.key), owner.mixer ? turn.nth : 0);
+  void take_new_keys(const ClientStep& step, Owner& owner) {
+    const uint64_t seed = fold(mix(step.key), owner.mixer ? step.nth : 0);
     const bool is_spread = may_cross_ && mix(seed + 1) % 3 == 0;
-    Mixer& mixer = owner.mixer.emplace(turn.world, turn.env.tuning, owner.library,
-                                       (is_spread ? "" : "{") + turn.name() + "}", seed,
+    Mixer& mixer = owner.mixer.emplace(step.world, step.env.tuning, owner.library,
+                                       (is_spread ? "" : "{") + step.name() + "}", seed,
                                        types::Generator::Server{.is_sharded = is_spread,
-                                                                .has_memory_limit = turn.nodes.may_refuse_writes(),
+                                                                .has_memory_limit = step.nodes.may_refuse_writes(),
                                                                 .has_documents = has_documents_});
-    mixer.follow_evictions(turn.nodes.evicted_keys());
+    mixer.follow_evictions(step.nodes.evicted_keys());
     // After a restart of all replicas, the leader holds events back for one that may have older ones (PendingEvents).
     mixer.event_delay = std::max(mixer.event_delay, 2 * election_timeout_);
     if (style_ == ClientStyle::kCaches) mixer.preferred = Mixer::Feature::kCache;
@@ -84,11 +84,11 @@ class OwnKeys final : public Workload {
   }
 
   // Some promises hold only without faults, so the audit adds a few steps on the same keys.
-  Result<void> go_on(Turn& turn, const Mixer::Client& client) {
-    constexpr size_t kTurns = 16;
+  Result<void> go_on(ClientStep& step, const Mixer::Client& client) {
+    constexpr size_t kSteps = 16;
     for (auto& [number, owner] : owners_)
-      for (size_t i = 0; i < kTurns / owners_.size() && !owner.mixer->is_lost(); ++i)
-        TRY(owner.mixer->turn(client, turn.draw(UINT64_MAX)));
+      for (size_t i = 0; i < kSteps / owners_.size() && !owner.mixer->is_lost(); ++i)
+        TRY(owner.mixer->step(client, step.draw(UINT64_MAX)));
     return {};
   }
 

@@ -71,54 +71,54 @@ class Rivals final : public Workload {
   const char* property() const override { return "rivals"; }
   bool attends() const override { return false; }
 
-  Result<void> act(Turn& turn, Caller& /*caller*/) override {
-    const uint64_t choice = turn.draw(16);
+  Result<void> act(ClientStep& step, Caller& /*caller*/) override {
+    const uint64_t choice = step.draw(16);
     // A race is as much work as several other operations.
     if (!may_cross_ || choice >= (options_ != nullptr ? 12 : 8)) return {};
-    if (choice < 5 || options_ == nullptr) return race_for_hot_key(turn);
-    Caller first = TRY(connect(turn));
-    if (choice != 8) turn.draw(1);
-    Caller second = TRY(connect(turn));
-    if (choice >= 8) return choice == 8 ? race_for_entry(turn, first, second) : race_of_reader(turn, first, second);
-    return choice < 7 ? race_on_pair(turn, first, second) : race_of_libraries(turn, first, second);
+    if (choice < 5 || options_ == nullptr) return race_for_hot_key(step);
+    Caller first = TRY(connect(step));
+    if (choice != 8) step.draw(1);
+    Caller second = TRY(connect(step));
+    if (choice >= 8) return choice == 8 ? race_for_entry(step, first, second) : race_of_reader(step, first, second);
+    return choice < 7 ? race_on_pair(step, first, second) : race_of_libraries(step, first, second);
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
+  Result<void> audit(ClientStep& step, Machines machines) override {
     if (!may_cross_ || options_ == nullptr) return {};
-    Caller caller = TRY(turn.connect_to_one_of(machines));
+    Caller caller = TRY(step.connect_to_one_of(machines));
     for (const std::string& library : unconfirmed_libraries_)
       if (TRY(editions_of(caller, library)).size() > 1)
         return not_yet("the shards have different editions of {}", library);
     if (has_memory_limit_ || has_compared_) return {};
     has_compared_ = true;
-    const Tuning& tuning = turn.env.tuning;
-    TRY(demand_same_results(turn, machines, tuning));
+    const Tuning& tuning = step.env.tuning;
+    TRY(demand_same_results(step, machines, tuning));
     // Each unit that waits for a lock takes one of these places, and a lowered limit leaves none for the holder.
     if (tuning.forwards < kRealTuning.forwards || tuning.waiting_reads < kRealTuning.waiting_reads) return {};
-    TRY(demand_patience(turn, machines[turn.draw(machines.size())], 1ms * (*options_)[KvOption::request_timeout]));
-    return demand_whole_groups(turn, machines, *options_);
+    TRY(demand_patience(step, machines[step.draw(machines.size())], 1ms * (*options_)[KvOption::request_timeout]));
+    return demand_whole_groups(step, machines, *options_);
   }
 
  private:
   // Connects to the same node until the next draw.
-  Result<Caller> connect(const Turn& turn) const {
-    Caller caller = TRY(turn.connect_anywhere());
+  Result<Caller> connect(const ClientStep& step) const {
+    Caller caller = TRY(step.connect_anywhere());
     TRY(caller.call({"SELECT", kRivalsDatabase}));
     return caller;
   }
 
-  Result<void> race_for_hot_key(Turn& turn) const {
+  Result<void> race_for_hot_key(ClientStep& step) const {
     using enum Contender::Kind;
     constexpr Contender::Kind kKinds[] = {kScript, kScript, kScript,  kTransaction, kTransaction,  kTransaction,
                                           kPlain,  kPlain,  kFailing, kStaleWatch,  kOtherDatabase};
-    const std::string counter = "hot:" + turn.name() + ":";
-    Turn place = turn;
+    const std::string counter = "hot:" + step.name() + ":";
+    ClientStep place = step;
     std::vector<Contender> all;
     std::vector<Words> last_commands;
-    for (uint64_t left = 4 + turn.draw(4); left > 0; --left) {
-      if (turn.draw(4) == 0) place.draw(1);
+    for (uint64_t left = 4 + step.draw(4); left > 0; --left) {
+      if (step.draw(4) == 0) place.draw(1);
       Caller caller = TRY(connect(place));
-      all.push_back({std::move(caller), kKinds[turn.draw(std::size(kKinds))], fmt::format("{}of{}", counter, left)});
+      all.push_back({std::move(caller), kKinds[step.draw(std::size(kKinds))], fmt::format("{}of{}", counter, left)});
       last_commands.push_back(TRY(all.back().prepare(counter)));
     }
     for (size_t at = 0; at < all.size(); ++at) TRY(all[at].caller.send({last_commands[at]}));
@@ -131,7 +131,7 @@ class Rivals final : public Workload {
       if (number.value_or(0) != 0)
         TRY(demand(numbers.emplace(*number, &one).second, "two units have made {} {}", counter, *number));
     }
-    Caller reader = TRY(connect(turn));
+    Caller reader = TRY(connect(step));
     const auto total = static_cast<int64_t>(leading_number(TRY(reader.call({"GET", counter})).text));
     TRY(demand(total >= std::ssize(numbers) && total <= std::ssize(numbers) + unknown,
                "{} is {} after {} increments and {} of unknown outcome", counter, total, numbers.size(), unknown));
@@ -143,17 +143,17 @@ class Rivals final : public Workload {
     return {};
   }
 
-  static Result<void> race_on_pair(Turn& turn, Caller& first, Caller& second) {
-    const std::string a = "left:" + turn.name(), b = "right:" + turn.name();
+  static Result<void> race_on_pair(ClientStep& step, Caller& first, Caller& second) {
+    const std::string a = "left:" + step.name(), b = "right:" + step.name();
     TRY(race(first, {"MSET", a, "1", b, "1"}, second, {"MSET", b, "2", a, "2"}));
     const std::vector<std::string> values = texts_of(TRY(first.call({"MGET", a, b})));
     TRY(demand(values.size() == 2 && values[0] == values[1], "two MSETs have left {}", fmt::join(values, " and ")));
-    TRY(race(first, {turn.draw(2) == 0 ? "DEL" : "UNLINK", a, b}, second, {"RENAME", a, b}, "no such key"));
+    TRY(race(first, {step.draw(2) == 0 ? "DEL" : "UNLINK", a, b}, second, {"RENAME", a, b}, "no such key"));
     return demand(TRY(first.call({"EXISTS", a, b})).integer == 0, "RENAME has taken {} past its deletion", a);
   }
 
-  Result<void> race_of_libraries(const Turn& turn, Caller& first, Caller& second) {
-    const std::string name = fmt::format("rival{}_{}", turn.client, turn.nth);
+  Result<void> race_of_libraries(const ClientStep& step, Caller& first, Caller& second) {
+    const std::string name = fmt::format("rival{}_{}", step.client, step.nth);
     const auto load = [&](int edition) -> Words {
       return {"FUNCTION", "LOAD", "REPLACE",
               fmt::format("#!lua name={0}\nredis.register_function{{function_name = '{0}', flags = {{'no-writes'}}, "

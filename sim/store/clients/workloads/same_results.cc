@@ -13,19 +13,19 @@ Words with_keys_over_slots(Words words) {
 }
 
 // An upper bound of the difference between the wall clocks of the keys' shards.
-Result<int64_t> clock_spread_ms(const Turn& turn, Caller& caller) {
+Result<int64_t> clock_spread_ms(const ClientStep& client_step, Caller& caller) {
   constexpr const char* kWallClockLua =
       "redis.call('SET', KEYS[1], 0, 'PX', 9000) local at = redis.call('PEXPIRETIME', KEYS[1]) "
       "redis.call('PERSIST', KEYS[1]) return at";
   int64_t least = INT64_MAX;
-  int64_t most = INT64_MIN;
+  int64_t max_ms = INT64_MIN;
   for (const char* key : kKeysOverSlots) {
-    const int64_t sent_ms = turn.world.now() / kMillisecond;
+    const int64_t sent_ms = client_step.world.now() / kMillisecond;
     const int64_t ms = TRY(caller.call({"EVAL", kWallClockLua, "1", key})).integer;
-    most = std::max(most, ms - sent_ms);
-    least = std::min(least, ms - turn.world.now() / kMillisecond);
+    max_ms = std::max(max_ms, ms - sent_ms);
+    least = std::min(least, ms - client_step.world.now() / kMillisecond);
   }
-  return most - least;
+  return max_ms - least;
 }
 
 // The script learns each name from the key before, so it locks the keys one after the other.
@@ -44,14 +44,14 @@ Result<void> check_expiries(Caller& caller) {
   return {};
 }
 
-Result<void> check_script_times(Turn& turn, Caller& first, Caller& second) {
+Result<void> check_script_times(ClientStep& client_step, Caller& first, Caller& second) {
   constexpr const char* kStampLua =
       "local time = redis.call('TIME') local now = time[1] * 1e6 + time[2] "
       "for _, key in ipairs(ARGV) do local stored = redis.call('GETSET', key, string.format('%.0f', now)) "
       "if not stored then return end "
       "if tonumber(stored) > now then return redis.error_reply('ERR TIME is before a stored time') end end";
   for (int rounds = 0; rounds < 4; ++rounds) {
-    const char* key = kKeysOverSlots[turn.draw(std::size(kKeysOverSlots))];
+    const char* key = kKeysOverSlots[client_step.draw(std::size(kKeysOverSlots))];
     const Words within_shard{"EVAL", fmt::format("{} -- within a shard", kStampLua), "1", key, key};
     TRY(first.send({with_keys_over_slots({"EVAL", kStampLua, "1", kKeysOverSlots[0]})}));
     for (int calls = 0; calls < 3; ++calls) TRY(second.call(within_shard));
@@ -61,12 +61,12 @@ Result<void> check_script_times(Turn& turn, Caller& first, Caller& second) {
 }
 
 // Times hold across shards only while the wall clocks of their leaders agree.
-Result<void> check_times(Turn& turn, Caller& first, Caller& second) {
-  const auto elections = [&] { return turn.world.trace().times_reached(Probe::election_won); };
+Result<void> check_times(ClientStep& client_step, Caller& first, Caller& second) {
+  const auto elections = [&] { return client_step.world.trace().times_reached(Probe::election_won); };
   const auto before = elections();
   for (const int64_t agreeing_ms : {18, 400}) {
-    if (TRY(clock_spread_ms(turn, first)) > agreeing_ms) continue;
-    Result<void> verdict = agreeing_ms < 400 ? check_expiries(first) : check_script_times(turn, first, second);
+    if (TRY(clock_spread_ms(client_step, first)) > agreeing_ms) continue;
+    Result<void> verdict = agreeing_ms < 400 ? check_expiries(first) : check_script_times(client_step, first, second);
     if (!is_corrupt(verdict))
       TRY(std::move(verdict));
     else
@@ -76,9 +76,9 @@ Result<void> check_times(Turn& turn, Caller& first, Caller& second) {
 }
 
 // The key begins absent, so its first event must be that of the transaction.
-Result<void> check_events(Turn& turn, Workload::Machines machines, Caller& first, Caller& second) {
-  const auto elections = turn.world.trace().times_reached(Probe::election_won);
-  Caller listener = TRY(turn.connect_to_one_of(machines));
+Result<void> check_events(ClientStep& client_step, Workload::Machines machines, Caller& first, Caller& second) {
+  const auto elections = client_step.world.trace().times_reached(Probe::election_won);
+  Caller listener = TRY(client_step.connect_to_one_of(machines));
   TRY(listener.call({"CONFIG", "SET", "notify-keyspace-events", "KA"}));
   TRY(listener.call({"PSUBSCRIBE", "__keyspace@*event"}));
   for (const char* tag : kKeysOverSlots) {
@@ -87,20 +87,20 @@ Result<void> check_events(Turn& turn, Workload::Machines machines, Caller& first
     for (int calls = 0; calls < 4 && TRY(second.call({"DEL", key})).integer == 0;) ++calls;
     TRY(first.receive("MSET", {}));
   }
-  sleep_for(turn.env, 200ms);
+  sleep_for(client_step.env, 200ms);
   std::map<std::string, std::string> events;
   for (const protocol::Reply& message : TRY(take_messages(listener)))
     events[message.elements.at(2).text] += message.elements.at(3).text + " ";
-  const bool has_new_leader = turn.world.trace().times_reached(Probe::election_won) != elections;
+  const bool has_new_leader = client_step.world.trace().times_reached(Probe::election_won) != elections;
   for (const auto& [channel, names] : events)
     TRY(demand(has_new_leader || names != "del set ", "{} gets `del` before `set`", channel));
   return {};
 }
 
 // The scripts share a commit, and the messages between them take no part in it.
-Result<void> check_message_order(Turn& turn, Workload::Machines machines, Caller& caller) {
+Result<void> check_message_order(ClientStep& client_step, Workload::Machines machines, Caller& caller) {
   constexpr const char* kPublishLua = "redis.call('DEL', unpack(KEYS)) redis.call('PUBLISH', 'order', ARGV[1])";
-  Caller listener = TRY(turn.connect_to_one_of(machines));
+  Caller listener = TRY(client_step.connect_to_one_of(machines));
   TRY(listener.call({"SUBSCRIBE", "order"}));
   const auto script = [&](const char* text) { return Words{"EVAL", kPublishLua, "2", "{a}", "{b}", text}; };
   const std::vector<Words> pipeline{script("1"), {"PUBLISH", "order", "2"}, script("3")};
@@ -111,11 +111,11 @@ Result<void> check_message_order(Turn& turn, Workload::Machines machines, Caller
   return demand(std::ranges::is_sorted(texts), "the messages of a pipeline arrive in the order {}", texts);
 }
 
-Result<void> check_swaps(Turn& turn, Caller& first, Caller& second) {
+Result<void> check_swaps(ClientStep& client_step, Caller& first, Caller& second) {
   TRY(first.call({"SELECT", "7"}));
   TRY(second.call({"SELECT", "7"}));
   for (const char* key : kKeysOverSlots) TRY(first.call({"SET", key, "1"}));
-  TRY(race(first, {"SWAPDB", "7", "8"}, second, turn.draw(2) == 0 ? Words{"FLUSHDB"} : Words{"SWAPDB", "8", "10"}));
+  TRY(race(first, {"SWAPDB", "7", "8"}, second, client_step.draw(2) == 0 ? Words{"FLUSHDB"} : Words{"SWAPDB", "8", "10"}));
   for (const char* database : {"7", "8", "10"}) {
     TRY(first.call({"SELECT", database}));
     const int64_t keys = TRY(first.call(with_keys_over_slots({"EXISTS"}))).integer;
@@ -176,38 +176,38 @@ Result<void> race(Caller& first, const Words& of_first, Caller& second, const Wo
   return error_of(second.receive(of_second[0], {.error = error}));
 }
 
-Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const Tuning& of_nodes) {
-  Caller first = TRY(turn.connect_to_one_of(machines));
-  Caller second = TRY(turn.connect_to_one_of(machines));
+Result<void> demand_same_results(ClientStep& client_step, Workload::Machines machines, const Tuning& of_nodes) {
+  Caller first = TRY(client_step.connect_to_one_of(machines));
+  Caller second = TRY(client_step.connect_to_one_of(machines));
   for (Caller* caller : {&first, &second}) TRY(caller->call({"SELECT", kRivalsDatabase}));
-  TRY(check_times(turn, first, second));
-  TRY(check_shortcuts(turn, machines, first, second));
+  TRY(check_times(client_step, first, second));
+  TRY(check_shortcuts(client_step, machines, first, second));
   TRY(check_costs(of_nodes, first));
-  TRY(check_events(turn, machines, first, second));
-  TRY(check_message_order(turn, machines, first));
-  TRY(check_swaps(turn, first, second));
-  return of_nodes.attracting_writes == 1 ? check_leaders_settle(turn, first) : Result<void>();
+  TRY(check_events(client_step, machines, first, second));
+  TRY(check_message_order(client_step, machines, first));
+  TRY(check_swaps(client_step, first, second));
+  return of_nodes.attracting_writes == 1 ? check_leaders_settle(client_step, first) : Result<void>();
 }
 
-Result<void> demand_patience(Turn& turn, uint32_t machine, Duration request_timeout) {
+Result<void> demand_patience(ClientStep& client_step, uint32_t machine, Duration request_timeout) {
   constexpr int64_t kMaxClients = 32;
-  Caller first = TRY(turn.connect(machine));
+  Caller first = TRY(client_step.connect(machine));
   TRY(queue_slow_unit(first));
-  const auto begun = turn.env.clock.now();
+  const auto begun = client_step.env.clock.now();
   // On a slow disk, its rounds take longer than one timeout, and the node grants overtime.
   TRY(first.call({"EXEC"}, {.wait = 12 * request_timeout}));
-  const int64_t clients = 2 * request_timeout / (turn.env.clock.now() - begun + 1us);
+  const int64_t clients = 2 * request_timeout / (client_step.env.clock.now() - begun + 1us);
   if (clients > kMaxClients) return {};
-  const auto elections = turn.world.trace().times_reached(Probe::election_won);
+  const auto elections = client_step.world.trace().times_reached(Probe::election_won);
   std::vector<Caller> line;
   while (std::ssize(line) < clients) {
-    line.push_back(TRY(turn.connect(machine)));
+    line.push_back(TRY(client_step.connect(machine)));
     TRY(queue_slow_unit(line.back()));
   }
   for (Caller& caller : line) TRY(caller.send({Words{"EXEC"}}));
   for (Caller& caller : line) {
     const Result<protocol::Reply> reply = caller.receive("EXEC", {.wait = 4 * request_timeout});
-    if (turn.world.trace().times_reached(Probe::election_won) != elections) return {};
+    if (client_step.world.trace().times_reached(Probe::election_won) != elections) return {};
     TRY(demand(!caller.last_reply().starts_with("-CLUSTERDOWN"), "of {} clients that wait for one key, one gets {}",
                clients, in_one_line(caller.last_reply())));
     TRY(error_of(reply));

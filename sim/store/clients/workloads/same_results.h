@@ -14,9 +14,9 @@ Result<void> race(Caller& first, const Words& of_first, Caller& second, const Wo
                   std::optional<std::string_view> error = {});
 
 // Call once in a run. Suspends.
-Result<void> demand_same_results(Turn& turn, Workload::Machines machines, const Tuning& of_nodes);
+Result<void> demand_same_results(ClientStep& client_step, Workload::Machines machines, const Tuning& of_nodes);
 
 // Lines up clients for one key, with work for two of the node's timeouts. None may be told of an outage. Suspends.
-Result<void> demand_patience(Turn& turn, uint32_t machine, Duration request_timeout);
+Result<void> demand_patience(ClientStep& client_step, uint32_t machine, Duration request_timeout);
 
 }  // namespace mneme::sim

@@ -21,39 +21,39 @@ using searches::SearchCase;
 
 class RecordsOfClient {
  public:
-  RecordsOfClient(Turn& turn, bool may_cross)
-      : schema_{fmt::format("s{}:", turn.client), turn.draw(2) == 0, turn.draw(2) == 0},
-        size_(std::array{4, 12, 40}[turn.draw(3)]),
+  RecordsOfClient(ClientStep& step, bool may_cross)
+      : schema_{fmt::format("s{}:", step.client), step.draw(2) == 0, step.draw(2) == 0},
+        size_(std::array{4, 12, 40}[step.draw(3)]),
         may_cross_(may_cross) {}
 
-  Result<void> act(Turn& turn) {
-    Caller caller = TRY(connect(turn, turn.any_machine()));
+  Result<void> act(ClientStep& step) {
+    Caller caller = TRY(connect(step, step.any_machine()));
     if (!has_begun_ && !TRY(rules_at(caller)).documents) return {};
     has_begun_ = true;
-    for (uint64_t left = turn.draw(size_); left > 0; --left) TRY(change(turn, caller));
-    if (turn.draw(24) == 0 && has_index_) {
+    for (uint64_t left = step.draw(size_); left > 0; --left) TRY(change(step, caller));
+    if (step.draw(24) == 0 && has_index_) {
       const std::string dropped = index();
       has_index_ = false;
       ++indexes_;
       TRY(caller.call({"FT.DROPINDEX", dropped}));
     }
     TRY(provide_index(caller));
-    Caller searcher = TRY(connect(turn, 1 + turn.draw(turn.nodes.founders())));
-    if (turn.draw(2) == 0) TRY(searcher.call({"READONLY"}));
-    for (uint64_t left = 1 + turn.draw(3); left > 0; --left)
-      TRY(search(turn, searcher, SearchCase::drawn(draws_of(turn))));
+    Caller searcher = TRY(connect(step, 1 + step.draw(step.nodes.founders())));
+    if (step.draw(2) == 0) TRY(searcher.call({"READONLY"}));
+    for (uint64_t left = 1 + step.draw(3); left > 0; --left)
+      TRY(search(step, searcher, SearchCase::drawn(draws_of(step))));
     return {};
   }
 
   // Each node answers from its own replicas.
-  Result<void> audit(Turn& turn, Workload::Machines machines) {
+  Result<void> audit(ClientStep& step, Workload::Machines machines) {
     if (!has_index_) return {};
     for (const uint32_t machine : machines) {
-      Caller caller = TRY(connect(turn, machine));
+      Caller caller = TRY(connect(step, machine));
       TRY(caller.call({"READONLY"}));
       for (const SearchCase& one :
-           {SearchCase::of_all(), SearchCase::drawn(draws_of(turn)), SearchCase::drawn(draws_of(turn))})
-        if (Result<void> done = search(turn, caller, one); !done && !fails_with(done, ErrorCode::kNoSpace)) return done;
+           {SearchCase::of_all(), SearchCase::drawn(draws_of(step)), SearchCase::drawn(draws_of(step))})
+        if (Result<void> done = search(step, caller, one); !done && !fails_with(done, ErrorCode::kNoSpace)) return done;
     }
     return {};
   }
@@ -68,13 +68,13 @@ class RecordsOfClient {
   };
   using Outcomes = std::map<std::string, std::optional<Record>>;
 
-  static searches::Draw draws_of(Turn& turn) {
-    return [&turn](uint64_t count) { return turn.draw(count); };
+  static searches::Draw draws_of(ClientStep& step) {
+    return [&step](uint64_t count) { return step.draw(count); };
   }
 
-  static Result<Caller> connect(const Turn& turn, uint32_t machine) {
-    Caller caller = TRY(turn.connect(machine));
-    caller.begin(turn.nth);
+  static Result<Caller> connect(const ClientStep& step, uint32_t machine) {
+    Caller caller = TRY(step.connect(machine));
+    caller.begin(step.nth);
     return caller;
   }
 
@@ -87,28 +87,28 @@ class RecordsOfClient {
   }
 
   // A key whose value is known.
-  std::string draw_key(Turn& turn) {
-    for (uint64_t number = turn.draw(size_);; number += size_) {
+  std::string draw_key(ClientStep& step) {
+    for (uint64_t number = step.draw(size_);; number += size_) {
       std::string name = fmt::format("{}{}", schema_.prefix, number);
       if (const Key& key = keys_[name]; !key.is_retired && !key.expires) return name;
     }
   }
 
-  Result<void> change(Turn& turn, Caller& caller) {
-    take_evictions(turn, turn.world.now());
-    const std::string name = draw_key(turn);
+  Result<void> change(ClientStep& step, Caller& caller) {
+    take_evictions(step, step.world.now());
+    const std::string name = draw_key(step);
     const std::optional<Record> old = keys_[name].candidates[0];
-    Record next = Record::drawn(draws_of(turn), fmt::format("w{}", ++writes_));
+    Record next = Record::drawn(draws_of(step), fmt::format("w{}", ++writes_));
     // Evictions may come at any time, so a write must not depend on what is there.
-    const uint64_t way = !old ? 0 : turn.draw(turn.nodes.may_evict() ? 4 : 8);
+    const uint64_t way = !old ? 0 : step.draw(step.nodes.may_evict() ? 4 : 8);
     switch (way) {
       case 0:
-      case 1: return write(turn, caller, {next.write(schema_, name)}, {{name, next}});
-      case 2: return write(turn, caller, {{"DEL", name}}, {{name, std::nullopt}});
+      case 1: return write(step, caller, {next.write(schema_, name)}, {{name, next}});
+      case 2: return write(step, caller, {{"DEL", name}}, {{name, std::nullopt}});
       case 3:
         keys_[name].expires = true;
         keys_[name].candidates.emplace_back();
-        TRY(caller.call({"PEXPIRE", name, std::to_string(1 + turn.draw(50))}));
+        TRY(caller.call({"PEXPIRE", name, std::to_string(1 + step.draw(50))}));
         return {};
       case 4: {
         Record changed = *old;
@@ -116,25 +116,25 @@ class RecordsOfClient {
         const std::string number = std::to_string(*next.number);
         const Words command =
             schema_.is_json ? Words{"JSON.SET", name, "$.number", number} : Words{"HSET", name, "number", number};
-        return write(turn, caller, {command}, {{name, changed}});
+        return write(step, caller, {command}, {{name, changed}});
       }
       case 5: {
         Record changed = *old;
         changed.number.reset();
         const Words command = schema_.is_json ? Words{"JSON.DEL", name, "$.number"} : Words{"HDEL", name, "number"};
-        return write(turn, caller, {command}, {{name, changed}});
+        return write(step, caller, {command}, {{name, changed}});
       }
       default: break;
     }
-    const std::string other = draw_key(turn);
+    const std::string other = draw_key(step);
     if (other == name || !may_cross_) return {};
-    if (way == 6) return write(turn, caller, {{"RENAME", name, other}}, {{name, std::nullopt}, {other, old}});
-    return write(turn, caller, {{"DEL", name}, next.write(schema_, other)}, {{name, std::nullopt}, {other, next}});
+    if (way == 6) return write(step, caller, {{"RENAME", name, other}}, {{name, std::nullopt}, {other, old}});
+    return write(step, caller, {{"DEL", name}, next.write(schema_, other)}, {{name, std::nullopt}, {other, next}});
   }
 
   // Several commands are a transaction.
-  Result<void> write(const Turn& turn, Caller& caller, const std::vector<Words>& commands, const Outcomes& outcomes) {
-    const WorldTime began = turn.world.now();
+  Result<void> write(const ClientStep& step, Caller& caller, const std::vector<Words>& commands, const Outcomes& outcomes) {
+    const WorldTime began = step.world.now();
     for (const auto& [name, record] : outcomes) {  // this process may be killed during the call
       keys_[name].candidates.push_back(record);
       keys_[name].is_retired = true;
@@ -145,14 +145,14 @@ class RecordsOfClient {
       Key& key = keys_[name];
       key.is_retired = false;
       key.candidates.pop_back();
-      if (reply) key = {{record}, began, turn.world.now()};
+      if (reply) key = {{record}, began, step.world.now()};
     }
     return reply.transform([](const protocol::Reply&) {});
   }
 
   // `began` is when the search was sent that these evictions may concern.
-  void take_evictions(const Turn& turn, WorldTime began) {
-    const std::vector<EvictedKey>& all = turn.nodes.evicted_keys();
+  void take_evictions(const ClientStep& step, WorldTime began) {
+    const std::vector<EvictedKey>& all = step.nodes.evicted_keys();
     for (; seen_evictions_ < all.size(); ++seen_evictions_) {
       const EvictedKey& evicted = all[seen_evictions_];
       if (evicted.database != 0 || !keys_.contains(evicted.key)) continue;
@@ -164,16 +164,16 @@ class RecordsOfClient {
     }
   }
 
-  Result<void> search(Turn& turn, Caller& caller, const SearchCase& search) {
+  Result<void> search(ClientStep& step, Caller& caller, const SearchCase& search) {
     // The clocks of a cluster may stand still, so only the store can tell when a time to live is over.
     for (auto& [name, key] : keys_)
       if (key.expires && TRY(caller.call({"EXISTS", name})).integer == 0) key = {.is_retired = true};
-    const WorldTime began = turn.world.now();
+    const WorldTime began = step.world.now();
     const protocol::Reply reply = TRY(caller.call(search.command(index())));
-    take_evictions(turn, began);
+    take_evictions(step, began);
     searches::Records records;
     for (const auto& [name, key] : keys_) records[name] = key.candidates;
-    turn.world.trace().note(Probe::search_judged);
+    step.world.trace().note(Probe::search_judged);
     return search.judge(reply, schema_, records);
   }
 
@@ -195,13 +195,13 @@ class Searches final : public Workload {
   const char* property() const override { return "search"; }
   bool attends() const override { return false; }
 
-  Result<void> act(Turn& turn, Caller& /*caller*/) override {
-    if (may_cross_ && !turn.nodes.may_evict() && turn.draw(3) == 0) return tokens_[turn.client].act(turn);
-    return records_.try_emplace(turn.client, turn, may_cross_).first->second.act(turn);
+  Result<void> act(ClientStep& step, Caller& /*caller*/) override {
+    if (may_cross_ && !step.nodes.may_evict() && step.draw(3) == 0) return tokens_[step.client].act(step);
+    return records_.try_emplace(step.client, step, may_cross_).first->second.act(step);
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    for (auto& [client, records] : records_) TRY(records.audit(turn, machines));
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    for (auto& [client, records] : records_) TRY(records.audit(step, machines));
     return {};
   }
 

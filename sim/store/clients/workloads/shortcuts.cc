@@ -25,28 +25,28 @@ Result<protocol::Reply> read_pair(Caller& reader, uint64_t form, const std::stri
   }
 }
 
-Result<void> check_expired_key(const Turn& turn, Caller& caller) {
+Result<void> check_expired_key(const ClientStep& step, Caller& caller) {
   // The leader's next heartbeat would put the time into the log, so the read must come soon after the expiry.
   for (uint64_t round = 0; round < 6; ++round) {
     const uint64_t form = round % 3 == 0 ? 0 : kFormsOfRead - 1;
     const std::string key = fmt::format("brief{}", round);
     for (int calls = 0; calls < 3; ++calls) TRY(read_pair(caller, form, "{b}", key));
-    const Instant sent = turn.env.clock.now();
+    const Instant sent = step.env.clock.now();
     TRY(caller.call({"SET", key, "1", "PX", "20"}));
     TRY(read_pair(caller, form, "{b}", key));
-    sleep_for(turn.env, 50ms);
+    sleep_for(step.env, 50ms);
     const bool is_seen = !is_null(TRY(read_pair(caller, form, "{b}", key)).elements.back());
-    const bool is_quick = turn.env.clock.now() < sent + 80ms;  // a follower's time lags by the latency
+    const bool is_quick = step.env.clock.now() < sent + 80ms;  // a follower's time lags by the latency
     TRY(demand(!is_seen || !is_quick, "a read of form {} finds a key after its expiry", form));
   }
   return {};
 }
 
-Result<void> check_late_pop(const Turn& turn, Workload::Machines machines, Caller& waiter, Caller& pusher) {
+Result<void> check_late_pop(const ClientStep& step, Workload::Machines machines, Caller& waiter, Caller& pusher) {
   TRY(waiter.call({"CLIENT", "SETNAME", "first"}));
   TRY(waiter.send({Words{"BLPOP", "line", "0"}}));
-  sleep_for(turn.env, 100ms);
-  const bool is_blocked = count_blocked(turn, machines, "first") > 0;
+  sleep_for(step.env, 100ms);
+  const bool is_blocked = count_blocked(step, machines, "first") > 0;
   TRY(pusher.send({Words{"RPUSH", "line", "1"}, Words{"BLPOP", "line", "0.01"}, Words{"RPUSH", "line", "2"}}));
   for (const char* command : {"RPUSH", "BLPOP", "RPUSH"}) TRY(pusher.receive(command, {}));
   const std::vector<std::string> popped = texts_of(TRY(waiter.receive("BLPOP", {})));
@@ -54,16 +54,16 @@ Result<void> check_late_pop(const Turn& turn, Workload::Machines machines, Calle
 }
 
 // At the leader, the pops share an entry with their neighbours. The counter must wait for the second one.
-Result<void> check_pops_in_pipeline(Turn& turn, uint32_t machine) {
-  Caller worker = TRY(turn.connect(machine));
-  Caller pusher = TRY(turn.connect(machine));
+Result<void> check_pops_in_pipeline(ClientStep& step, uint32_t machine) {
+  Caller worker = TRY(step.connect(machine));
+  Caller pusher = TRY(step.connect(machine));
   for (Caller* caller : {&worker, &pusher}) TRY(caller->call({"SELECT", kRivalsDatabase}));
-  const std::string jobs = fmt::format("{{{}:{}}}jobs", turn.name(), machine), done = jobs + ":done";
+  const std::string jobs = fmt::format("{{{}:{}}}jobs", step.name(), machine), done = jobs + ":done";
   TRY(worker.call({"DEL", jobs, done}));
   TRY(worker.send({Words{"RPUSH", jobs, "1"}, Words{"BLPOP", jobs, "0"}, Words{"INCR", done}, Words{"BLPOP", jobs, "0"},
                    Words{"INCR", done}, Words{"DEL", done}}));
   for (const char* command : {"RPUSH", "BLPOP", "INCR"}) TRY(worker.receive(command, {}));
-  sleep_for(turn.env, 50ms);
+  sleep_for(step.env, 50ms);
   const std::string meanwhile = TRY(pusher.call({"GET", done})).text;
   TRY(pusher.call({"RPUSH", jobs, "2"}));
   const std::vector<std::string> popped = texts_of(TRY(worker.receive("BLPOP", {})));
@@ -74,19 +74,19 @@ Result<void> check_pops_in_pipeline(Turn& turn, uint32_t machine) {
 }
 
 // Only clients of one node share an entry, and only if they happen to send at once.
-Result<void> check_shared_entries(Turn& turn, uint32_t machine) {
-  Caller greedy = TRY(turn.connect(machine));
-  Caller modest = TRY(turn.connect(machine));
+Result<void> check_shared_entries(ClientStep& step, uint32_t machine) {
+  Caller greedy = TRY(step.connect(machine));
+  Caller modest = TRY(step.connect(machine));
   for (Caller* caller : {&greedy, &modest}) TRY(caller->call({"SELECT", kRivalsDatabase}));
-  for (int round = 0; round < 16; ++round) TRY(race_for_entry(turn, greedy, modest));
+  for (int round = 0; round < 16; ++round) TRY(race_for_entry(step, greedy, modest));
   return {};
 }
 
 }  // namespace
 
-Result<void> race_of_reader(Turn& turn, Caller& writer, Caller& reader) {
-  const std::string a = "one:" + turn.name(), b = "other:" + turn.name();
-  const uint64_t form = turn.draw(kFormsOfRead);
+Result<void> race_of_reader(ClientStep& step, Caller& writer, Caller& reader) {
+  const std::string a = "one:" + step.name(), b = "other:" + step.name();
+  const uint64_t form = step.draw(kFormsOfRead);
   uint64_t least = 0;
   const auto read = [&]() -> Result<void> {
     const std::vector<std::string> values = texts_of(TRY(read_pair(reader, form, a, b)));
@@ -97,7 +97,7 @@ Result<void> race_of_reader(Turn& turn, Caller& writer, Caller& reader) {
   };
   for (uint64_t value = 1; value <= 3; ++value) {
     TRY(writer.send({Words{"MSET", a, std::to_string(value), b, std::to_string(value)}}));
-    for (uint64_t reads = turn.draw(3); reads > 0; --reads) TRY(read());
+    for (uint64_t reads = step.draw(3); reads > 0; --reads) TRY(read());
     TRY(writer.receive("MSET", {}));
     least = value;
     TRY(read());
@@ -115,8 +115,8 @@ Result<void> race_of_reader(Turn& turn, Caller& writer, Caller& reader) {
   return {};
 }
 
-Result<void> race_for_entry(const Turn& turn, Caller& greedy, Caller& modest) {
-  const std::string key = "shared:" + turn.name();
+Result<void> race_for_entry(const ClientStep& step, Caller& greedy, Caller& modest) {
+  const std::string key = "shared:" + step.name();
   const std::string write = "redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1])";
   const std::string source = fmt::format("{} {}", write, kGreedyLua);
   TRY(greedy.send(std::vector(limits::kMaxScriptOverruns, Words{"EVAL", source, "1", key})));
@@ -125,29 +125,29 @@ Result<void> race_for_entry(const Turn& turn, Caller& greedy, Caller& modest) {
   return {};
 }
 
-Result<void> check_shortcuts(Turn& turn, Workload::Machines machines, Caller& first, Caller& second) {
-  const auto elections = [&] { return turn.world.trace().times_reached(Probe::election_won); };
+Result<void> check_shortcuts(ClientStep& step, Workload::Machines machines, Caller& first, Caller& second) {
+  const auto elections = [&] { return step.world.trace().times_reached(Probe::election_won); };
   const auto before = elections();
-  Result<void> verdict = check_expired_key(turn, first);
-  if (verdict) verdict = check_late_pop(turn, machines, first, second);
+  Result<void> verdict = check_expired_key(step, first);
+  if (verdict) verdict = check_late_pop(step, machines, first, second);
   for (const uint32_t machine : machines)
-    if (verdict) verdict = check_pops_in_pipeline(turn, machine);
-  if (verdict) verdict = check_shared_entries(turn, machines.front());
+    if (verdict) verdict = check_pops_in_pipeline(step, machine);
+  if (verdict) verdict = check_shared_entries(step, machines.front());
   return is_corrupt(verdict) && elections() != before ? not_yet("a leader has changed") : verdict;
 }
 
-Result<void> check_leaders_settle(const Turn& turn, Caller& writer) {
+Result<void> check_leaders_settle(const ClientStep& step, Caller& writer) {
   constexpr Duration kQuietTime = 6s;
   constexpr uint64_t kMaxPlans = 20;
-  const auto plans = [&] { return turn.world.trace().times_reached(Probe::leaders_follow_clients); };
+  const auto plans = [&] { return step.world.trace().times_reached(Probe::leaders_follow_clients); };
   const uint64_t at_first = plans();
   uint64_t seen = at_first;
-  for (Instant planned_at = turn.env.clock.now(); turn.env.clock.now() < planned_at + kQuietTime;
-       sleep_for(turn.env, 200ms)) {
+  for (Instant planned_at = step.env.clock.now(); step.env.clock.now() < planned_at + kQuietTime;
+       sleep_for(step.env, 200ms)) {
     TRY(writer.call({"SET", "steady", "1"}));
     if (plans() != seen) {
       seen = plans();
-      planned_at = turn.env.clock.now();
+      planned_at = step.env.clock.now();
     }
     TRY(demand(seen - at_first < kMaxPlans, "one client writes steadily, and the leaders still move after {} plans",
                kMaxPlans));

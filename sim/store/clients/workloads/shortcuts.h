@@ -7,14 +7,14 @@
 namespace mneme::sim {
 
 // `reader` reads two keys in all forms while `writer` changes both, and right after that.
-Result<void> race_of_reader(Turn& turn, Caller& writer, Caller& reader);
+Result<void> race_of_reader(ClientStep& step, Caller& writer, Caller& reader);
 // Both clients are connected to one node. The scripts of `greedy` exceed their budget, which must not affect the script
 // of `modest`.
-Result<void> race_for_entry(const Turn& turn, Caller& greedy, Caller& modest);
+Result<void> race_for_entry(const ClientStep& step, Caller& greedy, Caller& modest);
 // Without faults: no script sees an expired key, and no pop overtakes a waiter.
-Result<void> check_shortcuts(Turn& turn, Workload::Machines machines, Caller& first, Caller& second);
+Result<void> check_shortcuts(ClientStep& step, Workload::Machines machines, Caller& first, Caller& second);
 
 // Lets the leaders move to the node of one client. After that they must stay where they are.
-Result<void> check_leaders_settle(const Turn& turn, Caller& writer);
+Result<void> check_leaders_settle(const ClientStep& step, Caller& writer);
 
 }  // namespace mneme::sim

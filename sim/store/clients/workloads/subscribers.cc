@@ -30,68 +30,68 @@ class Subscribers final : public Workload {
 
   const char* property() const override { return "subscribers"; }
 
-  Result<void> act(Turn& turn, Caller& caller) override {
-    const Form& form = kForms[turn.draw(std::size(kForms))];
+  Result<void> act(ClientStep& step, Caller& caller) override {
+    const Form& form = kForms[step.draw(std::size(kForms))];
     // In a stream of messages the next one reveals a gap, so some runs have only a few.
-    const uint64_t rarity = turn.world.fate().between(0, 2, Choice::kClient, xxh3(property())) == 0 ? 16 : 1;
-    if (turn.draw(rarity) != 0) return {};
-    if (turn.draw(8) == 0) return publish_in_vain(turn, caller, form);
+    const uint64_t rarity = step.world.fate().between(0, 2, Choice::kClient, xxh3(property())) == 0 ? 16 : 1;
+    if (step.draw(rarity) != 0) return {};
+    if (step.draw(8) == 0) return publish_in_vain(step, caller, form);
     const bool is_promised = TRY(has_promise(caller));
-    for (uint64_t nth = 0, count = 1 + turn.draw(3); nth < count; ++nth) {
-      const std::string message = fmt::format("{}.{}", turn.name(), nth);
-      const bool crosses = turn.draw(4) == 0 && may_cross_ && is_promised;
-      if (has_events() && is_promised && turn.draw(3) == 0)
-        TRY(set_key(caller, turn.draw(kTags), message));
+    for (uint64_t nth = 0, count = 1 + step.draw(3); nth < count; ++nth) {
+      const std::string message = fmt::format("{}.{}", step.name(), nth);
+      const bool crosses = step.draw(4) == 0 && may_cross_ && is_promised;
+      if (has_events() && is_promised && step.draw(3) == 0)
+        TRY(set_key(caller, step.draw(kTags), message));
       else
-        TRY(publish(caller, form, crosses ? Way::kAcrossShards : kWays[turn.draw(std::size(kWays))], message,
+        TRY(publish(caller, form, crosses ? Way::kAcrossShards : kWays[step.draw(std::size(kWays))], message,
                     is_promised));
     }
     return {};
   }
 
-  Result<void> attend(Turn& turn, Caller& caller) override {
+  Result<void> attend(ClientStep& step, Caller& caller) override {
     if (is_releasing_) return {};
-    const Form& form = has_events() && turn.draw(3) == 0 ? kEvents : kForms[turn.draw(std::size(kForms))];
+    const Form& form = has_events() && step.draw(3) == 0 ? kEvents : kForms[step.draw(std::size(kForms))];
     const Words subscribe{form.subscribe, form.target};
-    TRY(turn.draw(4) == 0 ? caller.transact({subscribe}) : caller.call(subscribe));
+    TRY(step.draw(4) == 0 ? caller.transact({subscribe}) : caller.call(subscribe));
     ledger_.subscribed(caller.id(), form.publish);
-    const fiber::Finally leave(turn.env.scheduler, [&] { waiting_.erase(caller.id()); });
+    const fiber::Finally leave(step.env.scheduler, [&] { waiting_.erase(caller.id()); });
     waiting_[caller.id()] = "has not finished";
-    Result<void> stayed = stay(turn, caller);
-    if (!stayed && stayed.error().message.contains("closed") && is_calm(turn))
+    Result<void> stayed = stay(step, caller);
+    if (!stayed && stayed.error().message.contains("closed") && is_calm(step))
       return corrupt("a subscriber is disconnected in a run without faults: {}", stayed.error().message);
     return stayed;
   }
 
-  Result<void> release(Turn& /*turn*/, Machines /*machines*/) override {
+  Result<void> release(ClientStep& /*step*/, Machines /*machines*/) override {
     is_releasing_ = true;
     if (waiting_.empty()) return {};
     return not_yet("subscriber #{} is still connected, and {}", waiting_.begin()->first, waiting_.begin()->second);
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
+  Result<void> audit(ClientStep& step, Machines machines) override {
     // The same in each attempt; otherwise a form that works would hide one that does not.
-    const Form& form = kForms[turn.world.fate().between(0, std::size(kForms) - 1, Choice::kClient, turn.client, 30)];
+    const Form& form = kForms[step.world.fate().between(0, std::size(kForms) - 1, Choice::kClient, step.client, 30)];
     std::vector<Caller> subscribers;
     for (const uint32_t machine : machines) {
-      subscribers.push_back(TRY(turn.connect(machine)));
+      subscribers.push_back(TRY(step.connect(machine)));
       TRY(subscribers.back().call({form.subscribe, form.target}));
     }
     for (const uint32_t machine : machines) {
-      Caller publisher = TRY(turn.connect(machine));
+      Caller publisher = TRY(step.connect(machine));
       if (form.count != nullptr) {
         TRY(publisher.call({"PUBSUB", form.count, form.target}));
         TRY(check_count(publisher, "PUBSUB", machines.size()));
       }
       for (const Way way : kWays) {
-        const std::string message = fmt::format("{}.n{}.{}", turn.name(), machine, static_cast<int>(way));
+        const std::string message = fmt::format("{}.n{}.{}", step.name(), machine, static_cast<int>(way));
         TRY(publish(publisher, form, way, message, /*is_promised=*/false));
         if (way == Way::kCommand) TRY(check_count(publisher, form.publish, machines.size()));
         for (size_t i = 0; i < machines.size(); ++i) TRY(await(subscribers[i], machines[i], message));
       }
     }
-    turn.world.trace().note(Probe::subscribers_audited);
-    Caller caller = TRY(turn.connect(machines.front()));
+    step.world.trace().note(Probe::subscribers_audited);
+    Caller caller = TRY(step.connect(machines.front()));
     std::vector<std::string> stored = texts_of(TRY(caller.call({"SMEMBERS", kSent})));
     for (const std::string& key : set_keys_)
       if (TRY(caller.call({"EXISTS", key})).integer == 1) stored.push_back(key);
@@ -121,9 +121,9 @@ class Subscribers final : public Workload {
   }
 
   // A node keeps as many bytes of messages as it queues for a peer, and seeds may make that less than one round trip.
-  bool is_calm(const Turn& turn) const {
-    return options_ != nullptr && turn.world.trace().struck().empty() &&
-           turn.env.tuning.peer_queue_bytes == kRealTuning.peer_queue_bytes;
+  bool is_calm(const ClientStep& step) const {
+    return options_ != nullptr && step.world.trace().struck().empty() &&
+           step.env.tuning.peer_queue_bytes == kRealTuning.peer_queue_bytes;
   }
 
   // Whether the caller's node has the cluster version from which no message may vanish.
@@ -164,28 +164,28 @@ class Subscribers final : public Workload {
   }
 
   // Listens for a drawn time, and then until all messages have come that were pending at the end of that time.
-  Result<void> stay(Turn& turn, Caller& subscriber) {
+  Result<void> stay(ClientStep& step, Caller& subscriber) {
     constexpr Duration kPause = 200ms;
-    for (uint64_t left = uint64_t{1} << turn.draw(7); left > 0 && !is_releasing_; --left) {
-      sleep_for(turn.env, kPause);
+    for (uint64_t left = uint64_t{1} << step.draw(7); left > 0 && !is_releasing_; --left) {
+      sleep_for(step.env, kPause);
       TRY(take_all(subscriber));
     }
-    if (Result<void> resolved = resolve_doubts(turn, subscriber); is_corrupt(resolved)) return resolved;
-    const std::vector<std::string> owed = ledger_.owed(subscriber.id());
-    for (;; sleep_for(turn.env, kPause)) {
+    if (Result<void> resolved = resolve_doubts(step, subscriber); is_corrupt(resolved)) return resolved;
+    const std::vector<std::string> pending = ledger_.pending(subscriber.id());
+    for (;; sleep_for(step.env, kPause)) {
       TRY(take_all(subscriber));
-      const std::vector<std::string> still = ledger_.owed(subscriber.id());
-      const auto lacking = std::ranges::find_first_of(owed, still);
-      if (lacking == owed.end()) return {};
+      const std::vector<std::string> still = ledger_.pending(subscriber.id());
+      const auto lacking = std::ranges::find_first_of(pending, still);
+      if (lacking == pending.end()) return {};
       waiting_[subscriber.id()] = fmt::format("has missed {}", *lacking);
     }
   }
 
   // Reads which units have committed although their publishers do not know it.
-  Result<void> resolve_doubts(Turn& turn, const Caller& subscriber) {
+  Result<void> resolve_doubts(ClientStep& step, const Caller& subscriber) {
     const std::vector<std::string> doubtful = ledger_.in_doubt(subscriber.id());
     if (doubtful.empty()) return {};
-    Caller reader = TRY(turn.connect_anywhere());
+    Caller reader = TRY(step.connect_anywhere());
     for (const std::string& message : doubtful) {
       const Words read =
           message.starts_with(kKeyPrefix) ? Words{"EXISTS", message} : Words{"SISMEMBER", kSent, message};
@@ -200,15 +200,15 @@ class Subscribers final : public Workload {
   }
 
   // Publishes in a unit that cannot commit. The ledger does not learn of the message, so nobody may receive it.
-  static Result<void> publish_in_vain(Turn& turn, Caller& caller, const Form& form) {
-    const uint64_t choice = turn.draw(4);
+  static Result<void> publish_in_vain(ClientStep& step, Caller& caller, const Form& form) {
+    const uint64_t choice = step.draw(4);
     if (choice == 0) {
       const std::string script = fmt::format("{} {}", kPublishLua, kGreedyLua);
-      return call_greedy_script(turn, caller, {"EVAL", script, "1", kChannel, form.publish, turn.name()});
+      return call_greedy_script(step, caller, {"EVAL", script, "1", kChannel, form.publish, step.name()});
     }
     TRY(caller.call({"WATCH", kSent}));
-    TRY(caller.call({"SADD", kSent, turn.name()}));
-    TRY(caller.queue({{form.publish, kChannel, turn.name()}}));
+    TRY(caller.call({"SADD", kSent, step.name()}));
+    TRY(caller.queue({{form.publish, kChannel, step.name()}}));
     return error_of(caller.call({choice == 1 ? "DISCARD" : "EXEC"}));
   }
 

@@ -25,40 +25,40 @@ class WorkQueue final : public Workload {
   }
   const char* property() const override { return "work queue"; }
 
-  Result<void> act(Turn& turn, Caller& caller) override {
-    TRY(turn.select_database_of(property(), caller));
-    Queue& queue = queues_[turn.draw(queues_.size())];
-    return submit(turn, caller, queue, 1 + turn.draw(2));
+  Result<void> act(ClientStep& step, Caller& caller) override {
+    TRY(step.select_database_of(property(), caller));
+    Queue& queue = queues_[step.draw(queues_.size())];
+    return submit(step, caller, queue, 1 + step.draw(2));
   }
 
-  Result<void> attend(Turn& turn, Caller& caller) override {
-    TRY(turn.select_database_of(property(), caller));
-    Queue& queue = queues_[turn.draw(queues_.size())];
-    const uint64_t timeout_ms = turn.draw(2) == 0 ? 0 : uint64_t{1} << turn.draw(12);
+  Result<void> attend(ClientStep& step, Caller& caller) override {
+    TRY(step.select_database_of(property(), caller));
+    Queue& queue = queues_[step.draw(queues_.size())];
+    const uint64_t timeout_ms = step.draw(2) == 0 ? 0 : uint64_t{1} << step.draw(12);
     TRY(caller.call({"CLIENT", "SETNAME", queue.key}));
-    for (uint64_t left = 1 + turn.draw(4); left > 0 && !releasing_; --left) TRY(work(turn, caller, queue, timeout_ms));
+    for (uint64_t left = 1 + step.draw(4); left > 0 && !releasing_; --left) TRY(work(step, caller, queue, timeout_ms));
     return {};
   }
 
   // Pushes only to an empty queue, because each push gives a node another chance to notice the jobs.
-  Result<void> release(Turn& turn, Machines machines) override {
+  Result<void> release(ClientStep& step, Machines machines) override {
     releasing_ = true;
     for (Queue& queue : queues_) {
-      const size_t blocked = count_blocked(turn, machines, queue.key);
+      const size_t blocked = count_blocked(step, machines, queue.key);
       if (blocked == 0) continue;
-      Caller caller = TRY(turn.connect_to_one_of(machines));
-      TRY(turn.select_database_of(property(), caller));
+      Caller caller = TRY(step.connect_to_one_of(machines));
+      TRY(step.select_database_of(property(), caller));
       const size_t jobs = TRY(caller.call(queue.listing())).elements.size();
-      if (jobs == 0) TRY(submit(turn, caller, queue, blocked));
+      if (jobs == 0) TRY(submit(step, caller, queue, blocked));
       return fail(ErrorCode::kTimeout,
                   fmt::format("{} workers stay blocked on {}, which has {} jobs", blocked, queue.key, jobs));
     }
     return {};
   }
 
-  Result<void> audit(Turn& turn, Machines machines) override {
-    Caller caller = TRY(turn.connect_to_one_of(machines));
-    TRY(turn.select_database_of(property(), caller));
+  Result<void> audit(ClientStep& step, Machines machines) override {
+    Caller caller = TRY(step.connect_to_one_of(machines));
+    TRY(step.select_database_of(property(), caller));
     for (const Queue& queue : queues_) {
       const protocol::Reply stored = TRY(caller.transact({queue.listing(), {"LRANGE", queue.started(), "0", "-1"}}));
       TRY(queue.ledger.check_stored(texts_of(stored)));
@@ -80,15 +80,15 @@ class WorkQueue final : public Workload {
     std::set<std::string> waiting = {};  // Jobs that were acknowledged, and perhaps not delivered.
   };
 
-  static Result<void> submit(Turn& turn, Caller& caller, Queue& queue, size_t count) {
+  static Result<void> submit(ClientStep& step, Caller& caller, Queue& queue, size_t count) {
     const std::string push = queue.is_sorted() ? "ZADD" : "RPUSH";
     Words command{push, queue.key};
-    if (turn.draw(4) == 0)
+    if (step.draw(4) == 0)
       command = {"EVAL", "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))", "1", queue.key, push};
     std::vector<std::string> jobs;
     while (jobs.size() < count) {
-      jobs.push_back(fmt::format("{}.{}", turn.name(), jobs.size()));
-      if (queue.is_sorted()) command.push_back(std::to_string(turn.draw(3)));
+      jobs.push_back(fmt::format("{}.{}", step.name(), jobs.size()));
+      if (queue.is_sorted()) command.push_back(std::to_string(step.draw(3)));
       command.push_back(jobs.back());
       TRY(queue.ledger.submitted(jobs.back(), ClientOutcome::kOpen));
     }
@@ -100,17 +100,17 @@ class WorkQueue final : public Workload {
 
   // A null reply says that the queue was empty at some moment of the call. `earlier` has the jobs that were
   // acknowledged before the call.
-  static Result<void> check_null(const Turn& turn, Caller& caller, const Queue& queue,
+  static Result<void> check_null(const ClientStep& step, Caller& caller, const Queue& queue,
                                  const std::set<std::string>& earlier) {
     if (earlier.empty()) return {};
     for (const std::string& job : texts_of(TRY(caller.call(queue.listing()))))
       TRY(demand(!earlier.contains(job), "{} of {} gets a null, although {} was there all the time", queue.pop,
-                 turn.name(), job));
+                 step.name(), job));
     return {};
   }
 
   // Waits for one job, and finishes it. A `timeout_ms` of 0 means no timeout.
-  static Result<void> work(const Turn& turn, Caller& caller, Queue& queue, uint64_t timeout_ms) {
+  static Result<void> work(const ClientStep& step, Caller& caller, Queue& queue, uint64_t timeout_ms) {
     Words command = queue.is_among_others ? Words{queue.pop, "urgent", queue.key, "idle"} : Words{queue.pop, queue.key};
     if (queue.keeps_started()) command.insert(command.end(), {queue.started(), "LEFT", "RIGHT"});
     command.push_back(fmt::format("{}.{:03}", timeout_ms / 1000, timeout_ms % 1000));
@@ -119,15 +119,15 @@ class WorkQueue final : public Workload {
     const auto reply = caller.call(command, blocking_for(timeout_ms));
     if (!queue.keeps_started()) queue.ledger.end_removal(JobLedger::kAnyJob, outcome_of(reply));
     if (!reply) return error_of(reply);
-    if (is_null(*reply) && timeout_ms != 0) return check_null(turn, caller, queue, earlier);
+    if (is_null(*reply) && timeout_ms != 0) return check_null(step, caller, queue, earlier);
 
     const std::vector<std::string> texts = texts_of(*reply);
     const size_t place = queue.keeps_started() ? 0 : 1;  // the others name the key first
-    if (place >= texts.size()) return corrupt("{} of {} ends early, without a job", queue.pop, turn.name());
+    if (place >= texts.size()) return corrupt("{} of {} ends early, without a job", queue.pop, step.name());
     const std::string& job = texts[place];
     queue.waiting.erase(job);
     TRY(queue.ledger.delivered(job));
-    turn.world.trace().note(Probe::job_delivered);
+    step.world.trace().note(Probe::job_delivered);
     if (!queue.keeps_started()) return queue.ledger.removed(job);
     return remove_job(caller, queue.ledger, job, {"LREM", queue.started(), "1", job});
   }

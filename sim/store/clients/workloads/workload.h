@@ -27,7 +27,7 @@
 namespace mneme::sim {
 
 // One operation of a client or of the auditor.
-struct Turn {
+struct ClientStep {
   // A number below `count`. Follows from the planned operation alone, so it stays the same while a case shrinks.
   uint64_t draw(uint64_t count);
   // "c3.17", unique in the run.
@@ -61,15 +61,15 @@ class Workload {
   virtual ~Workload() = default;
   virtual const char* property() const = 0;
   // A short operation, on the connection that the client keeps.
-  virtual Result<void> act(Turn& turn, Caller& caller) = 0;
+  virtual Result<void> act(ClientStep& step, Caller& caller) = 0;
   // An operation that waits for others, with a fiber and a connection of its own.
-  virtual Result<void> attend(Turn& turn, Caller& caller) { return act(turn, caller); }
+  virtual Result<void> attend(ClientStep& step, Caller& caller) { return act(step, caller); }
   // If this returns false, all operations go to act(), so those of one client never overlap.
   virtual bool attends() const { return true; }
   virtual bool uses_library() const { return false; }
   // Gives work to the clients that are blocked. Fails as long as there are any.
-  virtual Result<void> release(Turn&, Machines) { return {}; }
-  virtual Result<void> audit(Turn& turn, Machines machines) = 0;
+  virtual Result<void> release(ClientStep&, Machines) { return {}; }
+  virtual Result<void> audit(ClientStep& step, Machines machines) = 0;
 };
 
 using Workloads = std::map<ClientStyle, std::unique_ptr<Workload>>;
@@ -93,12 +93,12 @@ std::unique_ptr<Workload> make_costly(const Options& options);
 // Set `swaps` only if no other workload runs, whose WATCH a SWAPDB would abort.
 std::unique_ptr<Workload> make_one_redis(bool may_cross, bool swaps);
 // See tangle.cc. Call once in a run. Suspends.
-Result<void> demand_whole_groups(Turn& turn, Workload::Machines machines, const Options& options);
+Result<void> demand_whole_groups(ClientStep& step, Workload::Machines machines, const Options& options);
 uint64_t longest_costly_value(const Options& options);  // in bytes; 0: no client sends costly commands
 
 // Counts the connections with this name (CLIENT SETNAME) that are in a blocking command. Only a node can tell: a client
 // also waits for ever if the network has lost its connection. Skips nodes that do not answer. Suspends.
-size_t count_blocked(const Turn& turn, Workload::Machines machines, std::string_view name);
+size_t count_blocked(const ClientStep& step, Workload::Machines machines, std::string_view name);
 
 // Sends a command that replies 1 if it has removed the job, and tells the ledger. Suspends.
 Result<void> remove_job(Caller& caller, JobLedger& ledger, const std::string& job, const Words& command);
@@ -110,6 +110,6 @@ Result<void> check_total(const protocol::Reply& accounts, std::string_view bank)
 // Lua that exceeds the memory budget of a script, so that the script must end with an error and without any effect.
 inline constexpr std::string_view kGreedyLua = "string.rep('x', 2^30)";
 // Sends a command that runs such a script. Succeeds if the reply is that error. Suspends.
-Result<void> call_greedy_script(const Turn& turn, Caller& caller, const Words& command);
+Result<void> call_greedy_script(const ClientStep& step, Caller& caller, const Words& command);
 
 }  // namespace mneme::sim

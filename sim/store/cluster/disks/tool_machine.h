@@ -62,14 +62,14 @@ class ToolMachine {
   }
 
   // For the process: notes an error that no interruption excuses, and returns it.
-  std::unexpected<Error> violation(std::string sentence) {
-    if (verdict_) verdict_ = fail(ErrorCode::kCorrupt, std::move(sentence));
+  std::unexpected<Error> violation(std::string description) {
+    if (verdict_) verdict_ = fail(ErrorCode::kCorrupt, std::move(description));
     return std::unexpected(verdict_.error());
   }
 
   Result<void> verdict() const { return verdict_; }  // the first violation
   // Adds a line to the trace.
-  void tell(std::string_view sentence) { world_.trace().record(machine_.actor(), "tool", sentence); }
+  void tell(std::string_view description) { world_.trace().record(machine_.actor(), "tool", description); }
 
   uint64_t draw(uint64_t lowest, uint64_t highest) {
     return lowest + Fate::scale(world_.choose(Choice::kClient, stream_, ++draws_), highest - lowest + 1);

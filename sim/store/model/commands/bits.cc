@@ -84,19 +84,19 @@ Expected access_field(Call& c, size_t at, std::string_view overflow) {
   const bool is_signed = c[at + 1][0] == 'i';
   const size_t width = std::stoul(c[at + 1].substr(1));
   const size_t offset = c[at + 2][0] == '#' ? width * std::stoul(c[at + 2].substr(1)) : c.number(at + 2);
-  const Int128 values = Int128{1} << width, least = is_signed ? -values / 2 : 0, most = least + values - 1;
+  const Int128 values = Int128{1} << width, least = is_signed ? -values / 2 : 0, max_value = least + values - 1;
   std::string digits = digits_of(c, 1, offset + width);
   auto field = [&] {
     const Int128 number = std::bitset<64>(digits, offset, width).to_ullong();
-    return static_cast<int64_t>(number > most ? number - values : number);
+    return static_cast<int64_t>(number > max_value ? number - values : number);
   };
   const int64_t old = field();
   if (c[at] == "GET") return old;
 
   Int128 wanted = Int128{c.number(at + 3)} + (c[at] == "INCRBY" ? old : 0);
   if (c[at] == "SET" && !is_signed) wanted = static_cast<uint64_t>(wanted);
-  if (overflow == "SAT") wanted = std::clamp(wanted, least, most);
-  const bool fails = overflow == "FAIL" && (wanted < least || wanted > most);
+  if (overflow == "SAT") wanted = std::clamp(wanted, least, max_value);
+  const bool fails = overflow == "FAIL" && (wanted < least || wanted > max_value);
   if (!fails) digits.replace(offset, width, std::bitset<64>(static_cast<uint64_t>(wanted)).to_string(), 64 - width);
   c.open<std::string>(1) = from_digits(digits);
   return fails ? Expected() : c[at] == "SET" ? old : field();

@@ -14,9 +14,9 @@ namespace mneme::sim::types {
 
 struct Range {
   int64_t least = 0;
-  int64_t most = 0;
+  int64_t max_value = 0;
 
-  Range widened(int64_t by) const { return {least - by, most + by}; }
+  Range widened(int64_t by) const { return {least - by, max_value + by}; }
   bool operator==(const Range&) const = default;
 };
 
@@ -25,10 +25,10 @@ struct Moment {
   uint64_t transaction = 0;  // The transaction from whose time this one is computed; 0 if none.
 
   bool is_tied_to(const Moment& other) const { return transaction != 0 && transaction == other.transaction; }
-  Moment operator+(int64_t later_ms) const { return {{ms.least + later_ms, ms.most + later_ms}, transaction}; }
+  Moment operator+(int64_t later_ms) const { return {{ms.least + later_ms, ms.max_value + later_ms}, transaction}; }
   Range operator-(const Moment& other) const {
     if (is_tied_to(other)) return {ms.least - other.ms.least, ms.least - other.ms.least};
-    return {ms.least - other.ms.most, ms.most - other.ms.least};
+    return {ms.least - other.ms.max_value, ms.max_value - other.ms.least};
   }
   bool operator==(const Moment&) const = default;
 };

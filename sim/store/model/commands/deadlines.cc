@@ -25,17 +25,17 @@ Deadline deadline_option(const Call& c) {
 bool has_passed(const Call& c, const Moment& deadline) { return deadline.ms.least <= c.state.clock.now.ms.least; }
 
 bool certainly_differ(const Deadline& a, const Deadline& b) {
-  return a && b ? (*a - *b).least > 0 || (*a - *b).most < 0 : a || b;
+  return a && b ? (*a - *b).least > 0 || (*a - *b).max_value < 0 : a || b;
 }
 
 Range change_deadline(Call& c, Deadline& deadline, const Moment& wanted) {
   if (c.has(deadline ? "NX" : "XX")) return {0, 0};
   if (c.has("GT") || c.has("LT")) {
     const Range later_by = !deadline || has_passed(c, wanted) ? Range{-1, -1} : wanted - *deadline;
-    const Range gain = c.has("GT") ? later_by : Range{-later_by.most, -later_by.least};
-    if (gain.most <= 0) return {0, 0};
+    const Range gain = c.has("GT") ? later_by : Range{-later_by.max_value, -later_by.least};
+    if (gain.max_value <= 0) return {0, 0};
     if (gain.least <= 0) {
-      deadline = Moment{{std::min(deadline->ms.least, wanted.ms.least), std::max(deadline->ms.most, wanted.ms.most)}};
+      deadline = Moment{{std::min(deadline->ms.least, wanted.ms.least), std::max(deadline->ms.max_value, wanted.ms.max_value)}};
       c.state.effects.are_known = false;
       return {0, 1};
     }
@@ -49,7 +49,7 @@ Expected shown_deadline(const Call& c, const Deadline& deadline) {
   const Clock& clock = c.state.clock;
   const Range ms = c.name_has("TTL") ? *deadline - clock.now : deadline->ms.widened(clock.wall_error_ms);
   const int64_t unit = counts_ms(c[0]) ? 1 : 1000;
-  return Range{(std::max<int64_t>(ms.least, 0) + unit / 2) / unit, (ms.most + unit / 2) / unit};
+  return Range{(std::max<int64_t>(ms.least, 0) + unit / 2) / unit, (ms.max_value + unit / 2) / unit};
 }
 
 Stored moved(const Call& c, Stored stored) {

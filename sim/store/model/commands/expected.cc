@@ -28,7 +28,7 @@ std::string described(const protocol::Reply& reply) {
 }  // namespace
 
 Expected::Expected() = default;
-Expected::Expected(Range numbers) : scalar_{ReplyKind::kInteger, numbers.least}, most_(numbers.most) {}
+Expected::Expected(Range numbers) : scalar_{ReplyKind::kInteger, numbers.least}, max_(numbers.max_value) {}
 Expected::Expected(std::string text, ReplyKind kind) : scalar_{.kind = kind, .text = std::move(text)} {}
 Expected::Expected(const char* text) : Expected(std::string(text)) {}
 Expected::Expected(Array elements) : rule_(Rule::kArray), elements_(std::move(elements)) {}
@@ -61,7 +61,7 @@ bool Expected::matches_scalar(const protocol::Reply& reply) const {
   if (reply.kind != scalar_.kind) return false;
   if (reply.kind == ReplyKind::kError) return reply.text.starts_with(scalar_.text);
   return without_sign_of_zero(reply.text) == without_sign_of_zero(scalar_.text) && reply.integer >= scalar_.integer &&
-         reply.integer <= most_;
+         reply.integer <= max_;
 }
 
 std::string Expected::difference(const protocol::Reply& reply) const {
@@ -69,7 +69,7 @@ std::string Expected::difference(const protocol::Reply& reply) const {
   if (rule_ == Rule::kScalar && matches_scalar(reply)) return {};
   if (rule_ == Rule::kScalar)
     return fmt::format("{} instead of {}{}", described(reply), described(scalar_),
-                       most_ > scalar_.integer ? fmt::format(" to {}", most_) : "");
+                       max_ > scalar_.integer ? fmt::format(" to {}", max_) : "");
   if (selection_.is_single) return difference_to_selection({.kind = ReplyKind::kArray, .elements = {reply}});
   const size_t size = rule_ == Rule::kArray ? elements_.size() : selection_.count * (selection_.with_values ? 2 : 1);
   if (reply.kind != ReplyKind::kArray || reply.elements.size() != size)
@@ -82,7 +82,7 @@ std::string Expected::difference(const protocol::Reply& reply) const {
 }
 
 std::string Expected::pattern() const {
-  if (rule_ == Rule::kAnything || most_ > scalar_.integer) return "...";
+  if (rule_ == Rule::kAnything || max_ > scalar_.integer) return "...";
   if (rule_ == Rule::kScalar) {
     switch (scalar_.kind) {
       case ReplyKind::kNull: return "nil";

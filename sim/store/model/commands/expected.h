@@ -65,7 +65,7 @@ class Expected {
 
   Rule rule_ = Rule::kScalar;
   protocol::Reply scalar_;
-  int64_t most_ = 0;  // The upper bound of an integer; scalar_ has the lower one.
+  int64_t max_ = 0;  // The upper bound of an integer; scalar_ has the lower one.
   Array elements_;
   Selection selection_;
 };

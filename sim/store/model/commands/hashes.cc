@@ -87,7 +87,7 @@ Range expire_field(Call& c, const std::string& name, const Deadline& wanted) {
   if (!wanted) return field_deadlines(c).erase(name) > 0 ? Range{1, 1} : Range{-1, -1};
   Deadline deadline = c[0] == "HSETEX" ? wanted : deadline_of_field(c, name);  // there, NX and XX concern the key
   const Range reply = c[0] == "HSETEX" ? Range{1, 1} : change_deadline(c, deadline, *wanted);
-  if (reply.most == 0) return reply;
+  if (reply.max_value == 0) return reply;
   field_deadlines(c)[name] = *deadline;
   if (!has_passed(c, *wanted)) return reply;
   field_deadlines(c).erase(name);
@@ -106,7 +106,7 @@ Expected expire_fields(Call& c) {
     replies.push_back(hash.contains(name) ? hash.at(name) : Expected());
     if (gets && c[2] == "FIELDS") continue;
     const Range reply = expire_field(c, name, wanted);
-    has_changed |= reply.most > 0;
+    has_changed |= reply.max_value > 0;
     if (!gets) replies.back() = reply;
   }
   if (has_changed) c.notify(1, !wanted ? "hpersist" : has_passed(c, *wanted) ? "hexpired" : "hexpire");

@@ -26,7 +26,7 @@ Expected expire_key(Call& c) {
   const Moment wanted = deadline_from(c, c[0], 2);
   const bool differs = certainly_differ(c.stored(1)->deadline, wanted);
   const Range reply = change_deadline(c, c.stored(1)->deadline, wanted);
-  if (reply.most == 0) return 0;
+  if (reply.max_value == 0) return 0;
   if (has_passed(c, wanted)) return c.erase(1, "expired");
   c.notify(1, "expire").changes_key = differs;
   return reply;

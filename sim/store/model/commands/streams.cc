@@ -48,8 +48,8 @@ Expected trim_stream(Call& c) {
   auto& entries = stream->entries;
   const size_t before = entries.size();
   // With ~, the store may stop early.
-  int64_t most = c.has("~") ? std::min(c.seen.integer, c.bound("LIMIT")) : INT64_MAX;
-  for (; at != 0 && most > 0 && !entries.empty(); --most) {
+  int64_t max_removed = c.has("~") ? std::min(c.seen.integer, c.bound("LIMIT")) : INT64_MAX;
+  for (; at != 0 && max_removed > 0 && !entries.empty(); --max_removed) {
     if (c.has("MAXLEN") ? std::ssize(entries) <= c.number(at) : entries.begin()->first >= id_of(c[at])) break;
     entries.erase(entries.begin());
   }

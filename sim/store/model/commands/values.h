@@ -62,9 +62,9 @@ struct Stored {
   // Removes the fields that have certainly expired at `ms`. Returns false if the key is gone.
   bool expire(int64_t ms) {
     const size_t lost = std::erase_if(field_deadlines, [&](const auto& field) {
-      return field.second.ms.most <= ms && std::get<Hash>(value).erase(field.first) > 0;
+      return field.second.ms.max_value <= ms && std::get<Hash>(value).erase(field.first) > 0;
     });
-    return !(deadline && deadline->ms.most <= ms) && !(lost > 0 && std::get<Hash>(value).empty());
+    return !(deadline && deadline->ms.max_value <= ms) && !(lost > 0 && std::get<Hash>(value).empty());
   }
 };
 

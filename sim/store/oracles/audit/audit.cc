@@ -238,7 +238,7 @@ class KvAudit : public ClusterView {
   }
 
   // A wrong reply is always a violation; no success in time is one only if the cluster must make progress.
-  bool check_workloads(Result<void> (Workload::*check)(Turn&, Workload::Machines)) {
+  bool check_workloads(Result<void> (Workload::*check)(ClientStep&, Workload::Machines)) {
     const auto auditor = static_cast<uint32_t>(run_.plan.clients.size() + 1);
     const Duration timeout = duration_of(KvOption::request_timeout) + 2s;
     for (const auto& entry : run_.workloads) {
@@ -249,7 +249,7 @@ class KvAudit : public ClusterView {
         if (serving.empty()) return fail(ErrorCode::kUnavailable, "no node runs");
         ++turns_;
         Env tuned = with_tuning(env, cluster_.tuning());
-        Turn turn{tuned, world_, nodes_, timeout, auditor, turns_, turns_};
+        ClientStep turn{tuned, world_, nodes_, timeout, auditor, turns_, turns_};
         return (workload.*check)(turn, serving);
       };
       const Result<void> result =

@@ -143,7 +143,7 @@ Result<void> compare_info(const node::Server& server, MetricSeries& series) {
       {"aof_current_size",
        series[R"(mneme_disk_used_bytes{part="wal"})"] + series[R"(mneme_disk_used_bytes{part="sorted"})"]},
       {"uptime_in_seconds", (server.local.env.clock.now() - server.monitoring.started) / 1s}};
-  if (server.local.config.monitored) fields.emplace_back("ready", !server.monitoring.health.obstacle());
+  if (server.local.config.monitored) fields.emplace_back("ready", !server.monitoring.health.not_ready_reason());
   for (const auto& [field, name] : kFieldsWithSeries) fields.emplace_back(field, series[std::string(name)]);
   for (const auto& [field, value] : fields)
     if (!info.contains(fmt::format("{}:{}\r\n", field, value)))
@@ -305,8 +305,8 @@ class KvMonitor final : public RunPart {
       return fail(ErrorCode::kUnavailable, "the metrics count fewer elections or leaders than the replicas have");
     if (!server->local.config.monitored) return {};
     // Only an operator may be able to replace a lost node.
-    if (const auto obstacle = server->monitoring.health.obstacle(); obstacle && !obstacle->contains(" is lost"))
-      return fail(ErrorCode::kUnavailable, "the node is not ready in a cluster at rest: " + *obstacle);
+    if (const auto not_ready_reason = server->monitoring.health.not_ready_reason(); not_ready_reason && !not_ready_reason->contains(" is lost"))
+      return fail(ErrorCode::kUnavailable, "the node is not ready in a cluster at rest: " + *not_ready_reason);
     return check_census(env, *server);
   }
 
@@ -320,7 +320,7 @@ class KvMonitor final : public RunPart {
 
   // A node needs a moment to notice a new voter, so only those of an earlier scrape count.
   static Result<void> check_readiness(const node::Server& server, const Scrape& before, Scrape& now) {
-    const bool is_ready = !server.monitoring.health.obstacle();
+    const bool is_ready = !server.monitoring.health.not_ready_reason();
     if (is_ready && !server.local.ready) return corrupt("the node is ready before its replicas are open");
     const bool has_noticed = now.at - before.at > node::Health::kGraceTimeouts * server.local.config.election_timeout;
     for (const auto& [group, replica] : server.local.replicas.all()) {

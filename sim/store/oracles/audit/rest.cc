@@ -93,15 +93,15 @@ class KvRest : public ClusterView {
       });
     };
     uint32_t unused = 0;
-    size_t most = 0;
+    size_t max_count = 0;
     for (const uint32_t n : cluster_.serving()) {
       if (map_.node(nodes_.id(n))->state != shard::NodeState::kUp) continue;
       const size_t replicas = replicas_of(n).size();
-      most = std::max(most, replicas);
+      max_count = std::max(max_count, replicas);
       if (replicas == 0 && !shares_rack(*map_.node(nodes_.id(n)))) unused = n;
     }
-    if (unused == 0 || most < 3) return {};
-    return fmt::format("n{} has no replica, although another node has {}", unused, most);
+    if (unused == 0 || max_count < 3) return {};
+    return fmt::format("n{} has no replica, although another node has {}", unused, max_count);
   }
 
   Violation unsettled(const shard::Shard& shard, bool balanced) const {
@@ -133,14 +133,14 @@ class KvRest : public ClusterView {
   // A replica must move if a node without one is in a rack with at least two fewer. A node without a rack is alone.
   Violation crowded_rack(const shard::Shard& shard) const {
     std::map<std::string, size_t> replicas;  // Indexed by rack.
-    size_t most = 0;
+    size_t max_count = 0;
     for (const shard::Member& member : shard.configuration())
       if (const std::string& rack = map_.node(member.replica.node)->rack; !rack.empty())
-        most = std::max(most, ++replicas[rack]);
+        max_count = std::max(max_count, ++replicas[rack]);
     for (const auto& [id, node] : map_.nodes())
-      if (replicas[node.rack] + 2 <= most && node.state == shard::NodeState::kUp && is_alive(id) &&
+      if (replicas[node.rack] + 2 <= max_count && node.state == shard::NodeState::kUp && is_alive(id) &&
           !member_on(shard.configuration(), id))
-        return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group(), most, id);
+        return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group(), max_count, id);
     return {};
   }
 

@@ -58,14 +58,14 @@ class MachineClaims : public ClusterView {
   void check_queues() {
     const node::Server* server = node();
     if (!server) return;
-    const size_t most = cluster_.tuning().peer_queue_bytes;
+    const size_t max_bytes = cluster_.tuning().peer_queue_bytes;
     for (const auto& link : server->local.peers.connections.links()) {
-      if (link->outbox.bytes() <= most) continue;
+      if (link->outbox.bytes() <= max_bytes) continue;
       const std::string frames = link->outbox.frames();
       size_t& checked_size = checked_queues_[link->node];
       if (checked_size == frames.size()) continue;
       checked_size = frames.size();
-      if (const auto wrong = check_peer_queue(frames, most)) report("queue growth", *wrong);
+      if (const auto wrong = check_peer_queue(frames, max_bytes)) report("queue growth", *wrong);
     }
   }
 
@@ -162,7 +162,7 @@ class ReplicaClaims final : public replica::RaftObserver {
     const auto [term, at] = std::exchange(transfer_, {replica_.raft().status().term, machine_.clock().now()});
     if (term != transfer_.first || transfer_.second - at >= 2 * node->local.config.election_timeout) return;
     if (node->local.peers.sickness.own().severity() > 0 || node->local.peers.sickness.own().lagging ||
-        node->monitoring.health.obstacle().value_or("").starts_with("stopping") ||
+        node->monitoring.health.not_ready_reason().value_or("").starts_with("stopping") ||
         !replica_.raft().memberships().now().votes(replica_.id()))
       return;
     machine_.report("availability", "repeats a transfer of its leadership without a pause for writes",

@@ -296,8 +296,8 @@ class Recount {
                 fmt::format("n{} counts {} {}, but has {}", node_.local.identity.node, counted, what, truth)};
   }
 
-  void bound(std::string_view what, uint64_t amount, uint64_t most) {
-    if (!finding_) finding_ = sim::beyond("resources", node_.local.identity.node.value, what, amount, most);
+  void bound(std::string_view what, uint64_t amount, uint64_t max_value) {
+    if (!finding_) finding_ = sim::beyond("resources", node_.local.identity.node.value, what, amount, max_value);
   }
 
   const node::Server& node_;
