@@ -1,6 +1,6 @@
 // Moves the bytes of one connection to and from the kernel, through its Cipher if it has one. No function suspends.
 //
-// The reactor makes the system calls itself, with receive() and send(). While it is busy, an IoThread (carriers.h)
+// The reactor makes the system calls itself, with receive() and send(). While it is busy, an IoThread (io_threads.h)
 // makes them, and the reactor only copies bytes out of an inbox and into an outbox:
 //
 //   reactor                                 I/O thread

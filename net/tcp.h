@@ -11,7 +11,7 @@
 #include "core/env/network.h"
 #include "core/env/trace.h"
 #include "net/address.h"
-#include "net/carriers.h"
+#include "net/io_threads.h"
 #include "net/event_loop.h"
 
 namespace mneme::net {
@@ -19,7 +19,7 @@ namespace mneme::net {
 class TcpNetwork final : public env::Network {
  public:
   // `loop` must outlive this object and its streams; this object must outlive its listeners. `carriers`: threads that
-  // move the bytes of clients while the reactor is busy (carriers.h); with any, this object outlives its streams.
+  // move the bytes of clients while the reactor is busy (io_threads.h); with any, this object outlives its streams.
   explicit TcpNetwork(EventLoop& loop, size_t carriers = 0)
       : loop_(loop), resolver_(loop), carriers_(carriers > 0 ? std::make_unique<IoThreads>(loop, carriers) : nullptr) {}
 

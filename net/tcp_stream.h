@@ -9,7 +9,7 @@
 #include <optional>
 
 #include "core/env/network.h"
-#include "net/carriers.h"
+#include "net/io_threads.h"
 #include "net/channel.h"
 #include "net/silence_limit.h"
 #include "net/socket.h"

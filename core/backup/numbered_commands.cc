@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "core/kv/session.h"
+#include "core/kv/state/session.h"
 
 namespace mneme::backup {
 

@@ -1,4 +1,4 @@
-// Sends commands to a cluster so that each runs once, even if a connection or a leader fails (core/kv/session.h).
+// Sends commands to a cluster so that each runs once, even if a connection or a leader fails (core/kv/state/session.h).
 //
 //   TRY(commands.begin(database));
 //   commands.window().add({"INCR", "a"});    // one command after each begin()

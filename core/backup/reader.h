@@ -11,7 +11,7 @@
 
 #include "core/backup/catalogue.h"
 #include "core/backup/progress.h"
-#include "core/kv/script_table.h"
+#include "core/kv/state/script_table.h"
 #include "core/kv/table/collection_view.h"
 
 namespace mneme::backup {

@@ -7,7 +7,7 @@
 #include "core/backup/value_parts.h"
 #include "core/base/printable.h"
 #include "core/kv/commands/restore/stored_form.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/kv/upkeep/eviction.h"
 
 namespace mneme::backup {

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/kv/commands/restore/stored_form.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/store/tuning.h"
 
 namespace mneme::backup {

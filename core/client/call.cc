@@ -6,7 +6,7 @@
 
 #include "core/base/check.h"
 #include "core/client/client.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/protocol/request.h"
 #include "core/store/sites.h"
 #include "core/store/tuning.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/cluster/incarnation.h"
-#include "core/kv/internal.h"
+#include "core/kv/entries/internal.h"
 #include "core/store/probes.h"
 #include "core/store/tuning.h"
 

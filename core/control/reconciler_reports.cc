@@ -5,7 +5,7 @@
 #include <deque>
 
 #include "core/control/reconciler.h"
-#include "core/kv/internal.h"
+#include "core/kv/entries/internal.h"
 #include "core/protocol/reply_reader.h"
 #include "core/store/tuning.h"
 

@@ -35,7 +35,7 @@ inline constexpr size_t kFrameHeaderBytes = 32;
 enum class FrameType : uint8_t {
   kRaft = 1,           // group u64, generation of the receiving replica u32, the sender's replica::LogTime (ms i64,
                        // begun u64, with `stale` as its highest bit), Raft message
-  kForward = 2,        // a client's batch for the leader: request number u64, group u64, batch (core/kv/batch.h)
+  kForward = 2,        // a client's batch for the leader: request number u64, group u64, batch (core/kv/entries/batch.h)
   kForwardReply = 3,   // the outcome of a kForward, in one or more frames: core/transport/forwarding.cc
   kSnapshotBegin = 4,  // this and the next three: core/transport/snapshots.h
   kSnapshotChunk = 5,
@@ -57,7 +57,7 @@ enum class FrameType : uint8_t {
   kQuestion = 16,  // this and the next: core/transport/broadcast.h
   kAnswer = 17,
   // From cluster version 4 on:
-  kForwardPart = 18,    // a part of the batch of a later kForward: core/kv/staging.h
+  kForwardPart = 18,    // a part of the batch of a later kForward: core/kv/entries/staging.h
   kForwardAtOnce = 19,  // a kForward of the reads of several clients: core/service/routing/batcher.h
   // From cluster version 6 on:
   kSnapshotPreface = 20,  // a leading part of the body of a long kSnapshotBegin

@@ -1,4 +1,4 @@
-// Passes the effects of committed units (core/kv/effects.h) to the parts of the node that tell clients and operators.
+// Passes the effects of committed units (core/kv/effects/effects.h) to the parts of the node that tell clients and operators.
 // Replicas and the coordinator of cross-shard transactions share it. No function suspends.
 //
 // Every replica applies a unit, but only one node is *responsible* for its events and statistics: the leader that has
@@ -9,7 +9,7 @@
 #include <functional>
 
 #include "core/env/env.h"
-#include "core/kv/effects.h"
+#include "core/kv/effects/effects.h"
 #include "core/replica/entry_watcher.h"
 #include "core/replica/limit_log.h"
 #include "core/store/tuning.h"

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "core/base/check.h"
-#include "core/kv/errors.h"
-#include "core/kv/refusal_sentences.h"
+#include "core/kv/replies/errors.h"
+#include "core/kv/replies/refusal_messages.h"
 #include "core/kv/table/table.h"
 #include "core/replica/unit_budget.h"
 #include "core/store/limits.h"

@@ -13,7 +13,7 @@
 
 #include "core/base/time.h"
 #include "core/fiber/sync.h"
-#include "core/kv/batch.h"
+#include "core/kv/entries/batch.h"
 #include "core/replica/request.h"
 #include "core/store/ids.h"
 

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "core/kv/events.h"
+#include "core/kv/effects/events.h"
 #include "core/store/ids.h"
 
 namespace mneme::replica {

@@ -1,7 +1,7 @@
-// Timeouts are meant for requests that fit into one log entry. A longer one (core/kv/staging.h) gets a multiple.
+// Timeouts are meant for requests that fit into one log entry. A longer one (core/kv/entries/staging.h) gets a multiple.
 #pragma once
 
-#include "core/kv/staging.h"
+#include "core/kv/entries/staging.h"
 #include "core/replica/request.h"
 #include "core/store/limits.h"
 

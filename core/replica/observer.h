@@ -7,9 +7,9 @@
 #include <memory>
 #include <string_view>
 
-#include "core/kv/batch.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/locks/two_phase_commit.h"
-#include "core/kv/shard_state.h"
+#include "core/kv/state/shard_state.h"
 #include "core/kv/table/recent_changes.h"
 #include "core/raft/raft.h"
 #include "core/replica/raft_observer.h"

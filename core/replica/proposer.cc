@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/kv/internal.h"
+#include "core/kv/entries/internal.h"
 #include "core/kv/table/table.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/unit_budget.h"

@@ -2,7 +2,7 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/machine/instant_reader.h"
 #include "core/kv/table/demand.h"
 #include "core/replica/unit_budget.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/replica/request.h"
 
 namespace mneme::replica {

@@ -15,7 +15,7 @@
 #include <string>
 #include <utility>
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/store/tuning.h"
 
 namespace mneme::replica {

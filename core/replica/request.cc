@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 
 namespace mneme::replica {
 

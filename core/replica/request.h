@@ -13,11 +13,11 @@
 #include <string_view>
 #include <vector>
 
-#include "core/kv/batch.h"
-#include "core/kv/command.h"
+#include "core/kv/entries/batch.h"
+#include "core/kv/rows/command.h"
 #include "core/kv/commands/blocking.h"
-#include "core/kv/effects.h"
-#include "core/kv/refusal.h"
+#include "core/kv/effects/effects.h"
+#include "core/kv/replies/refusal.h"
 #include "core/replica/receipt.h"
 #include "core/replica/reply_memory.h"
 #include "core/store/ids.h"
@@ -36,7 +36,7 @@ struct Request {
   // Does not copy the bytes of `args`: their owner keeps them until the request is settled, or calls keep_args().
   Request(const kv::CommandSpec& spec, kv::Args args, const kv::CommandMeta& meta = {})
       : spec(&spec), words(args.begin(), args.end()), meta(meta) {}
-  // A command that the node itself sends, such as those of core/kv/internal.h. Copies the words.
+  // A command that the node itself sends, such as those of core/kv/entries/internal.h. Copies the words.
   explicit Request(const std::vector<std::string>& words);
 
   // Copies the bytes of the words into the request.
@@ -57,7 +57,7 @@ struct Request {
   boost::container::small_vector<std::string_view, 4> words;  // most commands need no allocation
   kv::Args args() const { return {words.data(), words.size()}; }
   kv::CommandMeta meta;
-  std::string_view audience;       // for the header of its batch (core/kv/audience.h); owned like the words
+  std::string_view audience;       // for the header of its batch (core/kv/entries/audience.h); owned like the words
   bool covers_all_shards = false;  // even with --keyspace led
   bool follows_pops = false;       // blocked clients are taking elements from its keys, so it must go through the log
   // A blocking pop in a batch. Unless it finds an element, the router executes no later request.
@@ -90,7 +90,7 @@ struct Request {
 // ones before it.
 [[nodiscard]] bool writes(std::span<Request* const> requests);
 
-// Encodes the requests as the payload of a log entry (core/kv/batch.h).
+// Encodes the requests as the payload of a log entry (core/kv/entries/batch.h).
 [[nodiscard]] std::string encode(std::span<Request* const> requests, const kv::BatchHeader& header);
 
 }  // namespace mneme::replica

@@ -1,4 +1,4 @@
-// The one fiber of a node in which slow units run (core/kv/lane.h), one after the other.
+// The one fiber of a node in which slow units run (core/kv/costs/lane.h), one after the other.
 //
 //   lane.add({.machine = machine,
 //             .is_wanted = ...,
@@ -18,7 +18,7 @@
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
 #include "core/fiber/sync.h"
-#include "core/kv/lane.h"
+#include "core/kv/costs/lane.h"
 #include "core/replica/loader.h"
 
 namespace mneme::replica {

@@ -14,7 +14,7 @@
 #include "core/replica/announcer.h"
 #include "core/replica/budgets.h"
 #include "core/replica/disk/disk_watch.h"
-#include "core/replica/disk/merge_turn.h"
+#include "core/replica/disk/merge_grant.h"
 #include "core/replica/flush_queue.h"
 #include "core/replica/loader.h"
 #include "core/replica/memory_account.h"

@@ -1,10 +1,10 @@
-// The budget of a unit (core/kv/meter.h) on nodes with a given memory.
+// The budget of a unit (core/kv/costs/meter.h) on nodes with a given memory.
 #pragma once
 
 #include <algorithm>
 
-#include "core/kv/batch.h"
-#include "core/kv/meter.h"
+#include "core/kv/entries/batch.h"
+#include "core/kv/costs/meter.h"
 #include "core/store/tuning.h"
 
 namespace mneme::replica {

@@ -1,7 +1,7 @@
 #include "core/search/table_indexes.h"
 
 #include "core/base/check.h"
-#include "core/kv/script_table.h"
+#include "core/kv/state/script_table.h"
 #include "core/shard/layout.h"
 
 namespace mneme::search {

@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/store/tuning.h"
 
 namespace mneme::node {

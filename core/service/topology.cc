@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/protocol/reply.h"
 
 namespace mneme::node {

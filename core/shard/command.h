@@ -121,7 +121,7 @@ struct AdvanceOperation {
 
 // Ends an operation whose current step was not carried out and never can be, because the epoch in `report` is greater
 // than Operation::epoch. To abandon an operation, first let the group raise its epoch (mneme.raise,
-// core/kv/internal.h). The step kTransfer can be abandoned without that.
+// core/kv/entries/internal.h). The step kTransfer can be abandoned without that.
 struct AbandonOperation {
   OperationId operation;
   Step step = Step::kTransfer;

@@ -6,7 +6,7 @@
 //
 // The leader of the meta group raises the map's version when all nodes support a higher one, so a cluster is upgraded
 // node by node. Whatever changes a result of apply, a file that peers exchange or a message needs a field here. A new
-// command or option only names its version in its row (core/kv/command.h).
+// command or option only names its version in its row (core/kv/rows/command.h).
 //
 // A field that apply reads stays for ever. Any other is deleted when kLeastPeerClusterVersion reaches its version.
 #pragma once
@@ -29,7 +29,7 @@ struct Rules {
   bool users = version >= 3;
 
   // Version 4: the results of apply.
-  bool unit_budgets = version >= 4;  // batches of format 3, and the prices and bounds of core/kv/meter.h
+  bool unit_budgets = version >= 4;  // batches of format 3, and the prices and bounds of core/kv/costs/meter.h
   bool paged_values = version >= 4;  // otherwise a large collection is flat, and must fit into the memory
   bool long_values = version >= 4;   // the present limits of strings and members
   bool staged_batches = version >= 4;
@@ -44,7 +44,7 @@ struct Rules {
   bool wanted_replicas = version >= 4;
 
   bool scripts_on_full_disk = version >= 5;
-  bool typed_refusals = version >= 5;           // in sessions; see core/kv/refusal_sentences.h
+  bool typed_refusals = version >= 5;           // in sessions; see core/kv/replies/refusal_messages.h
   bool effects_at_participants = version >= 5;  // changes carry their events, writer and time (transactions/changes.h)
   bool ordered_commands = version >= 5;  // Commands for all shards have one order (core/kv/locks/command_order.h).
   // The unit's budget bounds a script, instead of fixed caps (core/kv/old/old_script_host.h).

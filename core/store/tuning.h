@@ -95,7 +95,7 @@ struct Tuning {
   Local<size_t> prefetch_from_keys = 4096;  // a smaller table is in the CPU's caches anyway
   Local<size_t> prefetched_keys = 64;       // at once; more would evict each other from the L1 and L2 caches
 
-  // Costly units. Work is in about nanoseconds (core/kv/meter.h).
+  // Costly units. Work is in about nanoseconds (core/kv/costs/meter.h).
   Local<size_t> turn_work = 2'000'000;   // of units and reads, before other fibers run
   Local<size_t> slow_work = 16'000'000;  // of the attempts of a unit; then it restarts in the slow lane
   // That an entry may add to the runs in memory without regard to their share.

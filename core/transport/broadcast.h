@@ -6,7 +6,7 @@
 //   kAnswer    the request's number u64, the answer
 //
 // A body that is too long for a frame, such as one with a long published message, travels in several. Each of these has
-// 0 as a u64, the number u64, and a part of the rest (core/kv/staging.h).
+// 0 as a u64, the number u64, and a part of the rest (core/kv/entries/staging.h).
 #pragma once
 
 #include <functional>
@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "core/fiber/scope.h"
-#include "core/kv/staging.h"
+#include "core/kv/entries/staging.h"
 #include "core/transport/connections.h"
 
 namespace mneme::node {

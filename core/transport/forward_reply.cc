@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
 

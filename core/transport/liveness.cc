@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "core/kv/internal.h"
+#include "core/kv/entries/internal.h"
 
 namespace mneme::node {
 

@@ -1,5 +1,5 @@
 // Fuzz target for what large values and long batches are made of: parts of pages, directories, and staged parts.
-#include "core/kv/staging.h"
+#include "core/kv/entries/staging.h"
 #include "core/kv/stored/page_format.h"
 #include "tests/fuzz/target.h"
 

@@ -1,5 +1,5 @@
 // Fuzz target for the frames of blocking commands and channels: any body is refused, or is read as it was written.
-#include "core/kv/audience.h"
+#include "core/kv/entries/audience.h"
 #include "core/service/notify/blocking/messages.h"
 #include "core/service/notify/pubsub/inbox.h"
 #include "core/service/notify/pubsub/message_log.h"

@@ -9,7 +9,7 @@
 #include <set>
 
 #include "core/base/hash.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/service/admin/commands.h"
 #include "sim/store/grammar/greed.h"
 #include "tests/greedy/audited_node.h"

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "cmd/common/common.h"
-#include "cmd/store/import/pieces.h"
+#include "cmd/store/import/chunks.h"
 #include "core/kv/commands/dump/primitives.h"
 #include "core/protocol/reply.h"
 

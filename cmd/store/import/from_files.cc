@@ -11,7 +11,7 @@
 #include "cmd/store/import/source_files.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::cmd::importing {
 

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "cmd/store/import/pieces.h"
+#include "cmd/store/import/chunks.h"
 #include "core/base/bytes.h"
 #include "core/kv/commands/dump/checksum.h"
 #include "core/kv/commands/dump/document_format.h"

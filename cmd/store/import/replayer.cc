@@ -8,8 +8,8 @@
 #include "cmd/store/import/page.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
-#include "core/kv/errors.h"
-#include "core/kv/text.h"
+#include "core/kv/replies/errors.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::cmd::importing {
 

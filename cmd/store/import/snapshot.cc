@@ -1,7 +1,7 @@
 #include "cmd/store/import/snapshot.h"
 
 #include "cmd/store/import/follow/master_link.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::cmd::importing {
 

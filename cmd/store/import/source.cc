@@ -7,7 +7,7 @@
 #include "cmd/input/credentials.h"
 #include "core/client/outcome.h"
 #include "core/client/topology.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/service/admin/commands.h"
 #include "core/store/limits.h"
 

@@ -7,7 +7,7 @@
 #include "core/client/outcome.h"
 #include "core/client/retry.h"
 #include "core/fiber/scope.h"
-#include "core/kv/session.h"
+#include "core/kv/state/session.h"
 
 namespace mneme::cmd::importing {
 

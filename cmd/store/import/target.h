@@ -1,6 +1,6 @@
 // Writes to the cluster through any of its nodes, exactly once.
 //
-// Each unit, a command or a transaction, has a number in a session (core/kv/session.h). So after a change of leader or
+// Each unit, a command or a transaction, has a number in a session (core/kv/state/session.h). So after a change of leader or
 // the loss of a node all unanswered units are sent again, and a delayed copy cannot overwrite a later write.
 // All functions suspend.
 #pragma once

@@ -11,7 +11,7 @@
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/private_directory.h"
 #include "core/base/printable.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/node/recover/recover.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"

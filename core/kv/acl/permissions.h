@@ -4,7 +4,7 @@
 //   if (auto denial = permissions.check(spec, args)) put_error(out, error_for_client(*denial));
 //
 // The client's node checks each command. A script's commands are checked by every replica, so the script's log entry
-// has the text() of the permissions (core/kv/batch.h).
+// has the text() of the permissions (core/kv/entries/batch.h).
 #pragma once
 
 #include "core/kv/acl/selector.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/kv/unsupported_commands.h"
+#include "core/kv/rows/unsupported_commands.h"
 
 namespace mneme::acl {
 

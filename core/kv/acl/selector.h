@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/kv/acl_categories.h"
-#include "core/kv/acl_needs.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/acl_categories.h"
+#include "core/kv/rows/acl_needs.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::acl {
 

@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/reading.h"
 #include "core/protocol/reply.h"
 

@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 

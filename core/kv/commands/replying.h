@@ -10,7 +10,7 @@
 #pragma once
 
 #include "core/base/error.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/reading.h"
 
 namespace mneme::kv {
@@ -33,7 +33,7 @@ namespace mneme::kv {
 // For loops that may append far more than a reply can have.
 [[nodiscard]] Result<void> check_reply_size(const std::string& out, ReplyBound bound);
 
-// Bounds the work (core/kv/work.h) of a command that may read the same keys again and again.
+// Bounds the work (core/kv/costs/work.h) of a command that may read the same keys again and again.
 class WorkLimit {
  public:
   explicit WorkLimit(Store& store) : store_(store), before_(store.meter.priced()) {}

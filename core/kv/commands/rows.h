@@ -2,7 +2,7 @@
 // them.
 #pragma once
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 

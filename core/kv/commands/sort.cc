@@ -9,7 +9,7 @@
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/sort_in_steps.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv::sorting {
 

@@ -1,11 +1,11 @@
-// A stable sort during which a unit in the slow lane can pause (core/kv/meter.h).
+// A stable sort during which a unit in the slow lane can pause (core/kv/costs/meter.h).
 #pragma once
 
 #include <algorithm>
 #include <vector>
 
-#include "core/kv/meter.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/meter.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

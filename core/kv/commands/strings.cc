@@ -5,7 +5,7 @@
 #include "core/kv/commands/deadline.h"
 #include "core/kv/commands/decimal.h"
 #include "core/kv/commands/rows.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/reading.h"
 
 namespace mneme::kv {

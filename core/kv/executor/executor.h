@@ -12,15 +12,15 @@
 //   attempt.finish(wants_changed_keys);          // commits or undoes
 //   ... attempt.replies(), attempt.effects() ... // unless the ending is kRepeat
 //
-// No function suspends, unless the meter's terms have a lane (core/kv/lane.h). With a lane, the functions throw if the
+// No function suspends, unless the meter's terms have a lane (core/kv/costs/lane.h). With a lane, the functions throw if the
 // lane cancels the unit, and the Attempt's destructor undoes the unit.
 #pragma once
 
 #include <memory>
 
-#include "core/kv/batch.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/executor/running_unit.h"
-#include "core/kv/unit_replies.h"
+#include "core/kv/replies/unit_replies.h"
 
 namespace mneme::kv {
 
@@ -33,7 +33,7 @@ class Executor {
 
   void begin_entry() { unit_.begin_entry(); }
   void end_entry() { replies_.shrink(); }
-  // Applies to all later attempts. For `audience`, see core/kv/audience.h.
+  // Applies to all later attempts. For `audience`, see core/kv/entries/audience.h.
   void set_listeners(std::string_view audience, const WantedEffects& wanted);
   // Between attempts, the effects hold the events of Table::sweep(), and the caller clears them.
   Effects& effects() { return unit_.effects; }
@@ -50,7 +50,7 @@ class Executor {
   enum class Ending : uint8_t {
     kDone,
     kRepeat,      // the table has misses, the Demand has jobs, or the unit needs a lane
-    kBlocked,  // A script has met a lock or a key of another shard (obstacle.h). All commands are refused.
+    kBlocked,  // A script has met a lock or a key of another shard (blocker.h). All commands are refused.
     kOverBudget,  // all commands are refused
   };
 

@@ -5,7 +5,7 @@
 // other may name a condition (CommandTraits::find_idleness).
 #pragma once
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 

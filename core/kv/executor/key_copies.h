@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 

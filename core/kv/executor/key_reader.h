@@ -1,7 +1,7 @@
 // The interface through which a script reads keys when it runs outside the log (machine/script_reader.h).
 #pragma once
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "core/kv/executor/obstacle.h"
-#include "core/kv/internal.h"
+#include "core/kv/executor/blocker.h"
+#include "core/kv/entries/internal.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/table/reply_charges.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

@@ -6,9 +6,9 @@
 
 #include "core/kv/executor/key_copies.h"
 #include "core/kv/executor/key_reader.h"
-#include "core/kv/executor/obstacle.h"
-#include "core/kv/script_calls.h"
-#include "core/kv/script_table.h"
+#include "core/kv/executor/blocker.h"
+#include "core/kv/effects/script_calls.h"
+#include "core/kv/state/script_table.h"
 #include "core/kv/table/demand.h"
 #include "core/kv/table/table.h"
 #include "core/script/interpreter.h"

@@ -10,7 +10,7 @@
 #include <algorithm>
 #include <span>
 
-#include "core/kv/meter.h"
+#include "core/kv/costs/meter.h"
 #include "core/store/rules.h"
 
 namespace mneme::kv::json {

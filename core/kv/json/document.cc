@@ -6,7 +6,7 @@
 #include "core/base/hash.h"
 #include "core/base/text.h"
 #include "core/kv/table/string_value.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 #include "core/storage/entry.h"
 #include "core/store/limits.h"
 

@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "core/kv/json/text.h"
-#include "core/kv/meter.h"
+#include "core/kv/costs/meter.h"
 
 namespace mneme::kv {
 class CollectionView;

@@ -8,7 +8,7 @@
 
 #include "core/base/check.h"
 #include "core/kv/table/string_value.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv::json {
 

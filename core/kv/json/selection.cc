@@ -4,7 +4,7 @@
 #include "core/kv/json/matcher.h"
 #include "core/kv/json/path.h"
 #include "core/kv/old/old_patterns.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv::json {

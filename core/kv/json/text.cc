@@ -21,7 +21,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/text.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv::json {

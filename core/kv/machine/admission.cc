@@ -1,7 +1,7 @@
 #include "core/kv/machine/admission.h"
 
 #include "core/base/check.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/store.h"
 
 namespace mneme::kv {

@@ -6,8 +6,8 @@
 //   admission.check_locks();     // likewise
 #pragma once
 
-#include "core/kv/batch.h"
-#include "core/kv/executor/obstacle.h"
+#include "core/kv/entries/batch.h"
+#include "core/kv/executor/blocker.h"
 
 namespace mneme::kv {
 

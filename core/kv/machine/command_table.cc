@@ -1,4 +1,4 @@
-// Gathers the rows of all layers into the tables that core/kv/command.h declares.
+// Gathers the rows of all layers into the tables that core/kv/rows/command.h declares.
 #include <vector>
 
 #include "core/kv/commands/rows.h"

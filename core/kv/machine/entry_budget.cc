@@ -1,6 +1,6 @@
 #include "core/kv/machine/entry_budget.h"
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 

@@ -18,7 +18,7 @@
 // budget of one unit.
 #pragma once
 
-#include "core/kv/batch.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/table/table.h"
 
 namespace mneme::kv {

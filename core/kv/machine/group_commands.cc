@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include "core/base/check.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/executor/running_unit.h"
-#include "core/kv/session_id.h"
+#include "core/kv/state/session_id.h"
 #include "core/kv/upkeep/reshard.h"
 
 namespace mneme::kv {

@@ -1,9 +1,9 @@
-// The context that commands about sessions, shards and the shard map receive. core/kv/internal.h describes the commands
+// The context that commands about sessions, shards and the shard map receive. core/kv/entries/internal.h describes the commands
 // that only nodes send.
 #pragma once
 
 #include "core/kv/machine/state_machine.h"
-#include "core/kv/session_id.h"
+#include "core/kv/state/session_id.h"
 
 namespace mneme::kv {
 

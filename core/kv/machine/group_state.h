@@ -7,9 +7,9 @@
 #include <optional>
 #include <string>
 
-#include "core/kv/script_table.h"
-#include "core/kv/session.h"
-#include "core/kv/shard_state.h"
+#include "core/kv/state/script_table.h"
+#include "core/kv/state/session.h"
+#include "core/kv/state/shard_state.h"
 #include "core/kv/table/store.h"
 #include "core/shard/map.h"
 

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/kv/batch.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/table/store.h"
 #include "core/store/limits.h"
 

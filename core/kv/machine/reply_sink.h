@@ -4,10 +4,10 @@
 #include <memory>
 #include <string>
 
-#include "core/kv/batch.h"
-#include "core/kv/effects.h"
-#include "core/kv/internal.h"
-#include "core/kv/refusal.h"
+#include "core/kv/entries/batch.h"
+#include "core/kv/effects/effects.h"
+#include "core/kv/entries/internal.h"
+#include "core/kv/replies/refusal.h"
 
 namespace mneme::kv {
 

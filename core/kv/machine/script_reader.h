@@ -9,11 +9,11 @@
 #include <memory>
 #include <optional>
 
-#include "core/kv/batch.h"
-#include "core/kv/effects.h"
+#include "core/kv/entries/batch.h"
+#include "core/kv/effects/effects.h"
 #include "core/kv/executor/key_reader.h"
 #include "core/kv/executor/resources.h"
-#include "core/kv/script_table.h"
+#include "core/kv/state/script_table.h"
 
 namespace mneme::kv {
 

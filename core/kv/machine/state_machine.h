@@ -42,7 +42,7 @@
 #include "core/kv/machine/prefetcher.h"
 #include "core/kv/machine/reply_sink.h"
 #include "core/kv/machine/state_saver.h"
-#include "core/kv/staging.h"
+#include "core/kv/entries/staging.h"
 #include "core/store/ids.h"
 
 namespace mneme::kv {

@@ -6,7 +6,7 @@
 #include "core/kv/table/demand.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/table/reply_charges.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

@@ -11,7 +11,7 @@
 #include <memory>
 #include <optional>
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/kv/machine/group_state.h"
 
 namespace mneme::kv {
@@ -36,7 +36,7 @@ class StateReader {
     uint32_t cluster_version = kClusterVersion;  // The version that the batch names.
     bool heeds_locks = true;
     uint64_t last_lock_id = UINT64_MAX;  // see lock_before()
-    // Matters during an import, whose own scripts need the held times (core/kv/held_time.h).
+    // Matters during an import, whose own scripts need the held times (core/kv/state/held_time.h).
     bool shows_true_times = true;
   };
   struct Command {

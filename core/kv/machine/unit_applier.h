@@ -1,12 +1,12 @@
 // Applies the units of a log entry one by one: admits a unit, looks it up in its session, has the Executor run it, and
 // gives its effects and replies to the sink.
 //
-// A shard refuses (core/kv/refusal.h):
+// A shard refuses (core/kv/replies/refusal.h):
 //   - a command with a key whose slot the shard does not have;
-//   - a unit that needs shard locks (executor/obstacle.h), unless the shard has all slots; without
+//   - a unit that needs shard locks (executor/blocker.h), unless the shard has all slots; without
 //     Rules::cross_shard_transactions also any other transaction over several slots;
 //   - a unit that uses keys, while the shard is loading a backup (stored/restore_mark.h);
-//   - a unit that meets a locked key or one of another shard (executor/obstacle.h), and the later units of its client;
+//   - a unit that meets a locked key or one of another shard (executor/blocker.h), and the later units of its client;
 //   - a unit that exceeds its budget (meter.h), and all units once the entry has used up its own (entry_budget.h).
 // Refused commands have had no effect, so the sender may send them again.
 //

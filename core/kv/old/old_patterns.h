@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "core/kv/json/text.h"
-#include "core/kv/meter.h"
+#include "core/kv/costs/meter.h"
 
 namespace re2 {
 class RE2;

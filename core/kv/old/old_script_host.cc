@@ -6,8 +6,8 @@
 
 #include "core/base/text.h"
 #include "core/kv/commands/streams/read_arguments.h"
-#include "core/kv/errors.h"
-#include "core/kv/scan_options.h"
+#include "core/kv/replies/errors.h"
+#include "core/kv/rows/scan_options.h"
 #include "core/kv/stored/layout.h"
 
 namespace mneme::kv {

@@ -9,7 +9,7 @@
 
 #include "core/kv/pages/field_tree.h"
 #include "core/kv/pages/item_sorter.h"
-#include "core/kv/spaces.h"
+#include "core/kv/state/spaces.h"
 
 namespace mneme::kv {
 

@@ -8,7 +8,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
-#include "core/kv/value.h"
+#include "core/kv/state/value.h"
 
 namespace mneme::kv {
 

@@ -1,5 +1,5 @@
 // The entries (core/storage/entry.h) that store the state of a shard. Numbers in keys are big-endian, so that they
-// sort; `space` (core/kv/spaces.h) is one byte below 255, and otherwise 255 and a u64.
+// sort; `space` (core/kv/state/spaces.h) is one byte below 255, and otherwise 255 and a u64.
 //
 //   entry    key                                         value
 //   element  'e' slot u16, generation u64, space, name   the value of a field of a flat collection
@@ -31,9 +31,9 @@
 #include <string>
 #include <string_view>
 
-#include "core/kv/spaces.h"
+#include "core/kv/state/spaces.h"
 #include "core/kv/stored/totals.h"
-#include "core/kv/value.h"
+#include "core/kv/state/value.h"
 #include "core/shard/slot_set.h"
 #include "core/storage/memory_run.h"
 

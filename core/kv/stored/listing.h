@@ -13,7 +13,7 @@
 #include <string_view>
 
 #include "core/kv/stored/layout.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/shard/slot_set.h"
 #include "core/storage/pace.h"
 #include "core/storage/version.h"
@@ -37,7 +37,7 @@ struct Listing {
   std::optional<Error> error;
   const Tuning* tuning = &kRealTuning;
   const Rules* rules = &kNewestRules;
-  // The work (core/kv/work.h) so far, which is the same on all replicas. Beyond `max_work` the functions find no more
+  // The work (core/kv/costs/work.h) so far, which is the same on all replicas. Beyond `max_work` the functions find no more
   // keys, and the reply must be discarded.
   uint64_t work = 0;
   uint64_t max_work = UINT64_MAX;
@@ -46,7 +46,7 @@ struct Listing {
   uint64_t shard_bytes = 0;             // Totals::bytes of all databases
   uint64_t layout = 0;  // The number of the shard's layout (core/shard/layout.h).
   std::vector<Space> used_spaces = {};  // The spaces of the databases that have keys.
-  bool reads_true_times = false;        // leaves out the keys whose held time is over (core/kv/held_time.h)
+  bool reads_true_times = false;        // leaves out the keys whose held time is over (core/kv/state/held_time.h)
 
   // Each visitor returns false to stop.
   using Visitor = std::function<bool(const KeyEntry& entry)>;

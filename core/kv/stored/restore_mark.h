@@ -2,7 +2,7 @@
 //
 // With the mark, an interrupted restore can be repeated although the shard has keys, and a delayed command of a restore
 // that has ended changes nothing (core/kv/commands/restore/commands.cc). While the mark is loading, the shard refuses
-// the keys to all other clients (core/kv/executor/obstacle.h).
+// the keys to all other clients (core/kv/executor/blocker.h).
 #pragma once
 
 #include <cstdint>

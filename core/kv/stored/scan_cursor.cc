@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "core/base/hash.h"
-#include "core/kv/scan_options.h"
+#include "core/kv/rows/scan_options.h"
 #include "core/kv/stored/layout.h"
 
 namespace mneme::kv {

@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/shard_state.h"
-#include "core/kv/spaces.h"
+#include "core/kv/state/shard_state.h"
+#include "core/kv/state/spaces.h"
 #include "core/kv/stored/restore_mark.h"
 #include "core/kv/stored/totals.h"
 #include "core/kv/stored/watch_history.h"

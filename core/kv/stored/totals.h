@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/kv/value.h"
+#include "core/kv/state/value.h"
 
 namespace mneme::kv {
 

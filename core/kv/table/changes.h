@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "core/kv/pages/fields.h"
-#include "core/kv/spaces.h"
+#include "core/kv/state/spaces.h"
 #include "core/kv/table/record.h"
 #include "core/storage/memory_run.h"
 #include "core/store/recount.h"

@@ -3,12 +3,12 @@
 #include <boost/container/small_vector.hpp>
 #include <tuple>
 
-#include "core/kv/meter.h"
+#include "core/kv/costs/meter.h"
 #include "core/kv/table/deadlines.h"
 #include "core/kv/table/pager.h"
 #include "core/kv/table/reading.h"
-#include "core/kv/text.h"
-#include "core/kv/work.h"
+#include "core/kv/rows/text.h"
+#include "core/kv/costs/work.h"
 #include "core/storage/entry.h"
 
 namespace mneme::kv {

@@ -22,7 +22,7 @@
 #include <string_view>
 
 #include "core/kv/stored/field_key.h"
-#include "core/kv/value.h"
+#include "core/kv/state/value.h"
 
 namespace mneme::kv {
 

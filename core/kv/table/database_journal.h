@@ -1,4 +1,4 @@
-// Clears and swaps whole databases (core/kv/spaces.h), and keeps what that replaces until the unit ends.
+// Clears and swaps whole databases (core/kv/state/spaces.h), and keeps what that replaces until the unit ends.
 //
 //   journal.add_database_step();   // so that the Journal calls undo_last() or commit() in due order
 //   databases.clear(3);

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "core/kv/meter.h"
+#include "core/kv/costs/meter.h"
 #include "core/kv/pages/fields.h"
 #include "core/kv/table/pager.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 #include "core/storage/entry.h"
 
 namespace mneme::kv {

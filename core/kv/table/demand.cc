@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/kv/stored/value_reader.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 #include "core/shard/layout.h"
 #include "core/store/probes.h"
 

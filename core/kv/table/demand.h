@@ -17,7 +17,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/kv/stored/listing.h"
 #include "core/kv/table/table.h"
 
@@ -60,7 +60,7 @@ class Demand {
   void want(ListCommand command);
   size_t wanted() const { return wanted_; }  // Counts the requests since take_jobs().
   size_t pinned_keys() const { return pinned_.size(); }
-  // True if jobs have loaded more than one unit should pin, so the unit belongs in a lane (core/kv/lane.h).
+  // True if jobs have loaded more than one unit should pin, so the unit belongs in a lane (core/kv/costs/lane.h).
   bool has_pinned_enough() const { return earlier_loaded_bytes_ + loaded_bytes_ > max_loaded_bytes(); }
   // Unpins the keys, and forgets the jobs that were not taken. No job may be running.
   void release();

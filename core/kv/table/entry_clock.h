@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "core/kv/held_time.h"
+#include "core/kv/state/held_time.h"
 #include "core/kv/locks/locks.h"
 #include "core/store/ids.h"
 #include "core/store/limits.h"
@@ -60,7 +60,7 @@ class EntryClock {
   }
   int64_t wall_minus_log_ms() const { return wall_minus_log_ms_; }
 
-  // The next three take effect only in a read that uses true times instead of held ones (core/kv/held_time.h).
+  // The next three take effect only in a read that uses true times instead of held ones (core/kv/state/held_time.h).
   int64_t true_time(int64_t deadline_ms) const { return reads_true_times() ? released_time(deadline_ms) : deadline_ms; }
   bool hides(int64_t end_ms) const { return reads_true_times() && released_time(end_ms) <= true_read_ms; }
   // The fields of the key whose stored deadline is at most this have expired.

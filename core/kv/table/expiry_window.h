@@ -14,7 +14,7 @@
 #include <tuple>
 #include <utility>
 
-#include "core/kv/spaces.h"
+#include "core/kv/state/spaces.h"
 
 namespace mneme::kv {
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/kv/spaces.h"
+#include "core/kv/state/spaces.h"
 
 namespace mneme::kv {
 

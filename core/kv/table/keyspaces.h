@@ -1,4 +1,4 @@
-// The records that a table has in memory, and the totals of all its keys, by space (core/kv/spaces.h) and slot.
+// The records that a table has in memory, and the totals of all its keys, by space (core/kv/state/spaces.h) and slot.
 //
 // Totals and resident keys are counted for each slot, and summed up. Change them only through this class; otherwise the
 // sums are wrong.
@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/kv/spaces.h"
+#include "core/kv/state/spaces.h"
 #include "core/kv/stored/summary.h"
 #include "core/kv/table/slots.h"
 #include "core/shard/slot_set.h"

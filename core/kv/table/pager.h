@@ -1,7 +1,7 @@
 // Reads the trees of large values for the running unit. Requests the pages that are missing, and tells the meter what
 // must stay in memory.
 //
-// Gaps. In a lane (core/kv/lane.h), a function waits for the files, and its leaf stays until the unit ends. Outside a
+// Gaps. In a lane (core/kv/costs/lane.h), a function waits for the files, and its leaf stays until the unit ends. Outside a
 // lane it notes a miss. find() and reach() then go on as if the field were absent, so one attempt gathers many misses.
 // The other functions cannot pretend, and throw Meter::Stop.
 //
@@ -13,7 +13,7 @@
 
 #include "core/kv/pages/prefetch.h"
 #include "core/kv/table/residency.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

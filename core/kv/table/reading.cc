@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/reply_charges.h"
 
 namespace mneme::kv {

@@ -5,7 +5,7 @@
 
 #include "core/base/check.h"
 #include "core/kv/pages/fields.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv {

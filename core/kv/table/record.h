@@ -13,7 +13,7 @@
 #include "core/kv/pages/prefetch.h"
 #include "core/kv/stored/totals.h"
 #include "core/kv/table/entry_clock.h"
-#include "core/kv/value.h"
+#include "core/kv/state/value.h"
 #include "core/store/recount.h"
 
 namespace mneme::kv {

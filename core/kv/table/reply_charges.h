@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <string>
 
-#include "core/kv/meter.h"
+#include "core/kv/costs/meter.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv {

@@ -5,7 +5,7 @@
 #include "core/base/check.h"
 #include "core/kv/stored/layout.h"
 #include "core/kv/table/demand.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

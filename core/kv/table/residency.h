@@ -5,7 +5,7 @@
 //   residency.offer(key, value, version, need);
 //
 // A key without a record counts as absent only if all keys of its slot are in memory, or if the filters of the files
-// prove it. In a lane (core/kv/lane.h), lookups wait for the files and never miss.
+// prove it. In a lane (core/kv/costs/lane.h), lookups wait for the files and never miss.
 #pragma once
 
 #include <functional>

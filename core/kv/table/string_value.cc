@@ -1,6 +1,6 @@
 #include "core/kv/table/string_value.h"
 
-#include "core/kv/bit_kernels.h"
+#include "core/kv/pages/bit_kernels.h"
 #include "core/kv/table/pager.h"
 
 namespace mneme::kv {

@@ -6,11 +6,11 @@
 #include <cstdint>
 #include <memory>
 
-#include "core/kv/events.h"
-#include "core/kv/meter.h"
+#include "core/kv/effects/events.h"
+#include "core/kv/costs/meter.h"
 #include "core/kv/table/entry_clock.h"
 #include "core/kv/table/recent_changes.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 #include "core/shard/slot_rules.h"
 #include "core/store/rules.h"
 

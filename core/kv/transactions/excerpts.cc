@@ -5,7 +5,7 @@
 #include "core/base/check.h"
 #include "core/kv/commands/transactions.h"
 #include "core/kv/table/pager.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

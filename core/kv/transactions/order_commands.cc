@@ -1,7 +1,7 @@
 // The steps of core/kv/locks/command_order.h, on the meta group and on the shards. CommandOrder has no undo, so each
 // function changes it last.
 #include "core/kv/commands/rows.h"
-#include "core/kv/executor/obstacle.h"
+#include "core/kv/executor/blocker.h"
 #include "core/kv/executor/running_unit.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/transactions/messages.h"

@@ -6,7 +6,7 @@
 
 #include "core/base/check.h"
 #include "core/kv/executor/executor.h"
-#include "core/kv/executor/obstacle.h"
+#include "core/kv/executor/blocker.h"
 #include "core/kv/transactions/changes.h"
 #include "core/kv/transactions/private_listings.h"
 

@@ -17,12 +17,12 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/batch.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/commands/dump/payload.h"
-#include "core/kv/effects.h"
+#include "core/kv/effects/effects.h"
 #include "core/kv/executor/resources.h"
 #include "core/kv/transactions/value_copy.h"
-#include "core/kv/unit_replies.h"
+#include "core/kv/replies/unit_replies.h"
 #include "core/shard/slot_rules.h"
 
 namespace mneme::kv {
@@ -98,7 +98,7 @@ struct PrivateResult {
   }
 };
 
-// Callbacks that act like the methods of a Lane (core/kv/lane.h). Only one unit of a node may be suspended at a time.
+// Callbacks that act like the methods of a Lane (core/kv/costs/lane.h). Only one unit of a node may be suspended at a time.
 struct Pauses {
   std::function<void(uint64_t work)> pause;  // Receives the work since the last pause.
   std::function<void()> throw_if_cancelled;

@@ -23,7 +23,7 @@
 #include <string>
 
 #include "core/kv/locks/command_order.h"
-#include "core/kv/session_id.h"
+#include "core/kv/state/session_id.h"
 
 namespace mneme::kv {
 

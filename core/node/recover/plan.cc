@@ -7,7 +7,7 @@
 #include <tuple>
 
 #include "core/base/check.h"
-#include "core/kv/session_id.h"
+#include "core/kv/state/session_id.h"
 #include "core/kv/table/table.h"
 #include "core/raft/configuration.h"
 #include "core/replica/replay.h"

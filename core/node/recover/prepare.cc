@@ -7,7 +7,7 @@
 #include "core/cluster/config.h"
 #include "core/cluster/incarnation.h"
 #include "core/kv/machine/checkpoint.h"
-#include "core/kv/session_id.h"
+#include "core/kv/state/session_id.h"
 #include "core/raft/configuration.h"
 #include "core/store/sites.h"
 

@@ -1,7 +1,7 @@
 #include "core/node/recover/skip.h"
 
-#include "core/kv/batch.h"
-#include "core/kv/command.h"
+#include "core/kv/entries/batch.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::node::recover {
 

@@ -6,7 +6,7 @@
 
 #include <optional>
 
-#include "core/kv/staging.h"
+#include "core/kv/entries/staging.h"
 #include "core/node/recover/report.h"
 #include "core/raft/types.h"
 

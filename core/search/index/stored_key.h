@@ -8,7 +8,7 @@
 #include <map>
 
 #include "core/kv/json/path.h"
-#include "core/kv/lane.h"
+#include "core/kv/costs/lane.h"
 #include "core/kv/stored/listing.h"
 #include "core/kv/stored/value_reader.h"
 #include "core/search/index/working_memory.h"

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "core/base/error.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::search {
 

@@ -15,7 +15,7 @@
 #include <fmt/format.h>
 
 #include "core/control/reconciler.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/commands.h"
 

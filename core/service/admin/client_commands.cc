@@ -6,7 +6,7 @@
 #include <set>
 
 #include "core/kv/commands/replying.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/request.h"
 #include "core/service/admin/client_description.h"
 #include "core/service/admin/client_filter.h"

@@ -4,7 +4,7 @@
 #include <span>
 #include <string>
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/service/admin/server.h"
 
 namespace mneme::node {

@@ -6,7 +6,7 @@
 //   MNEME.IMPORT END number    ends that import; OK also if none is open, so the command may be repeated
 //   MNEME.IMPORT STATE         the number of the open import; 0: none
 #include "core/control/reconciler.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/access/replication.h"
 #include "core/service/admin/commands.h"

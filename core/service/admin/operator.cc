@@ -49,7 +49,7 @@
 
 #include "core/base/text.h"
 #include "core/control/reconciler.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/table.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/request.h"

@@ -1,6 +1,6 @@
 #include "core/service/clients/client_pause.h"
 
-#include "core/kv/acl_categories.h"
+#include "core/kv/rows/acl_categories.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/replica/replica.h"
 #include "core/script/shebang.h"

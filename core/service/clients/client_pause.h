@@ -3,7 +3,7 @@
 
 #include "core/env/env.h"
 #include "core/fiber/sync.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/replica/replica_table.h"
 
 namespace mneme::node {

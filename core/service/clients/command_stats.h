@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "core/base/histogram.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::node {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <array>
 
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/table.h"
 #include "core/replica/unit_budget.h"
 #include "core/service/clients/clients.h"

@@ -16,7 +16,7 @@
 // Such scripts can add data, so they get only half of the reserve. The other half stays for plain deletions.
 //
 // Before cluster version 4 a collection is loaded as a whole, so it may take a quarter of the budget. The leader writes
-// that limit into each entry (core/kv/batch.h), so all replicas refuse the same writes.
+// that limit into each entry (core/kv/entries/batch.h), so all replicas refuse the same writes.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@
 #include "core/base/time.h"
 #include "core/cluster/config.h"
 #include "core/cluster/identity.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/replica/replica_table.h"
 #include "core/replica/storage.h"
 #include "core/service/clients/buffers.h"

@@ -1,7 +1,7 @@
 // Makes the cluster a read-only replica for its clients while `mneme import` fills it.
 //
 // A copy would overwrite what clients write. If the import replays writes, the keys also have held times
-// (core/kv/held_time.h), and each write of the source must find the value that it found there.
+// (core/kv/state/held_time.h), and each write of the source must find the value that it found there.
 // So from MNEME.IMPORT BEGIN to END (core/service/admin/import_commands.cc), also if the tool dies:
 //   - only connections that have joined the import write;
 //   - other clients get LOADING for all that could show a held time, which leaves the plain reads of one shard;
@@ -16,7 +16,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/shard/import_user.h"
 #include "core/shard/map.h"
 

@@ -1,6 +1,6 @@
 // The current size limits of a command or transaction.
 //
-// A long one is staged (core/kv/staging.h). Every node on its way holds several copies of it, so the bounds shrink with
+// A long one is staged (core/kv/entries/staging.h). Every node on its way holds several copies of it, so the bounds shrink with
 // the smallest memory budget that this node has heard of.
 #pragma once
 

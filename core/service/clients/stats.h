@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "core/base/time.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/service/clients/command_stats.h"
 #include "core/service/clients/denial_log.h"
 

@@ -7,7 +7,7 @@
 #include <ranges>
 
 #include "core/base/check.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/transactions/messages.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/access/logins.h"

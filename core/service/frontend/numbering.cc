@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
-#include "core/kv/errors.h"
-#include "core/kv/internal.h"
-#include "core/kv/session_id.h"
+#include "core/kv/replies/errors.h"
+#include "core/kv/entries/internal.h"
+#include "core/kv/state/session_id.h"
 #include "core/store/tuning.h"
 
 namespace mneme::node {

@@ -1,5 +1,5 @@
 // The session that a connection is bound to, and the sequence number of its next command or transaction. Numbers make
-// retries safe (core/kv/session.h).
+// retries safe (core/kv/state/session.h).
 //
 //   SESSION RESUME 7   resume(): asks the meta group whether it knows the session
 //   SESSION SEQ 1      set_next()

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include "core/base/text.h"
-#include "core/kv/errors.h"
-#include "core/kv/internal.h"
-#include "core/kv/session_id.h"
+#include "core/kv/replies/errors.h"
+#include "core/kv/entries/internal.h"
+#include "core/kv/state/session_id.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/access/replication.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/kv/commands/databases.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"
 #include "core/service/elements.h"

@@ -5,7 +5,7 @@
 #include <list>
 
 #include "core/base/check.h"
-#include "core/kv/staging.h"
+#include "core/kv/entries/staging.h"
 #include "core/store/probes.h"
 #include "core/store/sites.h"
 

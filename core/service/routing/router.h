@@ -20,7 +20,7 @@
 #include "core/cluster/identity.h"
 #include "core/cluster/map_cache.h"
 #include "core/env/env.h"
-#include "core/kv/executor/obstacle.h"
+#include "core/kv/executor/blocker.h"
 #include "core/replica/replica_table.h"
 #include "core/replica/request.h"
 #include "core/service/request_budget.h"

@@ -4,7 +4,7 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/kv/scan_options.h"
+#include "core/kv/rows/scan_options.h"
 #include "core/kv/stored/layout.h"
 #include "core/protocol/reply.h"
 #include "core/service/elements.h"

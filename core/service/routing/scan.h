@@ -26,7 +26,7 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/kv/stored/scan_cursor.h"
 #include "core/service/routing/scatter.h"
 #include "core/shard/map.h"

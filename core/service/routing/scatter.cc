@@ -7,8 +7,8 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/kv/errors.h"
-#include "core/kv/scan_options.h"
+#include "core/kv/replies/errors.h"
+#include "core/kv/rows/scan_options.h"
 #include "core/service/routing/gather.h"
 #include "core/store/limits.h"
 

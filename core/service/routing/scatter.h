@@ -28,7 +28,7 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/replica/request.h"
 #include "core/shard/map.h"
 #include "core/store/ids.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "core/kv/executor/key_reader.h"
-#include "core/kv/executor/obstacle.h"
-#include "core/kv/session_id.h"
+#include "core/kv/executor/blocker.h"
+#include "core/kv/state/session_id.h"
 #include "core/service/routing/scatter.h"
 
 namespace mneme::node {

@@ -6,7 +6,7 @@
 #include <tuple>
 
 #include "core/base/check.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/stored/totals.h"
 #include "core/store/probes.h"
 

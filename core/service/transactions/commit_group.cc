@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/check.h"
-#include "core/kv/refusal_sentences.h"
+#include "core/kv/replies/refusal_messages.h"
 #include "core/kv/stored/totals.h"
 
 namespace mneme::node {

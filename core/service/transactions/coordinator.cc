@@ -6,9 +6,9 @@
 
 #include "core/base/check.h"
 #include "core/fiber/scope.h"
-#include "core/kv/errors.h"
-#include "core/kv/executor/obstacle.h"
-#include "core/kv/refusal_sentences.h"
+#include "core/kv/replies/errors.h"
+#include "core/kv/executor/blocker.h"
+#include "core/kv/replies/refusal_messages.h"
 #include "core/replica/applier.h"
 #include "core/replica/long_requests.h"
 #include "core/replica/observer.h"

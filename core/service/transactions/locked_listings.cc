@@ -1,7 +1,7 @@
 #include "core/service/transactions/locked_listings.h"
 
 #include "core/base/check.h"
-#include "core/kv/scan_options.h"
+#include "core/kv/rows/scan_options.h"
 
 namespace mneme::node {
 

@@ -1,7 +1,7 @@
 #include "core/service/transactions/ordered_commands.h"
 
 #include "core/base/check.h"
-#include "core/kv/executor/obstacle.h"
+#include "core/kv/executor/blocker.h"
 #include "core/replica/long_requests.h"
 #include "core/service/elements.h"
 #include "core/store/probes.h"

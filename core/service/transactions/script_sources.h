@@ -11,7 +11,7 @@
 #include <set>
 #include <span>
 
-#include "core/kv/script_table.h"
+#include "core/kv/state/script_table.h"
 #include "core/service/transactions/shard_calls.h"
 
 namespace mneme::node {

@@ -6,7 +6,7 @@
 #include <set>
 #include <unordered_map>
 
-#include "core/kv/batch.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/locks/locks.h"
 #include "core/raft/types.h"
 #include "sim/store/model/evicted_key.h"

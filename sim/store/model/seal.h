@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <span>
 
-#include "core/kv/internal.h"
+#include "core/kv/entries/internal.h"
 
 namespace mneme::sim {
 

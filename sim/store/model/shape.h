@@ -20,8 +20,8 @@
 #include <optional>
 #include <set>
 
-#include "core/kv/batch.h"
-#include "core/kv/shard_state.h"
+#include "core/kv/entries/batch.h"
+#include "core/kv/state/shard_state.h"
 #include "core/raft/configuration.h"
 #include "core/raft/types.h"
 #include "core/shard/map.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "core/kv/internal.h"
+#include "core/kv/entries/internal.h"
 
 namespace mneme::sim {
 

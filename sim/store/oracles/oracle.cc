@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/kv/staging.h"
+#include "core/kv/entries/staging.h"
 #include "core/replica/replica.h"
 #include "sim/store/cluster/difference.h"
 #include "sim/world/memory_ledger.h"

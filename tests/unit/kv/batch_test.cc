@@ -1,4 +1,4 @@
-#include "core/kv/batch.h"
+#include "core/kv/entries/batch.h"
 
 #include "core/store/limits.h"
 #include "tests/test.h"

@@ -1,5 +1,5 @@
 // The budget of a unit, and the ways in which a costly entry lets the node go on: pauses, spills and the lane.
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "tests/test.h"
 #include "tests/unit/kv/host.h"
 

@@ -1,6 +1,6 @@
 // Tests the guards of the commands that combine keys: SORT, BITOP and those on HyperLogLogs.
 #include "core/kv/commands/hyperloglog/sketch.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 

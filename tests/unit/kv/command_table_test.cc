@@ -1,5 +1,5 @@
 // Tests how commands and their keys are found.
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 

@@ -2,7 +2,7 @@
 #include <set>
 
 #include "core/kv/commands/rows.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply_reader.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"

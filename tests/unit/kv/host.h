@@ -1,7 +1,7 @@
 // A replica for tests of costly units: it has a lane, spills, and stamps limits on its entries.
 #pragma once
 
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "tests/unit/kv/support.h"
 
 namespace mneme::kv::testing {

@@ -4,7 +4,7 @@
 #include <cstdlib>
 
 #include "core/kv/commands/score.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 

@@ -1,5 +1,5 @@
 // Large values in pages: what a command loads and writes, and that pages and caches change no reply or digest.
-#include "core/kv/bit_kernels.h"
+#include "core/kv/pages/bit_kernels.h"
 #include "core/kv/stored/page_format.h"
 #include "tests/test.h"
 #include "tests/unit/kv/host.h"

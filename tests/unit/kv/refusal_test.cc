@@ -1,5 +1,5 @@
 // Tests how refusals are found in the error messages that sessions keep.
-#include "core/kv/refusal_sentences.h"
+#include "core/kv/replies/refusal_messages.h"
 #include "tests/test.h"
 #include "tests/unit/kv/host.h"
 

@@ -1,5 +1,5 @@
 // Tests how the undeclared keys of a script travel in its reply.
-#include "core/kv/script_reads.h"
+#include "core/kv/effects/script_reads.h"
 
 #include <random>
 

@@ -1,5 +1,5 @@
 // Scripts as units of the state machine. tests/unit/script tests the interpreter.
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"
 

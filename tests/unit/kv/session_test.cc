@@ -1,4 +1,4 @@
-#include "core/kv/session.h"
+#include "core/kv/state/session.h"
 
 #include "tests/test.h"
 #include "tests/unit/kv/support.h"

@@ -4,7 +4,7 @@
 #include <deque>
 
 #include "core/base/hash.h"
-#include "core/service/notify/pubsub/message_debts.h"
+#include "core/service/notify/pubsub/pending_deliveries.h"
 #include "core/service/notify/pubsub/pending_events.h"
 #include "tests/test.h"
 

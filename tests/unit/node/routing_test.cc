@@ -1,7 +1,7 @@
 // Tests that a connection's commands keep their order, database and outcome on their way to the shards.
 #include <regex>
 
-#include "core/kv/refusal.h"
+#include "core/kv/replies/refusal.h"
 #include "core/store/probes.h"
 #include "tests/unit/node/dialogue.h"
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/errors.h"
-#include "core/kv/refusal_sentences.h"
+#include "core/kv/replies/errors.h"
+#include "core/kv/replies/refusal_messages.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/reply_reader.h"
 #include "core/store/limits.h"

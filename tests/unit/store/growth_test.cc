@@ -1,7 +1,7 @@
 // The bounds of KvGrowth: a store that cleans up stays below them, and one that does not exceeds them.
 #include "sim/store/oracles/growth.h"
 
-#include "core/kv/staging.h"
+#include "core/kv/entries/staging.h"
 #include "sim/store/faults/swarm.h"
 #include "tests/test.h"
 

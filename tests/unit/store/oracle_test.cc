@@ -1,8 +1,8 @@
 // Tests for the judgement of KvOracle on given logs and client records, without a run.
 #include "sim/store/oracles/oracle.h"
 
-#include "core/kv/batch.h"
-#include "core/kv/internal.h"
+#include "core/kv/entries/batch.h"
+#include "core/kv/entries/internal.h"
 #include "sim/store/model/log_model.h"
 #include "sim/store/oracles/log_judge.h"
 #include "tests/test.h"

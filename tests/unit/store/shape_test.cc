@@ -1,7 +1,7 @@
 // KvShape: logs of a correct cluster pass, and each kind of mistake in them is found.
 #include "sim/store/model/shape.h"
 
-#include "core/kv/internal.h"
+#include "core/kv/entries/internal.h"
 #include "tests/test.h"
 
 using namespace mneme;

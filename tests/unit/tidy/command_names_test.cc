@@ -1,4 +1,4 @@
-// Keeps the facts about a command in its row (core/kv/command.h): no other code of core may test for its name.
+// Keeps the facts about a command in its row (core/kv/rows/command.h): no other code of core may test for its name.
 #include <algorithm>
 #include <filesystem>
 #include <fstream>

@@ -1,4 +1,4 @@
-// Replaces the times in a source's commands and payloads with held times (core/kv/held_time.h). ../held_times.h
+// Replaces the times in a source's commands and payloads with held times (core/kv/state/held_time.h). ../held_times.h
 // releases them.
 #pragma once
 
@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/kv/held_time.h"
+#include "core/kv/state/held_time.h"
 
 namespace mneme::cmd::importing {
 

@@ -3,7 +3,7 @@
 #include <iterator>
 #include <sstream>
 
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::cmd::importing {
 

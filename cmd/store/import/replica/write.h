@@ -10,7 +10,7 @@
 
 #include "cmd/store/import/replica/document_write.h"
 #include "core/base/text.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/kv/executor/resources.h"
 
 namespace mneme::kv {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "core/kv/commands/streams/stream.h"
-#include "core/kv/value.h"
+#include "core/kv/state/value.h"
 
 namespace mneme::kv::dump {
 

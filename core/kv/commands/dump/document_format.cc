@@ -6,7 +6,7 @@
 #include <cmath>
 
 #include "core/kv/json/text.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv::dump {
 

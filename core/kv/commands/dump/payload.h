@@ -12,7 +12,7 @@
 
 #include "core/base/error.h"
 #include "core/kv/commands/dump/contents.h"
-#include "core/kv/meter.h"
+#include "core/kv/costs/meter.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv::dump {
@@ -50,7 +50,7 @@ enum class Encoding : uint8_t {
 // Bounds the time and memory of decode(), because a short payload can stand for a huge value.
 struct Budget {
   static constexpr uint64_t kItemBytes = 32;
-  static constexpr uint64_t kWorkOfByte = 4;  // see core/kv/work.h
+  static constexpr uint64_t kWorkOfByte = 4;  // see core/kv/costs/work.h
 
   uint64_t limit = 0;         // Bounds `decompressed` and `unpacked`, each on its own.
   uint64_t decompressed = 0;  // bytes

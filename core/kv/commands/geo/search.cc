@@ -7,13 +7,13 @@
 
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/sort_in_steps.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv::geo {
 
 namespace {
 
-constexpr uint64_t kWorkOfPlace = 128;  // For each place that is tested; see core/kv/work.h.
+constexpr uint64_t kWorkOfPlace = 128;  // For each place that is tested; see core/kv/costs/work.h.
 constexpr uint64_t kWorkOfCorner = 4;
 
 Result<double> parse_number(std::string_view text, std::string_view error) {

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "core/kv/json/path.h"
-#include "core/kv/script_table.h"
-#include "core/kv/text.h"
+#include "core/kv/state/script_table.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::kv::indexes {
 

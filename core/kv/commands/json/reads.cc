@@ -4,7 +4,7 @@
 #include "core/kv/commands/collections.h"
 #include "core/kv/commands/json/targets.h"
 #include "core/kv/commands/rows.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 #include "core/protocol/reply_reader.h"
 
 namespace mneme::kv::json {

@@ -2,7 +2,7 @@
 
 #include "core/kv/commands/json/redis_order.h"
 #include "core/kv/commands/score.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv::json {
 

@@ -2,7 +2,7 @@
 // themselves, stall, or run out of memory. Such paths need a newer cluster version.
 #pragma once
 
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::kv::json {
 

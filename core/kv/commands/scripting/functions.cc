@@ -9,9 +9,9 @@
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/commands/scripting/scripts.h"
-#include "core/kv/metered_glob.h"
-#include "core/kv/scan_options.h"
-#include "core/kv/work.h"
+#include "core/kv/rows/metered_glob.h"
+#include "core/kv/rows/scan_options.h"
+#include "core/kv/costs/work.h"
 #include "core/script/shebang.h"
 
 namespace mneme::kv::functions {

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/kv/script_table.h"
+#include "core/kv/state/script_table.h"
 #include "core/script/interpreter.h"
 
 namespace mneme::kv {

@@ -15,9 +15,9 @@
 #pragma once
 
 #include "core/kv/acl/permissions.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/executor/running_unit.h"
-#include "core/kv/script_reads.h"
+#include "core/kv/effects/script_reads.h"
 #include "core/script/interpreter.h"
 
 namespace mneme::kv {

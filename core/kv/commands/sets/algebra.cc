@@ -7,7 +7,7 @@
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/sets/member_table.h"
 #include "core/kv/commands/sort_in_steps.h"
-#include "core/kv/work.h"
+#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "core/base/error.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::kv::streams {
 

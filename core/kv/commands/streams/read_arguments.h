@@ -7,7 +7,7 @@
 
 #include <cstddef>
 
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 
 namespace mneme::kv {
 

@@ -6,7 +6,7 @@
 // Outside of a client's command, as in a sweep or a reshard, no key counts as used.
 #pragma once
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/kv/table/uses/access_times.h"
 
 namespace mneme::kv {

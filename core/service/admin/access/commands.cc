@@ -6,7 +6,7 @@
 #include <set>
 
 #include "core/base/printable.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/service/admin/access/password.h"
 #include "core/service/admin/access/replication.h"
 #include "core/store/sites.h"

@@ -6,7 +6,7 @@
 #include <functional>
 
 #include "core/base/text.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/access/password.h"
 #include "core/service/admin/commands.h"

@@ -9,7 +9,7 @@
 
 #include "core/base/size.h"
 #include "core/base/text.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/service/admin/config/commands.h"
 #include "core/service/admin/server.h"
 

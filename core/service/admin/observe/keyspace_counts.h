@@ -4,7 +4,7 @@
 
 #include <array>
 
-#include "core/kv/database_counts.h"
+#include "core/kv/state/database_counts.h"
 #include "core/service/admin/server.h"
 
 namespace mneme::node {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "core/env/clock.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::node {
 

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "core/env/env.h"
-#include "core/kv/script_calls.h"
+#include "core/kv/effects/script_calls.h"
 #include "core/replica/announcer.h"
 #include "core/service/admin/observe/latency.h"
 #include "core/service/admin/observe/traffic_sample.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::node {
 

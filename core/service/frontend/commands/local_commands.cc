@@ -8,7 +8,7 @@
 #include "core/kv/commands/databases.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply.h"
 #include "core/protocol/request.h"
 #include "core/service/admin/access/logins.h"

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"

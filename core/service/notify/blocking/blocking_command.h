@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "core/base/time.h"
-#include "core/kv/command.h"
+#include "core/kv/rows/command.h"
 #include "core/service/notify/blocking/messages.h"
 
 namespace mneme::node {

@@ -7,7 +7,7 @@
 
 #include "core/base/check.h"
 #include "core/kv/commands/streams/id.h"
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply.h"
 #include "core/service/elements.h"
 #include "core/service/notify/blocking/waiters.h"

@@ -6,7 +6,7 @@
 //   0, 1  a message, as kv::Publication encodes it
 //   2     a replica::Receipt
 //   3     an EventRun (pending_events.h)
-//   4     a Settlement (message_debts.h)
+//   4     a Settlement (pending_deliveries.h)
 //
 // *Marks* say up to where the events and messages of each shard have been sent. A node that skips chunks takes the
 // marks of another node instead. No function suspends.
@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "core/service/clients/subscriptions.h"
-#include "core/service/notify/pubsub/message_debts.h"
+#include "core/service/notify/pubsub/pending_deliveries.h"
 #include "core/service/notify/pubsub/pending_events.h"
 
 namespace mneme::node {

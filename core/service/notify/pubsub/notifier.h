@@ -1,4 +1,4 @@
-// Sends the keyspace events (pending_events.h) and the settlements of messages (message_debts.h) of this node's
+// Sends the keyspace events (pending_events.h) and the settlements of messages (pending_deliveries.h) of this node's
 // replicas. Before cluster version 6 it only publishes the events of the shards that this node leads (kv::EventQueue).
 // Also spreads the filter of the events.
 //
@@ -10,7 +10,7 @@
 // that the recipient has afterwards.
 #pragma once
 
-#include "core/kv/events.h"
+#include "core/kv/effects/events.h"
 #include "core/replica/entry_watcher.h"
 #include "core/service/notify/pubsub/pubsub.h"
 

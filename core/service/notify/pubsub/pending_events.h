@@ -21,7 +21,7 @@
 #include <string>
 
 #include "core/base/time.h"
-#include "core/kv/events.h"
+#include "core/kv/effects/events.h"
 #include "core/replica/receipt.h"
 
 namespace mneme::node {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/kv/errors.h"
+#include "core/kv/replies/errors.h"
 #include "core/service/notify/pubsub/relay.h"
 #include "core/service/pattern_budget.h"
 #include "core/store/limits.h"

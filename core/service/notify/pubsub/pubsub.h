@@ -3,7 +3,7 @@
 // A subscription is known only on its client's node. The publisher's node sends each message to all nodes (relay.h),
 // and replies when those that answer have it. So no subscriptions must be repaired after a failure. Messages of
 // transactions and scripts take the same way, once the publisher's node knows of their commit
-// (replica::Request::published). Replicas that apply or replay the entry only check that (message_debts.h).
+// (replica::Request::published). Replicas that apply or replay the entry only check that (pending_deliveries.h).
 //
 // A request begins with its kind, a u8. Integers are little-endian; a blob is a u32 length and the bytes.
 //

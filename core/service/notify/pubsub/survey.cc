@@ -5,7 +5,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/text.h"
-#include "core/kv/audience.h"
+#include "core/kv/entries/audience.h"
 #include "core/script/interpreter.h"
 #include "core/service/pattern_budget.h"
 

@@ -1,5 +1,5 @@
 // Asks all nodes for their subscriptions before a batch with scripts is sent, so that PUBLISH in a script has a number
-// to return (core/kv/audience.h). No node keeps the subscriptions of another, so nothing must be repaired or expire.
+// to return (core/kv/entries/audience.h). No node keeps the subscriptions of another, so nothing must be repaired or expire.
 //
 //   const std::string audience = survey.before(requests);   // suspends; for Request::audience
 //   router.execute(requests);

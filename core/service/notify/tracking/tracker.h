@@ -74,7 +74,7 @@ class Tracker {
   void turn_off(Client& client);  // Does nothing if tracking is off.
 
   // Call these only for a client that tracks. before_request() may ask a script to report the keys that it reads
-  // (core/kv/script_reads.h), and after_requests() then takes them out of the reply. after_requests() may suspend.
+  // (core/kv/effects/script_reads.h), and after_requests() then takes them out of the reply. after_requests() may suspend.
   void before_request(Client& client, replica::Request& request);
   void after_requests(Client& client, std::span<replica::Request* const> requests);
 

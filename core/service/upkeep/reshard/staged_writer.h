@@ -12,9 +12,9 @@
 #include <map>
 #include <memory>
 
-#include "core/kv/spaces.h"
+#include "core/kv/state/spaces.h"
 #include "core/kv/table/changed_keys.h"
-#include "core/kv/value.h"
+#include "core/kv/state/value.h"
 #include "core/service/local_node.h"
 #include "core/service/transactions/shard_calls.h"
 #include "core/storage/version.h"

@@ -7,7 +7,7 @@
 #include "core/backup/reader.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/pages/field.h"
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "sim/store/cluster/difference.h"
 #include "sim/store/model/words.h"
 

@@ -7,7 +7,7 @@
 //   - An error of a script must not look like one after which clients send their command again.
 #include <fmt/format.h>
 
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/store/probes.h"
 #include "sim/store/clients/workloads/workload.h"
 #include "sim/store/model/words.h"

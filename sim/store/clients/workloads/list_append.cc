@@ -9,7 +9,7 @@
 
 #include <set>
 
-#include "core/kv/text.h"
+#include "core/kv/rows/text.h"
 #include "core/store/probes.h"
 #include "sim/check/models/built_in.h"
 #include "sim/store/clients/workloads/workload.h"
