@@ -21,7 +21,7 @@ namespace {
 // replace these handlers.
 void end_at_signals_as_process_1() {
   if (::getpid() != 1) return;
-  struct sigaction action {};
+  struct sigaction action{};
   action.sa_flags = SA_RESETHAND | SA_NODEFER;
   action.sa_handler = [](int number) {
     (void)std::raise(number);  // ends a child that has inherited the handler

@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kInboxBytes = size_t{32} * 1024;   // received at a time
 constexpr size_t kSealedBytes = size_t{64} * 1024;  // encrypted at a time
-constexpr size_t kKeptBytes = size_t{4} * 1024;  // The max capacity that an empty buffer keeps.
+constexpr size_t kKeptBytes = size_t{4} * 1024;     // The max capacity that an empty buffer keeps.
 
 void empty_buffer(std::string& buffer) {
   buffer.clear();

@@ -36,7 +36,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
   };
   // What an I/O thread has found.
   struct Events {
-    uint32_t events = 0;  // The epoll events, without EPOLLIN if the I/O thread has received all there is.
+    uint32_t events = 0;     // The epoll events, without EPOLLIN if the I/O thread has received all there is.
     bool has_bytes = false;  // The inbox has bytes.
     bool is_stuck = false;   // the kernel has not taken all posted bytes, so the reactor must call send()
   };
@@ -100,10 +100,10 @@ class Channel : public std::enable_shared_from_this<Channel> {
   std::mutex moving_;
   int descriptor_;                  // -1: closed
   std::unique_ptr<Cipher> cipher_;  // may be null
-  std::string unsent_;  // Bytes that wait for the kernel.
+  std::string unsent_;              // Bytes that wait for the kernel.
   std::string scratch_;             // empty between calls
   int error_ = 0;                   // the kernel reports a reset only once
-  bool has_ended_ = false;  // The cipher has found the end of the stream, or has failed.
+  bool has_ended_ = false;          // The cipher has found the end of the stream, or has failed.
 
   std::mutex boxes_;  // guards the fields below
   std::string inbox_;

@@ -18,7 +18,9 @@ namespace {
 // The events that an I/O thread finds in one iteration of its loop.
 class Report {
  public:
-  void add(std::shared_ptr<Channel> channel, const Channel::Events& found) { all_.emplace_back(std::move(channel), found); }
+  void add(std::shared_ptr<Channel> channel, const Channel::Events& found) {
+    all_.emplace_back(std::move(channel), found);
+  }
   void post_to(EventLoop& loop) {
     if (all_.empty()) return;
     loop.post([all = std::exchange(all_, {})] {

@@ -11,8 +11,8 @@
 #include "core/env/network.h"
 #include "core/env/trace.h"
 #include "net/address.h"
-#include "net/io_threads.h"
 #include "net/event_loop.h"
+#include "net/io_threads.h"
 
 namespace mneme::net {
 
@@ -48,7 +48,7 @@ class TcpNetwork final : public env::Network {
   EventLoop& loop_;
   Resolver resolver_;
   const std::unique_ptr<IoThreads> carriers_;  // may be null
-  uint64_t streams_ = 0;                      // the number of streams so far; the source of Stream::id()
+  uint64_t streams_ = 0;                       // the number of streams so far; the source of Stream::id()
   std::optional<AddressWait> address_wait_;
 };
 

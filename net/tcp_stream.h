@@ -9,8 +9,8 @@
 #include <optional>
 
 #include "core/env/network.h"
-#include "net/io_threads.h"
 #include "net/channel.h"
+#include "net/io_threads.h"
 #include "net/silence_limit.h"
 #include "net/socket.h"
 

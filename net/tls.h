@@ -26,9 +26,9 @@ namespace mneme::net {
 
 struct TlsPolicy {
   bool needs_client_certificate = false;
-  bool accepts_plain = false;  // Also accept connections that do not begin with a handshake.
+  bool accepts_plain = false;   // Also accept connections that do not begin with a handshake.
   bool connects_plain = false;  // Connect without TLS, while some servers have none yet.
-  std::string plain_refusal;  // The message that a refused plain connection gets.
+  std::string plain_refusal;    // The message that a refused plain connection gets.
   std::function<void(const env::Address& client, std::string_view why)> on_refusal;  // may be empty
   const env::Workers* workers = &env::kNoWorkers;  // They compute the handshakes, which take up to milliseconds.
 };

@@ -22,8 +22,8 @@ namespace mneme::net {
 // Paths of files in PEM format; empty: none.
 struct TlsFiles {
   std::string certificate;  // This process's certificate, followed by those of intermediate authorities.
-  std::string key;  // The key, without a passphrase. If empty, it is in the certificate's file.
-  std::string authority;  // Certificates that vouch for the other side. If empty, the system's are used.
+  std::string key;          // The key, without a passphrase. If empty, it is in the certificate's file.
+  std::string authority;    // Certificates that vouch for the other side. If empty, the system's are used.
 };
 
 class TlsContext {

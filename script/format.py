@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from history import RELEASE, ROOT, exempt_files, git
 
 CLANG_FORMAT = "clang-format-22"  # other versions format some lines differently
+BATCH = 100  # files for one process, whose start takes longer than a file
 HUNK = re.compile(r"^@@ -\S+ \+(\d+)(?:,(\d+))? @@", re.M)
 
 
@@ -23,12 +24,13 @@ def changed_lines(path: str, released_path: str) -> list[str]:
     return [f"--lines={first}:{first + count - 1}" for first, count in hunks if count > 0]
 
 
-def format_file(path: str, released_path: str | None, only_checks: bool) -> bool:
-    lines = changed_lines(path, released_path) if released_path else []
-    if released_path and not lines:
-        return True
-    action = ["--dry-run", "--Werror", "--ferror-limit=1"] if only_checks else ["-i"]
-    return subprocess.run([CLANG_FORMAT, *action, *lines, path]).returncode == 0
+def format_new_files(paths: list[str], command: list[str]) -> bool:
+    return subprocess.run([*command, *paths]).returncode == 0
+
+
+def format_old_file(path: str, released_path: str, command: list[str]) -> bool:
+    lines = changed_lines(path, released_path)
+    return not lines or subprocess.run([*command, *lines, path]).returncode == 0
 
 
 def main() -> int:
@@ -43,10 +45,14 @@ def main() -> int:
     named = [os.path.relpath(os.path.realpath(name), ROOT) for name in flags.files]
     os.chdir(ROOT)
     listed = named or git("ls-files", "--cached", "--others", "--exclude-standard", "*.h", "*.cc")
-    paths = filter(os.path.isfile, listed)
+    paths = list(filter(os.path.isfile, listed))
     exempt = exempt_files()
+    new = [path for path in paths if path not in exempt]
+    command = [CLANG_FORMAT, *(["--dry-run", "--Werror", "--ferror-limit=1"] if flags.check else ["-i"])]
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        passed = all(list(pool.map(lambda path: format_file(path, exempt.get(path), flags.check), paths)))
+        runs = [pool.submit(format_new_files, new[at:at + BATCH], command) for at in range(0, len(new), BATCH)]
+        runs += [pool.submit(format_old_file, path, exempt[path], command) for path in paths if path in exempt]
+    passed = all(run.result() for run in runs)
     if not passed and flags.check:
         print("these files lack the format: run script/format", file=sys.stderr)
     return 0 if passed else 1

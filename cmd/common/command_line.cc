@@ -65,7 +65,8 @@ std::string other_form(const CLI::App& command, const std::string& word) {
 // Rewrites the error messages of CLI11 that people do not understand.
 std::string plain_message(std::string error_message) {
   constexpr std::string_view kNotConverted = "Could not convert: ";
-  if (error_message.starts_with(kNotConverted)) return error_message.substr(kNotConverted.size()) + " is not a valid value";
+  if (error_message.starts_with(kNotConverted))
+    return error_message.substr(kNotConverted.size()) + " is not a valid value";
   if (const size_t at = error_message.find(": At Most 1 required"); at != std::string::npos)
     return error_message.substr(0, at) + " can be given only once";
   return error_message;

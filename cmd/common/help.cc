@@ -34,7 +34,7 @@ std::string help_entry(const std::string& head, const std::string& text, const s
 
 // The parts of CLI11's name of a type, such as "TEXT:{all,led}" or "UINT:INT in [1 - 9]".
 struct ValueForm {
-  std::string name;  // "all|led" or "N". Empty if the option takes no value.
+  std::string name;   // "all|led" or "N". Empty if the option takes no value.
   std::string range;  // "1 to 9"
   bool is_choice = false;
 
@@ -193,7 +193,7 @@ class HelpPage {
   // The title and the options of each section.
   std::vector<std::pair<std::string_view, std::vector<const CLI::Option*>>> lists_;
   std::map<const CLI::Option*, std::string> value_names_;  // Names for options' values, from HelpSection::flags.
-  const CLI::Option* example_ = nullptr;                                             // see example_of_variables()
+  const CLI::Option* example_ = nullptr;                   // see example_of_variables()
 };
 
 class HelpFormatter : public CLI::FormatterBase {

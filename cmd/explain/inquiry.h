@@ -39,7 +39,7 @@ struct Explained {
   std::optional<Race> race = {};
   std::optional<Decision> decision = {};
   std::optional<RecordedRun> passing = {};  // The run of Decision::passing. Only the HTML page needs it.
-  bool complete = true;  // False if a stage ran out of time.
+  bool complete = true;                     // False if a stage ran out of time.
 };
 
 // On an error, prints it and returns the exit code. Blocks the thread.

@@ -46,11 +46,11 @@ class SmallBlocks {
 
   struct Slab {
     Slab* previous;  // The previous slab in a list of with_room_.
-    Slab* next;  // The next slab in that list, or in a list of empty slabs.
-    void* freed;  // The free list: each freed block points to the next one.
+    Slab* next;      // The next slab in that list, or in a list of empty slabs.
+    void* freed;     // The free list: each freed block points to the next one.
     uint32_t block_bytes;
     uint32_t untouched;  // offset of the blocks that were never used
-    uint32_t used;  // The number of blocks in use.
+    uint32_t used;       // The number of blocks in use.
 
     bool is_full() const { return freed == nullptr && untouched + block_bytes > kSlabBytes; }
   };
@@ -72,7 +72,7 @@ class SmallBlocks {
   std::atomic<void*> returned_ = nullptr;  // Blocks that other threads have released; each points to the next one.
   // Lists of slabs with free blocks, indexed by block size / kGranule.
   std::array<Slab*, kMaxBytes / kGranule + 1> with_room_{};
-  Slab* spare_ = nullptr;  // Empty slabs that keep their memory.
+  Slab* spare_ = nullptr;   // Empty slabs that keep their memory.
   Slab* closed_ = nullptr;  // Empty slabs that have gone back to the kernel.
   size_t spares_ = 0;
   size_t given_back_ = 0;  // Slabs returned to the kernel since the last give_back_some().

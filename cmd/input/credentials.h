@@ -24,7 +24,7 @@ inline constexpr size_t kMaxSecretBytes = 1024;
 
 struct FoundSecrets {
   std::vector<std::string> secrets;  // one or two
-  std::string warning;  // Empty if there is no warning.
+  std::string warning;               // Empty if there is no warning.
 };
 // kInvalid: no secret, more than two, or a line that is neither a secret nor a comment.
 Result<FoundSecrets> find_secrets(std::string_view bytes);

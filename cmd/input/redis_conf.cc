@@ -178,7 +178,7 @@ class ConfTranslation {
   }
 
   std::map<std::string, std::vector<std::string>> left_;  // the values of each directive that has no option yet
-  std::set<std::string> addresses_;  // The addresses from all `bind` lines.
+  std::set<std::string> addresses_;                       // The addresses from all `bind` lines.
   bool uses_tls_ = false;
   std::vector<std::string> options_;
   std::vector<std::string> omitted_;

@@ -38,7 +38,7 @@ Result<std::string> read_bytes(const std::string& path, size_t max_bytes,
     return unreadable(fmt::format("it is larger than {} MiB, the limit for such a file", max_bytes / limits::kMiB));
   };
   const OpenFile file(path);
-  struct stat status {};
+  struct stat status{};
   if (file.descriptor() < 0 || ::fstat(file.descriptor(), &status) != 0) return unreadable(std::strerror(errno));
   if (S_ISDIR(status.st_mode)) return unreadable("it is a directory, not a file");
   if (!is_enough && S_ISREG(status.st_mode) && static_cast<size_t>(status.st_size) > max_bytes) return too_large();

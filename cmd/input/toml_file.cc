@@ -46,7 +46,9 @@ class TomlScanner {
     size_t depth;  // The depth of a value in the list, or of the table itself.
   };
 
-  static std::unexpected<Error> mistake(std::string error_message) { return fail(ErrorCode::kInvalid, std::move(error_message)); }
+  static std::unexpected<Error> mistake(std::string error_message) {
+    return fail(ErrorCode::kInvalid, std::move(error_message));
+  }
   static bool is_bare(char c) {
     return is_digit(c) || (to_lower(c) >= 'a' && to_lower(c) <= 'z') || c == '_' || c == '-';
   }

@@ -16,7 +16,7 @@ namespace mneme::cmd {
 // Each part of a table header or of a dotted key is a level, and so is each list: `a.b = [1]` under [t] has four.
 inline constexpr size_t kMaxTomlDepth = 64;
 inline constexpr size_t kMaxTomlKeys = 20'000;       // each part of a header or of a dotted key counts
-inline constexpr size_t kMaxTomlKeyBytes = 1024;  // The limit for one part of a key.
+inline constexpr size_t kMaxTomlKeyBytes = 1024;     // The limit for one part of a key.
 inline constexpr size_t kMaxTomlValues = 1'500'000;  // in all lists together
 
 // `text` comes from read_text(). Comments may have any encoding. Fails with kInvalid and "WHERE:LINE: the mistake".

@@ -133,7 +133,7 @@ Result<uint64_t> parse_size_within(std::string_view text, const SizeRule& rule) 
       fmt::format("{} is not from {} to {}", text, format_size(rule.lowest), format_size(rule.highest));
   if (is_bare_number(text))
     error_message += fmt::format(": a number without a unit counts {}; write a unit, as in 64mb",
-                            rule.bare_unit == 1 ? "bytes" : "MiB");
+                                 rule.bare_unit == 1 ? "bytes" : "MiB");
   return fail(ErrorCode::kInvalid, std::move(error_message));
 }
 

@@ -53,7 +53,7 @@ struct Flag {
 struct Program {
   std::string name;       // "counter": the data of server 1 is in counter-1, and COUNTER_ID sets --id
   std::string what = {};  // the first line of --help
-  uint16_t servers = 1;  // How many servers --cluster must name. By default they are on 127.0.0.1, from port 7001 on.
+  uint16_t servers = 1;   // How many servers --cluster must name. By default they are on 127.0.0.1, from port 7001 on.
   std::function<Result<void>(Env&, const message::Cluster&)> serve = {};  // the command `serve`
   std::vector<Command> commands = {};
   std::vector<Flag> flags = {};

@@ -98,8 +98,7 @@ std::string run_name(const sim::Recipe& recipe) {
   name += fmt::format("-{}", recipe.seed);
   for (const sim::Branch& branch : recipe.branches) name += "-" + sim::to_text({branch});
   // CI systems refuse file names with colons or line breaks.
-  std::ranges::replace_if(
-      name, [](unsigned char c) { return c == ':' || c < ' '; }, '-');
+  std::ranges::replace_if(name, [](unsigned char c) { return c == ':' || c < ' '; }, '-');
   return name;
 }
 

@@ -13,9 +13,9 @@ inline constexpr uint64_t kLastOfEndlessSeeds = UINT64_MAX / 2;  // The last see
 
 // What `sim` was asked to run.
 struct Wanted {
-  SeedRange all;  // The seeds of all parts together.
-  SeedRange seeds;  // The seeds of this part.
-  SeedPart part;  // Which part of `all` this process runs.
+  SeedRange all;         // The seeds of all parts together.
+  SeedRange seeds;       // The seeds of this part.
+  SeedPart part;         // Which part of `all` this process runs.
   int64_t limit_ns = 0;  // The time limit from --for, or 0 for none.
 
   bool is_endless() const { return limit_ns > 0 && all.last == kLastOfEndlessSeeds; }

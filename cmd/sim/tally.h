@@ -32,7 +32,7 @@ struct Fingerprint {
 // Sums over all seeds. Branches count only where a name or comment says so.
 struct Tally {
   uint64_t done = 0;
-  std::set<uint64_t> failed;  // Seeds whose run or one of whose branches failed.
+  std::set<uint64_t> failed;                     // Seeds whose run or one of whose branches failed.
   std::map<uint64_t, std::string> inconclusive;  // Seeds with an inconclusive run or branch, and the first summary.
   uint64_t branches = 0;
   uint64_t failed_branches = 0;
@@ -46,19 +46,19 @@ struct Tally {
   int64_t virtual_ns = 0;
   int64_t cpu_us = 0;
   int64_t peak_rss_kib = 0;  // The peak of the seed that used most memory.
-  uint64_t peak_seed = 0;  // The seed that reached peak_rss_kib.
+  uint64_t peak_seed = 0;    // The seed that reached peak_rss_kib.
   struct OfKind {
     uint64_t seeds = 0;
     int64_t cpu_us = 0;
   };
   std::map<std::string, OfKind> kinds;         // empty unless seeds draw their kind
   ProbeCounts probes{};                        // including branches
-  std::map<RunId, Fingerprint> hashes;  // The fingerprints of the first runs.
+  std::map<RunId, Fingerprint> hashes;         // The fingerprints of the first runs.
   std::map<RunId, Fingerprint> second_hashes;  // The fingerprints of the second runs, with --verify.
   std::vector<Failure> failures;
   std::optional<CorpusResult> corpus;  // with --corpus
   std::vector<RunId> diverged;         // both runs exist, but have different hashes, or only one exists
-  std::set<std::string> remarks;  // The remarks of all runs.
+  std::set<std::string> remarks;       // The remarks of all runs.
   Properties properties;               // including branches
 
   std::set<uint64_t> diverged_seeds() const {

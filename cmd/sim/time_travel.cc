@@ -32,7 +32,7 @@ constexpr size_t kMostSnapshots = 20;  // alive at a time
 constexpr size_t kKeptLines = 1000;    // of the trace
 constexpr size_t kShownLines = 10;     // of the trace, at each stop
 constexpr int kMostCrashes = 3;        // without a command in between
-constexpr uint64_t kMaxCoreBytes = uint64_t{4} << 30;              // kept in memory, for a process that has failed
+constexpr uint64_t kMaxCoreBytes = uint64_t{4} << 30;               // kept in memory, for a process that has failed
 constexpr sim::WorldTime kTimeToAnswer = 1000 * sim::kMillisecond;  // a signal
 constexpr Moment kEnd{.value = UINT64_MAX};
 

@@ -18,7 +18,7 @@ namespace {
 constexpr Duration kSurveyPause = 100ms;
 // Give up after access has been denied for this long. A node that is starting may not know the user yet.
 constexpr Duration kDeniedForGood = 3s;
-constexpr Duration kExplainAfter = 3s;   // if no node has answered by then, the user may have started none
+constexpr Duration kExplainAfter = 3s;  // if no node has answered by then, the user may have started none
 constexpr size_t kNamedGaps = 8;
 
 void add_gaps_of_node(const Survey& all, const Json& node, std::vector<std::string>& gaps) {

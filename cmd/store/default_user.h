@@ -17,8 +17,8 @@ namespace mneme::cmd {
 
 struct DefaultUserPlan {
   std::vector<std::string> command;  // ACL SETUSER with its rules; empty: nothing changes
-  std::string effect;  // The command's effect, such as "the user 'default' is turned off, as in the source".
-  std::string refusal;               // why a restriction is missing, and what to do; the tool then exits with 1
+  std::string effect;   // The command's effect, such as "the user 'default' is turned off, as in the source".
+  std::string refusal;  // why a restriction is missing, and what to do; the tool then exits with 1
 
   bool is_needed() const { return !command.empty() || !refusal.empty(); }
 };

@@ -50,7 +50,7 @@ using node::NodeFlags;
 
 constexpr int64_t kPpm = 1'000'000;
 constexpr size_t kLeastThreadsForCarriers = 4;  // with fewer, they would only take the reactor's core
-constexpr size_t kMaxCarriers = 4;             // so many move more requests than a reactor executes
+constexpr size_t kMaxCarriers = 4;              // so many move more requests than a reactor executes
 // Bounded, so that a mistyped address ends in an error. A supervisor restarts the node, which then waits again.
 constexpr Duration kLateAddressWait = 30s;
 

@@ -28,7 +28,7 @@ std::vector<fs::path> entries_of(const fs::path& directory) {
 
 // Returns whether other users have no access afterwards. Some file systems accept a mode and ignore it.
 bool close_to_others(const fs::path& path) {
-  struct stat status {};
+  struct stat status{};
   if (::stat(path.c_str(), &status) != 0 || (status.st_mode & kOfOtherUsers) == 0) return true;
   if (status.st_uid != ::geteuid() || ::chmod(path.c_str(), status.st_mode & ALLPERMS & ~kOfOtherUsers) != 0)
     return false;

@@ -12,8 +12,8 @@ namespace mneme::cmd {
 struct Sickness {
   std::string state;  // such as "disk_full"; scripts depend on these names
   uint64_t node = 0;
-  uint64_t peer = 0;  // For a broken link, its other end; otherwise 0.
-  uint64_t group = 0;  // Set if only one replica is sick; otherwise 0.
+  uint64_t peer = 0;     // For a broken link, its other end; otherwise 0.
+  uint64_t group = 0;    // Set if only one replica is sick; otherwise 0.
   std::string sentence;  // The message for operators, with the remedy.
 };
 

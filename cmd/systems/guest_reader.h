@@ -60,7 +60,7 @@ class GuestReader {
   std::vector<std::string> servers_;
   std::vector<std::string> groups_;  // The group of each entry in servers_.
   Texts addresses_;                  // placeholders such as r1.ip
-  size_t text_bytes_ = 0;  // The total size of all programs' texts so far.
+  size_t text_bytes_ = 0;            // The total size of all programs' texts so far.
 };
 
 // Reads the section [clients]. `scenario.servers` must be filled in.

@@ -12,7 +12,7 @@ namespace {
 
 struct SeedKind {
   std::string_view name;  // The name of a scenario.
-  uint64_t seeds = 0;  // How many seeds of each round get this kind.
+  uint64_t seeds = 0;     // How many seeds of each round get this kind.
 };
 
 // The kinds without seeds run only on request, because the kind "cluster" can draw everything that they do.

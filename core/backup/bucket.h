@@ -79,7 +79,7 @@ class BucketWriter final : public Destination {
   std::string earlier_tag_;
   std::map<uint64_t, uint64_t> numbers_;  // Maps content_number() to the number of a usable file.
   std::set<uint64_t> intact_;             // numbers of files that this backup has read or written
-  std::vector<std::string> uploaded_;  // Paths of the uploaded files that no catalogue can name yet.
+  std::vector<std::string> uploaded_;     // Paths of the uploaded files that no catalogue can name yet.
 };
 
 // Fails with kNotFound if there is no catalogue, or with the errors of Bucket and Catalogue::decode().

@@ -61,7 +61,7 @@ Result<void> Catalogue::follow(const Catalogue& before) {
     facts.push_back({one.began.ms, one.keys()});
   }
   const std::vector<bool> kept = kept_generations(facts, period_ms());
-  for (size_t nth = 0; std::string & one : std::exchange(earlier, {}))
+  for (size_t nth = 0; std::string& one : std::exchange(earlier, {}))
     if (kept[++nth]) earlier.push_back(std::move(one));
   return {};
 }

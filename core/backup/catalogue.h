@@ -54,7 +54,7 @@ struct Catalogue {
   std::vector<SavedShard> shards;
   std::vector<std::string> users;
   uint64_t generation = 1;
-  uint32_t keep = 0;  // The number of generations to keep; 0 keeps them by their age.
+  uint32_t keep = 0;                 // The number of generations to keep; 0 keeps them by their age.
   std::vector<std::string> earlier;  // encoded, because a decoded generation may take megabytes
   int64_t keep_for_ms = 0;           // unless 0, it decides instead of `keep`
 
@@ -72,13 +72,13 @@ struct Catalogue {
   Result<std::map<uint64_t, storage::FileInfo>> kept_files() const;  // The files of all generations, keyed by number.
 
   // The next seven are about this generation alone.
-  WallTime moment() const;  // The generation has no write after this time, which is somewhat after `began`.
+  WallTime moment() const;   // The generation has no write after this time, which is somewhat after `began`.
   size_t databases() const;  // Counts the databases up to the highest one with keys.
   uint64_t id() const;       // differs between backups; from 1 to INT64_MAX
   uint64_t keys() const;
   const SavedShard& shard_of(uint16_t slot) const;
   std::vector<storage::FileInfo> files() const;  // each once, although the halves of a split share files
-  uint64_t bytes() const;  // The total size of files().
+  uint64_t bytes() const;                        // The total size of files().
   // Fails with kCorrupt if the backup was taken before a restore into its cluster had ended, which release 0bb4e8c
   // allows.
   Result<void> check_complete() const;

@@ -17,8 +17,7 @@ Result<void> NumberedCommands::begin(uint8_t database) {
   }
   if (is_first) window_.add({"SESSION", "RESUME", session_});
   const uint8_t previous_database = std::exchange(database_, database);
-  if (previous_database != database || is_first)
-    window_.add({"SELECT", fmt::to_string(int{database})});
+  if (previous_database != database || is_first) window_.add({"SELECT", fmt::to_string(int{database})});
   window_.add({"SESSION", "SEQ", fmt::to_string(++numbered_), "ACK", fmt::to_string(answered_)});
   return {};
 }
@@ -34,8 +33,7 @@ Result<std::vector<int64_t>> NumberedCommands::send() {
   if (window_.count > 0) TRY(cluster_.execute(std::exchange(window_, {}), &replies));
   const uint64_t expected_replies = numbered_ - answered_;
   answered_ = numbered_;
-  if (replies.size() != expected_replies)
-    return fail(ErrorCode::kRefused, "the cluster's replies have a wrong form");
+  if (replies.size() != expected_replies) return fail(ErrorCode::kRefused, "the cluster's replies have a wrong form");
   return replies;
 }
 

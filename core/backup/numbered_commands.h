@@ -27,7 +27,7 @@ class NumberedCommands {
   env::Clock& clock_;
   RemoteCluster& cluster_;
   client::Commands window_;  // begins with the session and database, because a retry uses another connection
-  uint8_t database_ = 0;  // The database of the window's last command.
+  uint8_t database_ = 0;     // The database of the window's last command.
   std::string session_;
   Instant session_end_{INT64_MIN};
   uint64_t numbered_ = 0;

@@ -10,7 +10,7 @@
 namespace mneme::backup {
 
 enum class Phase : uint8_t {
-  kCheckpoint,  // The node writes a checkpoint; nothing is counted.
+  kCheckpoint,   // The node writes a checkpoint; nothing is counted.
   kCopying,      // counts bytes
   kVerifying,    // counts keys
   kRestoring,    // counts keys

@@ -34,8 +34,8 @@ std::vector<std::string> texts_of(Reply array) {
 }
 
 RemoteCluster::RemoteCluster(Env& env, const Access& access)
-    : access_(access), dialer_{env.scheduler,        env.clock,          access.connect,
-                               access.reply_timeout, /*is_strict=*/true, remedy_for} {
+    : access_(access),
+      dialer_{env.scheduler, env.clock, access.connect, access.reply_timeout, /*is_strict=*/true, remedy_for} {
   if (!dialer_.connect) dialer_.connect = std::bind_front(&env::Network::connect, &env.network);
 }
 

@@ -31,7 +31,7 @@ class RemoteCluster {
   // Call first. Fails at once if Access::node takes no connection.
   Result<void> open();
   const shard::Map& map() const { return map_; }
-  Result<void> renew_map();  // Reads the map from the next node.
+  Result<void> renew_map();    // Reads the map from the next node.
   Result<void> refresh_map();  // Reads the map from the node that has answered last.
   Result<client::Connection> connect(NodeId node);
   Result<client::Connection> connect_to_first() { return client::Connection::open(dialer_, access_.node); }

@@ -47,7 +47,7 @@ class Sender {
   const std::string attempt_;
   Restored& restored_;
   client::Commands window_;        // begins with SELECT, because a retry uses another connection
-  uint8_t database_ = 0;  // The database of the window's last command.
+  uint8_t database_ = 0;           // The database of the window's last command.
   std::set<std::string> scripts_;  // The SHA-1 of each script that was sent.
   bool has_sent_libraries_ = false;
 };

@@ -24,8 +24,8 @@ inline constexpr std::string_view kClientsAreNotRefused =
 struct SendOptions {
   size_t command_bytes = 64 * limits::kKiB;  // a command of this size takes no further field of its collection
   size_t window_bytes = limits::kMiB;  // The size of the commands that are sent, and if need be repeated, together.
-  bool accepts_partial = false;              // skip Catalogue::check_complete()
-  uint64_t generation = 0;                   // 0: the newest
+  bool accepts_partial = false;        // skip Catalogue::check_complete()
+  uint64_t generation = 0;             // 0: the newest
 };
 
 struct Restored {

@@ -78,7 +78,7 @@ class KeySender {
   RestoredKeys& result_;
   NumberedCommands commands_{env_.clock, cluster_};
   std::vector<std::string> waiting_;  // the key of each command in the window
-  std::string name_;  // The name that the key being sent gets in the cluster.
+  std::string name_;                  // The name that the key being sent gets in the cluster.
   std::string temporary_;             // the name of the large value that is being built, if any
   Instant began_;
   int64_t began_ms_ = 0;  // The cluster's wall clock at began_.
@@ -172,7 +172,7 @@ Result<void> KeySender::expect_reply() {
 
 Result<void> KeySender::send_window() {
   const std::vector<int64_t> replies = TRY(commands_.send());
-  for (size_t nth = 0; std::string & name : std::exchange(waiting_, {})) {
+  for (size_t nth = 0; std::string& name : std::exchange(waiting_, {})) {
     const int64_t reply = replies[nth++];
     const bool is_restored =
         choice_.is_dry_run ? replaces() || reply == 0 : reply == static_cast<int64_t>(KeyRestored::kYes);

@@ -12,7 +12,7 @@ namespace mneme::backup {
 // The combined restore state of all shards.
 struct TargetState {
   uint64_t keys = 0;
-  kv::RestoreMark last;  // The mark of the highest attempt. It is open or loading if it is so on any shard.
+  kv::RestoreMark last;    // The mark of the highest attempt. It is open or loading if it is so on any shard.
   bool has_ended = false;  // True if that attempt has ended on some shard, so it has written everything.
   std::set<std::pair<uint64_t, uint64_t>> open;  // each attempt that is open on some shard, with its backup
 };

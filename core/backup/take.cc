@@ -70,7 +70,7 @@ class Copier {
   RemoteCluster cluster_;
   Taken taken_;
   shard::SlotSet missing_ = shard::SlotSet::all();  // neither copied nor in a source
-  std::deque<Source> sources_;  // The sources that are not copied yet.
+  std::deque<Source> sources_;                      // The sources that are not copied yet.
   std::vector<NodeId> failed_;                      // the nodes of all failed attempts; the latest is the last
   // The nodes that refuse to give a slot, or whose copy of it is damaged.
   std::set<std::pair<uint16_t, NodeId>> unusable_;

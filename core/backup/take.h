@@ -29,7 +29,7 @@ struct Taken {
   Catalogue catalogue;
   uint64_t copied_files = 0;  // the folder had the others
   uint64_t copied_bytes = 0;
-  Duration paused{0};  // How long the cluster's writes were paused for the checkpoints that were copied.
+  Duration paused{0};               // How long the cluster's writes were paused for the checkpoints that were copied.
   std::vector<env::Address> nodes;  // for the next backup, should Access::node fail
 };
 

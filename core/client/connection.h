@@ -82,7 +82,7 @@ class Connection {
   Result<protocol::Reply> receive();  // makes a refusal() of an error reply
   // For bulk loads: lets commands on different keys overtake each other. Does nothing where the server cannot.
   Result<void> give_up_order();
-  Result<protocol::Reply> receive_any() { return next_reply({}, 0); }  // Also returns an error reply.
+  Result<protocol::Reply> receive_any() { return next_reply({}, 0); }           // Also returns an error reply.
   Result<protocol::Reply> call(std::initializer_list<std::string_view> words);  // send() and receive()
   // Returns one reply for each command, also error replies.
   Result<std::vector<protocol::Reply>> exchange(const Commands& commands, const ChooseSink& choose_sink = {});

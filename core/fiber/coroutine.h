@@ -155,7 +155,7 @@ class Bridge {
   Scope& scope_;                             // owns the fibers of calls
   std::deque<std::function<void()>> steps_;  // Work for the bridge's fiber: start, resume or destroy a coroutine.
   Condition posted_;
-  size_t calls_ = 0;  // The number of calls whose fibers have not ended.
+  size_t calls_ = 0;              // The number of calls whose fibers have not ended.
   std::exception_ptr exception_;  // The first exception that has escaped from a task.
   Tasks tasks_;
 };

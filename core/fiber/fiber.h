@@ -230,7 +230,7 @@ class Scheduler {
   // While fibers are ready, EventSource::poll() is called once in this many turns. Otherwise fibers that keep waking
   // each other would starve all external events.
   static constexpr uint32_t kRunsBetweenPolls = 128;
-  static constexpr uint32_t kOperationsInARow = 16;     // see yield_if_due()
+  static constexpr uint32_t kOperationsInARow = 16;    // see yield_if_due()
   static constexpr uint32_t kMaxSparedCalls = 10'000;  // see throw_unless_unwinding()
 
  private:

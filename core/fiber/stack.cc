@@ -36,7 +36,7 @@ std::vector<Stack> map_stacks(size_t stack_bytes) {
   void* mapped = ::mmap(nullptr, stacks.size() * stride, PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK | MAP_GROWSDOWN, -1, 0);
   CHECK(mapped != MAP_FAILED);
-  for (auto* area = static_cast<std::byte*>(mapped); Stack & stack : stacks) {
+  for (auto* area = static_cast<std::byte*>(mapped); Stack& stack : stacks) {
     CHECK(guard(area, Stack::kGuardBytes));
     stack = {area + Stack::kGuardBytes, stack_bytes};
     area += stride;

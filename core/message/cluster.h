@@ -13,7 +13,7 @@ namespace mneme::message {
 
 struct Cluster {
   std::vector<env::Address> servers;  // in the same order for all processes
-  uint32_t id = 0;  // This server's number, from 1, or 0 if this process is a client.
+  uint32_t id = 0;                    // This server's number, from 1, or 0 if this process is a client.
   env::Address listen = {};           // where this server accepts connections
 
   const env::Address& server(size_t number) const { return servers.at(number - 1); }

@@ -293,9 +293,8 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
       identity_.data_format = kDataFormat;
       TRY(save_identity(env_.disk, identity_));
     }
-    peers_.rollback_watch.open([&log = manager_.log_writer().log()] {
-      return LogEnd{log.segments().back().number, log.durable_sequence()};
-    });
+    peers_.rollback_watch.open(
+        [&log = manager_.log_writer().log()] { return LogEnd{log.segments().back().number, log.durable_sequence()}; });
     peers_.open();
     if (is_old(map_.map()))
       scope.spawn("old map", [this, &scope] { return raise_and_serve(scope); });

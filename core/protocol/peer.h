@@ -33,10 +33,10 @@ inline constexpr size_t kFrameHeaderBytes = 32;
 
 // Frame types and their bodies. A blob is a u32 length and the bytes. Values are part of the wire format.
 enum class FrameType : uint8_t {
-  kRaft = 1,           // group u64, generation of the receiving replica u32, the sender's replica::LogTime (ms i64,
-                       // begun u64, with `stale` as its highest bit), Raft message
-  kForward = 2,        // a client's batch for the leader: request number u64, group u64, batch (core/kv/entries/batch.h)
-  kForwardReply = 3,   // the outcome of a kForward, in one or more frames: core/transport/forwarding.cc
+  kRaft = 1,          // group u64, generation of the receiving replica u32, the sender's replica::LogTime (ms i64,
+                      // begun u64, with `stale` as its highest bit), Raft message
+  kForward = 2,       // a client's batch for the leader: request number u64, group u64, batch (core/kv/entries/batch.h)
+  kForwardReply = 3,  // the outcome of a kForward, in one or more frames: core/transport/forwarding.cc
   kSnapshotBegin = 4,  // this and the next three: core/transport/snapshots.h
   kSnapshotChunk = 5,
   kSnapshotEnd = 6,

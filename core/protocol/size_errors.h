@@ -10,7 +10,7 @@ namespace mneme::protocol {
 // The defaults are the bounds of a command that fits into one log entry.
 struct CommandBounds {
   size_t args = limits::kMaxCommandArgs;
-  size_t bytes = limits::kMaxCommandBytes;  // The max size of all arguments together.
+  size_t bytes = limits::kMaxCommandBytes;       // The max size of all arguments together.
   size_t string_bytes = limits::kMaxValueBytes;  // The max size of one argument.
   bool has_long_elements = false;                // otherwise only commands on strings may exceed limits::kMaxValueBytes
 

@@ -17,7 +17,7 @@ struct Activity {
   uint64_t elections_won = 0;
   uint64_t leader_changes = 0;  // a replica has learnt of a new leader, which may be itself
   uint64_t installed_snapshots = 0;
-  uint64_t catch_up_bytes = 0;  // Bytes sent in snapshots and in the entries that follow them.
+  uint64_t catch_up_bytes = 0;      // Bytes sent in snapshots and in the entries that follow them.
   uint64_t replicas_set_aside = 0;  // Replicas that were stopped because they differed from the majority.
   // The log's size on disk. Set when the log is open.
   std::function<uint64_t()> wal_bytes = [] { return uint64_t{0}; };

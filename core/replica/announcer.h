@@ -1,5 +1,5 @@
-// Passes the effects of committed units (core/kv/effects/effects.h) to the parts of the node that tell clients and operators.
-// Replicas and the coordinator of cross-shard transactions share it. No function suspends.
+// Passes the effects of committed units (core/kv/effects/effects.h) to the parts of the node that tell clients and
+// operators. Replicas and the coordinator of cross-shard transactions share it. No function suspends.
 //
 // Every replica applies a unit, but only one node is *responsible* for its events and statistics: the leader that has
 // appended its entry, or its coordinator. So neither a failover nor a replay repeats them. With

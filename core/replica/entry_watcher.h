@@ -16,7 +16,7 @@ class EntryWatcher {
     GroupId group;
     LogIndex index;
     LogIndex unbroken_after;   // this process has applied all entries of the group between that index and this entry
-    bool leads = false;  // This replica leads the group.
+    bool leads = false;        // This replica leads the group.
     bool is_replayed = false;  // an earlier process has stored the entry, and may have applied it
     bool is_empty = false;     // the entry has no commands
     bool is_numbered = false;  // the entry has Rules::numbered_messages

@@ -1,4 +1,5 @@
-// Timeouts are meant for requests that fit into one log entry. A longer one (core/kv/entries/staging.h) gets a multiple.
+// Timeouts are meant for requests that fit into one log entry. A longer one (core/kv/entries/staging.h) gets a
+// multiple.
 #pragma once
 
 #include "core/kv/entries/staging.h"

@@ -37,7 +37,7 @@ class LookAhead {
 
   Loader& loader_;
   std::deque<Wanted> wanted_;  // ascending
-  size_t pinned_keys_ = 0;  // The total over wanted_.
+  size_t pinned_keys_ = 0;     // The total over wanted_.
   LogIndex next_;              // the first entry that was not looked at
 };
 

@@ -23,8 +23,8 @@ class Proposer : private ReplicaPart {
   void propose(Call& call);
   // True if the log may have an entry that changes the shard's epoch and is not applied yet.
   bool has_change_pending() const;
-  // Proposes a command of core/kv/entries/internal.h without waiting for the outcome. The caller looks at the state machine
-  // later to see whether the command was applied.
+  // Proposes a command of core/kv/entries/internal.h without waiting for the outcome. The caller looks at the state
+  // machine later to see whether the command was applied.
   void propose_internal(const std::vector<std::string>& words);
   // Starts a change of the group's members (raft::Raft::propose_change()).
   Result<void> change(const raft::Change& change);

@@ -2,8 +2,8 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/kv/replies/errors.h"
 #include "core/kv/machine/instant_reader.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/demand.h"
 #include "core/replica/unit_budget.h"
 #include "core/store/probes.h"
@@ -221,7 +221,7 @@ bool ReadServer::wait_for_lock(Call& call) {
   const auto locked = std::ranges::find_if(rest, [](const Request* one) { return one->refusal.is_blocker(); });
   const kv::Refusal conflict =
       locked != rest.end() ? (*locked)->refusal : kv::Refusal();  // mneme.await keeps its reply
-  for (bool is_locked_unit = true; Request * request : rest) {
+  for (bool is_locked_unit = true; Request* request : rest) {
     if (!is_locked_unit)
       request->defer();
     else if (conflict)

@@ -69,7 +69,7 @@ class ReadServer : private ReplicaPart {
   struct {
     LogIndex index;
     std::optional<Instant> at;
-  } next_slow_read_;  // The next slow read waits until `index` is applied, and until `at`.
+  } next_slow_read_;                      // The next slow read waits until `index` is applied, and until `at`.
   Instant locked_reads_end_at_ = kNever;  // The earliest time at which a read that waits for a lock gives up.
 };
 

@@ -36,7 +36,7 @@ inline constexpr char kReplayFile[] = "replay";
 struct FatalEntry {
   LogIndex index;
   uint32_t deaths = 0;
-  std::string commands;  // The names of the entry's commands, for people. Set only for a halted replica.
+  std::string commands;                 // The names of the entry's commands, for people. Set only for a halted replica.
   std::optional<Instant> halted_until;  // Nullopt if the replica may try the entry.
 
   // Returns the message "halted: ...", for the log and for readiness.
@@ -83,10 +83,10 @@ class ReplayGuard {
   Env& env_;
   ReplicaTable& replicas_;
   const Duration election_timeout_;
-  std::unique_ptr<env::File> file_;  // Null if the file cannot be opened, or the replay is over.
-  bool is_careful_ = false;             // the last process has died in its replay
+  std::unique_ptr<env::File> file_;   // Null if the file cannot be opened, or the replay is over.
+  bool is_careful_ = false;           // the last process has died in its replay
   std::map<GroupId, LogIndex> ends_;  // The last log index at the start, for each replica that has not applied it yet.
-  FatalEntries fatal_;  // Includes the deaths of earlier processes.
+  FatalEntries fatal_;                // Includes the deaths of earlier processes.
   std::map<GroupId, LogIndex> asking_;  // replicas that wait for their attempt
   std::optional<Attempt> attempt_;
   bool is_file_old_ = false;

@@ -28,9 +28,9 @@ inline constexpr std::string_view kReplicaGone = "this node no longer has a repl
 // No function suspends.
 class ReplicaOwner {
  public:
-  virtual void wake() = 0;  // Asks for a time slice.
+  virtual void wake() = 0;                     // Asks for a time slice.
   virtual void take_another_time_slice() = 0;  // Asks for one after other fibers have run.
-  virtual void raft_changed() = 0;  // Call after each call that may have changed Raft, for observers.
+  virtual void raft_changed() = 0;             // Call after each call that may have changed Raft, for observers.
   virtual void entry_applied(const raft::Entry& entry) = 0;
   virtual std::shared_ptr<ReplicaOwner> hold() = 0;  // keeps all parts in existence
 

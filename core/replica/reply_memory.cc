@@ -54,8 +54,9 @@ ReplyMemory::Share ReplyMemory::hold(size_t bytes) {
 
 void ReplyMemory::refuse(const kv::CommandSpec& spec, std::string& text) const {
   std::string error;
-  protocol::put_error(error, fmt::format("ERR replies exceed the {} bytes that maxmemory leaves them on a node; {}",
-                                         max_bytes_, may_have_effects(spec) ? "the command was executed" : "ask for less"));
+  protocol::put_error(
+      error, fmt::format("ERR replies exceed the {} bytes that maxmemory leaves them on a node; {}", max_bytes_,
+                         may_have_effects(spec) ? "the command was executed" : "ask for less"));
   text.swap(error);  // an assignment could keep the memory
 }
 

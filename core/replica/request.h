@@ -13,11 +13,11 @@
 #include <string_view>
 #include <vector>
 
-#include "core/kv/entries/batch.h"
-#include "core/kv/rows/command.h"
 #include "core/kv/commands/blocking.h"
 #include "core/kv/effects/effects.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/replies/refusal.h"
+#include "core/kv/rows/command.h"
 #include "core/replica/receipt.h"
 #include "core/replica/reply_memory.h"
 #include "core/store/ids.h"

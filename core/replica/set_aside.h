@@ -30,7 +30,7 @@ inline constexpr char kSetAsideDirectory[] = "set-aside";
 // What is left of a replica that has stopped.
 struct Remains {
   std::shared_ptr<kv::StateMachine> machine;
-  Term term;  // The term of the machine's last entry.
+  Term term;                  // The term of the machine's last entry.
   kv::Checkpoint checkpoint;  // The last checkpoint. Its summary is null if there is none.
 };
 
@@ -56,7 +56,7 @@ class SetAside {
   Result<void> run();
 
   const std::map<uint64_t, Folder>& folders() const { return folders_; }  // Keyed by number, so the oldest is first.
-  uint64_t bytes() const;  // The size of all folders.
+  uint64_t bytes() const;                                                 // The size of all folders.
 
  private:
   struct Waiting {

@@ -3,8 +3,8 @@
 
 #include <algorithm>
 
-#include "core/kv/entries/batch.h"
 #include "core/kv/costs/meter.h"
+#include "core/kv/entries/batch.h"
 #include "core/store/tuning.h"
 
 namespace mneme::replica {

@@ -15,7 +15,7 @@ class WritePressure {
  public:
   // Bytes of entries.
   struct Load {
-    size_t proposed = 0;  // Proposed here, and not committed yet.
+    size_t proposed = 0;   // Proposed here, and not committed yet.
     size_t committed = 0;  // Committed, and not applied yet.
     size_t recorded = 0;   // in commit records (core/kv/locks/commit_state.h)
   };

@@ -13,8 +13,8 @@ namespace mneme::script {
 struct CompiledScript {
   std::string sha;
   Traits traits;
-  std::string image;  // A copy of Lua's heap just before a run.
-  uint64_t work = 0;  // The cost of the compilation.
+  std::string image;                // A copy of Lua's heap just before a run.
+  uint64_t work = 0;                // The cost of the compilation.
   std::vector<Function> functions;  // Only a library has functions.
 };
 

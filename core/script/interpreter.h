@@ -81,9 +81,9 @@ struct Invocation {
 };
 
 enum class Ending : uint8_t {
-  kReturned,  // The script returned or raised an error. Its effects stay in both cases, as in Redis.
+  kReturned,    // The script returned or raised an error. Its effects stay in both cases, as in Redis.
   kOverBudget,  // The reply is an error, and the caller undoes the effects.
-  kAbandoned,  // The host abandoned the script. There is no reply.
+  kAbandoned,   // The host abandoned the script. There is no reply.
 };
 
 // What a first line such as `#!lua flags=no-writes` declares.
@@ -122,7 +122,7 @@ class Interpreter {
   Ending run(const Invocation& invocation, Host& host, std::string& out);
 
   const Compilation& last_compilation() const { return last_compilation_; }
-  void forget_compiled();  // Empties the cache of compiled scripts.
+  void forget_compiled();       // Empties the cache of compiled scripts.
   size_t cached_bytes() const;  // The size of that cache.
 
  private:

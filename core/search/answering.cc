@@ -67,9 +67,9 @@ struct Answer {
   std::shared_ptr<FedIndex> index;
   std::shared_ptr<const FedIndex::Step> step;
   std::shared_ptr<SearchQueue::Standing> standing;
-  std::optional<uint64_t> search;  // The id of the search, if it has rounds.
+  std::optional<uint64_t> search;      // The id of the search, if it has rounds.
   std::optional<kv::Listing> earlier;  // The snapshot of the first round; empty in that round itself.
-  uint64_t keys = 0;  // The number of keys in the shard.
+  uint64_t keys = 0;                   // The number of keys in the shard.
   Instant arrived = host.env.clock.now();
 };
 

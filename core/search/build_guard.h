@@ -53,7 +53,7 @@ class BuildGuard {
 
  private:
   struct Trial {
-    uint32_t deaths = 0;  // How many earlier processes died during a trial of the index.
+    uint32_t deaths = 0;      // How many earlier processes died during a trial of the index.
     bool is_counted = false;  // The file counts one more death, for the current trial.
     bool is_allowed = false;  // The trial is counted and the file is written, so the build may begin.
     std::optional<Instant> paused_until;
@@ -66,7 +66,7 @@ class BuildGuard {
   Env& env_;
   const Duration election_timeout_;
   std::map<uint64_t, Trial> trials_;  // Keyed by the hash of the index's name.
-  std::set<uint64_t> announced_;  // The indexes whose pause has been logged.
+  std::set<uint64_t> announced_;      // The indexes whose pause has been logged.
   bool is_loaded_ = false;
   bool is_closed_ = false;
   bool is_saving_ = false;

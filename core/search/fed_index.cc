@@ -9,7 +9,7 @@ namespace {
 
 size_t bytes_of_empty(const kv::indexes::Schema& schema) {
   constexpr size_t kBytesOfStep = 2 * limits::kKiB;  // with its snapshot, and the list of steps
-  constexpr size_t kBytesOfPrefix = 80;  // A prefix in the table's set of prefixes.
+  constexpr size_t kBytesOfPrefix = 80;              // A prefix in the table's set of prefixes.
   size_t bytes = sizeof(FedIndex) + kBytesOfStep + Index::empty_bytes(schema);
   for (const std::string& prefix : schema.prefixes) bytes += kBytesOfPrefix + heap_bytes_of(prefix.size());
   return bytes;

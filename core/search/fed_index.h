@@ -70,9 +70,9 @@ class FedIndex {
   IndexHost& host_;
   std::optional<Error> error_;
   uint64_t log_position_;
-  ChangeLog::Batches changes_;  // The changes since the last step was added.
+  ChangeLog::Batches changes_;               // The changes since the last step was added.
   std::deque<std::shared_ptr<Step>> steps_;  // The steps that have not finished.
-  bool is_locked_ = false;  // True while a fiber changes the index or uses its graphs.
+  bool is_locked_ = false;                   // True while a fiber changes the index or uses its graphs.
   fiber::Condition unlocked_{host_.env.scheduler};
   // The build continues in this prefix of the schema, with this key or a later one.
   size_t next_prefix_ = 0;

@@ -21,7 +21,7 @@ struct IndexHost {
   // Any other owner of an index is a fiber that uses it.
   std::list<std::shared_ptr<FedIndex>> indexes;
 
-  bool has_work = false;  // True if background work is pending.
+  bool has_work = false;    // True if background work is pending.
   bool is_awaited = false;  // True if a search waits for that work.
   fiber::Condition woken{env.scheduler};
 

@@ -25,7 +25,7 @@ class IndexRoom : public std::enable_shared_from_this<IndexRoom> {
  public:
   // Why a claim was given up. Lasts until its indexes are ready again.
   struct Shortage {
-    size_t room = 0;  // The max room that any attempt has had.
+    size_t room = 0;                 // The max room that any attempt has had.
     uint64_t data_bytes = 0;         // see Conditions
     std::optional<std::string> key;  // A key that has taken much of the room by itself.
     Duration pause{};                // doubles with each attempt
@@ -39,9 +39,9 @@ class IndexRoom : public std::enable_shared_from_this<IndexRoom> {
     const uint64_t layout;  // The layout of its shards (core/shard/layout.h).
 
     bool is_given_up = false;  // While this is true, the claim must get no new share.
-    bool is_ready = false;  // True if the index is ready on all its shards. The caller sets it before each review().
+    bool is_ready = false;     // True if the index is ready on all its shards. The caller sets it before each review().
     std::optional<Shortage> shortage;
-    Instant begun_at;  // The start of the current attempt.
+    Instant begun_at;                 // The start of the current attempt.
     uint64_t written_when_begun = 0;  // see Conditions
     std::weak_ptr<const Blueprint> blueprint;
 
@@ -98,7 +98,7 @@ class IndexRoom : public std::enable_shared_from_this<IndexRoom> {
   bool note_change(std::string_view key);
 
   struct Conditions {
-    uint64_t data_bytes = 0;  // The data of all replicas of the node.
+    uint64_t data_bytes = 0;     // The data of all replicas of the node.
     uint64_t written_bytes = 0;  // The bytes written since the node started.
   };
   // Enforces a limit that was lowered, and lets claims that were given up try again. Returns true if one may.

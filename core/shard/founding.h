@@ -14,8 +14,8 @@ namespace mneme::shard {
 
 struct FirstShards {
   std::span<const NodeId> circle;  // from across_racks()
-  size_t copies = 0;  // The replication factor; at most circle.size().
-  size_t shards = 0;  // The number of data shards, which get equally many slots.
+  size_t copies = 0;               // The replication factor; at most circle.size().
+  size_t shards = 0;               // The number of data shards, which get equally many slots.
   Epoch epoch;
 
   // `place` counts the data shards from 1. With 0, makes a group without slots.

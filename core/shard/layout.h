@@ -41,7 +41,7 @@ struct ReshardPlan {
   SlotRules rules;
   uint64_t max_pause_ms = 0;
   NodeId driver;                     // the node that leads the attempt
-  std::vector<NodeId> nodes;  // The nodes that get the replicas of the new shards, ascending.
+  std::vector<NodeId> nodes;         // The nodes that get the replicas of the new shards, ascending.
   std::vector<ShardSource> sources;  // one for each live data shard, ascending
 
   bool operator==(const ReshardPlan&) const = default;
@@ -70,10 +70,10 @@ struct ReshardEnd {
 };
 
 struct Layout {
-  uint64_t number = 0;  // The number of the attempt that has made the live shards; 0 for the layout of the founding.
+  uint64_t number = 0;    // The number of the attempt that has made the live shards; 0 for the layout of the founding.
   uint64_t attempts = 0;  // The number of the latest attempt.
   std::optional<StagedLayout> staged;  // What the latest attempt has staged, while that attempt lasts.
-  ReshardEnd last_end;  // The result of the latest attempt that has ended.
+  ReshardEnd last_end;                 // The result of the latest attempt that has ended.
 
   bool operator==(const Layout&) const = default;
 

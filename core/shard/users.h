@@ -13,7 +13,7 @@ namespace mneme::shard {
 
 struct StoredUser {
   std::string name;
-  std::string rules;  // In the form of ACL LIST, so passwords are hashed.
+  std::string rules;     // In the form of ACL LIST, so passwords are hashed.
   uint64_t created = 0;  // the revision that has added the user; tells it from a deleted one with the same name
 
   bool operator==(const StoredUser&) const = default;

@@ -38,7 +38,7 @@ inline constexpr std::string_view kSortedDirectory = "sorted";
 
 // What a manifest says of a file.
 struct FileInfo {
-  GroupId group;  // The group whose replica wrote or received the file. Its split children may use the file, too.
+  GroupId group;        // The group whose replica wrote or received the file. Its split children may use the file, too.
   uint64_t number = 0;  // Unique on this node.
   uint64_t identity = 0;
   uint64_t bytes = 0;
@@ -55,12 +55,12 @@ struct FileInfo {
 class FileStore {
  public:
   struct Options {
-    Incarnation owner;  // Identifies the data directory.
+    Incarnation owner;           // Identifies the data directory.
     uint64_t identity_seed = 0;  // differs between all processes of all nodes
-    size_t open_files = 1;  // The maximum number of descriptors for reading.
+    size_t open_files = 1;       // The maximum number of descriptors for reading.
     Probes* probes = nullptr;
     std::function<void()> on_damage = nullptr;  // called when a file is first found damaged; must not suspend
-    size_t max_page_bytes = SIZE_MAX;  // Bounds page_bytes(), for an owner that does not call evict_pages().
+    size_t max_page_bytes = SIZE_MAX;           // Bounds page_bytes(), for an owner that does not call evict_pages().
   };
 
   // All references outlive the store.
@@ -112,7 +112,7 @@ class FileStore {
   friend Recount;
   friend class SortedFile;
   struct Descriptor {
-    uint64_t number = 0;  // The file's number.
+    uint64_t number = 0;              // The file's number.
     std::unique_ptr<env::File> file;  // null while it is being opened
     size_t readers = 0;
   };

@@ -12,7 +12,7 @@ namespace {
 
 constexpr size_t kEntriesPerStart = 16;
 constexpr size_t kFilterBitsInMemory = 12;
-constexpr size_t kDigitBytes = 16;  // The key bytes that an Item holds.
+constexpr size_t kDigitBytes = 16;     // The key bytes that an Item holds.
 constexpr size_t kMaxEqualBytes = 48;  // keys that are equal so far are compared whole
 // Capacities that an empty builder keeps. A node may have thousands of builders.
 constexpr size_t kKeptBytes = 4096;

@@ -51,7 +51,7 @@ class MemoryRun {
 class MemoryRunBuilder {
  public:
   using Parts = std::initializer_list<std::string_view>;  // The views stand for their concatenation.
-  static constexpr size_t kBytesPerEntry = 24;  // The memory that each entry takes beside bytes().
+  static constexpr size_t kBytesPerEntry = 24;            // The memory that each entry takes beside bytes().
 
   // Replaces earlier entries of the same key.
   void add(Parts key, Parts value, EntryKind kind = EntryKind::kValue);

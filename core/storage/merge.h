@@ -51,13 +51,13 @@ Result<std::optional<Run>> flush(const Layers& layers, const MergeOutput& output
 
 struct MergeStep {
   std::vector<Run> inputs;  // neighbours, newest first
-  uint64_t output_id = 0;  // The id of the run that gets the file, which is the next older run after the inputs.
+  uint64_t output_id = 0;   // The id of the run that gets the file, which is the next older run after the inputs.
   bool is_oldest = false;   // no older run can have the keys of the inputs, so tombstones are dropped
 };
 
 struct MergedStep {
   std::shared_ptr<SortedFile> file;  // Durable. Null if no entry was left.
-  std::optional<std::string> rest;  // The first key that is not merged yet. Unset if the merge is complete.
+  std::optional<std::string> rest;   // The first key that is not merged yet. Unset if the merge is complete.
 };
 
 // Suspends. Errors: those of reading (sorted_file.h), kNoSpace, kIo.
@@ -101,7 +101,7 @@ class Compactor {
 
   FileStore& store_;
   std::vector<Merge> merges_;
-  uint64_t whole_run_id_ = 0;  // The output of the last merge of all runs.
+  uint64_t whole_run_id_ = 0;      // The output of the last merge of all runs.
   uint64_t whole_live_bytes_ = 0;  // The live bytes at that merge. A split lowers the live bytes without adding a run.
 };
 

@@ -30,8 +30,8 @@ class PartReader {
 
   std::vector<std::string> parts_;
   size_t missing_ = 0;  // the parts from this number on are found
-  size_t taken_ = 0;  // The number of parts taken from the current run.
-  std::string key_;  // The least key that the current run's next part can have.
+  size_t taken_ = 0;    // The number of parts taken from the current run.
+  std::string key_;     // The least key that the current run's next part can have.
   std::shared_ptr<SortedFile> file_;
   BlockPlace read_;  // The range of file_ that is in buffers_.stored.
   ReadBuffers buffers_;

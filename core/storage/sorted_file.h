@@ -92,8 +92,8 @@ class SortedFile : public std::enable_shared_from_this<SortedFile> {
   friend class FileStore;
   struct PageSlot {
     std::shared_ptr<const Page> page;  // Null if the page is not in memory.
-    const char* content = nullptr;  // Points to page->content, which spares a lookup one cache miss.
-    bool used = false;  // The page was used since evict_page() last looked at it.
+    const char* content = nullptr;     // Points to page->content, which spares a lookup one cache miss.
+    bool used = false;                 // The page was used since evict_page() last looked at it.
   };
 
   Result<void> read_page(BlockPlace place, bool is_index, Page& page);

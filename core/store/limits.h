@@ -19,7 +19,8 @@ inline constexpr size_t kMaxCommandArgs = 64 * kKiB;
 inline constexpr size_t kMaxCommandBytes = 12 * kMiB;  // all arguments of one command; also one batch of commands
 inline constexpr size_t kMaxInlineBytes = 64 * kKiB;   // one line of an inline command, as in Redis
 inline constexpr size_t kMaxTransactionCommands = 16 * kKiB;  // queued between MULTI and EXEC
-// From cluster version 4 on, a request may exceed one log entry (core/kv/entries/staging.h), and these bounds hold instead.
+// From cluster version 4 on, a request may exceed one log entry (core/kv/entries/staging.h), and these bounds hold
+// instead.
 inline constexpr size_t kMaxLargeCommandArgs = kMiB;
 inline constexpr size_t kMaxArgumentBytes = 64 * kMiB;  // a value, an element or a message
 // The longest argument with its key, also beside the other elements that a restore or a reshard sends with it.
@@ -130,7 +131,8 @@ inline constexpr size_t kMaxDatabases = 256;               // log entries and ma
 inline constexpr size_t kRememberedCreations = 4096;       // of keys in a shard, for WATCH of a key that does not exist
 inline constexpr size_t kMaxLoadedScriptBytes = 8 * kMiB;  // that a shard keeps for SCRIPT LOAD; then it refuses more
 inline constexpr size_t kMaxEvalScriptBytes = 4 * kMiB;    // that a shard keeps for EVAL; then it forgets the oldest
-inline constexpr uint64_t kMaxScriptWork = 512 * kMiB;     // of the commands that one script calls; see core/kv/costs/work.h
+inline constexpr uint64_t kMaxScriptWork =
+    512 * kMiB;  // of the commands that one script calls; see core/kv/costs/work.h
 // Of a script, and of each command that it calls: half of the largest heap that Lua may have.
 inline constexpr size_t kMaxScriptReplyBytes = 512 * kMiB;
 inline constexpr size_t kMaxScriptOverruns =

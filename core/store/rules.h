@@ -49,14 +49,14 @@ struct Rules {
   bool ordered_commands = version >= 5;  // Commands for all shards have one order (core/kv/locks/command_order.h).
   // The unit's budget bounds a script, instead of fixed caps (core/kv/old/old_script_host.h).
   bool scripts_use_unit_budget = version >= 5;
-  bool shared_units = version >= 5;             // transactions and scripts of several clients in one entry
+  bool shared_units = version >= 5;      // transactions and scripts of several clients in one entry
   bool scripts_as_reads = version >= 5;  // Scripts may run outside the log (core/kv/machine/script_reader.h).
-  bool eviction = version >= 5;                 // core/shard/eviction.h
-  bool resharding = version >= 5;               // core/shard/layout.h
+  bool eviction = version >= 5;          // core/shard/eviction.h
+  bool resharding = version >= 5;        // core/shard/layout.h
 
   bool founded_at_own_version = version >= 6;  // the first shard map has the version of its founders
   bool cluster_settings = version >= 6;   // in the shard map: what the cluster calls itself, and the wanted replicas
-  bool cluster_password = version >= 6;  // The stored user `default` has the password, instead of each node.
+  bool cluster_password = version >= 6;   // The stored user `default` has the password, instead of each node.
   bool database_counts = version >= 6;    // for INFO keyspace, from the leaders of all shards
   bool encrypted_frames = version >= 6;   // nodes refuse frames that are only authenticated
   bool numbered_messages = version >= 6;  // a subscriber's node notices a published message that is missing
@@ -69,7 +69,7 @@ struct Rules {
   bool imports_exclude_writers = version >= 6;
   bool lock_escalation = version >= 6;    // a unit about all keys locks whole shards (core/kv/locks/locks.h)
   bool long_elements = version >= 6;      // elements, members and messages may be as long as any argument
-  bool many_databases = version >= 6;  // A cluster may have more than limits::kDatabases.
+  bool many_databases = version >= 6;     // A cluster may have more than limits::kDatabases.
   bool unlimited_scripts = version >= 6;  // only its budget bounds a script (core/kv/old/old_script_host.h)
   // A follower gets retained entries after its snapshot, and may drop its state for it (core/transport/snapshots.h).
   bool catch_up = version >= 6;
@@ -103,7 +103,7 @@ constexpr const Rules& rules_of(uint32_t version) { return kRulesByVersion[std::
 inline constexpr const Rules& kNewestRules = rules_of(kClusterVersion);
 
 // For error messages and tests: first_version_with(&Rules::users).
-constexpr uint32_t first_version_with(bool Rules::*behaviour) {
+constexpr uint32_t first_version_with(bool Rules::* behaviour) {
   uint32_t version = 0;
   while (!(kRulesByVersion.at(version).*behaviour)) ++version;
   return version;

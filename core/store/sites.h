@@ -10,7 +10,7 @@ namespace mneme {
 enum class Site : uint32_t {
   kElectionTimeout = 1,  // cause: replica; term and attempt
   kClusterId = 2,        // unused: the id is a hash of the founding nodes
-  kIncarnation = 3,  // id of a data directory, and the log id; cause: node; 0 or 1
+  kIncarnation = 3,      // id of a data directory, and the log id; cause: node; 0 or 1
   kReconnectDelay = 4,   // before a node connects to a peer again; cause: peer, attempt
   kRestoreNonce = 5,     // ties a leader's kRestoreReply to its request; cause: replica; term and time
   kReadRound = 6,        // unused
@@ -20,7 +20,7 @@ enum class Site : uint32_t {
   kProcessStart = 10,    // tells peers which start of the process they talk to; cause: incarnation
   kPeerNonce = 11,       // nonce of a peer handshake; cause: number of the handshake in this process, word
   kFileIdentities = 12,  // seed of the identities of a process's sorted files; cause: incarnation
-  kPassword = 20,  // result of ACL GENPASS; cause: client; command and digit
+  kPassword = 20,        // result of ACL GENPASS; cause: client; command and digit
   // BUGGIFY sites: behaviour that is legal but rare, forced by the simulator (Chance::rarely).
   kShortBatch = 100,         // LogWriter: begin a new frame although the open one has room
   kEarlySegment = 101,       // wal::Log: begin a new segment before the current one is full
@@ -37,7 +37,7 @@ enum class Site : uint32_t {
   kSnapshotFirst = 112,      // raft: send a new follower a snapshot before any probe
   kEagerRewrite = 113,       // LogTruncator: free the oldest segment although the log is short
   kQueuedReply = 114,        // node: queue replies that the connection would accept at once
-  kLateJoin = 115,  // Batcher: wait up to 40 ms for the commands of further clients
+  kLateJoin = 115,           // Batcher: wait up to 40 ms for the commands of further clients
   kSlowCommit = 116,         // wait before a COMMIT or an UNLOCK; CommitResolver: do not ask the coordinator
   kNoReshardBarrier = 117,   // ReshardDriver: seal the shards although transactions may be under way
   kDropStaleState = 118,     // a follower drops its state for a snapshot although the disk has room for both
@@ -47,7 +47,7 @@ enum class Site : uint32_t {
   kAnyRoute = 152,        // a request goes to another replica than the presumed leader
   // Sites of the client library.
   kClientPause = 200,  // before a retry; cause: call, attempt; or address, failures
-  kClientNode = 201,  // the node to ask if any will do; cause: call, attempt; or 0, round
+  kClientNode = 201,   // the node to ask if any will do; cause: call, attempt; or 0, round
 };
 
 inline constexpr SiteHint kSiteHints[] = {

@@ -118,7 +118,8 @@ bool Broadcast::send(NodeId to, protocol::FrameType type, uint64_t number, std::
   return true;
 }
 
-Result<void> Broadcast::take_broadcast_request(fiber::Scope& scope, NodeId from, std::string_view body, const Respond& respond) {
+Result<void> Broadcast::take_broadcast_request(fiber::Scope& scope, NodeId from, std::string_view body,
+                                               const Respond& respond) {
   Reader reader(body);
   const uint64_t first = reader.u64();
   const uint64_t number = first == kPartFollows ? reader.u64() : first;

@@ -34,8 +34,8 @@ class Broadcast {
                                size_t enough = SIZE_MAX);
   // Asks the nodes in `asked`, but waits only for those in `awaited`. Sets `round_trips` for the awaited nodes that
   // answer.
-  std::vector<std::string> ask(std::string_view request, const std::set<NodeId>& asked,
-                               const std::set<NodeId>& awaited, std::map<NodeId, Duration>& round_trips);
+  std::vector<std::string> ask(std::string_view request, const std::set<NodeId>& asked, const std::set<NodeId>& awaited,
+                               std::map<NodeId, Duration>& round_trips);
 
   // Computes the answer to a request, without suspending.
   using Respond = std::function<Result<std::string>(std::string_view request)>;
@@ -50,7 +50,7 @@ class Broadcast {
     NodeId node;
     bool is_awaited = true;
     std::optional<Instant> answered_at;
-    uint64_t number = 0;  // The number of the request to this node; 0 if it is not sent yet.
+    uint64_t number = 0;      // The number of the request to this node; 0 if it is not sent yet.
     uint64_t connection = 0;  // Link::made at the time when the request was sent.
   };
 

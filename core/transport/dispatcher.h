@@ -32,7 +32,7 @@ class Dispatcher {
   kv::Origin next_origin();
   uint64_t last_request() const { return last_request_; }
   Epoch epoch_of(GroupId group) const;  // The epoch in this node's map; 0 if the map lacks the group.
-  NodeId leader_of(GroupId group);  // May be a guess; 0 while an election is under way.
+  NodeId leader_of(GroupId group);      // May be a guess; 0 while an election is under way.
   // True if this node is healthy, and has a follower of the group with all keys in memory.
   bool has_ready_follower(GroupId group) const;
   // True if the replica on this node finds that the write would change nothing (core/kv/executor/idle_write.h).

@@ -41,8 +41,8 @@ class ForwardReplyReader {
     std::optional<uint32_t> count;  // The number of replies.
     std::vector<replica::PendingForwards::Reply> replies;
     size_t reply_bytes = 0;  // announced so far
-    size_t missing = 0;  // Bytes that the last reply still lacks.
-    bool is_kept = false;  // If false, the last reply is skipped.
+    size_t missing = 0;      // Bytes that the last reply still lacks.
+    bool is_kept = false;    // If false, the last reply is skipped.
     size_t message_bytes = 0;
   };
 

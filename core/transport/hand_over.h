@@ -37,7 +37,7 @@ class HandOver {
   const Liveness& liveness_;
   const Sickness& sickness_;
   const replica::ReplicaTable& replicas_;
-  bool was_unfit_ = false;               // sick or lagging at the last review()
+  bool was_unfit_ = false;  // sick or lagging at the last review()
   // When to try again, for the groups whose transfer has begun during this sickness.
   std::map<GroupId, Instant> retry_at_;
   std::map<GroupId, Instant> leave_at_;  // When to ignore the leader, for the groups whose leader is starved.

@@ -15,8 +15,8 @@ constexpr size_t kMaxReportedPeers = 16;  // The max number of peers that a repo
 constexpr int kWaitsOfWrite = 6;
 
 // Bit n of a report's flags.
-constexpr bool Symptoms::*kFlags[] = {&Symptoms::disk_stalled, &Symptoms::log_full, &Symptoms::disk_full,
-                                      &Symptoms::disk_slow,    &Symptoms::starved,  &Symptoms::lagging};
+constexpr bool Symptoms::* kFlags[] = {&Symptoms::disk_stalled, &Symptoms::log_full, &Symptoms::disk_full,
+                                       &Symptoms::disk_slow,    &Symptoms::starved,  &Symptoms::lagging};
 constexpr uint8_t kHasRates = 128;
 
 }  // namespace

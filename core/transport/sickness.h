@@ -83,7 +83,7 @@ class Sickness {
   std::vector<NodeId> unreachable_;
   std::vector<NodeId> cut_off_;
   std::map<NodeId, Instant> reached_by_others_;  // unreachable nodes, and since when a neighbour reaches them
-  std::map<NodeId, Report> reports_;  // Has only the nodes whose last ping named peers.
+  std::map<NodeId, Report> reports_;             // Has only the nodes whose last ping named peers.
   Alarm stall_alarm_;
   Alarm starvation_alarm_;
   Alarm link_alarm_;

@@ -29,9 +29,9 @@ class SpareFollower {
  private:
   struct Replies {
     Term term;
-    LogIndex index;  // The highest index that a follower has acknowledged.
+    LogIndex index;      // The highest index that a follower has acknowledged.
     uint64_t round = 0;  // The highest round that a follower has acknowledged.
-    NodeId first;  // The follower that last raised one of them.
+    NodeId first;        // The follower that last raised one of them.
   };
 
   static bool has_two_followers(const raft::Raft& raft, ReplicaId one_of_them) {

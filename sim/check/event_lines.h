@@ -31,9 +31,9 @@ class EventLineReader {
   bool has_events_ = false;       // an event has been read
   bool is_log_ = false;           // an event had a prefix
   bool in_error_text_ = false;    // the last event ended with an error, whose text may have more lines
-  size_t second_test_line_ = 0;  // The line at which the log says that another test begins, or 0.
+  size_t second_test_line_ = 0;   // The line at which the log says that another test begins, or 0.
   size_t first_text_line_ = 0;    // the first line that is neither blank, a comment nor an event
-  size_t first_map_line_ = 0;  // The first line of other text that begins with a map.
+  size_t first_map_line_ = 0;     // The first line of other text that begins with a map.
   size_t first_invoke_line_ = 0;  // The first line of other text that contains :invoke.
 };
 

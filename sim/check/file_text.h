@@ -19,7 +19,7 @@ inline constexpr size_t kMaxHistoryBytes = 2048 * limits::kMiB;
 // An entry is one EDN map, one JSON object, or one event of a log. The largest value of the store fits twice, in hex.
 inline constexpr size_t kMaxEntryBytes = 64 * limits::kMiB;
 inline constexpr size_t kMaxEntryElements = 1'000'000;  // numbers, strings, collections and so on, at any depth
-inline constexpr size_t kMaxEntryNesting = 256;  // Applies to Jepsen's entries; jsonl is read without recursion.
+inline constexpr size_t kMaxEntryNesting = 256;         // Applies to Jepsen's entries; jsonl is read without recursion.
 
 // Fails with kInvalid if a file that begins with `head` is compressed or otherwise not text. The message names the kind
 // of file.

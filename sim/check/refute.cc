@@ -35,8 +35,8 @@ constexpr int64_t kBeforeAll = -1;  // the position at which the initial value i
 struct Effect {
   std::optional<ValueId> needs;   // the operation takes effect only in this state
   std::optional<ValueId> leaves;  // the state afterwards, if it takes effect
-  bool writes = false;  // The operation is a source of `leaves`.
-  bool certain = false;  // The operation happened, so `needs` and `leaves` are facts.
+  bool writes = false;            // The operation is a source of `leaves`.
+  bool certain = false;           // The operation happened, so `needs` and `leaves` are facts.
   bool relative = false;
   bool impossible = false;  // the reply contradicts the operation
 };
@@ -138,8 +138,8 @@ class Refuter {
 
  private:
   struct Sources {
-    uint32_t count = 0;  // The number of sources. The initial state counts as one.
-    uint32_t replaced = 0;  // How many operations that have returned replaced this value.
+    uint32_t count = 0;                // The number of sources. The initial state counts as one.
+    uint32_t replaced = 0;             // How many operations that have returned replaced this value.
     int64_t last_return = kBeforeAll;  // kForever if a source has an unknown outcome.
     uint32_t last = kNobody;           // the source with that return
     std::vector<uint32_t> waiting;     // sources of other values that need this one
@@ -147,8 +147,8 @@ class Refuter {
 
   // The ways to cut a value into a base that has a source and the fragments that relative appends added.
   struct Cuts {
-    uint8_t ways = 0;  // 2 means several, or not known.
-    std::string_view base;  // Valid if `ways` is 1.
+    uint8_t ways = 0;                  // 2 means several, or not known.
+    std::string_view base;             // Valid if `ways` is 1.
     std::map<ValueId, uint32_t> uses;  // Valid if `ways` is 1: how often each fragment occurs.
   };
 

@@ -55,9 +55,9 @@ class Cues {
   const FaultTargets& targets_;
   const std::function<bool()> may_strike_;
   const std::function<void(const Fault&)> strike_;
-  fiber::Scope* scope_ = nullptr;                                              // null before begin()
-  bool counts_changes_ = false;  // True if a survey, a cue or an aimed crash needs counts_.
-  uint64_t changing_servers_ = 0;                                              // bit n: server n has changed a file
+  fiber::Scope* scope_ = nullptr;  // null before begin()
+  bool counts_changes_ = false;    // True if a survey, a cue or an aimed crash needs counts_.
+  uint64_t changing_servers_ = 0;  // bit n: server n has changed a file
   // The number of changes, keyed by Cue::server, `what` and `path`.
   std::map<std::tuple<uint32_t, std::string, std::string>, uint32_t> counts_;
   uint32_t recovering_ = 0;  // The server whose changes FileSurvey::changes_after_crash asks for.

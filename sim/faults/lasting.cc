@@ -26,7 +26,7 @@ namespace {
 
 // Gives a member of DiskFailures another value while the fault lasts.
 template <class T>
-void fail_disk(Faults& run, const Fault& fault, T DiskFailures::*member, T value) {
+void fail_disk(Faults& run, const Fault& fault, T DiskFailures::* member, T value) {
   DiskFailures& failures = run.machine(fault.server).disk().failures;
   failures.*member = value;
   run.when_over(fault, [&failures, member] { failures.*member = DiskFailures().*member; });

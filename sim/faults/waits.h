@@ -44,8 +44,8 @@ class Waits {
  private:
   // The last step of a fiber.
   struct Trail {
-    uint64_t fiber = 0;  // Fiber::id()
-    uint64_t name = 0;   // a hash of the fiber's name
+    uint64_t fiber = 0;       // Fiber::id()
+    uint64_t name = 0;        // a hash of the fiber's name
     uint64_t time_slice = 0;  // Fiber::turns() when the step was made.
     std::string_view step;
     std::string path;  // See Wait::path.

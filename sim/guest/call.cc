@@ -33,8 +33,8 @@ Waited Call::wait(std::span<pollfd> fds, Instant deadline, const std::function<b
   thread.is_waiting = true;
   const Instant began = kernel.env.clock.now();
   if (deadline > began) kernel.staller.will_wait(thread);
-  const bool over = kernel.readiness.wait(
-      fds, deadline, [&] { return (done && done()) || has_signal(); }, &thread.is_asleep);
+  const bool over =
+      kernel.readiness.wait(fds, deadline, [&] { return (done && done()) || has_signal(); }, &thread.is_asleep);
   kernel.env.scheduler.throw_if_cancelled();
   if (kernel.env.clock.now() > began) thread.calls_in_a_row = 0;
   if (!over) return Waited::kTimeout;

@@ -19,7 +19,7 @@ namespace mneme::sim::guest {
 
 inline constexpr int64_t kNative = INT64_MIN;       // not after Call::execute()
 inline constexpr int64_t kAgain = INT64_MIN + 1;    // call the same function again; it then checks its arguments anew
-inline constexpr size_t kMaxCallBytes = 64 << 20;  // that one call moves; the rest of a longer one is left to the next
+inline constexpr size_t kMaxCallBytes = 64 << 20;   // that one call moves; the rest of a longer one is left to the next
 
 enum class Waited : uint8_t { kReady, kTimeout, kSignal };
 

@@ -161,7 +161,7 @@ std::span<const CallKind> io_calls() { return kIoCalls; }
 std::vector<iovec> buffers_at(Call& call, uint64_t address, size_t count) {
   std::vector<iovec> buffers(std::min<size_t>(count, IOV_MAX));
   call.read(address, buffers.data(), buffers.size() * sizeof(iovec));
-  for (size_t room = kMaxCallBytes; iovec & buffer : buffers) room -= buffer.iov_len = std::min(buffer.iov_len, room);
+  for (size_t room = kMaxCallBytes; iovec& buffer : buffers) room -= buffer.iov_len = std::min(buffer.iov_len, room);
   return buffers;
 }
 

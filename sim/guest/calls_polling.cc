@@ -31,7 +31,7 @@ bool is_bad_timeout(Call& c, uint64_t address) { return address != 0 && !is_vali
 // Sets the `revents` of the guest's descriptors.
 Waited wait_for_any(Call& c, std::span<pollfd> wanted, Instant deadline, uint64_t mask) {
   std::vector<HostFd> copies;
-  std::vector<pollfd> polled;  // The descriptors that Linux polls.
+  std::vector<pollfd> polled;    // The descriptors that Linux polls.
   std::vector<pollfd*> origins;  // The entry of `wanted` for each entry of `polled`.
   std::vector<std::pair<pollfd*, const Socket*>> simulated;
   for (pollfd& one : wanted) {

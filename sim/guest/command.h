@@ -18,11 +18,11 @@ using YieldPoints = std::map<std::string, std::vector<uint64_t>>;
 
 struct Volume {
   enum class Kind : uint8_t {
-    kFolder,  // A folder on the machine's own disk.
+    kFolder,    // A folder on the machine's own disk.
     kReadOnly,  // The host's `source`, read-only.
-    kCopy,  // A copy of `source` on the machine's disk.
-    kMemory,  // A folder in memory, empty at each start.
-    kShared,  // Shared by all machines with a volume of the same `name`; see files/shared_volumes.h.
+    kCopy,      // A copy of `source` on the machine's disk.
+    kMemory,    // A folder in memory, empty at each start.
+    kShared,    // Shared by all machines with a volume of the same `name`; see files/shared_volumes.h.
   };
   Kind kind = Kind::kFolder;
   std::string source;
@@ -36,13 +36,13 @@ struct Volume {
 
 // A machine whose root directory is an image, which it can change on its disk.
 struct Container {
-  std::string image;  // The host's folder with the image's files.
+  std::string image;            // The host's folder with the image's files.
   std::string directory = "/";  // The working directory in which commands start.
   uint32_t user = 0;            // see machine/calls_users.cc
   uint32_t group = 0;
   std::vector<Volume> volumes = {};  // parents first
-  std::string host_name = {};  // If empty, the machine's name is used.
-  bool has_init = false;  // If true, the command is process 2, as with `docker run --init`.
+  std::string host_name = {};        // If empty, the machine's name is used.
+  bool has_init = false;             // If true, the command is process 2, as with `docker run --init`.
   int stop_signal = SIGTERM;
   std::string extra_hosts = {};  // lines for /etc/hosts
 };
@@ -50,7 +50,7 @@ struct Container {
 // Describes a machine that has the user's name and all files of the host, but keeps its changes private; see
 // machine/host_view.h. All paths are absolute, and contain no symbolic link.
 struct Workplace {
-  std::string folder;  // The working directory in which commands start.
+  std::string folder;            // The working directory in which commands start.
   std::set<std::string> places;  // see likely_places()
   std::set<std::string> hidden;  // files and folders that change between runs, such as the folder of the cases
 };
@@ -68,7 +68,7 @@ struct Errand {
   std::string name;  // The prefix of each line of the errand's output.
   std::vector<std::string> arguments;
   std::vector<std::string> environment = {};  // Added to the environment of the machine's command.
-  std::optional<Container> container = {};  // If set, overrides the user, group and directory of the command.
+  std::optional<Container> container = {};    // If set, overrides the user, group and directory of the command.
 };
 // Suspends until the errand has ended. Returns nullopt if the errand was killed, because of `must_stop` or because the
 // machine's command ended.
@@ -115,7 +115,7 @@ struct Command {
   Hooks hooks = {};
   std::string* acknowledged = nullptr;      // the content of kAcknowledgedFile, before and after the guest; may be null
   SharedVolumes* shared_volumes = nullptr;  // needed for Volume::Kind::kShared
-  StallPlan* stalls = nullptr;  // If null, threads are never stalled.
+  StallPlan* stalls = nullptr;              // If null, threads are never stalled.
   uint32_t processors = 1;  // The number of processors that programs see. Only one thread runs at a time nevertheless.
   std::optional<Workplace> workplace = {};  // Set by `mneme test`. Excludes `container` and `mounts`.
 };

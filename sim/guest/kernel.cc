@@ -308,7 +308,8 @@ void Kernel::end_time_slice(Thread& thread) {
 void Kernel::wait_while_spinning(Thread& thread, Duration pause) {
   thread.is_waiting = true;
   readiness.wait(
-      {}, kNever, [&, seen = time_slices_] { return time_slices_ != seen || signals.interrupts(thread); }, &thread.is_asleep);
+      {}, kNever, [&, seen = time_slices_] { return time_slices_ != seen || signals.interrupts(thread); },
+      &thread.is_asleep);
   clocks.spend(pause);
   clocks.update();
   staller.begin_time_slice(thread);
@@ -378,8 +379,7 @@ void Kernel::serve(Thread& thread) {
       case Stop::kVfork: {
         const std::shared_ptr<Process> child = add_child(thread);
         child->holds_parent = true;
-        readiness.wait(
-            {}, kNever, [&] { return !child->holds_parent; }, &thread.is_asleep);
+        readiness.wait({}, kNever, [&] { return !child->holds_parent; }, &thread.is_asleep);
         break;
       }
       case Stop::kExec: begin_program(thread); break;

@@ -89,7 +89,7 @@ class Kernel {
   fiber::Scope* scope_ = nullptr;
   std::list<Thread> threads_;  // oldest first; each fiber removes its own
   uint32_t threads_made_ = 0;
-  uint64_t time_slices_ = 0;                                // times that a thread has run
+  uint64_t time_slices_ = 0;                          // times that a thread has run
   std::vector<std::shared_ptr<Process>> terminated_;  // have got SIGTERM for a shutdown
 };
 

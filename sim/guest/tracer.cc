@@ -25,13 +25,13 @@ constexpr int kNoStatus = -1;
 // The state of the current time slice, shared with the signal handler.
 struct Watched {
   std::atomic<pid_t> process = 0;  // The process that is running, or 0.
-  std::atomic<pid_t> thread = 0;  // The awaited thread of that process.
+  std::atomic<pid_t> thread = 0;   // The awaited thread of that process.
   std::atomic<bool> interruptible = false;
   int status = 0;  // The status of waitpid(), which may have returned just before the handler runs.
   std::map<pid_t, int>* early = nullptr;  // Tracer::early_
-  std::atomic<int64_t> ticks = 0;  // How often the handler has seen the thread run.
-  std::atomic<int64_t> cpu_ms = 0;  // The process's CPU time at the first tick.
-  std::atomic<int64_t> user_ms = 0;  // The user time at the first tick.
+  std::atomic<int64_t> ticks = 0;         // How often the handler has seen the thread run.
+  std::atomic<int64_t> cpu_ms = 0;        // The process's CPU time at the first tick.
+  std::atomic<int64_t> user_ms = 0;       // The user time at the first tick.
   std::atomic<int64_t> busy_ms = 0;       // see Tracer::busy_ms()
   std::atomic<bool> overran = false;
 } watched;

@@ -52,7 +52,9 @@ const GuestProcess* prime_suspect(std::span<const GuestProcess> all, WorldTime a
   if (const GuestProcess* crashed = last_to_end(all, at, has_just_crashed)) return crashed;
   if (const GuestProcess* alive = main_process(all, at, is_wanted)) return alive;
   if (cause) return cause;
-  const auto rank = [&](const GuestProcess& one) { return std::tuple(one.began <= at, !one.is_runner, one.time_slices); };
+  const auto rank = [&](const GuestProcess& one) {
+    return std::tuple(one.began <= at, !one.is_runner, one.time_slices);
+  };
   const GuestProcess* best = nullptr;
   for (const GuestProcess& one : all)
     if (!one.program.empty() && is_wanted(one) && (!best || rank(one) >= rank(*best))) best = &one;

@@ -19,12 +19,12 @@ struct GuestProcess {
   static constexpr WorldTime kAlive = INT64_MAX;
   bool is_alive_at(WorldTime at) const { return began <= at && at <= ended; }
 
-  uint32_t number = 0;  // Counts from 1, in the order in which the processes of the run begin.
-  uint32_t parent = 0;  // The parent's `number`, or 0 if the simulator has started the process.
+  uint32_t number = 0;      // Counts from 1, in the order in which the processes of the run begin.
+  uint32_t parent = 0;      // The parent's `number`, or 0 if the simulator has started the process.
   bool is_command = false;  // True for the machine's main command, false for a health check or the like.
   uint32_t machine = 0;
   std::string machine_name = {};
-  int id = 0;  // The process id on its machine.
+  int id = 0;             // The process id on its machine.
   uint32_t programs = 0;  // How many programs it has executed. The next three fields describe the last one.
   std::string program = {};
   std::string command_line = {};
@@ -59,10 +59,10 @@ struct CoreExport {
 };
 
 struct GdbSession {
-  uint32_t process = 0;             // see GuestProcess::number
+  uint32_t process = 0;   // see GuestProcess::number
   uint32_t programs = 0;  // Selects the program that the process runs when GuestProcess::programs has this value.
   bool begins_with_program = true;  // If false, the session begins with stop_in_gdb(), or when the process fails.
-  std::string folder;  // A private folder, which receives the program and its libraries.
+  std::string folder;               // A private folder, which receives the program and its libraries.
   // Starts gdb, which runs the commands `before`, connects, and runs `after`. Returns the connection.
   std::function<int(const std::string& before, const std::string& after)> connect;
   std::function<void(std::string_view notice)> say;

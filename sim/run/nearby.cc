@@ -119,8 +119,8 @@ Nearby search_nearby(const Recipe& recipe, const RunResult& own, const std::stri
     if (fault->cue && !time_struck(*fault, own)) unreached.push_back(fault);
   }
   std::vector<Draft> gaps = in_other_gaps(base, max_runs / 2, run_trials, nearby.runs);
-  const std::vector<Draft> drafts =
-      interleaved({with_other_cues(base), std::move(gaps), with_other_timing(base, max_runs / 3 + 1)}, max_runs - nearby.runs);
+  const std::vector<Draft> drafts = interleaved(
+      {with_other_cues(base), std::move(gaps), with_other_timing(base, max_runs / 3 + 1)}, max_runs - nearby.runs);
 
   const auto take = [&](size_t nth, const RunResult& result) {
     ++nearby.runs;

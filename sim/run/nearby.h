@@ -15,7 +15,7 @@ namespace mneme::sim {
 
 struct Nearby {
   std::optional<Recipe> failing;  // A recipe that has violated the property.
-  RunResult failed = {};  // The result of `failing`.
+  RunResult failed = {};          // The result of `failing`.
   size_t runs = 0;
   // The cues of the case at whose kind of change the fault has struck in no run. Empty if the situation was reached.
   std::vector<std::string> unreached = {};

@@ -9,7 +9,7 @@
 namespace mneme::sim {
 
 struct SourceCall {
-  std::string name;  // Without scopes and parameters. Empty if unknown.
+  std::string name;    // Without scopes and parameters. Empty if unknown.
   std::string symbol;  // The mangled name. Empty if the compiler has not written it.
   std::string file;
   int line = 0;

@@ -124,7 +124,7 @@ void Variation::crowd_operations(Draft& draft) {
   std::vector<WorldTime> times(1 + below(operations.size()));
   for (WorldTime& at : times) at = last - static_cast<WorldTime>(below(window + 1));
   std::ranges::sort(times);
-  for (size_t i = 0; ClientOperation & op : std::span(operations).last(times.size())) op.at = times[i++];
+  for (size_t i = 0; ClientOperation& op : std::span(operations).last(times.size())) op.at = times[i++];
 }
 
 // Begins soon after the start of the system, and may shorten the pauses between items. Short runs are cheap.

@@ -25,12 +25,15 @@ void Datagrams::launch(uint32_t from, uint32_t to, Packet packet) {
   auto strikes = [&](uint32_t ppm, PacketDecision what) {
     return world_.chance(ppm, Choice::kDatagram, direction.task(), nth, what);
   };
-  if (direction.packets.size() >= kMaxPacketsOnLink) return note(direction, packet, "is lost, because the link is full");
+  if (direction.packets.size() >= kMaxPacketsOnLink)
+    return note(direction, packet, "is lost, because the link is full");
   if (strikes(faults_.loss_ppm, kPacketLost)) return note(direction, packet, "is lost");
 
   const WorldTime left = direction.link.transmit(world_.now(), packet.data.size(), world_.options().bandwidth);
-  direction.last_in_order = std::max(direction.last_in_order, next_instant(left + network.draw_latency(direction.link, direction.task())));
-  const uint64_t delay = Fate::scale(world_.choose(Choice::kDatagram, direction.task(), nth, kPacketDelay), kMaxHeldBack);
+  direction.last_in_order =
+      std::max(direction.last_in_order, next_instant(left + network.draw_latency(direction.link, direction.task())));
+  const uint64_t delay =
+      Fate::scale(world_.choose(Choice::kDatagram, direction.task(), nth, kPacketDelay), kMaxHeldBack);
   const WorldTime late = next_instant(direction.last_in_order + static_cast<WorldTime>(delay));
   if (strikes(faults_.duplication_ppm, kPacketDuplicated)) {
     note(direction, packet, "is duplicated");
@@ -47,7 +50,8 @@ void Datagrams::arrive(Direction& direction) {
   if (now < direction.link.clogged_until) return world_.events().schedule(direction, direction.link.clogged_until);
   const Packet packet = std::move(direction.packets.extract(direction.packets.begin()).mapped());
   if (!direction.packets.empty()) world_.events().schedule(direction, std::max(now, direction.packets.begin()->first));
-  if (now < direction.link.blocked_until || !world_.machine(direction.to).powered()) return note(direction, packet, "is lost");
+  if (now < direction.link.blocked_until || !world_.machine(direction.to).powered())
+    return note(direction, packet, "is lost");
 
   note(direction, packet, "arrives");
   ip::Stack* stack = world_.network().stack_of(direction.to);

@@ -76,7 +76,7 @@ struct Layout {
   uint32_t machine_at(const Address& address) const;
   bool connects(uint32_t a, uint32_t b) const { return !apart.contains(std::minmax(a, b)); }
 
-  std::multimap<uint32_t, Assigned> given;  // Keyed by machine.
+  std::multimap<uint32_t, Assigned> given;        // Keyed by machine.
   std::set<std::pair<uint32_t, uint32_t>> apart;  // machines without a common network, the lower first
 };
 

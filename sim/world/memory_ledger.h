@@ -81,7 +81,7 @@ class MemoryLedger {
 
   static inline thread_local constinit MemoryLedger* current = nullptr;
   const RunTrace& trace_;
-  const uint64_t salt_;  // Differs from the salts of all earlier ledgers, whose blocks may still exist.
+  const uint64_t salt_;            // Differs from the salts of all earlier ledgers, whose blocks may still exist.
   std::vector<Account> accounts_;  // Indexed by machine.
   std::vector<Mapping> mappings_;
 };

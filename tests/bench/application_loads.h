@@ -92,14 +92,10 @@ inline constexpr ApplicationLoad kApplicationLoads[] = {
        return nth == 0 ? get_one(draw, 0) : RoundTrip{true}.add({"SETEX", draw.key("key:"), "600", value_of(100)});
      }},
     {"SET of 50 kB", 0, 1,
-     [](RequestDraw draw, size_t) {
-       return RoundTrip{true}.add({"SET", draw.key("key:"), value_of(50'000)});
-     }},
+     [](RequestDraw draw, size_t) { return RoundTrip{true}.add({"SET", draw.key("key:"), value_of(50'000)}); }},
     {"GET of 50 kB", 50'000, 1, get_one},
     {"MULTI, one key", 0, 1,
-     [](RequestDraw draw, size_t) {
-       return multi({"INCR", draw.key("rate:")}, {"EXPIRE", draw.key("rate:"), "600"});
-     }},
+     [](RequestDraw draw, size_t) { return multi({"INCR", draw.key("rate:")}, {"EXPIRE", draw.key("rate:"), "600"}); }},
     {"MULTI, two hot keys", 0, 1,
      [](RequestDraw, size_t) {
        return multi({"SADD", "{q}queues", "default"}, {"LPUSH", "{q}default", value_of(100)});
@@ -109,18 +105,11 @@ inline constexpr ApplicationLoad kApplicationLoads[] = {
        return multi({"HSET", "object:" + draw.id(), "name", value_of(100)}, {"ZADD", "index", draw.id(), draw.id()});
      }},
     {"script with a counter", 0, 1,
-     [](RequestDraw, size_t) {
-       return RoundTrip{true}.add({"EVAL", kCounterLua, "1", "counter", value_of(100)});
-     }},
+     [](RequestDraw, size_t) { return RoundTrip{true}.add({"EVAL", kCounterLua, "1", "counter", value_of(100)}); }},
     {"script that reads", 100, 1,
-     [](RequestDraw draw, size_t) {
-       return RoundTrip().add({"EVAL", kReadingLua, "1", draw.key("key:")});
-     }},
+     [](RequestDraw draw, size_t) { return RoundTrip().add({"EVAL", kReadingLua, "1", draw.key("key:")}); }},
     {"LPUSH, BLMOVE, LREM", 0, 3, work_on_job},
-    {"PUBLISH", 0, 1,
-     [](RequestDraw, size_t) {
-       return RoundTrip().add({"PUBLISH", "news", value_of(100)});
-     }},
+    {"PUBLISH", 0, 1, [](RequestDraw, size_t) { return RoundTrip().add({"PUBLISH", "news", value_of(100)}); }},
 };
 
 // Finds the end of some replies in RESP2, without keeping them.

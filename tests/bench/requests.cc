@@ -80,7 +80,7 @@ void prepare(uint16_t port, const ApplicationLoad& load) {
 void measure(uint16_t port, const std::vector<ApplicationLoad>& loads, Seconds length, bool waits_for_replica) {
   const int epoll = ::epoll_create1(0);
   std::array<Connection, kConnections> connections;
-  for (size_t at = 0; Connection & one : connections) {
+  for (size_t at = 0; Connection& one : connections) {
     one.load = at++ % loads.size();
     one.open(port);
     epoll_event event{.events = EPOLLIN, .data = {.ptr = &one}};
@@ -118,7 +118,7 @@ void measure(uint16_t port, const std::vector<ApplicationLoad>& loads, Seconds l
         send_next(one);
     }
   }
-  for (size_t at = 0; std::vector<Seconds> & all : latencies) {
+  for (size_t at = 0; std::vector<Seconds>& all : latencies) {
     std::ranges::sort(all);
     const auto ms = [&](size_t percent) { return 1000 * all[all.size() * percent / 100].count(); };
     fmt::print("{{\"requests\": {}, \"rate\": {}, \"p50_ms\": {}, \"p99_ms\": {}}}\n", all.size(),

@@ -16,9 +16,8 @@ inline constexpr Duration kPatience = 60s;  // far less than the 15 minutes afte
 
 inline Result<size_t> read_a_byte(Env& env, env::Stream& stream) {
   uint8_t byte = 0;
-  return fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + kPatience, [&] {
-    return stream.read({&byte, 1});
-  });
+  return fiber::with_deadline(env.scheduler, env.clock.timers(), env.clock.now() + kPatience,
+                              [&] { return stream.read({&byte, 1}); });
 }
 
 template <class World>

@@ -76,7 +76,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string text(text_of_file(bytes, storage).value_or(""));
   require(!text.starts_with(kByteOrderMark), "a text has no byte order mark");
   check_toml(text);
-  if (const auto explanation = explain_redis_conf(text + "\nrequirepass Xq7-unshown\n"); explanation && !text.contains("Xq7"))
+  if (const auto explanation = explain_redis_conf(text + "\nrequirepass Xq7-unshown\n");
+      explanation && !text.contains("Xq7"))
     require(!explanation->contains("Xq7"), "the explanation of a redis.conf shows no password");
   check_credentials(bytes);
   check_values(bytes);

@@ -34,7 +34,7 @@ struct Cost {
   std::array<size_t, replica::MemoryAccount::kNames.size()> account_bytes{};  // Indexed by replica::Consumer.
 
   int64_t longest_counted_slice_ns = 0;  // The most work that the node has counted without letting other fibers run.
-  int64_t longest_real_slice_ns = 0;  // The same in measured CPU time.
+  int64_t longest_real_slice_ns = 0;     // The same in measured CPU time.
 
   size_t charged_bytes() const;
 };

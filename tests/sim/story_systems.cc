@@ -31,13 +31,11 @@ struct Flag final : System {
                                     [&] { return ask(b, env, request); });
       });
     };
-    add_workload<Request>(b, {.pause = 200ms,
-                              .draw =
-                                  [](Dice& dice) {
-                                    return Request{dice.one_of({Request::kRead, Request::kRaise})};
-                                  },
-                              .closing = {{Request::kRead}},
-                              .client = work});
+    add_workload<Request>(b,
+                          {.pause = 200ms,
+                           .draw = [](Dice& dice) { return Request{dice.one_of({Request::kRead, Request::kRaise})}; },
+                           .closing = {{Request::kRead}},
+                           .client = work});
   }
 
   static Result<void> serve(Builder& b, Env& env) {

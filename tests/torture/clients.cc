@@ -196,8 +196,7 @@ class Load {
  private:
   // Reports only the first finding of each property, because the later ones mostly follow from it.
   void found(Finding finding) {
-    std::ranges::replace_if(
-        finding.summary, [](char c) { return c == '\r' || c == '\n'; }, ' ');
+    std::ranges::replace_if(finding.summary, [](char c) { return c == '\r' || c == '\n'; }, ' ');
     if (violated_.insert(finding.property).second)
       say(fmt::format("finding {}: {}", finding.property, finding.summary));
   }
@@ -249,7 +248,7 @@ class Load {
   KvClientFactory factory_{world_, nodes_, history_, kReplyTimeout, [this](Finding one) { found(std::move(one)); }};
   std::vector<std::unique_ptr<KvClientProcess>> clients_;
   std::set<std::string> violated_;  // properties that have a finding, or were given up after another's
-  uint32_t steps_ = 0;  // The steps that the auditor has taken.
+  uint32_t steps_ = 0;              // The steps that the auditor has taken.
   size_t counted_ = 0;              // records that are in counts_ or open_
   std::vector<size_t> open_;        // records without an outcome
   std::map<ClientOutcome, uint64_t> counts_;

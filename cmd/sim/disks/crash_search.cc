@@ -27,7 +27,7 @@ namespace {
 struct CrashPlace {
   std::shared_ptr<const sim::CrashPoints> points;
   size_t point;
-  size_t number;  // The index among all places of the seed.
+  size_t number;        // The index among all places of the seed.
   std::string earlier;  // Describes the crash before the recovery. Empty for a first crash.
 };
 
@@ -39,7 +39,7 @@ std::string crash_in_words(const sim::Cue& cue, uint64_t disk_state) {
 struct AlikeFailures {
   CrashRun first;  // Its `point` is a CrashPlace::number.
   std::optional<sim::Recipe> recipe;
-  SeedOutcome outcome;  // The outcome of `first`.
+  SeedOutcome outcome;                           // The outcome of `first`.
   std::map<std::string, std::set<size_t>> gaps;  // The points, keyed by the kind of crash and of the change before it.
 };
 
@@ -73,10 +73,10 @@ class CrashSearch {
   const Clock::time_point begin_ = Clock::now();
   Tally tally_;
   CrashCounts counts_;
-  uint64_t hash_ = 0;  // Combines the trace hashes of all runs, in any order.
+  uint64_t hash_ = 0;                            // Combines the trace hashes of all runs, in any order.
   std::map<std::string, AlikeFailures> causes_;  // The current seed's failures, keyed by sim::signature_of().
-  std::set<size_t> failed_points_;  // Reset for each seed.
-  Recoveries recoveries_;  // Reset for each seed.
+  std::set<size_t> failed_points_;               // Reset for each seed.
+  Recoveries recoveries_;                        // Reset for each seed.
   std::string refusal_;                          // see SeedOutcome::refused()
   bool is_healthy_ = true;
 };
@@ -232,15 +232,13 @@ std::string gaps_in_words(const AlikeFailures& cause) {
   for (const auto& [count, gap] : std::span(gaps).first(std::min(gaps.size(), kMaxLines)))
     text += fmt::format("at {} crash point{}: {}\n", grouped(count), count == 1 ? "" : "s", gap);
   return gaps.size() > kMaxLines ? fmt::format("{}and in {} other kinds of gap\n", text, gaps.size() - kMaxLines)
-                                  : text;
+                                 : text;
 }
 
 void CrashSearch::search_seed() {
   std::optional<SeedOutcome> calm;
   sim::Recipe survey = sim::CrashPoints::survey(recipe_);
-  if (!run_all(
-          1, [&](size_t) { return survey; }, [&](SeedOutcome outcome) { calm = std::move(outcome); }))
-    return;
+  if (!run_all(1, [&](size_t) { return survey; }, [&](SeedOutcome outcome) { calm = std::move(outcome); })) return;
   tally_.hashes[{recipe_.seed, {}}] = {calm->result.trace_hash, calm->result.verdict};
   if (calm->result.verdict == sim::RunVerdict::kFailed)
     return add_failure(survey, std::move(*calm), "-calm", "even without a crash\n");

@@ -25,7 +25,7 @@ class Recoveries {
   struct Choice {
     CrashRun first;
     std::shared_ptr<const std::vector<sim::FileChange>> changes;  // The changes in the recovery from `first`.
-    size_t point;  // An index into `changes`.
+    size_t point;                                                 // An index into `changes`.
   };
 
   // `cue` says where `run` crashed, and `changes` are those of its recovery.

@@ -18,7 +18,7 @@ std::filesystem::path state_folder();
 
 struct FailureCore {
   std::string commands;  // the path of the file for `gdb -x`
-  std::string place;  // The path of the core file, and how many core files of other processes are beside it.
+  std::string place;     // The path of the core file, and how many core files of other processes are beside it.
 };
 
 // `failure` is the result of the recipe's run. An error's message says why there is no core file.

@@ -26,7 +26,7 @@ struct SharedChoice {
   uint32_t process = 0;  // 0 if no process fits.
   uint32_t programs = 0;
   uint32_t machine = 0;
-  char text[2048] = "";  // Describes the choice, or says why there is none.
+  char text[2048] = "";       // Describes the choice, or says why there is none.
   bool is_connected = false;  // gdb has started
   bool has_quit = false;      // the user has ended the second run
 };

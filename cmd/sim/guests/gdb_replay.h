@@ -10,8 +10,8 @@ namespace mneme::cmd {
 
 struct GdbWish {
   std::optional<Moment> moment = {};  // When gdb starts. The default is the beginning of the program.
-  bool at_failure = false;  // Start gdb at the failure instead of at `moment`.
-  std::string process = {};  // See process_choice.h. If empty, sim::prime_suspect() chooses.
+  bool at_failure = false;            // Start gdb at the failure instead of at `moment`.
+  std::string process = {};           // See process_choice.h. If empty, sim::prime_suspect() chooses.
 };
 
 // Returns the exit code when gdb has ended. `print_result` is called if the run has come to its end by then, and

@@ -41,13 +41,13 @@ enum class CrashCause : uint8_t {
   kNullPointer,
   kExit,
   kSanitizer,
-  kException,  // An exception that nothing has caught.
+  kException,         // An exception that nothing has caught.
   kEscapedCancelled,  // fiber::Cancelled has left a destructor
   kCatch2Assertion,
   // In the remaining cases, virtual time stands still (watchdog.h).
-  kBlocked,  // The fiber sleeps in the kernel.
-  kIgnoresCancel,  // The fiber keeps running although it is cancelled.
-  kNeverSuspends,  // The fiber runs without suspending.
+  kBlocked,           // The fiber sleeps in the kernel.
+  kIgnoresCancel,     // The fiber keeps running although it is cancelled.
+  kNeverSuspends,     // The fiber runs without suspending.
   kNeverWaitsForTime  // The fiber suspends again and again, but virtual time never advances.
 };
 

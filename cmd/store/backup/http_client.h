@@ -16,7 +16,7 @@ class HttpClient {
  public:
   struct Options {
     std::string authorities;  // A file of CA certificates. If empty, the system's are used.
-    Duration silence;  // A request fails after this time without progress.
+    Duration silence;         // A request fails after this time without progress.
     size_t max_reply_bytes;
   };
   static Result<HttpClient> open(Options options);

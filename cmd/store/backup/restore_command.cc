@@ -44,9 +44,8 @@ Result<DefaultUserPlan> plan_default_user_of(const backup::Catalogue& catalogue,
   const auto line = std::ranges::find_if(catalogue.users, [&](const auto& one) { return one.starts_with(kHead); });
   if (line == catalogue.users.end()) return DefaultUserPlan();
   TRY(cluster.open());
-  return plan_default_user(acl::split_rules(std::string_view(*line).substr(kHead.size())), [&] {
-    return cluster.call({"ACL", "LIST"});
-  });
+  return plan_default_user(acl::split_rules(std::string_view(*line).substr(kHead.size())),
+                           [&] { return cluster.call({"ACL", "LIST"}); });
 }
 
 // Returns why the user `default` lacks a restriction that it has in the backup, or an empty string if it lacks none.

@@ -19,7 +19,7 @@ namespace mneme::cmd {
 namespace {
 
 bool is_on_btrfs(int descriptor) {
-  struct statfs status {};
+  struct statfs status{};
   return ::fstatfs(descriptor, &status) == 0 && status.f_type == BTRFS_SUPER_MAGIC;
 }
 

@@ -19,7 +19,8 @@ std::string systemd_state(const node::Server& server) {
   if (!server.local.map.map().cluster()) return "READY=1\nSTATUS=waiting for the other nodes";
   if (!server.local.ready) return "STATUS=opening the data directory";
   return fmt::format("READY=1\nSTATUS=node {} of cluster {:016x}: {}", server.local.identity.node.value,
-                     server.local.identity.cluster.value, server.monitoring.health.not_ready_reason().value_or("serving"));
+                     server.local.identity.cluster.value,
+                     server.monitoring.health.not_ready_reason().value_or("serving"));
 }
 
 }  // namespace

@@ -34,7 +34,7 @@ struct Account {
   uint64_t keys = 0;
   uint64_t expiring_keys = 0;
   uint64_t expired_keys = 0;  // Keys of a file that were left out because they had expired.
-  uint64_t bytes = 0;  // The total size of key names and payloads.
+  uint64_t bytes = 0;         // The total size of key names and payloads.
   uint64_t writes = 0;        // commands that were replayed
   uint64_t refetched_keys = 0;
   bool excludes_writers = false;  // between Job::prepare_copy() and end_copy()
@@ -43,7 +43,7 @@ struct Account {
   std::set<std::string> users;  // Users created by this run, or by the runs that it continues.
   std::set<std::string> refused_users;
   bool lacks_default_rules = false;  // the source restricts the user `default` more than the cluster does
-  uint64_t late_changes = 0;  // Changes on the source after the switch.
+  uint64_t late_changes = 0;         // Changes on the source after the switch.
   Defects skipped{"is skipped"};
   Defects inexact{"may differ"};  // Only when importing a file.
   Defects refused{"is not copied"};

@@ -109,8 +109,7 @@ Result<void> work_on_server(const Job& job, net::EventLoop& loop, const ImportFl
   for (const Master& master : state.masters)
     if (master.function_libraries > 0)
       TRY(compare_libraries(job, TRY(libraries_in(TRY(source.dump_libraries(master.address))))));
-  return compare_keys(
-      job, [&](const TakePage& take) { return read_all_pages(source, state, take); }, url.database);
+  return compare_keys(job, [&](const TakePage& take) { return read_all_pages(source, state, take); }, url.database);
 }
 
 Result<void> connect_and_import(fiber::Scheduler& scheduler, net::EventLoop& loop, const ImportFlags& flags,

@@ -8,9 +8,9 @@
 #include "core/base/printable.h"
 #include "core/base/text.h"
 #include "core/kv/commands/score.h"
-#include "core/kv/state/held_time.h"
 #include "core/kv/json/document.h"
 #include "core/kv/rows/text.h"
+#include "core/kv/state/held_time.h"
 
 namespace mneme::cmd::importing {
 

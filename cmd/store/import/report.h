@@ -10,7 +10,7 @@ namespace mneme::cmd::importing {
 
 // Whether a copy has the keys that its source had at one moment.
 struct Exactness {
-  bool is_snapshot = false;  // If true, later changes cannot have mixed with the copy.
+  bool is_snapshot = false;                    // If true, later changes cannot have mixed with the copy.
   std::optional<std::string> why_scanned;      // why the import has read each key at its own moment
   std::optional<uint64_t> source_changes = 0;  // Changes during the import; nullopt if unknown.
 

@@ -37,8 +37,7 @@ Result<void> read_snapshot_of(const Job& job, const Source& source, const env::A
   const std::string no_blocker;
   MasterLink link(job, std::move(server), no_blocker);
   const auto read = [&](const TakePage& pass) {
-    return read_pages(
-        link.in(), pass, libraries, [] {}, source.url().database);
+    return read_pages(link.in(), pass, libraries, [] {}, source.url().database);
   };
   return fiber::with_scope(job.scheduler, [&](fiber::Scope& scope) -> Result<void> {
     TRY(link.start(scope, {}, greeting));
@@ -58,8 +57,8 @@ Result<std::optional<std::string>> copy_snapshot(const Job& job, const Source& s
   Account before = job.account;
   std::vector<std::string> libraries;
   Result<void> written;
-  const Result<void> was_read = read_snapshot_of(
-      job, source, master, [&](const Page& page) { return written = copier.copy(page); }, libraries);
+  const Result<void> was_read =
+      read_snapshot_of(job, source, master, [&](const Page& page) { return written = copier.copy(page); }, libraries);
   TRY(std::move(written));
   if (!was_read) {
     job.account = std::move(before);

@@ -19,11 +19,11 @@ namespace mneme::cmd::importing {
 struct Master {
   env::Address address;
   std::vector<uint16_t> slots;         // empty without a cluster
-  std::map<uint32_t, uint64_t> keys;  // The number of keys in each database. Always has database 0.
+  std::map<uint32_t, uint64_t> keys;   // The number of keys in each database. Always has database 0.
   std::optional<int64_t> changes;      // a counter of writes, which each save and restart resets
   std::string run_id;                  // differs after a restart
   std::optional<int64_t> write_calls;  // Calls of commands that may write. No save resets this counter.
-  std::string last_reset;  // Differs after each reset of `changes`.
+  std::string last_reset;              // Differs after each reset of `changes`.
   int64_t function_libraries = 0;
   bool is_stale_replica = false;    // the server of the URL is a replica that has lost its master
   std::string eviction_policy;      // empty: it evicts no keys
@@ -49,7 +49,7 @@ Result<std::vector<std::span<const protocol::Reply>>> paginate(Connection& serve
 
 struct Dump {
   std::vector<DumpedKey> keys;  // without those that are gone
-  ServerState before, after;  // Only the fields of INFO replication are set.
+  ServerState before, after;    // Only the fields of INFO replication are set.
 };
 Result<Dump> dump_keys(Connection& server, std::span<const protocol::Reply> names);
 

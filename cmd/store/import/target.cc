@@ -55,7 +55,7 @@ Target Target::sibling() const {
   return other;
 }
 
-Result<void> Target::require(bool Rules::*rule) {
+Result<void> Target::require(bool Rules::* rule) {
   const Instant deadline = dialer_.clock.now() + std::min<Duration>(retry_timeout_, 5s);
   while (!(map_.rules().*rule)) {
     if (dialer_.clock.now() >= deadline)
@@ -180,7 +180,8 @@ Result<void> Target::attempt(Connection& node, size_t first_unit, std::span<std:
   return {};
 }
 
-Result<void> Target::retry(Worker& worker, uint32_t database, const std::function<Result<void>(Connection&)>& step) const {
+Result<void> Target::retry(Worker& worker, uint32_t database,
+                           const std::function<Result<void>(Connection&)>& step) const {
   const auto try_next_node = [&](const Error&) {
     worker.connection.reset();
     worker.node = (worker.node + 1) % nodes_.size();

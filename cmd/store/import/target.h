@@ -1,7 +1,7 @@
 // Writes to the cluster through any of its nodes, exactly once.
 //
-// Each unit, a command or a transaction, has a number in a session (core/kv/state/session.h). So after a change of leader or
-// the loss of a node all unanswered units are sent again, and a delayed copy cannot overwrite a later write.
+// Each unit, a command or a transaction, has a number in a session (core/kv/state/session.h). So after a change of
+// leader or the loss of a node all unanswered units are sent again, and a delayed copy cannot overwrite a later write.
 // All functions suspend.
 #pragma once
 
@@ -27,15 +27,15 @@ class Target {
   Result<void> open();
   // Another Target for the same nodes, which is not open yet. Each serves one fiber.
   Target sibling() const;
-  const shard::Map& map() const { return map_; }  // The map as of open().
+  const shard::Map& map() const { return map_; }      // The map as of open().
   uint32_t databases() const { return *databases_; }  // Rises when a higher database is used.
-  Result<void> require(bool Rules::*rule);            // waits briefly, because the version may be about to rise
+  Result<void> require(bool Rules::* rule);           // waits briefly, because the version may be about to rise
 
   // An open import keeps other writers out of the cluster (core/service/clients/open_import.h). Sibling Targets share
   // one import.
   Result<bool> join_open_import();  // Returns false if no import is open.
-  Result<void> begin_import();  // Shuts out the import that this Target has joined.
-  Result<void> end_import();  // Ends the import that this Target has begun or joined, if any.
+  Result<void> begin_import();      // Shuts out the import that this Target has joined.
+  Result<void> end_import();        // Ends the import that this Target has begun or joined, if any.
 
   // These three are for commands that may be repeated. exchange() returns the error replies that are final.
   Result<protocol::Reply> call(uint32_t database, std::initializer_list<std::string_view> words);
@@ -60,9 +60,9 @@ class Target {
   // A connection, which moves on to the next node when it fails.
   struct Worker {
     std::optional<Connection> connection;
-    size_t node = 0;  // An index into nodes_.
+    size_t node = 0;        // An index into nodes_.
     uint32_t database = 0;  // The database that the connection has selected.
-    int64_t import = 0;  // The number of the import that the connection has joined.
+    int64_t import = 0;     // The number of the import that the connection has joined.
   };
 
   Result<void> read_map();

@@ -172,9 +172,8 @@ Result<void> UserCopier::copy_lines(Target& target, const UserLines& lines) {
 
 Result<DefaultUserPlan> UserCopier::plan_default(Target& target) const {
   if (!default_rules_) return DefaultUserPlan{};
-  return plan_default_user(std::vector<std::string_view>(default_rules_->begin(), default_rules_->end()), [&] {
-    return target.call(0, {"ACL", "LIST"});
-  });
+  return plan_default_user(std::vector<std::string_view>(default_rules_->begin(), default_rules_->end()),
+                           [&] { return target.call(0, {"ACL", "LIST"}); });
 }
 
 Result<void> UserCopier::restrict_default(Target& target) {

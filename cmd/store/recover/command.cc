@@ -134,7 +134,7 @@ int report_recovery_error(const Error& error) {
 
 // Files that root creates in the directory of a service's user would keep its node from starting.
 Result<void> check_recovery_directory(const std::string& path, bool will_write) {
-  struct stat status {};
+  struct stat status{};
   if (::stat(path.c_str(), &status) != 0 || !S_ISDIR(status.st_mode))
     return fail(ErrorCode::kInvalid, fmt::format("there is no directory {}; give the --data of a node", path));
   if (will_write && ::stat((path + "/identity").c_str(), &status) == 0 && status.st_uid != ::geteuid())

@@ -37,7 +37,7 @@ struct ReshardFlags {
 
 // The memory of search indexes after the reshard.
 struct IndexForecast {
-  uint64_t bytes = 0;  // The need of the node with the most replicas.
+  uint64_t bytes = 0;                 // The need of the node with the most replicas.
   uint64_t limit_bytes = UINT64_MAX;  // The limit of the node with the least memory.
 };
 

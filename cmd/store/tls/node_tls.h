@@ -54,8 +54,8 @@ class NodeTls {
   // The host that peers check in the certificate. Nullopt if the node takes no peers; empty if the flags do not name
   // it.
   std::optional<std::string> host_for_peers_;
-  FileTimes loaded_{};  // The modification times of the files in use.
-  std::string complaint_;  // The last logged error about newer files.
+  FileTimes loaded_{};                        // The modification times of the files in use.
+  std::string complaint_;                     // The last logged error about newer files.
   std::map<std::string, std::string> piped_;  // The text that was read from each pipe, keyed by path.
   fiber::Condition asked_;
   bool is_asked_ = false;

@@ -15,7 +15,7 @@ namespace fs = std::filesystem;
 
 // Returns a hash that changes when the file changes. It uses the ctime, because no program can set that.
 uint64_t stamp_of(const fs::path& path) {
-  struct stat status {};
+  struct stat status{};
   ::stat(path.c_str(), &status);
   return xxh3(fmt::format("{} {} {} {} {}", path.string(), status.st_ino, status.st_size, status.st_ctim.tv_sec,
                           status.st_ctim.tv_nsec));

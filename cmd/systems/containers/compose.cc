@@ -243,8 +243,8 @@ class ComposeParser {
     for (uint64_t n = 1; n <= count; ++n) {
       server.name = count == 1 ? service.key : fmt::format("{}-{}", service.key, n);
       if (servers_.size() == kMaxMachines || std::ranges::count(servers_, server.name, &sim::guest::Server::name) > 0)
-        return reader_.wrong(service, fmt::format("{} is there twice, or beyond the limit of {} containers",
-                                                  server.name, kMaxMachines));
+        return reader_.wrong(
+            service, fmt::format("{} is there twice, or beyond the limit of {} containers", server.name, kMaxMachines));
       sim::guest::Command& command = servers_.emplace_back(server).program.command;
       const std::string& host_name = command.container->host_name;
       command.environment.push_back("HOSTNAME=" + (host_name.empty() ? server.name : host_name));
@@ -427,7 +427,7 @@ class ComposeParser {
   const std::function<decltype(find_image)>& find_;
   ComposeFile file_;
   std::vector<sim::guest::Server>& servers_;  // Refers into file_.
-  std::vector<const Yaml*> checks_;  // The nodes to pass to read_checks().
+  std::vector<const Yaml*> checks_;           // The nodes to pass to read_checks().
 };
 
 }  // namespace

@@ -60,7 +60,7 @@ class ComposeReader {
   std::filesystem::path folder_;
   std::string project_;
   Variables variables_;  // The variables from .env.
-  size_t bytes_ = 0;  // The total size of all texts read so far.
+  size_t bytes_ = 0;     // The total size of all texts read so far.
 };
 
 // Reads the keys volumes, tmpfs, configs and secrets of a service in the file `top`. Until settle_volumes(), a volume

@@ -108,7 +108,7 @@ Result<Json> images_in_layout(const fs::path& holder) {
 // slow, so the result is cached.
 Result<Json> images_in(const fs::path& holder) {
   constexpr size_t kMaxImages = 200;
-  struct stat status {};
+  struct stat status{};
   ::stat(holder.c_str(), &status);
   if (static_cast<uint64_t>(status.st_size) > kMaxImageBytes)
     return fail(ErrorCode::kInvalid, fmt::format("it is larger than the limit of {} GiB", kMaxImageBytes >> 30));

@@ -19,7 +19,7 @@ struct Image {
   std::string directory = {};
   std::string user = {};
   std::vector<std::string> health_test = {};  // The health check, in the form of a Compose file's key `test`.
-  int64_t start_period = 0;  // The health check's start period, in nanoseconds.
+  int64_t start_period = 0;                   // The health check's start period, in nanoseconds.
   std::string stop_signal = {};
 };
 

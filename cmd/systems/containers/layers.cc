@@ -114,7 +114,7 @@ Result<void> Unpacker::add_entry(const std::string& path, archive_entry* entry, 
 
   const mode_t type = archive_entry_filetype(entry),
                mode = (archive_entry_perm(entry) & (ACCESSPERMS | S_ISVTX)) | S_IRUSR;
-  struct stat old {};
+  struct stat old{};
   ::fstatat(parent.get(), name.c_str(), &old, AT_SYMLINK_NOFOLLOW);
   if (old.st_mode != 0 && !(S_ISDIR(old.st_mode) && S_ISDIR(type))) remove_whole(real + name);
   bool is_done = true;

@@ -76,8 +76,7 @@ Result<std::string> expanded(std::string_view text, const LookUpVariable& look_u
     else
       out += c;
     if (out.size() > kMaxValueBytes)
-      return fail(ErrorCode::kInvalid,
-                  fmt::format("a value is longer than the limit of {} KiB", kMaxValueBytes >> 10));
+      return fail(ErrorCode::kInvalid, fmt::format("a value is longer than the limit of {} KiB", kMaxValueBytes >> 10));
   }
   return out;
 }

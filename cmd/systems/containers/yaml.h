@@ -21,7 +21,7 @@ struct Yaml {
 
   Kind kind = Kind::kNull;
   size_t line = 1;
-  std::string key = {};  // Set if this is a value in a map.
+  std::string key = {};   // Set if this is a value in a map.
   std::string text = {};  // Numbers and booleans are kept as text, too.
   std::vector<Yaml> items = {};
   bool is_plain = false;  // text without quotes and tag

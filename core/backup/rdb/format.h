@@ -12,14 +12,14 @@ namespace mneme::backup::rdb {
 enum class Opcode : uint8_t {
   kSlotSizes = 244,      // three lengths
   kLibrary = 245,        // a string with the code of functions
-  kModuleData = 247,  // encoded like the value of a module
-  kIdleTime = 248,  // a length, for the next key
-  kFrequency = 249,  // a byte, for the next key
+  kModuleData = 247,     // encoded like the value of a module
+  kIdleTime = 248,       // a length, for the next key
+  kFrequency = 249,      // a byte, for the next key
   kRemark = 250,         // two strings
   kDatabaseSizes = 251,  // two lengths
-  kExpiryMs = 252,  // a Unix time in 8 bytes, little-endian, for the next key
+  kExpiryMs = 252,       // a Unix time in 8 bytes, little-endian, for the next key
   kExpirySeconds = 253,  // the same in 4 bytes
-  kDatabase = 254,  // a length, for all further keys
+  kDatabase = 254,       // a length, for all further keys
   kEnd = 255,
 };
 

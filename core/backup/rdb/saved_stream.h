@@ -32,7 +32,7 @@ class SavedStream {
   bool is_portable_ = true;
   kv::dump::Contents outline_;  // the extent and the groups
   kv::dump::Contents entries_;  // The entries that are not written yet.
-  size_t entry_bytes_ = 0;  // The size of entries_.
+  size_t entry_bytes_ = 0;      // The size of entries_.
   uint64_t nodes_ = 0;
   std::map<uint64_t, size_t> groups_;  // Maps a group's serial to its index in outline_.
   // Maps (index of the group, serial of the consumer) to the consumer's index in that group.

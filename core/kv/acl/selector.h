@@ -30,7 +30,7 @@ struct Denial {
 
   Kind kind;
   std::string_view object;  // the command's name, or the key, option or channel
-  size_t passed = 0;  // The number of allowed keys or channels before the denied one.
+  size_t passed = 0;        // The number of allowed keys or channels before the denied one.
 };
 
 class Selector {
@@ -80,8 +80,8 @@ class Selector {
 
   bool allows_other_commands_ = false;  // Decides for commands that no rule matches.
   std::vector<CommandRule> commands_;
-  std::vector<KeyPattern> keys_;  // If "*" has full access, it is the only pattern.
-  std::vector<std::string> channels_;  // If "*" is present, it is the only pattern.
+  std::vector<KeyPattern> keys_;        // If "*" has full access, it is the only pattern.
+  std::vector<std::string> channels_;   // If "*" is present, it is the only pattern.
   std::optional<Databases> databases_;  // Unset if all databases are allowed.
 };
 

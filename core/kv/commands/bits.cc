@@ -3,10 +3,10 @@
 #include <bit>
 #include <map>
 
-#include "core/kv/pages/bit_kernels.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/pages/bit_kernels.h"
 
 namespace mneme::kv::bitmaps {
 

@@ -5,10 +5,10 @@
 #include <map>
 
 #include "core/base/hash.h"
+#include "core/kv/costs/work.h"
 #include "core/kv/rows/metered_glob.h"
 #include "core/kv/rows/scan_options.h"
 #include "core/kv/stored/totals.h"
-#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

@@ -27,7 +27,7 @@ std::vector<Match> find_matches(std::string_view a, std::string_view b) {
     // Two passes, because the compiler can use vector instructions for the first.
     for (size_t j = 0; j < b.size(); ++j)
       best(i + 1, j + 1) = std::max<uint16_t>(best(i, j) + (a[i] == b[j] ? 1 : 0), best(i, j + 1));
-    for (uint16_t left = 0; uint16_t & cell : std::span(&best(i + 1, 0), b.size() + 1))
+    for (uint16_t left = 0; uint16_t& cell : std::span(&best(i + 1, 0), b.size() + 1))
       cell = left = std::max(left, cell);
   }
 

@@ -28,15 +28,15 @@
 
 #include "core/kv/costs/lane.h"
 #include "core/kv/costs/page_account.h"
-#include "core/kv/replies/refusal.h"
 #include "core/kv/costs/value_set.h"
+#include "core/kv/replies/refusal.h"
 
 namespace mneme::kv {
 
 // The maximum that one unit has been charged since an observer cleared these figures. They decide nothing; tests/greedy
 // compares them with what the node has allocated.
 struct LargestCharges {
-  uint64_t unit_bytes = 0;  // Charged against the budget of a unit.
+  uint64_t unit_bytes = 0;   // Charged against the budget of a unit.
   uint64_t reply_bytes = 0;  // Charged against the bound of a reply, while a command builds it.
 };
 
@@ -157,7 +157,7 @@ class Meter {
   }
   bool has_budget() const { return terms_.budget.base_work != kNoLimit; }
   Budget allowed() const { return {allowed_work_, terms_.budget.bytes}; }  // The allowed work may still grow.
-  Lane* lane() const { return terms_.lane; }  // Null if the table has no unit in a lane.
+  Lane* lane() const { return terms_.lane; }                               // Null if the table has no unit in a lane.
   uint64_t work() const { return total_ - begun_; }  // The attempt's work, without what was set aside.
   // Tells successive attempts in a lane apart. Returns 0 outside a lane.
   uint16_t lane_number() const { return terms_.lane != nullptr ? lane_number_ : 0; }
@@ -198,7 +198,7 @@ class Meter {
   // Values of total_:
   // The start of the attempt. Moves with the work that is set aside or charged, and may wrap around.
   uint64_t begun_ = 0;
-  uint64_t paused_at_ = 0;  // The last pause of any attempt.
+  uint64_t paused_at_ = 0;        // The last pause of any attempt.
   uint64_t pause_at_ = kNoLimit;  // The next pause. Outside a lane, the point at which the attempt is too slow.
   uint64_t check_at_ = kNoLimit;
 

@@ -17,18 +17,18 @@ constexpr uint64_t work_of_keeping(size_t bytes) { return 8 * (128 + bytes); }
 constexpr uint64_t work_of_growing(size_t from, size_t to) { return to > from ? 8 * (to - from) : 0; }
 
 // For Meter::spend_unpriced() and spend_aside().
-inline constexpr uint64_t kWorkOfPackedField = 8;  // Passing one field in a walk through a packed collection.
+inline constexpr uint64_t kWorkOfPackedField = 8;     // Passing one field in a walk through a packed collection.
 inline constexpr uint64_t kWorkOfRepackedField = 24;  // Passing one field in a write of a packed collection.
 inline constexpr uint64_t kWorkOfLuaUnit = 5;         // core/script/vm/costs.h
 inline constexpr uint64_t kWorkOfMember = 256;  // Putting a member into a temporary hash table, or parsing its number.
-inline constexpr uint64_t kWorkOfListing = 20'000;  // Starting a listing, before its first key.
-inline constexpr uint64_t kWorkOfStep = 256;  // Committing or undoing one step of the journal.
+inline constexpr uint64_t kWorkOfListing = 20'000;    // Starting a listing, before its first key.
+inline constexpr uint64_t kWorkOfStep = 256;          // Committing or undoing one step of the journal.
 inline constexpr uint64_t kWorkOfComputedKey = 1536;  // Building the name of a key, and looking it up.
-inline constexpr uint64_t kWorkOfDrawnRank = 1024;  // Drawing a random rank among the unused ones.
-inline constexpr uint64_t kWorkOfGap = 8192;  // Meeting a gap in an attempt outside a lane.
-inline constexpr uint64_t kWorkOfJsonMember = 16;  // Passing one member in a scan, beside 1 for each byte.
-inline constexpr uint64_t kWorkOfJsonRun = 8;  // Passing one run in a walk through a directory.
-inline constexpr uint64_t kWorkOfParsedByte = 8;  // Parsing one byte of JSON.
+inline constexpr uint64_t kWorkOfDrawnRank = 1024;    // Drawing a random rank among the unused ones.
+inline constexpr uint64_t kWorkOfGap = 8192;          // Meeting a gap in an attempt outside a lane.
+inline constexpr uint64_t kWorkOfJsonMember = 16;     // Passing one member in a scan, beside 1 for each byte.
+inline constexpr uint64_t kWorkOfJsonRun = 8;         // Passing one run in a walk through a directory.
+inline constexpr uint64_t kWorkOfParsedByte = 8;      // Parsing one byte of JSON.
 inline constexpr uint64_t kWorkOfPathByte = 32;
 // Beyond so many items, each access misses the CPU's caches.
 inline constexpr size_t kCachedItems = 32'768;
@@ -59,7 +59,7 @@ inline constexpr uint64_t kShortBytes = 4096;
 // A written key or field exists twice until it is flushed: where commands find it, and in a run.
 constexpr int64_t bytes_of_writing(size_t bytes) { return 64 + 2 * static_cast<int64_t>(bytes); }
 inline constexpr int64_t kBytesOfPlace = 24;  // The place of a new field in its collection.
-inline constexpr int64_t kBytesOfStep = 64;  // The journal's step that can undo the change of a field.
+inline constexpr int64_t kBytesOfStep = 64;   // The journal's step that can undo the change of a field.
 // The inner pages above so many bytes of fields.
 constexpr uint64_t bytes_of_inner_pages(uint64_t bytes) { return bytes / 20; }
 // A growing string may take three times its size.

@@ -42,7 +42,7 @@ struct Lookups {
 // The effects that are gathered only on request.
 struct WantedEffects {
   const EventFilter* events = nullptr;  // Null if no events are wanted.
-  bool script_words = false;  // Whether to fill ScriptCalls::shown.
+  bool script_words = false;            // Whether to fill ScriptCalls::shown.
 };
 
 struct Effects {

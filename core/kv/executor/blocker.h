@@ -7,8 +7,8 @@
 #include <optional>
 #include <string>
 
-#include "core/kv/rows/command.h"
 #include "core/kv/replies/refusal.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 

@@ -4,8 +4,8 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/kv/replies/errors.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/replies/errors.h"
 #include "core/protocol/reply.h"
 
 namespace mneme::kv {

@@ -12,8 +12,8 @@
 //   attempt.finish(wants_changed_keys);          // commits or undoes
 //   ... attempt.replies(), attempt.effects() ... // unless the ending is kRepeat
 //
-// No function suspends, unless the meter's terms have a lane (core/kv/costs/lane.h). With a lane, the functions throw if the
-// lane cancels the unit, and the Attempt's destructor undoes the unit.
+// No function suspends, unless the meter's terms have a lane (core/kv/costs/lane.h). With a lane, the functions throw
+// if the lane cancels the unit, and the Attempt's destructor undoes the unit.
 #pragma once
 
 #include <memory>
@@ -40,17 +40,17 @@ class Executor {
   size_t reply_bytes() const { return replies_.buffer().size(); }  // Counts only the current attempt.
 
   struct Terms {
-    size_t position = 0;  // The index of the unit's first command in its batch.
-    uint64_t seed = 0;  // Seeds the unit's random numbers. The same in each attempt and on all replicas.
-    bool is_heard = true;  // If false, nobody gets the replies, so reads are skipped.
-    bool counts_uses = true;             // see KeyUser::counts
-    uint64_t read_work = 0;  // The work that earlier reads have taken from the budget that all reads share.
+    size_t position = 0;      // The index of the unit's first command in its batch.
+    uint64_t seed = 0;        // Seeds the unit's random numbers. The same in each attempt and on all replicas.
+    bool is_heard = true;     // If false, nobody gets the replies, so reads are skipped.
+    bool counts_uses = true;  // see KeyUser::counts
+    uint64_t read_work = 0;   // The work that earlier reads have taken from the budget that all reads share.
     const MachineCall* group = nullptr;  // needed by a MachineFunction
   };
   enum class Ending : uint8_t {
     kDone,
     kRepeat,      // the table has misses, the Demand has jobs, or the unit needs a lane
-    kBlocked,  // A script has met a lock or a key of another shard (blocker.h). All commands are refused.
+    kBlocked,     // A script has met a lock or a key of another shard (blocker.h). All commands are refused.
     kOverBudget,  // all commands are refused
   };
 

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "core/kv/executor/blocker.h"
+#include "core/kv/costs/work.h"
 #include "core/kv/entries/internal.h"
+#include "core/kv/executor/blocker.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/table/reply_charges.h"
-#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 
@@ -77,7 +77,8 @@ void RunningUnit::remember_script(const std::string& sha, std::string_view sourc
   const bool is_shared = rules().scripts_use_unit_budget && !table.is_private;
   if (scripts.all().contains(sha)) return;
   scripts.remember(sha, source,
-                   is_shared ? std::clamp(16 * max_bytes * table.shard->slots.size() / kSlots, max_bytes / 8, max_bytes) : max_bytes);
+                   is_shared ? std::clamp(16 * max_bytes * table.shard->slots.size() / kSlots, max_bytes / 8, max_bytes)
+                             : max_bytes);
 }
 
 bool RunningUnit::may_cross_shards() const {

@@ -4,10 +4,10 @@
 // exceptions of the table's meter through (meter.h).
 #pragma once
 
+#include "core/kv/effects/script_calls.h"
+#include "core/kv/executor/blocker.h"
 #include "core/kv/executor/key_copies.h"
 #include "core/kv/executor/key_reader.h"
-#include "core/kv/executor/blocker.h"
-#include "core/kv/effects/script_calls.h"
 #include "core/kv/state/script_table.h"
 #include "core/kv/table/demand.h"
 #include "core/kv/table/table.h"
@@ -61,21 +61,21 @@ class RunningUnit {
   Table& table;
   ScriptTable& scripts;
   script::Interpreter& lua;
-  KeyCopies* const copies;  // Null if the table belongs to a shard.
+  KeyCopies* const copies;          // Null if the table belongs to a shard.
   KeyReader* reader = nullptr;      // takes the place of the table, for a script outside the log
   bool shows_script_calls = false;  // see WantedEffects
-  std::string_view audience;  // The subscriptions that the log entry lists (audience.h).
-  std::string_view permissions;  // The current command's permissions (CommandMeta).
+  std::string_view audience;        // The subscriptions that the log entry lists (audience.h).
+  std::string_view permissions;     // The current command's permissions (CommandMeta).
   bool is_on_full_disk = false;     // the current command has the flag kOnFullDisk
   bool reports_reads = false;       // the current command has the flag kReportsReads
-  KeyUser key_user;  // Describes the current command.
+  KeyUser key_user;                 // Describes the current command.
   bool is_aborted = false;          // a watched key has changed, so no more commands of the transaction are executed
   bool lacks_writes = false;        // a script must wait and has not run to its end, so a later listing would be wrong
   size_t overruns = 0;              // scripts of the entry that have exceeded their budget
-  Refusal blocker;  // The lock or foreign key that a script has met. If set, the unit must be undone.
+  Refusal blocker;                  // The lock or foreign key that a script has met. If set, the unit must be undone.
   // Set by a successful COMMIT: the replies that the session keeps in place of COMMIT's own. Points into the arguments.
   std::optional<std::string_view> committed_replies;
-  Effects effects;  // The effects of this attempt.
+  Effects effects;    // The effects of this attempt.
   ValueSet compiled;  // the scripts for whose compilation this attempt has paid
 
  private:
@@ -85,7 +85,7 @@ class RunningUnit {
   std::shared_ptr<Demand>& demand_;
   size_t next_listing_ = 0;  // the current command's ListCommand::position
   size_t committed_overruns_ = 0;
-  int64_t script_time_us_ = 0;  // The last script time of this attempt, or 0 if there is none.
+  int64_t script_time_us_ = 0;    // The last script time of this attempt, or 0 if there is none.
   bool has_script_time_ = false;  // True if script_time_us_ belongs to the current command.
 };
 

@@ -5,8 +5,8 @@
 
 #include "core/base/hash.h"
 #include "core/base/text.h"
-#include "core/kv/table/string_value.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/table/string_value.h"
 #include "core/storage/entry.h"
 #include "core/store/limits.h"
 

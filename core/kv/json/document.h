@@ -19,8 +19,8 @@
 #include <span>
 #include <vector>
 
-#include "core/kv/json/text.h"
 #include "core/kv/costs/meter.h"
+#include "core/kv/json/text.h"
 
 namespace mneme::kv {
 class CollectionView;

@@ -7,8 +7,8 @@
 #include <set>
 
 #include "core/base/check.h"
-#include "core/kv/table/string_value.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/table/string_value.h"
 
 namespace mneme::kv::json {
 

@@ -58,7 +58,7 @@ class Editor {
   Text keep(std::initializer_list<std::string_view> parts) { return keep(std::span(parts)); }
 
   Result<void> check_size();  // The error's message is the reply for the client.
-  void commit();  // Call check_size() first. The key keeps its expiry.
+  void commit();              // Call check_size() first. The key keeps its expiry.
 
  private:
   struct Chunk {

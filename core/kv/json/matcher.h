@@ -73,7 +73,7 @@ class Matcher {
   std::vector<uint16_t> pending_;
   std::map<Position, State> states_;
   State* first_ = nullptr;  // The start state, or null if it is not in the cache.
-  State matched_;  // The state after a match, in which no further character matters.
+  State matched_;           // The state after a match, in which no further character matters.
 };
 
 }  // namespace mneme::kv::json

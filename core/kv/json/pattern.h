@@ -34,7 +34,7 @@ struct Pattern {
 
     Sort sort = Sort::kSequence;
     uint32_t value = 0;  // The character, an index into `classes`, or the Anchor.
-    uint16_t min = 0;  // `min` and `max` are the counts of a kRepetition.
+    uint16_t min = 0;    // `min` and `max` are the counts of a kRepetition.
     uint16_t max = 0;
     uint32_t steps = 1;  // The maximum number of steps that a matcher needs for this node.
     std::vector<Node> children;

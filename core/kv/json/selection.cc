@@ -1,10 +1,10 @@
 // Evaluates paths.
 #include <map>
 
+#include "core/kv/costs/work.h"
 #include "core/kv/json/matcher.h"
 #include "core/kv/json/path.h"
 #include "core/kv/old/old_patterns.h"
-#include "core/kv/costs/work.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv::json {
@@ -111,7 +111,7 @@ class Selection {
   struct Values {
     explicit Values(Charges& charges) : memory(charges) {}
 
-    size_t count = 0;  // The number of a query's matches.
+    size_t count = 0;                             // The number of a query's matches.
     boost::container::small_vector<Text, 1> all;  // Stays empty for several matches, unless `wants_all` is set.
     std::string computed;
     Temporary memory;

@@ -80,7 +80,7 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
  public:
   Parsed parsed;
   ParserAccount* account = nullptr;  // Null if the text is short, or the caller has no meter.
-  const char* defect = nullptr;  // Why a method has returned false. Null then means that the text is too deep.
+  const char* defect = nullptr;      // Why a method has returned false. Null then means that the text is too deep.
 
   bool Null() { return add("null"); }
   bool Bool(bool value) { return add(value ? "true" : "false"); }
@@ -172,7 +172,7 @@ class Compactor : public rapidjson::BaseReaderHandler<rapidjson::UTF8<>, Compact
   }
 
   std::vector<size_t> opened_;           // where the members of each open container begin
-  std::vector<uint64_t> names_;  // The hashes of the member names of the open objects.
+  std::vector<uint64_t> names_;          // The hashes of the member names of the open objects.
   size_t charged_names_ = kNamesAtOnce;  // The first kNamesAtOnce names are not charged.
 };
 

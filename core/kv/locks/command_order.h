@@ -41,7 +41,7 @@ class CommandOrder {
   std::string_view reply_to(uint64_t number) const { return number == last_ ? last_reply_ : std::string_view(); }
 
   uint64_t last() const { return last_; }  // 0 if the group has never had a command for all shards.
-  uint64_t digest() const;  // 0 while last() is 0.
+  uint64_t digest() const;                 // 0 while last() is 0.
   void encode(std::string& out) const;
   void decode(Reader& in);  // Call this on a new object, and check in.ok() afterwards.
 

@@ -55,7 +55,7 @@ class Locks {
   size_t count() const { return locks_.size() + (shard_lock_ ? 1 : 0); }
   bool is_idle() const { return locks_.empty() && reservations_.empty() && barriers_.empty() && !has_escalation(); }
   const Lock* find(std::string_view key) const;  // Returns null if the key is free.
-  const Lock* oldest() const;  // Returns the lock with the lowest id, or null if there is none.
+  const Lock* oldest() const;                    // Returns the lock with the lowest id, or null if there is none.
   bool has_locks_of(const TransactionId& transaction) const;
   bool has_lock_id(uint64_t lock_id) const;
   uint64_t last_lock_id() const { return last_lock_id_; }
@@ -111,7 +111,7 @@ class Locks {
 
   std::map<std::string, Lock, std::less<>> locks_;
   std::optional<Lock> shard_lock_;  // Set only while locks_ is empty.
-  std::optional<Claim> claim_;  // Belongs to the oldest unit that wants the shard.
+  std::optional<Claim> claim_;      // Belongs to the oldest unit that wants the shard.
   int64_t cooldown_until_ms_ = 0;
   Reservations reservations_;
   std::map<uint64_t, Barrier> barriers_;

@@ -17,8 +17,8 @@ EntryBudget::EntryBudget(const BatchHeader& header, const Table& table)
 
 void EntryBudget::begin_next_client() {
   constexpr size_t kShareOfOthers = 16;
-  const bool has_room = is_shared_ && work_ <= max_work_ / kShareOfOthers &&
-                        reply_bytes_ <= table_->tuning->reply_bytes / kShareOfOthers;
+  const bool has_room =
+      is_shared_ && work_ <= max_work_ / kShareOfOthers && reply_bytes_ <= table_->tuning->reply_bytes / kShareOfOthers;
   if (!has_room && table_->rules->shared_units) add_overrun();
 }
 

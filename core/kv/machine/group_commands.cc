@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "core/base/check.h"
-#include "core/kv/replies/errors.h"
 #include "core/kv/executor/running_unit.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/state/session_id.h"
 #include "core/kv/upkeep/reshard.h"
 

@@ -1,5 +1,5 @@
-// The context that commands about sessions, shards and the shard map receive. core/kv/entries/internal.h describes the commands
-// that only nodes send.
+// The context that commands about sessions, shards and the shard map receive. core/kv/entries/internal.h describes the
+// commands that only nodes send.
 #pragma once
 
 #include "core/kv/machine/state_machine.h"

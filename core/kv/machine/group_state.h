@@ -29,7 +29,7 @@ class GroupState {
   // A hash of the state: equal states have equal digests. Takes constant time, except after a change of the shard map,
   // whose encoding is then hashed.
   uint64_t digest() const;
-  size_t bytes_used() const;                                           // the same on all replicas
+  size_t bytes_used() const;  // the same on all replicas
   // The Raft configuration. Empty until an entry sets it.
   const std::string& configuration() const { return configuration_; }
   const ShardState& shard() const { return shard_; }

@@ -1,8 +1,8 @@
 #include "core/kv/machine/prefetcher.h"
 
 #include "core/base/text.h"
-#include "core/kv/rows/command.h"
 #include "core/kv/machine/admission.h"
+#include "core/kv/rows/command.h"
 #include "core/kv/table/demand.h"
 
 namespace mneme::kv {

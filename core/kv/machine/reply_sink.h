@@ -4,8 +4,8 @@
 #include <memory>
 #include <string>
 
-#include "core/kv/entries/batch.h"
 #include "core/kv/effects/effects.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/entries/internal.h"
 #include "core/kv/replies/refusal.h"
 

@@ -9,8 +9,8 @@
 #include <memory>
 #include <optional>
 
-#include "core/kv/entries/batch.h"
 #include "core/kv/effects/effects.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/executor/key_reader.h"
 #include "core/kv/executor/resources.h"
 #include "core/kv/state/script_table.h"

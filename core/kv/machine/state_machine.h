@@ -37,12 +37,12 @@
 
 #include "core/base/chance.h"
 #include "core/base/error.h"
+#include "core/kv/entries/staging.h"
 #include "core/kv/executor/resources.h"
 #include "core/kv/machine/group_state.h"
 #include "core/kv/machine/prefetcher.h"
 #include "core/kv/machine/reply_sink.h"
 #include "core/kv/machine/state_saver.h"
-#include "core/kv/entries/staging.h"
 #include "core/store/ids.h"
 
 namespace mneme::kv {

@@ -1,12 +1,12 @@
 #include "core/kv/machine/state_reader.h"
 
 #include "core/base/check.h"
+#include "core/kv/costs/work.h"
 #include "core/kv/executor/idle_write.h"
 #include "core/kv/machine/admission.h"
 #include "core/kv/table/demand.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/table/reply_charges.h"
-#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

@@ -11,8 +11,8 @@
 #include <memory>
 #include <optional>
 
-#include "core/kv/rows/command.h"
 #include "core/kv/machine/group_state.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 
@@ -43,7 +43,7 @@ class StateReader {
     const CommandSpec& spec;  // has the flag kRead, or may be idle (executor/idle_write.h)
     Args args;
     uint8_t database = 0;
-    size_t position = 0;  // The index among the commands that share a Demand.
+    size_t position = 0;         // The index among the commands that share a Demand.
     uint64_t pick = 0;           // random number for RANDOMKEY and HRANDFIELD
     bool is_untouching = false;  // see CommandMeta
     // The number of the transaction that must have locked the shard. Otherwise the read is refused with kWrongShard.

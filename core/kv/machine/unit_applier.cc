@@ -2,9 +2,9 @@
 
 #include "core/base/check.h"
 #include "core/kv/commands/blocking.h"
-#include "core/kv/replies/errors.h"
 #include "core/kv/machine/admission.h"
 #include "core/kv/machine/group_commands.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/replies/refusal_messages.h"
 #include "core/store/probes.h"
 

@@ -37,7 +37,7 @@ class UnitApplier {
   void end_entry();
 
   size_t position() const { return entry_->position; }  // The index of the next unit's first command.
-  void skip_applied(BatchReader& reader);  // Moves a new reader of the entry past the applied commands.
+  void skip_applied(BatchReader& reader);               // Moves a new reader of the entry past the applied commands.
   enum class Step : uint8_t {
     kApplied,
     kNeedsJobs,  // The unit is undone. Run the jobs of the demand, and try again.
@@ -47,7 +47,7 @@ class UnitApplier {
   Step apply_next(BatchReader& reader, ReplySink& sink, Lane* lane);
 
   Executor executor;
-  Expired expired;  // Counts over all entries.
+  Expired expired;               // Counts over all entries.
   uint64_t unspilled_bytes = 0;  // The bytes that the entry has written since the caller cleared this.
   // Whether the last entry with many long values found them in the cache. Needed because scripts do not name all their
   // keys.
@@ -60,7 +60,7 @@ class UnitApplier {
     bool defers_client = false;  // The remaining units of the current client are deferred.
     // The rest differs between replicas.
     uint64_t wasted_work = 0;  // The work of the failed attempts of the next unit.
-    bool is_slow = false;  // The next unit needs a lane.
+    bool is_slow = false;      // The next unit needs a lane.
   };
 
   // In these, meta_ and args_ have the unit's first command, which `reader` has just read.

@@ -36,7 +36,7 @@ class FlatCollectionCheck {
 
   uint64_t difference_ = 0;
   std::string prefix_;  // The key prefix of the last element.
-  ElementSums sums_;  // The sums over the elements with that prefix.
+  ElementSums sums_;    // The sums over the elements with that prefix.
 };
 
 }  // namespace mneme::kv

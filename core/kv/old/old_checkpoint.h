@@ -77,7 +77,7 @@ class OldCheckpointReader {
   uint64_t block_ = 0;
   std::string map_;        // received part of the encoded shard map
   uint8_t last_type_ = 0;  // The type of the last block.
-  std::string last_key_;  // The key of the last record.
+  std::string last_key_;   // The key of the last record.
   std::string buffer_;     // the incomplete block
 };
 

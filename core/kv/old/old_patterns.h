@@ -5,8 +5,8 @@
 #include <map>
 #include <memory>
 
-#include "core/kv/json/text.h"
 #include "core/kv/costs/meter.h"
+#include "core/kv/json/text.h"
 
 namespace re2 {
 class RE2;

@@ -250,7 +250,7 @@ void FieldTree::drop_empty_children(TreePage& page) {
 struct FieldTree::Change {
   FieldKey key;
   Field* field;
-  bool is_at_end = true;  // The path has only last children so far.
+  bool is_at_end = true;    // The path has only last children so far.
   bool is_at_front = true;  // The path has only first children so far.
   Field* old = nullptr;
   ElementSums difference;

@@ -49,7 +49,7 @@ class FieldTree {
   struct Gap {
     PageLink link;
     FieldKey bound;  // A key for which page_for() returns the gap.
-    size_t rank;  // The rank of the gap's first field.
+    size_t rank;     // The rank of the gap's first field.
   };
   // The first gap that has one of the ranks, and at least this height.
   std::optional<Gap> first_gap(RankSpan ranks, size_t least_height) const;

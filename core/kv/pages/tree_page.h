@@ -28,7 +28,7 @@ struct TreePage {
   struct Inner {
     std::vector<TreePage> children;
     std::vector<uint64_t> counts;  // Repeats the children's counts, so that finding a rank reads few cache lines.
-    size_t bound_bytes = 0;  // The total size of the names in the page's items; see count_bounds().
+    size_t bound_bytes = 0;        // The total size of the names in the page's items; see count_bounds().
   };
   enum class State : uint8_t { kGap, kClean, kDirty };
 
@@ -36,13 +36,13 @@ struct TreePage {
   static constexpr size_t kItemBytes = 18;
   static constexpr size_t kChildBytes = 144;
 
-  std::vector<Item> items;  // Empty in a gap. In an inner page, the first item is all zeros.
+  std::vector<Item> items;       // Empty in a gap. In an inner page, the first item is all zeros.
   std::unique_ptr<Inner> inner;  // null in a leaf and in a gap
   State state = State::kDirty;
-  bool used = true;  // The page was used since eviction last looked at it.
-  uint16_t holder = 0;                   // Meter::lane_number() of the last unit that has needed it in a lane
+  bool used = true;           // The page was used since eviction last looked at it.
+  uint16_t holder = 0;        // Meter::lane_number() of the last unit that has needed it in a lane
   uint32_t stored_bytes = 0;  // The size of the page's parts in the runs.
-  PageLink link;  // Has the current sums. If its number is 0, the next save writes the page whole.
+  PageLink link;              // Has the current sums. If its number is 0, the next save writes the page whole.
   std::unique_ptr<std::string> changes;  // The unsaved changes, which become the next part. Null if there are none.
 
   bool is_gap() const { return state == State::kGap; }
@@ -79,7 +79,7 @@ class PageLedger {
   Heap& heap;
   uint64_t last_page = 0;         // the highest number so far
   std::vector<uint64_t> dropped;  // numbers that need a tombstone
-  size_t added_bytes = 0;  // Estimates how much the next save has grown since the owner cleared this.
+  size_t added_bytes = 0;         // Estimates how much the next save has grown since the owner cleared this.
 
   // The page stays in memory until the next save.
   void make_dirty(TreePage& page) {

@@ -16,20 +16,20 @@ struct Refusal {
   enum Reason : uint8_t {
     kNone,
     // The router handles these three, so no client sees them.
-    kDeferred,  // Left to a later batch, because earlier commands took long or must be repeated.
-    kLocked,  // Has the lock's id (0 for a barrier), and 1 if it is a shard lock.
+    kDeferred,          // Left to a later batch, because earlier commands took long or must be repeated.
+    kLocked,            // Has the lock's id (0 for a barrier), and 1 if it is a shard lock.
     kNeedsOtherShards,  // The unit needs a key or a script of another shard.
 
     kWrongShard,
     kCrossSlot,
-    kOverWork,  // Has the limit (meter.h).
-    kOverMemory,  // Has the limit in bytes.
+    kOverWork,        // Has the limit (meter.h).
+    kOverMemory,      // Has the limit in bytes.
     kOverLockedKeys,  // Has the limit of a cross-shard transaction.
     kDiskFull,
-    kUnknownSession,  // Has the session id.
-    kAcknowledged,  // Has the sequence number and the session id.
-    kSessionFull,  // Has the session id.
-    kReplyNotKept,  // Answers a retry. Unlike with all other reasons, the command has had its effect.
+    kUnknownSession,    // Has the session id.
+    kAcknowledged,      // Has the sequence number and the session id.
+    kSessionFull,       // Has the session id.
+    kReplyNotKept,      // Answers a retry. Unlike with all other reasons, the command has had its effect.
     kOverFetchedBytes,  // Has the limit of a cross-shard transaction.
     kOverCommitRecord,  // Has the limit of a cross-shard transaction.
     kRestoring,         // the shard has only a part of a backup (stored/restore_mark.h)

@@ -39,7 +39,8 @@ Refusal refusal_in_reply(std::string_view reply) {
   if (!reply.starts_with('-')) return {};
   const std::string_view error_message = reply.substr(1, reply.find('\r') - 1);
   for (uint8_t reason = 1; reason <= static_cast<uint8_t>(Refusal::kLastReason); ++reason)
-    if (Refusal refusal{static_cast<Refusal::Reason>(reason)}; parse_error_message(error_message, refusal)) return refusal;
+    if (Refusal refusal{static_cast<Refusal::Reason>(reason)}; parse_error_message(error_message, refusal))
+      return refusal;
   constexpr std::string_view kOfLongFetch = "ERR command exceeded the limit of ";
   return {error_message == kOfLongFetch ? Refusal::kOverMemory : Refusal::kNone};
 }

@@ -16,7 +16,7 @@ namespace mneme::kv {
 
 inline constexpr int64_t kYearMs = int64_t{365} * 86'400'000;
 inline constexpr int64_t kHoldMs = 6200 * kYearMs;
-inline constexpr int64_t kLatestHeldMs = 500 * kYearMs;  // Later times are not held.
+inline constexpr int64_t kLatestHeldMs = 500 * kYearMs;        // Later times are not held.
 inline constexpr int64_t kEarliestHeldMs = kHoldMs - kYearMs;  // the wall clocks of leaders may differ
 static_assert(kHoldMs + kLatestHeldMs < limits::kMaxTimeMs);
 

@@ -46,7 +46,7 @@ class ScriptTable {
   void set(std::string name, std::string_view value) { replace(std::move(name), {kept(value)}); }
   void erase(std::string name) { replace(std::move(name), {}); }
   size_t loaded_bytes() const { return loaded_bytes_; }
-  size_t library_bytes() const { return library_bytes_; }  // Included in loaded_bytes().
+  size_t library_bytes() const { return library_bytes_; }        // Included in loaded_bytes().
   uint64_t library_changes() const { return library_changes_; }  // Counts the changes since this object was created.
   // Includes the containers around the source.
   static size_t bytes_of_script(std::string_view source) { return 512 + source.size(); }

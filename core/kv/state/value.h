@@ -64,7 +64,7 @@ constexpr int64_t earlier_expiry(int64_t a, int64_t b) { return a == 0 || (b != 
 // The last bytes of a timed hash.
 struct FieldTimes {
   int64_t first_ms = 0;  // the earliest deadline
-  int64_t last_ms = 0;  // The latest deadline, or 0 if some field has none.
+  int64_t last_ms = 0;   // The latest deadline, or 0 if some field has none.
   bool operator==(const FieldTimes&) const = default;
 };
 

@@ -32,8 +32,8 @@
 #include <string_view>
 
 #include "core/kv/state/spaces.h"
-#include "core/kv/stored/totals.h"
 #include "core/kv/state/value.h"
+#include "core/kv/stored/totals.h"
 #include "core/shard/slot_set.h"
 #include "core/storage/memory_run.h"
 
@@ -100,8 +100,8 @@ void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, Generation ge
 struct KeyEntry {
   std::string_view key;
   Value value;            // scan and expiry entries have no bytes, and the key's end as its expiry
-  int64_t due_ms = 0;  // Set only for an expiry entry.
-  uint64_t version = 0;  // Set only for a head entry.
+  int64_t due_ms = 0;     // Set only for an expiry entry.
+  uint64_t version = 0;   // Set only for a head entry.
   uint32_t position = 0;  // Set only for a scan entry.
   Space space = 0;
 };

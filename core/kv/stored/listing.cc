@@ -1,8 +1,8 @@
 #include "core/kv/stored/listing.h"
 
+#include "core/kv/costs/work.h"
 #include "core/kv/state/held_time.h"
 #include "core/kv/stored/value_reader.h"
-#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

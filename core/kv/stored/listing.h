@@ -12,8 +12,8 @@
 #include <optional>
 #include <string_view>
 
-#include "core/kv/stored/layout.h"
 #include "core/kv/rows/text.h"
+#include "core/kv/stored/layout.h"
 #include "core/shard/slot_set.h"
 #include "core/storage/pace.h"
 #include "core/storage/version.h"
@@ -25,9 +25,9 @@ namespace mneme::kv {
 struct Listing {
   storage::Layers layers;
   Ownership ownership;
-  Space space = 0;  // The space of the database that is listed.
+  Space space = 0;          // The space of the database that is listed.
   int64_t log_time_ms = 0;  // keys that have expired by then are not listed
-  int64_t now_ms = 0;  // For this and the next two, see Reading (core/kv/table/reading.h).
+  int64_t now_ms = 0;       // For this and the next two, see Reading (core/kv/table/reading.h).
   uint64_t pick = 0;
   bool expiry_due = false;
   int64_t first_expiry_ms = 0;  // no key expires earlier
@@ -37,14 +37,14 @@ struct Listing {
   std::optional<Error> error;
   const Tuning* tuning = &kRealTuning;
   const Rules* rules = &kNewestRules;
-  // The work (core/kv/costs/work.h) so far, which is the same on all replicas. Beyond `max_work` the functions find no more
-  // keys, and the reply must be discarded.
+  // The work (core/kv/costs/work.h) so far, which is the same on all replicas. Beyond `max_work` the functions find no
+  // more keys, and the reply must be discarded.
   uint64_t work = 0;
   uint64_t max_work = UINT64_MAX;
   int64_t excess_tombstones = 0;        // see visit_key_entries(); differs between replicas
-  LogIndex index = {};  // The index of the last log entry that has ended.
+  LogIndex index = {};                  // The index of the last log entry that has ended.
   uint64_t shard_bytes = 0;             // Totals::bytes of all databases
-  uint64_t layout = 0;  // The number of the shard's layout (core/shard/layout.h).
+  uint64_t layout = 0;                  // The number of the shard's layout (core/shard/layout.h).
   std::vector<Space> used_spaces = {};  // The spaces of the databases that have keys.
   bool reads_true_times = false;        // leaves out the keys whose held time is over (core/kv/state/held_time.h)
 

@@ -37,9 +37,9 @@
 //             8  longest entry
 //             4  number of values that RENAME has moved. Each: generation u64, database u8, present slot u16
 //   the rest is optional, and in varints:
-//                number of scripts; the spaces of 16 databases (core/kv/state/spaces.h), or of 256 in version 7, which is
-//                written once a further database was flushed or swapped; index of the last SWAPDB
-//                number of creations (core/kv/stored/watch_history.h). Each: its index minus the one before, hash u32
+//                number of scripts; the spaces of 16 databases (core/kv/state/spaces.h), or of 256 in version 7, which
+//                is written once a further database was flushed or swapped; index of the last SWAPDB number of
+//                creations (core/kv/stored/watch_history.h). Each: its index minus the one before, hash u32
 //   only if a backup was restored into the shard:
 //            25  the mark (core/kv/stored/restore_mark.h): attempt, backup, wall clock minus log time; phase u8:
 //                0 ended, 1 open, 2 open and loading

@@ -68,7 +68,7 @@ class StoredPage {
 
   std::vector<FieldView> elements;
   std::vector<PageLink> children;  // For an inner page, the decoded values of its elements.
-  size_t bytes = 0;  // The size of the parts, with their overhead.
+  size_t bytes = 0;                // The size of the parts, with their overhead.
 
  private:
   bool apply_change(std::string_view& rest);

@@ -15,7 +15,7 @@ namespace mneme::kv {
 
 struct RestoreMark {
   uint64_t attempt = 0;  // Higher for each run of `mneme restore`. If there was none, this and all other fields are 0.
-  uint64_t backup = 0;  // The id of the backup, or 0 after FLUSHALL or ABORT has ended the attempt.
+  uint64_t backup = 0;   // The id of the backup, or 0 after FLUSHALL or ABORT has ended the attempt.
   // Store::wall_minus_log_ms() when the attempt began, so all parts of a collection get the same expiry.
   int64_t wall_minus_log_ms = 0;
   bool is_open = false;  // the attempt has not ended

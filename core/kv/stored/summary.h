@@ -26,7 +26,7 @@ struct MovedValue {
 
 struct Summary {
   LogIndex index;  // the last applied entry
-  Term term;  // The term of the last applied entry.
+  Term term;       // The term of the last applied entry.
   int64_t log_time_ms = 0;
   int64_t wall_minus_log_ms = 0;
   uint64_t keys = 0;  // including expired ones that are not removed yet
@@ -43,7 +43,7 @@ struct Summary {
   bool has_pages = false;  // The runs may have pages, so earlier releases must refuse them.
 
   // The rest may differ between replicas with the same state.
-  Incarnation owner;  // Identifies the data directory that has the manifest.
+  Incarnation owner;            // Identifies the data directory that has the manifest.
   uint64_t version_base = 0;    // a key that the entry at index i has written has the version version_base + i
   uint64_t generations = 0;     // the highest generation of a collection so far
   int64_t first_expiry_ms = 0;  // no key expires earlier

@@ -14,7 +14,7 @@ namespace mneme::kv {
 
 struct Totals {
   uint64_t keys = 0;
-  uint64_t bytes = 0;  // The sum of bytes_of() over the keys.
+  uint64_t bytes = 0;        // The sum of bytes_of() over the keys.
   uint64_t entry_bytes = 0;  // The approximate size of the keys in one run, before compression.
   uint64_t digest = 0;       // the sum of a hash of each key with its value and expiry, modulo 2^64
   uint64_t expiring = 0;     // keys with an expiry
@@ -70,7 +70,7 @@ struct Content {
 // The sums over some elements of a large value.
 struct ElementSums {
   uint64_t count = 0;
-  uint64_t bytes = 0;  // The sum of bytes_of_element().
+  uint64_t bytes = 0;   // The sum of bytes_of_element().
   uint64_t digest = 0;  // the sum of a hash of each element
 
   static ElementSums of(std::string_view name, std::string_view value);
@@ -111,9 +111,9 @@ struct CollectionHead {
 
   Generation generation;
   ElementSums sums;
-  uint64_t length = 0;  // Set only for a string.
+  uint64_t length = 0;    // Set only for a string.
   ElementSums deadlines;  // Set only for a timed hash: the sums of its second tree.
-  FieldTimes times;  // Set only for a timed hash.
+  FieldTimes times;       // Set only for a timed hash.
 
   uint64_t size() const { return length != 0 ? length : sums.bytes + deadlines.bytes; }  // see Head::size
   bool operator==(const CollectionHead&) const = default;

@@ -19,7 +19,7 @@ struct WatchHistory {
 
   std::vector<Creation> ring;
   size_t oldest = 0;  // An index into `ring`.
-  LogIndex swapped;  // The log index of the last SWAPDB.
+  LogIndex swapped;   // The log index of the last SWAPDB.
 
   const Creation& nth(size_t age_rank) const { return ring[(oldest + age_rank) % ring.size()]; }
 

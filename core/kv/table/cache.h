@@ -18,11 +18,11 @@
 #include "core/base/chance.h"
 #include "core/kv/costs/meter.h"
 #include "core/kv/pages/heap.h"
+#include "core/kv/rows/text.h"
 #include "core/kv/state/shared_sources.h"
 #include "core/kv/state/spaces.h"
 #include "core/kv/stored/totals.h"
 #include "core/kv/table/uses/access_times.h"
-#include "core/kv/rows/text.h"
 #include "core/storage/file_store.h"
 #include "core/storage/memory_run.h"
 #include "core/store/recount.h"
@@ -40,10 +40,10 @@ class Cache {
   explicit Cache(const Tuning& tuning = {}, storage::FileStore* files = nullptr, Probes* probes = nullptr)
       : tuning_(tuning), files_(files), probes_(probes) {}
 
-  size_t limit = SIZE_MAX;  // The bound on bytes(). The node lowers it by the memory that it needs otherwise.
+  size_t limit = SIZE_MAX;        // The bound on bytes(). The node lowers it by the memory that it needs otherwise.
   size_t reply_limit = SIZE_MAX;  // The bound on the replies of one unit. A further long reply is dropped.
-  size_t slow_unit_bytes = 0;  // The memory that the unit in the lane (core/kv/costs/lane.h) takes outside the heap.
-  size_t event_bytes = 0;  // The memory of the keyspace events that the node has not sent yet.
+  size_t slow_unit_bytes = 0;     // The memory that the unit in the lane (core/kv/costs/lane.h) takes outside the heap.
+  size_t event_bytes = 0;         // The memory of the keyspace events that the node has not sent yet.
   size_t largest_used = 0;        // the size of the largest value that a command has used since the node cleared this
   bool has_held_times = false;    // an import is open (core/kv/state/held_time.h); only reads outside the log heed it
 
@@ -85,7 +85,7 @@ class Cache {
 
   SharedSources script_sources;
   AccessTimes access_times;  // Not counted in bytes().
-  Longest longest;  // The maximum over all tables.
+  Longest longest;           // The maximum over all tables.
   LargestCharges largest_charges;
 
   uint64_t new_lineage() { return ++lineages_; }  // see Runs::lineage()

@@ -75,7 +75,7 @@ class Changes {
 
   size_t part_bytes_;
   std::vector<Change> changes_;
-  size_t bytes_ = 0;  // The size of the keys and values in changes_.
+  size_t bytes_ = 0;                           // The size of the keys and values in changes_.
   std::list<storage::MemoryRunBuilder> full_;  // the entries before those of entries_, oldest first
   size_t full_entries_ = 0;
   size_t full_bytes_ = 0;

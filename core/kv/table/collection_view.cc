@@ -4,11 +4,11 @@
 #include <tuple>
 
 #include "core/kv/costs/meter.h"
+#include "core/kv/costs/work.h"
+#include "core/kv/rows/text.h"
 #include "core/kv/table/deadlines.h"
 #include "core/kv/table/pager.h"
 #include "core/kv/table/reading.h"
-#include "core/kv/rows/text.h"
-#include "core/kv/costs/work.h"
 #include "core/storage/entry.h"
 
 namespace mneme::kv {

@@ -21,8 +21,8 @@
 #include <optional>
 #include <string_view>
 
-#include "core/kv/stored/field_key.h"
 #include "core/kv/state/value.h"
+#include "core/kv/stored/field_key.h"
 
 namespace mneme::kv {
 
@@ -60,9 +60,9 @@ class CollectionView {
   // Views a packed or large value, with the fields that exist at this log time.
   CollectionView(const Value& value, const LargeValue& large, int64_t log_time_ms);
 
-  int64_t end_ms = 0;  // The time at which the key ends; see Value.
-  uint64_t bytes = 0;  // The approximate size of the fields.
-  Meter* meter = nullptr;  // If not null, reads are charged to this meter, so each function may throw or suspend.
+  int64_t end_ms = 0;          // The time at which the key ends; see Value.
+  uint64_t bytes = 0;          // The approximate size of the fields.
+  Meter* meter = nullptr;      // If not null, reads are charged to this meter, so each function may throw or suspend.
   Reading* reading = nullptr;  // If not null, receives the deadlines on which a result depends.
 
   Type type() const { return type_; }

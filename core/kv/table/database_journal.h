@@ -40,8 +40,8 @@ class DatabaseJournal {
   struct Replaced {
     std::unique_ptr<TableContents> contents;  // Set by clear_all().
     Spaces spaces;
-    LogIndex swapped;  // The earlier WatchHistory::swapped.
-    Keyspaces::Taken keys;  // Set by clear().
+    LogIndex swapped;                       // The earlier WatchHistory::swapped.
+    Keyspaces::Taken keys;                  // Set by clear().
     std::set<ExpiryWindow::Item> expiries;  // Set by clear().
   };
   Replaced& begin_replacing();

@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "core/kv/costs/meter.h"
+#include "core/kv/costs/work.h"
 #include "core/kv/pages/fields.h"
 #include "core/kv/table/pager.h"
-#include "core/kv/costs/work.h"
 #include "core/storage/entry.h"
 
 namespace mneme::kv {

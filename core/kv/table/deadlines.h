@@ -7,9 +7,9 @@
 #include <string_view>
 
 #include "core/kv/pages/field.h"
+#include "core/kv/state/value.h"
 #include "core/kv/stored/deadline_format.h"
 #include "core/kv/table/collection_view.h"
-#include "core/kv/state/value.h"
 
 namespace mneme::kv {
 

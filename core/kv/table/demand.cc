@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "core/kv/stored/value_reader.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/stored/value_reader.h"
 #include "core/shard/layout.h"
 #include "core/store/probes.h"
 

@@ -6,8 +6,8 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "core/kv/state/held_time.h"
 #include "core/kv/locks/locks.h"
+#include "core/kv/state/held_time.h"
 #include "core/store/ids.h"
 #include "core/store/limits.h"
 
@@ -46,7 +46,7 @@ class EntryClock {
 
   bool in_entry() const { return in_entry_; }
   LogIndex index() const { return LogIndex(version_ - version_base_); }  // The index of the current or last entry.
-  uint64_t version() const { return version_; }  // The version of that entry's writes.
+  uint64_t version() const { return version_; }                          // The version of that entry's writes.
   uint64_t version_base() const { return version_base_; }                // version minus log index
   int64_t log_time_ms() const { return log_time_ms_; }
   // The time by which the key and its fields expire: that of its lock (locks/locks.h), or else log time.

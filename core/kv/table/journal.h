@@ -23,7 +23,7 @@ namespace mneme::kv {
 
 // Numbers the large collections of a table (Generation::serial()).
 struct Generations {
-  uint64_t last = 0;  // The highest number so far. An undo does not lower it.
+  uint64_t last = 0;   // The highest number so far. An undo does not lower it.
   uint64_t saved = 0;  // a collection of a later generation is undone as a whole, so its new fields need no steps
 
   void save() { saved = last; }
@@ -121,10 +121,10 @@ class Journal {
     uint16_t slot = 0;
     Space space = 0;
     uint64_t hash = 0;
-    size_t entries = 0;  // Changes::entry_count() before the step.
+    size_t entries = 0;     // Changes::entry_count() before the step.
     Record* old = nullptr;  // may be null
     Record* record = nullptr;
-    Fields* fields = nullptr;  // The step counts in Fields::records.
+    Fields* fields = nullptr;    // The step counts in Fields::records.
     Fields::Replaced old_field;  // Either this or `field` may be null.
     Field* field = nullptr;
   };
@@ -146,7 +146,7 @@ class Journal {
   std::deque<Step> steps_;
   std::list<Cut> cuts_;         // one for each kCut
   size_t lightened_steps_ = 0;  // The number of steps that end_command() has seen.
-  size_t saved_steps_ = 0;  // The number of steps at the last savepoint(). These must stay as they are.
+  size_t saved_steps_ = 0;      // The number of steps at the last savepoint(). These must stay as they are.
 };
 
 }  // namespace mneme::kv

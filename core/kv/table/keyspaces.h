@@ -32,7 +32,7 @@ struct HashedKey {
 // The keys of one space.
 struct Keyspace {
   Space space = 0;
-  std::unique_ptr<Slots> slots;  // Null if the space is not used yet.
+  std::unique_ptr<Slots> slots;     // Null if the space is not used yet.
   Totals totals;                    // the sum over the slots
   std::multiset<MovedValue> moved;  // A multiset, because during a RENAME two keys have the same value.
 };

@@ -1,9 +1,9 @@
 // Reads the trees of large values for the running unit. Requests the pages that are missing, and tells the meter what
 // must stay in memory.
 //
-// Gaps. In a lane (core/kv/costs/lane.h), a function waits for the files, and its leaf stays until the unit ends. Outside a
-// lane it notes a miss. find() and reach() then go on as if the field were absent, so one attempt gathers many misses.
-// The other functions cannot pretend, and throw Meter::Stop.
+// Gaps. In a lane (core/kv/costs/lane.h), a function waits for the files, and its leaf stays until the unit ends.
+// Outside a lane it notes a miss. find() and reach() then go on as if the field were absent, so one attempt gathers
+// many misses. The other functions cannot pretend, and throw Meter::Stop.
 //
 // Budget. The borders of pages differ between replicas. So the meter counts nominal pages: a value is divided by rank
 // into parts of Tuning::nominal_page_bytes, as if all its fields had the same size, and a unit pays once for each part
@@ -11,9 +11,9 @@
 // memory, so they may be evicted. A unit that passes a value again therefore pays for loading it again.
 #pragma once
 
+#include "core/kv/costs/work.h"
 #include "core/kv/pages/prefetch.h"
 #include "core/kv/table/residency.h"
-#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 
@@ -24,7 +24,7 @@ class Pager {
       : tuning_(tuning), meter_(meter), residency_(residency) {}
 
   const Field* find(const LargeValue& value, std::string_view name);  // Returns null if there is no such field.
-  const Field* find_item(const LargeValue& value, FieldKey key);  // Like find(), in the tree by value.
+  const Field* find_item(const LargeValue& value, FieldKey key);      // Like find(), in the tree by value.
   // Returns FieldKey::number of an item in the tree by value. The meter does not count the leaf.
   uint64_t number_at(const LargeValue& value, size_t rank);
   const Field& nth(const LargeValue& value, size_t rank);

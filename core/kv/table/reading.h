@@ -15,8 +15,8 @@
 #include <optional>
 #include <string>
 
-#include "core/kv/rows/command.h"
 #include "core/kv/replies/errors.h"
+#include "core/kv/rows/command.h"
 #include "core/kv/table/store.h"
 #include "core/protocol/reply.h"
 

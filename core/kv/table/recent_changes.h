@@ -23,12 +23,12 @@ struct ChangeList {
   struct Change {
     LogIndex index;
     uint64_t writer = 0;                   // CommandMeta::writer() of the unit
-    std::optional<std::string> key;  // Unset if a whole database was replaced.
+    std::optional<std::string> key;        // Unset if a whole database was replaced.
     std::optional<uint8_t> database = {};  // Unset if not known.
   };
 
   LogIndex last;
-  uint32_t slots = 0;  // The number of slots that the shard has at `last`.
+  uint32_t slots = 0;        // The number of slots that the shard has at `last`.
   bool is_complete = false;  // If false, `changes` is empty, and any key may have changed.
   std::vector<Change> changes;
 

@@ -4,8 +4,8 @@
 #include <new>
 
 #include "core/base/check.h"
-#include "core/kv/pages/fields.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/pages/fields.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv {

@@ -11,9 +11,9 @@
 
 #include "core/kv/pages/heap.h"
 #include "core/kv/pages/prefetch.h"
+#include "core/kv/state/value.h"
 #include "core/kv/stored/totals.h"
 #include "core/kv/table/entry_clock.h"
-#include "core/kv/state/value.h"
 #include "core/store/recount.h"
 
 namespace mneme::kv {
@@ -53,14 +53,14 @@ class Record {
   char* place_of_note() const;  // The memory for StringValue::note, or null.
 
   void attach_fields(Fields& fields);  // The record must have no Fields yet.
-  void drop_fields();  // Afterwards the fields are only in the runs.
+  void drop_fields();                  // Afterwards the fields are only in the runs.
 
   // Brings a short record into the CPU's caches.
   void prefetch() const {
     for (size_t offset = 0; offset < 192; offset += 64) prefetch_line(reinterpret_cast<const char*>(this) + offset);
   }
 
-  uint32_t change = 0;  // 1 + the record's index in the list of Changes, or 0 if it is not there.
+  uint32_t change = 0;    // 1 + the record's index in the list of Changes, or 0 if it is not there.
   bool used : 1 = false;  // The record was used since eviction last looked at it.
   uint8_t spill : 7 = 0;  // The table's count of spills when a unit wrote the record (runs.h), or 0 if it was loaded.
 

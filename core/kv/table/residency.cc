@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "core/base/check.h"
+#include "core/kv/costs/work.h"
 #include "core/kv/stored/layout.h"
 #include "core/kv/table/demand.h"
-#include "core/kv/costs/work.h"
 
 namespace mneme::kv {
 

@@ -69,8 +69,8 @@ class Runs {
   uint64_t lineage_;
   storage::Layers layers_;
   std::shared_ptr<const Summary> summary_;
-  size_t run_bytes_ = 0;  // The size of layers_.recent.
-  size_t frozen_runs_ = 0;  // The number of runs in layers_.recent that are being flushed.
+  size_t run_bytes_ = 0;          // The size of layers_.recent.
+  size_t frozen_runs_ = 0;        // The number of runs in layers_.recent that are being flushed.
   uint64_t flushed_version_ = 0;  // Records with a higher version are dirty, except as the next comment says.
   uint64_t spilled_version_ = 0;  // A record of this version is dirty only if it has the current spill_.
   uint8_t spill_ = 1;

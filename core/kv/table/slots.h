@@ -62,8 +62,8 @@ class Slots final : public Garbage {
   Heap& heap_;
   std::vector<std::unique_ptr<Page>> pages_;
   std::vector<uint64_t> marks_;  // a bit for each slot of pages_
-  size_t freed_slot_ = 0;  // free_some() has freed the slots before this one.
-  size_t freed_part_ = 0;  // The number of parts of freed_slot_ that are freed.
+  size_t freed_slot_ = 0;        // free_some() has freed the slots before this one.
+  size_t freed_part_ = 0;        // The number of parts of freed_slot_ that are freed.
 };
 
 }  // namespace mneme::kv

@@ -30,17 +30,17 @@
 #include <string_view>
 
 #include "core/base/hash.h"
-#include "core/kv/state/database_counts.h"
+#include "core/kv/costs/meter.h"
 #include "core/kv/effects/effects.h"
 #include "core/kv/effects/events.h"
 #include "core/kv/locks/commit_state.h"
-#include "core/kv/costs/meter.h"
+#include "core/kv/state/database_counts.h"
 #include "core/kv/state/shard_state.h"
+#include "core/kv/state/value.h"
 #include "core/kv/table/collection_view.h"
 #include "core/kv/table/string_value.h"
 #include "core/kv/table/unit_context.h"
 #include "core/kv/table/uses/access_times.h"
-#include "core/kv/state/value.h"
 #include "core/store/limits.h"
 #include "core/store/tuning.h"
 

@@ -48,7 +48,7 @@ void visit_segments(const StringValue& value, size_t begin, size_t end, auto vis
 
 void StringValue::visit(size_t begin, size_t end, const Visitor& visitor) const {
   visit_segments(*this, begin, end,
-               [&](size_t offset, std::string_view segment, const Field*) { return visitor(offset, segment); });
+                 [&](size_t offset, std::string_view segment, const Field*) { return visitor(offset, segment); });
 }
 
 void StringValue::append_to(std::string& out, size_t begin, size_t end) const {

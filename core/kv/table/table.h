@@ -21,13 +21,14 @@
 //
 // Determinism. Replicas that commit the same calls have the same totals, whatever they have in memory and in files.
 //
-// Lanes. No function suspends, except for a unit in a lane (core/kv/costs/lane.h), whose lookups wait for the files and never
-// miss. While that unit is suspended, flushes, merges, loading and eviction go on: they see the files of the committed
-// state, and leave the records that the unit has written or pinned (Meter::pin()) where they are.
+// Lanes. No function suspends, except for a unit in a lane (core/kv/costs/lane.h), whose lookups wait for the files and
+// never miss. While that unit is suspended, flushes, merges, loading and eviction go on: they see the files of the
+// committed state, and leave the records that the unit has written or pinned (Meter::pin()) where they are.
 #pragma once
 
 #include <memory>
 
+#include "core/kv/costs/value_set.h"
 #include "core/kv/stored/summary.h"
 #include "core/kv/table/cache.h"
 #include "core/kv/table/collection_writer.h"
@@ -38,7 +39,6 @@
 #include "core/kv/table/residency.h"
 #include "core/kv/table/store.h"
 #include "core/kv/table/string_writer.h"
-#include "core/kv/costs/value_set.h"
 
 namespace mneme::kv {
 

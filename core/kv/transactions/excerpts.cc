@@ -4,8 +4,8 @@
 
 #include "core/base/check.h"
 #include "core/kv/commands/transactions.h"
-#include "core/kv/table/pager.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/table/pager.h"
 
 namespace mneme::kv {
 

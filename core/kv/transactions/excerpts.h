@@ -10,8 +10,8 @@ namespace mneme::kv {
 
 struct ExcerptForm {
   uint64_t margin_bytes = 0;  // see Fetch
-  bool is_brief = false;  // Send only the name of a hash field that is longer than the margin and not wanted.
-  bool is_narrow = false;  // The margin is only one field.
+  bool is_brief = false;      // Send only the name of a hash field that is longer than the margin and not wanted.
+  bool is_narrow = false;     // The margin is only one field.
 };
 
 // Misses, throws and suspends like a read command. Deducts the size of the result from `bytes_left`, and may stop early

@@ -57,9 +57,7 @@ constexpr uint8_t kShardsMark = 2;
 template <class T>
 concept Text = std::is_convertible_v<T, std::string_view>;
 template <class T>
-concept List = requires(T list) {
-  list.emplace_back();
-};
+concept List = requires(T list) { list.emplace_back(); };
 
 template <class T>
 void put_member(const T& member, Writer<std::string>& out) {

@@ -52,7 +52,7 @@ struct PrepareReply {
 
 struct ShardClaim {
   Claim claim;
-  shard::SlotSet slots;  // The slots that the shard must have.
+  shard::SlotSet slots;         // The slots that the shard must have.
   bool passes_restore = false;  // the unit may run while a backup is loading
 };
 
@@ -74,7 +74,7 @@ struct Await {
 // A part of a key's value.
 struct WantedPart {
   enum class Extent : uint8_t {
-    kFirst,  // All of a short value. For a long one, the head and the fields at its ends.
+    kFirst,   // All of a short value. For a long one, the head and the fields at its ends.
     kString,  // a string whole, however long it is
     kWindow,  // the ranks [offset, offset + count) of one tree, counted from the place of (number, name)
   };
@@ -104,7 +104,7 @@ inline constexpr size_t kMaxFetchBytes = limits::kMaxLargeCommandBytes;
 struct Fetch {
   TransactionId transaction;
   uint64_t margin_bytes = 0;  // The size of the extra fields to send on each side of a window.
-  uint64_t max_bytes = 0;  // FETCH is refused if the reply would be larger.
+  uint64_t max_bytes = 0;     // FETCH is refused if the reply would be larger.
   std::vector<WantedPart> parts;
   std::vector<WantedScript> scripts;
 };
@@ -126,7 +126,7 @@ struct Excerpt {
   bool exists = false;
   Kind kind = Kind::kString;
   int64_t expire_at_ms = 0;
-  std::string bytes;  // Value::bytes
+  std::string bytes;           // Value::bytes
   uint64_t withheld_size = 0;  // The size of a long string whose bytes were not sent.
   std::vector<Window> windows;
 };
@@ -146,7 +146,7 @@ struct FetchReply {
 // One key that its participant must change and unlock.
 struct KeyRelease {
   std::string_view key;
-  uint64_t lock_id = 0;  // 0 stands for any lock of the transaction, and is valid only without changes.
+  uint64_t lock_id = 0;      // 0 stands for any lock of the transaction, and is valid only without changes.
   std::string_view changes;  // See changes.h. May be empty.
 };
 using KeyReleases = std::vector<KeyRelease>;
@@ -182,8 +182,8 @@ struct Commit {
   TransactionId transaction;
   KeyReleases releases;
   std::vector<TransactionId> finished;  // Transactions whose commit records can be dropped, as by FORGET.
-  std::vector<ScriptEntry> scripts;  // Scripts that the primary should remember, as after EVAL.
-  std::string_view replies;  // The replies that the session keeps, in the form of KeptReplies.
+  std::vector<ScriptEntry> scripts;     // Scripts that the primary should remember, as after EVAL.
+  std::string_view replies;             // The replies that the session keeps, in the form of KeptReplies.
   // The coordinator has messages to send, and needs a replica::Receipt. Encoded as a byte 1, or not at all.
   bool publishes = false;
   ShardReleases shards;
@@ -191,7 +191,7 @@ struct Commit {
 
 struct CommitReply {
   TransactionId transaction;
-  uint64_t round = 0;  // The primary's round. The transaction has committed if this equals its own round.
+  uint64_t round = 0;       // The primary's round. The transaction has committed if this equals its own round.
   std::string is_unlocked;  // a byte for each KeyRelease: 1 if the key is the primary's, so COMMIT has unlocked it
 };
 
@@ -211,8 +211,8 @@ struct BarrierChange {
 };
 
 struct BarrierReply {
-  int64_t until_ms = 0;  // 0 if the barrier is not up.
-  uint64_t slots = 0;  // The number of slots that the shard has.
+  int64_t until_ms = 0;         // 0 if the barrier is not up.
+  uint64_t slots = 0;           // The number of slots that the shard has.
   uint64_t oldest_lock_id = 0;  // 0: the shard has no locks
 };
 
@@ -225,7 +225,7 @@ struct OrderedCommand {
 };
 
 struct OrderedReply {
-  uint64_t slots = 0;  // The number of slots that the shard has.
+  uint64_t slots = 0;      // The number of slots that the shard has.
   std::string_view reply;  // Empty if the shard has applied a later command since.
 };
 

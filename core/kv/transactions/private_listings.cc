@@ -5,11 +5,11 @@
 
 #include "core/base/check.h"
 #include "core/base/text.h"
+#include "core/kv/costs/work.h"
 #include "core/kv/replies/errors.h"
 #include "core/kv/rows/scan_options.h"
 #include "core/kv/stored/scan_cursor.h"
 #include "core/kv/table/reading.h"
-#include "core/kv/costs/work.h"
 #include "core/protocol/bulk_strings.h"
 #include "core/protocol/reply.h"
 

@@ -5,8 +5,8 @@
 #include <set>
 
 #include "core/base/check.h"
-#include "core/kv/executor/executor.h"
 #include "core/kv/executor/blocker.h"
+#include "core/kv/executor/executor.h"
 #include "core/kv/transactions/changes.h"
 #include "core/kv/transactions/private_listings.h"
 
@@ -168,7 +168,8 @@ class PrivateTable final : private Lane, private KeyCopies {
   // A missed key takes memory before any limit has counted it.
   bool has_missed_enough() const override {
     constexpr uint64_t kBudgetOfMiss = 16 * limits::kKiB;
-    const uint64_t max_misses = std::clamp<uint64_t>(unit_.budget.bytes / kBudgetOfMiss, 1024, limits::kMaxLargeCommandArgs);
+    const uint64_t max_misses =
+        std::clamp<uint64_t>(unit_.budget.bytes / kBudgetOfMiss, 1024, limits::kMaxLargeCommandArgs);
     return table_.residency.has_missed() && result_.wanted.size() + table_.residency.misses().size() >= max_misses;
   }
 
@@ -215,9 +216,8 @@ class PrivateTable final : private Lane, private KeyCopies {
       return !fetched_.values.at(name).is_covered_by(order, one.second.size(),
                                                      table_.tuning->page_bytes / (order == Order::kByName ? 16 : 2));
     });
-    std::erase_if(wanted, [&](const WantedPart& part) {
-      return windows.contains({{part.key, part.database}, part.order});
-    });
+    std::erase_if(wanted,
+                  [&](const WantedPart& part) { return windows.contains({{part.key, part.database}, part.order}); });
     for (const auto& [name, order] : std::views::keys(windows))
       wanted.push_back({.database = name.second,
                         .key = name.first,
@@ -348,7 +348,7 @@ class PrivateTable final : private Lane, private KeyCopies {
   const Pauses* pauses_;  // may be null
   uint64_t reported_work_ = 0;
   std::vector<const Record*> installed_;  // in the order of fetched_.values
-  std::vector<size_t> message_ends_;  // Belongs to the current member.
+  std::vector<size_t> message_ends_;      // Belongs to the current member.
   size_t before_unit_ = 0;
   int64_t script_time_us_ = 0;  // The latest time that a script has seen, or 0.
   bool has_watched_key_changed_ = false;

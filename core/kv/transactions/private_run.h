@@ -17,12 +17,12 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/entries/batch.h"
 #include "core/kv/commands/dump/payload.h"
 #include "core/kv/effects/effects.h"
+#include "core/kv/entries/batch.h"
 #include "core/kv/executor/resources.h"
-#include "core/kv/transactions/value_copy.h"
 #include "core/kv/replies/unit_replies.h"
+#include "core/kv/transactions/value_copy.h"
 #include "core/shard/slot_rules.h"
 
 namespace mneme::kv {
@@ -90,15 +90,16 @@ struct PrivateResult {
   };
   std::vector<Member> members;
   std::map<std::string, std::string> changes;  // The encoded changes of each key (changes.h).
-  std::vector<ShardCommand> shard_commands;  // Each shard executes these before it applies `changes`.
-  size_t bytes = 0;  // The size of the changes, commands and replies.
+  std::vector<ShardCommand> shard_commands;    // Each shard executes these before it applies `changes`.
+  size_t bytes = 0;                            // The size of the changes, commands and replies.
 
   bool is_complete() const {
     return wanted.empty() && !wanted_answer && !needs_shard_locks && !over_budget && !is_slow;
   }
 };
 
-// Callbacks that act like the methods of a Lane (core/kv/costs/lane.h). Only one unit of a node may be suspended at a time.
+// Callbacks that act like the methods of a Lane (core/kv/costs/lane.h). Only one unit of a node may be suspended at a
+// time.
 struct Pauses {
   std::function<void(uint64_t work)> pause;  // Receives the work since the last pause.
   std::function<void()> throw_if_cancelled;

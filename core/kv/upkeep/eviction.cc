@@ -2,8 +2,8 @@
 
 #include "core/base/check.h"
 #include "core/kv/commands/rows.h"
-#include "core/kv/replies/errors.h"
 #include "core/kv/executor/running_unit.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/stored/listing.h"
 #include "core/store/probes.h"
 

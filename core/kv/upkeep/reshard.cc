@@ -6,8 +6,8 @@
 #include "core/kv/commands/restore/restored_part.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/commands/rows.h"
-#include "core/kv/replies/errors.h"
 #include "core/kv/executor/running_unit.h"
+#include "core/kv/replies/errors.h"
 #include "core/store/probes.h"
 
 namespace mneme::kv {

@@ -19,14 +19,14 @@ enum class Verdict : uint8_t {
   kMayLackWrites,  // the lost replicas may have acknowledged later writes
   kUnavailable,    // no replica has survived
   kEmptied,        // no replica has survived, and the operator has accepted the loss
-  kSkipped,  // Like kComplete, but an entry was skipped, so later commands may have had other effects.
+  kSkipped,        // Like kComplete, but an entry was skipped, so later commands may have had other effects.
 };
 
 struct ShardReport {
   GroupId group;
   shard::SlotRange slots;
   Verdict verdict = Verdict::kUnavailable;
-  NodeId node;  // The node with the only replica; 0 with kUnavailable.
+  NodeId node;                // The node with the only replica; 0 with kUnavailable.
   uint64_t keys = 0;          // in all databases, including expired ones that are not removed yet
   int64_t last_entry_ms = 0;  // the leader's wall clock at the last surviving entry, since the Unix epoch; 0: none
 
@@ -49,7 +49,7 @@ struct Report {
   ClusterId old_cluster;
   ClusterId cluster;                // 0 in a dry run
   uint32_t old_copies = 0;          // the replication factor of the old cluster
-  bool is_map_complete = false;  // If false, the last changes to users may be missing.
+  bool is_map_complete = false;     // If false, the last changes to users may be missing.
   std::vector<NodeId> nodes;        // the survivors, ascending
   std::vector<ShardReport> shards;  // Ordered by slots, without the meta group.
   std::vector<std::string> warnings;

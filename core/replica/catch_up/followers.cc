@@ -146,8 +146,7 @@ LogStretch Followers::from_memory(LogIndex after, LogIndex last, size_t max_byte
 }
 
 Result<LogStretch> Followers::read(LogIndex after) {
-  const size_t max_bytes =
-      config_.raft.max_append_bytes != 0 ? config_.raft.max_append_bytes : limits::kMaxAppendBytes;
+  const size_t max_bytes = config_.raft.max_append_bytes != 0 ? config_.raft.max_append_bytes : limits::kMaxAppendBytes;
   if (after >= raft_.log().base().index) return from_memory(after, raft_.status().commit, max_bytes);
   if (!is_retained(after)) return fail(ErrorCode::kNotFound, "the leader has no room for the entries that follow");
   env_.trace.reached(Probe::retained_log_read);

@@ -71,7 +71,7 @@ class Followers : private ReplicaPart {
   Needs needs() const;
   LogStretch from_memory(LogIndex after, LogIndex last, size_t max_bytes) const;
 
-  Term term_;  // The term in which this replica leads. The other fields belong to that term.
+  Term term_;               // The term in which this replica leads. The other fields belong to that term.
   std::deque<Mark> marks_;  // ascending; only the first is older than the lag at which a follower is behind
   std::map<ReplicaId, std::shared_ptr<Repair>> repairs_;
   RetainedLog retained_;

@@ -19,10 +19,10 @@ class Repair {
   Repair(uint64_t slack_bytes, Instant now)
       : slack_(static_cast<int64_t>(slack_bytes)), credit_(slack_), moved_at_(now), nearest_at_(now) {}
 
-  LogIndex snapshot;  // The index of the snapshot whose files are being sent; 0 if none.
+  LogIndex snapshot;             // The index of the snapshot whose files are being sent; 0 if none.
   bool expects_entries = false;  // The leader retains the entries after that snapshot.
   bool needs_files = false;      // the follower has refused entries that its leader believed to fit its log
-  bool is_for_sick = false;  // The follower's node is slow by itself, so writers must not wait for it.
+  bool is_for_sick = false;      // The follower's node is slow by itself, so writers must not wait for it.
 
   // Call when a transfer begins that has `bytes` to send if clients write nothing more.
   void begin_transfer(uint64_t bytes, Instant now) {

@@ -15,8 +15,8 @@ namespace mneme::replica {
 class DiskWatch final : public env::Disk {
  public:
   explicit DiskWatch(const Env& base)
-      : disk_(base.disk), env_{base.scheduler, base.clock, base.network, *this,
-                               base.random,    base.trace, base.tuning,  base.workers} {}
+      : disk_(base.disk),
+        env_{base.scheduler, base.clock, base.network, *this, base.random, base.trace, base.tuning, base.workers} {}
   DiskWatch(const DiskWatch&) = delete;
   DiskWatch& operator=(const DiskWatch&) = delete;
 

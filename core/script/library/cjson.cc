@@ -31,13 +31,13 @@ void update_switch(lua_State* lua, int& setting, bool allows_null) {
   return setting == JsonSettings::kNull ? push_text(lua, "null") : lua_pushboolean(lua, setting);
 }
 
-template <int JsonSettings::*kSetting, int kMax = INT32_MAX>
+template <int JsonSettings::* kSetting, int kMax = INT32_MAX>
 int integer_setting(lua_State* lua) {
   update_integer(lua, 1, settings_for(lua, 1).*kSetting, 1, kMax);
   return 1;
 }
 
-template <int JsonSettings::*kSetting, bool kAllowsNull = false>
+template <int JsonSettings::* kSetting, bool kAllowsNull = false>
 int switch_setting(lua_State* lua) {
   update_switch(lua, settings_for(lua, 1).*kSetting, kAllowsNull);
   return 1;

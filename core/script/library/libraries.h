@@ -35,7 +35,7 @@ struct LibraryState {
 
 // Lua's standard libraries, without access to the system. Call it first.
 void open_standard(lua_State* lua, RunState& run);
-void open_patterns(lua_State* lua);                 // string.find, match, gmatch and gsub
+void open_patterns(lua_State* lua);  // string.find, match, gmatch and gsub
 void open_redis(lua_State* lua, LibraryState& state);
 void open_server(lua_State* lua, RunState& run);  // The additions of Dialect::kValkey.
 // As in Valkey, the code of a library sees only a part of the table `server`, and its functions see all globals. Call

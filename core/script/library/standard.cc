@@ -85,7 +85,8 @@ int base_collectgarbage(lua_State* lua) {
 
 int string_rep(lua_State* lua) {
   const std::string_view repeated = text_at(lua, 1);
-  const size_t size = repeated.size() * static_cast<size_t>(std::clamp<int64_t>(luaL_checkinteger(lua, 2), 0, INT32_MAX));
+  const size_t size =
+      repeated.size() * static_cast<size_t>(std::clamp<int64_t>(luaL_checkinteger(lua, 2), 0, INT32_MAX));
   TextBuilder text(lua);
   char* out = text.extend(size);
   for (size_t done = repeated.copy(out, size); done < size; done *= 2) {

@@ -40,7 +40,7 @@ abi::String* intern(lua_State*, const char*, size_t) INTERCEPTS(luaS_newlstr);
 
 namespace {
 
-constexpr size_t kSmallTableSlots = 32;  // Up to this size, operations on a table have a flat price.
+constexpr size_t kSmallTableSlots = 32;        // Up to this size, operations on a table have a flat price.
 constexpr uint32_t kLargestKey = INT_MAX - 2;  // Lua's MAX_INT
 
 // The nodes that a lookup of `key` may visit.

@@ -106,9 +106,9 @@ class Sandbox {
   lua_State* lua_ = nullptr;  // the main thread, which lies in the heap
   Host* host_ = nullptr;
   RunLimits allowed_;
-  uint64_t budget_ = 0;  // The work given to enter().
+  uint64_t budget_ = 0;        // The work given to enter().
   uint64_t renewed_work_ = 0;  // The work that end_command() has given back to the budget.
-  uint64_t work_left_ = 0;  // The budget that remains after the current slice.
+  uint64_t work_left_ = 0;     // The budget that remains after the current slice.
   uint64_t slice_ = 0;
   uint64_t slice_left_ = 0;
   uint64_t unreported_ = 0;  // Work that the host has not been told of, without that of the current slice.

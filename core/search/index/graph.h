@@ -21,7 +21,7 @@ class Graph {
   ~Graph();
 
   void put(Id id, const double* vector);  // The id must be new, or have been removed.
-  void remove(Id id);  // The id must be in the graph.
+  void remove(Id id);                     // The id must be in the graph.
   // Returns up to `count` near ids, from the farthest to the nearest. The graph must not be empty, nor `count` 0.
   std::vector<Id> nearest(const double* vector, size_t count);
 

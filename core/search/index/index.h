@@ -53,10 +53,10 @@ class Index {
 
   struct View {
     std::shared_ptr<const Ids> ids;
-    uint64_t words = 0;        // The number of words in the TEXT attributes of these keys.
-    uint64_t length = 0;       // The sum of their length_of().
+    uint64_t words = 0;         // The number of words in the TEXT attributes of these keys.
+    uint64_t length = 0;        // The sum of their length_of().
     uint64_t invalid_keys = 0;  // The number of invalid keys, which are not in `ids`.
-    int64_t first_due_ms = 0;  // The earliest time of set_due(), or 0.
+    int64_t first_due_ms = 0;   // The earliest time of set_due(), or 0.
   };
   View view() const;
 

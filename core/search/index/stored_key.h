@@ -7,8 +7,8 @@
 
 #include <map>
 
-#include "core/kv/json/path.h"
 #include "core/kv/costs/lane.h"
+#include "core/kv/json/path.h"
 #include "core/kv/stored/listing.h"
 #include "core/kv/stored/value_reader.h"
 #include "core/search/index/working_memory.h"
@@ -66,7 +66,7 @@ class StoredKey final : private kv::Lane {
   std::optional<kv::ValueReader> pages_;
   std::optional<kv::ValueReader> deadlines_;
   storage::ReadBuffers buffers_;
-  std::string flat_;                        // the fields of a large value without pages
+  std::string flat_;  // the fields of a large value without pages
   // The loaded chunks of a paged document; otherwise each path would load them again.
   std::map<uint64_t, std::string> chunks_;
   uint64_t path_work_ = 0;

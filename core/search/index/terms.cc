@@ -90,8 +90,7 @@ void Terms::remove(Id id, Footprint& footprint) {
 }
 
 void Terms::find(const TermPattern& pattern, const Ids& within, Ids& found, storage::Pace& pace) const {
-  visit(
-      pattern, [&](const Term& term) { return add_ids(term.second, within, found); }, pace);
+  visit(pattern, [&](const Term& term) { return add_ids(term.second, within, found); }, pace);
 }
 
 void Terms::visit(const TermPattern& pattern, const std::function<size_t(const Term&)>& visitor,

@@ -30,7 +30,7 @@ class Terms {
   struct Posting {
     Id first = 0;               // the only key, unless there are `many`
     std::unique_ptr<Ids> many;  // most terms have one key, for which a bitmap would be too large
-    std::string stem;  // Empty if the term is its own stem or is short, or if the attribute has no stems.
+    std::string stem;           // Empty if the term is its own stem or is short, or if the attribute has no stems.
   };
   using Term = std::pair<const std::string, Posting>;
 

@@ -75,9 +75,9 @@ class Vectors {
   size_t linked_of_last_ = 0;  // How many vectors of the last key in `to_link_` are linked.
 
   std::unique_ptr<Graph> graph_;
-  std::deque<Node> nodes_;  // Indexed by the node's id in the graph.
+  std::deque<Node> nodes_;              // Indexed by the node's id in the graph.
   std::map<uint64_t, Id> by_identity_;  // the nodes that have an owner; see Metric::identity_of()
-  std::vector<Id> removed_nodes_;  // The nodes without an owner, which can be reused.
+  std::vector<Id> removed_nodes_;       // The nodes without an owner, which can be reused.
 };
 
 }  // namespace mneme::search

@@ -80,7 +80,8 @@ Result<Description> Description::merged(kv::Args parts) {
   for (const std::string_view part : parts) {
     Reader in(part);
     all.definition = in.blob();
-    for (uint64_t* sum : {&all.keys, &all.invalid_keys, &all.words, &all.bytes, &all.unlinked_vectors}) *sum += in.u64();
+    for (uint64_t* sum : {&all.keys, &all.invalid_keys, &all.words, &all.bytes, &all.unlinked_vectors})
+      *sum += in.u64();
     if (!in.ok() || !in.at_end()) return malformed_part();
   }
   return all;

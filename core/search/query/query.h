@@ -44,7 +44,7 @@ struct Query {
   std::optional<Nearest> nearest;
   std::optional<kv::Args> keys;                   // INKEYS
   std::optional<std::vector<Returned>> returned;  // RETURN. Without it, the reply has the whole value.
-  std::string_view sorted_by;  // SORTBY. If empty, hits are sorted by distance or score.
+  std::string_view sorted_by;                     // SORTBY. If empty, hits are sorted by distance or score.
   bool is_descending = false;
   bool shows_scores = false;
   size_t offset = 0;

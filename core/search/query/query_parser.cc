@@ -35,7 +35,7 @@ constexpr size_t kMaxNesting = 48;  // bounds the stack
 // The TEXT attributes in which words are searched.
 struct Scope {
   std::vector<size_t> attributes;  // ascending
-  bool is_named = false;  // True if '@' names the attributes, and not only INFIELDS.
+  bool is_named = false;           // True if '@' names the attributes, and not only INFIELDS.
 };
 
 // What a clause is the operand of.

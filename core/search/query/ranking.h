@@ -30,7 +30,7 @@ class Ranking {
   };
   struct Best {
     std::vector<Ranked> hits;  // in their order
-    bool is_cut = false;  // True if `max_bytes` has cut off further hits.
+    bool is_cut = false;       // True if `max_bytes` has cut off further hits.
   };
 
   // Whether the query uses scores, and these depend on the keys of all shards.

@@ -45,7 +45,7 @@ using Hit = BasicHit<std::string>;
 // Collects hits in small blocks, so it needs hardly more memory than their bytes.
 class ResultsWriter {
  public:
-  static constexpr size_t kBytesOfHit = 24;  // The encoded size of a hit, without its texts.
+  static constexpr size_t kBytesOfHit = 24;   // The encoded size of a hit, without its texts.
   static constexpr size_t kBytesOfField = 8;  // The encoded size of a field, without its name and value.
 
   void add_hit(std::string_view key, std::string_view nearness, std::string_view rank, double score);

@@ -49,7 +49,7 @@ struct Round {
   ScoreStatistics statistics;
   // For kRead.
   std::vector<std::string_view> keys;
-  bool closes = false;  // True if no further round follows, unless `is_checked` finds a torn transaction.
+  bool closes = false;      // True if no further round follows, unless `is_checked` finds a torn transaction.
   bool is_checked = false;  // True if the replies to this round are checked for torn transactions.
 
   std::string encoded() const;
@@ -68,14 +68,14 @@ struct Part {
   enum class Kind : uint8_t {
     kLost,        // this replica does not have the snapshot, so the search must open again
     kStatistics,  // Only statistics, without hits.
-    kSomeHits,  // The best hits; `max_bytes` has cut off the others.
-    kAllHits,  // All hits that can matter for the page.
-    kPage,  // The page with its content, from the only shard. The search is closed.
+    kSomeHits,    // The best hits; `max_bytes` has cut off the others.
+    kAllHits,     // All hits that can matter for the page.
+    kPage,        // The page with its content, from the only shard. The search is closed.
   };
 
   Kind kind = Kind::kLost;
   Snapshot snapshot;
-  LogIndex watched_from;  // The list of included transactions is complete from this entry on.
+  LogIndex watched_from;               // The list of included transactions is complete from this entry on.
   std::vector<uint64_t> transactions;  // for kOpen the included ones, otherwise the late ones
   ScoreStatistics statistics;
   std::string_view results;  // the rest of the bytes

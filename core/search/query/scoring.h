@@ -80,7 +80,7 @@ class Scorer {
     static uint64_t bit_of(const Terms::Term* term);
 
     std::vector<Entry> entries;  // Sorted by address.
-    uint64_t bits = 0;  // The union of the entries' bit_of(): a small Bloom filter.
+    uint64_t bits = 0;           // The union of the entries' bit_of(): a small Bloom filter.
   };
   // A wanted term in one attribute of the key that is being scored.
   struct Found {
@@ -115,14 +115,14 @@ class Scorer {
 
   double certain_rarity_ = 0;                   // the sum for `*` and the tags that every hit has
   std::vector<std::pair<Node, double>> nodes_;  // the other parts that every hit meets, with their weights
-  std::set<uint64_t> wanted_;  // The hashes of the terms in nodes_.
-  std::map<size_t, Addresses> addresses_;  // Keyed by attribute.
+  std::set<uint64_t> wanted_;                   // The hashes of the terms in nodes_.
+  std::map<size_t, Addresses> addresses_;       // Keyed by attribute.
   // For the hash of each prefix, the rarity of its first terms.
   std::map<uint64_t, std::map<std::string, double, std::less<>>> expansions_;
 
   // About the key that is being scored.
   mutable std::vector<Found> found_;  // sorted
-  mutable double damping_ = 0;  // Grows with the key's length.
+  mutable double damping_ = 0;        // Grows with the key's length.
 };
 
 }  // namespace mneme::search

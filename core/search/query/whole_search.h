@@ -66,7 +66,7 @@ class WholeSearch {
   bool needs_check_ = false;
   // The transactions that the snapshots include. Without a value, any transaction may be included.
   std::optional<std::set<uint64_t>> included_;
-  Round ranking_;                               // the next round that ranks
+  Round ranking_;  // the next round that ranks
   size_t page_bytes_ = 0;
 };
 

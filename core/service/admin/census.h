@@ -31,9 +31,9 @@ class Census {
 
   struct Findings {
     std::string status;                  // this node's MNEME.STATUS
-    std::string map;  // This node's MNEME.MAP; empty while it starts.
-    bool asked_peers = false;  // False while the node starts.
-    std::vector<std::string> reports;  // This node's report, then those of the peers that have answered.
+    std::string map;                     // This node's MNEME.MAP; empty while it starts.
+    bool asked_peers = false;            // False while the node starts.
+    std::vector<std::string> reports;    // This node's report, then those of the peers that have answered.
     std::vector<std::string> obstacles;  // The reasons why the planner cannot proceed (core/shard/planner.h).
   };
 

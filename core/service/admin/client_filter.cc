@@ -23,7 +23,7 @@ Result<ClientTest> parse_type_test(std::string_view type) {
 
 // `since`: the time from which the seconds count.
 Result<ClientTest> parse_age_test(const Clients& clients, std::string_view name, std::string_view text,
-                                  Instant Client::*since) {
+                                  Instant Client::* since) {
   const int64_t seconds = TRY(kv::checked_integer(text, fmt::format("ERR {} is not an integer or out of range", name)));
   if (seconds <= 0) return kv::rejected(fmt::format("ERR {} should be greater than 0", name));
   return

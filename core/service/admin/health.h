@@ -50,7 +50,7 @@ class Health {
     Instant led_at;  // when the replica last knew a leader
     bool caught_up;
     std::optional<replica::Call> proof;  // the read that is under way
-    Instant proof_due;  // A slower read proves nothing, because the leader has advanced meanwhile.
+    Instant proof_due;                   // A slower read proves nothing, because the leader has advanced meanwhile.
   };
 
   void look();

@@ -15,8 +15,8 @@ inline constexpr std::string_view kWrongPassword = "WRONGPASS invalid username-p
 
 struct Login {
   SharedUser user;                 // set for every client in the ClientTable
-  bool is_accepted = false;  // The client has given a password, or connected while none was needed.
-  std::string password_hash;  // Empty if the client has given no password.
+  bool is_accepted = false;        // The client has given a password, or connected while none was needed.
+  std::string password_hash;       // Empty if the client has given no password.
   bool is_changing_users = false;  // True during ACL SETUSER or DELUSER, whose reply must still be sent.
   // The rules that this command proposes for the client's own user. They do not end this login.
   std::string proposed_rules;

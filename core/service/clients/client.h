@@ -37,21 +37,21 @@ struct Client {
   uint64_t sent_bytes = 0;
   size_t input_bytes = 0;  // memory of its unfinished and queued commands
   size_t watched_keys = 0;
-  bool can_redirect = false;  // Set by CLIENT CAPA.
-  bool is_untouching = false;  // Set by CLIENT NO-TOUCH.
+  bool can_redirect = false;     // Set by CLIENT CAPA.
+  bool is_untouching = false;    // Set by CLIENT NO-TOUCH.
   bool is_evicted_last = false;  // Set by CLIENT NO-EVICT; see buffers.h.
-  bool gives_up_order = false;  // Set by CLIENT NO-ORDER; see core/service/routing/waves.h.
+  bool gives_up_order = false;   // Set by CLIENT NO-ORDER; see core/service/routing/waves.h.
   int64_t queued = -1;           // commands of its open transaction; -1: there is none
   uint8_t database = 0;
-  uint64_t pattern_steps = 0;  // Steps of pattern matching in the current batch (pattern_budget.h).
-  Waiter* waiter = nullptr;  // Set during a blocking command.
+  uint64_t pattern_steps = 0;        // Steps of pattern matching in the current batch (pattern_budget.h).
+  Waiter* waiter = nullptr;          // Set during a blocking command.
   Subscriber* subscriber = nullptr;  // Set for every Redis client.
-  Tracking* tracking = nullptr;  // Set while CLIENT TRACKING is on.
+  Tracking* tracking = nullptr;      // Set while CLIENT TRACKING is on.
   bool is_monitor = false;
   bool is_on_sentinel_port = false;
   uint64_t written_slots = 0;                    // for WAIT; see replica_count.h
   uint64_t joined_import = 0;                    // see open_import.h
-  std::shared_ptr<BackupPin> backup_pin;  // Set by MNEME.BACKUP PIN.
+  std::shared_ptr<BackupPin> backup_pin;         // Set by MNEME.BACKUP PIN.
   std::shared_ptr<ClusterBarrier> backup_pause;  // Set by MNEME.BACKUP PAUSE.
 
   bool is_subscribed() const { return subscriber != nullptr && subscriber->is_subscribed(); }

@@ -1,7 +1,7 @@
 #include "core/service/clients/client_pause.h"
 
-#include "core/kv/rows/acl_categories.h"
 #include "core/kv/commands/scripting/libraries.h"
+#include "core/kv/rows/acl_categories.h"
 #include "core/replica/replica.h"
 #include "core/script/shebang.h"
 

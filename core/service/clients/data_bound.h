@@ -23,8 +23,8 @@ constexpr uint64_t ceiling_above(uint64_t bound) { return bound + std::min(bound
 
 // Encoded as three u64 and a u8.
 struct DataVerdict {
-  uint64_t revision = 0;  // The revision of the shard::Eviction settings that the verdict used.
-  uint64_t bytes = 0;  // The size of all shards.
+  uint64_t revision = 0;          // The revision of the shard::Eviction settings that the verdict used.
+  uint64_t bytes = 0;             // The size of all shards.
   uint64_t ceiling = UINT64_MAX;  // Above this size, no write may add data.
   bool can_evict = false;
 };
@@ -53,7 +53,7 @@ class DataBound {
   const MapCache& map_;
   const replica::ReplicaTable& replicas_;
   DataVerdict verdict_;
-  Instant stale_at_{INT64_MIN};  // When `verdict_` becomes too old to use.
+  Instant stale_at_{INT64_MIN};   // When `verdict_` becomes too old to use.
   Instant gives_up_at_ = kNever;  // When waiting writes fail, unless eviction makes progress.
   Instant refused_at_{INT64_MIN};
   mutable uint64_t own_bytes_ = 0;

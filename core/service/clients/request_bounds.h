@@ -1,7 +1,7 @@
 // The current size limits of a command or transaction.
 //
-// A long one is staged (core/kv/entries/staging.h). Every node on its way holds several copies of it, so the bounds shrink with
-// the smallest memory budget that this node has heard of.
+// A long one is staged (core/kv/entries/staging.h). Every node on its way holds several copies of it, so the bounds
+// shrink with the smallest memory budget that this node has heard of.
 #pragma once
 
 #include "core/protocol/size_errors.h"

@@ -45,7 +45,7 @@ class UserTable {
   uint64_t revision() const { return stored_.revision; }
   const ByName& all() const { return users_; }
   SharedUser find(std::string_view name) const;  // Returns null for an unknown user.
-  bool is_open() const { return is_open_; }  // True if clients need not log in.
+  bool is_open() const { return is_open_; }      // True if clients need not log in.
 
  private:
   void load_default();

@@ -73,7 +73,7 @@ class ClientBatch {
  private:
   ClientRequest& enlist(ClientRequest& request);  // `request` is the last of requests_.
   ClientRequest& add_command(const kv::CommandSpec& spec, kv::Args args, const kv::CommandMeta& meta);
-  void track(ClientRequest& request);  // For a client with CLIENT TRACKING.
+  void track(ClientRequest& request);                // For a client with CLIENT TRACKING.
   void let_others_run(const kv::CommandSpec& spec);  // before a local command
   void complete_replies();                           // gives each executed request its text
   uint64_t drop_from_blocked_pop(std::vector<replica::Request*>& pending);
@@ -90,7 +90,7 @@ class ClientBatch {
   ClientOutput& output_;
 
   std::vector<ClientRequest> requests_;
-  size_t bytes_ = 0;  // The encoded size of the requests for shards.
+  size_t bytes_ = 0;                               // The encoded size of the requests for shards.
   size_t reply_bytes_ = 0;                         // estimated size of the replies
   std::function<void(ClientRequest&)> take_last_;  // The callback of add_last().
   Instant begun_;

@@ -23,7 +23,7 @@ class KeyUses {
 
  private:
   std::span<replica::Request* const> requests_;  // Empty if no request is OBJECT IDLETIME or OBJECT FREQ.
-  std::vector<kv::KeyUse> uses_;  // One for each such request, as of before the batch.
+  std::vector<kv::KeyUse> uses_;                 // One for each such request, as of before the batch.
   bool counts_uses_ = false;                     // the policy is LFU
 };
 

@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "core/kv/replies/errors.h"
 #include "core/kv/entries/internal.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/state/session_id.h"
 #include "core/store/tuning.h"
 

@@ -50,9 +50,9 @@ class SessionNumbering {
   Clients& clients_;
   const Client& client_;
   ClientBatch& batch_;
-  SessionId session_;  // Set by SESSION RESUME; 0 if there is none.
-  std::string failure_;  // Why the session cannot be used; empty if it can.
-  bool is_expired_ = false;  // The last check found the session expired, so no further check is made.
+  SessionId session_;                // Set by SESSION RESUME; 0 if there is none.
+  std::string failure_;              // Why the session cannot be used; empty if it can.
+  bool is_expired_ = false;          // The last check found the session expired, so no further check is made.
   Instant checked_at_;               // when the meta group was last asked for the session
   uint64_t sequence_ = 0;            // sequence number of the next command; 0: none
   uint64_t ack_ = 0;                 // the client has the replies up to this sequence number

@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "core/base/text.h"
-#include "core/kv/replies/errors.h"
 #include "core/kv/entries/internal.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/state/session_id.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/access/logins.h"

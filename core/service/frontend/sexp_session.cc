@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <deque>
 
-#include "core/kv/rows/command.h"
 #include "core/kv/replies/errors.h"
+#include "core/kv/rows/command.h"
 #include "core/protocol/reply_reader.h"
 #include "core/protocol/request.h"
 #include "core/protocol/sexp.h"

@@ -26,7 +26,7 @@ class Transaction {
   size_t watched_keys() const { return watched_.size(); }
   bool is_held_by(const ClientPause& pause) const;  // True if the pause holds one of the queued commands.
   size_t memory_bytes() const;                      // for Buffers
-  size_t allocated_bytes() const {  // Like memory_bytes(), plus spare capacity.
+  size_t allocated_bytes() const {                  // Like memory_bytes(), plus spare capacity.
     return bytes_ + overhead_bytes_ + requests_.capacity() * sizeof(ClientRequest);
   }
   // The database of the client's next command.
@@ -72,12 +72,12 @@ class Transaction {
 
   State state_ = State::kNone;
   std::vector<ClientRequest> requests_;
-  size_t bytes_ = 0;  // The encoded size of `requests_`.
-  size_t overhead_bytes_ = 0;  // The memory of their lists of words, and of `watched_`.
+  size_t bytes_ = 0;                                   // The encoded size of `requests_`.
+  size_t overhead_bytes_ = 0;                          // The memory of their lists of words, and of `watched_`.
   std::set<std::pair<uint8_t, std::string>> watched_;  // the database and key of each guard
   bool lacks_guard_ = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
   std::optional<bool> for_all_shards_;  // Whether the first request that is not local goes to all shards.
-  uint8_t database_ = 0;                               // set by MULTI; a queued SELECT changes it
+  uint8_t database_ = 0;                // set by MULTI; a queued SELECT changes it
 };
 
 }  // namespace mneme::node

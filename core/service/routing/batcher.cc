@@ -57,11 +57,11 @@ struct Batcher::Batch {
   Batch(fiber::Scheduler& scheduler, GroupId group, const kv::Origin& origin, std::span<Request* const> requests)
       : call(scheduler, group, origin, {requests.begin(), requests.end()}) {}
 
-  std::list<Request> orphans;  // Copies of the requests of members that have left.
+  std::list<Request> orphans;                  // Copies of the requests of members that have left.
   std::forward_list<std::string> permissions;  // The permissions of the orphans.
   replica::Call call;
   Kind kind = kReads;
-  bool has_trials = false;  // A batch of reads has scripts or writes that are tried as reads.
+  bool has_trials = false;   // A batch of reads has scripts or writes that are tried as reads.
   size_t last_executed = 0;  // the position of the request after which a costly entry has deferred the rest
   size_t sent_writers = 0;   // its share in Batcher::sent_writers_
   boost::container::small_vector<Member*, 8> members;

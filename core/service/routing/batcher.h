@@ -55,7 +55,7 @@ class Batcher {
     const std::vector<replica::Request*>& rest() const { return rest_; }
 
     struct Summary {
-      GroupId costly;  // A group whose batch was costly (Call::was_costly); 0 if there is none.
+      GroupId costly;               // A group whose batch was costly (Call::was_costly); 0 if there is none.
       bool has_reads_left = false;  // True if the caller should send some reads again without a pause.
     };
     Summary wait(Instant deadline);
@@ -66,8 +66,8 @@ class Batcher {
       GroupId group;
       boost::container::small_vector<replica::Request*, 4> requests = {};
       std::shared_ptr<Batch> batch = nullptr;  // Null if the part was not joined, or has left.
-      bool is_tried_as_reads = false;  // The requests have the flag kv::kAsRead.
-      size_t position = 0;  // The position of the part's first request in the batch.
+      bool is_tried_as_reads = false;          // The requests have the flag kv::kAsRead.
+      size_t position = 0;                     // The position of the part's first request in the batch.
     };
 
     void join(Part& part, bool joins_reads);
@@ -78,7 +78,7 @@ class Batcher {
     Batcher& batcher_;
     std::vector<Part> parts_;
     std::vector<replica::Request*> rest_;
-    size_t unsettled_ = 0;  // The number of parts without an outcome.
+    size_t unsettled_ = 0;     // The number of parts without an outcome.
     bool reads_here_ = false;  // a part goes to a follower on this node
     fiber::Condition settled_;
   };
@@ -123,8 +123,8 @@ class Batcher {
   ReadHints script_hints_;
   // The next four count parts with writes.
   size_t unsent_writers_ = 0;
-  size_t sent_writers_ = 0;  // Sent, and not settled.
-  size_t last_writers_ = 0;  // Sent together by the last send_all().
+  size_t sent_writers_ = 0;     // Sent, and not settled.
+  size_t last_writers_ = 0;     // Sent together by the last send_all().
   size_t awaited_writers_ = 0;  // Settled lately, less those that have joined since.
   Instant awaited_until_;
   bool has_unsent_reads_ = false;

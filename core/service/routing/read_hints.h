@@ -44,7 +44,7 @@ class ReadHints {
   static constexpr int kLongestPause = 1023;
 
   struct Hint {
-    int pause = 0;  // The number of attempts to skip between two that are made.
+    int pause = 0;    // The number of attempts to skip between two that are made.
     int skipped = 0;  // The number still to skip before the next attempt.
   };
 

@@ -502,7 +502,7 @@ Router::Next Router::do_without_locks(Work& work, Requests unit) {
       first.settle(Outcome::kNotDone, "not all shards have answered");
     return Next::kPause;
   }
-  for (bool has_written = false; Request * request : unit) {
+  for (bool has_written = false; Request* request : unit) {
     const uint8_t flags = std::exchange(request->meta.flags, 0);
     request->settle(Outcome::kPending, {});
     Work alone{{request}, work.options, work.budget};

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "core/kv/executor/key_reader.h"
 #include "core/kv/executor/blocker.h"
+#include "core/kv/executor/key_reader.h"
 #include "core/kv/state/session_id.h"
 #include "core/service/routing/scatter.h"
 

@@ -63,12 +63,12 @@ class CommitAttempt {
   // Ordered from best to worst.
   enum class Answer : uint8_t {
     kTaken,
-    kWait,  // Wait for a younger transaction, at blocker().
-    kAskAgain,  // The participant at blocker() has not answered, or was split.
-    kGiveWay,  // Give way to an older transaction or a barrier, at blocker().
+    kWait,       // Wait for a younger transaction, at blocker().
+    kAskAgain,   // The participant at blocker() has not answered, or was split.
+    kGiveWay,    // Give way to an older transaction or a barrier, at blocker().
     kBroken,     // a lock is lost
     kTooLong,    // the values exceed Context::max_bytes
-    kTooLarge,  // Set by the caller: another limit is exceeded.
+    kTooLarge,   // Set by the caller: another limit is exceeded.
     kRestoring,  // a participant is loading a backup
   };
   Answer take(ShardBatches& answered, ShardClocks::RoundTrip trip = {});

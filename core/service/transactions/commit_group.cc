@@ -28,7 +28,7 @@ void give_messages(kv::PrivateResult::Member& member, std::span<Request* const> 
   CHECK(member.message_ends.size() == requests.size());
   std::vector<kv::Publication>& messages = member.effects.messages;
   Request* unit = requests.front();
-  for (size_t at = 0, next = 0; Request * request : requests) {
+  for (size_t at = 0, next = 0; Request* request : requests) {
     if (begins_unit(request)) unit = request;
     request->published.clear();
     for (const size_t end = std::min(member.message_ends[at++], messages.size()); next < end; ++next)
@@ -55,9 +55,8 @@ std::vector<kv::WantedPart> named_parts(std::span<Request* const> requests) {
   };
   std::vector<Mention> mentions;
   for (const Request* request : requests)
-    kv::for_each_key(*request->spec, request->args(), [&](std::string_view key) {
-      mentions.push_back({{key, request->meta.database}, request});
-    });
+    kv::for_each_key(*request->spec, request->args(),
+                     [&](std::string_view key) { mentions.push_back({{key, request->meta.database}, request}); });
   std::ranges::stable_sort(mentions, {}, &Mention::name);
   std::vector<kv::WantedPart> parts;
   parts.reserve(mentions.size());
@@ -162,7 +161,7 @@ void CommitGroup::dissolve() {
 void give_replies(kv::PrivateResult::Member& member, std::span<Request* const> requests, replica::ReplyMemory& memory) {
   CHECK(member.replies.size() == requests.size());
   size_t reply_bytes = 0;
-  for (size_t at = 0; Request * request : requests) {
+  for (size_t at = 0; Request* request : requests) {
     const std::string_view reply = member.replies.text(at);
     request->settle(Outcome::kDone, {});
     request->was_coordinated = true;

@@ -6,8 +6,8 @@
 
 #include "core/base/check.h"
 #include "core/fiber/scope.h"
-#include "core/kv/replies/errors.h"
 #include "core/kv/executor/blocker.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/replies/refusal_messages.h"
 #include "core/replica/applier.h"
 #include "core/replica/long_requests.h"
@@ -109,9 +109,9 @@ struct Coordinator::Unit {
   kv::Age age = 0;
   kv::PrivateUnit runnable;
   CommitAttempt::Blocker blocker;
-  size_t answer_bytes = 0;  // The size of the answers in `runnable`.
-  size_t slow_waits = 0;  // Long or unanswered waits of the unit's groups.
-  size_t members = 0;  // The size of the group in the unit's last attempt.
+  size_t answer_bytes = 0;     // The size of the answers in `runnable`.
+  size_t slow_waits = 0;       // Long or unanswered waits of the unit's groups.
+  size_t members = 0;          // The size of the group in the unit's last attempt.
   bool keys_are_free = false;  // The keys for which the unit has waited are free.
   bool is_slow = false;
   bool is_large = false;
@@ -284,8 +284,10 @@ Coordinator::Ending Coordinator::open_attempt(Unit& unit, const std::shared_ptr<
   const std::optional<std::string_view> key = group.primary_key();
   const GroupId primary = primary_of(unit, key);
   const auto round = participant_info_.rounds.find(primary);
-  const kv::TransactionId id{primary, round != participant_info_.rounds.end() ? round->second : 0, identity_.node, open->number};
-  const CommitAttempt::Context context{env_.tuning, env_.trace, participant_info_, memory_.small_bytes(), memory_.max_keys()};
+  const kv::TransactionId id{primary, round != participant_info_.rounds.end() ? round->second : 0, identity_.node,
+                             open->number};
+  const CommitAttempt::Context context{env_.tuning, env_.trace, participant_info_, memory_.small_bytes(),
+                                       memory_.max_keys()};
   open->attempt = std::make_unique<CommitAttempt>(context, id, unit.age);
   Try one{unit, group, open, *open->attempt, primary != shard::kMetaGroup ? key : std::nullopt};
   if (unit.is_large) give_room(one);
@@ -689,7 +691,7 @@ void Coordinator::deliver(Try& one, kv::PrivateResult& result) {
   if (one.unit.need == Need::kComputed)
     crossing_scripts_.note(one.unit.requests, one.attempt.participants() > 1 || one.unit.has_asked_node);
   one.unit.place.pass_time();
-  for (size_t at = 0; kv::PrivateResult::Member & member : result.members) {
+  for (size_t at = 0; kv::PrivateResult::Member& member : result.members) {
     const std::span<Request* const> requests = one.group.requests_of(at++);
     give_replies(member, requests, reply_memory_);
     storage_.announcer.announce(member.effects, /*is_responsible=*/true, requests.back()->connection);

@@ -41,7 +41,7 @@ class Coordinator {
 
   // Why a unit comes here.
   enum class Need : uint8_t {
-    kLocks,  // The unit names keys of several shards, or has had too many conflicts.
+    kLocks,     // The unit names keys of several shards, or has had too many conflicts.
     kComputed,  // The unit's script has computed a key of another shard, now or last time.
   };
   // For a unit that names keys of only one shard: true if its script will probably compute a key of another.
@@ -61,12 +61,12 @@ class Coordinator {
 
   struct Counts {
     uint64_t committed = 0;
-    uint64_t commits = 0;  // Fewer than `committed`, because units share commits.
+    uint64_t commits = 0;        // Fewer than `committed`, because units share commits.
     uint64_t fetched_bytes = 0;  // Bytes fetched for those commits.
-    uint64_t waits = 0;  // Waits for a younger transaction.
-    uint64_t restarts = 0;  // Times that a unit has unlocked its keys and begun again.
+    uint64_t waits = 0;          // Waits for a younger transaction.
+    uint64_t restarts = 0;       // Times that a unit has unlocked its keys and begun again.
     uint64_t escalations = 0;    // attempts that have locked all shards
-    uint64_t refused = 0;  // Units refused because of a limit.
+    uint64_t refused = 0;        // Units refused because of a limit.
     Crossings crossings;
   } counts;
   // The max bytes of the requests that share a commit.

@@ -35,8 +35,8 @@ class UnitScripts {
   kv::ScriptTable& cache_;
   const size_t cache_bytes_;
   std::vector<kv::WantedScript> wanted_;
-  std::set<std::pair<std::string, bool>> names_;  // The names in `wanted_`, and whether each is a function.
-  std::map<std::string, std::string_view> evaluated_;                 // sources in the unit, by SHA-1
+  std::set<std::pair<std::string, bool>> names_;       // The names in `wanted_`, and whether each is a function.
+  std::map<std::string, std::string_view> evaluated_;  // sources in the unit, by SHA-1
   std::map<std::string, std::shared_ptr<const std::string>> cached_;  // Sources from the cache, by SHA-1.
 };
 

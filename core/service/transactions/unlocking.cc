@@ -94,7 +94,7 @@ ShardBatches Unlocking::ask_shards(const shard::Map& map, size_t max_bytes) {
     if (Part* part = part_of_slot[map.slot_rules().slot_of(one.key)]) part->releases.push_back(one);
 
   ShardBatches batches;
-  for (size_t bytes = 0; Part & part : parts) {
+  for (size_t bytes = 0; Part& part : parts) {
     if (bytes > max_bytes) {
       put_back(part);
       continue;

@@ -25,9 +25,9 @@ namespace mneme::check {
 
 struct BuiltInModel {
   std::string name;
-  std::string consistency = {};  // If empty, the model's default applies.
+  std::string consistency = {};       // If empty, the model's default applies.
   std::optional<int64_t> total = {};  // For bank: the sum of all balances. Defaults to the sum that most reads have.
-  bool overdrafts = false;  // For bank: balances may be negative.
+  bool overdrafts = false;            // For bank: balances may be negative.
 };
 
 // Returns "register" and "kv", which are the models of sim/check/checker.h, and then the six names above.

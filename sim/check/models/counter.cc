@@ -33,7 +33,7 @@ class RunningSums {
     __int128 negative = 0;
   };
 
-  RunningSums(const HistoryPart& part, Position ModelOperation::*event) {
+  RunningSums(const HistoryPart& part, Position ModelOperation::* event) {
     for (const OpId id : part.ids) {
       const ModelOperation& op = part.history[id];
       if (op.op != "add" || op.failed()) continue;

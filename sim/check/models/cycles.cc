@@ -12,7 +12,7 @@ constexpr uint32_t kNoNode = UINT32_MAX;
 // The arcs of a graph, grouped by one of their ends.
 class Adjacency {
  public:
-  Adjacency(std::span<const Arc> arcs, uint32_t nodes, uint32_t Arc::*end) : begins_(nodes + 1), arcs_(arcs.size()) {
+  Adjacency(std::span<const Arc> arcs, uint32_t nodes, uint32_t Arc::* end) : begins_(nodes + 1), arcs_(arcs.size()) {
     for (const Arc& arc : arcs) ++begins_[arc.*end];
     std::partial_sum(begins_.begin(), begins_.end(), begins_.begin());
     for (size_t i = arcs.size(); i-- > 0;) arcs_[--begins_[arcs[i].*end]] = arcs[i];
@@ -87,7 +87,7 @@ class CycleSearch {
  private:
   struct Mark {
     uint32_t start = kNoNode;  // The start node of the last search that reached this node.
-    uint32_t length = 0;  // The length of the path from `start`, without junctions.
+    uint32_t length = 0;       // The length of the path from `start`, without junctions.
     const Arc* by = nullptr;
   };
 

@@ -23,7 +23,7 @@ struct ModelOperation {
 
   // ModelHistory sets the rest.
   Outcome outcome = Outcome::kUnknown;
-  Data result = {};  // Set only with Outcome::kOk.
+  Data result = {};         // Set only with Outcome::kOk.
   Position call = 0;        // in the order of all calls and returns
   Position ret = kForever;  // kForever if the outcome is unknown
   int64_t call_ns = kNoTime;

@@ -44,11 +44,13 @@ class LineFields {
     const Data value = take(name);
     return value.is_null() ? "" : value.text();
   }
-  Result<std::optional<int64_t>> take_number(std::string_view name, int64_t min_value = 0, int64_t max_value = INT64_MAX - 1) {
+  Result<std::optional<int64_t>> take_number(std::string_view name, int64_t min_value = 0,
+                                             int64_t max_value = INT64_MAX - 1) {
     const Data value = take(name);
     const std::optional<int64_t> number = value.number();
     if (value.is_null() || (number && *number >= min_value && *number <= max_value)) return number;
-    return fail(ErrorCode::kInvalid, fmt::format("\"{}\" must be a whole number from {} to {}", name, min_value, max_value));
+    return fail(ErrorCode::kInvalid,
+                fmt::format("\"{}\" must be a whole number from {} to {}", name, min_value, max_value));
   }
   Result<bool> take_flag(std::string_view name) {
     const Data value = take(name);

@@ -72,10 +72,10 @@ class ModelSearch {
   };
   struct Configuration {
     uint32_t state = 0;
-    Ranks open = {};  // Operations that are called and still to be placed. Sorted.
-    Ranks spent = {};  // Operations of unknown outcome that are placed. Sorted.
-    size_t called = 0;  // The first `called` entries of by_call_ are open or placed.
-    Ranks choices = {};  // Operations not yet tried as the next one. The best is last.
+    Ranks open = {};         // Operations that are called and still to be placed. Sorted.
+    Ranks spent = {};        // Operations of unknown outcome that are placed. Sorted.
+    size_t called = 0;       // The first `called` entries of by_call_ are open or placed.
+    Ranks choices = {};      // Operations not yet tried as the next one. The best is last.
     OpId placed = 0;         // the operation that led here
     size_t last_change = 0;  // the index in path_ at which `state` began
 
@@ -201,16 +201,16 @@ class ModelSearch {
   const HistoryPart& part_;
   NumberedStates& states_;
   std::vector<Candidate> ops_;  // Sorted by return. Operations of unknown outcome follow, sorted by call.
-  Ranks by_call_;  // The operations that succeeded, sorted by call.
+  Ranks by_call_;               // The operations that succeeded, sorted by call.
   std::vector<Configuration> path_;
-  Interner visited_;  // Keys made of the open operations and the state.
+  Interner visited_;                          // Keys made of the open operations and the state.
   std::vector<std::vector<Ranks>> spent_at_;  // For each id in visited_, the `spent` of each visit.
-  std::vector<uint64_t> offered_at_;  // For each twin, the step at which choices_of() last offered it.
+  std::vector<uint64_t> offered_at_;          // For each twin, the step at which choices_of() last offered it.
   uint64_t steps_ = 0;
   size_t memory_ = 0;  // Bytes used by path_ and spent_at_.
 
   Rank furthest_ = 0;
-  std::vector<uint32_t> possible_;  // The states seen before the return of furthest_.
+  std::vector<uint32_t> possible_;    // The states seen before the return of furthest_.
   std::vector<StateChange> changes_;  // The last state changes on the first path that reached furthest_.
 };
 

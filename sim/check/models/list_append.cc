@@ -66,7 +66,7 @@ class ListAppendChecker {
     Txn txn;
     Data seen;
     ElementId own;       // the transaction's last append to this list before the read
-    size_t length = 0;  // The number of elements in `seen`.
+    size_t length = 0;   // The number of elements in `seen`.
     size_t version = 0;  // the length without the transaction's own appends
   };
   struct List {
@@ -299,7 +299,7 @@ class ListAppendChecker {
   Interner keys_;  // the id of a key is the index of its list + 1
   std::vector<List> lists_;
   std::vector<Element> elements_;  // The elements of one transaction are in the order of their appends.
-  std::vector<bool> committed_;  // Indexed by Txn.
+  std::vector<bool> committed_;    // Indexed by Txn.
   DependencyGraph graph_;
   // Two transactions that read the same version and appended unread elements. Snapshot isolation forbids both orders.
   std::vector<Dependency> lost_update_;

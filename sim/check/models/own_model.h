@@ -31,11 +31,11 @@ namespace mneme::check {
 
 template <class M>
 concept SequentialModel = std::equality_comparable<typename M::State> &&
-    requires(const M& model, typename M::State& state, const ModelOperation& op) {
-  { model.initial() } -> std::convertible_to<typename M::State>;
-  { model.step(state, op) } -> std::same_as<bool>;
-  { model.hash(state) } -> std::convertible_to<uint64_t>;
-};
+                          requires(const M& model, typename M::State& state, const ModelOperation& op) {
+                            { model.initial() } -> std::convertible_to<typename M::State>;
+                            { model.step(state, op) } -> std::same_as<bool>;
+                            { model.hash(state) } -> std::convertible_to<uint64_t>;
+                          };
 
 // A model as the search sees it: equal states have equal numbers.
 class NumberedStates {

@@ -129,7 +129,7 @@ class SetChecker {
   Interner names_;  // the id of an element is its index + 1
   std::vector<Element> elements_;
   std::vector<uint32_t> by_proof_;  // All elements, sorted by shown_at().
-  std::vector<Read> reads_;  // Sorted by call, until find_fork() sorts them by size.
+  std::vector<Read> reads_;         // Sorted by call, until find_fork() sorts them by size.
 };
 
 }  // namespace

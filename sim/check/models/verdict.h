@@ -25,9 +25,9 @@ struct ModelVerdict {
   // One sentence. With kValid, it says what could not be judged, and may be empty.
   std::string summary = {};
   std::vector<Witness> witnesses = {};  // in the order of their cycle, or else of their calls
-  std::string key = {};  // The key of the object that the verdict is about.
+  std::string key = {};                 // The key of the object that the verdict is about.
   uint64_t judged = 0;                  // kValid: the number of replies that could have been wrong
-  uint64_t steps = 0;  // The steps that the searches took.
+  uint64_t steps = 0;                   // The steps that the searches took.
 
   bool has_cycle() const { return !witnesses.empty() && !witnesses.front().dependency.empty(); }
 };

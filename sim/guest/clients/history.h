@@ -48,13 +48,13 @@ class PrintedHistory {
  private:
   struct Key {
     WorldTime written = INT64_MAX;  // The time of the first acknowledged write.
-    WorldTime read = -1;  // The call time of the newest successful get.
+    WorldTime read = -1;            // The call time of the newest successful get.
   };
   Activity& activity_of(std::string_view op);
   void succeeded(uint32_t client, std::string_view op, const std::string* key, WorldTime called, WorldTime now);
 
   std::vector<std::string> operations_;  // lines of jsonl
-  std::map<uint32_t, size_t> open_;  // The index in operations_ of each client's last call, if that has not ended.
+  std::map<uint32_t, size_t> open_;      // The index in operations_ of each client's last call, if that has not ended.
   uint64_t positions_ = 0;
   std::map<uint32_t, Activity> clients_;
   Activity reads_;

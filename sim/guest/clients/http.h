@@ -16,12 +16,12 @@ struct HttpCall {
   std::string body = {};
   std::map<std::string, std::string> headers = {};
   std::vector<int64_t> refused = {};  // statuses that mean "certainly not done"
-  std::string error = {};  // If the reply has something here, the call has failed in spite of its status.
+  std::string error = {};             // If the reply has something here, the call has failed in spite of its status.
   // The remaining fields are only for reads.
-  std::vector<int64_t> absent = {};       // statuses that mean "no such key"
+  std::vector<int64_t> absent = {};  // statuses that mean "no such key"
   // Where the reply has the value; it has nothing there if the key is absent. If unset, the whole body is the value.
   std::optional<std::string> value = {};
-  bool base64 = false;                    // the value is encoded
+  bool base64 = false;  // the value is encoded
 };
 
 struct HttpApi {

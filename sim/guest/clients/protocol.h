@@ -19,7 +19,7 @@ struct KeyReply {
   enum class Kind : uint8_t { kDone, kRefused, kUnknown, kRedirected };  // kRefused, kRedirected: certainly not done
 
   Kind kind = Kind::kUnknown;
-  std::string text = {};  // A description for people; unused with kDone.
+  std::string text = {};                  // A description for people; unused with kDone.
   std::optional<std::string> value = {};  // The result of a read; empty if the key is absent.
   env::Address next = {};                 // kRedirected: the node to ask
   std::string redirection = {};           // kRedirected: what the protocol needs for asking there

@@ -133,7 +133,7 @@ int64_t check_access(Call& c) { return examine_made_up_file(c, c.number == SYS_a
 
 int64_t file_system_status(Call& c) {
   if (const int64_t error = c.execute()) return error;
-  struct statfs status {};
+  struct statfs status{};
   status.f_type = EXT4_SUPER_MAGIC;
   status.f_bsize = status.f_frsize = 4096;
   status.f_blocks = status.f_files = status.f_ffree = 1 << 24;

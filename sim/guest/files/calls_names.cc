@@ -20,7 +20,7 @@ namespace {
 
 // A read-only mount does not protect the host's named pipes.
 bool is_named_pipe(const HostFd& file) {
-  struct statfs system {};
+  struct statfs system{};
   return S_ISFIFO(file.status().st_mode) && (::fstatfs(file.get(), &system) != 0 || system.f_type != PIPEFS_MAGIC);
 }
 

@@ -56,7 +56,7 @@ std::vector<std::pair<Mirror::File, FileRange>> mapped_ranges(Call& c, uint64_t 
     unsigned device_major = 0, device_minor = 0;
     char separator = 0;
     std::string rights;
-    struct stat status {};
+    struct stat status{};
     std::istringstream(line) >> std::hex >> from >> separator >> to >> rights >> offset >> device_major >> separator >>
         device_minor >> std::dec >> status.st_ino;
     status.st_dev = makedev(device_major, device_minor);

@@ -81,7 +81,7 @@ void restore(MirroredFolder& folder, bool has_var) {
   });
   for (const auto& [on_disk, inode] : all) {
     const std::string path = folder.relative(on_disk);
-    struct stat status {};
+    struct stat status{};
     const auto examine = [&] { return ::fstatat(data.get(), path.c_str(), &status, AT_SYMLINK_NOFOLLOW) == 0; };
     const bool exists = examine(), is_first = first_names.emplace(inode->number, path).second;
     const bool is_same = exists && former.contains(status.st_ino) && former.at(status.st_ino).inode == inode;

@@ -8,7 +8,7 @@ namespace {
 
 // The host's file system that has this folder of the guest, or would have it.
 dev_t device_on_host(const HostFd& folder) {
-  struct stat status {};
+  struct stat status{};
   std::filesystem::path path = read_link(folder.link());
   while (::stat(path.c_str(), &status) != 0 && path.has_relative_path()) path = path.parent_path();
   return status.st_dev;
@@ -17,7 +17,7 @@ dev_t device_on_host(const HostFd& folder) {
 // Follows no symbolic link, because a link could lead to the host's files. Returns false if something was not copied.
 bool copy_with_times(PrivateFiles& files, const std::filesystem::path& from, const std::filesystem::path& to,
                      dev_t device) {
-  struct stat status {};
+  struct stat status{};
   if (::lstat(from.c_str(), &status) != 0 || status.st_dev != device) return false;
   const FileAttributes attributes = files.keep(status);
   std::error_code error;

@@ -80,7 +80,7 @@ struct stat DirectoryEntry::adopt(Mirror& mirror) const {
 }
 
 struct stat DirectoryEntry::status() const {
-  struct stat found {};
+  struct stat found{};
   ::fstatat(parent.get(), name.c_str(), &found, AT_SYMLINK_NOFOLLOW);
   return found;
 }

@@ -41,7 +41,7 @@ class PrivateFiles {
   const HostFd root_;
   const std::set<dev_t> devices_;
   std::map<Key, FileAttributes> changed_;  // None of these four maps is ever iterated.
-  std::map<Key, Key> originals_;  // The original of each link that has an inode number of its own.
+  std::map<Key, Key> originals_;           // The original of each link that has an inode number of its own.
   // Inode numbers for the files that the host lacks, assigned in the order in which the guest saw the files.
   std::map<Key, ino_t> new_numbers_;
   std::map<dev_t, dev_t> shown_devices_;  // Assigned in the order in which the guest saw the devices.

@@ -28,10 +28,10 @@ struct SharedVolume {
 
   MirroredFolder folder;
   const uint32_t home;
-  const uint32_t servers;  // Faults spare the machines with higher numbers.
-  std::set<uint32_t> users = {};                            // machines that have it mounted
-  std::set<uint32_t> writers = {};                          // machines that have changed it
-  bool has_channels = false;  // True if the volume has had Unix sockets or named pipes.
+  const uint32_t servers;           // Faults spare the machines with higher numbers.
+  std::set<uint32_t> users = {};    // machines that have it mounted
+  std::set<uint32_t> writers = {};  // machines that have changed it
+  bool has_channels = false;        // True if the volume has had Unix sockets or named pipes.
   // The inodes that spared machines have changed, keyed by Inode::number.
   std::map<uint64_t, std::shared_ptr<Inode>> records = {};
 };

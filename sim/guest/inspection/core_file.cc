@@ -114,8 +114,7 @@ CoreFile::CoreFile(Kernel& kernel, const Thread& thread, int status, uint64_t ma
                       is_crash_signal(signal) ? "-crashed"
                       : status != 0           ? "-failed"
                                               : "");
-  std::ranges::replace_if(
-      name_, [](unsigned char c) { return std::isalnum(c) == 0 && c != '-'; }, '_');
+  std::ranges::replace_if(name_, [](unsigned char c) { return std::isalnum(c) == 0 && c != '-'; }, '_');
   elf_prpsinfo about{.pr_pid = process.id_in_guest};
   process.program.copy(about.pr_psargs, sizeof about.pr_psargs - 1);
   Bytes notes;

@@ -77,7 +77,8 @@ uint32_t ProcessLog::cause_of(const Living& living, int code) const {
   const FailedChild& last = living.failed.back();
   const GuestProcess& child = all_[last.number - 1];
   if (parent.has_crashed || !last.is_last || was_told_to_end(last.code)) return parent.number;
-  const bool is_other = all_[child.cause - 1].program != parent.program, is_soon = parent.time_slices - last.time_slices <= kSoon;
+  const bool is_other = all_[child.cause - 1].program != parent.program,
+             is_soon = parent.time_slices - last.time_slices <= kSoon;
   const bool passes_on =
       (is_other && all_[child.cause - 1].has_crashed) || (is_soon && (is_other || last.code == code));
   return passes_on ? child.cause : parent.number;

@@ -39,9 +39,9 @@ class ProcessLog {
  private:
   struct FailedChild {
     uint32_t number = 0;
-    int code = 0;         // The exit code that a shell would report.
+    int code = 0;              // The exit code that a shell would report.
     uint64_t time_slices = 0;  // The parent's count of time slices when the child ended.
-    bool is_last = true;  // no other child has ended since
+    bool is_last = true;       // no other child has ended since
   };
   struct Living {
     uint32_t number = 0;

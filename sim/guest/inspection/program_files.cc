@@ -38,7 +38,7 @@ ProgramFiles::ProgramFiles(Kernel& kernel, const Thread& thread) : is_container_
 // The guest may see the file through an overlay, and so on another device.
 bool ProgramFiles::is_on_host(const std::string& path) const {
   const auto mark = [](const struct stat& of) { return std::tuple(of.st_size, of.st_mtim.tv_sec, of.st_mtim.tv_nsec); };
-  struct stat on_host {};
+  struct stat on_host{};
   return !is_container_ && path.starts_with('/') && files_.contains(path) && ::stat(path.c_str(), &on_host) == 0 &&
          S_ISREG(on_host.st_mode) && mark(on_host) == mark(files_.at(path).status());
 }

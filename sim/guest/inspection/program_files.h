@@ -29,7 +29,7 @@ class ProgramFiles {
   bool is_on_host(const std::string& path) const;
 
   bool is_container_;
-  std::string program_;  // The program's path in the guest.
+  std::string program_;                  // The program's path in the guest.
   std::map<std::string, HostFd> files_;  // Keyed by path in the guest.
 };
 

@@ -44,7 +44,7 @@ class Watcher final : public GuestInspector, private Observer {
   std::optional<ProcessLog> log_;  // Set by watch().
   // The core files of the processes in ProcessLog::suspects(), keyed by GuestProcess::number.
   std::map<uint32_t, CoreFile> cores_;
-  std::optional<GdbSession> session_;  // Set until the session's program begins.
+  std::optional<GdbSession> session_;      // Set until the session's program begins.
   std::optional<gdb::Debugger> debugger_;  // Set from the start of the session's program until its process ends.
   WorldTime held_until_ = 0;
 };

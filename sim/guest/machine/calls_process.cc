@@ -21,8 +21,7 @@ int64_t exec_call(Call& c) { return c.thread.is_main() ? kNative : c.kernel.repl
 int64_t exit_thread(Call& c) {
   if (!c.thread.is_main()) return kNative;
   c.thread.tracee.block_signals(~uint64_t{0});
-  c.kernel.readiness.wait(
-      {}, kNever, [&] { return c.kernel.threads_of(*c.thread.process) <= 1; }, &c.thread.is_asleep);
+  c.kernel.readiness.wait({}, kNever, [&] { return c.kernel.threads_of(*c.thread.process) <= 1; }, &c.thread.is_asleep);
   return kNative;
 }
 

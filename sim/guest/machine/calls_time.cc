@@ -14,7 +14,8 @@ namespace {
 constexpr Duration kShortestSleep = 500us;
 
 Duration reading_of(Call& c, ClockKind clock) {
-  return clock == ClockKind::kCpu ? std::chrono::microseconds(c.thread.process->time_slices) : c.kernel.clocks.read(clock);
+  return clock == ClockKind::kCpu ? std::chrono::microseconds(c.thread.process->time_slices)
+                                  : c.kernel.clocks.read(clock);
 }
 
 int64_t read_clock(Call& c) {

@@ -11,12 +11,12 @@ namespace {
 
 constexpr uint32_t kSameId = ~0u;
 
-template <Identity Process::*kWhose, uint32_t Identity::*kWhich>
+template <Identity Process::* kWhose, uint32_t Identity::* kWhich>
 int64_t get_id(Call& c) {
   return *c.thread.process.*kWhose.*kWhich;
 }
 
-template <Identity Process::*kWhose>
+template <Identity Process::* kWhose>
 int64_t get_all_ids(Call& c) {
   const Identity& ids = *c.thread.process.*kWhose;
   return c.put(c[0], ids.real), c.put(c[1], ids.effective), c.put(c[2], ids.saved), 0;
@@ -28,13 +28,13 @@ int64_t change_ids(Process& process, Identity& ids, Identity wanted) {
   const bool is_free = process.user.effective == 0 || &ids == &process.group;
   for (const uint32_t id : {wanted.real, wanted.effective, wanted.saved})
     if (!is_free && id != kSameId && id != ids.real && id != ids.effective && id != ids.saved) return -EPERM;
-  for (uint32_t Identity::*which : {&Identity::real, &Identity::effective, &Identity::saved})
+  for (uint32_t Identity::* which : {&Identity::real, &Identity::effective, &Identity::saved})
     if (wanted.*which != kSameId) ids.*which = wanted.*which;
   return 0;
 }
 
 // Answers setuid(), setreuid() or setresuid(), or its variant for groups, for 1, 2 or 3 arguments respectively.
-template <Identity Process::*kWhose, int kArguments>
+template <Identity Process::* kWhose, int kArguments>
 int64_t set_ids(Call& c) {
   Process& process = *c.thread.process;
   const auto id = [&](size_t i) { return static_cast<uint32_t>(c[i]); };

@@ -37,7 +37,7 @@ struct TimerFd : EventPipe {
   GuestTimer timer;
   const ClockKind clock;
   uint64_t expirations = 0;  // since the last read
-  bool cancelled = false;  // Set by a jump of the wall clock, with TFD_TIMER_CANCEL_ON_SET.
+  bool cancelled = false;    // Set by a jump of the wall clock, with TFD_TIMER_CANCEL_ON_SET.
 };
 
 struct SignalFd : EventPipe {

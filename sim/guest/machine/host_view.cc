@@ -91,7 +91,7 @@ class HostView {
   }
 
   void add(const std::string& path) {
-    struct stat status {};
+    struct stat status{};
     if (::lstat(path.c_str(), &status) != 0) return;
     const std::string copy = "root" + path;
     std::error_code error;
@@ -117,7 +117,7 @@ class HostView {
     ::mkdir(copy.c_str(), 0);
     if (!user_may(X_OK, path)) return copy_attributes(path, status, copy);
     if (paths_below(mounts_, path).empty()) {
-      struct statvfs system {};
+      struct statvfs system{};
       const bool is_writable = ::statvfs(path.c_str(), &system) == 0 && !(system.f_flag & ST_RDONLY);
       if (std::error_code error; is_writable && fs::is_empty(path, error)) return copy_attributes(path, status, copy);
       if (is_writable && add_overlay(path)) return;
@@ -140,7 +140,7 @@ class HostView {
   static void make_way(const std::string& top, const std::string& place, const std::string& upper) {
     for (size_t end = top.size();; end = std::min(place.find('/', end + 1), place.size())) {
       const std::string path = place.substr(0, end), copy = upper + path.substr(top.size());
-      struct stat status {};
+      struct stat status{};
       if (::lstat(path.c_str(), &status) != 0 || !S_ISDIR(status.st_mode)) return;
       if (::mkdir(copy.c_str(), 0) == 0) copy_attributes(path, status, copy);
       if (end == place.size()) return;

@@ -11,7 +11,8 @@ namespace {
 SignalState& state_of(Thread& thread) {
   SignalState& state = thread.signals;
   const Process& process = *thread.process;
-  if (state.events == process.signal_events && ((state.own | state.shared) == 0 || state.time_slices == process.time_slices))
+  if (state.events == process.signal_events &&
+      ((state.own | state.shared) == 0 || state.time_slices == process.time_slices))
     return state;
   state = {.events = process.signal_events, .time_slices = process.time_slices};
   for (const siginfo_t& info : thread.tracee.queued_signals(false)) state.own |= bit_of(info.si_signo);

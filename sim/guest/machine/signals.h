@@ -25,7 +25,7 @@ struct SignalState {
   uint64_t blocked = 0;                  // only known if a signal is pending
   std::optional<uint64_t> ignored = {};  // Unset until Linux has been asked.
   uint64_t events = 0;                   // Process::signal_events when Linux was asked
-  uint64_t time_slices = 0;                    // Process::time_slices at that time
+  uint64_t time_slices = 0;              // Process::time_slices at that time
 };
 
 class Signals {

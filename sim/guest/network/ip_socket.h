@@ -67,7 +67,7 @@ class IpSocket : public Socket {
 
   Machine& machine_;
   ip::Endpoint local_;
-  ip::Endpoint peer_;  // The port is 0 if there is no peer.
+  ip::Endpoint peer_;   // The port is 0 if there is no peer.
   ip::Endpoint bound_;  // The endpoint given to bind(). Its parts that are not wildcards outlast a connection.
 
  private:

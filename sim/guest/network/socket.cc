@@ -5,7 +5,7 @@ namespace mneme::sim::guest {
 namespace {
 // With this, the default buffer holds about 256 small datagrams, as on Linux.
 constexpr int64_t kDatagramOverhead = 832;
-}
+}  // namespace
 
 int64_t Socket::get_option(OptionName option, Bytes& value) {
   if (option != OptionName{SOL_SOCKET, SO_ERROR}) return options_.get(option, value);

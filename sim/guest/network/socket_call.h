@@ -39,7 +39,7 @@ class SocketCall {
   const HostFd& fd_;
   Socket& socket_;
   int flags_;
-  bool is_truncated_ = false;  // True if the last datagram received was truncated.
+  bool is_truncated_ = false;    // True if the last datagram received was truncated.
   bool is_partly_sent_ = false;  // True if only a part of the last message was sent.
 };
 

@@ -18,16 +18,16 @@ constexpr size_t kOptionTextBytes = 16;
 
 struct OptionRule {
   enum Form : uint8_t {
-    kNumber,  // From `min_value` to `max_value`. If `min_value` is -1, that value means `initial`.
+    kNumber,      // From `min_value` to `max_value`. If `min_value` is -1, that value means `initial`.
     kFlag,        // 0 or 1
-    kBuffer,  // The value is doubled, and is at least `min_value`.
+    kBuffer,      // The value is doubled, and is at least `min_value`.
     kLowWater,    // at least 1
     kTimeout,     // a timeval
     kLinger,      // a linger
     kText,        // the name of a device or an algorithm
     kReadOnly,    // cannot be set
     kPrivileged,  // needs a capability
-    kAbsent,  // Refused as by a kernel without it, because a program that has set it relies on its effect.
+    kAbsent,      // Refused as by a kernel without it, because a program that has set it relies on its effect.
   };
 
   OptionName option;

@@ -8,9 +8,9 @@ namespace {
 
 constexpr WorldTime kTcpSecond = 1000 * kMillisecond;
 constexpr WorldTime kOrphanLifetime = 60 * kTcpSecond;  // Linux's tcp_fin_timeout, and its time in TIME-WAIT
-constexpr size_t kMaxBacklog = 4096;                   // net.core.somaxconn
+constexpr size_t kMaxBacklog = 4096;                    // net.core.somaxconn
 constexpr size_t kTunedSendBuffer = size_t{320} << 10;  // without SO_SNDBUF, Linux lets the buffer grow
-constexpr size_t kMaxLowWater = size_t{128} << 10;     // fits into the window
+constexpr size_t kMaxLowWater = size_t{128} << 10;      // fits into the window
 constexpr size_t kFirstSegment = size_t{64} << 10;
 
 int errno_of_handshake(const Error& error) {

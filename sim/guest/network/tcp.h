@@ -27,7 +27,7 @@ class Tcp {
   // Lets the sockets react to what has arrived for them, and drops old orphans.
   void catch_up();
   TcpSocket* listener_for(const ip::Flow& flow) const;  // Returns null if there is none.
-  size_t listeners() const;  // Counts the listeners that other machines can reach.
+  size_t listeners() const;                             // Counts the listeners that other machines can reach.
 
  private:
   friend class TcpSocket;
@@ -38,7 +38,7 @@ class Tcp {
   fiber::Scope& scope_;
   const std::function<void()> has_new_events_;
   Ports ports_;
-  std::vector<IpSocket*> listeners_;                                      // oldest first
+  std::vector<IpSocket*> listeners_;              // oldest first
   std::vector<std::weak_ptr<TcpSocket>> behind_;  // The sockets with events that catch_up() must process.
   // Each orphan with the time at which it expires.
   std::deque<std::pair<WorldTime, std::shared_ptr<TcpSocket>>> orphans_;
@@ -111,7 +111,7 @@ class TcpSocket final : public IpSocket, public std::enable_shared_from_this<Tcp
 
   std::unique_ptr<MachineStream> stream_;  // Set in State::kOpen.
   size_t unread_ = 0;  // Counts the first bytes of Connection::peek(), or the last ones of leftover_.
-  Bytes leftover_;  // The bytes that were unread when the connection ended.
+  Bytes leftover_;     // The bytes that were unread when the connection ended.
   bool got_fin_ = false;
   bool is_full_ = false;  // True while the send buffer is full.
 };

@@ -13,7 +13,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr size_t kMaxPlaces = 1024;  // Per file and kind of place.
+constexpr size_t kMaxPlaces = 1024;                // Per file and kind of place.
 constexpr uint64_t kMaxFunctionBytes = 256 << 10;  // a longer one is not decoded
 constexpr uint64_t kPercentOfRepeated = 60;
 constexpr char kLockPrefix = '\xf0';

@@ -19,11 +19,11 @@ namespace mneme::sim::guest {
 
 struct WantedPlaces {
   uint64_t seed = 0;
-  uint32_t percent = 0;  // The share of the places in the decoded functions to keep.
+  uint32_t percent = 0;   // The share of the places in the decoded functions to keep.
   size_t code_bytes = 0;  // About this much code is decoded, in drawn functions.
   size_t beginnings = 0;  // The approximate max number of places at the beginnings of functions.
-  size_t atomics = 0;  // The approximate number of atomic instructions to draw from all the code.
-  bool waits = false;  // Whether to add the functions that wait for condition variables.
+  size_t atomics = 0;     // The approximate number of atomic instructions to draw from all the code.
+  bool waits = false;     // Whether to add the functions that wait for condition variables.
 };
 
 struct DrawnPlaces {

@@ -16,18 +16,17 @@ namespace {
 constexpr uint64_t kMaxHits = 2048;  // The max number of hits until a drawn breakpoint fires.
 // After this many hits, a further round needs kCallsPerHit system calls for each hit.
 constexpr uint64_t kFreeHits = 1000;
-constexpr uint64_t kCallsPerHit = 8;          // a hit costs about as much as two calls
+constexpr uint64_t kCallsPerHit = 8;      // a hit costs about as much as two calls
 constexpr uint64_t kCallsPerRound = 200;  // A new thread may begin a round earlier.
 // Beyond this many hits that system calls have not paid for, each breakpoint is removed at its next hit.
 constexpr uint64_t kMaxUnearnedHits = 6000;
-constexpr size_t kBeginnings = 4096;  // Shared out like kDecodedBytes.
+constexpr size_t kBeginnings = 4096;         // Shared out like kDecodedBytes.
 constexpr size_t kDecodedBytes = 256 << 10;  // For the program; each library gets a share of this.
 
 // Returns the file's name in the form of Stall::file.
 std::string name_in_stalls(const Mapping& mapping) {
   std::string name = mapping.file_name();
-  std::ranges::replace_if(
-      name, [](char c) { return c <= ' ' || c > '~'; }, '?');
+  std::ranges::replace_if(name, [](char c) { return c <= ' ' || c > '~'; }, '?');
   return name;
 }
 

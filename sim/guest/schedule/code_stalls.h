@@ -45,7 +45,7 @@ class CodeStalls {
     uint64_t offset = 0;
     bool is_promising = false;
     uint64_t round = 0;
-    uint64_t hits_left = 0;  // 0 if the place has no breakpoint.
+    uint64_t hits_left = 0;                    // 0 if the place has no breakpoint.
     std::map<uint32_t, Stall> by_thread = {};  // the hits of this round
   };
   struct Awaited {
@@ -70,7 +70,7 @@ class CodeStalls {
   std::vector<uint64_t> fired_;
   // For each stall of any thread, the value of mapped_ at the last attempt to set its breakpoint.
   std::map<std::string, uint64_t> sought_;
-  uint64_t mapped_ = 1;                     // rises with each mapping of code
+  uint64_t mapped_ = 1;  // rises with each mapping of code
   uint64_t round_ = 0;
   uint64_t calls_ = 0;
   uint64_t hits_ = 0;

@@ -38,8 +38,8 @@ class Narrator {
 
   Kernel& kernel_;
   uint32_t lines_left_ = 0;
-  uint32_t last_waiter_ = 0;  // The thread that waited last. Its further waits are not told.
-  std::set<uint32_t> printers_;  // The threads that have printed since the last stall.
+  uint32_t last_waiter_ = 0;                 // The thread that waited last. Its further waits are not told.
+  std::set<uint32_t> printers_;              // The threads that have printed since the last stall.
   std::map<uint32_t, std::string> origins_;  // This map and the next are keyed by Thread::number.
   std::map<uint32_t, Watched> watched_;
 };

@@ -12,7 +12,7 @@ namespace mneme::sim::guest {
 
 namespace {
 
-constexpr long kStart = -1;  // Stands in for a system call number at a thread's start.
+constexpr long kStart = -1;            // Stands in for a system call number at a thread's start.
 constexpr uint64_t kLeastVisits = 64;  // After this many visits of a place, the chance of a stall stops falling.
 constexpr uint64_t kMaxPpm = 600'000;  // if all threads stalled, their order would often stay the same
 constexpr size_t kMaxToldStalls = 32;
@@ -44,17 +44,17 @@ struct Staller::State {
   uint64_t hash = 0;
   uint32_t children = 0;
   uint64_t first_stack = 0;
-  long call = kStart;  // The system call of the thread's last moment.
+  long call = kStart;                   // The system call of the thread's last moment.
   std::map<long, uint64_t> calls = {};  // The count of each system call so far.
   // The count of visits of each place, which is a call at one depth of the stack.
   std::map<uint64_t, uint64_t> visits = {};
-  bool has_run = false;  // True if the thread has run since its last moment.
+  bool has_run = false;     // True if the thread has run since its last moment.
   bool has_waited = false;  // True if the thread has waited in `call`.
-  uint64_t round = 0;  // CodeStalls::round() at the last moment.
+  uint64_t round = 0;       // CodeStalls::round() at the last moment.
   Duration credit = {};
   Instant credited = {};
-  uint64_t stopped_reads = 0;  // The clock reads that have stopped the thread so far.
-  int64_t free_reads = 0;  // The clock reads until the next one that stops the thread.
+  uint64_t stopped_reads = 0;     // The clock reads that have stopped the thread so far.
+  int64_t free_reads = 0;         // The clock reads until the next one that stops the thread.
   std::optional<Stall> due = {};  // The stall that is due at a breakpoint.
 };
 
@@ -236,8 +236,7 @@ bool Staller::hit(const Thread& thread) {
   if (!plan_) return false;
   State& state = state_of(thread);
   state.credit += kEarnedByCall;
-  state.due = code_of(thread).hit(
-      thread, [&] { return moment_of(state, true); }, state.round);
+  state.due = code_of(thread).hit(thread, [&] { return moment_of(state, true); }, state.round);
   return state.due && plan_->has_room() && matters(thread);
 }
 

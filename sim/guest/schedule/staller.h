@@ -60,9 +60,9 @@ class Staller {
   void strike(Thread& thread, const Stall& stall);
 
   Kernel& kernel_;
-  StallPlan* const plan_;  // Null if there are no stalls.
+  StallPlan* const plan_;                               // Null if there are no stalls.
   std::map<uint32_t, std::unique_ptr<State>> threads_;  // Keyed by Thread::number.
-  std::map<pid_t, std::unique_ptr<CodeStalls>> code_;  // Keyed by process id in the guest.
+  std::map<pid_t, std::unique_ptr<CodeStalls>> code_;   // Keyed by process id in the guest.
   std::unique_ptr<Narrator> narrator_;                  // only if a few written stalls are traced
 };
 

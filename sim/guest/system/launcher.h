@@ -90,8 +90,8 @@ class Launcher {
   RunControl& control_;
   std::optional<Error>& trouble_;
   std::optional<Tracer> tracer_;  // made with the first guest: System::build() is also called for a plan, without a run
-  std::optional<SharedVolumes> shared_volumes_;  // Also made with the first guest.
-  std::map<uint32_t, LastLines> lines_;  // Keyed by machine number.
+  std::optional<SharedVolumes> shared_volumes_;   // Also made with the first guest.
+  std::map<uint32_t, LastLines> lines_;           // Keyed by machine number.
   std::map<uint32_t, std::string> acknowledged_;  // The content of kAcknowledgedFile on each machine.
   std::map<uint32_t, Kernel*> kernels_;
   uint64_t calls_ = 0;

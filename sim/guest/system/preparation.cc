@@ -91,7 +91,7 @@ std::optional<Scenario> first_start_of(const Scenario& scenario) {
   Scenario first{
       .servers = scenario.servers, .layout = scenario.layout, .ignores_setup_complete = true, .is_compose_file = true};
   first.remarks = {"services begin with the disks of an earlier start; with --set first_start=settled they do not"};
-  for (uint32_t machine = 0; Server & server : first.servers) {
+  for (uint32_t machine = 0; Server& server : first.servers) {
     if (!chosen.contains(++machine))
       server = {.name = server.name, .group = server.group, .program = {}, .is_spared = server.is_spared};
     else if (!server.health)

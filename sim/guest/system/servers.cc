@@ -215,8 +215,7 @@ std::optional<Verdict> Servers::wait_for_health(Env& env, WorldTime limit) {
   for (const Process& process : processes_) {
     const Server& server = *process.server;
     if (is_damaged(process) || server.restart == Restart::kAlways || !process.has_started) continue;
-    if (!server.ready.empty() && !launcher_.wait_until(
-                                     env, [&] { return process.has_said_ready; }, limit))
+    if (!server.ready.empty() && !launcher_.wait_until(env, [&] { return process.has_said_ready; }, limit))
       return not_ready(process, fmt::format("has not printed {:?}", server.ready));
     if (server.health && !becomes_healthy(env, process, limit + server.health->start_period))
       return not_ready(process, server.health->start_period > 0
@@ -317,7 +316,7 @@ void Servers::end_first_start() const {
 
 std::optional<Verdict> Servers::wait_for_recovery(Env& env) {
   constexpr WorldTime kLeastUptime = 1000 * kMillisecond;  // many programs listen before they read their files
-  constexpr WorldTime kLoopTime = 5000 * kMillisecond;  // Covers the pause before a restart, and a slower start.
+  constexpr WorldTime kLoopTime = 5000 * kMillisecond;     // Covers the pause before a restart, and a slower start.
   for (const Process& one : processes_)
     if (is_damaged(one) && one.server->program.command.container) leniency::note(*one.machine, leniency::kImages);
   const std::optional<WorldTime> over = launcher_.control().faults_over_at();

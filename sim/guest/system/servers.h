@@ -62,7 +62,7 @@ class Servers {
     bool is_shut_down = false;
     bool has_started = false;
     bool is_completed = false;
-    size_t errands_done = 0;  // How many of Server::after_first_start are done.
+    size_t errands_done = 0;      // How many of Server::after_first_start are done.
     bool has_said_ready = false;  // This field and the next two describe the machine's newest process.
     WorldTime started_at = 0;
     uint64_t disk_errors = 0;  // The disk's count of errors before that process started.
@@ -95,7 +95,7 @@ class Servers {
   Launcher& launcher_;
   const PreparedDisks* const disks_;
   const bool only_prepare_;                  // the preparation needs no running server
-  std::vector<Process> processes_;  // Indexed by machine number minus 1.
+  std::vector<Process> processes_;           // Indexed by machine number minus 1.
   std::optional<WorldTime> excused_uptime_;  // the longest life of a process whose end a fault has explained
   bool is_set_up_ = false;
   bool has_completed_after_setup_ = false;

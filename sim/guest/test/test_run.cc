@@ -127,8 +127,7 @@ class TestRun final : public System {
       if (kernel) time_slices = kernel->time_slices();
       return launcher_->now() - active_at >= kQuiet && kernel->is_deadlocked();
     };
-    const bool is_over = launcher_->wait_until(
-        env, [&] { return has_ended_ || is_deadlocked(); }, limit);
+    const bool is_over = launcher_->wait_until(env, [&] { return has_ended_ || is_deadlocked(); }, limit);
     if (has_ended_) return {};
     const std::string details = launcher_->last_lines_and_threads(kMachine);
     if (is_over) return Verdict::violated("deadlock", "all threads wait, and nothing can wake them", details);

@@ -29,7 +29,7 @@ class PlannedWorkload {
   void add_to(RunPlan& plan) const;
   // The program of client `number`, from 1.
   Result<void> run_client(Env& env, uint32_t number, const Builder& run);
-  uint64_t calls() const { return calls_; }  // The calls of all clients so far.
+  uint64_t calls() const { return calls_; }      // The calls of all clients so far.
   uint64_t unknown() const { return unknown_; }  // The calls that ended with kTimeout or kClosed.
 
  private:

@@ -88,7 +88,7 @@ class Words {
 
   OperationText written_;
   std::optional<std::string_view> unread_;  // The text still to read, or nullopt if this object writes.
-  std::string mistake_;  // The first error, if any.
+  std::string mistake_;                     // The first error, if any.
 };
 
 }  // namespace mneme::sim

@@ -131,7 +131,8 @@ class CacheUsers final : public RunPart {
       Result<Caller> caller = next_step(env, client).connect_anywhere();
       if (!caller) continue;
       Result<void> result;
-      for (int left = 40; result && left > 0; --left, sleep_for(env, 15ms)) result = act(next_step(env, client), *caller);
+      for (int left = 40; result && left > 0; --left, sleep_for(env, 15ms))
+        result = act(next_step(env, client), *caller);
       if (is_corrupt(result)) return result;
     }
     return {};

@@ -147,7 +147,7 @@ void KvClient::exchange(Env& env, Units& open, Duration extra_wait) {
   const Instant begun = env.clock.now();  // all replies share one timeout
   Result<std::string> reply;
   if (auto sent = connection_->send_commands(commands); !sent) reply = std::unexpected(sent.error());
-  for (size_t nth = 0, read = 0; Unit & unit : std::exchange(open, {})) {
+  for (size_t nth = 0, read = 0; Unit& unit : std::exchange(open, {})) {
     for (const size_t end = ends[nth++]; reply && read < end; ++read)
       reply = connection_->receive(begun - env.clock.now() + extra_wait);
     if (!conclude(unit, reply.value_or(""))) open.push_back(std::move(unit));

@@ -42,7 +42,7 @@ class KvClientFactory {
   const Options* run_options = nullptr;  // only costly clients and those with a model need them
   bool may_cross = true;                 // units may have keys of several shards, from the start
   bool may_split = true;                 // the number of shards may change
-  bool may_swap = false;  // Set if no client watches keys, so that SWAPDB is allowed.
+  bool may_swap = false;                 // Set if no client watches keys, so that SWAPDB is allowed.
 
  private:
   std::unique_ptr<Workload> make_workload(ClientStyle feature) const {

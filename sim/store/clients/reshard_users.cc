@@ -47,7 +47,9 @@ class ReshardUsers final : public RunPart {
   }
 
   // Placement rules cover these keys, so a reshard may change their slots.
-  static std::string key_of(const ClientStep& client_step, uint64_t nth) { return fmt::format("u{}:{}", client_step.client, nth); }
+  static std::string key_of(const ClientStep& client_step, uint64_t nth) {
+    return fmt::format("u{}:{}", client_step.client, nth);
+  }
 
   Result<Caller> connect(ClientStep& client_step) const {
     const std::vector<uint32_t> serving = cluster_.serving();
@@ -117,7 +119,8 @@ class ReshardUsers final : public RunPart {
     const auto account = [&](uint64_t nth) { return fmt::format("account{}-{}", client_step.client, nth); };
     TRY(during_attempt(client_step, [&] {
       sleep_for(client_step.env, pause_of_writers());
-      return error_of(caller.transact({{"INCR", account(client_step.draw(3))}, {"DECR", account(client_step.draw(3))}}));
+      return error_of(
+          caller.transact({{"INCR", account(client_step.draw(3))}, {"DECR", account(client_step.draw(3))}}));
     }));
     int64_t sum = 0;
     for (const std::string& balance : texts_of(TRY(caller.call({"MGET", account(0), account(1), account(2)}))))
@@ -332,9 +335,9 @@ class ReshardUsers final : public RunPart {
   WorldTime switching_until_ = 0;
   bool is_healed_ = false;
   bool has_copied_disks_ = false;
-  int attempts_ = 0;  // Counts only the attempts in the healed cluster.
+  int attempts_ = 0;                                // Counts only the attempts in the healed cluster.
   std::set<std::string, std::less<>> copied_keys_;  // The keys that the current attempt has copied.
-  std::map<uint32_t, uint32_t> steps_;  // The number of steps so far, indexed by client.
+  std::map<uint32_t, uint32_t> steps_;              // The number of steps so far, indexed by client.
 };
 
 }  // namespace

@@ -20,7 +20,7 @@ struct Execution {
   NodeId node;
   GroupId group;
   LogIndex index;  // The entry's index, or for a read the replica's applied index.
-  Term term;  // The entry's term, or for a read the replica's term.
+  Term term;       // The entry's term, or for a read the replica's term.
   bool read = false;
 
   // Reads only.
@@ -53,11 +53,11 @@ struct AgreedLogs {
     std::shared_ptr<const std::string> payload;
     uint64_t digest = 0;  // The digest of the state after the entry; 0 if unknown.
     WorldTime at = 0;     // when the first replica applied it
-    NodeId node = {};  // The node of the first replica.
+    NodeId node = {};     // The node of the first replica.
     Term term = {};
-    bool has_locks = false;  // Whether the shard has locks after the entry.
+    bool has_locks = false;                   // Whether the shard has locks after the entry.
     std::optional<kv::Lock> shard_lock = {};  // The lock on the whole shard after the entry.
-    size_t deferred = 0;  // How many of the entry's last units were beyond its budget.
+    size_t deferred = 0;                      // How many of the entry's last units were beyond its budget.
   };
 
   // For each group, the nodes whose replica has ever had the difference that a fault makes (difference.h).
@@ -138,7 +138,7 @@ struct AgreedLogs {
   }
 
   std::map<GroupId, std::vector<Applied>> groups;  // Each group's log, indexed by log index - 1.
-  std::vector<EvictedKey> evicted;  // In order of time; also recorded if the oracle judges nothing.
+  std::vector<EvictedKey> evicted;                 // In order of time; also recorded if the oracle judges nothing.
   // For each batch of reads, where it was answered.
   std::unordered_map<kv::Origin, std::vector<Execution>, Hash> reads;
   // For each stream and number of a command on it: each batch in which the command was proposed, and its position

@@ -296,7 +296,7 @@ class BackupDrill {
   Caller& connection_ = client_.caller;
   const backup::Access access_ = node_.access(env_);
   MemoryBucket bucket_;
-  uint64_t bucket_backups_ = 0;  // Counts the backups that have begun.
+  uint64_t bucket_backups_ = 0;                     // Counts the backups that have begun.
   std::map<uint64_t, uint64_t> ids_by_generation_;  // Only backups that have succeeded.
   backup::KeyChoice choice_;
   uint64_t restored_keys_ = 0;  // The result of the last successful restore_keys().

@@ -123,9 +123,8 @@ class CommitDrill {
   static std::vector<kv::WantedPart> keys_of(const Requests& requests) {
     std::vector<kv::WantedPart> parts;
     for (const Request& request : requests)
-      kv::for_each_key(*request.spec, request.args(), [&](std::string_view key) {
-        parts.push_back({request.meta.database, std::string(key)});
-      });
+      kv::for_each_key(*request.spec, request.args(),
+                       [&](std::string_view key) { parts.push_back({request.meta.database, std::string(key)}); });
     return parts;
   }
 
@@ -282,7 +281,7 @@ class CommitDrill {
   const kv::Resources resources_{std::make_shared<kv::Cache>(env_.tuning)};  // Shared by the coordinators.
   CommitShards shards_{machine_, env_.tuning};
   CommitShards::Owners known_ = shards_.owners();  // The owners that all senders know; lags behind splits.
-  fiber::Scope* scope_ = nullptr;  // The scope of with_network().
+  fiber::Scope* scope_ = nullptr;                  // The scope of with_network().
   fiber::Condition arrived_{env_.scheduler};
   uint64_t last_number_ = 0;
   bool has_faults_ = true;

@@ -39,7 +39,7 @@ class CommitShards {
  private:
   struct Shard {
     MemoryShard memory;
-    LogIndex reported;  // The index up to which the feed has reported changes.
+    LogIndex reported;                 // The index up to which the feed has reported changes.
     std::set<std::string> unreported;  // keys that were changed since then
   };
 

@@ -220,7 +220,7 @@ class LogModel {
   Draw draw_;
   LogContents now_;
   std::vector<LogContents> possible_{now_};  // what was acknowledged, and the same with each prefix of the last batch
-  Term term_{1};  // The term of new entries; rises before an index is used again.
+  Term term_{1};                             // The term of new entries; rises before an index is used again.
   std::map<std::tuple<GroupId, LogIndex, Term>, Written> written_;
   std::set<std::pair<GroupId, LogIndex>> checkpoints_;  // Raft never commits two entries at one index
   uint64_t checkpoint_id_ = 0;

@@ -28,7 +28,7 @@ class LoneNode {
     if (machine.draw(0, 3) == 0) tuning_.filter_bits = size_t{1024} << machine.draw(0, 3);
     tuning_.scan_items = size_t{1} << machine.draw(0, 8);
     tuning_.remembered_creations = size_t{1} << machine.draw(0, 8);
-    tuning_.waiting_reads = kRealTuning.waiting_reads;        // a lower value would refuse reads
+    tuning_.waiting_reads = kRealTuning.waiting_reads;  // a lower value would refuse reads
     // Lower values of these two would disconnect a subscriber.
     tuning_.all_unsent_bytes = kRealTuning.all_unsent_bytes;
     tuning_.unsent_bytes = kRealTuning.unsent_bytes;

@@ -10,8 +10,8 @@ namespace mneme::sim {
 class MemoryBucket final : public backup::Bucket {
  public:
   std::function<Result<void>()> travel;  // may suspend; an error loses the request or its reply
-  std::function<bool()> repeats;  // If this returns true, a PUT is sent again, as after a lost reply.
-  bool matches_bare_tags = false;  // If set, only tags without quotes match, as in Ceph.
+  std::function<bool()> repeats;         // If this returns true, a PUT is sent again, as after a lost reply.
+  bool matches_bare_tags = false;        // If set, only tags without quotes match, as in Ceph.
   bool loses_files = false;              // each new sorted file is acknowledged, and then removed
 
   Result<Object> get(const std::string& name) override {

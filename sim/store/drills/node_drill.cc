@@ -14,7 +14,7 @@
 namespace mneme::sim {
 
 Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
-  constexpr uint64_t kCallKinds = 160;         // somewhat more than one process makes
+  constexpr uint64_t kCallKinds = 160;        // somewhat more than one process makes
   constexpr uint64_t kMaxEvents = 1'000'000;  // The limit for one process; a few thousand are usual.
   const size_t memory_bytes = machine.draw(0, 3) == 0 ? 128 * limits::kKiB << machine.draw(0, 6) : 0;
   LoneNode node(machine, memory_bytes);

@@ -55,8 +55,7 @@ class PasswordDrill {
     return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
       for (size_t at = 0; at < configs_.size(); ++at)
         scope.spawn_daemon("node", [&, at] {
-          GuardedDisk directory(
-              env, [](const DiskCall&) { return Result<void>(); }, kDirectories[at]);
+          GuardedDisk directory(env, [](const DiskCall&) { return Result<void>(); }, kDirectories[at]);
           Env node_env = directory.env(kRealTuning);
           return node::run_node(node_env, configs_[at]);
         });

@@ -13,7 +13,7 @@ class PayloadParts {
  public:
   struct Defect {
     std::string_view error;  // A part of the expected reply; empty if there is no defect.
-    uint64_t nth = 0;  // Selects one of the places with this error.
+    uint64_t nth = 0;        // Selects one of the places with this error.
   };
 
   PayloadParts(uint64_t seed, Defect defect) : bits_(seed), defect_(defect) {}

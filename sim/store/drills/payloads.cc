@@ -90,7 +90,8 @@ class DrawnPayload : public PayloadParts {
     if (are_integers) std::ranges::sort(names, {}, [](const std::string& name) { return std::stoll(name); });
     if (has_defect("occurs twice")) names.push_back(names.front());
     if (has_defect("the collection is empty")) names.clear();
-    if (out[0] == 4 && has_defect("of 65536 bytes exceeds maximum allowed size of 65535")) names.emplace_back(65536, 'n');
+    if (out[0] == 4 && has_defect("of 65536 bytes exceeds maximum allowed size of 65535"))
+      names.emplace_back(65536, 'n');
     charge(names);
     return names;
   }

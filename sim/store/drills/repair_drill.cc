@@ -167,8 +167,7 @@ class RepairDrill {
   // Runs the node during the step, if the cluster has it.
   Result<void> with_node(size_t at, env::Network& network, const Step& step) {
     if (at >= configs_.size()) return step();
-    GuardedDisk directory(
-        *env_, [](const DiskCall&) { return Result<void>(); }, std::to_string(at));
+    GuardedDisk directory(*env_, [](const DiskCall&) { return Result<void>(); }, std::to_string(at));
     if (at == 2) directory.quota_left = [this] { return has_stale_state() ? room_beside_stale_state_ : kDiskBytes; };
     const Env own = directory.env(tuning_);
     Env env{own.scheduler, own.clock, network, own.disk, own.random, own.trace, own.tuning, own.workers};
@@ -390,7 +389,7 @@ class RepairDrill {
   std::vector<node::Config> configs_;
   std::array<node::Server*, kMaxNodes> servers_{};
   std::array<fiber::Scope*, kMaxNodes> processes_{};  // Null for a node that was killed.
-  LogIndex stale_index_;                               // until the third node is beyond it, its disk has little room
+  LogIndex stale_index_;                              // until the third node is beyond it, its disk has little room
   uint64_t room_beside_stale_state_ = 0;
   Env* env_ = nullptr;  // The environment of the process.
   DroppedLogWatch watch_{env_};

@@ -38,7 +38,7 @@ struct WordKind;
 struct Part {
   enum class Form : uint8_t {
     kLiteral,
-    kWord,  // A word of `kind`.
+    kWord,      // A word of `kind`.
     kSequence,  // all of `parts`
     kJoined,    // the same, as one word
     kChoice,    // one of `parts`, which are sequences; an optional part has an empty one last

@@ -156,9 +156,8 @@ void add_values(Shape shape, size_t nth, const Elements& elements, std::vector<W
   add({"RPUSH", key("list")}, members.size(), [&](size_t at) { return Words{members[at]}; });
   add({"SADD", key("set")}, members.size(), [&](size_t at) { return Words{members[at]}; });
   add({"ZADD", key("zset")}, members.size(), [&](size_t at) { return Words{std::to_string(at), members[at]}; });
-  add({"GEOADD", key("geo")}, members.size(), [&](size_t at) {
-    return Words{fmt::format("1.{}", at), "1", members[at]};
-  });
+  add({"GEOADD", key("geo")}, members.size(),
+      [&](size_t at) { return Words{fmt::format("1.{}", at), "1", members[at]}; });
   for (size_t at = 0; at < count; ++at)
     commands.push_back({"XADD", key("stream"), fmt::format("1-{}", at), "m0", elements.values[at]});
   commands.push_back({"XGROUP", "CREATE", key("stream"), "group", "0"});

@@ -34,7 +34,7 @@ struct WordKind {
     kText,    // may have any length
     kProse,   // the same, and consists of words
     kStored,  // names stored data of any shape, but is no key
-    kKey,  // A key of the type `name`.
+    kKey,     // A key of the type `name`.
     kNewKey,
   };
 

@@ -19,7 +19,7 @@ struct Finding {
   std::string summary;                    // one sentence; any further lines become the account
   std::vector<OpRecord> operations = {};  // the ones involved
   std::string account = {};               // what the nodes were doing, a line each
-  GroupId group = {};  // The group in which the violation was found; 0 if none, or unknown.
+  GroupId group = {};                     // The group in which the violation was found; 0 if none, or unknown.
 };
 
 using Found = std::function<void(Finding)>;

@@ -231,9 +231,9 @@ Commands Generator::draw_observed(const Row& row) {
 Words Generator::draw_script(Access max_access) {
   constexpr const char* kEndings[] = {"returns", "returns", "fails", "greedy"};
   Words script{max_access == kReads ? "EVAL_RO" : "EVAL", kRunCommandsLua, "1", tag_ + "script",
-               kEndings[below(max_access == kReads     ? 1
-                              : server_.is_redis ? 3
-                                                 : 4)]};
+               kEndings[below(max_access == kReads ? 1
+                              : server_.is_redis   ? 3
+                                                   : 4)]};
   for (uint64_t left = 1 + below(5); left > 0; --left) {
     const Words command = words_of(draw_row(std::min(max_access, kWrites), below(4) == 0).form);
     if (command[0] == "EVAL" || command[0] == "SCRIPT") continue;

@@ -52,7 +52,7 @@ class Generator {
   // The result is empty if no command of the family blocks.
   Wait draw_wait(std::string_view key);
   Words read_whole(std::string_view key);  // for a key of the family
-  Commands reads_of_own_keys();  // Covers both families.
+  Commands reads_of_own_keys();            // Covers both families.
   // Unless empty, `key` replaces the rule <key>.
   Words words_of(std::string_view form, std::string_view key = {});
 

@@ -4,9 +4,9 @@
 
 #include "core/base/check.h"
 #include "core/base/hash.h"
-#include "core/kv/rows/command.h"
 #include "core/kv/commands/restore/stored_form.h"
 #include "core/kv/entries/internal.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::sim {
 

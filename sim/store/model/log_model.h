@@ -97,7 +97,9 @@ class KvModel {
     LogIndex index;
     std::map<int64_t, types::Stored> values;
     Lifetime life;  // of the value in database 0
-    int64_t expiry() const { return values.contains(0) ? values.at(0).deadline.value_or(types::Moment()).ms.max_value : 0; }
+    int64_t expiry() const {
+      return values.contains(0) ? values.at(0).deadline.value_or(types::Moment()).ms.max_value : 0;
+    }
   };
 
   using Command = std::vector<std::string_view>;  // the name and its arguments

@@ -205,7 +205,8 @@ Result<void> SearchCase::judge(const protocol::Reply& reply, const Schema& schem
   }
   const size_t max_count = order_ == Order::kNearest ? limit_ : SIZE_MAX;
   const auto total = static_cast<size_t>(reply.elements[0].integer);
-  if (total < std::min(sure, max_count) || total > std::min(possible, max_count) || found.size() != std::min(total, limit_))
+  if (total < std::min(sure, max_count) || total > std::min(possible, max_count) ||
+      found.size() != std::min(total, limit_))
     return wrong(fmt::format("counts {} keys and has {}, but {} to {} match", total, found.size(), sure, possible));
   return {};
 }

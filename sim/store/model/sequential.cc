@@ -33,7 +33,9 @@ class Search {
 
   // `placed` has a bit for each unit that has led to `state`.
   bool can_finish(uint64_t placed, const types::State& state) {
-    const auto is_pending = [&](size_t at) { return units_[at].outcome == ClientOutcome::kOk && (placed >> at & 1) == 0; };
+    const auto is_pending = [&](size_t at) {
+      return units_[at].outcome == ClientOutcome::kOk && (placed >> at & 1) == 0;
+    };
     bool is_finished = true;
     for (size_t at = 0; at < units_.size(); ++at) is_finished &= !is_pending(at);
     if (is_finished) return true;
@@ -45,7 +47,8 @@ class Search {
       const SequentialUnit& unit = units_[next];
       bool may_be_next = unit.outcome != ClientOutcome::kFailed && (placed >> next & 1) == 0;
       for (size_t at = 0; at < next && may_be_next; ++at)
-        may_be_next = !is_pending(at) || (units_[at].connection != unit.connection && units_[at].returned > unit.called);
+        may_be_next =
+            !is_pending(at) || (units_[at].connection != unit.connection && units_[at].returned > unit.called);
       if (!may_be_next) continue;
       types::State after = state;
       if (execute(unit, after) && can_finish(placed | uint64_t{1} << next, after)) return true;

@@ -77,14 +77,14 @@ class KvAvailability final : public RunPart {
   struct Episode {
     const LastingFault* fault = nullptr;
     WorldTime begun = 0;
-    uint64_t boots = 0;  // The boot count of the sick machine.
+    uint64_t boots = 0;                                        // The boot count of the sick machine.
     bool has_started = false;                                  // its node has opened its data in that boot
     std::map<std::pair<uint32_t, GroupId>, WorldTime> served;  // when each machine last served each shard
     std::map<std::pair<uint32_t, GroupId>, std::string> failure;
     std::map<std::pair<std::string_view, uint32_t>, WorldTime> absent_at;  // see lasted()
     std::optional<size_t> full_queue;        // bytes in the sick node's queue when it was first seen congested
     std::map<GroupId, LogIndex> last_entry;  // The last entries of the sick node's replicas at that time.
-    uint64_t durable_frames = 0;  // The durable frames of the sick node's log.
+    uint64_t durable_frames = 0;             // The durable frames of the sick node's log.
     std::map<GroupId, std::pair<Term, WorldTime>> leading;  // see judge_behind()
   };
 
@@ -298,7 +298,7 @@ class KvAvailability final : public RunPart {
   const WorldTime election_timeout_ = time_of(KvOption::election_timeout);
   const WorldTime request_timeout_ = time_of(KvOption::request_timeout);
   const bool has_late_timers_ = options_["rarely"] != 0;  // BUGGIFY may delay timers.
-  Episode episode_;  // Has no fault while the oracle does not judge.
+  Episode episode_;                                       // Has no fault while the oracle does not judge.
 };
 
 }  // namespace

@@ -37,7 +37,7 @@ class CommitRecordWatch final : public RunPart {
  private:
   struct Seen {
     std::weak_ptr<const replica::Replica> replica;  // Empty if the replica was halted, or in the middle of an entry.
-    Term led;  // The term in which the replica led; 0 if it did not.
+    Term led;                                       // The term in which the replica led; 0 if it did not.
     LogIndex last;
     std::set<kv::TransactionId> records;
   };

@@ -86,7 +86,7 @@ class KvCosts final : public RunPart {
 
   const size_t budget_kib_ = size_of(KvOption::memory);
   std::map<std::pair<uint32_t, GroupId>, Wait> waits_;  // Indexed by machine and group.
-  std::optional<MemoryLedger> ledger_;  // Empty if the nodes have no budget.
+  std::optional<MemoryLedger> ledger_;                  // Empty if the nodes have no budget.
 };
 
 }  // namespace

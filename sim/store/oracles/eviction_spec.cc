@@ -32,8 +32,8 @@ class EvictionSpec final : public RunPart {
   struct Shard {
     uint64_t bytes = 0;
     size_t slots = 0;
-    int rounds_with_room = 0;         // since the cluster has last had half of max-data
-    raft::LogPosition next;           // the last entry that prepare() has seen
+    int rounds_with_room = 0;  // since the cluster has last had half of max-data
+    raft::LogPosition next;    // the last entry that prepare() has seen
     // The keys before that entry; nullopt if the entry does not evict, or a file could not be read.
     std::optional<StoredHeads> keys;
   };

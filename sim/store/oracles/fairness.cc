@@ -60,7 +60,7 @@ class Fairness final : public RunPart {
     kv::Origin origin;
     WorldTime sent_at = 0;
     std::optional<uint64_t> first_work = {};  // The replica's work when it was first seen at this batch.
-    GroupId costly_in = {};  // The group in which the batch is costly, until it is applied.
+    GroupId costly_in = {};                   // The group in which the batch is costly, until it is applied.
     WorldTime pause_until = 0;
     Instant seen_at = {};  // The time of the last sample, on the clock of the batch's node.
     Duration needless_wait = {};

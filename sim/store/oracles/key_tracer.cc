@@ -30,7 +30,9 @@ class KeyTracer final : public RunPart {
   }
 
   void explain(RunResult& result) const override {
-    auto add = [&](const std::string& description) { result.cause += (result.cause.empty() ? "" : "; ") + description; };
+    auto add = [&](const std::string& description) {
+      result.cause += (result.cause.empty() ? "" : "; ") + description;
+    };
     if (!difference_.empty()) add(difference_);
     if (!result.evidence.empty() && moves_.contains(result.evidence.back().key))
       add(moves_.at(result.evidence.back().key));
@@ -86,7 +88,7 @@ class KeyTracer final : public RunPart {
   std::map<std::pair<GroupId, LogIndex>, Reading> readings_;  // The first reading at each index.
   std::map<std::pair<uint32_t, GroupId>, std::weak_ptr<const storage::Version>> files_;  // at the last reading
   std::map<std::string, std::string> moves_;  // For each key, a description of its last split.
-  std::string difference_;  // The first difference.
+  std::string difference_;                    // The first difference.
   int64_t budget_ = world_.trace().recording() && cluster_.white_box ? 200'000 : 0;  // keys still to be read
 };
 

@@ -176,7 +176,7 @@ Tuning tuning_of(const Options& options) {
                         &tuning.script_total_work, &tuning.base_unit_work, &tuning.entry_work})
     *limit /= static_cast<size_t>(options[KvOption::scale]);
   // These are options, too, so they may be smaller still.
-  for (size_t Tuning::*limit :
+  for (size_t Tuning::* limit :
        {&Tuning::script_work, &Tuning::unsent_bytes, &Tuning::all_unsent_bytes, &Tuning::batch_reply_bytes,
         &Tuning::loading_bytes, &Tuning::unsealed_bytes, &Tuning::turn_work, &Tuning::slow_work, &Tuning::spill_bytes,
         &Tuning::compiled_script_bytes, &Tuning::peer_queue_bytes, &Tuning::forward_piece_bytes,

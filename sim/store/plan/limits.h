@@ -17,7 +17,7 @@ std::span<const OptionSpec> kv_limit_specs();
 // The sizes that a script may set: those of the section [storage], and a few others.
 struct NamedLimit {
   std::string_view name;
-  size_t Tuning::*member;
+  size_t Tuning::* member;
 };
 std::span<const NamedLimit> named_limits();
 Tuning tuning_of(const Options& options);

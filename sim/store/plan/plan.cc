@@ -200,9 +200,8 @@ Result<std::vector<PlannedClient>> plan_clients(const Fate& fate, const Options&
   auto clients = edits.written ? TRY(clients_from(*edits.written, count)) : std::vector<PlannedClient>();
   for (uint32_t c = 0; clients.size() < count; ++c) clients.push_back(draw_client(fate, options, c));
   for (uint32_t c = 0; c < clients.size(); ++c)
-    std::erase_if(clients[c].operations, [&](const PlannedOp& op) {
-      return edits.operations.contains({c, op.nth}) || op.at >= edits.end;
-    });
+    std::erase_if(clients[c].operations,
+                  [&](const PlannedOp& op) { return edits.operations.contains({c, op.nth}) || op.at >= edits.end; });
   return clients;
 }
 

@@ -7,8 +7,8 @@ namespace {
 
 struct PriceList {
   std::string_view frame;  // a script with places for the body, and for the amount to waste
-  int64_t rest;  // The rest of the budget after a frame without a body.
-  int64_t step;  // The granularity of the amounts that the frame can waste.
+  int64_t rest;            // The rest of the budget after a frame without a body.
+  int64_t step;            // The granularity of the amounts that the frame can waste.
 };
 
 // An error costs one unit for each level that it names. Each `or` costs one for each earlier one.

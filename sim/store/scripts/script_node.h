@@ -40,9 +40,7 @@ class ScriptNode final : private env::Trace {
           Env env{own.scheduler, own.clock, own.network, own.disk, own.random, *this, tuning, own.workers};
           return node::run_node(env, config_);
         },
-        [this](const Result<void>& ended) {
-          end = ended ? Error{ErrorCode::kInvalid, "no error"} : ended.error();
-        });
+        [this](const Result<void>& ended) { end = ended ? Error{ErrorCode::kInvalid, "no error"} : ended.error(); });
   }
 
   void crash() {

@@ -346,10 +346,10 @@ class ScriptRun {
   KvOracle oracle_{[this](const Finding& finding) { found(finding.summary); }, standard_.shards};
   std::vector<ScriptLine> lines_;
   std::deque<ScriptNode> nodes_;
-  std::optional<ToolMachine> client_;  // Runs the clients of the steps.
+  std::optional<ToolMachine> client_;                   // Runs the clients of the steps.
   std::optional<Waits> waits_;                          // from the first hold on
   std::vector<std::pair<uint32_t, uint32_t>> blocked_;  // machines
-  uint64_t writes_ = 0;  // Counts the calls of serves().
+  uint64_t writes_ = 0;                                 // Counts the calls of serves().
   std::optional<Finding> finding_;
 };
 

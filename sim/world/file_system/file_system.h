@@ -75,10 +75,10 @@ class FileSystem {
   uint32_t actor_;
   bool is_ext4_;
   DiskTree& tree_;
-  std::optional<Journal> journal_;  // With kPosix, only a recorded run has a journal, for DiskLoss::ext4_keeps.
+  std::optional<Journal> journal_;        // With kPosix, only a recorded run has a journal, for DiskLoss::ext4_keeps.
   std::map<uint64_t, Persisted> ranges_;  // With kPosix: what syncs of ranges have persisted, keyed by Inode::number.
   uint64_t next_loss_ = 0;                // see script_next_loss()
-  LossScript* script_ = nullptr;  // Decides the power loss in progress. If null, the seed decides.
+  LossScript* script_ = nullptr;          // Decides the power loss in progress. If null, the seed decides.
 };
 
 }  // namespace mneme::sim

@@ -177,7 +177,7 @@ void Journal::flush_expired() {
 
 void Journal::cut(const Draw& draw) {
   std::vector<uint64_t> ends;  // the prefixes that differ, as numbers of records
-  for (uint64_t number = committed_records_; Record & record : running_) {
+  for (uint64_t number = committed_records_; Record& record : running_) {
     // This commit is only assumed. If it left zeros, even a program that syncs each append at once would find some.
     if (record.is_write())
       record.kind = Record::Kind::kWrite;

@@ -76,16 +76,16 @@ class Journal {
     std::set<uint64_t> dirty;  // pages
     WorldTime dirty_since = 0;
     std::set<uint64_t> allocated;        // pages that have a block
-    std::set<uint64_t> committed;  // Pages that have a block according to the committed records.
-    uint64_t records_for_fsync = 0;  // The number of records up to the last one that concerns the file.
+    std::set<uint64_t> committed;        // Pages that have a block according to the committed records.
+    uint64_t records_for_fsync = 0;      // The number of records up to the last one that concerns the file.
     uint64_t records_for_fdatasync = 0;  // The number of records up to the last one that is needed to read the file.
   };
   struct Record {
     // kWrite sets only the file's time. kGrowth is a write that also extends the file within its last block.
     enum class Kind : uint8_t { kTreeChange, kTruncation, kWriteback, kWrite, kGrowth };
     Kind kind;
-    uint64_t change = 0;  // For kTreeChange: the number of the change.
-    FileRange range{};  // The bytes that are written back, or cut off.
+    uint64_t change = 0;                // For kTreeChange: the number of the change.
+    FileRange range{};                  // The bytes that are written back, or cut off.
     std::vector<uint64_t> new_pages{};  // The pages that kWriteback allocates.
     // append() sets these.
     WorldTime at = 0;

@@ -45,7 +45,7 @@ class LossScript {
   };
 
   uint64_t code_;
-  uint64_t digits_;  // The digits of n that are not used yet.
+  uint64_t digits_;         // The digits of n that are not used yet.
   std::vector<Made> made_;  // choices with at least two alternatives
 };
 

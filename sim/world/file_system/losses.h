@@ -43,7 +43,7 @@ class LossReport {
   const DiskTree& tree_;
   std::span<const DiskSync> lies_;
   uint64_t ext4_changes_;                // Journal::committed_changes()
-  std::map<uint64_t, Before> before_;  // Keyed by Inode::number.
+  std::map<uint64_t, Before> before_;    // Keyed by Inode::number.
   std::vector<std::string> file_paths_;  // The paths of all files before the power loss.
 };
 

@@ -45,7 +45,7 @@ class Persisted {
   uint64_t whole_operations(const FileContent& content) const;
 
  private:
-  uint64_t all_pages_ = 0;  // A lower bound of operations_of() for every page.
+  uint64_t all_pages_ = 0;              // A lower bound of operations_of() for every page.
   std::map<uint64_t, uint64_t> pages_;  // Further lower bounds, keyed by page.
   std::pair<uint64_t, uint64_t> size_;  // see add_size()
 };

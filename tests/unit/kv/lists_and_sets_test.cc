@@ -29,7 +29,8 @@ TEST_CASE("scores keep their value as text and as bytes, and the bytes sort as t
 }
 
 TEST_CASE("scores are parsed as by strtod", "[kv][sets]") {
-  const Words fragments = {"0", "1", "9999", "320", ".", "-", "+", "e", "e-", "0x", "p", "f", "inf", "inity", "nan", " "};
+  const Words fragments = {"0",  "1",  "9999", "320", ".",   "-",     "+",   "e",
+                           "e-", "0x", "p",    "f",   "inf", "inity", "nan", " "};
   for (uint64_t i = 0; i < 20'000; ++i) {
     std::string text;
     for (uint64_t n = 0; n <= i % 5; ++n) text += fragments[mix(5 * i + n) % fragments.size()];

@@ -34,7 +34,7 @@ struct ColdHost : Host {
     flush();
   }
   struct Cost {
-    uint64_t pages;  // The number of pages loaded.
+    uint64_t pages;    // The number of pages loaded.
     uint64_t written;  // The bytes of the entries written.
   };
   Cost cost_of(const Words& words, const std::string& reply) {

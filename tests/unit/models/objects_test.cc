@@ -83,14 +83,14 @@ TEST_CASE("the checker of a mutex agrees with brute force") {
 }
 
 TEST_CASE("the checker of a counter agrees with brute force") {
-  const Subject<int64_t> counter{
-      [](Dice& dice, int) {
-        return dice.one_in(2) ? ModelOperation{0, "read"} : ModelOperation{0, "add", dice.of<int>({-2, 1, 1, 3})};
-      },
-      [](int64_t& sum, const ModelOperation& op) {
-        sum += op.value.number().value_or(0);
-        return op.op == "read" ? sum : Data();
-      }};
+  const Subject<int64_t> counter{[](Dice& dice, int) {
+                                   return dice.one_in(2) ? ModelOperation{0, "read"}
+                                                         : ModelOperation{0, "add", dice.of<int>({-2, 1, 1, 3})};
+                                 },
+                                 [](int64_t& sum, const ModelOperation& op) {
+                                   sum += op.value.number().value_or(0);
+                                   return op.op == "read" ? sum : Data();
+                                 }};
   CHECK(compare_linearizable("counter", counter) == Names{"read too low", "read too high", "not linearizable"});
   compare({"counter", "bounded"}, histories_of(counter), [](const ModelHistory& history) {
     return each(history, "read", [&](const ModelOperation& read) {
@@ -107,15 +107,15 @@ TEST_CASE("the checker of a counter agrees with brute force") {
 }
 
 TEST_CASE("the checker of a set agrees with brute force") {
-  const Subject<std::set<Data>> set{
-      [](Dice& dice, int) {
-        return dice.one_in(2) ? ModelOperation{0, "read"} : ModelOperation{0, "add", dice.below(4)};
-      },
-      [](std::set<Data>& elements, const ModelOperation& op) {
-        if (op.op == "read") return Data::list({elements.begin(), elements.end()});
-        elements.insert(op.value);
-        return Data();
-      }};
+  const Subject<std::set<Data>> set{[](Dice& dice, int) {
+                                      return dice.one_in(2) ? ModelOperation{0, "read"}
+                                                            : ModelOperation{0, "add", dice.below(4)};
+                                    },
+                                    [](std::set<Data>& elements, const ModelOperation& op) {
+                                      if (op.op == "read") return Data::list({elements.begin(), elements.end()});
+                                      elements.insert(op.value);
+                                      return Data();
+                                    }};
   compare_linearizable("set", set);
   compare({"set", "eventual"}, histories_of(set), [](const ModelHistory& history) {
     return each(history, "read", [&](const ModelOperation& read) {
@@ -134,17 +134,17 @@ TEST_CASE("the checker of a set agrees with brute force") {
 }
 
 TEST_CASE("the checker of a queue agrees with brute force") {
-  const Subject<Elements> queue{
-      [](Dice& dice, int unique) {
-        return dice.one_in(2) ? ModelOperation{0, "dequeue"} : ModelOperation{0, "enqueue", unique};
-      },
-      [](Elements& elements, const ModelOperation& op) {
-        if (op.op == "enqueue") elements.push_back(op.value);
-        if (op.op == "enqueue" || elements.empty()) return Data();
-        Data first = elements.front();
-        elements.erase(elements.begin());
-        return first;
-      }};
+  const Subject<Elements> queue{[](Dice& dice, int unique) {
+                                  return dice.one_in(2) ? ModelOperation{0, "dequeue"}
+                                                        : ModelOperation{0, "enqueue", unique};
+                                },
+                                [](Elements& elements, const ModelOperation& op) {
+                                  if (op.op == "enqueue") elements.push_back(op.value);
+                                  if (op.op == "enqueue" || elements.empty()) return Data();
+                                  Data first = elements.front();
+                                  elements.erase(elements.begin());
+                                  return first;
+                                }};
   CHECK(compare_linearizable("queue", queue) ==
         Names{"unexpected element", "duplicate element", "lost element", "wrong order", "not linearizable"});
   for (const bool once : {false, true}) {

@@ -28,7 +28,7 @@ std::vector<Access> steps_of(const Data& transaction) {
 
 ModelOperation draw_transaction(Dice& dice, int unique) {
   std::vector<Data> steps(1 + dice.below(3));
-  for (int element = 10 * unique; Data & one : steps) {
+  for (int element = 10 * unique; Data& one : steps) {
     const uint64_t key = dice.below(kKeys);
     one = dice.one_in(2) ? Data::list({"r", key, {}}) : Data::list({"append", key, element++});
   }
@@ -154,8 +154,7 @@ TEST_CASE("the verdicts on read committed agree with brute force") {
 TEST_CASE("a violation of snapshot isolation is always real, and is always found if all elements are read") {
   const BuiltInModel model{"list-append", "snapshot-isolation"};
   const auto is_valid = [](const ModelHistory& history) { return has_commit_order(history, has_snapshot); };
-  compare(
-      model, [](Dice& dice) { return transactions(dice, true); }, is_valid);
+  compare(model, [](Dice& dice) { return transactions(dice, true); }, is_valid);
   compare(model, any_transactions, [&](const ModelHistory& history) {
     return check_built_in(history, model)->validity != Validity::kViolation || is_valid(history);
   });

@@ -90,10 +90,7 @@ class LoanScript : Probes {
         {"crash", [&] { forget_messages_of(words.at(1)); }},
         {"resolve", [&] { resolve(group(), units_.at(words.at(2)).transaction.id()); }},
         {"pay", [&] { pay(group(), units_.at(words.at(2)).transaction.id()); }},
-        {"client",
-         [&] {
-           as_client({words.begin() + 1, words.end()});
-         }},
+        {"client", [&] { as_client({words.begin() + 1, words.end()}); }},
         {"split", [&] { split(shard(), slot_of(words.at(2))); }},
         {"learn", [&] { known_ = owners_; }},
         {"barrier",
@@ -226,7 +223,7 @@ class LoanScript : Probes {
     first.settle(Outcome::kDone, replies.at(0));
     print(fmt::format("> [{}] {}", at + 1, describe_reply(first)));
     if (!message.is_awaited) return;
-    for (size_t next = 0; Request & request : requests) request.settle(Outcome::kDone, replies.at(next++));
+    for (size_t next = 0; Request& request : requests) request.settle(Outcome::kDone, replies.at(next++));
     settle(message);
   }
 
@@ -238,9 +235,8 @@ class LoanScript : Probes {
     std::istringstream rest(text);
     for (std::string command; std::getline(rest, command, ';');) {
       const Request& request = commands.emplace_back(words_in(command));
-      kv::for_each_key(*request.spec, request.args(), [&](std::string_view key) {
-        parts.push_back({0, std::string(key)});
-      });
+      kv::for_each_key(*request.spec, request.args(),
+                       [&](std::string_view key) { parts.push_back({0, std::string(key)}); });
     }
     const GroupId primary = by(known_)(parts.at(0).key);
     const uint64_t number = static_cast<uint8_t>(name[0]);

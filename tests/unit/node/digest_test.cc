@@ -60,9 +60,9 @@ TEST_CASE("a replica that lags neither hides a mismatch nor loses its say", "[di
 TEST_CASE("only a majority of all voters outvotes a replica", "[digests]") {
   const std::vector<Marks> three{{{70, 1}}, {{70, 2}}, {{70, 2}}};
   CHECK(first_outvoted_at(three, {1, 2, 3}) == 70);
-  CHECK(first_outvoted_at(three, {2, 3, 4}) == 70);            // node 1 is a learner
-  CHECK(first_outvoted_at(three, {1, 2, 3, 4, 5}) == 0);       // two voters are silent
-  CHECK(first_outvoted_at(three, {1, 2, 4}) == 0);             // node 3 is a learner
+  CHECK(first_outvoted_at(three, {2, 3, 4}) == 70);       // node 1 is a learner
+  CHECK(first_outvoted_at(three, {1, 2, 3, 4, 5}) == 0);  // two voters are silent
+  CHECK(first_outvoted_at(three, {1, 2, 4}) == 0);        // node 3 is a learner
   // A majority in only one half of the joint configuration.
   CHECK(first_outvoted_at(three, {1, 2, 3}, {1, 2, 4}) == 0);
   CHECK(first_outvoted_at({{{70, 1}}, {{70, 2}}, {{70, 1}}}, {1, 2, 3}) == 0);

@@ -187,13 +187,13 @@ TEST_CASE("a data directory of format 3 is opened with its data, and its checkpo
 
 TEST_CASE("a data directory of format 5 is opened with its pages", "[node][golden]") {
   std::vector<std::string> answers;
-  CHECK(
-      OneNode(read_golden(5))
-          .run([&](Env& env) {
-            check_keys(env);
-            answers = {answer(env, {"ZSCORE", "{large}z", "77"}), answer(env, {"GETRANGE", "{large}s", "9000", "-1"})};
-          })
-          .has_value());
+  CHECK(OneNode(read_golden(5))
+            .run([&](Env& env) {
+              check_keys(env);
+              answers = {answer(env, {"ZSCORE", "{large}z", "77"}),
+                         answer(env, {"GETRANGE", "{large}s", "9000", "-1"})};
+            })
+            .has_value());
   CHECK(answers == std::vector<std::string>{"77", "end"});
 }
 

@@ -72,8 +72,7 @@ class CostedCluster {
                    kNodes, kNodes);
       (void)fiber::with_scope(world_.scheduler(), [&](fiber::Scope& scope) {
         for (uint32_t n = 1; n <= kNodes; ++n)
-          world_.machine(n).boot(
-              scope, [this, n](Env& env) { return run_node(env, n); }, [](const Result<void>&) {});
+          world_.machine(n).boot(scope, [this, n](Env& env) { return run_node(env, n); }, [](const Result<void>&) {});
         world_.sleep_for(5 * bench::kSecond);
         (void)fiber::with_scope(world_.scheduler(), [&](fiber::Scope& clients) {
           world_.machine(kNodes + 1)

@@ -44,8 +44,7 @@ class Tree {
   }
   // Runs one step of compaction, or returns false if none is needed. `meanwhile` runs before the step's result is
   // applied.
-  bool step(
-      uint64_t live_bytes, const std::function<void()>& meanwhile = [] {}) {
+  bool step(uint64_t live_bytes, const std::function<void()>& meanwhile = [] {}) {
     const std::optional<MergeStep> step = compactor_->plan(*layers.files, live_bytes);
     CHECK((compactor_->debt_bytes(*layers.files) > 0) == step.has_value());
     if (!step) return false;

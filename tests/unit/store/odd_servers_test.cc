@@ -192,7 +192,6 @@ Result<void> check_dialogue(Env& env, const env::Address& address, const OddDial
 
 TEST_CASE("the client library copes with servers that are no nodes") {
   for (const OddDialogue& dialogue : odd_dialogues())
-    CHECK(error_of_process(kRealTuning, [&](Env& env) {
-            return check_dialogue(env, {"host", kOddPort}, dialogue);
-          }) == "");
+    CHECK(error_of_process(kRealTuning, [&](Env& env) { return check_dialogue(env, {"host", kOddPort}, dialogue); }) ==
+          "");
 }

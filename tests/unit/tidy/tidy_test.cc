@@ -147,8 +147,8 @@ TEST_CASE("a folder of sim/store includes only those before it", "[tidy]") {
 }
 
 TEST_CASE("a folder of core/kv includes only those before it", "[tidy]") {
-  check_layers("core/kv", {"replies", "costs", "rows", "entries", "state", "effects", "acl", "locks", "stored", "pages", "table", "json", "executor", "commands",
-                           "transactions", "upkeep", "machine", "old"});
+  check_layers("core/kv", {"replies", "costs", "rows", "entries", "state", "effects", "acl", "locks", "stored", "pages",
+                           "table", "json", "executor", "commands", "transactions", "upkeep", "machine", "old"});
 }
 
 TEST_CASE("a folder of core/service includes only those before it", "[tidy]") {

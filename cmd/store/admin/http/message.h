@@ -27,7 +27,7 @@ enum class Status : uint16_t {
 struct Request {
   std::string path;        // without the query
   bool wants_body = true;  // True for GET, false for HEAD.
-  std::string host;  // The Host header; empty if there is none.
+  std::string host;        // The Host header; empty if there is none.
   bool is_of_browser = false;
 };
 

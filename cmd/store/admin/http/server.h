@@ -12,8 +12,8 @@ namespace mneme::cmd::http {
 
 inline constexpr size_t kMaxConnections = 32;
 inline constexpr size_t kMaxDescriptors = kMaxConnections + 2;  // with the listener, and the connection just accepted
-inline constexpr Duration kRequestTime = 5s;  // The time that a client has to send its request.
-inline constexpr Duration kConnectionTime = 30s;  // The max lifetime of a connection.
+inline constexpr Duration kRequestTime = 5s;                    // The time that a client has to send its request.
+inline constexpr Duration kConnectionTime = 30s;                // The max lifetime of a connection.
 
 // May suspend, and may be cancelled.
 using Handler = std::function<Response(const Request&)>;

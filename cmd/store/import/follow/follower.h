@@ -37,8 +37,8 @@ class Follower {
   Replayer replayer_;
   MasterWatch watch_;
   bool has_keys_ = false;                    // the target may have keys of this master
-  bool has_copied_ = false;  // The target has all keys of this master.
-  bool is_linked_ = false;  // The target has all keys, and is getting the master's writes.
+  bool has_copied_ = false;                  // The target has all keys of this master.
+  bool is_linked_ = false;                   // The target has all keys, and is getting the master's writes.
   std::optional<env::Address> last_master_;  // The master with which this process was last linked.
   bool is_under_sentinel_ = false;
   // The time of a failure since which the import has neither caught up nor completed a copy.

@@ -42,7 +42,7 @@ class MasterLink {
   backup::rdb::ByteStream& in() { return in_; }  // Reads fail with kUnavailable when the connection has ended.
   bool has_queued() const { return read_at_ < write_at_; }
   bool is_exhausted() const { return is_exhausted_; }  // in() has reported the end of the connection
-  bool await_bytes(Duration timeout);  // Returns true if in() has bytes or an error. Suspends.
+  bool await_bytes(Duration timeout);                  // Returns true if in() has bytes or an error. Suspends.
 
  private:
   Result<void> receive();

@@ -25,7 +25,7 @@ class MasterWatch {
   Result<void> sample();
   Result<void> run();
   Result<void> find_master();  // Call after a broken link, because a failover may have changed the master.
-  void look_for_rivals();  // Looks for peers that have become masters, too. run() repeats this. Suspends.
+  void look_for_rivals();      // Looks for peers that have become masters, too. run() repeats this. Suspends.
 
   const Master& master() const { return master_; }
   const ServerState& state() const { return state_; }  // The state at the last sample.
@@ -57,7 +57,7 @@ class MasterWatch {
   ServerState state_;
   std::optional<bool> began_on_replica_;
   std::vector<env::Address>& peers_;  // masters and replicas of this data that the watch has seen, the latest first
-  std::string failure_;  // Why the last sample failed; empty if it succeeded.
+  std::string failure_;               // Why the last sample failed; empty if it succeeded.
   std::string blocker_;
   std::map<env::Address, std::string> rivals_;  // Peers that may take writes, each with its text for doubt().
   // Samples of the master's offset that the import has not reached yet.

@@ -35,7 +35,7 @@ struct Marker {
   Position position;
   uint64_t gaps = 0;  // keys and writes that the cluster lacks for good
   bool has_held_fields = false;
-  std::set<std::string> users;  // The users that the import has created.
+  std::set<std::string> users;      // The users that the import has created.
   std::vector<env::Address> peers;  // see MasterWatch
   std::vector<KeyName> stale;
   bool lacks_default_rules = false;  // see Account

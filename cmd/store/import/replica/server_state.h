@@ -19,12 +19,12 @@ struct ServerState {
     int64_t silent_s;  // Seconds since its last acknowledgement; INT64_MAX during its first copy.
   };
 
-  std::string history;  // The replication id.
+  std::string history;         // The replication id.
   std::string former_history;  // the id before the last failover or restart; empty: none
   int64_t offset = 0;
   int64_t changes = 0;                 // counts the writes of clients since the last save
   std::optional<env::Address> master;  // Set if the server is a replica.
-  std::optional<bool> was_replica;  // True if it has been a replica since its start. Redis 6 does not tell.
+  std::optional<bool> was_replica;     // True if it has been a replica since its start. Redis 6 does not tell.
   bool has_lost_master = false;
   bool is_failing_over = false;
   bool is_shutting_down = false;

@@ -10,8 +10,8 @@
 
 #include "cmd/store/import/replica/document_write.h"
 #include "core/base/text.h"
-#include "core/kv/rows/command.h"
 #include "core/kv/executor/resources.h"
+#include "core/kv/rows/command.h"
 
 namespace mneme::kv {
 class Cache;
@@ -29,7 +29,7 @@ struct KeyName {
 struct Write {
   std::vector<std::string> words;
   uint32_t database = 0;
-  int64_t offset = 0;  // The offset of the command's end in the source's stream.
+  int64_t offset = 0;                     // The offset of the command's end in the source's stream.
   const kv::CommandSpec* spec = nullptr;  // Null if the cluster would not even queue the command.
   std::string refusal;                    // why the cluster cannot repeat it; empty: no reason is known
   bool holds_fields = false;

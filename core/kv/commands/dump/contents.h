@@ -52,7 +52,7 @@ class Contents {
   // The text of a string or document; the elements of a list; the members of a set or sorted set; or the alternating
   // fields and values of a hash or stream.
   std::vector<std::string_view> words;
-  std::vector<double> scores;  // For a sorted set: one score for each word.
+  std::vector<double> scores;      // For a sorted set: one score for each word.
   std::vector<int64_t> deadlines;  // For a hash: empty, or one Unix time for each field. 0 means never.
   StreamContents stream;
 

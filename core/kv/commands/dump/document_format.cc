@@ -5,8 +5,8 @@
 #include <bit>
 #include <cmath>
 
-#include "core/kv/json/text.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/json/text.h"
 
 namespace mneme::kv::dump {
 

@@ -60,7 +60,7 @@ struct Budget {
   size_t member_bytes = limits::kMaxArgumentBytes;
   size_t element_bytes = limits::kMaxArgumentBytes;
   size_t entry_bytes = limits::kMaxStreamEntryBytes;
-  Meter* meter = nullptr;  // If set, decode() may throw or suspend.
+  Meter* meter = nullptr;        // If set, decode() may throw or suspend.
   bool allows_deadlines = true;  // Whether hash fields may have a time to live.
   bool allows_documents = true;
   bool charges_parsing = false;  // Whether the parsing of documents is charged to `meter`.

@@ -52,7 +52,7 @@ class Sketch {
 
   // At most one of these two has elements.
   std::vector<Register> sparse_;  // The registers that are not zero, sorted by index.
-  std::string dense_;  // The registers in the stored dense form.
+  std::string dense_;             // The registers in the stored dense form.
 };
 
 }  // namespace mneme::kv::hyperloglog

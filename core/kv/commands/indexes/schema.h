@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "core/kv/json/path.h"
-#include "core/kv/state/script_table.h"
 #include "core/kv/rows/text.h"
+#include "core/kv/state/script_table.h"
 
 namespace mneme::kv::indexes {
 
@@ -36,12 +36,12 @@ struct Attribute {
   static constexpr std::string_view kTypeNames[] = {"TAG", "NUMERIC", "TEXT", "VECTOR"};
 
   std::string source;  // the field of a hash, or a path
-  std::string name;  // The name that queries use.
+  std::string name;    // The name that queries use.
   json::Path path;     // only for documents
   Type type = Type::kTag;
   bool is_sortable = false;
   bool sorts_with_case = false;  // UNF
-  bool is_searchable = true;  // False with NOINDEX.
+  bool is_searchable = true;     // False with NOINDEX.
   bool is_case_sensitive = false;
   std::optional<char> separator;
   bool stems = true;

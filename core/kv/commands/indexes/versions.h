@@ -2,8 +2,8 @@
 // release does not count what they allocate. They need the next cluster version (core/service/routing/version_gate.h).
 #pragma once
 
-#include "core/kv/state/script_table.h"
 #include "core/kv/rows/text.h"
+#include "core/kv/state/script_table.h"
 
 namespace mneme::kv::indexes {
 

@@ -6,7 +6,9 @@
 
 namespace mneme::kv::json {
 
-std::unexpected<Error> no_path_or(std::string_view defect) { return rejected(fmt::format("{} or {}", kNoPath, defect)); }
+std::unexpected<Error> no_path_or(std::string_view defect) {
+  return rejected(fmt::format("{} or {}", kNoPath, defect));
+}
 
 std::unexpected<Error> wrong_form(std::string_view expected) {
   return rejected(fmt::format("WRONGTYPE wrong type of path value - expected {}", expected));

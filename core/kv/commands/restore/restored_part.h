@@ -9,7 +9,7 @@ namespace mneme::kv {
 struct RestoredPart {
   std::string_view key;
   Kind kind;
-  int64_t to_log_ms;  // Added to the times in the command to get log time.
+  int64_t to_log_ms;     // Added to the times in the command to get log time.
   int64_t expire_at_ms;  // in log time
   Args content;
 

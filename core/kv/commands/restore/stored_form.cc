@@ -6,8 +6,8 @@
 
 #include "core/kv/commands/score.h"
 #include "core/kv/commands/streams/layout.h"
-#include "core/kv/table/deadlines.h"
 #include "core/kv/rows/text.h"
+#include "core/kv/table/deadlines.h"
 #include "core/store/limits.h"
 
 namespace mneme::kv {

@@ -9,9 +9,9 @@
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/scripting/libraries.h"
 #include "core/kv/commands/scripting/scripts.h"
+#include "core/kv/costs/work.h"
 #include "core/kv/rows/metered_glob.h"
 #include "core/kv/rows/scan_options.h"
-#include "core/kv/costs/work.h"
 #include "core/script/shebang.h"
 
 namespace mneme::kv::functions {
@@ -98,7 +98,8 @@ Result<void> install(std::span<const CompiledLibrary> libraries, Policy policy, 
       return refuse(fmt::format("ERR libraries exceed {} bytes; remove some with FUNCTION DELETE", max_bytes));
     if (!unit.rules().ordered_commands && std::max(copied, table.loaded_bytes()) > max_bytes)
       return refuse(fmt::format(
-          "ERR libraries and loaded scripts exceed {} bytes; remove some with FUNCTION DELETE or SCRIPT FLUSH", max_bytes));
+          "ERR libraries and loaded scripts exceed {} bytes; remove some with FUNCTION DELETE or SCRIPT FLUSH",
+          max_bytes));
   }
   return {};
 }

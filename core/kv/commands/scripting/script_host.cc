@@ -1,12 +1,12 @@
 #include "core/kv/commands/scripting/script_host.h"
 
 #include "core/base/text.h"
-#include "core/kv/entries/audience.h"
 #include "core/kv/commands/databases.h"
 #include "core/kv/commands/object.h"
+#include "core/kv/costs/work.h"
+#include "core/kv/entries/audience.h"
 #include "core/kv/executor/idle_write.h"
 #include "core/kv/rows/scan_options.h"
-#include "core/kv/costs/work.h"
 #include "core/shard/users.h"
 
 namespace mneme::kv {

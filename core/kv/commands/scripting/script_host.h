@@ -15,9 +15,9 @@
 #pragma once
 
 #include "core/kv/acl/permissions.h"
-#include "core/kv/replies/errors.h"
-#include "core/kv/executor/running_unit.h"
 #include "core/kv/effects/script_reads.h"
+#include "core/kv/executor/running_unit.h"
+#include "core/kv/replies/errors.h"
 #include "core/script/interpreter.h"
 
 namespace mneme::kv {
@@ -94,7 +94,7 @@ class ScriptHost : public script::Host {
   bool may_add_;
   bool lacks_room_ = false;
   std::optional<acl::Permissions> permissions_;  // Without a value, everything is allowed.
-  uint64_t max_data_bytes_ = 0;  // The max of the bytes that the unit has written and the longest reply of a command.
+  uint64_t max_data_bytes_ = 0;   // The max of the bytes that the unit has written and the longest reply of a command.
   size_t calls_after_miss_ = 16;  // How many commands the script may still call once a key is missing.
 };
 

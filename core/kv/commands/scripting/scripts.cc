@@ -4,11 +4,11 @@
 #include "core/base/text.h"
 #include "core/kv/commands/rows.h"
 #include "core/kv/commands/scripting/script_host.h"
-#include "core/kv/replies/errors.h"
+#include "core/kv/costs/work.h"
 #include "core/kv/old/old_script_host.h"
+#include "core/kv/replies/errors.h"
 #include "core/kv/table/reading.h"
 #include "core/kv/table/reply_charges.h"
-#include "core/kv/costs/work.h"
 #include "core/script/vm/costs.h"
 
 namespace mneme::kv {

@@ -1,7 +1,7 @@
 #include "core/kv/commands/sets/members.h"
 
-#include "core/kv/stored/totals.h"
 #include "core/kv/costs/work.h"
+#include "core/kv/stored/totals.h"
 
 namespace mneme::kv {
 

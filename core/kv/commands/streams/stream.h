@@ -30,7 +30,7 @@ struct Extent {
   uint64_t entries_added = 0;  // Includes the entries that have since been removed.
   EntryId first_id;            // kMinId without entries
   EntryId last_id;             // new entries must have greater ids
-  EntryId max_deleted_id;  // The greatest id that XDEL has deleted; trimming does not count.
+  EntryId max_deleted_id;      // The greatest id that XDEL has deleted; trimming does not count.
 
   // Whether XDEL may have left a gap between the entries, at or after `id`.
   bool has_gap_from(EntryId id) const { return length > 0 && max_deleted_id >= std::max(first_id, id); }
@@ -88,7 +88,7 @@ class Stream {
   std::vector<Group> groups() const;  // sorted by name
   std::optional<Consumer> consumer(const Group& group, std::string_view name) const;
   std::vector<Consumer> consumers(const Group& group) const;  // sorted by name
-  std::string_view owner_of(const Pending& pending) const;  // Returns the consumer's name.
+  std::string_view owner_of(const Pending& pending) const;    // Returns the consumer's name.
 
   Ranks pending_ranks(const Group& group, const Interval& ids = {}) const;
   Ranks pending_ranks(const Consumer& consumer, const Interval& ids = {}) const;

@@ -18,7 +18,7 @@ namespace mneme::kv {
 
 struct KeyUse {
   uint32_t idle_ticks = UINT32_MAX;  // The ticks since the last use, or UINT32_MAX if no use is known.
-  uint16_t count = 0;  // The uses after the key's creation. Halves every kHalfLifeTicks.
+  uint16_t count = 0;                // The uses after the key's creation. Halves every kHalfLifeTicks.
 
   bool is_known() const { return idle_ticks != UINT32_MAX; }
   bool operator==(const KeyUse&) const = default;
@@ -89,7 +89,7 @@ class AccessTimes {
   uint32_t later_of(uint32_t a, uint32_t b) const { return tick_ - a < tick_ - b ? a : b; }  // ticks wrap around
 
   std::array<Part, kParts> parts_;
-  size_t buckets_ = 0;  // The sum over all parts.
+  size_t buckets_ = 0;      // The sum over all parts.
   size_t max_buckets_ = 0;  // The bound for each part. 0 until set_bound() is called.
   uint32_t tick_ = 0;
   uint32_t complete_since_ = 0;  // the tick from which on each use is in a cell or in a displaced_tick

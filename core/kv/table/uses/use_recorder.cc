@@ -5,9 +5,7 @@ namespace mneme::kv {
 namespace {
 
 // The hash under which an evicted key keeps its cell. Both hashes have the same bucket.
-uint64_t hash_after_eviction(uint64_t hash) {
-  return hash ^ uint64_t { 1 } << 52;
-}
+uint64_t hash_after_eviction(uint64_t hash) { return hash ^ uint64_t{1} << 52; }
 
 }  // namespace
 

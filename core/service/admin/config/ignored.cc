@@ -123,8 +123,7 @@ std::vector<options::Setting> ignored_settings() {
                                       {kIgnoredSettings[at].old_name, get_ignored<at>, set_ignored<at>}...};
     std::erase_if(all, [](const options::Setting& one) { return one.name.empty(); });
     return all;
-  }
-  (std::make_index_sequence<std::size(kIgnoredSettings)>());
+  }(std::make_index_sequence<std::size(kIgnoredSettings)>());
 }
 
 }  // namespace mneme::node

@@ -116,7 +116,7 @@ Mistake set_count(std::string_view value, LiveSettings& next) {
   return std::nullopt;
 }
 
-template <bool LatencySettings::*kField>
+template <bool LatencySettings::* kField>
 constexpr Setting yes_or_no(std::string_view name) {
   return {name,
           [](const Server& server) { return std::string(server.monitoring.latency.settings.*kField ? "yes" : "no"); },
@@ -128,7 +128,7 @@ constexpr Setting yes_or_no(std::string_view name) {
           }};
 }
 
-template <int64_t kLowest, int64_t LatencySettings::*kField>
+template <int64_t kLowest, int64_t LatencySettings::* kField>
 constexpr Setting integer_from(std::string_view name) {
   return {name, [](const Server& server) { return std::to_string(server.monitoring.latency.settings.*kField); },
           [](std::string_view value, LiveSettings& next) -> Mistake {

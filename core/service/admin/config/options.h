@@ -77,13 +77,13 @@ namespace options {
 template <class T>
 class Field {
  public:
-  constexpr Field(T Config::*member) : of_config_(member) {}
-  constexpr Field(T NodeFlags::*member) : of_flags_(member) {}
+  constexpr Field(T Config::* member) : of_config_(member) {}
+  constexpr Field(T NodeFlags::* member) : of_flags_(member) {}
   T& in(NodeFlags& flags) const { return of_config_ ? flags.config.*of_config_ : flags.*of_flags_; }
 
  private:
-  T Config::*of_config_ = nullptr;
-  T NodeFlags::*of_flags_ = nullptr;
+  T Config::* of_config_ = nullptr;
+  T NodeFlags::* of_flags_ = nullptr;
 };
 
 // The kinds of arguments. Bounds are inclusive.

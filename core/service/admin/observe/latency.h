@@ -47,7 +47,7 @@ struct Spikes {
     int64_t ms = 0;  // the longest in that second
   };
   std::deque<Sample> samples;  // oldest first; never empty
-  int64_t longest_ms = 0;  // Includes samples that were dropped.
+  int64_t longest_ms = 0;      // Includes samples that were dropped.
 };
 
 // The events of LATENCY, as Redis names them.
@@ -58,7 +58,7 @@ inline constexpr std::string_view kSyncEvent = "aof-fsync-always";
 class Latency {
  public:
   static constexpr size_t kMaxSlowCommands = 4096;  // Per log, whatever its setting says. Each takes up to 7 KiB.
-  static constexpr size_t kMaxSamples = 160;  // Per event.
+  static constexpr size_t kMaxSamples = 160;        // Per event.
 
   explicit Latency(const env::Clock& clock) : clock_(clock) {}
 

@@ -2,9 +2,9 @@
 #include <bit>
 #include <map>
 
-#include "core/kv/rows/acl_categories.h"
 #include "core/kv/commands/replying.h"
 #include "core/kv/replies/errors.h"
+#include "core/kv/rows/acl_categories.h"
 #include "core/protocol/reply.h"
 #include "core/service/admin/commands.h"
 #include "core/service/pattern_budget.h"

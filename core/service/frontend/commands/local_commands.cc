@@ -162,7 +162,7 @@ void client_setinfo(Server& /*server*/, Client& client, Args args, std::string& 
 
 // For commands that clients send out of habit and that have no effect here.
 
-template <bool Client::*kField>
+template <bool Client::* kField>
 void set_switch(Server& /*server*/, Client& client, Args args, std::string& out) {
   const bool is_on = kv::has_option(args, 2, "on");
   if (!is_on && !kv::has_option(args, 2, "off")) return put_error(out, kv::kSyntaxError);

@@ -49,15 +49,15 @@ struct WaitRequest {
 struct WaitNotice {
   enum class Kind : uint8_t {
     kQueued,   // there is nothing for the waiter yet
-    kGrant,     // the waiter should make one attempt now
+    kGrant,    // the waiter should make one attempt now
     kRefused,  // the sender does not lead the shard at this epoch, and has forgotten the waiter
   };
 
   uint64_t waiter = 0;
   Kind kind = Kind::kQueued;
   uint64_t arrival = 0;  // Set with kQueued and kGrant.
-  uint64_t grant = 0;  // Set with kGrant.
-  NodeId leader;  // Set with kRefused; 0 if unknown.
+  uint64_t grant = 0;    // Set with kGrant.
+  NodeId leader;         // Set with kRefused; 0 if unknown.
 
   void encode(std::string& out) const;
   static Result<WaitNotice> decode(std::string_view body);  // Fails with kCorrupt if the body is malformed.

@@ -70,7 +70,7 @@ class WaitQueues final : public replica::KeyListener {
   struct Queue {
     std::map<std::pair<uint64_t, TicketId>, Ticket*> by_arrival;
     uint64_t changed_at = 1;  // A stamp() of the key's last change; above the `grant` of a new ticket.
-    uint64_t promised = 0;  // The number of elements that waiters with a grant will take.
+    uint64_t promised = 0;    // The number of elements that waiters with a grant will take.
     bool is_due = false;      // in due_
   };
   using Queues = std::map<QueueName, Queue>;
@@ -86,7 +86,7 @@ class WaitQueues final : public replica::KeyListener {
     bool is_blocked = false;  // has been told kQueued
     Instant expires_at;
     std::vector<Queues::iterator> queues;
-    uint64_t grant = 0;  // A stamp() of the waiter's last grant.
+    uint64_t grant = 0;                          // A stamp() of the waiter's last grant.
     std::optional<Queues::iterator> granted_in;  // While that grant lasts, the queue that has promised elements.
   };
 

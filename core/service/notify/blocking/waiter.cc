@@ -82,7 +82,8 @@ bool Waiter::is_blocked() const {
 
 bool Waiter::prepare() {
   if (const size_t max_bytes = local_.env.tuning.awaited_bytes; command_.awaited_bytes() > max_bytes)
-    return finish_with_error(fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", max_bytes));
+    return finish_with_error(
+        fmt::format("ERR the keys of a blocking command exceed the maximum of {} bytes", max_bytes));
   if (!command_.reads_streams()) {
     request_.settle(Outcome::kDone, waiters_.reply_without_keys(request_));
     if (!is_null_reply(request_.text)) return true;

@@ -55,7 +55,7 @@ class Waiter {
   // --- For Waiters
 
   void take(NodeId from, const WaitNotice& notice);
-  void follow_leader();  // Called when leaders or shards may have changed.
+  void follow_leader();                          // Called when leaders or shards may have changed.
   bool is_asleep() const { return is_asleep_; }  // True while waiting for a grant or a renewal, not for a shard.
 
  private:
@@ -102,7 +102,7 @@ class Waiter {
   std::vector<AwaitedKey> keys_;
   std::vector<Place> places_;
   uint64_t map_version_ = 0;  // The version of the map by which make_places() last divided the keys.
-  uint64_t layout_ = 0;  // The layout number of that map.
+  uint64_t layout_ = 0;       // The layout number of that map.
   Duration waited_{0};
 
   bool has_grant_ = false;

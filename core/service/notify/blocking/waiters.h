@@ -57,8 +57,8 @@ class Waiters {
   Peers& peers_;
   WaitQueues queues_;
   std::map<uint64_t, Waiter*> waiters_;  // Keyed by number, which is their order of arrival here.
-  uint64_t last_number_;  // Begins at a random value, because leaders may know waiters of an earlier process.
-  fiber::Condition in_use_;              // wakes run()
+  uint64_t last_number_;     // Begins at a random value, because leaders may know waiters of an earlier process.
+  fiber::Condition in_use_;  // wakes run()
   std::multiset<std::string, std::less<>> claimed_keys_;
   uint64_t releases_ = 0;
   fiber::Condition released_;

@@ -33,8 +33,8 @@ class MessageLog {
  public:
   using Numbers = std::map<uint64_t, uint64_t>;  // A chunk number for each stream; an absent stream counts as 0.
   struct Bounds {
-    size_t bytes = 0;  // The max size of all chunks. The newest one stays even if it is longer.
-    Duration kept{};  // The max age of a chunk.
+    size_t bytes = 0;     // The max size of all chunks. The newest one stays even if it is longer.
+    Duration kept{};      // The max age of a chunk.
     Duration recalled{};  // a stream that is idle for longer is not mentioned to other nodes, and later forgotten
   };
   // Gets the content of each chunk, in order. `is_new` means that the running append() or add() has brought the chunk.

@@ -16,7 +16,8 @@ constexpr Duration kFilterPeriod = 500ms;
 
 }  // namespace
 
-Notifier::Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, PendingEvents& pending, PendingDeliveries& deliveries)
+Notifier::Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, PendingEvents& pending,
+                   PendingDeliveries& deliveries)
     : local_(local),
       events_(local.storage.announcer.events),
       pubsub_(pubsub),

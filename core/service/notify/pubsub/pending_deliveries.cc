@@ -129,9 +129,11 @@ std::optional<Settlement> PendingDeliveries::settlement_of(GroupId group, Shard&
   const bool has_seen_all =
       shard.unbroken_after <= std::max(shard.settled.value_or(LogPlace()).index, kBeginOfSplitChild);
   if (now - *shard.unsettled_since < (has_seen_all ? delay(shard) : 2 * timeout_)) return std::nullopt;
-  const LogPlace through = shard.unconfirmed.empty() ? shard.last : place_before(shard.unconfirmed.begin()->second.begin);
+  const LogPlace through =
+      shard.unconfirmed.empty() ? shard.last : place_before(shard.unconfirmed.begin()->second.begin);
   // A first settlement below replayed deliveries would make those look lost.
-  const bool hides_replay = !shard.settled && !shard.unconfirmed.empty() && shard.unconfirmed.begin()->second.is_replayed;
+  const bool hides_replay =
+      !shard.settled && !shard.unconfirmed.empty() && shard.unconfirmed.begin()->second.is_replayed;
   if (through <= shard.settled || hides_replay) return std::nullopt;
   return Settlement{group, through};
 }

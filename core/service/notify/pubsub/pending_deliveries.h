@@ -69,7 +69,7 @@ class PendingDeliveries {
 
   struct Delivery {
     LogPlace begin;  // The delivery's place. If this record stands for several deliveries, the place of the first.
-    Instant since;  // When the unit was applied.
+    Instant since;   // When the unit was applied.
     uint32_t receipts = 0;
     bool is_replayed = false;
   };
@@ -80,9 +80,9 @@ class PendingDeliveries {
   struct Shard {
     std::optional<LogPlace> settled;
     std::map<LogPlace, Delivery> unconfirmed;  // Deliveries of units that this node's replica has applied.
-    std::map<LogPlace, Early> early;  // Receipts of units that the replica has not applied yet.
-    LogPlace last;  // The latest delivery that the replica has applied.
-    LogIndex unbroken_after;          // see EntryWatcher::Entry
+    std::map<LogPlace, Early> early;           // Receipts of units that the replica has not applied yet.
+    LogPlace last;                             // The latest delivery that the replica has applied.
+    LogIndex unbroken_after;                   // see EntryWatcher::Entry
     std::optional<Instant> unsettled_since;
     bool leads = false;
   };

@@ -103,7 +103,7 @@ class PendingEvents {
     // The events beyond the mark. None is missing between `complete_after` and `reached`.
     std::deque<PlacedEvent> events;
     LogPlace complete_after;
-    LogPlace reached;  // The place that this node's replica has reached.
+    LogPlace reached;          // The place that this node's replica has reached.
     LogPlace dropped;          // the last event that did not fit
     std::optional<Wait> wait;  // Since when the replica has waited for the mark to reach a place.
     bool leads = false;

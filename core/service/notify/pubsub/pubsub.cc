@@ -29,8 +29,7 @@ void answer_count(const Subscriptions::ByName& subscribers, Reader& request, Wri
 }
 
 // Returns why the list is incomplete, or an empty string if it is complete.
-std::string answer_list(const Subscriptions& subscriptions, Topic topic, Reader& request,
-                        Writer<std::string>& answer) {
+std::string answer_list(const Subscriptions& subscriptions, Topic topic, Reader& request, Writer<std::string>& answer) {
   const std::string_view pattern = as_text(request.raw(request.remaining()));
   uint64_t steps = 0;
   PatternBudget budget(subscriptions.tuning(), steps);

@@ -36,7 +36,7 @@ class PubSub {
   struct Outgoing {
     std::vector<const kv::Publication*> messages;
     std::vector<replica::Receipt> receipts;  // The receipts of the units that published the messages.
-    bool must_be_safe = false;  // True if no replica would notice the loss of some message.
+    bool must_be_safe = false;               // True if no replica would notice the loss of some message.
   };
   struct Published {
     std::vector<uint64_t> receivers;  // The number of receivers of each message.

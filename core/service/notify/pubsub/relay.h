@@ -104,9 +104,9 @@ class Relay {
   uint64_t wanted_rounds_ = 0;
   Instant next_round_;
   Instant next_trim_ = kNever;
-  std::optional<Instant> confirmed_at_;  // When the last round began that was confirmed or gave up.
+  std::optional<Instant> confirmed_at_;    // When the last round began that was confirmed or gave up.
   std::optional<Instant> in_doubt_since_;  // the end of the first round after that one
-  std::map<NodeId, uint64_t> processes_;  // The nodes' process ids as of confirmed_at_.
+  std::map<NodeId, uint64_t> processes_;   // The nodes' process ids as of confirmed_at_.
 };
 
 }  // namespace mneme::node

@@ -16,7 +16,7 @@ using replica::Request;
 namespace {
 
 constexpr size_t kFewSubscriptionsShare = 64;  // This fraction of Tuning::audience_bytes holds 32 channels.
-constexpr size_t kAudienceBytesPerHabit = 4;  // With the default tuning, 6,144 habits are kept.
+constexpr size_t kAudienceBytesPerHabit = 4;   // With the default tuning, 6,144 habits are kept.
 constexpr size_t kMaxComputedChannels = 16;
 constexpr size_t kMaxNamedChannelBytes = 512;  // a longer word is taken for a message
 

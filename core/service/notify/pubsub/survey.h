@@ -1,5 +1,6 @@
 // Asks all nodes for their subscriptions before a batch with scripts is sent, so that PUBLISH in a script has a number
-// to return (core/kv/entries/audience.h). No node keeps the subscriptions of another, so nothing must be repaired or expire.
+// to return (core/kv/entries/audience.h). No node keeps the subscriptions of another, so nothing must be repaired or
+// expire.
 //
 //   const std::string audience = survey.before(requests);   // suspends; for Request::audience
 //   router.execute(requests);
@@ -47,9 +48,9 @@ class Survey {
  private:
   // The channels on which a script has published so far.
   enum class Habit : uint8_t {
-    kSilent,  // The script's source does not mention PUBLISH.
-    kUntried,  // The script may publish, but has not yet.
-    kNamed,  // All channels were among the script's keys and arguments.
+    kSilent,    // The script's source does not mention PUBLISH.
+    kUntried,   // The script may publish, but has not yet.
+    kNamed,     // All channels were among the script's keys and arguments.
     kComputed,  // Some channel was not among them.
   };
 

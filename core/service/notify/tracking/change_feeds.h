@@ -58,7 +58,7 @@ class ChangeFeeds {
   Router& router_;
   Listener listener_;
   std::map<GroupId, Feed> feeds_;  // One for each shard in the map of the last poll.
-  uint64_t layout_ = 0;  // The layout number of those shards.
+  uint64_t layout_ = 0;            // The layout number of those shards.
 };
 
 }  // namespace mneme::node

@@ -46,8 +46,8 @@ struct Tracking {
   uint64_t writer = 0;           // for kv::CommandMeta, if it skips its own writes; unique in the cluster
   uint64_t exception_since = 0;  // The command number of the CLIENT CACHING that is in effect; 0 if there is none.
   bool has_lost_target = false;
-  bool may_have_keys = false;  // The client may have cached keys since it was last told to drop everything.
-  bool is_reading = false;  // While true, a message could overtake the reply that it invalidates.
+  bool may_have_keys = false;        // The client may have cached keys since it was last told to drop everything.
+  bool is_reading = false;           // While true, a message could overtake the reply that it invalidates.
   uint64_t changes_before_read = 0;  // Tracker::changes_ when is_reading became true
   // The changes that the client has not been told yet.
   std::set<std::string, std::less<>> changed_keys;
@@ -74,7 +74,8 @@ class Tracker {
   void turn_off(Client& client);  // Does nothing if tracking is off.
 
   // Call these only for a client that tracks. before_request() may ask a script to report the keys that it reads
-  // (core/kv/effects/script_reads.h), and after_requests() then takes them out of the reply. after_requests() may suspend.
+  // (core/kv/effects/script_reads.h), and after_requests() then takes them out of the reply. after_requests() may
+  // suspend.
   void before_request(Client& client, replica::Request& request);
   void after_requests(Client& client, std::span<replica::Request* const> requests);
 
@@ -128,12 +129,12 @@ class Tracker {
   uint64_t changes_ = 0;
   uint64_t last_drop_ = 0;                     // the number of the last drop_all()
   std::array<uint64_t, 1024> last_changes_{};  // the number of the last change, by the hash of its key
-  Instant dropped_at_{INT64_MIN / 2};  // The time of the last drop_all().
+  Instant dropped_at_{INT64_MIN / 2};          // The time of the last drop_all().
   size_t starting_ = 0;                        // clients that wait in turn_on()
-  bool has_changes_ = false;                      // a replica of this node has changes
-  fiber::Condition woken_;  // Wakes run().
-  fiber::Condition wanted_;  // Wakes keep_polling().
-  fiber::Condition polled_;  // Wakes turn_on().
+  bool has_changes_ = false;                   // a replica of this node has changes
+  fiber::Condition woken_;                     // Wakes run().
+  fiber::Condition wanted_;                    // Wakes keep_polling().
+  fiber::Condition polled_;                    // Wakes turn_on().
 };
 
 }  // namespace mneme::node

@@ -42,7 +42,7 @@ class DistantNodes {
 
   struct Late {
     size_t answers = 0;  // Late answers in a row.
-    Instant at;  // The time of the last one.
+    Instant at;          // The time of the last one.
   };
 
   const Duration timeout_;

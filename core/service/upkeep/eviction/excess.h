@@ -22,7 +22,7 @@ struct DataSizes {
     bool operator==(const OfShard&) const = default;
   };
 
-  std::map<GroupId, OfShard> shards;  // Only shards that have a leader.
+  std::map<GroupId, OfShard> shards;    // Only shards that have a leader.
   std::map<NodeId, uint32_t> crowding;  // see DiskUse
 
   uint64_t bytes() const;

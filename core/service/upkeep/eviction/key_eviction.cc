@@ -91,8 +91,8 @@ void KeyEviction::sample(Round& round) {
 
   for (const GroupId group : round.excess.shards) {
     const uint64_t max_count = settings.policy == kVolatileTtl
-                              ? 2 * round.victims * round.sizes.shards.at(group).expiring / allowed + 8
-                              : 4 * wanted;
+                                   ? 2 * round.victims * round.sizes.shards.at(group).expiring / allowed + 8
+                                   : 4 * wanted;
     round.replies[group].emplace_back(
         std::vector<std::string>{"mneme.sample", std::to_string(static_cast<int>(round.choice)), std::to_string(from),
                                  std::to_string(to), std::to_string(max_count)});

@@ -37,9 +37,9 @@ class KeyEviction {
     DataSizes sizes;
     Excess excess;
     kv::SampleChoice choice = kv::SampleChoice::kAny;
-    size_t victims = 0;  // The number of keys to evict.
+    size_t victims = 0;     // The number of keys to evict.
     bool sees_all = false;  // the sample has all keys that the policy allows, or the first of them
-    ShardBatches replies;  // Owns the names of the candidates.
+    ShardBatches replies;   // Owns the names of the candidates.
     std::map<GroupId, LogIndex> sampled_at;
     std::vector<Candidate> candidates;
   };
@@ -56,8 +56,8 @@ class KeyEviction {
 
   const LocalNode& local_;
   ShardCalls& calls_;
-  DataVerdict verdict_;  // The verdict of the last round.
-  uint32_t position_ = 0;  // The scan position at which the next sample begins.
+  DataVerdict verdict_;         // The verdict of the last round.
+  uint32_t position_ = 0;       // The scan position at which the next sample begins.
   uint64_t bytes_per_key_ = 0;  // The mean size of the last victims; 0 if there were none.
 };
 

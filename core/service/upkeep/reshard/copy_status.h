@@ -24,9 +24,9 @@ struct CopyStatus {
   bool drives = false;
   Step step = Step::kNone;
   uint64_t copied_keys = 0;  // in the first pass
-  uint64_t all_keys = 0;  // The number of keys in the node's old shards.
+  uint64_t all_keys = 0;     // The number of keys in the node's old shards.
   uint64_t rounds = 0;       // rises while the copy makes progress
-  uint64_t passes = 0;  // Passes over the changed keys.
+  uint64_t passes = 0;       // Passes over the changed keys.
   uint64_t last_pass_ms = 0;
   uint64_t live_bytes = 0;  // DiskUse::live of the node.
   uint64_t free_bytes = 0;  // Free disk space, without the room that the node needs for its work.

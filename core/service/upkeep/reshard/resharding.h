@@ -50,7 +50,7 @@ class Resharding {
   std::multiset<uint64_t> driven_;  // the attempts that this process drives, or is beginning
   uint64_t copied_attempt_ = 0;
   std::shared_ptr<CopyStatus> copy_status_;  // The status of `copied_attempt_`.
-  const ShardCopier* copier_ = nullptr;  // Set while the copier runs.
+  const ShardCopier* copier_ = nullptr;      // Set while the copier runs.
 };
 
 }  // namespace mneme::node

@@ -27,8 +27,8 @@ ShardCopier::ShardCopier(const LocalNode& local, ShardCalls& calls, CopyStatus& 
       status_(status),
       attempt_(local.map.map().layout().attempts),
       max_changed_bytes_(local.storage.account.budget != 0
-                              ? std::max(local.storage.account.budget / 16, 64 * local.env.tuning.copied_bytes)
-                              : 256 * limits::kMiB),
+                             ? std::max(local.storage.account.budget / 16, 64 * local.env.tuning.copied_bytes)
+                             : 256 * limits::kMiB),
       writer_(local, calls, local.map.map()) {
   const std::vector<shard::ShardSource>& all = local.map.map().layout().staged->plan.sources;
   for (const auto& [group, node] : all)

@@ -32,7 +32,7 @@ class ShardCopier {
     GroupId group;
     std::shared_ptr<kv::ChangedKeys> changed;  // Null until the source's first pass has begun.
     SourceClock clock;
-    uint64_t last_ordered = 0;  // CommandOrder::last() when the first pass began.
+    uint64_t last_ordered = 0;    // CommandOrder::last() when the first pass began.
     uint64_t scripts_digest = 0;  // The digest of the scripts when they were last copied.
     std::map<std::string, std::shared_ptr<const std::string>> loaded;  // its scripts and libraries at that time
   };

@@ -13,8 +13,8 @@
 #include <memory>
 
 #include "core/kv/state/spaces.h"
-#include "core/kv/table/changed_keys.h"
 #include "core/kv/state/value.h"
+#include "core/kv/table/changed_keys.h"
 #include "core/service/local_node.h"
 #include "core/service/transactions/shard_calls.h"
 #include "core/storage/version.h"

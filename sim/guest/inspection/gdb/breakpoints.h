@@ -54,7 +54,7 @@ class Watchpoints {
   void forget(const Thread& thread) { applied_.erase(thread.number); }
 
  private:
-  std::vector<Range> registers_;  // Each range is aligned, and has 1, 2, 4 or 8 bytes.
+  std::vector<Range> registers_;                    // Each range is aligned, and has 1, 2, 4 or 8 bytes.
   std::map<uint32_t, std::vector<Range>> applied_;  // Keyed by Thread::number.
 };
 

@@ -58,12 +58,12 @@ class Debugger {
   const std::shared_ptr<Process> process_;
   std::optional<Stub> stub_;  // Exists from the first stop until gdb detaches.
   bool has_detached_ = false;
-  int stepped_ = 0;  // The guest's id of the thread that gdb steps, or 0.
-  std::optional<uint64_t> step_from_;  // The address of the step's instruction, once its execution has begun.
-  int only_thread_ = 0;  // See Request::only_thread.
-  int ready_ = 0;  // The thread that is stopped in before_instruction(), or 0.
-  int last_run_thread_id_ = 0;  // The thread that ran last.
-  bool is_spinning_ = false;  // True while the last thread spins, and so runs without stops.
+  int stepped_ = 0;                         // The guest's id of the thread that gdb steps, or 0.
+  std::optional<uint64_t> step_from_;       // The address of the step's instruction, once its execution has begun.
+  int only_thread_ = 0;                     // See Request::only_thread.
+  int ready_ = 0;                           // The thread that is stopped in before_instruction(), or 0.
+  int last_run_thread_id_ = 0;              // The thread that ran last.
+  bool is_spinning_ = false;                // True while the last thread spins, and so runs without stops.
   std::map<Tracee::Place, Visits> visits_;  // The places that the last thread has visited since its last system call.
 };
 

@@ -69,7 +69,7 @@ struct Request {
   uint64_t length = 0;
   uint8_t type = 0;
   int only_thread = 0;  // If not 0, gdb expects that only this thread runs.
-  uint8_t signal = 0;  // In gdb's numbering.
+  uint8_t signal = 0;   // In gdb's numbering.
   uint64_t link_map = 0;
   std::string text = {};
   bool operator==(const Request&) const = default;

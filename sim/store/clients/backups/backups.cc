@@ -289,13 +289,13 @@ class KvBackups final : public RunPart {
 
   const std::function<bool()> must_succeed_;
   const AgreedLogs* logs_ = cluster_.white_box && !cluster_.external_node ? &replicas_.logs() : nullptr;
-  ToolMachine tool_{world_, cluster_.scope(), "backup", cluster_.tuning()};  // Its disk is the backup folder.
+  ToolMachine tool_{world_, cluster_.scope(), "backup", cluster_.tuning()};      // Its disk is the backup folder.
   ToolMachine checker_{world_, cluster_.scope(), "checker", cluster_.tuning()};  // Backs up the restored cluster.
   std::vector<Machine*> targets_;
   node::Config target_config_;
-  Result<void> target_end_;  // An error if one of the target nodes has ended by itself.
-  uint64_t max_keep_ = 0;  // The largest --keep of a backup; 0 if none has that flag.
-  uint64_t reports_ = 0;  // Progress reports of the running process.
+  Result<void> target_end_;    // An error if one of the target nodes has ended by itself.
+  uint64_t max_keep_ = 0;      // The largest --keep of a backup; 0 if none has that flag.
+  uint64_t reports_ = 0;       // Progress reports of the running process.
   uint64_t fatal_report_ = 0;  // The process crashes soon after this report; 0 means never.
   backup::Progress progress_;
   // The ends of the logs when the last successful backup began, if there was one. The folder must not be older.

@@ -18,7 +18,7 @@ Result<void> judge_backup(const backup::Catalogue& catalogue, const AgreedLogs& 
 // The data of a backup, in a form that does not depend on shards, files or log time.
 struct BackupContents {
   struct Key {
-    uint64_t hash = 0;  // Covers the type and the value.
+    uint64_t hash = 0;      // Covers the type and the value.
     int64_t expiry_ms = 0;  // Unix time; 0: never
     bool operator==(const Key&) const = default;
   };

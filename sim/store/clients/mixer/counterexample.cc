@@ -34,7 +34,7 @@ class CommandShrinker {
     remove_commands();
     for (size_t at = 0; at < best_.size(); ++at) remove_members(at);
     remove_commands();
-    for (int64_t SentCommand::*detail : {&SentCommand::at_ms, &SentCommand::database}) {
+    for (int64_t SentCommand::* detail : {&SentCommand::at_ms, &SentCommand::database}) {
       SentCommands plainer = best_;
       for (SentCommand& command : plainer) command.*detail = 0;
       attempt(std::move(plainer));

@@ -21,7 +21,7 @@ namespace mneme::sim {
 struct SentCommand {
   types::Words words;
   int64_t database = 0;
-  int64_t at_ms = 0;  // World time.
+  int64_t at_ms = 0;        // World time.
   bool has_effect = false;  // According to the model.
 };
 using SentCommands = std::vector<SentCommand>;

@@ -12,7 +12,7 @@ namespace mneme::sim {
 namespace {
 
 constexpr Caller::Expected kAnyError{.error = ""};  // the model judges errors, too
-constexpr Duration kUsualStep = 4s;  // The longest that a step usually takes if the mixer is alone.
+constexpr Duration kUsualStep = 4s;                 // The longest that a step usually takes if the mixer is alone.
 constexpr int64_t kBriefMs = types::Generator::Lifetimes::kLongestBriefMs;
 
 }  // namespace

@@ -28,7 +28,7 @@ class Mixer {
   struct Client {
     Env& env;
     Caller& caller;
-    OpenCaller connect;  // Opens a further connection; within a step always to the same node.
+    OpenCaller connect;       // Opens a further connection; within a step always to the same node.
     bool is_at_rest = false;  // the faults of a cluster have ended
   };
   enum class Feature : uint8_t {
@@ -42,7 +42,7 @@ class Mixer {
     kSession,  // sends each transaction or command twice
     kBriefLives,
     kTrackingWriter,  // the connection that writes has CLIENT TRACKING
-    kEvents,  // Only if the mixer is alone or the faults have ended.
+    kEvents,          // Only if the mixer is alone or the faults have ended.
     kLivesOfSeconds,  // Only if the mixer is alone.
   };
 
@@ -85,7 +85,7 @@ class Mixer {
     const Client& client;
     Caller& caller;
     OpenCaller connect;     // opens a further connection of the same user
-    Words resume = {};  // The command that binds a connection to the writer's session; empty without one.
+    Words resume = {};      // The command that binds a connection to the writer's session; empty without one.
     uint64_t sequence = 0;  // The last sequence number in the session.
   };
 

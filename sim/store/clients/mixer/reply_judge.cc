@@ -8,7 +8,7 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr int64_t kRoundingMs = 2;  // The rounding error of log time at each start of a node.
+constexpr int64_t kRoundingMs = 2;        // The rounding error of log time at each start of a node.
 constexpr int64_t kBetweenShardsMs = 20;  // A transaction treats two shards' clocks as equal within this margin.
 
 types::Access access_of(const types::Words& command) { return types::rows_by_name().at(command[0])->access; }

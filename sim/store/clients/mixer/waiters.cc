@@ -92,7 +92,7 @@ Result<void> wait_in_queue(const Scene& scene, const Transact& transact, const s
     sleep_for(scene.env, kTimeToArrive);
   }
   const int64_t sent_ms = scene.judge.now_ms();
-  for (size_t place = 1; BlockedClient & waiter : waiters) {
+  for (size_t place = 1; BlockedClient& waiter : waiters) {
     TRY(waiter.feed(transact));
     const Instant due_at = scene.env.clock.now();
     Result<void> served = waiter.take_reply(sent_ms);

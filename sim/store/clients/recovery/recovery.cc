@@ -24,7 +24,7 @@ namespace recover = node::recover;
 
 constexpr uint64_t kRecoveryCallKinds = 110;  // about as many as one recovery makes
 constexpr char kOldDirectory[] = "old";       // a copy of a survivor that is not recovered
-constexpr char kNewDirectory[] = "new";  // The directory of a node that has not joined.
+constexpr char kNewDirectory[] = "new";       // The directory of a node that has not joined.
 constexpr char kStrayDirectory[] = "wal/lost+found";
 constexpr uint64_t kMaxInterruptions = 4;
 constexpr uint64_t kJournalCallKinds = 60;  // Likewise, for a recovery that has only to apply its journals.

@@ -21,7 +21,7 @@ class Caller {
  public:
   struct Expected {
     std::optional<std::string_view> error = {};  // an error reply that contains this text is a result
-    Duration wait = {};  // How long the command may block, in addition to the timeout.
+    Duration wait = {};                          // How long the command may block, in addition to the timeout.
   };
 
   // `env` and `world` must outlive the caller.
@@ -90,7 +90,7 @@ class Caller {
   uint64_t sent() const { return connection_.sent(); }           // commands so far
   const std::string& last_reply() const { return last_reply_; }  // in RESP2; empty if the last call got none
 
-  bool may_lack_memory = false;  // If set, OOM is no violation.
+  bool may_lack_memory = false;   // If set, OOM is no violation.
   bool may_lose_session = false;  // If set, EXPIRED is no violation, but leaves the outcome unknown.
 
  private:

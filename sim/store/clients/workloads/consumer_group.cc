@@ -122,7 +122,7 @@ class ConsumerGroup final : public Workload {
 
   JobLedger ledger_;
   std::map<std::string, size_t> places_;  // Each job's position in the order in which XADD has acknowledged them.
-  bool has_group_ = false;  // True once a reply has shown that the group exists.
+  bool has_group_ = false;                // True once a reply has shown that the group exists.
 };
 
 }  // namespace

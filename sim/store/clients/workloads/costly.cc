@@ -97,7 +97,7 @@ class Costly final : public Workload {
     std::string tag;
     std::set<size_t> marked;  // bytes of the long value that are kMark for certain
     int64_t done = 0;         // units that were acknowledged
-    int64_t possible = 0;  // Acknowledged units, and units with an unknown outcome.
+    int64_t possible = 0;     // Acknowledged units, and units with an unknown outcome.
     // How many sets, long members and whole strings exist for certain.
     size_t sets = 0;
     size_t long_members = 0;

@@ -10,7 +10,9 @@ namespace {
 
 std::string prefix_of_tokens(const ClientStep& step) { return fmt::format("token{}:", step.client); }
 
-std::string key_of_token(const ClientStep& step, uint64_t moves) { return prefix_of_tokens(step) + std::to_string(moves); }
+std::string key_of_token(const ClientStep& step, uint64_t moves) {
+  return prefix_of_tokens(step) + std::to_string(moves);
+}
 
 Result<Caller> connect_for_token(ClientStep& step) {
   Caller caller = TRY(step.connect(1 + step.draw(step.nodes.founders())));

@@ -54,8 +54,7 @@ class OwnKeys final : public Workload {
     // The same in each attempt; otherwise a mode that works would hide one that does not.
     const uint64_t mode = step.world.fate().draw(Choice::kClient, step.client, 31);
     for (const uint32_t machine : machines)
-      TRY(demand_invalidation_by_name(
-          step.env, [&] { return step.connect(machine); }, caller, mode));
+      TRY(demand_invalidation_by_name(step.env, [&] { return step.connect(machine); }, caller, mode));
     step.world.trace().note(Probe::caches_audited);
     return {};
   }

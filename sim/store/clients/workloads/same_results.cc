@@ -115,7 +115,8 @@ Result<void> check_swaps(ClientStep& client_step, Caller& first, Caller& second)
   TRY(first.call({"SELECT", "7"}));
   TRY(second.call({"SELECT", "7"}));
   for (const char* key : kKeysOverSlots) TRY(first.call({"SET", key, "1"}));
-  TRY(race(first, {"SWAPDB", "7", "8"}, second, client_step.draw(2) == 0 ? Words{"FLUSHDB"} : Words{"SWAPDB", "8", "10"}));
+  TRY(race(first, {"SWAPDB", "7", "8"}, second,
+           client_step.draw(2) == 0 ? Words{"FLUSHDB"} : Words{"SWAPDB", "8", "10"}));
   for (const char* database : {"7", "8", "10"}) {
     TRY(first.call({"SELECT", database}));
     const int64_t keys = TRY(first.call(with_keys_over_slots({"EXISTS"}))).integer;

@@ -133,7 +133,8 @@ class RecordsOfClient {
   }
 
   // Several commands are a transaction.
-  Result<void> write(const ClientStep& step, Caller& caller, const std::vector<Words>& commands, const Outcomes& outcomes) {
+  Result<void> write(const ClientStep& step, Caller& caller, const std::vector<Words>& commands,
+                     const Outcomes& outcomes) {
     const WorldTime began = step.world.now();
     for (const auto& [name, record] : outcomes) {  // this process may be killed during the call
       keys_[name].candidates.push_back(record);
@@ -208,7 +209,7 @@ class Searches final : public Workload {
  private:
   const bool may_cross_;
   std::map<uint32_t, RecordsOfClient> records_;  // Indexed by client.
-  std::map<uint32_t, MovingToken> tokens_;  // Indexed by client.
+  std::map<uint32_t, MovingToken> tokens_;       // Indexed by client.
 };
 
 }  // namespace

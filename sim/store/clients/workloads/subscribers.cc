@@ -112,7 +112,7 @@ class Subscribers final : public Workload {
                                     {"SSUBSCRIBE", kChannel, "SPUBLISH", "SHARDNUMSUB"}};
   static constexpr Form kEvents{"SUBSCRIBE", "__keyevent@0__:set", "SET", nullptr};
   static constexpr std::string_view kKeyPrefix = "told{";  // Begins the keys whose events are judged.
-  static constexpr uint64_t kTags = 4;  // The number of hash tags among those keys.
+  static constexpr uint64_t kTags = 4;                     // The number of hash tags among those keys.
   enum class Way : uint8_t { kCommand, kTransaction, kScript, kAcrossShards };
   static constexpr Way kWays[] = {Way::kCommand, Way::kTransaction, Way::kScript};
 

@@ -48,7 +48,7 @@ struct ClientStep {
   const KvNodes& nodes;
   Duration timeout;  // for a reply
   uint32_t client;   // from 1
-  uint32_t nth;  // The position among the client's operations.
+  uint32_t nth;      // The position among the client's operations.
   uint64_t bits;     // the state of draw()
   uint32_t key = 0;  // The key of the planned operation.
   client::Client* library = nullptr;
@@ -80,8 +80,7 @@ std::unique_ptr<Workload> make_collections(ClientHistory& history);
 std::unique_ptr<Workload> make_work_queue(bool may_cross);
 std::unique_ptr<Workload> make_bank(bool may_cross);
 std::unique_ptr<Workload> make_consumer_group();
-std::unique_ptr<Workload> make_subscribers(const Options* options = nullptr,
-                                           bool may_cross = false);
+std::unique_ptr<Workload> make_subscribers(const Options* options = nullptr, bool may_cross = false);
 std::unique_ptr<Workload> make_connections();
 std::unique_ptr<Workload> make_own_keys(ClientStyle style, const Options& options, bool may_cross);
 std::unique_ptr<Workload> make_list_append();

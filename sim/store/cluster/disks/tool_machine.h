@@ -91,9 +91,9 @@ class ToolMachine {
 
  private:
   struct Process {
-    uint64_t nth_kind = 0;  // Which kind of call to interrupt, counted from 1; 0 for none.
+    uint64_t nth_kind = 0;         // Which kind of call to interrupt, counted from 1; 0 for none.
     uint64_t reads_left = 0;       // if not 0, the last of so many reads fails instead
-    std::set<uint64_t> kinds;  // The kinds of call so far.
+    std::set<uint64_t> kinds;      // The kinds of call so far.
     std::optional<uint64_t> kind;  // The kind to interrupt, once the process has reached it.
     bool has_failed_call = false;
     bool has_written = false;

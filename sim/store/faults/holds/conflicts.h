@@ -27,7 +27,7 @@ class Conflict : public ClusterView {
     bool by_operator;
     std::string_view needs;  // seeds in which this option is 0 do not draw the kind; empty: all do
     uint32_t weight;         // in draws
-    uint64_t longest_ms;  // The conflict is given up after this time.
+    uint64_t longest_ms;     // The conflict is given up after this time.
     bool (Conflict::*is_possible)() const;
     bool (Conflict::*run)();
     std::string_view uses = {};  // The names of the fibers that the conflict needs.

@@ -65,7 +65,7 @@ class Call {
   std::string lower_name() const;
 
   State& state;
-  Keys& keys;  // The keys of the selected database.
+  Keys& keys;                   // The keys of the selected database.
   const protocol::Reply& seen;  // the store's reply, only for commands that may choose; null if the reply was lost
   bool wrong_type = false;      // the reply must be WRONGTYPE, whatever the function returns
 
@@ -82,7 +82,7 @@ enum Access : uint8_t {
   kReads,
   kWrites,
   kChooses,  // only the reply tells what the command has written
-  kBlocks,  // Blocks, unless it is in a transaction.
+  kBlocks,   // Blocks, unless it is in a transaction.
 };
 
 // The servers that have a row. Each has more commands than the one before.

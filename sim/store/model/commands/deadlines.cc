@@ -35,7 +35,8 @@ Range change_deadline(Call& c, Deadline& deadline, const Moment& wanted) {
     const Range gain = c.has("GT") ? later_by : Range{-later_by.max_value, -later_by.least};
     if (gain.max_value <= 0) return {0, 0};
     if (gain.least <= 0) {
-      deadline = Moment{{std::min(deadline->ms.least, wanted.ms.least), std::max(deadline->ms.max_value, wanted.ms.max_value)}};
+      deadline = Moment{
+          {std::min(deadline->ms.least, wanted.ms.least), std::max(deadline->ms.max_value, wanted.ms.max_value)}};
       c.state.effects.are_known = false;
       return {0, 1};
     }

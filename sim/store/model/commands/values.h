@@ -81,8 +81,8 @@ struct Effect {
 
 struct Effects {
   std::vector<Effect> all;  // in order
-  Words messages;  // The published messages.
-  bool are_known = true;  // False if the model could not tell whether a command has had an effect.
+  Words messages;           // The published messages.
+  bool are_known = true;    // False if the model could not tell whether a command has had an effect.
   bool has_replaced_database = false;
 };
 
@@ -91,7 +91,7 @@ struct State {
   std::map<int64_t, Keys> databases;
   Clock clock;
   Effects effects;
-  bool has_script = false;  // Whether the server has the one script that generated SCRIPT LOADs load.
+  bool has_script = false;       // Whether the server has the one script that generated SCRIPT LOADs load.
   bool may_have_script = false;  // EVAL has run that script, and the server may have forgotten it.
   int64_t selected = 0;
   bool has_old_replies = false;  // Replies are those of Redis 7.0 and cluster version 3.

@@ -305,7 +305,8 @@ class KvMonitor final : public RunPart {
       return fail(ErrorCode::kUnavailable, "the metrics count fewer elections or leaders than the replicas have");
     if (!server->local.config.monitored) return {};
     // Only an operator may be able to replace a lost node.
-    if (const auto not_ready_reason = server->monitoring.health.not_ready_reason(); not_ready_reason && !not_ready_reason->contains(" is lost"))
+    if (const auto not_ready_reason = server->monitoring.health.not_ready_reason();
+        not_ready_reason && !not_ready_reason->contains(" is lost"))
       return fail(ErrorCode::kUnavailable, "the node is not ready in a cluster at rest: " + *not_ready_reason);
     return check_census(env, *server);
   }

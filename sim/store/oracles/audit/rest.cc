@@ -140,7 +140,8 @@ class KvRest : public ClusterView {
     for (const auto& [id, node] : map_.nodes())
       if (replicas[node.rack] + 2 <= max_count && node.state == shard::NodeState::kUp && is_alive(id) &&
           !member_on(shard.configuration(), id))
-        return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group(), max_count, id);
+        return fmt::format("shard {} has {} replicas in one rack, although node {} has none", shard.group(), max_count,
+                           id);
     return {};
   }
 

@@ -44,7 +44,7 @@ class DurableLog {
     bool suspect = false;
     raft::LogPosition checkpoint;
     uint64_t checkpoint_id = 0;  // 0: none
-    wal::Origin origin;  // Set for a split child without a checkpoint.
+    wal::Origin origin;          // Set for a split child without a checkpoint.
     LogIndex first{1};  // The index of the first of `entries`; follows the checkpoint unless a segment is missing.
     std::deque<Entry> entries;
 
@@ -95,7 +95,7 @@ class DurableLog {
   }
 
   const std::map<GroupId, uint32_t>& removed() const { return removed_; }  // the highest removed generations
-  uint64_t sequence() const { return sequence_; }  // The number of the last frame.
+  uint64_t sequence() const { return sequence_; }                          // The number of the last frame.
 
  private:
   struct Cursor {
