@@ -11,9 +11,9 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   if(NOT MNEME_PROFILE)
     set(precompiled_options -Winvalid-pch)
     if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
-      # -O2 sets this option, and GCC rejects a header whose target options differ. Lower levels unroll no loops, so
-      # their code stays the same.
-      list(APPEND precompiled_options -munroll-only-small-loops)
+      # -O2 sets these options, and GCC rejects a header whose target options differ. They concern only unrolled loops
+      # and AVX code.
+      list(APPEND precompiled_options -munroll-only-small-loops -mvzeroupper)
     endif()
   endif()
 endif()
