@@ -1,4 +1,4 @@
-// The hits of a search, as a shard sends them and as the client gets them.
+// The hits of a search, as a shard sends them to the client's node. page.h has the reply to the client.
 //
 // Format; integers are little-endian, and a blob is a length u32 and so many bytes:
 //
@@ -7,8 +7,8 @@
 #pragma once
 
 #include <deque>
+#include <optional>
 #include <string>
-#include <vector>
 
 #include "core/base/bytes.h"
 #include "core/base/error.h"
@@ -40,7 +40,6 @@ struct BasicHit {
   Text fields;  // encoded
 };
 using HitView = BasicHit<std::string_view>;
-using Hit = BasicHit<std::string>;
 
 // Collects hits in small blocks, so it needs hardly more memory than their bytes.
 class ResultsWriter {
@@ -78,15 +77,6 @@ class ResultsReader {
   std::string_view bytes_;
   Reader in_{bytes_};
   uint64_t left_ = 0;
-};
-
-// What a client gets.
-struct Page {
-  ResultsHead head;
-  std::vector<Hit> hits;
-
-  // Appends a reply in the canonical form (core/protocol/reply.h), but shaped for only one version of RESP.
-  void put_reply(std::string& out, bool is_resp3) const;
 };
 
 [[nodiscard]] std::unexpected<Error> malformed_part();

@@ -5,6 +5,7 @@
 //   search.page.put_reply(out, is_resp3);
 #pragma once
 
+#include "core/search/query/page.h"
 #include "core/search/query/rounds.h"
 #include "core/storage/pace.h"
 
