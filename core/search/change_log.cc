@@ -7,6 +7,11 @@
 
 namespace mneme::search {
 
+ChangeLog::Batch::~Batch() {
+  CHECK(bytes_ <= *gauge_);
+  *gauge_ -= bytes_;
+}
+
 ChangeLog::Batch::Keys::const_iterator ChangeLog::Batch::find(Keys::const_iterator from, Prefixes prefixes) const {
   while (from != keys_.end()) {
     const auto later = std::ranges::upper_bound(prefixes, *from);

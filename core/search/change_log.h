@@ -27,7 +27,7 @@ class ChangeLog {
   class Batch {
    public:
     explicit Batch(storage::Gauge gauge) : gauge_(std::move(gauge)) {}
-    ~Batch() { *gauge_ -= bytes_; }
+    ~Batch();
     Batch(const Batch&) = delete;
     Batch& operator=(const Batch&) = delete;
 

@@ -120,6 +120,8 @@ void FedIndex::read_changes(Reading& reading) {
 }
 
 void FedIndex::run_first_step(storage::Pace& pace) {
+  CHECK(is_locked_);
+  CHECK(!steps_.empty());
   Step& step = *steps_.front();
   step.snapshot.pace = pace;
   Footprint own = share.footprint(pace);

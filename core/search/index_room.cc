@@ -24,6 +24,7 @@ IndexRoom::Share::Share(IndexRoom& room, std::shared_ptr<Claim> of, size_t bytes
 }
 
 IndexRoom::Share::~Share() {
+  CHECK(bytes_ <= room_->bytes_);
   room_->bytes_ -= bytes_;
   room_->shares_.erase(place_);
   room_->freed_.notify_all();
@@ -70,6 +71,7 @@ std::shared_ptr<const Blueprint> IndexRoom::blueprint_of(Claim& claim) {
   bytes_ += bytes;
   std::shared_ptr<const Blueprint> counted(blueprint.release(),
                                            [room = shared_from_this(), bytes](const Blueprint* own) {
+                                             CHECK(bytes <= room->bytes_);
                                              room->bytes_ -= bytes;
                                              std::default_delete<const Blueprint>()(own);
                                            });

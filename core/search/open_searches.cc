@@ -34,6 +34,8 @@ const OpenSearch* OpenSearches::use(uint64_t search, Instant now) {
 OpenSearches::Transactions OpenSearches::transactions_of(uint64_t search) const {
   const Watched& watched = searches_.at(search);
   CHECK(watched.first_position >= forgotten_);
+  CHECK(watched.first_position <= watched.position);
+  CHECK(watched.position <= forgotten_ + transactions_.size());
   const auto at = [this](uint64_t position) {
     return transactions_.begin() + static_cast<ptrdiff_t>(position - forgotten_);
   };
@@ -76,6 +78,7 @@ void OpenSearches::note_transaction(uint64_t transaction) {
 void OpenSearches::forget_unwatched() {
   uint64_t first = forgotten_ + transactions_.size();
   for (const auto& [search, watched] : searches_) first = std::min(first, watched.first_position);
+  CHECK(first >= forgotten_);  // No search has lost a transaction that it watches.
   for (; forgotten_ < first; ++forgotten_) transactions_.pop_front();
 }
 

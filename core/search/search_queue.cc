@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/base/check.h"
+
 namespace mneme::search {
 
 namespace {
@@ -73,6 +75,8 @@ SearchQueue::Run::Run(SearchQueue& queue, Standing& standing, Instant arrived, s
 SearchQueue::Run::~Run() {
   leave_long_runs();
   pace_.after_slice = std::move(earlier_);
+  CHECK(standing_.runs > 0);
+  CHECK(standing_.runs <= queue_.runs_);
   --standing_.runs;
   --queue_.runs_;
 }

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <span>
 
+#include "core/base/check.h"
 #include "core/kv/costs/meter.h"
 #include "core/store/rules.h"
 
@@ -54,6 +55,7 @@ class Temporary {
     charges_.meter_.check();
   }
   void clear() {
+    CHECK(bytes_ <= charges_.borrowed_);
     charges_.borrowed_ -= bytes_;
     bytes_ = 0;
   }

@@ -162,6 +162,7 @@ void Editor::put_runs(std::string_view members, bool is_object, std::optional<ui
       run.push_back(member);
       members = rest;
     }
+    CHECK(!run.empty());  // `wanted` is at least 1, whatever the bytes are.
     const uint64_t chunk = first_chunk ? *std::exchange(first_chunk, std::nullopt) : new_number();
     changed_[chunk] = {std::string_view(begin, run.back().value.end())};
     Run::append(directory, chunk, run);

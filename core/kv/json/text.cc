@@ -15,10 +15,12 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cmath>
 #include <limits>
 #include <map>
 #include <vector>
 
+#include "core/base/check.h"
 #include "core/base/hash.h"
 #include "core/base/text.h"
 #include "core/kv/costs/work.h"
@@ -341,6 +343,7 @@ Number Number::of(Text number) {
 }
 
 std::string text_of(double real) {
+  CHECK(std::isfinite(real));
   std::string text = fmt::format("{}", real);
   const size_t exponent = text.find('e');
   if (exponent == std::string::npos) return text.contains('.') ? text : text + ".0";

@@ -7,6 +7,8 @@
 #include <span>
 #include <utility>
 
+#include "core/base/check.h"
+
 namespace mneme::search {
 
 namespace {
@@ -144,6 +146,7 @@ void Graph::put(Id id, const double* vector) {
 void Graph::remove(Id id) { library_->nodes.markDelete(id); }
 
 std::vector<Id> Graph::nearest(const double* vector, size_t count) {
+  CHECK(count > 0);
   return Walk(library_->nodes, library_->metric, vector).nearest(count);
 }
 

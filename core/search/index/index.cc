@@ -127,6 +127,7 @@ void Index::erase(std::string_view key, Footprint& footprint) {
 }
 
 void Index::set_due(Id id, int64_t due_ms, Footprint& footprint) {
+  CHECK(due_ms == 0 || entries_[id].is_current);
   const int64_t old = std::exchange(entries_[id].due_ms, due_ms);
   if (old != 0) by_due_.erase({old, id});
   if (due_ms != 0) by_due_.emplace(due_ms, id);
@@ -237,6 +238,8 @@ void Index::retire(Id id, Footprint& footprint) {
   set_due(id, 0, footprint);
   if (ids_->contains(id)) {
     own_ids().remove(id);
+    CHECK(entries_[id].words <= words_);
+    CHECK(entries_[id].length <= length_);
     words_ -= entries_[id].words;
     length_ -= entries_[id].length;
   } else {

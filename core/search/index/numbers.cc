@@ -1,6 +1,9 @@
 #include "core/search/index/numbers.h"
 
 #include <algorithm>
+#include <cmath>
+
+#include "core/base/check.h"
 
 namespace mneme::search {
 
@@ -33,6 +36,7 @@ void Numbers::split(Bucket& bucket) {
 }
 
 void Numbers::append(Id id, double value, Footprint& footprint) {
+  CHECK(!std::isnan(value));
   if (id >= by_id_.size()) by_id_.resize(id + 1);
   by_id_[id].push_back(value);
   const Entry entry{value, id};

@@ -62,6 +62,8 @@ void Vectors::remove(Id id, Footprint& footprint) {
     linked_of_last_ = 0;
   }
   for (Ids* ids : {&linked_, &unlinked_, &with_zeros_}) ids->remove(id);
+  CHECK(linked <= own.size());
+  CHECK(own.size() <= count_);
   count_ -= own.size();
   for (size_t at = 0; at < linked; ++at) unlink(id, own[at], footprint);
   release(own.first, footprint);
@@ -143,6 +145,7 @@ void Vectors::link_some(const env::Workers& workers, Footprint& footprint) {
     const Id id = to_link_.back();
     if (unlinked_.contains(id)) {
       --left;
+      CHECK(linked_of_last_ < by_id_[id].size());
       link(id, by_id_[id][linked_of_last_], workers, footprint);
       if (++linked_of_last_ < by_id_[id].size()) continue;
       unlinked_.remove(id);

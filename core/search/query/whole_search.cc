@@ -119,6 +119,7 @@ Result<bool> WholeSearch::merge(const Parts& parts) {
   }
   for (const ResultsReader& reader : readers) TRY(reader.check());
   if (!lacks_hits || ranking_.known_hits >= end) return true;
+  CHECK(last.has_value());  // Only taking a hit can have set `lacks_hits`.
   ranking_.last_order = last->order;
   ranking_.last_key = last->hit.key;
   return false;
