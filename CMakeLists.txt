@@ -377,15 +377,15 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   mneme_library(mneme_guest sim/guest WITHOUT antithesis/library OPTIMISE -O1
                 DEPENDS mneme_run mneme_protocol ${SECCOMP} ${ZYDIS})
   mneme_group(mneme_guest kernel .)
-  mneme_group(mneme_guest files_and_network "/(files|network)/")
-  mneme_group(mneme_guest runs "/(system|clients|test)/|/scenario[.]|/test_template[.]")
-  mneme_group(mneme_guest inspection /inspection/)
+  mneme_group(mneme_guest files_and_network "/(files|volumes|network)/")
+  mneme_group(mneme_guest runs "/(protocols|launch|clients|system|test)/")
+  mneme_group(mneme_guest inspection "/inspection/|/stacks[.]")
   mneme_group(mneme_guest gdb /inspection/gdb/)
   mneme_group(mneme_guest schedule /schedule/)
   # A library for guests, so it gets none of this build's options.
   set(library ${PROJECT_SOURCE_DIR}/sim/guest/antithesis/library.cc)
   add_custom_command(OUTPUT generated/sdk_library.inc
-                     DEPENDS ${library} sim/guest/antithesis/interface.h sim/guest/vdso.h cmd/cmake/embed_bytes.cmake
+                     DEPENDS ${library} sim/guest/antithesis/interface.h sim/guest/host/vdso.h cmd/cmake/embed_bytes.cmake
                      COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -O2 -I${PROJECT_SOURCE_DIR} -fPIC -fno-exceptions
                              -fno-stack-protector -shared -nostdlib -s -o libvoidstar.so ${library}
                              -Wl,-e,mneme_start,-soname,libvoidstar.so,--hash-style=both,--build-id=none

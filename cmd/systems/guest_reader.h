@@ -4,7 +4,7 @@
 #pragma once
 
 #include "cmd/input/toml_file.h"
-#include "sim/guest/scenario.h"
+#include "sim/guest/launch/scenario.h"
 
 namespace mneme::cmd {
 

@@ -13,6 +13,7 @@
 #include "cmd/systems/containers/compose.h"
 #include "cmd/systems/guest_reader.h"
 #include "cmd/systems/guest_tests.h"
+#include "sim/guest/system/scenario_runs.h"
 
 namespace mneme::cmd {
 

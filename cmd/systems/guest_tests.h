@@ -1,7 +1,7 @@
 // Finds the tests that a scenario's programs bring with them (docs/simulator/ANTITHESIS.md).
 #pragma once
 
-#include "sim/guest/scenario.h"
+#include "sim/guest/launch/scenario.h"
 
 namespace mneme::cmd {
 

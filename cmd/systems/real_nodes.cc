@@ -7,15 +7,16 @@
 #include <cstring>
 #include <set>
 
-#include "cmd/common/common.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/systems/seed_kinds.h"
 #include "core/store/probes.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/run.h"
 
 #ifdef __x86_64__
-#include "sim/guest/guest.h"
-#include "sim/guest/scenario.h"
+#include "sim/guest/kernel/guest.h"
+#include "sim/guest/launch/scenario.h"
+#include "sim/guest/system/scenario_runs.h"
 #endif
 
 namespace mneme::cmd {

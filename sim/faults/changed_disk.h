@@ -7,7 +7,7 @@
 namespace mneme::sim {
 
 // Returns the disk of the crash's server, unless the cue is a change in a folder "../NAME" that lies on another
-// machine's disk (sim/guest/files/shared_volumes.h). Then returns that disk.
+// machine's disk (sim/guest/volumes/shared_volumes.h). Then returns that disk.
 inline DiskState& changed_disk(World& world, uint32_t server, const std::optional<Cue>& cue) {
   const auto has_folder = [&](uint32_t machine) {
     const std::shared_ptr<Inode> beside = world.machine(machine).disk().tree().find("..");

@@ -22,7 +22,7 @@ struct Volume {
     kReadOnly,  // The host's `source`, read-only.
     kCopy,      // A copy of `source` on the machine's disk.
     kMemory,    // A folder in memory, empty at each start.
-    kShared,    // Shared by all machines with a volume of the same `name`; see files/shared_volumes.h.
+    kShared,    // Shared by all machines with a volume of the same `name`; see volumes/shared_volumes.h.
   };
   Kind kind = Kind::kFolder;
   std::string source;
@@ -38,7 +38,7 @@ struct Volume {
 struct Container {
   std::string image;            // The host's folder with the image's files.
   std::string directory = "/";  // The working directory in which commands start.
-  uint32_t user = 0;            // see machine/calls_users.cc
+  uint32_t user = 0;            // see calls/calls_users.cc
   uint32_t group = 0;
   std::vector<Volume> volumes = {};  // parents first
   std::string host_name = {};        // If empty, the machine's name is used.
@@ -48,7 +48,7 @@ struct Container {
 };
 
 // Describes a machine that has the user's name and all files of the host, but keeps its changes private; see
-// machine/host_view.h. All paths are absolute, and contain no symbolic link.
+// sandbox/host_view.h. All paths are absolute, and contain no symbolic link.
 struct Workplace {
   std::string folder;            // The working directory in which commands start.
   std::set<std::string> places;  // see likely_places()

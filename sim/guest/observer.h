@@ -4,7 +4,7 @@
 #pragma once
 
 #include "core/base/time.h"
-#include "sim/guest/tracee.h"
+#include "sim/guest/host/tracee.h"
 
 namespace mneme::sim::guest {
 
@@ -24,7 +24,7 @@ class Observer {
   // the observer. Threads of an observed guest also stop at exit_group().
   virtual bool takes_stop(Kernel& kernel, Thread& thread, Stop stop) = 0;
   virtual void before_stall(Thread& thread, Duration time) = 0;
-  // The thread is about to repeat the cycle in which it spins (machine/spin.h), which no breakpoint may interrupt.
+  // The thread is about to repeat the cycle in which it spins (host/spin.h), which no breakpoint may interrupt.
   virtual void before_lap(Thread& thread) = 0;
   virtual void after_exec(Thread& thread) = 0;
   virtual void after_end(Thread& thread) = 0;

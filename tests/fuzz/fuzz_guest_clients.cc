@@ -4,9 +4,9 @@
 
 #include "sim/check/formats.h"
 #include "sim/guest/clients/history.h"
-#include "sim/guest/clients/http.h"
 #include "sim/guest/clients/lost_writes.h"
-#include "sim/guest/clients/resp.h"
+#include "sim/guest/protocols/http.h"
+#include "sim/guest/protocols/resp.h"
 #include "tests/fuzz/target.h"
 
 using namespace mneme;

@@ -1,6 +1,6 @@
 // The gdb that debugs a stock program, and the private folder through which it reaches the run.
 //
-// The process of a run with guests may have no other children (sim/guest/tracer.h), so gdb is its sibling:
+// The process of a run with guests may have no other children (sim/guest/host/tracer.h), so gdb is its sibling:
 //
 //   auto gdb = TRY(GdbChild::start());    // forks a process that waits
 //   run_in_child(...);                    // in there: gdb->connect(), which lets that process become gdb

@@ -3,7 +3,7 @@
 
 #include <filesystem>
 
-#include "sim/guest/scenario.h"
+#include "sim/guest/launch/scenario.h"
 
 namespace mneme::cmd {
 

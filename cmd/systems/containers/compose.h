@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cmd/systems/containers/images.h"
-#include "sim/guest/scenario.h"
+#include "sim/guest/launch/scenario.h"
 
 namespace mneme::cmd {
 

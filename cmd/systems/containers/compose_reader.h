@@ -8,7 +8,7 @@
 
 #include "cmd/systems/containers/variables.h"
 #include "cmd/systems/containers/yaml.h"
-#include "sim/guest/scenario.h"
+#include "sim/guest/launch/scenario.h"
 #include "sim/world/ip.h"
 
 namespace mneme::cmd {

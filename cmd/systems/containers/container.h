@@ -4,7 +4,7 @@
 #include "cmd/systems/containers/images.h"
 #include "cmd/systems/containers/variables.h"
 #include "sim/guest/command.h"
-#include "sim/guest/host_fd.h"
+#include "sim/guest/host/host_fd.h"
 
 namespace mneme::cmd {
 

@@ -7,7 +7,7 @@
 #include <set>
 
 #include "cmd/systems/containers/archive.h"
-#include "sim/guest/host_fd.h"
+#include "sim/guest/host/host_fd.h"
 
 namespace mneme::cmd {
 

@@ -8,7 +8,7 @@
 #include <cstddef>
 
 #include "sim/guest/antithesis/interface.h"
-#include "sim/guest/vdso.h"
+#include "sim/guest/host/vdso.h"
 
 namespace {
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "sim/guest/clients/resp.h"
+#include "sim/guest/protocols/resp.h"
 #include "sim/world/ip.h"
 #include "sim/world/network.h"
 

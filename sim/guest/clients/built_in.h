@@ -5,7 +5,7 @@
 #pragma once
 
 #include "sim/guest/clients/history.h"
-#include "sim/guest/system/launcher.h"
+#include "sim/guest/launch/launcher.h"
 
 namespace mneme::sim::guest {
 

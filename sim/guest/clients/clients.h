@@ -7,8 +7,8 @@
 #include <set>
 
 #include "sim/guest/clients/history.h"
+#include "sim/guest/launch/launcher.h"
 #include "sim/guest/machine/console.h"
-#include "sim/guest/system/launcher.h"
 
 namespace mneme::sim::guest {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/guest/machine/root.h"
+#include "sim/guest/sandbox/root.h"
 #include "sim/world/file_system/file_system.h"
 #include "sim/world/file_system/machine_file.h"
 

@@ -24,8 +24,8 @@
 #include <set>
 
 #include "sim/guest/files/private_files.h"
-#include "sim/guest/files/shared_volumes.h"
-#include "sim/guest/sandbox.h"
+#include "sim/guest/sandbox/sandbox.h"
+#include "sim/guest/volumes/shared_volumes.h"
 #include "sim/world/file_system/machine_file.h"
 
 namespace mneme::sim::guest {

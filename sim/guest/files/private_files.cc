@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "sim/guest/machine/host_view.h"
+#include "sim/guest/sandbox/host_view.h"
 
 namespace mneme::sim::guest {
 

@@ -1,4 +1,4 @@
-// The simulator's record of the files of a Workplace (machine/host_view.h). Their content is only in Linux, and not on
+// The simulator's record of the files of a Workplace (sandbox/host_view.h). Their content is only in Linux, and not on
 // the simulated disk.
 //
 // A file of the host shows its real times, so that make, git and Python find their caches valid. From its first change
@@ -9,7 +9,7 @@
 #include <map>
 #include <set>
 
-#include "sim/guest/sandbox.h"
+#include "sim/guest/sandbox/sandbox.h"
 #include "sim/world/disk_tree.h"
 
 namespace mneme::sim::guest {

@@ -1,7 +1,7 @@
 // Lets a person look into the guests of one run. Machines are given by their numbers.
 #pragma once
 
-#include "sim/guest/kernel.h"
+#include "sim/guest/kernel/kernel.h"
 #include "sim/run/inspector.h"
 
 namespace mneme::sim::guest {

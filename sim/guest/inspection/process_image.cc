@@ -7,7 +7,7 @@
 #include <algorithm>
 
 #include "core/base/bytes.h"
-#include "sim/guest/machine/mappings.h"
+#include "sim/guest/host/mappings.h"
 
 namespace mneme::sim::guest {
 

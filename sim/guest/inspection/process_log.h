@@ -12,7 +12,7 @@
 #include <deque>
 #include <set>
 
-#include "sim/guest/kernel.h"
+#include "sim/guest/kernel/kernel.h"
 #include "sim/run/guest_inspector.h"
 
 namespace mneme::sim::guest {

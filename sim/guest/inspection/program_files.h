@@ -6,7 +6,7 @@
 
 #include <filesystem>
 
-#include "sim/guest/kernel.h"
+#include "sim/guest/kernel/kernel.h"
 
 namespace mneme::sim::guest {
 

@@ -8,8 +8,8 @@
 
 #include "core/base/printable.h"
 #include "core/base/text.h"
-#include "sim/guest/call.h"
-#include "sim/guest/inspection/stacks.h"
+#include "sim/guest/kernel/call.h"
+#include "sim/guest/machine/stacks.h"
 #include "sim/world/network.h"
 
 namespace mneme::sim::guest {
@@ -99,7 +99,7 @@ std::string describe_threads(Kernel& kernel) {
                       kernel.command.workplace ? printable(thread.process->program) : command_line_of(*thread.process));
     text += fmt::format("  thread {} ({}) {}\n", thread.id_in_guest, printable(name_of_task(thread.tracee.id())),
                         describe_activity(kernel, thread));
-    if (const std::string place = describe_place(kernel, thread); !place.empty())
+    if (const std::string place = describe_place(kernel.root(), thread); !place.empty())
       text += fmt::format("    in {}\n", place);
   }
   std::string all;

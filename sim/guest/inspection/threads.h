@@ -4,7 +4,7 @@
 //     thread 1 (redis-server) waits for an event, in epoll_wait since 2.052 s
 #pragma once
 
-#include "sim/guest/kernel.h"
+#include "sim/guest/kernel/kernel.h"
 
 namespace mneme::sim::guest {
 

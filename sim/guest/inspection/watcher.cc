@@ -5,8 +5,8 @@
 
 #include <fstream>
 
-#include "sim/guest/call.h"
 #include "sim/guest/inspection/threads.h"
+#include "sim/guest/kernel/call.h"
 
 namespace mneme::sim::guest {
 

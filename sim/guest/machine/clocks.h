@@ -9,8 +9,8 @@
 #include <functional>
 #include <vector>
 
-#include "sim/guest/host_fd.h"
-#include "sim/guest/vdso.h"
+#include "sim/guest/host/host_fd.h"
+#include "sim/guest/host/vdso.h"
 #include "sim/world/machine.h"
 
 namespace mneme::sim::guest {

@@ -4,8 +4,9 @@
 #include <map>
 #include <memory>
 
+#include "sim/guest/machine/clocks.h"
 #include "sim/guest/machine/console.h"
-#include "sim/guest/machine/signals.h"
+#include "sim/guest/machine/signal_state.h"
 #include "sim/guest/machine/traps.h"
 
 namespace mneme::sim::guest {

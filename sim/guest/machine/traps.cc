@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "sim/guest/machine/signals.h"
+#include "sim/guest/machine/signal_state.h"
 
 namespace mneme::sim::guest {
 

@@ -12,8 +12,8 @@
 #include <map>
 #include <span>
 
-#include "sim/guest/host_fd.h"
-#include "sim/guest/tracee.h"
+#include "sim/guest/host/host_fd.h"
+#include "sim/guest/host/tracee.h"
 
 namespace mneme::sim::guest {
 

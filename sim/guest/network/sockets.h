@@ -6,9 +6,9 @@
 // socket of another family than AF_UNIX.
 #pragma once
 
+#include "sim/guest/host/readiness.h"
 #include "sim/guest/network/tcp.h"
 #include "sim/guest/network/udp.h"
-#include "sim/guest/readiness.h"
 
 namespace mneme::sim::guest {
 

@@ -11,7 +11,7 @@
 #include <optional>
 #include <vector>
 
-#include "sim/guest/host_fd.h"
+#include "sim/guest/host/host_fd.h"
 
 namespace mneme::sim::guest {
 

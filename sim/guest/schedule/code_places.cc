@@ -7,7 +7,7 @@
 #include <set>
 
 #include "core/base/hash.h"
-#include "sim/guest/machine/mappings.h"
+#include "sim/guest/host/mappings.h"
 
 namespace mneme::sim::guest {
 

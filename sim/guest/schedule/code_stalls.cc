@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "sim/guest/sandbox.h"
+#include "sim/guest/sandbox/sandbox.h"
 #include "sim/guest/schedule/code_places.h"
 #include "sim/world/fate.h"
 

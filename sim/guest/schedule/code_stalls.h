@@ -11,7 +11,7 @@
 
 #include <set>
 
-#include "sim/guest/machine/mappings.h"
+#include "sim/guest/host/mappings.h"
 #include "sim/guest/machine/process.h"
 #include "sim/run/stall.h"
 

@@ -1,11 +1,12 @@
 #include "sim/guest/schedule/narrator.h"
 
 #include <Zydis/Zydis.h>
+#include <fmt/format.h>
+#include <sys/syscall.h>
 
 #include "core/base/printable.h"
 #include "core/base/text.h"
-#include "sim/guest/call.h"
-#include "sim/guest/inspection/stacks.h"
+#include "sim/guest/machine/stacks.h"
 
 namespace mneme::sim::guest {
 
@@ -63,7 +64,7 @@ std::string value_in_words(int64_t value) {
 }  // namespace
 
 void Narrator::made(const Thread& thread, const Thread& parent) {
-  origins_[thread.number] = describe_place(kernel_, parent);
+  origins_[thread.number] = describe_place(guest_.root, parent);
 }
 
 void Narrator::stalls(const Thread& thread, const Stall& stall) {
@@ -80,20 +81,20 @@ void Narrator::stalls(const Thread& thread, const Stall& stall) {
     text += fmt::format(" {} {}", moment.is_after ? "after" : "before", moment.call);
   } else if (const std::optional<Access> access = next_access(thread)) {
     text += fmt::format(" before it {} {}", access->writes ? "writes" : "reads",
-                        describe_variable(kernel_, thread, access->address));
+                        describe_variable(guest_.root, thread, access->address));
     if (stall.duration > 0ns)
       watched_[thread.number] = {&thread, access->address, access->bytes,
                                  value_at(thread, access->address, access->bytes)};
   }
-  const std::vector<std::string> stack = describe_own_stack(kernel_, thread);
+  const std::vector<std::string> stack = describe_own_stack(guest_.root, thread);
   tell(thread, text, stack.empty() ? "" : stack.front());
   for (size_t at = 1; at < stack.size(); ++at)
-    kernel_.machine.world().trace().record(kernel_.machine.actor(), "stack", stack[at], env::Level::kInfo);
+    guest_.machine.world().trace().record(guest_.machine.actor(), "stack", stack[at], env::Level::kInfo);
 }
 
 void Narrator::goes_on(const Thread& thread, std::optional<Duration> read_clock_at) {
   const auto has_passed = [&](Duration unit) {
-    return read_clock_at && *read_clock_at / unit != kernel_.wall_time() / unit;
+    return read_clock_at && *read_clock_at / unit != guest_.wall_time() / unit;
   };
   watched_.erase(thread.number);
   last_waiter_ = 0;
@@ -109,7 +110,7 @@ void Narrator::has_run(const Thread& thread) {
     const auto& [stalled, address, bytes, before] = entry.second;
     const int64_t now = value_at(*stalled, address, bytes);
     if (now == before || stalled->tracee.ended()) return false;
-    tell(thread, fmt::format("changes {} from {} to {}", describe_variable(kernel_, *stalled, address),
+    tell(thread, fmt::format("changes {} from {} to {}", describe_variable(guest_.root, *stalled, address),
                              value_in_words(before), value_in_words(now)));
     return true;
   });
@@ -132,7 +133,7 @@ void Narrator::calls(const Thread& thread) {
 void Narrator::waits(const Thread& thread) {
   if (lines_left_ == 0 || thread.number == last_waiter_) return;
   last_waiter_ = thread.number;
-  if (!has_own_frame(kernel_, thread)) return;  // a helper of the language's runtime
+  if (!has_own_frame(guest_.root, thread)) return;  // a helper of the language's runtime
   --lines_left_;
   const long call = thread.tracee.number();
   const bool sleeps = call == SYS_nanosleep || call == SYS_clock_nanosleep;
@@ -140,7 +141,7 @@ void Narrator::waits(const Thread& thread) {
        sleeps              ? "sleeps"
        : call == SYS_futex ? "waits for another thread"
                            : "waits in " + name_of_call(call),
-       describe_place(kernel_, thread));
+       describe_place(guest_.root, thread));
 }
 
 void Narrator::ends(const Thread& thread) {
@@ -156,9 +157,8 @@ void Narrator::tell(const Thread& thread, std::string_view what, const std::stri
                           : thread.process->is_child
                               ? fmt::format("process {} ({})", thread.id_in_guest, printable(thread.process->program))
                               : "main thread";
-  kernel_.machine.world().trace().record_event(
-      {.part = who}, kernel_.machine.actor(), "thread",
-      fmt::format("{} {}{}{}", who, what, place.empty() ? "" : ", in ", place));
+  guest_.machine.world().trace().record_event({.part = who}, guest_.machine.actor(), "thread",
+                                              fmt::format("{} {}{}{}", who, what, place.empty() ? "" : ", in ", place));
 }
 
 }  // namespace mneme::sim::guest

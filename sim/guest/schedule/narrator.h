@@ -8,13 +8,14 @@
 #include <set>
 
 #include "sim/guest/machine/process.h"
+#include "sim/guest/schedule/stall_context.h"
 #include "sim/run/stall.h"
 
 namespace mneme::sim::guest {
 
 class Narrator {
  public:
-  explicit Narrator(Kernel& kernel) : kernel_(kernel) {}
+  explicit Narrator(const StallContext& guest) : guest_(guest) {}
 
   // For a thread that will stall at its start.
   void made(const Thread& thread, const Thread& parent);
@@ -36,7 +37,7 @@ class Narrator {
   };
   void tell(const Thread& thread, std::string_view what, const std::string& place = {});
 
-  Kernel& kernel_;
+  const StallContext guest_;
   uint32_t lines_left_ = 0;
   uint32_t last_waiter_ = 0;                 // The thread that waited last. Its further waits are not told.
   std::set<uint32_t> printers_;              // The threads that have printed since the last stall.

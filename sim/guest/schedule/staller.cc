@@ -1,8 +1,11 @@
 #include "sim/guest/schedule/staller.h"
 
+#include <fmt/format.h>
+#include <sys/syscall.h>
+
 #include <algorithm>
 
-#include "sim/guest/call.h"
+#include "core/base/hash.h"
 #include "sim/guest/observer.h"
 #include "sim/guest/schedule/code_stalls.h"
 #include "sim/guest/schedule/narrator.h"
@@ -58,27 +61,27 @@ struct Staller::State {
   std::optional<Stall> due = {};  // The stall that is due at a breakpoint.
 };
 
-Staller::Staller(Kernel& kernel) : kernel_(kernel), plan_(kernel.command.stalls) {
+Staller::Staller(const StallContext& guest) : guest_(guest), plan_(guest.command.stalls) {
   if (plan_ && !plan_->written.empty() && plan_->written.size() <= kMaxToldStalls &&
-      kernel.machine.world().trace().recording())
-    narrator_ = std::make_unique<Narrator>(kernel);
+      guest.machine.world().trace().recording())
+    narrator_ = std::make_unique<Narrator>(guest);
 }
 
 Staller::~Staller() = default;
 
 uint64_t Staller::draw(const State& state, uint64_t what) const {
-  return kernel_.machine.world().fate().draw(Choice::kScheduleRank, state.hash, what, kernel_.machine.actor());
+  return guest_.machine.world().fate().draw(Choice::kScheduleRank, state.hash, what, guest_.machine.actor());
 }
 
 ThreadMoment Staller::moment_of(const State& state, bool is_after) const {
-  return {kernel_.machine.name(), state.name, is_after, state.call == kStart ? "start" : name_of_call(state.call),
+  return {guest_.machine.name(), state.name, is_after, state.call == kStart ? "start" : name_of_call(state.call),
           state.call == kStart ? 1 : state.calls.at(state.call)};
 }
 
 CodeStalls& Staller::code_of(const Thread& thread) {
   std::unique_ptr<CodeStalls>& code = code_[thread.process->id_in_guest];
   if (!code)
-    code = std::make_unique<CodeStalls>(*thread.process->traps, kernel_.root(), draw(state_of(thread), 0),
+    code = std::make_unique<CodeStalls>(*thread.process->traps, guest_.root, draw(state_of(thread), 0),
                                         plan_->is_written ? 0 : plan_->code_percent);
   return *code;
 }
@@ -86,11 +89,11 @@ CodeStalls& Staller::code_of(const Thread& thread) {
 void Staller::add(const Thread& thread, const Thread* parent) {
   if (!plan_) return;
   const std::string name = parent ? fmt::format("{}.{}", state_of(*parent).name, ++state_of(*parent).children)
-                                  : plan_->name_command(kernel_.machine.actor());
+                                  : plan_->name_command(guest_.machine.actor());
   threads_[thread.number] = std::make_unique<State>(State{.name = name,
                                                           .hash = xxh3(name),
                                                           .credit = 2 * plan_->longest,
-                                                          .credited = kernel_.env.clock.now(),
+                                                          .credited = guest_.env.clock.now(),
                                                           .free_reads = plan_->ppm == 0 ? INT64_MAX : 0});
   if (parent && parent->process == thread.process) share_memory(*parent);
   if (parent) state_of(*parent).credit += plan_->longest;
@@ -126,7 +129,7 @@ void Staller::map_code(const Thread& thread, uint64_t begin, uint64_t end) {
 void Staller::begin_time_slice(const Thread& thread) {
   if (!plan_ || thread.tracee.ended()) return;
   State& state = state_of(thread);
-  kernel_.clocks.free_reads() = state.free_reads;
+  guest_.clocks.free_reads() = state.free_reads;
   // Linux executes clone() in this time slice, and the thread stops again before its next instruction.
   const bool will_stop = state.call == SYS_clone && thread.tracee.is_at_call();
   if (will_stop || state.has_run) return;
@@ -138,12 +141,12 @@ void Staller::begin_time_slice(const Thread& thread) {
   if (plan_->written.empty()) return;
   for (auto [at, end] = plan_->written.equal_range(moment_of(state, true)); at != end; ++at)
     if (!at->second.file.empty()) code.lay_written(thread, at->second);
-  for (auto [at, end] = plan_->written.equal_range(moment_of_any_thread(kernel_.machine.name())); at != end; ++at)
+  for (auto [at, end] = plan_->written.equal_range(moment_of_any_thread(guest_.machine.name())); at != end; ++at)
     if (!at->second.file.empty()) code.lay_written(thread, at->second);
 }
 
 void Staller::end_time_slice(const Thread& thread) {
-  if (plan_) state_of(thread).free_reads = kernel_.clocks.free_reads();
+  if (plan_) state_of(thread).free_reads = guest_.clocks.free_reads();
   if (narrator_) narrator_->has_run(thread);
 }
 
@@ -182,16 +185,16 @@ void Staller::after_call(Thread& thread) {
 // Returns false if nothing could happen during a stall of the thread. Wakes other threads in the same order for drawn
 // and for written stalls.
 bool Staller::matters(const Thread& thread) {
-  kernel_.readiness.look();
-  if (plan_->is_written || plan_->has_other_machines || kernel_.clocks.has_running_timer()) return true;
-  return std::ranges::any_of(kernel_.threads(), [&](const Thread& other) {
+  guest_.readiness.look();
+  if (plan_->is_written || plan_->has_other_machines || guest_.clocks.has_running_timer()) return true;
+  return std::ranges::any_of(guest_.threads, [&](const Thread& other) {
     return &other != &thread && !other.is_asleep && !other.tracee.ended();
   });
 }
 
 // Returns the length of a stall within the thread's credit. If `wanted` is 0, the length is drawn.
 Duration Staller::ration(State& state, uint64_t drawn, Duration wanted) {
-  const Instant now = kernel_.env.clock.now();
+  const Instant now = guest_.env.clock.now();
   if (now > state.credited) state.credit += (now - std::exchange(state.credited, now)) / kWaitedPerStalled;
   state.credit = std::min(state.credit, 2 * plan_->longest);
   Duration time = wanted > 0ns     ? wanted
@@ -221,7 +224,7 @@ void Staller::pass(Thread& thread, bool is_after) {
   if (!plan_->has_room()) return;
   // Two reads of the time of day seldom lie in different seconds, so a later read may wait for the next one.
   if (reads_wall_clock(thread.tracee) && state.stopped_reads > 1 && mix(drawn + 1) % 2 == 0) {
-    const auto left = std::chrono::ceil<std::chrono::microseconds>(1s - kernel_.wall_time() % 1s);
+    const auto left = std::chrono::ceil<std::chrono::microseconds>(1s - guest_.wall_time() % 1s);
     if (left <= plan_->longest)
       return strike(thread, {.moment = moment_of(state, is_after), .duration = ration(state, mix(drawn), left)});
   }
@@ -253,21 +256,21 @@ void Staller::stall_at_breakpoint(Thread& thread) {
 }
 
 void Staller::strike(Thread& thread, const Stall& stall) {
-  RunTrace& trace = kernel_.machine.world().trace();
-  if (Observer* observer = kernel_.command.hooks.observer) observer->before_stall(thread, stall.duration);
+  RunTrace& trace = guest_.machine.world().trace();
+  if (Observer* observer = guest_.command.hooks.observer) observer->before_stall(thread, stall.duration);
   plan_->add_struck(stall);
   trace.fold_decision(fold(thread.number, static_cast<uint64_t>(stall.duration.count())));
   if (narrator_)
     narrator_->stalls(thread, stall);
   else if (trace.recording())
-    trace.detail(kernel_.machine.actor(), "stall", "{}", words_of(stall));
+    trace.detail(guest_.machine.actor(), "stall", "{}", words_of(stall));
   if (stall.duration == 0ns) return;
-  const Duration began = kernel_.wall_time();
-  kernel_.readiness.look();  // matters() has done this for only some stalls.
+  const Duration began = guest_.wall_time();
+  guest_.readiness.look();  // matters() has done this for only some stalls.
   thread.is_waiting = thread.is_stalled = true;
-  kernel_.readiness.look();
-  kernel_.clocks.spend(stall.duration);
-  kernel_.env.scheduler.throw_if_cancelled();
+  guest_.readiness.look();
+  guest_.clocks.spend(stall.duration);
+  guest_.env.scheduler.throw_if_cancelled();
   thread.is_waiting = thread.is_stalled = false;
   thread.calls_in_a_row = 0;
   if (narrator_) narrator_->goes_on(thread, reads_wall_clock(thread.tracee) ? std::optional(began) : std::nullopt);

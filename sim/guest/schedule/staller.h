@@ -13,6 +13,7 @@
 #include <memory>
 
 #include "sim/guest/machine/process.h"
+#include "sim/guest/schedule/stall_context.h"
 
 namespace mneme::sim {
 struct Stall;
@@ -27,7 +28,7 @@ class StallPlan;
 
 class Staller {
  public:
-  explicit Staller(Kernel& kernel);
+  explicit Staller(const StallContext& guest);
   ~Staller();
 
   // `parent`: null for the first thread of a command.
@@ -59,7 +60,7 @@ class Staller {
   void pass(Thread& thread, bool is_after);
   void strike(Thread& thread, const Stall& stall);
 
-  Kernel& kernel_;
+  const StallContext guest_;
   StallPlan* const plan_;                               // Null if there are no stalls.
   std::map<uint32_t, std::unique_ptr<State>> threads_;  // Keyed by Thread::number.
   std::map<pid_t, std::unique_ptr<CodeStalls>> code_;   // Keyed by process id in the guest.

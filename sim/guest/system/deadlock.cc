@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "sim/guest/call.h"
+#include "sim/guest/kernel/call.h"
 
 namespace mneme::sim::guest {
 

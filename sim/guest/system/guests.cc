@@ -6,10 +6,10 @@
 
 #include "core/base/text.h"
 #include "core/fiber/scope.h"
-#include "sim/guest/antithesis/test_template.h"
 #include "sim/guest/clients/clients.h"
 #include "sim/guest/system/deadlock.h"
 #include "sim/guest/system/servers.h"
+#include "sim/guest/system/test_template.h"
 
 namespace mneme::sim::guest {
 

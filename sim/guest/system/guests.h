@@ -6,10 +6,10 @@
 //   checks    after `settle`: the command `wait_for` succeeds in time, and `after_healing` at its only attempt;
 //             c1 reads back what was acknowledged, and each server answers
 //
-// A test template (antithesis/test_template.h) runs beside these steps. At the end, the clients' history is judged.
+// A test template (system/test_template.h) runs beside these steps. At the end, the clients' history is judged.
 #pragma once
 
-#include "sim/guest/scenario.h"
+#include "sim/guest/launch/scenario.h"
 #include "sim/guest/system/prepared_disks.h"
 #include "sim/run/system.h"
 

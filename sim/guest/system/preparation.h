@@ -9,7 +9,7 @@
 // initdb.
 #pragma once
 
-#include "sim/guest/scenario.h"
+#include "sim/guest/launch/scenario.h"
 #include "sim/guest/system/prepared_disks.h"
 #include "sim/run/system.h"
 

@@ -10,7 +10,7 @@
 #include <set>
 #include <vector>
 
-#include "sim/guest/host_fd.h"
+#include "sim/guest/host/host_fd.h"
 #include "sim/world/machine.h"
 
 namespace mneme::sim::guest {

@@ -10,7 +10,7 @@
 // until it is back at its routine (routine.h).
 #pragma once
 
-#include "sim/guest/system/launcher.h"
+#include "sim/guest/launch/launcher.h"
 #include "sim/guest/system/prepared_disks.h"
 #include "sim/guest/system/routine.h"
 

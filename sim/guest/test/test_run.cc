@@ -6,8 +6,9 @@
 
 #include "core/base/text.h"
 #include "sim/faults/fault.h"
-#include "sim/guest/machine/host_view.h"
-#include "sim/guest/system/launcher.h"
+#include "sim/guest/launch/launcher.h"
+#include "sim/guest/sandbox/host_view.h"
+#include "sim/guest/system/scenario_runs.h"
 
 namespace mneme::sim::guest {
 

@@ -110,9 +110,9 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       {"cmd/common", {"core/base", "sim/run", "cmd/input"}},
       {"cmd/heap", {"core/base", "core/store", "cmd/common"}},
       {"cmd/sim",
-       {"core/base", "core/fiber", "core/env", "sim/world", "sim/check", "sim/faults", "sim/run", "cmd/input",
-        "cmd/common", "cmd/explain"}},
-      {"cmd/explain", {"core/base", "sim/world", "sim/run", "cmd/common", "cmd/sim"}},
+       {"core/base", "core/fiber", "core/env", "core/message", "sim/world", "sim/check", "sim/faults", "sim/run",
+        "cmd/input", "cmd/common", "cmd/explain"}},
+      {"cmd/explain", {"core/base", "core/message", "sim/world", "sim/run", "cmd/common", "cmd/sim"}},
       {"cmd/store",
        {"core/base", "core/store", "core/fiber", "core/env", "core/storage", "core/protocol", "core/shard", "core/kv",
         "core/wal", "core/cluster", "core/service", "core/node", "core/client", "core/backup", "net", "disk",
@@ -146,13 +146,19 @@ TEST_CASE("a folder of sim/store includes only those before it", "[tidy]") {
                {"grammar", "plan", "model", "cluster", "faults", "clients", "oracles", "drills", "scripts", "."});
 }
 
+TEST_CASE("a folder of sim/guest includes only those before it", "[tidy]") {
+  check_layers("sim/guest", {"host", ".", "antithesis", "network", "volumes", "sandbox", "files", "machine", "schedule",
+                             "kernel", "calls", "inspection", "protocols", "launch", "clients", "system", "test"});
+}
+
 TEST_CASE("a folder of core/kv includes only those before it", "[tidy]") {
   check_layers("core/kv", {"replies", "costs", "rows", "entries", "state", "effects", "acl", "locks", "stored", "pages",
                            "table", "json", "executor", "commands", "transactions", "upkeep", "machine", "old"});
 }
 
 TEST_CASE("a folder of core/service includes only those before it", "[tidy]") {
-  check_layers("core/service", {".", "transactions", "routing", "clients", "notify", "upkeep", "admin", "frontend"});
+  check_layers("core/service", {".", "transactions", "routing", "clients", "notify", "upkeep", "monitoring", "server",
+                                "admin", "frontend"});
 }
 
 TEST_CASE("the store computes slots by its placement rules", "[tidy]") {

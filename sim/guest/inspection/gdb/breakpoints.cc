@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
+#include "sim/guest/host/mappings.h"
 #include "sim/guest/inspection/process_image.h"
-#include "sim/guest/machine/mappings.h"
 
 namespace mneme::sim::guest::gdb {
 

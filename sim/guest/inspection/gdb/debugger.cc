@@ -5,8 +5,8 @@
 
 #include <bit>
 
+#include "sim/guest/host/spin.h"
 #include "sim/guest/inspection/process_image.h"
-#include "sim/guest/machine/spin.h"
 #include "sim/guest/schedule/stall_plan.h"
 
 namespace mneme::sim::guest::gdb {

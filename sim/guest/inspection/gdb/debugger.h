@@ -9,7 +9,7 @@
 //   thread is waiting, the others would miss the breakpoint. So the debugger reports a signal that gdb passes on
 //   silently. gdb then puts the breakpoint back and lets all threads run, as it does for a signal handler.
 // - A thread that spins never gives way while it is stepped. Once its whole state repeats, it runs without stops until
-//   the simulator has noticed the cycle (machine/spin.h).
+//   the simulator has noticed the cycle (host/spin.h).
 #pragma once
 
 #include "sim/guest/inspection/gdb/stub.h"

@@ -7,7 +7,7 @@
 
 #include "sim/guest/inspection/gdb/breakpoints.h"
 #include "sim/guest/inspection/gdb/packets.h"
-#include "sim/guest/kernel.h"
+#include "sim/guest/kernel/kernel.h"
 #include "sim/run/guest_inspector.h"
 
 namespace mneme::sim::guest::gdb {
