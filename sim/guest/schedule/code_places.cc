@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/base/check.h"
 #include "core/base/hash.h"
 #include "sim/guest/host/mappings.h"
 
@@ -219,6 +220,7 @@ DrawnPlaces draw_places(std::string_view file, const WantedPlaces& wanted) {
   std::ranges::sort(places);
   places.erase(std::ranges::unique(places).begin(), places.end());
   std::ranges::sort(repeated);
+  for (const uint64_t best : repeated) CHECK(std::ranges::binary_search(places, best));
   return {std::move(places), std::move(repeated)};
 }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/check.h"
 #include "core/base/hash.h"
 #include "sim/guest/sandbox/sandbox.h"
 #include "sim/guest/schedule/code_places.h"
@@ -120,12 +121,14 @@ void CodeStalls::lay_drawn(const Thread& thread) {
     Place& place = places_.at(address);
     place.round = round_;
     place.hits_left = draw_hits(place.offset);
+    CHECK(place.hits_left > 0);  // 0 would mean that the place has no breakpoint
   }
   std::ranges::sort(addresses);
   traps_.insert(addresses);
 }
 
 void CodeStalls::lay_written(const Thread& thread, const Stall& stall) {
+  CHECK(!stall.file.empty());  // a stall at a system call needs no breakpoint
   const bool is_for_any = stall.moment.thread == kAnyThread;
   uint64_t* const sought = is_for_any ? &sought_[words_of(stall)] : nullptr;
   if (sought && (!is_shared_ || *sought >= mapped_)) return;

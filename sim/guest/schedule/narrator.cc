@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <sys/syscall.h>
 
+#include "core/base/check.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
 #include "sim/guest/machine/stacks.h"
@@ -52,6 +53,7 @@ std::optional<Access> next_access(const Thread& thread) {
 
 int64_t value_at(const Thread& thread, uint64_t address, size_t bytes) {
   int64_t value = 0;
+  CHECK(bytes <= sizeof value);
   thread.tracee.read(address, &value, bytes);
   return bytes == sizeof(int32_t) ? static_cast<int32_t>(value) : value;
 }

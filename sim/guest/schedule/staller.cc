@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "core/base/check.h"
 #include "core/base/hash.h"
 #include "sim/guest/observer.h"
 #include "sim/guest/schedule/code_stalls.h"
@@ -88,6 +89,7 @@ CodeStalls& Staller::code_of(const Thread& thread) {
 
 void Staller::add(const Thread& thread, const Thread* parent) {
   if (!plan_) return;
+  CHECK(!threads_.contains(thread.number));
   const std::string name = parent ? fmt::format("{}.{}", state_of(*parent).name, ++state_of(*parent).children)
                                   : plan_->name_command(guest_.machine.actor());
   threads_[thread.number] = std::make_unique<State>(State{.name = name,
@@ -244,7 +246,9 @@ bool Staller::hit(const Thread& thread) {
 }
 
 void Staller::stall_at_breakpoint(Thread& thread) {
+  CHECK(plan_ != nullptr);
   State& state = state_of(thread);
+  CHECK(state.due.has_value());  // hit() has returned true
   Stall stall = *std::exchange(state.due, std::nullopt);
   if (!plan_->is_written) {
     // At a promising place, the stall should outlast those of the other threads.
@@ -256,6 +260,7 @@ void Staller::stall_at_breakpoint(Thread& thread) {
 }
 
 void Staller::strike(Thread& thread, const Stall& stall) {
+  CHECK(!thread.is_stalled);  // only the thread's own fiber stalls it
   RunTrace& trace = guest_.machine.world().trace();
   if (Observer* observer = guest_.command.hooks.observer) observer->before_stall(thread, stall.duration);
   plan_->add_struck(stall);
