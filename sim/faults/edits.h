@@ -24,7 +24,7 @@ struct PlanEdits {
   std::set<uint64_t> faults;                           // by Fault::item
   std::set<std::pair<uint32_t, uint32_t>> operations;  // of clients: (client, nth), both from 0
   std::optional<WrittenPlan> written;  // takes the place of what the seed draws and of the changes above
-  // All stalls of the threads of stock programs, in words (sim/guest/schedule/stall.h). Nothing: the seed draws them.
+  // All stalls of the threads of stock programs, in words (sim/run/stall.h). Nothing: the seed draws them.
   std::optional<std::set<std::string>> stalls;
   WorldTime end = INT64_MAX;  // what is planned from this time on is left out, and everything is healed
 };
