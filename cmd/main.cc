@@ -3,11 +3,15 @@
 
 #include <csignal>
 
+#include "cmd/common/build_id.h"
+#include "cmd/common/command_line.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/help.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/program_build.h"
 #include "cmd/sim/harness.h"
 #include "cmd/store/advice.h"
+#include "cmd/store/sub_commands.h"
 #include "cmd/systems/guest_command.h"
 #include "cmd/systems/guest_scenario.h"
 #include "cmd/systems/kv_system.h"

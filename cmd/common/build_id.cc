@@ -1,5 +1,5 @@
 // build_id() has its own file, because MNEME_REVISION changes with every commit and only this file is compiled again.
-#include <string>
+#include "cmd/common/build_id.h"
 
 namespace mneme::cmd {
 

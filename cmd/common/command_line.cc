@@ -1,4 +1,5 @@
-// Implements set_up() and parse_and_run() of common.h: parsing of the command line, for all programs.
+#include "cmd/common/command_line.h"
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -7,10 +8,13 @@
 #include <system_error>
 #include <utility>
 
-#include "cmd/common/common.h"
+#include "cmd/common/colors.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/help.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/process.h"
+#include "cmd/common/word_match.h"
 #include "cmd/input/argument_secrets.h"
 #include "cmd/input/redis_url.h"
 

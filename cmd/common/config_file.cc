@@ -1,4 +1,5 @@
-// Implements add_config() of common.h: options from a TOML file and from environment variables.
+#include "cmd/common/config_file.h"
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -7,7 +8,6 @@
 #include <optional>
 #include <ranges>
 
-#include "cmd/common/common.h"
 #include "cmd/common/flags.h"
 #include "cmd/input/redis_conf.h"
 #include "cmd/input/text_file.h"

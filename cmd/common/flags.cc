@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "cmd/common/common.h"
+#include "cmd/common/word_match.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {

@@ -15,7 +15,8 @@
 #include <string_view>
 #include <utility>
 
-#include "cmd/common/common.h"
+#include "cmd/common/colors.h"
+#include "cmd/common/safe_line.h"
 #include "core/base/printable.h"
 #include "sim/run/run.h"
 

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <malloc.h>
+#include <poll.h>
 #include <sched.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -11,6 +12,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstdint>
+#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -154,6 +156,12 @@ size_t process_memory(size_t bound) {
   ended = Clock::now();
   pause = std::max<Clock::duration>(std::chrono::milliseconds(500), (ended - begun) * 50);
   return resident();
+}
+
+bool output_is_lost() {
+  if (std::fflush(stdout) == 0 && !std::ferror(stdout)) return false;
+  pollfd output{.fd = STDOUT_FILENO, .events = POLLOUT, .revents = 0};
+  return ::poll(&output, 1, 0) != 1 || (output.revents & POLLERR) == 0;  // POLLERR: the pipe has no reader
 }
 
 }  // namespace mneme::cmd

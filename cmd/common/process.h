@@ -43,4 +43,8 @@ size_t process_memory(size_t bound);
 // Sets up the allocator for a server, which must not stall.
 void avoid_allocator_pauses();
 
+// True if something that was printed on stdout could not be written, for example to a full disk. False if the reader of
+// the pipe has gone, as `head` does when it has seen enough.
+bool output_is_lost();
+
 }  // namespace mneme::cmd

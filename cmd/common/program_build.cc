@@ -5,7 +5,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "cmd/common/common.h"
+#include "cmd/common/build_id.h"
+#include "cmd/common/safe_line.h"
 #include "core/base/hash.h"
 #include "sim/run/system.h"
 

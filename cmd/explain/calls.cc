@@ -7,7 +7,7 @@
 #include <span>
 #include <utility>
 
-#include "cmd/common/common.h"
+#include "cmd/common/word_match.h"
 #include "core/base/text.h"
 
 namespace mneme::cmd {

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "cmd/common/word_match.h"
 #include "cmd/sim/trial_pool.h"
 #include "core/base/text.h"
 

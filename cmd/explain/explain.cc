@@ -9,9 +9,15 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "cmd/common/colors.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/explain/inquiry.h"
 #include "cmd/explain/losses.h"
 #include "cmd/sim/failure.h"

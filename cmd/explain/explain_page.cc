@@ -2,7 +2,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
-#include "cmd/common/common.h"
+#include "cmd/common/word_match.h"
 #include "cmd/explain/explain.h"
 #include "core/base/text.h"
 #include "sim/run/models.h"

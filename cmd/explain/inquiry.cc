@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 #include "cmd/explain/losses.h"
 #include "cmd/sim/trial_pool.h"
 

@@ -6,8 +6,9 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
-#include "cmd/common/common.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/common/text_layout.h"
+#include "cmd/common/word_match.h"
 #include "cmd/sim/failure.h"
 #include "core/base/text.h"
 

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cmd/common/plain_text.h"
+#include "cmd/common/text_layout.h"
 #include "core/base/text.h"
 #include "sim/run/stall.h"
 

@@ -5,7 +5,8 @@
 #include <map>
 #include <set>
 
-#include "cmd/common/common.h"
+#include "cmd/common/text_layout.h"
+#include "cmd/common/word_match.h"
 #include "cmd/explain/calls.h"
 #include "cmd/explain/explain.h"
 #include "core/base/text.h"

@@ -8,8 +8,13 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/input/values.h"
 #include "cmd/runtime/runtime.h"
 #include "core/base/units.h"
 #include "disk/real_disk.h"

@@ -9,8 +9,11 @@
 #include <map>
 #include <new>
 
+#include "cmd/common/messages.h"
+#include "cmd/common/word_match.h"
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
+#include "cmd/input/values.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
 #include "sim/faults/words.h"

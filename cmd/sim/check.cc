@@ -10,9 +10,13 @@
 #include <fstream>
 #include <new>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/sim/harness.h"
 #include "core/base/printable.h"
 #include "sim/check/command.h"
 #include "sim/check/file_text.h"

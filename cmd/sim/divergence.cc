@@ -7,6 +7,8 @@
 #include <fstream>
 
 #include "cmd/common/child_program.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/program_build.h"
 #include "cmd/sim/case_file.h"
 

@@ -9,8 +9,12 @@
 #include <nlohmann/json.hpp>
 
 #include "cmd/common/child_program.h"
+#include "cmd/common/colors.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/harness.h"
 

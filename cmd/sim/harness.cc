@@ -8,6 +8,8 @@
 #include <set>
 
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/word_match.h"
 #include "cmd/input/text_file.h"
 #include "cmd/input/toml_file.h"
 #include "core/base/size.h"

@@ -19,7 +19,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
 #include "core/base/error.h"
 #include "sim/run/run.h"
 
@@ -56,13 +56,14 @@ struct Harness {
 };
 
 // The harness outlives parsing and running.
-void add_harness_commands(CLI::App& app, Run& run, const Harness& harness);  // those below, and `check`
+void add_harness_commands(CLI::App& app, Run& run, const Harness& harness);  // all those below
 void add_sim(CLI::App& app, Run& run, const Harness& harness);
 void add_replay(CLI::App& app, Run& run, const Harness& harness);
 void add_shrink(CLI::App& app, Run& run, const Harness& harness);
 void add_explain(CLI::App& app, Run& run, const Harness& harness);
 void add_corpus(CLI::App& app, Run& run, const Harness& harness);
 void add_scenarios(CLI::App& app, Run& run, const Harness& harness);
+void add_check(CLI::App& app, Run& run);
 
 struct Scenario {
   const sim::SystemKind* system;

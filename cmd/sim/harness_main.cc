@@ -2,7 +2,9 @@
 #include <csignal>
 #include <utility>
 
+#include "cmd/common/command_line.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
 #include "cmd/sim/harness.h"
 #include "cmd/sim/watch/watchdog.h"
 #include "core/fiber/stack_overflow.h"

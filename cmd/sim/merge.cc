@@ -11,8 +11,11 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "cmd/common/common.h"
+#include "cmd/common/colors.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/common/safe_line.h"
 #include "cmd/sim/disks/crash_counts.h"
 #include "cmd/sim/failure.h"
 #include "cmd/sim/harness.h"

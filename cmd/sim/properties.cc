@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "cmd/common/colors.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/common/text_layout.h"
 
 namespace mneme::cmd {
 

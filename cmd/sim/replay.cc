@@ -11,9 +11,17 @@
 #include <set>
 #include <sstream>
 
+#include "cmd/common/colors.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
+#include "cmd/common/word_match.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/disks/export.h"
 #include "cmd/sim/failure.h"

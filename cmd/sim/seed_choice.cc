@@ -3,8 +3,9 @@
 #include <fmt/format.h>
 
 #include "cmd/common/child_program.h"
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/input/values.h"
 #include "core/base/hash.h"
 
 namespace mneme::cmd {

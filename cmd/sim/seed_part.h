@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "cmd/common/common.h"
+#include "cmd/input/values.h"
 
 namespace mneme::cmd {
 

@@ -12,7 +12,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "cmd/common/common.h"
+#include "cmd/common/process.h"
 #include "cmd/sim/watch/crash_report.h"
 #include "cmd/sim/watch/watchdog.h"
 #include "core/base/bytes.h"

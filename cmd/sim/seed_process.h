@@ -19,7 +19,7 @@ struct SeedOutcome {
   sim::Branches branches;    // empty: the run of the seed itself
   bool second = false;       // the second run of the seed, with --verify
   bool crashed = false;      // the process died, or the run could not begin; `result` says why
-  bool output_lost = false;  // the run's output, such as its trace, could not be written (common.h: output_is_lost)
+  bool output_lost = false;  // the run's output, such as its trace, could not be written (see output_is_lost())
   sim::RunResult result;
   int64_t cpu_us = 0;        // of a forked branch: only what follows the fork
   int64_t peak_rss_kib = 0;  // resident memory, including pages shared with the parent

@@ -7,8 +7,12 @@
 #include <tuple>
 
 #include "cmd/common/child_program.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/divergence.h"
 #include "cmd/sim/guests/failure_core.h"

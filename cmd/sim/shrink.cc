@@ -12,10 +12,17 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "cmd/common/colors.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/local_path.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/program_build.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/explain/calls.h"
 #include "cmd/explain/decision.h"
 #include "cmd/explain/race.h"

@@ -8,8 +8,12 @@
 #include <algorithm>
 #include <optional>
 
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/local_path.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/process.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/corpus.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <span>
 
-#include "cmd/common/common.h"
+#include "cmd/common/text_layout.h"
 #include "core/base/printable.h"
 #include "sim/world/network.h"
 

@@ -5,8 +5,10 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
-#include "cmd/common/common.h"
+#include "cmd/common/build_id.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
 
 namespace mneme::cmd {
 

@@ -20,6 +20,8 @@
 #include <map>
 
 #include "cmd/common/child_program.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/safe_line.h"
 #include "cmd/sim/harness.h"
 #include "cmd/sim/watch/crash_note.h"
 

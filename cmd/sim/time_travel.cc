@@ -13,8 +13,13 @@
 #include <cstring>
 #include <new>
 
-#include "cmd/common/common.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/common/process.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
+#include "cmd/input/values.h"
 #include "cmd/sim/disks/export.h"
 #include "cmd/sim/guests/process_choice.h"
 #include "cmd/sim/watch/crash_report.h"

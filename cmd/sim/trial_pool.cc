@@ -7,7 +7,10 @@
 #include <atomic>
 #include <map>
 
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/process.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/sim/watch/watchdog.h"
 #include "core/base/check.h"
 #include "core/base/text.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
 
 namespace mneme::cmd {
 
@@ -17,7 +17,7 @@ inline constexpr std::string_view kHowToFound =
 inline constexpr std::string_view kHowToJoin =
     "to add a node, start it with `mneme node --join HOST:PORT --secret-file FILE`, and it gets replicas by itself";
 
-// The Advisor (common.h) of `mneme`.
+// The Advisor (command_line.h) of `mneme`.
 std::string advice_for_redis_users(const CLI::App& command, std::string_view word);
 
 }  // namespace mneme::cmd

@@ -8,10 +8,17 @@
 #include <csignal>
 #include <nlohmann/json.hpp>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
+#include "cmd/input/values.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/load.h"
+#include "cmd/store/sub_commands.h"
 #include "cmd/store/tool_flags.h"
 #include "core/protocol/request.h"
 

@@ -7,11 +7,16 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
 #include "cmd/input/credentials.h"
 #include "cmd/input/values.h"
 #include "cmd/store/connect.h"
+#include "cmd/store/sub_commands.h"
 #include "cmd/store/tool_flags.h"
 #include "core/fiber/scope.h"
 #include "core/protocol/first_byte.h"

@@ -3,8 +3,12 @@
 
 #include <algorithm>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/input/values.h"
 #include "cmd/store/advice.h"
 #include "cmd/store/cluster/changes.h"
 #include "cmd/store/cluster/index_status.h"
@@ -18,6 +22,7 @@
 #include "cmd/store/reshard/command.h"
 #include "cmd/store/secret.h"
 #include "cmd/store/sickness.h"
+#include "cmd/store/sub_commands.h"
 #include "core/fiber/scope.h"
 
 namespace mneme::cmd {

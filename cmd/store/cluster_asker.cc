@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cmd/common/common.h"
+#include "cmd/common/safe_line.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/relayed_status.h"
 #include "core/client/connection.h"

@@ -5,7 +5,9 @@
 
 #include <algorithm>
 
-#include "cmd/common/common.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/store/advice.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/progress_line.h"

@@ -4,7 +4,8 @@
 
 #include <algorithm>
 
-#include "cmd/common/common.h"
+#include "cmd/common/colors.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/store/cluster/index_status.h"
 #include "cmd/store/cluster/replica_health.h"
 #include "cmd/store/cluster_asker.h"

@@ -9,7 +9,7 @@
 #include <cerrno>
 #include <string>
 
-#include "cmd/common/common.h"
+#include "cmd/common/text_layout.h"
 #include "net/utc_text.h"
 
 namespace mneme::cmd {

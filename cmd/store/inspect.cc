@@ -6,9 +6,13 @@
 #include <csignal>
 #include <filesystem>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
 #include "cmd/common/local_path.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/store/sub_commands.h"
 #include "core/node/inspect.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"

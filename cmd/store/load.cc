@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "cmd/common/common.h"
+#include "cmd/common/safe_line.h"
 #include "cmd/store/connect.h"
 #include "core/base/hash.h"
 #include "core/client/connection.h"

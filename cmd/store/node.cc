@@ -12,10 +12,14 @@
 #include <optional>
 
 #include "cmd/common/child_program.h"
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/process.h"
 #include "cmd/heap/node_heap.h"
+#include "cmd/input/values.h"
 #include "cmd/store/admin/admin_port.h"
 #include "cmd/store/deploy/btrfs.h"
 #include "cmd/store/deploy/founders.h"
@@ -24,6 +28,7 @@
 #include "cmd/store/observe/process_usage.h"
 #include "cmd/store/private_directory.h"
 #include "cmd/store/secret.h"
+#include "cmd/store/sub_commands.h"
 #include "cmd/store/tls/node_tls.h"
 #include "core/base/hash.h"
 #include "core/cluster/address.h"

@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <vector>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "core/node/verify.h"
 
 namespace mneme::cmd {

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "cmd/common/safe_line.h"
 #include "cmd/store/directory_tools.h"
 
 namespace mneme::cmd {

@@ -6,7 +6,9 @@
 
 #include <cstdlib>
 
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
 #include "cmd/input/credentials.h"
 #include "cmd/input/text_file.h"
 #include "core/store/limits.h"

@@ -10,7 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "core/base/error.h"
 
 namespace mneme::cmd {
 

@@ -6,7 +6,7 @@
 #include <map>
 #include <set>
 
-#include "cmd/common/common.h"
+#include "cmd/common/text_layout.h"
 #include "core/shard/types.h"
 
 namespace mneme::cmd {

@@ -5,8 +5,9 @@
 #include <memory>
 #include <string>
 
-#include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/input/values.h"
 #include "cmd/store/secret.h"
 
 namespace mneme::cmd {

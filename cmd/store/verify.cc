@@ -5,12 +5,17 @@
 
 #include <filesystem>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/input/values.h"
 #include "cmd/store/backup/commands.h"
 #include "cmd/store/backup/s3_request.h"
 #include "cmd/store/backup/tool.h"
 #include "cmd/store/directory_tools.h"
+#include "cmd/store/sub_commands.h"
 #include "disk/real_disk.h"
 #include "net/event_loop.h"
 #include "net/random.h"

@@ -12,7 +12,10 @@
 #include <random>
 
 #include "cmd/common/child_program.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
 #include "cmd/input/toml_file.h"
 #include "cmd/sim/guests/failure_core.h"
 #include "cmd/sim/seed_process.h"

@@ -12,6 +12,7 @@
 // If that file is missing, the variables take their values from the current environment.
 #pragma once
 
+#include "cmd/common/command_line.h"
 #include "cmd/sim/harness.h"
 
 namespace mneme::cmd {

@@ -2,9 +2,11 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
+#include <utility>
 
-#include "cmd/common/common.h"
+#include "cmd/common/text_layout.h"
 
 namespace mneme::cmd {
 

@@ -9,9 +9,13 @@
 #include <set>
 
 #include "cmd/common/child_program.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
 #include "cmd/common/process.h"
 #include "cmd/common/program_build.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/sim/disks/crash_counts.h"
 #include "cmd/sim/disks/recoveries.h"
 #include "cmd/sim/seed_lanes.h"

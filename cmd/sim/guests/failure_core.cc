@@ -8,7 +8,7 @@
 #include <fstream>
 #include <map>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/input/values.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/seed_process.h"

@@ -15,7 +15,8 @@
 #include <fstream>
 
 #include "cmd/common/child_program.h"
-#include "cmd/common/common.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 
 namespace mneme::cmd {
 

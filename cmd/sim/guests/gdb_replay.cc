@@ -6,7 +6,11 @@
 
 #include <csignal>
 
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
 #include "cmd/common/plain_text.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/word_match.h"
 #include "cmd/sim/guests/gdb_child.h"
 #include "cmd/sim/guests/process_choice.h"
 #include "cmd/sim/seed_process.h"

@@ -7,7 +7,7 @@
 // minutes. A process in a debugger never hangs.
 #pragma once
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
 #include "core/base/time.h"
 #include "sim/run/run.h"
 

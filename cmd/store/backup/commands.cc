@@ -6,11 +6,18 @@
 #include <nlohmann/json.hpp>
 #include <random>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
+#include "cmd/input/values.h"
 #include "cmd/store/backup/description.h"
 #include "cmd/store/backup/tool.h"
 #include "cmd/store/directory_tools.h"
+#include "cmd/store/sub_commands.h"
 #include "core/backup/reader.h"
 #include "core/backup/take.h"
 #include "core/base/text.h"

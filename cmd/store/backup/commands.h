@@ -1,4 +1,4 @@
-// The part of `mneme verify` for backups. common.h declares the sub-commands `backup` and `restore`.
+// The part of `mneme verify` for backups. sub_commands.h declares `backup` and `restore`.
 #pragma once
 
 #include <string>

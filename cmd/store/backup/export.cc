@@ -6,10 +6,16 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/local_path.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
 #include "cmd/store/backup/tool.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/replayer.h"
+#include "cmd/store/sub_commands.h"
 #include "core/backup/rdb/writer.h"
 #include "core/backup/reader.h"
 #include "core/backup/take.h"

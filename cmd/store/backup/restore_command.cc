@@ -1,6 +1,12 @@
 // mneme restore: its flags and output. core/backup does the work.
 #include <nlohmann/json.hpp>
 
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/input/moment.h"
 #include "cmd/store/backup/description.h"
 #include "cmd/store/backup/tool.h"

@@ -7,7 +7,7 @@
 #include <sstream>
 #include <thread>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/store/backup/http_client.h"
 #include "cmd/store/backup/s3_request.h"
 #include "core/base/printable.h"

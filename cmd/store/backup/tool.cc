@@ -8,7 +8,10 @@
 #include <sstream>
 #include <thread>
 
+#include "cmd/common/exit_code.h"
 #include "cmd/common/local_path.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/store/backup/s3_bucket.h"
 #include "cmd/store/backup/s3_request.h"
 #include "cmd/store/backup/scratch.h"

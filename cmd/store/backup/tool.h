@@ -1,7 +1,7 @@
 // What the commands around backups share: their flags, the place of the backup, progress, and exit codes.
 #pragma once
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
 #include "cmd/common/flags.h"
 #include "core/backup/bucket.h"
 #include "core/backup/remote.h"

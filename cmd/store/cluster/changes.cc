@@ -5,7 +5,10 @@
 
 #include <algorithm>
 
-#include "cmd/common/common.h"
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/input/values.h"
 #include "cmd/store/advice.h"
 #include "cmd/store/cluster/replica_health.h"
 #include "cmd/store/directory_tools.h"

@@ -5,7 +5,6 @@
 
 #include <set>
 
-#include "cmd/common/common.h"
 #include "cmd/input/values.h"
 #include "core/base/printable.h"
 

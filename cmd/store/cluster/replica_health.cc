@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "cmd/common/common.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/input/values.h"
 #include "core/shard/map.h"
 

@@ -12,7 +12,7 @@
 #include <filesystem>
 #include <system_error>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 
 namespace mneme::cmd {
 

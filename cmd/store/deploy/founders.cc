@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "cmd/common/common.h"
 #include "cmd/common/flags.h"
+#include "cmd/input/values.h"
 #include "core/cluster/address.h"
 
 namespace mneme::cmd {

@@ -3,8 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "core/base/printable.h"
 
 namespace mneme::cmd::importing {

@@ -1,8 +1,12 @@
 // mneme import: its flags, and which way of importing they choose.
 #include <fmt/format.h>
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/input/values.h"
 #include "cmd/store/connect.h"
 #include "cmd/store/import/compare.h"
 #include "cmd/store/import/finish.h"
@@ -12,6 +16,7 @@
 #include "cmd/store/import/report.h"
 #include "cmd/store/import/source_files.h"
 #include "cmd/store/import/users.h"
+#include "cmd/store/sub_commands.h"
 #include "cmd/store/tls/files.h"
 #include "net/event_loop.h"
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <bit>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/compare_parts.h"
 #include "cmd/store/import/held_times.h"

@@ -4,7 +4,8 @@
 
 #include <algorithm>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/text_layout.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
 #include "core/kv/commands/score.h"

@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/text_layout.h"
+#include "cmd/input/values.h"
 #include "cmd/store/import/chunks.h"
 #include "core/kv/commands/dump/primitives.h"
 #include "core/protocol/reply.h"

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "cmd/common/messages.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/compare.h"
 #include "cmd/store/import/copier.h"

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/copier.h"
 #include "cmd/store/import/snapshot.h"

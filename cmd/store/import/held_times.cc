@@ -2,7 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/text_layout.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"
 

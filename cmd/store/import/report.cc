@@ -4,6 +4,11 @@
 
 #include <nlohmann/json.hpp>
 
+#include "cmd/common/exit_code.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
+#include "cmd/input/values.h"
 #include "cmd/store/directory_tools.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"

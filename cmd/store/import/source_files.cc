@@ -9,8 +9,9 @@
 #include <map>
 #include <sstream>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/input/text_file.h"
+#include "cmd/input/values.h"
 
 namespace mneme::cmd::importing {
 

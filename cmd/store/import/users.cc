@@ -5,7 +5,7 @@
 
 #include <sstream>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/input/text_file.h"
 #include "core/base/printable.h"
 #include "core/base/text.h"

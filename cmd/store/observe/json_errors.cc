@@ -3,7 +3,8 @@
 #include <chrono>
 #include <cstdio>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
 #include "core/base/check_report.h"
 #include "net/trace.h"
 

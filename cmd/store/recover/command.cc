@@ -7,7 +7,12 @@
 #include <list>
 #include <nlohmann/json.hpp>
 
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/private_directory.h"
 #include "core/base/printable.h"

@@ -1,7 +1,7 @@
 // mneme cluster recover: makes a new cluster from the surviving data directories of one that has lost its majority.
 #pragma once
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
 
 namespace mneme::cmd {
 

@@ -5,7 +5,12 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "cmd/common/config_file.h"
+#include "cmd/common/exit_code.h"
 #include "cmd/common/flags.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/safe_line.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/store/cluster/replica_health.h"
 #include "cmd/store/cluster_asker.h"
 #include "cmd/store/directory_tools.h"

@@ -1,7 +1,7 @@
 // mneme cluster reshard: gives a running cluster another number of shards, or other placement rules.
 #pragma once
 
-#include "cmd/common/common.h"
+#include "cmd/common/command_line.h"
 
 namespace mneme::cmd {
 

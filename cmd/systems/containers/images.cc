@@ -9,7 +9,7 @@
 #include <ranges>
 
 #include "cmd/common/child_program.h"
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/input/values.h"
 #include "cmd/systems/containers/cache.h"
 #include "cmd/systems/containers/layers.h"

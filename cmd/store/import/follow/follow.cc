@@ -6,6 +6,7 @@
 #include <csignal>
 #include <list>
 
+#include "cmd/common/messages.h"
 #include "cmd/store/directory_tools.h"
 #include "cmd/store/import/finish.h"
 #include "cmd/store/import/follow/follower.h"

@@ -3,7 +3,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
+#include "cmd/common/text_layout.h"
 #include "cmd/store/import/copier.h"
 #include "cmd/store/import/follow/refetcher.h"
 #include "cmd/store/import/held_times.h"

@@ -1,6 +1,6 @@
 #include "cmd/store/import/follow/master_watch.h"
 
-#include "cmd/common/common.h"
+#include "cmd/common/messages.h"
 #include "cmd/store/import/replayer.h"
 #include "core/fiber/scope.h"
 
