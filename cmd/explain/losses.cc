@@ -11,6 +11,7 @@
 #include "cmd/common/word_match.h"
 #include "cmd/sim/failure.h"
 #include "core/base/text.h"
+#include "core/message/codec.h"
 
 namespace mneme::cmd {
 
@@ -49,17 +50,6 @@ std::string loss_lines(const RecordedRun& run, const RecordedLoss& one) {
 
 }  // namespace
 
-std::string encode_loss(const sim::DiskLoss& loss) {
-  std::string bytes;
-  Writer w(bytes);
-  w.blob(loss.path);
-  w.blob(loss.what);
-  w.blob(loss.saved_by);
-  w.u8(loss.ext4_keeps ? 1 : 0);
-  w.blob(loss.to_sync);
-  return bytes;
-}
-
 void extract_losses(RecordedRun& run) {
   constexpr std::string_view kFirstRead = ": first read";  // see sim/guest/files/mirror.cc
   std::map<std::pair<uint32_t, std::string>, sim::WorldTime> read_at;
@@ -67,11 +57,8 @@ void extract_losses(RecordedRun& run) {
     if (line.area == "disk" && line.text.ends_with(kFirstRead))
       read_at[{line.actor, line.text.substr(0, line.text.size() - kFirstRead.size())}] = line.at;
     if (line.area != kLossArea) continue;
-    Reader r(line.text);
-    run.losses.push_back(
-        {line.at,
-         line.actor,
-         {std::string(r.blob()), std::string(r.blob()), std::string(r.blob()), r.u8() != 0, std::string(r.blob())}});
+    if (auto loss = message::decode<sim::DiskLoss>(line.text))
+      run.losses.push_back({line.at, line.actor, std::move(*loss)});
   }
   for (RecordedLoss& one : run.losses) one.was_read = read_at[{one.actor, one.loss.path}] > one.at;
   std::erase_if(run.lines, [](const LogLine& line) { return line.area == kLossArea; });

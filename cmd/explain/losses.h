@@ -5,9 +5,8 @@
 
 namespace mneme::cmd {
 
-// The process of a run reports each disk loss as a trace line in this area, with the text from encode_loss().
+// The process of a run reports each disk loss as a trace line in this area, whose text is the encoded DiskLoss.
 inline constexpr std::string_view kLossArea = "disk loss";
-std::string encode_loss(const sim::DiskLoss& loss);
 // Moves the lines in kLossArea from RecordedRun::lines to RecordedRun::losses.
 void extract_losses(RecordedRun& run);
 

@@ -8,7 +8,9 @@
 
 #include "cmd/explain/explain.h"
 #include "cmd/explain/losses.h"
+#include "core/base/bytes.h"
 #include "core/base/check.h"
+#include "core/message/codec.h"
 #include "sim/world/machine.h"
 
 namespace mneme::cmd {
@@ -30,21 +32,13 @@ class TraceFile final : public sim::Recorder {
   void event_line(const env::TraceEvent& event, sim::WorldTime at, uint32_t actor, env::Level level,
                   std::string_view area, std::string_view text) override {
     if (++lines_ > kMostLines) return;
+    const LogLine record{at, actor, level, std::string(area), std::string(text), event};
     std::string bytes;
-    Writer w(bytes);
-    w.i64(at);
-    w.u32(actor);
-    w.u8(static_cast<uint8_t>(level));
-    w.blob(area);
-    w.blob(text);
-    w.u8(event.kind);
-    w.blob(event.part);
-    w.u64(event.term);
-    w.i64(event.planned);
+    Writer(bytes).blob(message::encode(record));
     write_all(file_, bytes);
   }
   void disk_loss(sim::WorldTime at, uint32_t actor, const sim::DiskLoss& loss) override {
-    line(at, actor, env::Level::kDebug, kLossArea, encode_loss(loss));
+    line(at, actor, env::Level::kDebug, kLossArea, message::encode(loss));
   }
 
   void read(RecordedRun& run) const {
@@ -55,18 +49,13 @@ class TraceFile final : public sim::Recorder {
       at += static_cast<size_t>(got);
     }
     for (Reader r(bytes); !r.at_end();) {
-      const sim::WorldTime at = r.i64();
-      const uint32_t actor = r.u32();
-      const auto level = static_cast<env::Level>(r.u8());
-      std::string area(r.blob());
-      std::string text(r.blob());
-      env::TraceEvent event{static_cast<env::TraceEvent::Kind>(r.u8()), std::string(r.blob()), r.u64(), r.i64()};
-      if (!r.ok()) break;  // the run crashed while it wrote this line
-      if (at >= 0) {
-        run.lines.push_back({at, actor, level, std::move(area), std::move(text), std::move(event)});
+      auto record = message::decode<LogLine>(r.blob());
+      if (!record) break;  // the run crashed while it wrote this line
+      if (record->at >= 0) {
+        run.lines.push_back(std::move(*record));
       } else {
-        run.machines.resize(std::max<size_t>(run.machines.size(), actor + 1));
-        run.machines[actor] = std::move(text);
+        run.machines.resize(std::max<size_t>(run.machines.size(), record->actor + 1));
+        run.machines[record->actor] = std::move(record->text);
       }
     }
   }

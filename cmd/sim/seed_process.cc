@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "cmd/common/process.h"
@@ -17,6 +18,7 @@
 #include "cmd/sim/watch/watchdog.h"
 #include "core/base/bytes.h"
 #include "core/base/check.h"
+#include "core/message/codec.h"
 #include "sim/run/branching.h"
 
 // Saves the profile of a training build (script/build profiled), which _exit() would drop. Null in other builds.
@@ -30,31 +32,24 @@ namespace {
 
 int64_t microseconds(const timeval& t) { return int64_t{t.tv_sec} * 1'000'000 + t.tv_usec; }
 
-void write_files(Writer<std::string>& w, const sim::FileReport& files) {
-  w.u64(files.changes.size());
-  for (const auto& [at, cue] : files.changes) {
-    w.i64(at);
-    w.blob(cue.what);
-    w.blob(cue.path);
-    w.u32(cue.nth);
-    w.u32(cue.server);
-  }
-  w.u64(files.changes_before);
-  w.u64(files.changes_beyond);
-  w.u64(files.disk_states.size());
-  for (const uint64_t state : files.disk_states) w.u64(state);
-  w.u8(files.has_all_disk_states);
+// The fields that cross the pipe. RunResult has more than message::kMaxFields, so the codec cannot find them itself.
+template <class MaybeConstOutcome>
+auto piped_fields(MaybeConstOutcome& outcome) {
+  auto& result = outcome.result;
+  return std::tie(outcome.number, outcome.seed, outcome.branches, outcome.second, outcome.crashed, outcome.output_lost,
+                  outcome.cpu_us, outcome.peak_rss_kib, outcome.longest_stall, result.verdict, result.cut,
+                  result.property, result.summary, result.details, result.cause, result.part, result.events,
+                  result.operations, result.unknown, result.faults, result.struck, result.found_at, result.virtual_ns,
+                  result.trace_hash, result.probes, result.evidence, result.history, result.remarks,
+                  result.faults_began, result.files, result.assertions, result.script, result.stalls);
 }
 
-sim::FileReport read_files(Reader& r) {
-  sim::FileReport files;
-  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left)
-    files.changes.push_back({r.i64(), {std::string(r.blob()), std::string(r.blob()), r.u32(), r.u32()}});
-  files.changes_before = r.u64();
-  files.changes_beyond = r.u64();
-  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) files.disk_states.push_back(r.u64());
-  files.has_all_disk_states = r.u8() != 0;
-  return files;
+template <class... Fields>
+bool decode_into(std::string_view frame, std::tuple<Fields&...> fields) {
+  auto values = message::decode<std::tuple<Fields...>>(frame);
+  if (!values) return false;
+  fields = std::move(*values);
+  return true;
 }
 
 }  // namespace
@@ -79,143 +74,13 @@ void write_all(int fd, std::string_view bytes) {
   }
 }
 
-std::string encode(const SeedOutcome& o) {
-  std::string body;
-  Writer w(body);
-  w.u64(o.number);
-  w.u64(o.seed);
-  w.u64(o.branches.size());
-  for (const sim::Branch& branch : o.branches) {
-    w.u64(branch.window);
-    w.blob(branch.machine);
-    w.blob(branch.probe);
-    w.u64(branch.nth);
-    w.u64(branch.event);
-  }
-  w.u8(o.second);
-  w.u8(o.crashed);
-  w.u8(o.output_lost);
-  w.u8(static_cast<uint8_t>(o.result.verdict));
-  w.u8(o.result.cut);
-  w.blob(o.result.property);
-  w.blob(o.result.summary);
-  w.blob(o.result.details);
-  w.blob(o.result.script);
-  w.blob(o.result.cause);
-  w.blob(o.result.part);
-  w.u64(o.result.events);
-  w.u64(o.result.operations);
-  w.u64(o.result.unknown);
-  w.u64(o.result.faults);
-  w.i64(o.result.virtual_ns);
-  w.u64(o.result.trace_hash);
-  w.i64(o.cpu_us);
-  w.i64(o.longest_stall.count());
-  w.i64(o.peak_rss_kib);
-  for (uint64_t count : o.result.probes) w.u64(count);
-  w.u64(o.result.evidence.size());
-  for (const sim::Evidence& one : o.result.evidence) {
-    w.blob(one.key);
-    w.i64(one.called);
-    w.i64(one.returned);
-    w.blob(one.text);
-    w.blob(one.reply);
-    w.blob(one.possible);
-    w.blob(one.note);
-    w.blob(one.dependency);
-    w.blob(one.part);
-    w.u64(one.effects.size());
-    for (const sim::Effect& effect : one.effects) {
-      w.i64(effect.at);
-      w.u32(effect.server);
-      w.blob(effect.text);
-    }
-  }
-  w.blob(o.result.history);
-  w.u64(o.result.struck.size());
-  for (const std::string& fault : o.result.struck) w.blob(fault);
-  w.i64(o.result.found_at);
-  w.u64(o.result.remarks.size());
-  for (const std::string& remark : o.result.remarks) w.blob(remark);
-  w.i64(o.result.faults_began);
-  write_files(w, o.result.files);
-  w.u64(o.result.assertions.size());
-  for (const sim::AssertionCount& one : o.result.assertions) {
-    w.blob(one.message);
-    w.blob(one.kind);
-    w.u8(one.must_hit);
-    w.u64(one.times_true);
-    w.u64(one.times_false);
-  }
-  w.u64(o.result.stalls.size());
-  for (const std::string& stall : o.result.stalls) w.blob(stall);
+std::string encode(const SeedOutcome& outcome) {
   std::string frame;
-  Writer(frame).blob(body);
+  Writer(frame).blob(message::encode(piped_fields(outcome)));
   return frame;
 }
 
-bool decode(std::string_view frame, SeedOutcome& o) {
-  Reader r(frame);
-  o.number = r.u64();
-  o.seed = r.u64();
-  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) {
-    sim::Branch& branch = o.branches.emplace_back();
-    branch.window = r.u64();
-    branch.machine = r.blob();
-    branch.probe = r.blob();
-    branch.nth = r.u64();
-    branch.event = r.u64();
-  }
-  o.second = r.u8();
-  o.crashed = r.u8();
-  o.output_lost = r.u8();
-  o.result.verdict = static_cast<sim::RunVerdict>(r.u8());
-  o.result.cut = r.u8();
-  o.result.property = r.blob();
-  o.result.summary = r.blob();
-  o.result.details = r.blob();
-  o.result.script = r.blob();
-  o.result.cause = r.blob();
-  o.result.part = r.blob();
-  o.result.events = r.u64();
-  o.result.operations = r.u64();
-  o.result.unknown = r.u64();
-  o.result.faults = r.u64();
-  o.result.virtual_ns = r.i64();
-  o.result.trace_hash = r.u64();
-  o.cpu_us = r.i64();
-  o.longest_stall = Duration(r.i64());
-  o.peak_rss_kib = r.i64();
-  for (uint64_t& count : o.result.probes) count = r.u64();
-  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) {
-    sim::Evidence& one = o.result.evidence.emplace_back();
-    one.key = r.blob();
-    one.called = r.i64();
-    one.returned = r.i64();
-    one.text = r.blob();
-    one.reply = r.blob();
-    one.possible = r.blob();
-    one.note = r.blob();
-    one.dependency = r.blob();
-    one.part = r.blob();
-    for (uint64_t effects = r.u64(); effects > 0 && r.ok(); --effects) {
-      sim::Effect& effect = one.effects.emplace_back();
-      effect.at = r.i64();
-      effect.server = r.u32();
-      effect.text = r.blob();
-    }
-  }
-  o.result.history = r.blob();
-  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.struck.emplace_back(r.blob());
-  o.result.found_at = r.i64();
-  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.remarks.emplace(r.blob());
-  o.result.faults_began = r.i64();
-  o.result.files = read_files(r);
-  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left)
-    o.result.assertions.push_back({std::string(r.blob()), std::string(r.blob()), r.u8() != 0, r.u64(), r.u64()});
-  for (uint64_t left = r.u64(); left > 0 && r.ok(); --left) o.result.stalls.emplace_back(r.blob());
-  return r.ok() && r.at_end();
-}
+bool decode(std::string_view frame, SeedOutcome& outcome) { return decode_into(frame, piped_fields(outcome)); }
 
 namespace {
 
