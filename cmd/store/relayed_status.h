@@ -1,4 +1,4 @@
-// Completes a Survey with what the asked node knows of the other nodes (core/service/admin/census.h).
+// Completes a Survey with what the asked node knows of the other nodes (core/service/monitoring/census.h).
 //
 // The status page has no other source. `mneme cluster status` uses this for nodes that it cannot reach itself, as
 // through a port-forward.

@@ -141,7 +141,7 @@ struct Config {
   std::string password;                                   // for a cluster that has none (user_table.h); may be empty
   bool unlock_default = false;                            // ignore the stored rules of the user `default`
 
-  // The node judges its readiness (core/service/admin/health.h) and serves a status page. `mneme node` always sets
+  // The node judges its readiness (core/service/monitoring/health.h) and serves a status page. `mneme node` always sets
   // this.
   bool monitored = false;
 

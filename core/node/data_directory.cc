@@ -171,4 +171,6 @@ Result<void> load_map(Env& env, const Config& config, const Identity& identity, 
   return {};
 }
 
+std::string directory_of(GroupId group) { return fmt::format("group-{}", group.value); }
+
 }  // namespace mneme::node

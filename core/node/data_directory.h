@@ -33,4 +33,7 @@ shard::FoundCluster founding_command(const Config& config, const Identity& ident
 // Logs the options of founders that the existing cluster does not follow.
 void warn_of_late_options(Env& env, const Config& config, const shard::Map& map);
 
+// The directory of a group's checkpoints.
+std::string directory_of(GroupId group);
+
 }  // namespace mneme::node

@@ -23,14 +23,15 @@
 #include "core/service/admin/observe/readings.h"
 #include "core/service/admin/sentinel/ports.h"
 #include "core/service/admin/sentinel/sentinel.h"
-#include "core/service/admin/server.h"
 #include "core/service/admin/status.h"
+#include "core/service/clients/write_admission.h"
 #include "core/service/frontend/commands/replica_count.h"
 #include "core/service/frontend/connection.h"
 #include "core/service/frontend/disconnect.h"
 #include "core/service/frontend/resp_session.h"
 #include "core/service/frontend/sexp_session.h"
 #include "core/service/routing/router.h"
+#include "core/service/server/server.h"
 #include "core/store/sites.h"
 #include "core/transport/peers.h"
 
@@ -269,7 +270,8 @@ Result<void> Node::run(const Listening& listening, Ending* ending) {
         scope.cancel();
       });
     TRY(server_.clients.table.check_descriptors());
-    if (config_.monitored) scope.spawn("census", [this] { server_.monitoring.census.run(server_); });
+    if (config_.monitored)
+      scope.spawn("census", [this] { server_.monitoring.census.run([this] { return take_census(server_); }); });
     listener_ = TRY(listen(config_.listen));
     if (!config_.sentinel.host.empty()) sentinel_listener_ = TRY(listen(config_.sentinel));
     if (!config_.unix_socket.empty()) unix_listener_ = TRY(env_.network.listen({config_.unix_socket}));

@@ -25,8 +25,6 @@ constexpr Term kFirstChildTerm{1};
 
 }  // namespace
 
-std::string directory_of(GroupId group) { return fmt::format("group-{}", group.value); }
-
 ReplicaManager::ReplicaManager(Env& env, const Config& config, const Identity& identity, MapCache& map,
                                replica::ReplicaTable& replicas, replica::Storage& storage,
                                replica::Transport& transport, const Liveness& liveness, replica::KeyListener& keys,
@@ -38,55 +36,16 @@ ReplicaManager::ReplicaManager(Env& env, const Config& config, const Identity& i
       replicas_(replicas),
       storage_(storage),
       transport_(transport),
-      liveness_(liveness),
       keys_(keys),
       set_aside_(set_aside),
       replica_scheduler_(env),
       replay_guard_(env, replicas, config.election_timeout),
+      waker_(env, config, identity, map, replicas, liveness),
+      left_files_(env, replicas, storage),
       work_(env.scheduler) {}
 
 // Replicas use the log and the scheduler of this object.
 ReplicaManager::~ReplicaManager() { replicas_.clear(); }
-
-Result<void> ReplicaManager::keep_watch() {
-  for (;;) {
-    env_.clock.sleep_for(env_.scheduler, config_.election_timeout);
-    for (const auto& [group, replica] : replicas_.all()) announce_if_emptied(*replica);
-    const auto& nodes = map_.map().nodes();
-    if (std::none_of(nodes.begin(), nodes.end(), [&](const auto& node) {
-          return node.first != identity_.node && liveness_.silent_for(node.first) >= config_.election_timeout;
-        }))
-      continue;
-    for (const auto& [group, replica] : replicas_.all()) {
-      const raft::Raft& raft = replica->raft();
-      if (raft.status().quiescent && !can_stay_quiescent(raft)) replica->notify_raft(&raft::Raft::wake);
-    }
-  }
-}
-
-// A suspect replica wakes its quiescent group, so that a leader restores it (raft/election.cc). An emptied one has lost
-// its configuration, so only the shard map knows the members to wake.
-void ReplicaManager::announce_if_emptied(replica::Replica& replica) {
-  if (!replica.raft().status().suspect || replica.raft().memberships().now().has(replica.id())) return;
-  const shard::Shard* shard = map_.map().live_or_staged(replica.group());
-  if (shard == nullptr) return;
-  for (const shard::Member& member : shard->configuration())
-    if (member.replica.node != identity_.node)
-      replica.wake_member(ReplicaId(member.replica.node, member.replica.generation));
-}
-
-// A follower may stay quiescent while its leader's node is not silent. A leader may while the nodes of a majority of
-// the voters are not silent, in each half of a joint configuration.
-bool ReplicaManager::can_stay_quiescent(const raft::Raft& raft) const {
-  auto heard = [&](ReplicaId id) {
-    return id.node() == identity_.node || liveness_.silent_for(id.node()) < config_.election_timeout;
-  };
-  if (raft.status().role != raft::Role::kLeader) return heard(raft.status().leader);
-  auto majority = [&](const std::vector<ReplicaId>& voters) {
-    return voters.empty() || 2 * std::count_if(voters.begin(), voters.end(), heard) > std::ssize(voters);
-  };
-  return majority(raft.memberships().now().voters) && majority(raft.memberships().now().outgoing);
-}
 
 void ReplicaManager::leader_changed(replica::Replica&) { replicas_.notify_change(); }
 void ReplicaManager::shard_changed(replica::Replica& replica) {
@@ -115,7 +74,7 @@ Result<void> ReplicaManager::open(bool newly_founded) {
                                                            [this](GroupId group) { return replicas_.hold(group); });
   TRY(storage_.files.open());
   TRY(open_recovered(log_->take_recovered()));
-  TRY(find_left_files());
+  TRY(left_files_.find(*log_));
   replay_guard_.open();
   // keep_replicas() makes the changes that the map asks for: removing a replica waits for the log writer, which does
   // not run yet.
@@ -174,7 +133,7 @@ void ReplicaManager::start(fiber::Scope& scope) {
   scope.spawn("replay", [this] { replay_guard_.run(); });
   scope.spawn("log truncator", [this] { return log_truncator_->run(); });
   scope.spawn("groups", [this] { return keep_replicas(); });
-  scope.spawn("watch", [this] { return keep_watch(); });
+  scope.spawn("watch", [this] { return waker_.run(); });
   scope.spawn("map", [this]() -> Result<void> {
     for (;;) {
       map_.wait_for_change(followed_);
@@ -203,7 +162,7 @@ Result<void> ReplicaManager::keep_replicas() {
   uint64_t followed = 0;
   for (;;) {
     Instant until = unsettled_.empty() ? kNever : env_.clock.now() + config_.heartbeat_interval;
-    if (!leaving_.empty()) until = std::min(until, env_.clock.now() + config_.election_timeout);
+    if (!left_files_.is_empty()) until = std::min(until, env_.clock.now() + config_.election_timeout);
     if (!children_to_elect_.empty()) until = std::min(until, env_.clock.now() + kChildElectionPoll);
     const bool had_damage = has_damage_;  // of a replica whose log is pinned
     if (had_damage) until = std::min(until, env_.clock.now() + config_.heartbeat_interval);
@@ -228,7 +187,7 @@ Result<void> ReplicaManager::keep_replicas() {
     TRY(replace_differing_replicas());
     followed = map_.version();
     TRY(follow_map());
-    TRY(remove_left_files());
+    TRY(left_files_.remove_unused());
   }
 }
 
@@ -297,11 +256,11 @@ Result<void> ReplicaManager::follow(GroupId group, const shard::Shard& shard) {
     }
   }
   // A fiber still uses the old replica's checkpoint directory.
-  if (auto leaving = leaving_.find(group); leaving != leaving_.end() && !leaving->second.expired()) {
+  if (left_files_.is_in_use(group)) {
     unsettled_.insert(group);
     return {};
   }
-  leaving_.erase(group);
+  left_files_.forget(group);
   awaited_.erase(group);
   return make(group, wanted.generation);
 }
@@ -329,7 +288,7 @@ Result<void> ReplicaManager::remove(GroupId group) {
   // retire() may unpin the parent's log. The parent then takes a checkpoint, but the record of that follows the removal
   // in the log, because this fiber encodes the removal before it suspends.
   replica->retire();
-  leaving_[group] = replica;
+  left_files_.add(group, replica);
   replicas_.remove(group);
   if (config_.observer) config_.observer->replica_removed(identity_.node, group);
   log_writer_->batch().remove_replica(group, generation);

@@ -39,6 +39,8 @@
 #include "core/cluster/map_cache.h"
 #include "core/env/env.h"
 #include "core/fiber/scope.h"
+#include "core/node/group_waker.h"
+#include "core/node/left_files.h"
 #include "core/replica/log_truncator.h"
 #include "core/replica/log_writer.h"
 #include "core/replica/replica_scheduler.h"
@@ -46,9 +48,6 @@
 #include "core/transport/liveness.h"
 
 namespace mneme::node {
-
-// The directory of a group's checkpoints.
-std::string directory_of(GroupId group);
 
 class ReplicaManager final : private replica::Host {
  public:
@@ -119,14 +118,9 @@ class ReplicaManager final : private replica::Host {
   wal::GroupState take_out(replica::Replica& replica, Emptying why);
   Result<void> empty_replica(GroupId group, Emptying why);
   Result<void> replace_differing_replicas();
-  Result<void> find_left_files();
-  Result<void> remove_left_files();
   Result<void> keep_replicas();  // fiber: creates and removes replicas
   Result<void> follow_map();
   Result<void> follow(GroupId group, const shard::Shard& shard);
-  Result<void> keep_watch();  // fiber: wakes quiescent groups if nodes are silent, or a replica is emptied
-  void announce_if_emptied(replica::Replica& replica);
-  bool can_stay_quiescent(const raft::Raft& raft) const;
   void record_beginning(wal::Batch& batch, GroupId group, uint32_t generation) const;
   Result<void> make(GroupId group, uint32_t generation);
   Result<void> remove(GroupId group);
@@ -143,11 +137,12 @@ class ReplicaManager final : private replica::Host {
   replica::ReplicaTable& replicas_;
   replica::Storage& storage_;
   replica::Transport& transport_;
-  const Liveness& liveness_;
   replica::KeyListener& keys_;
   replica::SetAside& set_aside_;
   replica::ReplicaScheduler replica_scheduler_;  // outlives log_writer_, whose callbacks hold replicas
   replica::ReplayGuard replay_guard_;
+  GroupWaker waker_;
+  LeftFiles left_files_;
   std::unique_ptr<wal::Log> log_;
   std::unique_ptr<replica::LogWriter> log_writer_;
   std::unique_ptr<replica::LogTruncator> log_truncator_;
@@ -157,13 +152,11 @@ class ReplicaManager final : private replica::Host {
   std::shared_ptr<const shard::Map> settled_ = std::make_shared<const shard::Map>();  // at the last follow_map()
   std::set<GroupId> unsettled_;                   // groups to check again, even if the map does not change them
   std::map<GroupId, Instant> children_to_elect_;  // split children that start elections here, and until when
-  // Removed replicas whose files still exist. A pointer expires when no fiber uses the replica any more.
-  std::map<GroupId, std::weak_ptr<replica::Replica>> leaving_;
-  std::map<GroupId, Differing> differing_;      // these groups are not in the table, and must get no other replica
-  std::map<GroupId, raft::LogPosition> stale_;  // replicas to empty, and the snapshots that need their room
-  uint64_t followed_ = 0;                       // version of the map that work_ was last notified of
-  bool has_damage_ = false;                     // a replica may use a damaged file
-  fiber::Condition work_;                       // wakes keep_replicas()
+  std::map<GroupId, Differing> differing_;        // these groups are not in the table, and must get no other replica
+  std::map<GroupId, raft::LogPosition> stale_;    // replicas to empty, and the snapshots that need their room
+  uint64_t followed_ = 0;                         // version of the map that work_ was last notified of
+  bool has_damage_ = false;                       // a replica may use a damaged file
+  fiber::Condition work_;                         // wakes keep_replicas()
 };
 
 }  // namespace mneme::node

@@ -1,19 +1,17 @@
-// The files of replicas: damaged checkpoints and sorted files, states that differ from the majority's, and what removed
-// replicas have left.
+// Empties replicas, so that a leader restores them: those with damaged files, without room for a snapshot, or with a
+// state that differs from the majority's.
 #include <fmt/format.h>
 
 #include <algorithm>
 
-#include "core/base/text.h"
 #include "core/kv/table/table.h"
+#include "core/node/data_directory.h"
 #include "core/node/replica_manager.h"
 #include "core/store/probes.h"
 
 namespace mneme::node {
 
 namespace {
-
-constexpr std::string_view kDirectory = "group-";
 
 constexpr Duration kRetiredPoll = 10ms;
 
@@ -31,12 +29,6 @@ void record_as_empty(wal::GroupState& state, wal::Batch& batch, bool is_suspect 
   batch.hard_state(state.group, state.hard_state);
   batch.suspect(state.group, is_suspect);
   if (dropped.index) batch.dropped(state.group, dropped);
-}
-
-// 0: the name is not that of a group's directory.
-GroupId group_of(std::string_view directory) {
-  if (!directory.starts_with(kDirectory)) return {};
-  return GroupId(whole_number<uint64_t>(directory.substr(kDirectory.size())).value_or(0));
 }
 
 }  // namespace
@@ -214,42 +206,9 @@ Result<void> ReplicaManager::replace_differing_replicas() {
     }
     set_aside_.add(group, differing.index, std::move(differing.remains));
     TRY(open_replica(std::move(differing.state)));
-    announce_if_emptied(*replicas_.find(group));
+    waker_.announce_if_emptied(*replicas_.find(group));
     unsettled_.insert(group);  // the map may have changed meanwhile
     next = differing_.erase(next);
-  }
-  return {};
-}
-
-// Finds the directories of replicas that were removed before the node started.
-Result<void> ReplicaManager::find_left_files() {
-  GroupId last_unknown;
-  for (const std::string& name : TRY(env_.disk.list(""))) {
-    const GroupId group = group_of(name);
-    if (!group || replicas_.find(group)) continue;
-    if (log_->removed_generation(group)) {
-      leaving_[group];
-    } else {
-      last_unknown = std::max(last_unknown, group);
-      env::log(env_.trace, env::Level::kWarn, "node",
-               "the log has no record of group {}, so the files in {} are ignored and not deleted", group.value, name);
-    }
-  }
-  // A split child may use the files of its ancestors, so those stay too if the log has lost the child.
-  storage_.files.remove_unclaimed([&](GroupId group) { return group > last_unknown; });
-  return {};
-}
-
-Result<void> ReplicaManager::remove_left_files() {
-  for (auto left = leaving_.begin(); left != leaving_.end();) {
-    const auto& [group, replica] = *left;
-    if (!replica.expired()) {
-      ++left;
-      continue;
-    }
-    // If the group has a new replica here, that has removed the old files when it was opened.
-    if (!replicas_.find(group)) TRY(replica::CheckpointStore::remove_all(env_, directory_of(group)));
-    left = leaving_.erase(left);
   }
   return {};
 }

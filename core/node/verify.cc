@@ -13,6 +13,7 @@
 #include "core/kv/old/old_checkpoint.h"
 #include "core/kv/stored/verify.h"
 #include "core/kv/table/table.h"
+#include "core/node/data_directory.h"
 #include "core/node/data_format.h"
 #include "core/node/inspect.h"
 #include "core/node/recover/journal.h"

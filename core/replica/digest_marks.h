@@ -1,5 +1,5 @@
 // Remembers a replica's digest at a few log indexes, so that replicas can be compared although they apply each entry at
-// different moments (core/service/admin/observe/digest_watch.h).
+// different moments (core/service/monitoring/digest_watch.h).
 //
 // All replicas choose the same indexes: the last multiple of each stride. Two replicas that are 100 entries apart then
 // have the mark of stride 1,024 in common nine times out of ten.

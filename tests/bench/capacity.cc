@@ -16,7 +16,7 @@
 
 #include "core/base/hash.h"
 #include "core/node/node.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "tests/bench/founded.h"
 
 using namespace mneme;

@@ -14,7 +14,7 @@
 
 #include "core/node/node.h"
 #include "core/protocol/request.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/grammar/words.h"
 #include "sim/world/machine.h"
 #include "sim/world/memory_ledger.h"

@@ -13,7 +13,7 @@
 #include "cmd/store/admin/http/server.h"
 #include "cmd/store/admin/overview.h"
 #include "core/service/admin/observe/metrics.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::cmd {
 

@@ -5,7 +5,7 @@
 //   seen_from   the id of the node that has made the overview
 //   obstacle    why that node is not ready; null if it is ready
 //   estimated   true if some live node has sent no status, so its lag is unknown and its leaders are second-hand
-//   nodes       for each node that has answered: vitals (core/service/admin/census.h)
+//   nodes       for each node that has answered: vitals (core/service/monitoring/census.h)
 //   shards      for each shard with a leader: commit, and the leader's current term and bytes
 //     replicas  for each replica that its node has reported: behind (log entries), suspect
 //
@@ -15,7 +15,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/service/admin/census.h"
+#include "core/service/monitoring/census.h"
 
 namespace mneme::cmd {
 

@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <utility>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::cmd {
 

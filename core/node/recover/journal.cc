@@ -6,6 +6,7 @@
 
 #include "core/base/hash.h"
 #include "core/cluster/map_cache.h"
+#include "core/node/data_directory.h"
 #include "core/node/replica_manager.h"
 #include "core/node/verify_log.h"
 #include "core/replica/checkpoint_store.h"

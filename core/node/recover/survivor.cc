@@ -4,6 +4,7 @@
 
 #include "core/cluster/map_cache.h"
 #include "core/kv/table/table.h"
+#include "core/node/data_directory.h"
 #include "core/node/recover/skip.h"
 #include "core/node/replica_manager.h"
 #include "core/node/verify_log.h"

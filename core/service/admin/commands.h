@@ -5,7 +5,7 @@
 #include <string>
 
 #include "core/kv/rows/command.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 
@@ -26,7 +26,7 @@ namespace mneme::node {
 [[nodiscard]] std::span<const kv::CommandSpec> tracking_commands();    // frontend/commands/tracking_commands.cc
 [[nodiscard]] std::span<const kv::CommandSpec> waiting_commands();     // frontend/commands/replica_count.cc
 [[nodiscard]] std::span<const kv::CommandSpec> search_commands();      // frontend/commands/search_commands.cc
-[[nodiscard]] std::span<const kv::CommandSpec> saving_commands();      // observe/saves.cc
+[[nodiscard]] std::span<const kv::CommandSpec> saving_commands();      // save_commands.cc
 
 // Appends the reply for a change of the cluster that has failed. operator.cc explains the prefixes.
 void put_operator_error(std::string& out, const Error& error);

@@ -28,7 +28,7 @@
 //                                          FROM: only those that take replicas from that node. TO: preferably to
 //                                          this one
 //
-// MNEME.MAP and MNEME.STATUS are described in status.h, and MNEME.CENSUS in census.h.
+// MNEME.MAP and MNEME.STATUS are described in status.h, and MNEME.CENSUS in monitoring/census.h.
 //
 // With DRYRUN as the last word, the commands that begin an operation or reply +OK change nothing. +OK then means that
 // the command would be accepted.
@@ -99,7 +99,7 @@ class Operator {
     return {};
   }
   Result<void> take_census(Args /*args*/) {
-    const Census::Findings findings = Census::take(server_);
+    const Census::Findings findings = take_census(server_);
     protocol::put_bulk(out_, fmt::format(R"({{"asked_peers":{},"reports":[{}]}})", findings.asked_peers,
                                          fmt::join(findings.reports, ",")));
     return {};

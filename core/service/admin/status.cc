@@ -13,6 +13,7 @@
 #include "core/service/admin/commands.h"
 #include "core/service/admin/observe/readings.h"
 #include "core/service/clients/open_import.h"
+#include "core/service/clients/write_admission.h"
 
 namespace mneme::node {
 
@@ -355,6 +356,20 @@ std::string map_json(const Server& server) {
                                 {"staged_shards", map->staged_shards().size()},
                                 {"nodes", std::move(nodes)},
                                 {"shards", std::move(shards)}}));
+}
+
+Census::Findings take_census(Server& server) {
+  // Describe this node before waiting for the peers, so that all log indexes are from nearly the same moment.
+  Census::Findings findings{.status = status_json(server), .reports = {report_json(server)}};
+  if (server.local.ready) {
+    findings.map = map_json(server);
+    findings.obstacles = server.reconciler.plan().obstacles;
+    findings.asked_peers = true;
+  }
+  if (findings.asked_peers)
+    for (std::string& answer : server.local.peers.broadcast.ask({&Census::kRequestTag, 1}))
+      findings.reports.push_back(std::move(answer));
+  return findings;
 }
 
 }  // namespace mneme::node

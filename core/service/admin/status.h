@@ -16,7 +16,7 @@
 //   sick                   only when ready: the names of the sick_states() that hold (observe/readings.h)
 //   cut_off                only when ready: the nodes that others reach, and this one does not
 //   digest_mismatches      only when ready; of each: group, index, odd, has_majority, may_repair
-//   (observe/digest_watch.h) set_aside              only when ready; of each folder: group, index, bytes, path
+//   (monitoring/digest_watch.h) set_aside              only when ready; of each folder: group, index, bytes, path
 //   (core/replica/set_aside.h) older_copy             only when ready: a peer has heard of more of this node's log than
 //   the process found at its
 //                          start (core/transport/rollback_watch.h)
@@ -47,12 +47,15 @@
 
 #include <string>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 
 std::string status_json(const Server& server);
 std::string map_json(const Server& server);
-std::string report_json(const Server& server);  // for a census; see census.h
+std::string report_json(const Server& server);  // for a census; see monitoring/census.h
+
+// Gathers the reports of this node and its peers. Suspends for at most two election timeouts.
+Census::Findings take_census(Server& server);
 
 }  // namespace mneme::node

@@ -1,33 +1,20 @@
-// Keeps a node within its budget of memory, and refuses writes for which there is no room in memory or on disk.
+// Keeps a node within its budget of memory. write_admission.h refuses the writes for which there is no room.
 //
 // The budget is Config::max_memory_bytes. The cache (core/kv/table/cache.h) gets what the other consumers
 // (core/replica/memory_account.h) and a margin leave of it. The margin covers memory that nothing counts, and grows if
 // the process is too large all the same, for example by fragmentation. Dirty records cannot be evicted, so the replica
 // with most of them is flushed early.
 //
-// A node must apply committed entries whatever they cost, so writes are refused before they are proposed:
-//   - while the shard has no majority without voters whose disks have only the room left that flushes and compaction
-//     need. A minority of such voters goes on until its disks have no room at all, and catches up later;
-//   - while the sessions of a voter, which always stay in memory, take half of its budget.
-// Every ping tells both, so the node that receives a write knows them of all voters. Deletions are never refused, but
-// slow down if they outrun the merges on a full disk (disk_room.h).
-//
-// Only its execution shows whether a script deletes, so on a full disk a script enters the log with kv::kOnFullDisk.
-// Such scripts can add data, so they get only half of the reserve. The other half stays for plain deletions.
-//
 // Before cluster version 4 a collection is loaded as a whole, so it may take a quarter of the budget. The leader writes
 // that limit into each entry (core/kv/entries/batch.h), so all replicas refuse the same writes.
 #pragma once
 
 #include <cstdint>
-#include <optional>
-#include <string>
 
 #include "core/base/error.h"
 #include "core/base/time.h"
 #include "core/cluster/config.h"
 #include "core/cluster/identity.h"
-#include "core/kv/rows/command.h"
 #include "core/replica/replica_table.h"
 #include "core/replica/storage.h"
 #include "core/service/clients/buffers.h"
@@ -35,8 +22,6 @@
 #include "core/service/clients/intake.h"
 
 namespace mneme::node {
-
-struct Clients;
 
 // The flags in a ping.
 enum MemoryFlag : uint8_t {
@@ -105,18 +90,5 @@ class MemoryBudget {
   size_t largest_used_ = 0;  // Cache::largest_used of the previous period
   Instant period_ends_{INT64_MIN};
 };
-
-// The MemoryFlags of this node, for its pings.
-uint8_t memory_flags(const Clients& clients);
-
-// The text of an error reply, if the command must be refused. Only commands with the flag kDenyOom are, and long ones
-// whose copies for all shards have no room. Suspends while eviction makes room (data_bound.h).
-// `batch_flags`: if not null, gets kv::kOnFullDisk for a script that may run with that flag.
-std::optional<std::string> refusal_for_room(Clients& clients, const kv::CommandSpec& spec, kv::Args args,
-                                            uint8_t* batch_flags = nullptr);
-
-// Call before any command of a client. Suspends a deletion while DiskRoom holds it back, but at most until a second
-// after its batch has `arrived`.
-void slow_down_deletion(Clients& clients, const kv::CommandSpec& spec, kv::Args args, Instant arrived);
 
 }  // namespace mneme::node

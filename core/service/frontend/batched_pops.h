@@ -13,8 +13,8 @@
 
 #include <vector>
 
-#include "core/service/admin/server.h"
 #include "core/service/frontend/client_input.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

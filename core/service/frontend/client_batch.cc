@@ -13,10 +13,10 @@
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"
 #include "core/service/admin/observe/batch_meter.h"
-#include "core/service/admin/observe/flush_log.h"
 #include "core/service/frontend/commands/replica_count.h"
 #include "core/service/frontend/key_uses.h"
 #include "core/service/frontend/reply_size.h"
+#include "core/service/monitoring/flush_log.h"
 #include "core/service/routing/scatter.h"
 
 namespace mneme::node {

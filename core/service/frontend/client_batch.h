@@ -16,10 +16,10 @@
 #include <string>
 #include <vector>
 
-#include "core/service/admin/server.h"
 #include "core/service/frontend/client_input.h"
 #include "core/service/frontend/client_output.h"
 #include "core/service/frontend/client_request.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

@@ -11,7 +11,7 @@
 #include <span>
 #include <vector>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

@@ -21,13 +21,13 @@
 #include <span>
 #include <string>
 
-#include "core/service/admin/server.h"
 #include "core/service/frontend/batched_pops.h"
 #include "core/service/frontend/client_batch.h"
 #include "core/service/frontend/client_input.h"
 #include "core/service/frontend/client_output.h"
 #include "core/service/frontend/numbering.h"
 #include "core/service/frontend/transaction.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

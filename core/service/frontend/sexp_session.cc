@@ -14,6 +14,7 @@
 #include "core/service/admin/access/replication.h"
 #include "core/service/admin/observe/batch_meter.h"
 #include "core/service/clients/open_import.h"
+#include "core/service/clients/write_admission.h"
 #include "core/service/frontend/linger.h"
 #include "core/transport/peers.h"
 

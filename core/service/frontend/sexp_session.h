@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

@@ -8,6 +8,7 @@
 #include "core/kv/replies/errors.h"
 #include "core/service/admin/access/logins.h"
 #include "core/service/admin/commands.h"
+#include "core/service/clients/write_admission.h"
 #include "core/service/elements.h"
 
 namespace mneme::node {

@@ -65,7 +65,7 @@ void KvDamage::damage(uint32_t n) {
 }
 
 void KvDamage::damage(uint32_t n, const std::string& path) {
-  constexpr std::string_view kCheckpoints = "group-";  // directories; see core/node/replica_manager.cc
+  constexpr std::string_view kCheckpoints = "group-";  // directories; see core/node/data_directory.cc
   if (path.empty()) return;                            // the file has no name any more
   any_damaged_ = true;
   Disk& disk = disks_[n - 1];

@@ -3,7 +3,7 @@
 // A new oracle or actor is one class that derives from RunPart, and one line in the list of run.cc.
 #pragma once
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/run/run.h"
 #include "sim/store/cluster/cluster.h"
 #include "sim/world/network.h"

@@ -15,7 +15,7 @@
 
 #include "core/kv/table/table.h"
 #include "core/node/node.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/clients/workloads/caller.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/drills/drills.h"

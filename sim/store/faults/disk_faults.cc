@@ -14,7 +14,7 @@
 #include <fmt/format.h>
 
 #include "core/base/text.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "core/storage/file_store.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/faults/faults.h"

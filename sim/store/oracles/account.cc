@@ -7,7 +7,7 @@
 //   runs          While too many changes wait for a flush, at most one shard begins a long entry before a flush ends.
 #include <set>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {

@@ -5,7 +5,7 @@
 #include <ranges>
 #include <set>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {

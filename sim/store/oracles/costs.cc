@@ -8,7 +8,7 @@
 //   long wait  While a committed entry waits, its replica does not compute or load for longer than `longest_wait`. So
 //              other clients of a shard wait for one costly unit, and not for a pipeline. Not in an upgrade, where
 //              units have no budget yet.
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {

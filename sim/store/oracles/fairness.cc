@@ -7,7 +7,7 @@
 //     reply that the leader has dropped.
 //   - The cache has room for the largest collection in use.
 //   - In a cluster of this release, no transaction runs without a budget, not even right after the founding.
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {

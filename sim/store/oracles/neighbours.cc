@@ -1,6 +1,6 @@
 // Checks that no node of a large cluster counts as sick because a peer has closed a link that it did not need (property
 // "availability"). Such a node would give up its shards, hide the peer from clients, and publish nothing to it.
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/oracles/parts.h"
 
 namespace mneme::sim {

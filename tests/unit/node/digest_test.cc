@@ -1,7 +1,7 @@
-// Tests how the odd replica of a group is found (core/service/admin/observe/digest_comparison.h).
+// Tests how the odd replica of a group is found (core/service/monitoring/digest_comparison.h).
 #include <fmt/format.h>
 
-#include "core/service/admin/observe/digest_comparison.h"
+#include "core/service/monitoring/digest_comparison.h"
 #include "tests/test.h"
 
 using namespace mneme;

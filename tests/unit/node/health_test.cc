@@ -1,5 +1,5 @@
-// Tests when a node is ready (core/service/admin/health.h), and what it learns of its peers for the status page.
-#include "core/service/admin/server.h"
+// Tests when a node is ready (core/service/monitoring/health.h), and what it learns of its peers for the status page.
+#include "core/service/server/server.h"
 #include "sim/faults/waits.h"
 #include "tests/unit/node/cluster.h"
 

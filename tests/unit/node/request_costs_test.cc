@@ -4,7 +4,7 @@
 #include <sstream>
 
 #include "core/node/node.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "tests/bench/application_loads.h"
 #include "tests/bench/founded.h"
 #include "tests/test.h"

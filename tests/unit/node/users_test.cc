@@ -1,5 +1,5 @@
 // Tests that users reach every node and outlast faults, and that no way of sending a command avoids the permissions.
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "tests/unit/node/dialogue.h"
 
 using namespace mneme;

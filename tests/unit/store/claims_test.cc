@@ -1,5 +1,5 @@
 // Each kind of false claim fails a run without faults, in which no client is harmed.
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/faults/faults.h"
 #include "sim/store/oracles/claims/durability.h"
 #include "sim/store/oracles/claims/messages.h"

@@ -14,11 +14,12 @@
 
 #include "core/control/reconciler.h"
 #include "core/service/clients/clients.h"
-#include "core/service/notify/pubsub/notifier.h"
+#include "core/service/notify/pubsub/pubsub.h"
+#include "core/service/notify/pubsub/shared_filter.h"
 
 namespace mneme::node {
 
-inline constexpr char kUsersRequest = Notifier::kFilterRequest + 1;
+inline constexpr char kUsersRequest = SharedFilter::kFilterRequest + 1;
 inline constexpr std::string_view kUsersUnknown = "LOADING the node does not know the cluster's users yet";
 
 // Needs a fiber of its own, from when the node is ready. Runs until cancelled.

@@ -9,7 +9,7 @@
 
 #include <string>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

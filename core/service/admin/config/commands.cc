@@ -72,7 +72,8 @@ Result<void> change_cluster(Server& server, Client& client, const LiveSettings& 
     changes.emplace_back([&] { return raise_databases(server, next.databases); });
   if (next.password)
     changes.emplace_back([&] { return replace_password(server.clients, server.reconciler, client, *next.password); });
-  if (next.filter) changes.emplace_back([&] { return server.notify.channels.notifier.set_filter(*next.filter); });
+  if (next.filter)
+    changes.emplace_back([&] { return server.notify.channels.notifier.shared_filter().set_filter(*next.filter); });
   for (size_t done = 0; done < changes.size(); ++done) {
     Result<void> changed = changes[done]();
     if (!changed && done == 0) return changed;

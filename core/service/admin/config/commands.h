@@ -6,7 +6,7 @@
 #include <string>
 
 #include "core/service/admin/config/eviction_settings.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

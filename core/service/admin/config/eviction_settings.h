@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

@@ -11,7 +11,7 @@
 #include "core/base/text.h"
 #include "core/kv/rows/text.h"
 #include "core/service/admin/config/commands.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

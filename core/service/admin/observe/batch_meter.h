@@ -10,8 +10,8 @@
 #pragma once
 
 #include "core/replica/request.h"
-#include "core/service/admin/observe/latency.h"
 #include "core/service/clients/command_stats.h"
+#include "core/service/monitoring/latency.h"
 
 namespace mneme::node {
 

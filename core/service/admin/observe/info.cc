@@ -1,3 +1,5 @@
+#include "core/service/admin/observe/info.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,8 +12,8 @@
 #include "core/service/admin/observe/keyspace_counts.h"
 #include "core/service/admin/observe/readings.h"
 #include "core/service/admin/sentinel/sentinel.h"
-#include "core/service/admin/server.h"
 #include "core/service/notify/blocking/waiter.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

@@ -5,7 +5,7 @@
 #include <array>
 
 #include "core/kv/state/database_counts.h"
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

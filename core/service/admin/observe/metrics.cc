@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/service/admin/observe/readings.h"
+#include "core/service/clients/write_admission.h"
 
 namespace mneme::node {
 

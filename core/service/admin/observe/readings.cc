@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/kv/table/table.h"
+#include "core/service/clients/write_admission.h"
 #include "core/service/notify/blocking/waiter.h"
 
 namespace mneme::node {

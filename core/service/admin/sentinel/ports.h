@@ -5,7 +5,7 @@
 // is the node's id (u64), and then HOST:PORT or nothing.
 #pragma once
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

@@ -15,7 +15,7 @@
 // StackExchange.Redis sends no writes to a node whose INFO says slave, so INFO says that only with --sentinel.
 #pragma once
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 
 namespace mneme::node {
 

@@ -15,11 +15,12 @@
 #include "core/service/admin/access/replication.h"
 #include "core/service/admin/commands.h"
 #include "core/service/admin/config/commands.h"
-#include "core/service/admin/observe/monitor.h"
+#include "core/service/admin/observe/info.h"
 #include "core/service/admin/observe/readings.h"
 #include "core/service/admin/sentinel/sentinel.h"
 #include "core/service/admin/status.h"
 #include "core/service/frontend/resp_session.h"
+#include "core/service/monitoring/monitor.h"
 #include "core/service/topology.h"
 
 namespace mneme::node {
@@ -94,6 +95,11 @@ void hello(Server& server, Client& client, Args args, std::string& out) {
 }
 
 void role(Server& server, Client& client, Args /*args*/, std::string& out) { put_role(server, client, out); }
+
+void begin_monitoring(Server& server, Client& client, Args /*args*/, std::string& out) {
+  server.monitoring.monitors.add(client);
+  put_ok(out);
+}
 
 void config_resetstat(Server& server, Client& /*client*/, Args /*args*/, std::string& out) {
   reset_stats(server);

@@ -38,7 +38,7 @@ void Channels::run() {
 
 Result<std::string> Channels::answer(std::string_view request) {
   if (Relay::answers(request)) return numbered_->relay.answer(request);
-  if (request.starts_with(Notifier::kFilterRequest)) return notifier.answer(request);
+  if (request.starts_with(SharedFilter::kFilterRequest)) return notifier.shared_filter().answer(request);
   if (request.starts_with(Survey::kRequestTag)) return Survey::answer(subscriptions, request);
   return answer_pubsub(subscriptions, request);
 }

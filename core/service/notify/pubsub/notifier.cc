@@ -1,9 +1,6 @@
 #include "core/service/notify/pubsub/notifier.h"
 
-#include <fmt/format.h>
-
-#include <set>
-#include <tuple>
+#include <algorithm>
 #include <utility>
 
 #include "core/service/notify/pubsub/relay.h"
@@ -25,8 +22,8 @@ Notifier::Notifier(const LocalNode& local, PubSub& pubsub, Relay& relay, Pending
       pending_(pending),
       deliveries_(deliveries),
       taken_(SIZE_MAX, taken_bytes_),
-      has_work_(local.env.scheduler) {
-  events_.filter = kv::EventFilter::parse(local.config.notify_keyspace_events).value_or(kv::EventFilter());
+      has_work_(local.env.scheduler),
+      shared_filter_(local, [this](uint64_t stamp) { filter_changed(stamp); }) {
   events_.on_commit = [this] { has_work_.notify_one(); };
   local.storage.announcer.entry_watcher = this;
 }
@@ -65,6 +62,15 @@ void Notifier::applied(const Entry& entry) {
   if (pending_.is_urgent() || (next_step_ == kNever && !pending_.is_idle())) has_work_.notify_one();
 }
 
+void Notifier::filter_changed(uint64_t stamp) {
+  pending_.set_filter(stamp);
+  if (filter().is_on() && local_.map.map().rules().numbered_messages)
+    for (const auto& [group, replica] : local_.replicas.all())
+      if (group != shard::kMetaGroup)
+        pending_.report(group, replica->machine().applied(), local_.replicas.has_leader_of(group));
+  has_work_.notify_one();
+}
+
 // --- Sending
 
 bool Notifier::is_idle() const { return pending_.is_idle() && deliveries_.is_idle(); }
@@ -75,10 +81,8 @@ void Notifier::run() {
     wait_for_work(next_exchange);
     if (events_.can_take()) publish_queued();
     if (pending_.is_urgent() || clock.now() >= next_step_) send_due();
-    if (!repeats_filter() || clock.now() < next_exchange) continue;
-    // Waiting for a node that has just fallen silent would hold up the events.
-    for (const std::string& theirs : local_.peers.broadcast.ask(encoded_filter(), nullptr, /*enough=*/1))
-      (void)answer(theirs);
+    if (!shared_filter_.needs_repeating() || clock.now() < next_exchange) continue;
+    shared_filter_.repeat();
     next_exchange = clock.now() + kFilterPeriod;
   }
 }
@@ -88,10 +92,10 @@ void Notifier::wait_for_work(Instant next_exchange) {
     next_step_ = kNever;
   else if (next_step_ == kNever)
     next_step_ = local_.env.clock.now() + step(local_.config);
-  const bool repeats = repeats_filter();
+  const bool repeats = shared_filter_.needs_repeating();
   const Instant until = std::min(next_step_, repeats ? next_exchange : kNever);
   const auto should_wake = [&] {
-    return events_.can_take() || pending_.is_urgent() || repeats_filter() != repeats ||
+    return events_.can_take() || pending_.is_urgent() || shared_filter_.needs_repeating() != repeats ||
            (next_step_ == kNever && !is_idle());
   };
   if (until == kNever)
@@ -119,7 +123,7 @@ void Notifier::send_due() {
   const Instant now = local_.env.clock.now();
   if (now >= next_step_) next_step_ = kNever;  // wait_for_work() sets the next one
   if (pending_.needs_round(now) || deliveries_.needs_round(now)) {
-    exchange_filters();
+    shared_filter_.exchange();
     relay_.hold_round();
     // A split child may send before the map has it, but its number is higher than any there.
     const shard::Map& map = local_.map.map();
@@ -141,70 +145,6 @@ void Notifier::send_due() {
   deliveries_.take_due(now, put);
   if (!content.empty()) end_chunk();
   for (const std::string& request : requests) relay_.push_quickly(request);
-}
-
-// --- The filter
-
-Result<void> Notifier::set_filter(const kv::EventFilter& filter) {
-  env::Clock& clock = local_.env.clock;
-  const Instant deadline = clock.now() + local_.config.request_timeout;
-  exchange_filters();
-  // The wall clock orders this filter after those of nodes that did not answer.
-  const auto wall_ms = static_cast<uint64_t>(std::max<int64_t>(clock.wall().ms, 0));
-  adopt_filter(std::max(stamp_ + 1, wall_ms), filter);
-  exchange_filters();
-  const auto map = local_.map.shared();
-  for (const auto& [group, shard] : map->shards()) {
-    while (!shard.slots.empty() && !tell_majority(shard)) {
-      if (clock.now() >= deadline)
-        return fail(ErrorCode::kTimeout, fmt::format("most replicas of {} do not answer, so they may lack the new "
-                                                     "notify-keyspace-events; repeat the command",
-                                                     shard::name_of_shard(group)));
-      clock.sleep_for(local_.env.scheduler, local_.config.heartbeat_interval);
-    }
-  }
-  return {};
-}
-
-bool Notifier::tell_majority(const shard::Shard& shard) {
-  std::set<NodeId> others;
-  for (const shard::Member& member : shard.configuration())
-    if (member.role != shard::Role::kLearner) others.insert(member.replica.node);
-  const size_t majority = others.size() / 2 + 1;
-  const size_t needed = majority - others.erase(local_.identity.node);
-  return needed == 0 || local_.peers.broadcast.ask(encoded_filter(), &others, needed).size() >= needed;
-}
-
-void Notifier::adopt_filter(uint64_t stamp, const kv::EventFilter& filter) {
-  stamp_ = stamp;
-  events_.filter = filter;
-  pending_.set_filter(stamp);
-  if (filter.is_on() && local_.map.map().rules().numbered_messages)
-    for (const auto& [group, replica] : local_.replicas.all())
-      if (group != shard::kMetaGroup)
-        pending_.report(group, replica->machine().applied(), local_.replicas.has_leader_of(group));
-  has_work_.notify_one();
-}
-
-std::string Notifier::encoded_filter() const {
-  std::string bytes(1, kFilterRequest);
-  Writer(bytes).u64(stamp_);
-  return bytes + filter().text();
-}
-
-void Notifier::exchange_filters() {
-  for (const std::string& theirs : local_.peers.broadcast.ask(encoded_filter())) (void)answer(theirs);
-}
-
-Result<std::string> Notifier::answer(std::string_view request) {
-  Reader reader(request);
-  const uint8_t kind = reader.u8();
-  const uint64_t stamp = reader.u64();
-  const auto theirs = kv::EventFilter::parse(as_text(reader.raw(reader.remaining())));
-  if (!reader.ok() || kind != kFilterRequest || !theirs)
-    return fail(ErrorCode::kCorrupt, "a filter of keyspace events is malformed");
-  if (stamp != 0 && std::tie(stamp, theirs->text()) > std::tie(stamp_, filter().text())) adopt_filter(stamp, *theirs);
-  return encoded_filter();
 }
 
 }  // namespace mneme::node

@@ -40,7 +40,7 @@ struct PlacedEvent {
 // All events of a shard between two places. Encoded in this order; a bool is a u8, and `events` is a blob.
 struct EventRun {
   GroupId group;
-  uint64_t filter = 0;  // the stamp of the sender's filter (notifier.h)
+  uint64_t filter = 0;  // the stamp of the sender's filter (shared_filter.h)
   LogPlace after;
   LogPlace through;
   bool follows_drop = false;  // the sender has dropped events before `after` that it did not know as sent

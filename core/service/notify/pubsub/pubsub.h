@@ -10,7 +10,7 @@
 //   kind       rest of the request                           answer
 //   0 publish  messages, as kv::Publication encodes them     receivers u64, for each message; before cluster version 6
 //   1 count    topic u8, a blob for each name                subscribers u64, for each name
-//   3 filter   see notifier.h
+//   3 filter   see shared_filter.h
 //   5 list     topic u8, a pattern                           a blob with an error (empty: none), and one for each name
 //   6 survey   see survey.h
 //   7 to 9     see relay.h

@@ -1,5 +1,6 @@
 #include "sim/store/oracles/audit/monitor.h"
 
+#include "core/service/admin/observe/info.h"
 #include "core/service/admin/observe/metrics.h"
 #include "core/service/admin/status.h"
 #include "sim/store/oracles/audit/audit.h"

@@ -4,7 +4,7 @@
 // kind must succeed, as far as the cluster has nodes for it. A refused attempt is repeated for a while,
 // because the planner may be in its way. While an operation is pending, and at the end, no key may be missing.
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/oracles/audit/audit.h"
 
 namespace mneme::sim {

@@ -23,7 +23,7 @@
 #include <string>
 #include <vector>
 
-#include "core/service/admin/server.h"
+#include "core/service/server/server.h"
 #include "sim/store/model/finding.h"
 #include "sim/store/oracles/claims/durable_log.h"
 #include "sim/world/disk_state.h"

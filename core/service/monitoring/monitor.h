@@ -11,8 +11,8 @@
 #include "core/env/env.h"
 #include "core/kv/effects/script_calls.h"
 #include "core/replica/announcer.h"
-#include "core/service/admin/observe/latency.h"
-#include "core/service/admin/observe/traffic_sample.h"
+#include "core/service/monitoring/latency.h"
+#include "core/service/monitoring/traffic_sample.h"
 
 namespace mneme::node {
 
@@ -50,7 +50,5 @@ class Monitors final : public replica::ScriptWatcher {
   Latency& latency_;
   std::set<uint64_t> ids_;  // The ids of the monitoring clients. Some may have disconnected.
 };
-
-void begin_monitoring(Server& server, Client& client, kv::Args args, std::string& out);
 
 }  // namespace mneme::node

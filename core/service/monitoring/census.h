@@ -8,11 +8,12 @@
 //   node     its id
 //   status   its MNEME.STATUS (core/service/admin/status.h); null if that exceeds kMaxStatusBytes
 //   vitals   release, uptime_s, clients, commands_per_second, memory_bytes, memory_limit_bytes (0: none), disk_bytes,
-//            obstacle (core/service/admin/health.h; null: the node is ready)
+//            obstacle (core/service/monitoring/health.h; null: the node is ready)
 //
 // MNEME.CENSUS replies with a JSON object that has asked_peers and reports, as in Findings.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -21,8 +22,6 @@
 #include "core/store/limits.h"
 
 namespace mneme::node {
-
-struct Server;
 
 class Census {
  public:
@@ -41,11 +40,8 @@ class Census {
 
   // Does not suspend, so the caller may outlive the node. Requests that overlap share their findings.
   std::shared_ptr<fiber::Promise<Findings>> request();
-  // Serves requests until the fiber is cancelled.
-  void run(Server& server);
-
-  // Suspends for at most two election timeouts.
-  static Findings take(Server& server);
+  // Serves requests until the fiber is cancelled. `take` gathers the findings, and may suspend.
+  void run(const std::function<Findings()>& take);
 
  private:
   fiber::Condition requested_;

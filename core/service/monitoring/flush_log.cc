@@ -1,4 +1,4 @@
-#include "core/service/admin/observe/flush_log.h"
+#include "core/service/monitoring/flush_log.h"
 
 #include <fmt/format.h>
 

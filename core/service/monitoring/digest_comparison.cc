@@ -1,4 +1,4 @@
-#include "core/service/admin/observe/digest_comparison.h"
+#include "core/service/monitoring/digest_comparison.h"
 
 #include <algorithm>
 

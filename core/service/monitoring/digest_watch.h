@@ -21,8 +21,8 @@
 #include <map>
 #include <string>
 
-#include "core/service/admin/observe/digest_comparison.h"
 #include "core/service/local_node.h"
+#include "core/service/monitoring/digest_comparison.h"
 
 namespace mneme::node {
 

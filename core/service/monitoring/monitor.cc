@@ -1,10 +1,12 @@
-#include "core/service/admin/observe/monitor.h"
+#include "core/service/monitoring/monitor.h"
 
 #include <fmt/format.h>
 
-#include "core/protocol/reply.h"
-#include "core/service/admin/observe/flush_log.h"
-#include "core/service/admin/server.h"
+#include "core/service/clients/client.h"
+#include "core/service/clients/client_table.h"
+#include "core/service/clients/stats.h"
+#include "core/service/clients/subscriptions.h"
+#include "core/service/monitoring/flush_log.h"
 
 namespace mneme::node {
 
@@ -43,11 +45,6 @@ Monitors::~Monitors() { announcer_.script_watcher = nullptr; }
 void Monitors::add(Client& client) {
   client.is_monitor = true;
   ids_.insert(client.id);
-}
-
-void begin_monitoring(Server& server, Client& client, kv::Args /*args*/, std::string& out) {
-  server.monitoring.monitors.add(client);
-  protocol::put_ok(out);
 }
 
 // A monitor does not see its own RESET.

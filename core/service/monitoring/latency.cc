@@ -1,4 +1,4 @@
-#include "core/service/admin/observe/latency.h"
+#include "core/service/monitoring/latency.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "core/service/admin/observe/digest_watch.h"
+#include "core/service/monitoring/digest_watch.h"
 
 #include <fmt/format.h>
 

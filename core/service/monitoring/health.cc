@@ -1,4 +1,4 @@
-#include "core/service/admin/health.h"
+#include "core/service/monitoring/health.h"
 
 #include <fmt/format.h>
 

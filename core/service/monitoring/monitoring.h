@@ -2,13 +2,13 @@
 #pragma once
 
 #include "core/replica/set_aside.h"
-#include "core/service/admin/census.h"
-#include "core/service/admin/health.h"
-#include "core/service/admin/observe/digest_watch.h"
-#include "core/service/admin/observe/latency.h"
-#include "core/service/admin/observe/monitor.h"
-#include "core/service/admin/observe/saves.h"
 #include "core/service/clients/clients.h"
+#include "core/service/monitoring/census.h"
+#include "core/service/monitoring/digest_watch.h"
+#include "core/service/monitoring/health.h"
+#include "core/service/monitoring/latency.h"
+#include "core/service/monitoring/monitor.h"
+#include "core/service/monitoring/saves.h"
 
 namespace mneme::node {
 
