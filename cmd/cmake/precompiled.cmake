@@ -26,6 +26,9 @@ function(mneme_precompile name)
   set_target_properties(${name} PROPERTIES UNITY_BUILD OFF CXX_COMPILER_LAUNCHER "")
   target_compile_options(${name} PRIVATE "SHELL:-x c++-header" ${precompiled_options} ${ARGN})
   target_link_libraries(${name} PRIVATE fmt::fmt)
+  # Objects wait for a custom target, but not for another library's objects. They would find a half-written header.
+  add_custom_target(${name}_written)
+  add_dependencies(${name}_written ${name})
   set(folder ${PROJECT_BINARY_DIR}/precompiled/${name}/cmd/cmake)
   file(MAKE_DIRECTORY ${folder})
   file(CREATE_LINK ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${name}.dir/${name}.cc.o ${folder}/precompiled.h.gch SYMBOLIC)
@@ -33,7 +36,7 @@ endfunction()
 
 function(mneme_use_precompiled target name)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    add_dependencies(${target} ${name})
+    add_dependencies(${target} ${name}_written)
     target_compile_options(${target} PRIVATE "SHELL:-iquote \"${PROJECT_BINARY_DIR}/precompiled/${name}\""
                                              "SHELL:-include cmd/cmake/precompiled.h" ${precompiled_options})
   endif()
