@@ -99,7 +99,7 @@ class Operator {
     return {};
   }
   Result<void> take_census(Args /*args*/) {
-    const Census::Findings findings = take_census(server_);
+    const Census::Findings findings = node::take_census(server_);
     protocol::put_bulk(out_, fmt::format(R"({{"asked_peers":{},"reports":[{}]}})", findings.asked_peers,
                                          fmt::join(findings.reports, ",")));
     return {};
