@@ -14,6 +14,13 @@ namespace {
 // Returns null if a miss must undo the unit. A table of copies has no files to wait for.
 Lane* lane_for_loading(const UnitContext& context) { return context.is_private ? nullptr : context.meter.lane(); }
 
+// A coordinator asks for each miss in a part of a request, so its misses take memory. Replicas differ in their misses,
+// so there a miss must not count against the budget.
+void charge_miss(UnitContext& context, size_t name_bytes) {
+  constexpr size_t kBytesOfMiss = 512;
+  if (context.is_private) context.meter.hold(static_cast<int64_t>(kBytesOfMiss + 2 * name_bytes));
+}
+
 }  // namespace
 
 bool Residency::suffices(const HashedKey& key, const Slot* slot, const Record* record, Need need) const {
@@ -38,8 +45,11 @@ std::optional<Head> Residency::peek(const HashedKey& key) const {
 void Residency::note_miss(const HashedKey& key, const Record* record, Need need) {
   // Loading follows the undo, so a collection that this unit has renamed must be wanted by its first name.
   const std::string_view name = journal_.first_name(key.key, record);
-  if (misses_.empty() || misses_.back().need != need || misses_.back().key != name || misses_.back().space != key.space)
-    misses_.push_back({std::string(name), need, key.space});
+  if (!misses_.empty() && misses_.back().need == need && misses_.back().key == name &&
+      misses_.back().space == key.space)
+    return;
+  charge_miss(context_, name.size());
+  misses_.push_back({std::string(name), need, key.space});
 }
 
 void Residency::use(const HashedKey& key, const Record* record, Need need) {
@@ -103,11 +113,7 @@ bool Residency::load_pages(const LargeValue& value, WantedPages pages, std::shar
   if (context_.clock.in_entry()) ++cold_keys_;
   if (lane == nullptr) {
     context_.meter.spend_aside(kWorkOfGap);
-    // A coordinator asks for each missed page in a part of a request, so its misses take memory. Replicas differ in
-    // their misses, so there a miss must not count against the budget.
-    constexpr size_t kBytesOfMiss = 512;
-    if (context_.is_private)
-      context_.meter.hold(static_cast<int64_t>(kBytesOfMiss + 2 * (miss.key.size() + miss.pages->key.name.size())));
+    charge_miss(context_, miss.key.size() + miss.pages->key.name.size());
     misses_.push_back(std::move(miss));
     return false;
   }

@@ -58,8 +58,12 @@ std::vector<kv::WantedPart> named_parts(std::span<Request* const> requests) {
     kv::for_each_key(*request->spec, request->args(),
                      [&](std::string_view key) { mentions.push_back({{key, request->meta.database}, request}); });
   std::ranges::stable_sort(mentions, {}, &Mention::name);
+  // A part is large, and a script may name one key thousands of times.
+  size_t distinct = 0;
+  for (size_t at = 0; at < mentions.size(); ++at)
+    if (at == 0 || mentions[at].name != mentions[at - 1].name) ++distinct;
   std::vector<kv::WantedPart> parts;
-  parts.reserve(mentions.size());
+  parts.reserve(distinct);
   for (const auto& [name, request] : mentions) {
     if (parts.empty() || parts.back().key != name.first || parts.back().database != name.second)
       parts.push_back({.database = name.second, .key = std::string(name.first)});
