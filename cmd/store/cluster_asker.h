@@ -45,7 +45,8 @@ class Asker {
   Result<Json> map();
   // True if something at `address` takes a TCP connection. The kernel does so for a process that hangs.
   bool is_listening(const std::string& address);
-  // MNEME.CENSUS (core/service/monitoring/census.h); an empty object if the node does not answer it, as older releases do.
+  // MNEME.CENSUS (core/service/monitoring/census.h); an empty object if the node does not answer it, as older releases
+  // do.
   Json census();
   // MNEME.MAP from the leader of the shard map. In a large cluster only that node is connected to all others, so only
   // its map shows which nodes are alive.
