@@ -84,8 +84,8 @@ def shortest_texts_come_first(binary, shards):
 def copies_for_all_shards_are_counted(binary):
     cluster = started(binary, shards=16)
     connection = cluster.nodes[0].connect(PATIENCE)
-    reply = connection.ask("KEYS", "k" * 10_000_000)
-    require(reply.startswith(b"-OOM"), f"a pattern of 10 MB for 16 shards gets {reply[:200]}")
+    reply = connection.ask("KEYS", "k" * 8_000_000)
+    require(reply.startswith(b"-OOM"), f"a pattern of 8 MB for 16 shards gets {reply[:200]}")
     require(connection.ask("KEYS", "k" * 100_000) == b"*0\r\n", "a shorter pattern is answered")
     cluster.kill()
 
