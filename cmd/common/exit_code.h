@@ -5,7 +5,7 @@ namespace mneme::cmd {
 
 // If several codes apply, the first of kHarness, kDiverged, kViolated and kInconclusive wins. If the results cannot be
 // written to stdout, the exit code is kIo, whatever the results are.
-enum Exit : int {
+enum Exit : int {  // NOLINT(performance-enum-size): main() returns an int
   kOk = 0,
   kViolated = 1,        // a property was violated; client: the command failed, or its outcome is unknown
   kUsage = 2,           // wrong arguments or input

@@ -68,7 +68,7 @@ TEST_CASE("comparisons and lists of command names are recognised", "[tidy]") {
 TEST_CASE("core reads a command's row instead of testing for its name", "[tidy]") {
   const Names exempt{
       "client/call.cc",  // the library does not link the rows of connections, and also refuses commands without a row
-      "kv/internal.cc",  // decodes the command that it has encoded
+      "kv/entries/internal.cc",    // decodes the command that it has encoded
       "kv/machine/prefetcher.cc",  // guesses the key to save the lookup of the row; a wrong guess changes no result
       // A script can store an error's text, so its lists are fixed for each cluster version.
       "kv/commands/scripting/script_host.cc",
