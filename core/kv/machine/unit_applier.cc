@@ -125,6 +125,7 @@ UnitApplier::Step UnitApplier::execute(BatchReader& reader, ReplySink& sink, Lan
   if (kept == nullptr) entry_->budget.note_reads(attempt.read_work());
   charge(attempt, ending);
   attempt.finish(sink.wants_changed_keys());
+  if (demand_) demand_->listed.clear();  // The unit's replies have these, and the sink copies them once more.
 
   const UnitReplies& replies = attempt.replies();
   if (ending == Ending::kBlocked) note_blocker(replies.refusal(0));
