@@ -39,7 +39,7 @@ constexpr FormerOption kFormerOptions[] = {
     {"hunts", ""},
     {"loan_units", "shared_units"},
     {"meta_hunts", ""},
-    {"previous_release", "previous_release", 2},
+    {"previous_release", "previous_release", 1},
     {"related", ""},
 };
 

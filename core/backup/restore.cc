@@ -143,7 +143,7 @@ Result<void> Sender::send_window() {
 // If a client has written to some shard since the check, the other shards must not keep answering LOADING.
 Result<void> begin_attempt(RemoteCluster& cluster, uint64_t attempt, uint64_t backup) {
   Result<void> begun = cluster.tell({"MNEME.RESTORE", "BEGIN", fmt::to_string(attempt), fmt::to_string(backup)});
-  if (begun || begun.error().code != ErrorCode::kRefused || !cluster.map().rules().restores_load) return begun;
+  if (begun || begun.error().code != ErrorCode::kRefused) return begun;
   TRY(abort_attempt(cluster, attempt, backup));
   return begun;
 }
@@ -157,11 +157,16 @@ std::unexpected<Error> incomplete(const Error& error) {
               error.message + "; the restore is incomplete: repeat it, or end it with `mneme restore --abort`");
 }
 
-// A new cluster gets its version only in its first moments, for which STATE waits. So the map is read after that.
+// An older cluster would serve clients during the restore, so it is refused. A node answers STATE only after it has
+// raised an old map, so the map is read after that.
 Result<TargetState> open_target(RemoteCluster& cluster) {
   TRY(cluster.open());
   TargetState target = TRY(ask_state(cluster));
   TRY(cluster.refresh_map());
+  if (const uint32_t version = cluster.map().cluster_version(); version < kLeastPeerClusterVersion)
+    return fail(ErrorCode::kRefused,
+                fmt::format("the cluster has version {}, and this release needs {}; upgrade all nodes first", version,
+                            kLeastPeerClusterVersion));
   return target;
 }
 
@@ -174,8 +179,7 @@ Result<Restored> restore(Env& env, const Access& access, const SendOptions& opti
   if (!options.accepts_partial) TRY(restored.catalogue.check_complete());
   RemoteCluster cluster(env, access);
   const TargetState target = TRY(open_target(cluster));
-  const bool refuses_clients = cluster.map().rules().restores_load;
-  TRY(check_target(target, backup, refuses_clients));
+  TRY(check_target(target, backup));
   if (target.last.is_open) env.trace.reached(Probe::restore_repeated);
   if (target.keys > 0 && target.has_ended) {
     if (const Result<void> ended = finish_attempt(cluster, target.last.attempt); !ended)
@@ -186,7 +190,6 @@ Result<Restored> restore(Env& env, const Access& access, const SendOptions& opti
   // These two fail before any change if the user lacks a permission.
   const std::vector<std::string> users = texts_of(TRY(cluster.call({"ACL", "LIST"})));
   TRY(cluster.call({"SELECT", "0"}));
-  if (!refuses_clients) progress.warn(kClientsAreNotRefused);
 
   TRY(cluster.provide_databases(restored.catalogue.databases()));
   const uint64_t attempt = target.last.attempt + 1;

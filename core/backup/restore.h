@@ -16,11 +16,6 @@
 
 namespace mneme::backup {
 
-// A warning of restore().
-inline constexpr std::string_view kClientsAreNotRefused =
-    "the cluster is not upgraded yet, so it serves clients during the restore, which may overwrite their keys; keep "
-    "them away";
-
 struct SendOptions {
   size_t command_bytes = 64 * limits::kKiB;  // a command of this size takes no further field of its collection
   size_t window_bytes = limits::kMiB;  // The size of the commands that are sent, and if need be repeated, together.

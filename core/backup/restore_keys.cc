@@ -48,7 +48,7 @@ Result<void> check_room(Env& env, RemoteCluster& cluster, const KeyChoice& choic
   if (choice.mode != KeyChoice::Mode::kReplace) {
     const TargetState target = TRY(ask_state(cluster));
     if (choice.mode == KeyChoice::Mode::kEmptyCluster)
-      TRY(check_target({.keys = target.keys, .open = target.open}, /*backup=*/1, /*refuses_clients=*/true));
+      TRY(check_target({.keys = target.keys, .open = target.open}, /*backup=*/1));
     // It is not known yet which of the chosen keys are missing.
     if (target.keys > 0) return {};
   }

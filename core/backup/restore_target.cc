@@ -12,7 +12,7 @@ namespace mneme::backup {
 
 namespace {
 
-// Returns 0 if there is no bound, or the node's release lacks the setting.
+// Returns 0 if there is no bound.
 Result<uint64_t> size_setting(RemoteCluster& cluster, std::string_view name) {
   const std::vector<std::string> setting = texts_of(TRY(cluster.call({"CONFIG", "GET", name})));
   return static_cast<uint64_t>(setting.empty() ? 0 : parse_integer(setting.back()).value_or(0));
@@ -43,11 +43,10 @@ Result<TargetState> ask_state(RemoteCluster& cluster) {
   return state;
 }
 
-Result<void> check_target(const TargetState& target, uint64_t backup, bool refuses_clients) {
+Result<void> check_target(const TargetState& target, uint64_t backup) {
   const kv::RestoreMark& last = target.last;
   const bool is_same = last.backup == backup;
-  if (target.keys == 0 || (last.is_open && is_same && (last.is_loading || target.has_ended || !refuses_clients)))
-    return {};
+  if (target.keys == 0 || (last.is_open && is_same && (last.is_loading || target.has_ended))) return {};
   if (!target.open.empty())
     return fail(ErrorCode::kRefused,
                 fmt::format("the cluster is not empty: it has a part of {}; send FLUSHALL first, or keep its keys with "
@@ -92,13 +91,7 @@ Result<void> check_max_data(Env& env, RemoteCluster& cluster, const Catalogue& g
 }
 
 Result<void> abort_attempt(RemoteCluster& cluster, uint64_t attempt, uint64_t backup) {
-  const std::string number = fmt::to_string(attempt);
-  if (cluster.map().rules().restores_load)
-    return cluster.tell({"MNEME.RESTORE", "ABORT", number, fmt::to_string(backup)});
-  // An older cluster has only END, which the shards with another attempt refuse.
-  Result<void> ended = cluster.tell({"MNEME.RESTORE", "END", number});
-  if (ended || TRY(ask_state(cluster)).open.contains({attempt, backup})) return ended;
-  return {};
+  return cluster.tell({"MNEME.RESTORE", "ABORT", fmt::to_string(attempt), fmt::to_string(backup)});
 }
 
 }  // namespace mneme::backup

@@ -19,9 +19,8 @@ struct TargetState {
 Result<TargetState> ask_state(RemoteCluster& cluster);
 
 // Succeeds if the cluster is empty, or has nothing but a part of this backup. Fails with kExists if its last restore
-// was a complete one of this backup, and otherwise with kRefused. `refuses_clients` says whether the cluster has
-// Rules::restores_load.
-Result<void> check_target(const TargetState& target, uint64_t backup, bool refuses_clients);
+// was a complete one of this backup, and otherwise with kRefused.
+Result<void> check_target(const TargetState& target, uint64_t backup);
 
 // Fails with kRefused if the chosen, unexpired keys of the backup on Env::disk exceed the cluster's max-data.
 Result<void> check_max_data(Env& env, RemoteCluster& cluster, const Catalogue& generation,

@@ -159,8 +159,8 @@ struct Config {
   uint32_t databases = 0;  // that the cluster should have at least
 
   uint32_t cluster_version = kClusterVersion;  // tests set it to play another release
-  bool can_encrypt = true;                     // the same; the previous release sends readable frames
-  // For tests of old data, with one shard: its entries name this version, as in the log of that release. 0: the map's.
+  // For tests of old data: the entries with commands of clients name this version, as in the log of that release.
+  // 0: the map's.
   uint32_t entry_version = 0;
   std::function<Usage()>* usage = nullptr;  // if not null, set while the node runs
   Server** server = nullptr;                // the same; null before and after

@@ -15,9 +15,8 @@ Result<void> refuse_old_peers(const LocalNode& local) {
     const uint32_t version = local.peers.liveness.cluster_version_of(id);
     if (version == 0 || version >= kLeastPeerClusterVersion || node.state == shard::NodeState::kRemoved) continue;
     return fail(ErrorCode::kUnsupported,
-                fmt::format("node {} agrees only to cluster version {}, and this release needs {}; restart that node "
-                            "without --cluster-version, or if its release is older than bb8e799, stop all nodes and "
-                            "start them with this one",
+                fmt::format("node {} agrees only to cluster version {}, and this release needs {}; restart all nodes "
+                            "without --cluster-version, and upgrade them when the cluster version has risen",
                             id.value, version, kLeastPeerClusterVersion));
   }
   return {};
@@ -45,11 +44,11 @@ Result<void> listen_for_old_peers(const LocalNode& local) {
 
 Result<void> raise_old_map(const LocalNode& local, Reconciler& reconciler) {
   env::Clock& clock = local.env.clock;
+  const uint32_t wanted = std::min(kLeastPeerClusterVersion, local.config.cluster_version);
   for (Instant warn_at = clock.now() + local.config.request_timeout; is_old(local.map.map());) {
     TRY(refuse_old_peers(local));
     const uint64_t version = local.map.version();
-    (void)reconciler.tell({shard::RaiseClusterVersion{kLeastPeerClusterVersion}},
-                          clock.now() + local.config.election_timeout);
+    (void)reconciler.tell({shard::RaiseClusterVersion{wanted}}, clock.now() + local.config.election_timeout);
     local.map.wait_for_change(version, clock.now() + local.config.heartbeat_interval);
     if (clock.now() < warn_at || !is_old(local.map.map())) continue;
     warn_at = kNever;

@@ -139,7 +139,6 @@ void ReplicaManager::start(fiber::Scope& scope) {
       map_.wait_for_change(followed_);
       TRY(check_cluster_version(config_, map_.map()));
       followed_ = map_.version();
-      storage_.rules = &map_.map().rules();
       work_.notify_all();
       replicas_.notify_change();
     }

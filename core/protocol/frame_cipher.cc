@@ -12,8 +12,7 @@ void FrameCipher::Free::operator()(evp_cipher_ctx_st* context) const { EVP_CIPHE
 
 // CHECK is enough in this file: the calls fail only if memory is exhausted or the library lacks AES, and then the node
 // cannot run.
-FrameCipher::FrameCipher(const FrameKey& key)
-    : header_(EVP_CIPHER_CTX_new()), body_(EVP_CIPHER_CTX_new()), encrypts_(key.encrypts) {
+FrameCipher::FrameCipher(const FrameKey& key) : header_(EVP_CIPHER_CTX_new()), body_(EVP_CIPHER_CTX_new()) {
   OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, nullptr);  // ignore openssl.cnf and OPENSSL_CONF
   CHECK(header_ && EVP_EncryptInit_ex(header_.get(), EVP_aes_128_ecb(), nullptr, key.header.data(), nullptr) == 1);
   CHECK(body_ && EVP_EncryptInit_ex(body_.get(), EVP_aes_128_gcm(), nullptr, key.body.data(), nullptr) == 1);
@@ -35,9 +34,8 @@ void FrameCipher::transform(Direction direction, uint64_t number, std::span<uint
   store_le(vector.data(), number);
   CHECK(EVP_CipherInit_ex(body_.get(), nullptr, nullptr, nullptr, vector.data(), static_cast<int>(direction)) == 1);
   if (body.empty()) return;
-  uint8_t* const output = encrypts_ ? body.data() : nullptr;  // without one, the input is additional data
   int size = 0;
-  CHECK(EVP_CipherUpdate(body_.get(), output, &size, body.data(), static_cast<int>(body.size())) == 1);
+  CHECK(EVP_CipherUpdate(body_.get(), body.data(), &size, body.data(), static_cast<int>(body.size())) == 1);
 }
 
 FrameCipher::BodyCode FrameCipher::seal(uint64_t number, std::span<uint8_t> body) {

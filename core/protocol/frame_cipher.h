@@ -6,8 +6,6 @@
 //
 //   code of a header   AES-128 (header key) of (frame number u64, first 8 bytes of the header); its first 8 bytes
 //   body and its code  AES-128-GCM (NIST SP 800-38D; body key); initialization vector: the frame number
-//
-// In peer version 5 the body is GCM's additional data, so it is authenticated but readable.
 #pragma once
 
 #include <array>
@@ -22,7 +20,6 @@ namespace mneme::protocol {
 struct FrameKey {
   std::array<uint8_t, 16> header{};
   std::array<uint8_t, 16> body{};
-  bool encrypts = true;  // false in peer version 5
 
   bool operator==(const FrameKey&) const = default;
 };
@@ -51,7 +48,6 @@ class FrameCipher {
   };
   std::unique_ptr<evp_cipher_ctx_st, Free> header_;
   std::unique_ptr<evp_cipher_ctx_st, Free> body_;
-  bool encrypts_;
 };
 
 // Compares two codes of `size` bytes in a time that does not depend on their content.

@@ -78,8 +78,8 @@ Result<Greeting> decode_greeting(std::string_view bytes) {
   return greeting;
 }
 
-std::optional<uint16_t> common_version(const Greeting& other, uint16_t own_max) {
-  const uint16_t version = std::min(other.max_version, own_max);
+std::optional<uint16_t> common_version(const Greeting& other) {
+  const uint16_t version = std::min(other.max_version, kMaxPeerVersion);
   if (version < other.min_version || version < kMinPeerVersion) return std::nullopt;
   return version;
 }
@@ -230,11 +230,11 @@ Result<Answer> Handshake::check_answer(std::string_view bytes) {
   return answer;
 }
 
-Handshake::Keys Handshake::keys(uint16_t version) const {
+Handshake::Keys Handshake::keys() const {
   CHECK(proven_);
   auto derive = [&](std::string_view label) {
     const auto bytes = prove(*proven_, label, {});
-    FrameKey key{.encrypts = version >= kEncryptingPeerVersion};
+    FrameKey key;
     std::copy_n(bytes.begin(), key.header.size(), key.header.begin());
     std::copy_n(bytes.begin() + key.header.size(), key.body.size(), key.body.begin());
     return key;

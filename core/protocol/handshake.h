@@ -11,8 +11,8 @@
 // have sent so far. A proof is therefore invalid on another connection and in the other direction. The keys of the
 // frames are derived in the same way from the whole handshake.
 //
-// The two sides use the highest version that both greetings name. Version 6 encrypts the frames, and is otherwise equal
-// to version 5. The proofs cover the greetings, so a third party that lowers a version only makes the handshake fail.
+// The two sides use the highest version that both greetings name. The proofs cover the greetings, so a third party
+// that lowers a version only makes the handshake fail.
 //
 // All integers are little-endian. Greeting, 64 bytes, the same layout in every version:
 //
@@ -79,8 +79,7 @@
 
 namespace mneme::protocol {
 
-inline constexpr uint16_t kMinPeerVersion = 5;
-inline constexpr uint16_t kEncryptingPeerVersion = 6;
+inline constexpr uint16_t kMinPeerVersion = 6;
 inline constexpr uint16_t kMaxPeerVersion = 6;
 inline constexpr size_t kGreetingBytes = 64;
 inline constexpr size_t kRefusalBytes = 56;  // without the sentence
@@ -145,7 +144,7 @@ std::string encode(const Greeting& greeting);
 // `bytes` has exactly kGreetingBytes. Errors: kInvalid: the other side is not a Mneme node; kCorrupt: wrong checksum.
 Result<Greeting> decode_greeting(std::string_view bytes);
 // The highest version that both sides speak; nullopt if there is none.
-[[nodiscard]] std::optional<uint16_t> common_version(const Greeting& other, uint16_t own_max = kMaxPeerVersion);
+[[nodiscard]] std::optional<uint16_t> common_version(const Greeting& other);
 
 std::string encode_refusal(std::string_view sentence);
 // True if `bytes` begin a refusal. A refusal may arrive instead of a greeting or an answer, so the connecting side
@@ -182,8 +181,8 @@ class Handshake {
     FrameKey connecting;  // for the frames that the connecting side sends
     FrameKey accepting;   // for the frames that the accepting side sends
   };
-  // Call after answer() or check_answer(). `version`: the common one of the two greetings.
-  Keys keys(uint16_t version) const;
+  // Call after answer() or check_answer().
+  Keys keys() const;
 
  private:
   std::array<uint8_t, kProofBytes> prove(const std::string& secret, std::string_view label,

@@ -10,7 +10,7 @@
 //        6     2  0, reserved
 //        8     8  message authentication code of bytes 0 to 7
 //       16    16  message authentication code of the body
-//       32     n  body, encrypted from peer version 6 on
+//       32     n  body, encrypted
 //
 // Each direction of a connection numbers its frames 0, 1, 2... The number is not sent, but both codes cover it
 // (core/protocol/frame_cipher.h), so the receiver detects a frame that was changed, repeated, dropped, reordered or

@@ -2,8 +2,8 @@
 // operators. Replicas and the coordinator of cross-shard transactions share it. No function suspends.
 //
 // Every replica applies a unit, but only one node is *responsible* for its events and statistics: the leader that has
-// appended its entry, or its coordinator. So neither a failover nor a replay repeats them. With
-// Rules::numbered_messages, the events of entries go to the EntryWatcher instead, on every replica.
+// appended its entry, or its coordinator. So neither a failover nor a replay repeats them. If there is an
+// EntryWatcher, it gets the events of entries instead, on every replica.
 #pragma once
 
 #include <functional>

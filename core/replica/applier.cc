@@ -61,12 +61,6 @@ void Applier::start_at(Term term, raft::LogPosition recovered) {
   entry_.unbroken_after = machine_->applied();
 }
 
-EntryWatcher::Entry Applier::watched_entry() const {
-  EntryWatcher::Entry entry = entry_;
-  entry.is_numbered = !entry.is_empty && machine_->store().rules->numbered_messages;
-  return entry;
-}
-
 Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   CHECK(replying_ == nullptr);  // a call may go while its entry waits
   if (!machine_->waiting()) work_before_entry_ = machine_->work();
@@ -75,8 +69,7 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
             .index = entry.index,
             .unbroken_after = entry_.unbroken_after,
             .leads = leads,
-            .is_replayed = entry.index <= recovered_.index && entry.term <= recovered_.term,
-            .is_empty = entry.kind != raft::EntryKind::kData || entry.payload_bytes() <= kv::kBatchHeaderBytes};
+            .is_replayed = entry.index <= recovered_.index && entry.term <= recovered_.term};
   machine_->table().cache()->access_times.set_time(env_.clock.now());
   TRY(apply_entry(*machine_, entry, *this, lane));
   if (machine_->waiting()) {
@@ -87,7 +80,7 @@ Result<void> Applier::apply(const raft::Entry& entry, kv::Lane* lane) {
   CHECK(!receipt_);
   const bool new_term = std::exchange(term_, entry.term) < entry.term;
   ++entries_;
-  if (announcer_.entry_watcher != nullptr) announcer_.entry_watcher->applied(watched_entry());
+  if (announcer_.entry_watcher != nullptr) announcer_.entry_watcher->applied(entry_);
   if (machine_->store().recent_changes.bytes() > 0 && announcer_.on_recent_changes) announcer_.on_recent_changes();
   if (wants_changed_keys()) keys_->entry_applied();
   if (Call* call = std::exchange(replying_, nullptr)) {
@@ -155,13 +148,12 @@ void Applier::stale(const kv::BatchHeader& header, size_t commands) {
 }
 
 void Applier::split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) {
-  if (announcer_.entry_watcher != nullptr) announcer_.entry_watcher->splits(watched_entry());
+  if (announcer_.entry_watcher != nullptr) announcer_.entry_watcher->splits(entry_);
   on_split_(request, std::move(child));
 }
 
 bool Applier::has_watched_events() const {
-  return announcer_.entry_watcher != nullptr && announcer_.events.filter.is_on() &&
-         announcer_.entry_watcher->takes_events(watched_entry());
+  return announcer_.entry_watcher != nullptr && announcer_.events.filter.is_on();
 }
 
 kv::WantedEffects Applier::wanted_effects() const { return announcer_.wanted(leads || has_watched_events()); }
@@ -170,11 +162,10 @@ void Applier::announce(kv::Effects& effects, std::optional<size_t> position) {
   for (const uint64_t key_hash : effects.changed_keys) keys_->changed(key_hash);
   if (effects.has_changed_all) keys_->changed_all();
   EntryWatcher* const watcher = announcer_.entry_watcher;
-  if (effects.events.size() > 0 && watcher != nullptr && watcher->takes_events(watched_entry()))
-    watcher->add_events(watched_entry(), effects.events);
-  if (!effects.messages.empty() && watcher != nullptr && watched_entry().is_numbered) {
+  if (effects.events.size() > 0 && watcher != nullptr) watcher->add_events(entry_, effects.events);
+  if (!effects.messages.empty() && watcher != nullptr) {
     const auto last_command = static_cast<uint32_t>(position.value_or(0));
-    watcher->add_pending_delivery(watched_entry(), last_command);
+    watcher->add_pending_delivery(entry_, last_command);
     if (replying_) receipt_ = {group_, {entry_.index, last_command}};
   }
   for (kv::Publication& publication : effects.messages) keep_message(publication);

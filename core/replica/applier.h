@@ -82,7 +82,6 @@ class Applier final : private kv::ReplySink {
   void stale(const kv::BatchHeader& header, size_t commands) override;
   void split(const kv::SplitRequest& request, std::unique_ptr<kv::StateMachine> child) override;
 
-  EntryWatcher::Entry watched_entry() const;
   bool has_watched_events() const;
   void keep_message(kv::Publication& publication);
   void attach_messages(Request& request);
@@ -98,7 +97,7 @@ class Applier final : private kv::ReplySink {
   kv::Prefetcher prefetcher_;
   Term term_;
   raft::LogPosition recovered_;
-  EntryWatcher::Entry entry_;  // that is being applied; watched_entry() completes it
+  EntryWatcher::Entry entry_;  // The entry that is being applied.
   Term reviewed_term_;         // the latest that review_forwards() has seen
   Instant settle_forwards_at_ = kNever;
   uint64_t entries_ = 0;

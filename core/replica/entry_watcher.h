@@ -18,12 +18,8 @@ class EntryWatcher {
     LogIndex unbroken_after;   // this process has applied all entries of the group between that index and this entry
     bool leads = false;        // This replica leads the group.
     bool is_replayed = false;  // an earlier process has stored the entry, and may have applied it
-    bool is_empty = false;     // the entry has no commands
-    bool is_numbered = false;  // the entry has Rules::numbered_messages
   };
 
-  // If this returns false, only the leader gathers the entry's events, and gives them to Announcer::events.
-  virtual bool takes_events(const Entry& entry) = 0;
   virtual void add_events(const Entry& entry, kv::UnitEvents& events) = 0;  // takes them all
   // Called when a unit has published messages. `position` is that of its last command.
   virtual void add_pending_delivery(const Entry& entry, uint32_t position) = 0;

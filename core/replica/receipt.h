@@ -2,8 +2,7 @@
 //
 // The messages of a transaction or script travel with its reply, and the client's node sends them. That node may die
 // first, or never get the reply. So every replica notes a pending delivery when it applies the unit, and the client's
-// node sends the receipt behind the messages (core/service/notify/pubsub/pending_deliveries.h). Only with
-// Rules::numbered_messages.
+// node sends the receipt behind the messages (core/service/notify/pubsub/pending_deliveries.h).
 #pragma once
 
 #include <compare>

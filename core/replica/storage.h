@@ -87,7 +87,6 @@ class Storage {
   WritePressure pressure;
   FlushQueue flush_queue;
   MergeGrant merge_grant;
-  const Rules* rules = &rules_of(0);  // The rules of the node's shard map.
   uint64_t review_step = UINT64_MAX;  // growth that asks for a review
   uint32_t collection_limit_kib = 0;  // for the entries that this node proposes; 0: no limit
   kv::Meter::Budget read_budget;      // for each unit of reads outside the log

@@ -36,10 +36,7 @@ struct LocalNode {
   }
   size_t data_shards() const { return map.map().data_shards(); }
   // The node's own flag applies at once, so its first clients can select the databases that the operator has asked for.
-  size_t databases() const {
-    const bool may_have_more = map.map().rules().many_databases || map.version() == 0;
-    return std::max(map.map().settings().databases, may_have_more ? config.databases : 0);
-  }
+  size_t databases() const { return std::max(map.map().settings().databases, config.databases); }
   bool appears_standalone() const { return node::appears_standalone(config, map.map()); }
   // Whether to tell clients that this is a cluster. A node that starts for the first time has no map yet, but must not
   // deny a cluster that it may be about to enter: clients would believe it and give up.

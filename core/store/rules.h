@@ -2,13 +2,14 @@
 // number; tests/unit/tidy checks that.
 //
 //   if (store.rules->paged_values) ...    // in apply: by the entry's version, so an old log replays as it ran
-//   if (map.rules().digest_repair) ...    // elsewhere: by the version in the node's shard map
+//   if (map.rules().search_rounds) ...    // elsewhere: by the version in the node's shard map
 //
 // The leader of the meta group raises the map's version when all nodes support a higher one, so a cluster is upgraded
 // node by node. Whatever changes a result of apply, a file that peers exchange or a message needs a field here. A new
 // command or option only names its version in its row (core/kv/rows/command.h).
 //
-// A field that apply reads stays for ever. Any other is deleted when kLeastPeerClusterVersion reaches its version.
+// A field that apply reads, or that decides the first shard map, stays for ever. Any other is deleted when
+// kLeastPeerClusterVersion reaches its version.
 #pragma once
 
 #include <algorithm>
@@ -19,7 +20,7 @@ namespace mneme {
 
 inline constexpr uint32_t kClusterVersion = 7;  // the highest that this release supports
 // Nodes talk to no node with a lower version, and serve only once their shard map has this one.
-inline constexpr uint32_t kLeastPeerClusterVersion = 5;
+inline constexpr uint32_t kLeastPeerClusterVersion = 6;
 
 struct Rules {
   uint32_t version = 0;
@@ -57,26 +58,15 @@ struct Rules {
   bool founded_at_own_version = version >= 6;  // the first shard map has the version of its founders
   bool cluster_settings = version >= 6;   // in the shard map: what the cluster calls itself, and the wanted replicas
   bool cluster_password = version >= 6;   // The stored user `default` has the password, instead of each node.
-  bool database_counts = version >= 6;    // for INFO keyspace, from the leaders of all shards
-  bool encrypted_frames = version >= 6;   // nodes refuse frames that are only authenticated
-  bool numbered_messages = version >= 6;  // a subscriber's node notices a published message that is missing
   bool restores_load = version >= 6;      // a whole restore answers other clients with LOADING
   bool reported_reads = version >= 6;     // a script lists the undeclared keys that it reads, for CLIENT TRACKING
-  bool digest_repair = version >= 6;      // a replica that differs from the majority is replaced
   bool access_of_keys = version >= 6;     // CLIENT NO-TOUCH, OBJECT FREQ and OBJECT IDLETIME
-
-  // Other clients only read, and nothing is evicted (core/service/clients/open_import.h).
-  bool imports_exclude_writers = version >= 6;
   bool lock_escalation = version >= 6;    // a unit about all keys locks whole shards (core/kv/locks/locks.h)
   bool long_elements = version >= 6;      // elements, members and messages may be as long as any argument
   bool many_databases = version >= 6;     // A cluster may have more than limits::kDatabases.
   bool unlimited_scripts = version >= 6;  // only its budget bounds a script (core/kv/old/old_script_host.h)
-  // A follower gets retained entries after its snapshot, and may drop its state for it (core/transport/snapshots.h).
-  bool catch_up = version >= 6;
   // A reshard copies only the changed fields, instead of the whole value (core/kv/table/changed_keys.h).
   bool copies_changed_fields = version >= 6;
-  // Writes that would change nothing are answered outside the log (core/kv/executor/idle_write.h).
-  bool idle_writes = version >= 6;
   // After a blocking pop that finds nothing, an entry leaves out the client's later commands.
   bool pops_in_batches = version >= 6;
   bool documents = version >= 6;  // RESTORE and backups may have JSON documents

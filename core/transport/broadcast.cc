@@ -100,8 +100,7 @@ bool Broadcast::advance(Round& round, Recipient& recipient, std::string_view req
 bool Broadcast::send(NodeId to, protocol::FrameType type, uint64_t number, std::string_view content) {
   Outbox* outbox = connections_.outbox(to);
   if (outbox == nullptr) return false;
-  const Rules& rules = map_.map().rules();
-  if (!rules.long_elements || !kv::needs_staging(content.size(), rules, env_.tuning)) {
+  if (!kv::needs_staging(content.size(), kNewestRules, env_.tuning)) {
     outbox->put(type, [&](std::string& out) {
       Writer(out).u64(number);
       out += content;

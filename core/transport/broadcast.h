@@ -28,8 +28,8 @@ class Broadcast {
             const Liveness& liveness);
 
   // Suspends until each node has answered, has lost its connection or is silent; at most for two election timeouts.
-  // Requests and answers have at most limits::kMaxEntryBytes, or with Rules::long_elements limits::kMaxBatchBytes. If
-  // `only` is not null, no other nodes are asked. Returns as soon as it has `enough` answers.
+  // Requests and answers have at most limits::kMaxBatchBytes. If `only` is not null, no other nodes are asked. Returns
+  // as soon as it has `enough` answers.
   std::vector<std::string> ask(std::string_view request, const std::set<NodeId>* only = nullptr,
                                size_t enough = SIZE_MAX);
   // Asks the nodes in `asked`, but waits only for those in `awaited`. Sets `round_trips` for the awaited nodes that

@@ -264,7 +264,6 @@ Result<void> Connections::write_outbox(Link& link, const Handshakes::Connected& 
     for (;;) {
       link.outbox.wait(env_.clock, [&] { return !link.kept; });
       if (!link.kept) return {};
-      TRY(handshakes_.check_encryption(made.keys));
       CHECK(sending.empty());
       CHECK(link.outbox.bytes() > 0);
       link.outbox.take(sending);
@@ -361,7 +360,6 @@ Result<void> Connections::serve(env::Stream& stream, const Handshakes::Accepted&
       // This node may have founded since judge() accepted the connection.
       if (identity_.founded() && peer.hello.cluster != identity_.cluster)
         return fail(ErrorCode::kRefused, "the node belongs to another cluster");
-      TRY(handshakes_.check_encryption(peer.keys));
       if (!is_newest()) env_.trace.reached(Probe::old_connection_bytes_late);
       TRY(receive(step.type, step.body));
       used += step.consumed;

@@ -72,7 +72,7 @@ bool Dispatcher::has_ready_follower(GroupId group) const {
 }
 
 bool Dispatcher::seems_idle(GroupId group, const replica::Request& write) const {
-  if (!kv::may_be_idle(*write.spec, write.args()) || !map_.map().rules().idle_writes) return false;
+  if (!kv::may_be_idle(*write.spec, write.args()) || config_.entry_version != 0) return false;
   replica::Replica* here = replicas_.find(group);
   return here != nullptr && (here->leads() || has_ready_follower(group)) && here->reads().seems_idle(write);
 }
@@ -109,13 +109,16 @@ NodeId Dispatcher::send(replica::Call& call, Place place, Instant deadline) {
   CHECK(call.outcome == Outcome::kPending);
   CHECK(!(call.writes && call.answers_at_once));
   call.cluster_version = map_.map().cluster_version();
-  const auto is_of_transaction = [](const replica::Request* one) {
-    return one->spec->is(kv::kCommitStep) || one->meta.has_shard_lock;
+  const auto may_be_old = [&call](const replica::Request* one) {
+    if (call.group == shard::kMetaGroup) return one->spec->is(kv::kMeta);
+    return !one->spec->is(kv::kCommitStep) && !one->meta.has_shard_lock;
   };
-  if (config_.entry_version != 0 && call.group != shard::kMetaGroup &&
-      std::ranges::none_of(call.requests, is_of_transaction)) {
+  if (config_.entry_version != 0 && std::ranges::all_of(call.requests, may_be_old)) {
     call.cluster_version = config_.entry_version;
-    for (replica::Request* request : call.requests) request->meta.flags &= ~kv::kOnFullDisk;
+    for (replica::Request* request : call.requests) {
+      request->meta.flags &= ~(kv::kOnFullDisk | kv::kReportsReads);
+      request->meta.is_untouching = false;
+    }
   }
   replica::Replica* here = replicas_.find(call.group);
   const NodeId leader = leader_of(call.group);

@@ -16,8 +16,6 @@ namespace mneme::node {
 namespace {
 
 constexpr Duration kComplaintPause = 10s;  // between log lines about refused connections: there may be thousands
-constexpr std::string_view kUpgradeNeeded =
-    "this cluster encrypts all traffic between its nodes, and one of the two runs an older release; upgrade it";
 
 template <size_t kSize>
 std::string_view text_of(const std::array<uint8_t, kSize>& bytes) {
@@ -38,15 +36,10 @@ std::unexpected<Error> refused(env::Stream& stream, std::string_view head) {
 }  // namespace
 
 std::string Handshakes::greet() {
-  protocol::Greeting greeting{.max_version = max_version_, .processor = protocol::kOwnProcessor};
+  protocol::Greeting greeting{.processor = protocol::kOwnProcessor};
   const uint64_t nth = ++greetings_;
   for (size_t i = 0; i < greeting.nonce.size(); ++i) greeting.nonce[i] = env_.random.draw(Site::kPeerNonce, nth, i);
   return protocol::encode(greeting);
-}
-
-Result<void> Handshakes::check_encryption(const protocol::Handshake::Keys& keys) const {
-  if (keys.connecting.encrypts || !map_.map().rules().encrypted_frames) return {};
-  return fail(ErrorCode::kUnsupported, std::string(kUpgradeNeeded));
 }
 
 // --- Connecting
@@ -77,11 +70,10 @@ Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> str
     return fail(ErrorCode::kUnsupported, "the node there accepts only TLS; give this one --tls-cert, too");
   TRY(env::read_exactly(*stream, rest));
   const protocol::Greeting theirs = TRY(protocol::decode_greeting(text_of(greeting)));
-  const auto version = protocol::common_version(theirs, max_version_);
-  if (!version)
+  if (!protocol::common_version(theirs))
     return fail(ErrorCode::kUnsupported,
                 fmt::format("the node there speaks peer versions {} to {}, this one {} to {}", theirs.min_version,
-                            theirs.max_version, protocol::kMinPeerVersion, max_version_));
+                            theirs.max_version, protocol::kMinPeerVersion, protocol::kMaxPeerVersion));
 
   protocol::Handshake handshake(secrets_, own, text_of(greeting));
   TRY(stream->write(as_bytes(handshake.hello(hello))));
@@ -94,9 +86,7 @@ Result<Handshakes::Connected> Handshakes::prove(std::unique_ptr<env::Stream> str
   answer.resize(TRY(protocol::Handshake::answer_size(answer)));
   TRY(env::read_exactly(*stream, unread(protocol::kAnswerHeadBytes)));
   protocol::Answer said = TRY(handshake.check_answer(answer));
-  const protocol::Handshake::Keys keys = handshake.keys(*version);
-  TRY(check_encryption(keys));
-  return Connected{std::move(stream), std::move(said), keys};
+  return Connected{std::move(stream), std::move(said), handshake.keys()};
 }
 
 // --- Accepting
@@ -126,11 +116,11 @@ Result<Handshakes::Accepted> Handshakes::check(env::Stream& stream, std::string&
   std::string().swap(first);  // frees the larger buffer of the first read: a stranger may send nothing for seconds
   TRY(env::read_exactly(stream, std::span(greeting).subspan(read)));
   const protocol::Greeting theirs = TRY(protocol::decode_greeting(text_of(greeting)));
-  const auto version = protocol::common_version(theirs, max_version_);
-  if (!version)
+  if (!protocol::common_version(theirs))
     return refuse(stream, fmt::format("this node speaks peer versions {} to {}, you speak {} to {}; stop all nodes and "
                                       "start them with the same release",
-                                      protocol::kMinPeerVersion, max_version_, theirs.min_version, theirs.max_version));
+                                      protocol::kMinPeerVersion, protocol::kMaxPeerVersion, theirs.min_version,
+                                      theirs.max_version));
   if (theirs.processor != protocol::Processor::kUnknown && theirs.processor != protocol::kOwnProcessor)
     return refuse(stream,
                   "the two nodes have different processor architectures, on which scripts can give different results: "
@@ -151,15 +141,10 @@ Result<Handshakes::Accepted> Handshakes::check(env::Stream& stream, std::string&
     return refuse(stream, "one of the two nodes has another cluster secret: give both the same --secret-file");
   }
   // From here on the other side is known to have the secret.
-  protocol::Answer answer = judge(*hello);
-  if (answer.accepted && *version < protocol::kEncryptingPeerVersion && map_.map().rules().encrypted_frames) {
-    answer.accepted = false;
-    answer.refusal = kUpgradeNeeded;
-    complain(stream.peer(), answer.refusal);
-  }
+  const protocol::Answer answer = judge(*hello);
   TRY(stream.write(as_bytes(handshake.answer(answer))));
   if (!answer.accepted) return fail(ErrorCode::kRefused, answer.refusal);
-  return Accepted{*hello, handshake.keys(*version)};
+  return Accepted{*hello, handshake.keys()};
 }
 
 std::unexpected<Error> Handshakes::refuse(env::Stream& stream, std::string why) {

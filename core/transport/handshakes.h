@@ -4,9 +4,6 @@
 //   auto peer = handshakes.accept(stream, first, judge);   // on the other node
 //   ... made->keys and peer->keys protect the frames that follow (core/protocol/peer.h)
 //
-// Two nodes encrypt their frames whenever both can, at any cluster version. A node of the previous release cannot, and
-// is refused from Rules::encrypted_frames on.
-//
 // Unauthenticated connections get few resources: an accepting node reads one greeting and one hello of fixed size,
 // sends a nonce, and closes the connection after five seconds. At most limits::kMaxUnprovenPeers connections may lack a
 // proof at a time. A new one closes the oldest of them; if it were refused instead, strangers could keep other nodes
@@ -24,7 +21,6 @@
 #include <vector>
 
 #include "core/cluster/config.h"
-#include "core/cluster/map_cache.h"
 #include "core/env/env.h"
 #include "core/protocol/handshake.h"
 
@@ -34,12 +30,8 @@ class Handshakes {
  public:
   // All references outlive this object. Without Config::secrets every connection is refused. The election timeout is
   // far above a round trip, so the limits for silent machines follow from it.
-  Handshakes(Env& env, const Config& config, const MapCache& map)
-      : env_(env),
-        secrets_(config.secrets),
-        map_(map),
-        max_version_(config.can_encrypt ? protocol::kMaxPeerVersion : protocol::kMinPeerVersion),
-        connect_timeout_(std::max<Duration>(config.election_timeout, 1s)) {}
+  Handshakes(Env& env, const Config& config)
+      : env_(env), secrets_(config.secrets), connect_timeout_(std::max<Duration>(config.election_timeout, 1s)) {}
 
   struct Connected {
     std::unique_ptr<env::Stream> stream;
@@ -58,9 +50,6 @@ class Handshakes {
   using Judge = std::function<protocol::Answer(const protocol::Hello&)>;
   // `first`: the bytes already read from the connection. After any error the caller closes the connection. Suspends.
   Result<Accepted> accept(env::Stream& stream, std::string first, const Judge& judge);
-  // kUnsupported: the frames under these keys are readable, which the cluster version forbids. That version may rise
-  // while a connection is open.
-  Result<void> check_encryption(const protocol::Handshake::Keys& keys) const;
   size_t unproven() const { return unproven_.size(); }
 
  private:
@@ -73,8 +62,6 @@ class Handshakes {
 
   Env& env_;
   const std::vector<std::string>& secrets_;
-  const MapCache& map_;
-  const uint16_t max_version_;  // of the protocol
   const Duration connect_timeout_;
   uint64_t greetings_ = 0;              // sent by this process; numbers the nonces
   std::vector<env::Stream*> unproven_;  // connections without a proof, oldest first

@@ -47,7 +47,7 @@ class Peers {
         replica::Storage& storage, Admit admit, std::function<uint8_t()> memory_flags)
       : liveness(env, config),
         directory(env, config, identity, map, replicas),
-        handshakes(env, config, map),
+        handshakes(env, config),
         connections(env, config, identity, map, directory, handshakes, liveness, replicas),
         joining(env, config, identity, map, handshakes, std::move(admit)),
         rollback_watch(env),

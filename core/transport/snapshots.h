@@ -20,8 +20,8 @@
 // The last acknowledgement is sent when the files are durable and loaded. A receiver whose disk has no room for the
 // files beside its stale state refuses, and drops that state before the next attempt.
 //
-// With Rules::catch_up, the entries that the leader has retained meanwhile follow on a second connection, until Raft
-// has the rest in memory. A follower whose log reaches the retained entries gets only those.
+// The entries that the leader has retained meanwhile follow on a second connection, until Raft has the rest in
+// memory. A follower whose log reaches the retained entries gets only those.
 //
 //   kSnapshotEntries  group u64, raft message                 ->
 //                                                             <-    kSnapshotAck  status u8

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
-"""Upgrades a cluster of cluster version 5 with 16 shards and reshards it to one shard, while BullMQ works and a node is
+"""Upgrades a cluster of cluster version 6 with 16 shards and reshards it to one shard, while BullMQ works and a node is
 killed. Every job must be done.
 
 usage: resharded_queue.py MNEME [--old BINARY]
 
-BINARY is a release of cluster version 5. Without it, `mneme node --cluster-version` plays that release.
+BINARY is a release of cluster version 6. Without it, `mneme node --cluster-version` plays that release.
 """
 import pathlib
 import sys
@@ -19,8 +19,8 @@ JOBS = 40_000
 
 
 def test(binary, arguments):
-    old, hold = (arguments[1], []) if arguments else (binary, ["--cluster-version", "5"])
-    cluster = harness.Cluster(old, shards=16, flags=hold, balance=True).start(5)
+    old, hold = (arguments[1], []) if arguments else (binary, ["--cluster-version", "6"])
+    cluster = harness.Cluster(old, shards=16, flags=hold, balance=True).start(6)
     first, second, _ = cluster.nodes
     with Deployment() as deployment:
         backlog = Backlog(Case("bullmq", jobs=JOBS, kill=True), cluster, deployment)

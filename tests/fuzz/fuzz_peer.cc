@@ -46,13 +46,12 @@ void raw_frames(std::vector<char> block) {
 }
 
 // The input describes frames to send: for each its type, its length and its body. The last 8 bytes select the
-// peer version, the fragmentation of the stream and the bit that is flipped.
+// fragmentation of the stream and the bit that is flipped.
 void scripted(std::string_view bytes) {
   if (bytes.size() < 8) return;
   uint64_t choice = load_le<uint64_t>(as_bytes(bytes).data() + bytes.size() - 8);
   bytes.remove_suffix(8);
-  const FrameKey key{kKey.header, kKey.body, /*encrypts=*/choice >> 63 == 0};
-  PeerFrameWriter writer(key);
+  PeerFrameWriter writer(kKey);
   std::string stream;
   std::vector<std::pair<FrameType, std::string_view>> sent;
   while (bytes.size() >= 2) {
@@ -62,7 +61,7 @@ void scripted(std::string_view bytes) {
     writer.put(stream, type, body);
     sent.emplace_back(type, body);
   }
-  PeerFrameParser parser(key);
+  PeerFrameParser parser(kKey);
   std::string buffer = stream;
   size_t piece = 1 + choice % 100;
   size_t arrived = 0;
@@ -86,7 +85,7 @@ void scripted(std::string_view bytes) {
 
   size_t bit = (choice >> 8) % (stream.size() * 8);
   stream[bit / 8] = static_cast<char>(stream[bit / 8] ^ (1 << (bit % 8)));
-  PeerFrameParser wary(key);
+  PeerFrameParser wary(kKey);
   std::span<char> rest = stream;
   for (size_t passed = 0;; ++passed) {
     auto step = wary.next(rest);

@@ -90,9 +90,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 std::vector<std::string> fuzz::corpus() {
   using namespace std::string_literals;
   return {encoded(WaitRequest{.waiter = 1, .count = 1, .keys = {{"a", ""}, {"s", "1-0"}}}),
-          encoded(WaitNotice{.waiter = 1, .kind = WaitNotice::Kind::kGrant, .grant = 2}),
-          "\0"s + encoded(kv::Publication{"news", "text"}),
-          "\1\0\4\0\0\0news"s,
-          "\2\1n*"s,
-          chunk_with_all_items()};
+          encoded(WaitNotice{.waiter = 1, .kind = WaitNotice::Kind::kGrant, .grant = 2}), "\1\0\4\0\0\0news"s,
+          "\2\1n*"s, chunk_with_all_items()};
 }

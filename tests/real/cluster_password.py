@@ -1,15 +1,12 @@
-"""Tests that the password belongs to the cluster: changes, restarts, a lock-out, and upgrades under load.
+"""Tests that the password belongs to the cluster: changes, restarts and a lock-out.
 
-usage: cluster_password.py MNEME [--old BINARY]
+usage: cluster_password.py MNEME
 
-BINARY is a release of cluster version 5, in which each node has its own password. Without it,
-`mneme node --cluster-version` plays that release.
+tests/released/data.py tests how a cluster of version 5 takes over the passwords of its nodes.
 """
 
-import threading
-
 import harness
-from harness import CLUSTER_VERSION, Closed, Cluster, Node, bulk, require, wait_until
+from harness import Cluster, Node, bulk, require, wait_until
 
 PATIENCE = 60
 OK = b"+OK\r\n"
@@ -102,97 +99,12 @@ def a_flag_seeds_the_cluster(binary):
     require_only(cluster.nodes, "one", [""])
 
 
-class Counter(threading.Thread):
-    """Increments a key through one node, and logs in again after each restart."""
-
-    def __init__(self, node, password):
-        super().__init__(daemon=True)
-        self.node, self.password = node, password
-        self.acknowledged = self.sent = 0
-        self.refusals = []
-        self.goes_on = True
-        self.start()
-
-    def run(self):
-        while self.goes_on:
-            try:
-                connection = logged_in(self.node, self.password) if self.password else self.node.connect(PATIENCE)
-                if not connection:
-                    self.refusals.append("the login")
-                while connection and self.goes_on:
-                    self.sent += 1
-                    reply = connection.ask("INCR", f"count{self.node.id}")
-                    self.acknowledged += reply.startswith(b":")
-                    if reply.startswith((b"-NOAUTH", b"-NOPERM")):
-                        self.refusals.append(reply)
-            except (OSError, Closed):
-                threading.Event().wait(0.02)
-
-    def advance(self):
-        goal = self.acknowledged + 20
-        wait_until(lambda: self.acknowledged >= goal, PATIENCE, f"the client of node {self.node.id} goes on")
-
-
-def upgraded(binary, old, passwords):
-    """Upgrades a cluster node by node. No client of any node may be refused, or lose a write."""
-    cluster = Cluster(binary)
-    for node, password in zip(cluster.nodes, passwords):
-        node.command[0] = old or binary
-        restart(node, password, *([] if old else ["--cluster-version", "5"]))
-    counters = [Counter(node, password) for node, password in zip(cluster.nodes, passwords)]
-    for node, password in zip(cluster.nodes, passwords):
-        for counter in counters:
-            counter.advance()
-        if node.id == 2:
-            reply = logged_in(cluster.nodes[0], passwords[0]).ask("CONFIG", "SET", "requirepass", "early")
-            require(b"needs cluster version" in reply, f"no password is set for one node alone: {reply}")
-        node.command[0] = binary
-        restart(node, password)
-    for counter in counters:
-        connection = logged_in(counter.node, counter.password)
-        wait_until(lambda: b"\ncluster_version:%d" % CLUSTER_VERSION in connection.ask("INFO", "consensus"), PATIENCE,
-                   "the version rises")
-        counter.advance()
-    return cluster, counters
-
-
-def judge(counters):
-    for counter in counters:
-        counter.advance()
-        counter.goes_on = False
-        counter.join()
-        require(not counter.refusals, f"node {counter.node.id} has refused {counter.refusals[:3]}")
-        count = int(bulk(logged_in(counter.node, counter.password).ask("GET", f"count{counter.node.id}")))
-        require(counter.acknowledged <= count <= counter.sent, f"{counter.acknowledged} writes have given {count}")
-
-
-def upgrade_with_one_password(binary, old):
-    cluster, counters = upgraded(binary, old, ["same"] * 3)
-    wait_until(lambda: status(binary, cluster.nodes[0], "same")[0] == 0, PATIENCE, "the cluster has the password")
-    judge(counters)
-    restart(cluster.nodes[2], None)
-    require_only(cluster.nodes, "same", [""])
-
-
-def upgrade_with_several_passwords(binary, old):
-    cluster, counters = upgraded(binary, old, ["a", "a", "b"])
-    judge(counters)
-    code, text = status(binary, cluster.nodes[0], "a")
-    require(code == 1 and "each node still has its own password" in text, text)
-    require_only(cluster.nodes[:2], "a", ["", "b"])
-    require_only(cluster.nodes[2:], "b", ["", "a"])
-    require(logged_in(cluster.nodes[0], "a").ask("CONFIG", "SET", "requirepass", "c") == OK, "the operator decides")
-    require_only(cluster.nodes, "c", ["", "a", "b"])
-
-
-def test(binary, arguments):
-    old = arguments[1] if arguments[:1] == ["--old"] else None
-    for part in (changes_hold_everywhere, a_flag_seeds_the_cluster,
-                 lambda binary: upgrade_with_one_password(binary, old),
-                 lambda binary: upgrade_with_several_passwords(binary, old)):
+def test(binary, _):
+    for part in changes_hold_everywhere, a_flag_seeds_the_cluster:
         since = harness.mark()
         part(binary)
         harness.clean_up(since)
 
 
-harness.main(test, 180)
+if __name__ == "__main__":
+    harness.main(test, 180)

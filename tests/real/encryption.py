@@ -6,7 +6,6 @@ usage: encryption.py MNEME [PART...]
 import contextlib
 import ctypes
 import hashlib
-import hmac
 import os
 import socket
 import struct
@@ -27,8 +26,8 @@ def with_checksum(fields):
 
 
 def lowered(greeting):
-    """The same greeting, but with peer version 5 as the highest."""
-    return with_checksum(greeting[:8] + struct.pack("<H", 5) + greeting[10:56])
+    """The same greeting, but with peer version 5 as the lowest, which the other side would accept."""
+    return with_checksum(greeting[:6] + struct.pack("<H", 5) + greeting[8:56])
 
 
 def receive(connection, size):
@@ -86,7 +85,7 @@ def behind_proxies(binary, count, flags=(), **options):
 
 
 def write_at_once(node, *command):
-    """Tries from the node's first moment on, while the cluster version may still be 1."""
+    """Tries from the node's first moment on."""
 
     def is_written():
         with contextlib.suppress(OSError, harness.Closed), contextlib.closing(node.connect(20)) as connection:
@@ -137,40 +136,23 @@ def nothing_is_readable(binary):
         node.kill()
 
 
-def answer_to_old_node(port):
-    """Proves the secret as a node of peer version 5 that wants to join. Returns why it is refused; None: it is not."""
-    with socket.create_connection((harness.LOOPBACK, port), timeout=20) as connection:
-        own = with_checksum(b"\xd7mneme" + struct.pack("<HHB5x", 5, 5, 1) + os.urandom(32) + bytes(8))
-        connection.sendall(own)
-        theirs = receive(connection, GREETING_BYTES)
-        fields = struct.pack("<B3xIQQQQ", JOIN, 0, 0, 0, 7, 0)
-        proof = hmac.digest(os.environ["MNEME_SECRET"].encode(), b"mneme peer 3 connecting " + own + theirs + fields,
-                            "sha256")
-        connection.sendall(fields + proof + bytes(32))
-        status, length = struct.unpack("<BxH28x", receive(connection, 32))
-        return receive(connection, length).decode() if status != 0 else None
+def answer_to_greeting(node, lowest, highest):
+    with socket.create_connection((harness.LOOPBACK, node.port), timeout=20) as connection:
+        versions = struct.pack("<HHB5x", lowest, highest, 1)
+        connection.sendall(with_checksum(b"\xd7mneme" + versions + os.urandom(32) + bytes(8)))
+        head = receive(connection, GREETING_BYTES)
+        is_refusal = head[6:8] == bytes(2)
+        return head + receive(connection, 1024) if is_refusal else head
 
 
-def old_nodes_are_accepted_until_version_6(binary):
-    nodes, proxies = behind_proxies(binary, 2, ["--cluster-version", "5"])
-    value = os.urandom(16).hex().encode()
-    for node in nodes:
-        write_at_once(node, "SET", "key", value)
-        wait_until(lambda: node.info().get("cluster_version") == "5", 60, "the cluster has version 5")
-        require(answer_to_old_node(node.port) is None, "the way back to version 5 is open")
-    require_unreadable(proxies, {"a value": value})
-    for node in nodes:
-        node.kill()
-        node.command = node.command[:-2]
-        node.start()
-    for node in nodes:
-        wait_until(lambda: node.info().get("cluster_version") == "7", 60, "the cluster has version 7")
-        require("upgrade it" in (answer_to_old_node(node.port) or ""), "a node that cannot encrypt is refused")
-    for node in nodes:
-        node.kill()
+def a_node_that_cannot_encrypt_is_refused(binary):
+    node = Node(binary, harness.temporary_directory()).started()
+    require(b"stop all nodes" in answer_to_greeting(node, 5, 5), "release bb8e799 is refused, and told what to do")
+    require(answer_to_greeting(node, 5, 6)[6:10] == struct.pack("<HH", 6, 6), "release d3d1687 gets a greeting")
+    node.kill()
 
 
-def a_changed_greeting_causes_no_fallback(binary):
+def a_changed_greeting_fails_the_proofs(binary):
     nodes, proxies = behind_proxies(binary, 2, change=lowered)
     for proxy in proxies:
         wait_until(lambda: sum(b"another cluster secret" in answer for answer in list(proxy.answered)) >= 3, 60,
@@ -184,7 +166,7 @@ def a_changed_greeting_causes_no_fallback(binary):
 
 
 def test(binary, arguments):
-    for part in nothing_is_readable, old_nodes_are_accepted_until_version_6, a_changed_greeting_causes_no_fallback:
+    for part in nothing_is_readable, a_node_that_cannot_encrypt_is_refused, a_changed_greeting_fails_the_proofs:
         if not arguments or part.__name__ in arguments:
             part(binary)
 

@@ -120,33 +120,9 @@ def grows(binary, flags, replicas):
                    "the write outlasts the first node")
 
 
-def upgraded_cluster_stays(binary):
-    """--cluster-version plays release bb8e799, whose default was 16 shards."""
-    cluster = Cluster(binary, shards=16, flags=["--cluster-version", "5"]).start(5)
-    cluster.terminate()
-    for node in cluster.nodes:
-        node.command = node.command[:node.command.index("--shards")]
-        os.remove(os.path.join(node.data, "map"))
-    cluster.start()
-    require(len(status(binary, cluster.nodes[0])["shards"]) == 17, "the cluster keeps its shards without its map files")
-    require({mode(node) for node in cluster.nodes} == {"cluster"}, "and what it calls itself")
-
-
-def upgraded_node_grows(binary):
-    first = Node(binary, harness.temporary_directory(), flags=["--cluster-version", "5"]).started()
-    first.terminate()
-    first.command = first.command[:-2]
-    first.started()
-    wait_until(lambda: b'"eventual_copies":3' in first.connect(PATIENCE).ask("MNEME.MAP"), PATIENCE,
-               "the upgraded node has its settings")
-    nodes = [first, joined(binary, first, 2), joined(binary, first, 3)]
-    wait_until(lambda: voters(status(binary, first)) == [[1, 2, 3]] * 2, PATIENCE, "each shard has three replicas")
-    require({mode(node) for node in nodes} == {"standalone"}, "the cluster is still standalone")
-
-
 def test(binary, arguments):
     parts = [three_founders, five_founders, lambda binary: grows(binary, [], 3),
-             lambda binary: grows(binary, ["--copies", "1"], 1), upgraded_cluster_stays, upgraded_node_grows]
+             lambda binary: grows(binary, ["--copies", "1"], 1)]
     for part in parts:
         since = harness.mark()
         part(binary)

@@ -173,25 +173,6 @@ def an_interrupted_restore_has_ways_out(site, shards):
     node.kill()
 
 
-def an_open_mark_of_an_older_cluster_stops_nobody(site):
-    node = Node(site.binary, harness.temporary_directory(), flags=["--cluster-version", "5"]).started()
-    site.interrupted_restore(node)
-    site.run(node, "restore", "--abort", says="the restore is aborted")
-    Connection(node.port).ask("FLUSHALL")
-    site.interrupted_restore(node)
-    node.kill()
-    del node.command[-2:]
-    node.started()
-    wait_until(lambda: node.info().get("cluster_version") == str(harness.CLUSTER_VERSION), 30, "the version rises")
-    client = Connection(node.port)
-    require(client.ask("SET", KEYS[0], "mine") == OK, "the upgraded cluster serves")
-    require("mneme restore --abort" in site.status(node), "the status names the way out")
-    site.run(node, "restore", site.place, code=69, says="clients may have written since")
-    site.run(node, "restore", "--abort", says="the restore is aborted")
-    require(harness.bulk(client.ask("GET", KEYS[0])) == b"mine", "the write survives")
-    node.kill()
-
-
 def too_much_data_is_refused_at_once(site):
     node = Node(site.binary, harness.temporary_directory(), flags=["--max-data", "2"]).started()
     client = Connection(node.port)
@@ -216,7 +197,6 @@ def test(binary, _):
         a_write_after_the_check_wins(site, cluster.nodes[-1])
         cluster.kill()
         an_interrupted_restore_has_ways_out(site, shards)
-    an_open_mark_of_an_older_cluster_stops_nobody(site)
     too_much_data_is_refused_at_once(site)
 
 

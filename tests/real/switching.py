@@ -250,8 +250,6 @@ def an_import_of_an_older_release(binary):
     mneme.call("PEXPIRE", "session", HOLD_MS + YEAR_MS)  # it has died while it had no marker
     run_import(node, "--finish", code=1, says="lacks keys")
     require(round(mneme.call("PTTL", "session") / YEAR_MS) == 1, "the time is true")
-    older, _ = start_node(binary, "--cluster-version", "5")
-    run_import(older, redis.url, "--follow", "--timeout", "1s", code=69, says="needs cluster version 6")
 
 
 def a_source_that_renames(binary):

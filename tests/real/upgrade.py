@@ -1,9 +1,9 @@
 """Upgrades a cluster node by node while the simulator's clients work, takes the upgrade back, and then completes it.
 
-usage: upgrade.py MNEME [--from VERSION] [--old BINARY]
+usage: upgrade.py MNEME [--old BINARY]
 
-The cluster begins with VERSION, by default the previous cluster version. BINARY is a release of that version. Without
-it, `mneme node --cluster-version` plays that release.
+The cluster begins with the previous cluster version. BINARY is a release of that version. Without it,
+`mneme node --cluster-version` plays that release.
 """
 
 import argparse
@@ -16,7 +16,7 @@ from workloads import PATIENCE, Clients, program_beside
 
 CONFIGURATION = 78
 SECONDS = 230
-VERSION_WITH_DOCUMENTS = 6
+OLD_VERSION = CLUSTER_VERSION - 1
 # Stores what scripts can see of the release, so the replicas' digests differ unless all releases show the same.
 INQUISITIVE_SCRIPT = """
 local seen = {redis.pcall('DUMP', KEYS[1]), redis.pcall('RESTORE'), redis.pcall('ACL', 'LIST'), redis.pcall('ROLE'),
@@ -98,8 +98,7 @@ def use_documents_of_version_6(node):
 
 
 class Upgrade:
-    def __init__(self, binary, old, old_version):
-        self.old_version = old_version
+    def __init__(self, binary, old):
         directory = harness.temporary_directory()
         self.binary = binary
         self.cluster = Cluster(binary, directory, shards=3, flags=["--segment", "2", "--checkpoint", "1"])
@@ -107,10 +106,9 @@ class Upgrade:
         self.arguments = {node: node.command[1:] for node in self.nodes}
         for node in self.nodes:
             self.install(node, old)
-        self.cluster.start(old_version)
+        self.cluster.start(OLD_VERSION)
         addresses = [f"127.0.0.1:{node.port}" for node in self.nodes]
-        if old_version >= VERSION_WITH_DOCUMENTS:
-            add_books(self.nodes[0])
+        add_books(self.nodes[0])
         self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses, [])
 
     def install(self, node, release):
@@ -126,16 +124,15 @@ class Upgrade:
         node.started(PATIENCE)
 
     def require_old_version(self):
-        self.cluster.wait_for_version(self.old_version)  # a node may start with an older copy of the shard map
+        self.cluster.wait_for_version(OLD_VERSION)  # a node may start with an older copy of the shard map
         for node in self.nodes:
-            require(int(node.info()["cluster_version"]) <= self.old_version, f"the version has risen at node {node.id}")
+            require(int(node.info()["cluster_version"]) <= OLD_VERSION, f"the version has risen at node {node.id}")
             listener = listen(node)
             reply = ask(node, "EVAL", INQUISITIVE_SCRIPT, 1, "seen")
             require(reply.startswith(b":"), f"node {node.id} answers the script with {reply}")
             Connection(node.port, PATIENCE).ask_all([["EVAL", INQUISITIVE_SCRIPT, 1, "seen"]] * 3)  # in one entry
             listener.close()
-            if self.old_version >= VERSION_WITH_DOCUMENTS:
-                use_documents_of_version_6(node)
+            use_documents_of_version_6(node)
         grow_large_values(self.nodes[0])
         ask(self.nodes[0], "SET", "{seen}large", bytes(1 << 20))  # so each release takes checkpoints
 
@@ -169,12 +166,11 @@ class Upgrade:
 
 def test(binary, arguments):
     parser = argparse.ArgumentParser()
-    parser.add_argument("--from", dest="version", type=int, default=CLUSTER_VERSION - 1)
     parser.add_argument("--old")
     flags = parser.parse_args(arguments)
-    new, held = Release(binary, []), Release(binary, ["--cluster-version", str(flags.version)])
+    new, held = Release(binary, []), Release(binary, ["--cluster-version", str(OLD_VERSION)])
     old = Release(flags.old, []) if flags.old else held
-    upgrade = Upgrade(binary, old, flags.version)
+    upgrade = Upgrade(binary, old)
     *others, last = upgrade.nodes
     steps = [("the new release, held at the old version", upgrade.nodes, held)] if old != held else []
     steps += [("the new release on all nodes but one", others, new), ("the way back", upgrade.nodes, old),
@@ -185,7 +181,7 @@ def test(binary, arguments):
             upgrade.restart(node, release)
             upgrade.require_old_version()
     status = upgrade.status()
-    require((status["cluster_version"], status["nodes"][0]["supported_version"]) == (flags.version, CLUSTER_VERSION),
+    require((status["cluster_version"], status["nodes"][0]["supported_version"]) == (OLD_VERSION, CLUSTER_VERSION),
             f"the status shows both versions: {status}")
 
     print("the last node", flush=True)
@@ -195,8 +191,6 @@ def test(binary, arguments):
     listener = listen(last)
     wait_until(lambda: ask(last, *COUNT_LISTENERS) == b":1\r\n", PATIENCE, "scripts count the subscribers")
     listener.close()
-    if flags.version < VERSION_WITH_DOCUMENTS:
-        add_books(last)
     wait_until(lambda: ask(last, "EVAL", COUNT_DOCUMENTS, 1, "counts") == b":%d\r\n" % BOOKS, PATIENCE,
                "scripts have the new version")
     for node in upgrade.nodes:

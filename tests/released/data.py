@@ -6,6 +6,8 @@ usage: data.py MNEME SHIFTED_CLOCK
 SHIFTED_CLOCK is the library of shifted_clock.cc. The nodes start on a copy: first a minute after it was written, then
 again a year later, on the files as this release has left them. `mneme verify` must pass before and after each start.
 An archive's backup is restored into a new node. write_data.py describes the archives.
+
+The cluster of version 5 also starts with passwords, which each node of that version had for itself.
 """
 import hashlib
 import json
@@ -13,7 +15,8 @@ import pathlib
 import tarfile
 import time
 
-from nodes import Connection, Nodes, harness, reserve_addresses
+from nodes import FLAGS, PORT, Connection, Nodes, harness, host_of, reserve_addresses
+from cluster_password import PATIENCE, logged_in, require_only, restart, status  # nodes.py has added its folder
 
 GOLDEN = pathlib.Path(__file__).resolve().parents[1] / "golden/released"
 MINUTE, YEAR = 60, 365 * 86400
@@ -70,10 +73,15 @@ def backup_is_restored(binary, library, folder, contents):
     nodes.terminate()
 
 
-def opens_whole(binary, library, archive):
+def extracted(archive):
     folder = harness.temporary_directory()
     with tarfile.open(archive) as tar:
         tar.extractall(folder)
+    return folder
+
+
+def opens_whole(binary, library, archive):
+    folder = extracted(archive)
     contents = json.loads(pathlib.Path(folder, "contents.json").read_text(encoding="utf-8"))
     directories = [f"{folder}/n{node}" for node in range(1, contents["nodes"] + 1)]
     for directory in directories:
@@ -101,6 +109,37 @@ def opens_whole(binary, library, archive):
             require(" 0 sorted files" not in report, f"the checkpoints were converted: {report}")
 
 
+def cluster_of_version_5(binary, passwords):
+    cluster = harness.Cluster(binary, extracted(GOLDEN / "bb8e799/cluster.tar.xz"), shards=2, flags=FLAGS, listen=True,
+                              addresses=[(host_of(node), PORT) for node in (1, 2, 3)])
+    for node, password in zip(cluster.nodes, passwords):
+        restart(node, password)
+    for node, password in zip(cluster.nodes, passwords):
+        require_only([node], password, [""])
+    return cluster
+
+
+def a_common_password_is_taken_over(binary):
+    cluster = cluster_of_version_5(binary, ["same"] * 3)
+    harness.wait_until(lambda: status(binary, cluster.nodes[0], "same")[0] == 0, PATIENCE,
+                       "the cluster has the password")
+    restart(cluster.nodes[2], None)
+    require_only(cluster.nodes, "same", [""])
+    cluster.terminate()
+
+
+def different_passwords_stay_with_their_nodes(binary):
+    cluster = cluster_of_version_5(binary, ["a", "a", "b"])
+    code, text = status(binary, cluster.nodes[0], "a")
+    require(code == 1 and "each node still has its own password" in text, text)
+    require_only(cluster.nodes[:2], "a", ["", "b"])
+    require_only(cluster.nodes[2:], "b", ["", "a"])
+    reply = logged_in(cluster.nodes[0], "a").ask("CONFIG", "SET", "requirepass", "c")
+    require(reply == b"+OK\r\n", f"the operator decides: {reply!r}")
+    require_only(cluster.nodes, "c", ["", "a", "b"])
+    cluster.terminate()
+
+
 def test(binary, arguments):
     reserve_addresses()
     archives = sorted(GOLDEN.glob("*/*.tar.xz"))
@@ -108,6 +147,8 @@ def test(binary, arguments):
     for archive in archives:
         print(archive.relative_to(GOLDEN), flush=True)
         opens_whole(binary, arguments[0], archive)
+    a_common_password_is_taken_over(binary)
+    different_passwords_stay_with_their_nodes(binary)
 
 
-harness.main(test, 220)
+harness.main(test, 260)

@@ -128,7 +128,7 @@ def former_names_are_only_for_case_files(mneme, case):
         text = re.sub(r"(?m)^previous_release = .*\n", "", new.read())
         old.write(text.replace("[options]\n", "[options]\nprevious_release = 3\n"))
     done = run(mneme, "replay", older, "--options")
-    require(re.search(r"previous_release=2\b", done.stdout), "the oldest release stands for an older one", done)
+    require(re.search(r"previous_release=1\b", done.stdout), "the oldest release stands for an older one", done)
     with open(older, "w") as old:
         old.write('format = 2\nseed = 1\n[plan]\nfaults = ["  0.5s hunts id=37000 nth=2", "  0.6s kills on=n1 for=1s"]\n'
                   '# end of the case\n')

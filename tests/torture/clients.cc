@@ -1,7 +1,6 @@
 // Runs the simulator's clients and workloads (sim/store/clients, sim/store/clients/workloads) against real nodes.
 //
 //   torture_clients SEED LONGEST HISTORY HOST:PORT...        with MNEME_TLS_CA: over TLS
-//   torture_clients --no-loans ...                           for a cluster that begins below version 4
 //
 // The clients work until SIGTERM, for at most the duration LONGEST. The signal says that all faults have ended. The
 // program then reads every key, lets the workloads audit their data, and writes HISTORY for `mneme check`. Its output:
@@ -84,14 +83,11 @@ struct Arguments {
   Duration longest{};
   std::string history;
   std::vector<env::Address> nodes;
-  bool may_cross = true;
 };
 
 Result<Arguments> parse_arguments(std::span<char*> words) {
-  const bool may_cross = words.empty() || std::string_view(words[0]) != "--no-loans";
-  if (!may_cross) words = words.subspan(1);
   if (words.size() < 4) return fail(ErrorCode::kInvalid, "usage: torture_clients SEED LONGEST HISTORY HOST:PORT...");
-  Arguments arguments{.history = words[2], .may_cross = may_cross};
+  Arguments arguments{.history = words[2]};
   arguments.seed = TRY(cmd::parse_seeds(words[0])).first;
   arguments.longest = Duration(TRY(cmd::parse_duration(words[1])));
   for (const char* word : words.subspan(3)) arguments.nodes.push_back(TRY(env::parse_address(word)));
@@ -149,9 +145,8 @@ void say(const std::string& line) {
 
 class Load {
  public:
-  Load(Env& env, World& world, const KvNodes& nodes, std::vector<PlannedClient> plans, bool may_cross)
+  Load(Env& env, World& world, const KvNodes& nodes, std::vector<PlannedClient> plans)
       : env_(env), world_(world), nodes_(nodes), plans_(std::move(plans)) {
-    factory_.may_cross = may_cross;
     for (uint32_t c = 1; c <= plans_.size(); ++c) clients_.push_back(factory_.make(plans_[c - 1], c));
     for (uint32_t n = 1; n <= nodes.size(); ++n) machines_.push_back(n);
   }
@@ -273,7 +268,7 @@ Result<void> load_nodes(const Arguments& arguments, World& world, net::EventLoop
   const auto unused_disk = TRY(disk::open_disk(world.scheduler(), loop, {.root = "."}));
   Env env{world.scheduler(), loop, tls ? static_cast<env::Network&>(*tls) : tcp, *unused_disk, random, trace};
 
-  Load load(env, world, nodes, std::move(plans), arguments.may_cross);
+  Load load(env, world, nodes, std::move(plans));
   TRY(load.work(healed));
   load.audit();
   std::ofstream file(arguments.history);

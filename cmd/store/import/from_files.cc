@@ -125,7 +125,6 @@ class FileImport {
   Result<void> prepare() {
     if (is_prepared_ || job_.is_dry_run) return {};
     if (is_log_) {
-      TRY(job_.target.require(&Rules::imports_exclude_writers));
       TRY(job_.target.join_open_import());
       TRY(job_.take_empty_cluster(kLogNeedsEmptyCluster));
     } else {

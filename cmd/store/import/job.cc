@@ -32,7 +32,7 @@ Result<void> Job::prepare_copy(std::optional<uint32_t> only_database) const {
     TRY(require_empty(only_database, kAdvice));
     // The clients of other databases go on working.
     const bool is_in_use = only_database && !require_empty({}, kAdvice);
-    if (is_in_use || !target.require(&Rules::imports_exclude_writers)) return {};
+    if (is_in_use) return {};
     TRY(take_empty_cluster(kAdvice));
   }
   account.excludes_writers = true;

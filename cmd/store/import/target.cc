@@ -55,20 +55,8 @@ Target Target::sibling() const {
   return other;
 }
 
-Result<void> Target::require(bool Rules::* rule) {
-  const Instant deadline = dialer_.clock.now() + std::min<Duration>(retry_timeout_, 5s);
-  while (!(map_.rules().*rule)) {
-    if (dialer_.clock.now() >= deadline)
-      return fail(ErrorCode::kRefused,
-                  fmt::format("this needs cluster version {}; upgrade all nodes first", first_version_with(rule)));
-    dialer_.clock.sleep_for(dialer_.scheduler, 50ms);
-    TRY(read_map());
-  }
-  return {};
-}
-
 Result<bool> Target::join_open_import() {
-  if (map_.rules().imports_exclude_writers) *import_ = TRY(call(0, {"MNEME.IMPORT", "STATE"})).integer;
+  *import_ = TRY(call(0, {"MNEME.IMPORT", "STATE"})).integer;
   return *import_ != 0;
 }
 

@@ -29,7 +29,6 @@ class Target {
   Target sibling() const;
   const shard::Map& map() const { return map_; }      // The map as of open().
   uint32_t databases() const { return *databases_; }  // Rises when a higher database is used.
-  Result<void> require(bool Rules::* rule);           // waits briefly, because the version may be about to rise
 
   // An open import keeps other writers out of the cluster (core/service/clients/open_import.h). Sibling Targets share
   // one import.

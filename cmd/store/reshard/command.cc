@@ -89,7 +89,6 @@ std::vector<std::string> ReshardCommand::begin_command() const {
 }
 
 Result<void> ReshardCommand::choose_layout(const Json& map) {
-  if (!map.contains("staged_shards")) return fail(ErrorCode::kRefused, "this node cannot reshard; upgrade all nodes");
   const std::string rules = map.value("together", "");
   before_ = describe_layout(map["shards"].size() - 1, rules);
   shards_ = flags_.shards != 0 ? flags_.shards : static_cast<uint32_t>(map["shards"].size() - 1);

@@ -296,7 +296,7 @@ std::span<const CommandSpec> keyspace_commands() {
     {"flushall", -1, kWrite | kDangerous | kAllKeys | kOrdered | kDuringRestore, 0, 0, 0, "server", "1.0.0", "Deletes all keys", flush<true>, {.gather = Gather::kAllOk, .find_databases = acl::all_databases}},
     {"flushdb", -1, kWrite | kDangerous | kAllKeys | kOrdered, 0, 0, 0, "server", "1.0.0", "Deletes all keys of the database", flush<false>, {.gather = Gather::kAllOk}},
     {"keys", 2, kRead | kDangerous | kLongReply | kAllKeys | kPerMaster, 0, 0, 0, "generic", "1.0.0", "Lists all keys that match a pattern", list_keys, {.gather = Gather::kConcatenated}},
-    {"mneme.databases", 1, kRead | kInternal | kNoMulti | kAllKeys | kPerMaster | kVersion4, 0, 0, 0, "mneme", "0.3.0", "Counts the keys of each database", count_databases, {.gather = Gather::kConcatenated, .find_version = [](Args) { return first_version_with(&Rules::database_counts); }}},
+    {"mneme.databases", 1, kRead | kInternal | kNoMulti | kAllKeys | kPerMaster | kVersion4, 0, 0, 0, "mneme", "0.3.0", "Counts the keys of each database", count_databases, {.gather = Gather::kConcatenated}},
     {"mneme.page", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.2.0", "Iterates over the keys of some slots by scan position", page_by_position},
     {"mneme.scan", -4, kRead | kInternal | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Iterates over the keys of some slots in byte order", page_by_key},
     {"mneme.unaltered", -1, kRead | kInternal | kNoMulti | kAllKeys | kVersion6, 0, 0, 0, "mneme", "0.4.0", "Tells when the keys have last changed", show_last_change, {.gather = Gather::kConcatenated}},

@@ -8,8 +8,8 @@
 //   DONE number        ->   drops it
 //
 // Only the first pending command is applied anywhere, so all shards execute all commands in the same order. A split
-// child inherits its parent's number. If the client's node dies, the meta group's leader goes on in its place
-// (core/service/transactions/ordered_commands.h).
+// child inherits its parent's number. Only nodes of cluster version 5 have sent ORDER and TURN. The meta group's leader
+// completes the commands that they have left pending (core/service/transactions/ordered_commands.h).
 //
 // Encoded, little-endian; a blob has a u32 length: cluster u64, last number u64, last reply blob, number of pending
 // commands u32; each: number u64, an encoded OrderedCommand (transactions/messages.h) as a blob.

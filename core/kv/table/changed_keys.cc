@@ -57,7 +57,6 @@ void ChangedKeys::add(uint8_t database, std::string_view key) {
 }
 
 void ChangedKeys::add_edit(uint8_t database, const Record& record, const Touched& touched) {
-  if (!notes_edits_) return add(database, record.key());
   Name name(database, record.key());
   if (has_overflowed() || changes_.whole.contains(name)) return;
   const size_t name_bytes = kBytesOfNote + name.second.size();

@@ -42,7 +42,7 @@ class ChangedKeys {
     std::vector<std::string_view> names;
   };
 
-  ChangedKeys(size_t max_bytes, bool notes_edits) : max_bytes_(max_bytes), notes_edits_(notes_edits) {}
+  explicit ChangedKeys(size_t max_bytes) : max_bytes_(max_bytes) {}
 
   void add(uint8_t database, std::string_view key);
   // `record` has the same paged value as before the unit.
@@ -55,7 +55,6 @@ class ChangedKeys {
 
  private:
   const size_t max_bytes_;
-  const bool notes_edits_;
   Changes changes_;
   size_t name_bytes_ = 0;
   size_t edit_bytes_ = 0;

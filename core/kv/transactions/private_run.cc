@@ -143,8 +143,7 @@ class PrivateTable final : private Lane, private KeyCopies {
   }
 
   bool answer_for_all_shards(const CommandSpec& spec, Args args, std::string& reply) override {  // KeyCopies
-    // Before cluster version 6, a script lists keys without any lock.
-    if (fetched_.shards.empty() && table_.rules->lock_escalation) {
+    if (fetched_.shards.empty()) {
       result_.needs_shard_locks = true;
       return true;
     }

@@ -78,7 +78,7 @@ Followers::Needs Followers::needs() const {
 
 Result<void> Followers::retain(LogIndex forgotten, LogIndex covered, uint64_t snapshot_bytes) {
   review(env_.clock.now());
-  if (!term_ || !storage_.rules->catch_up) return {};
+  if (!term_) return {};
   const Needs needs = this->needs();
   const bool is_for_repair = needs.of_repairs.value_or(covered) < covered;
   const LogIndex after = std::max(retained_.last(), raft_.log().base().index);
@@ -156,7 +156,7 @@ Result<LogStretch> Followers::read(LogIndex after) {
 }
 
 bool Followers::pauses_writers() const {
-  if (repairs_.empty() || !storage_.rules->catch_up) return false;
+  if (repairs_.empty()) return false;
   const Instant now = env_.clock.now();
   if ((now - Instant()) % kWriterPeriod >= kWriterPause) return false;
   return std::ranges::any_of(

@@ -81,8 +81,6 @@ void answer_import_command(Server& server, Client& client, kv::Args args, std::s
   protocol::put_error(out, fmt::format("{} {}", is_final ? "ERR" : "TRYAGAIN", done.error().message));
 }
 
-uint32_t version_of_imports(kv::Args /*args*/) { return first_version_with(&Rules::imports_exclude_writers); }
-
 }  // namespace
 
 std::span<const kv::CommandSpec> import_commands() {
@@ -91,8 +89,8 @@ std::span<const kv::CommandSpec> import_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.import", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.3.0", "Commands that `mneme import` sends"},
-    {"mneme.import|begin", 3, kImporting, 0, 0, 0, "mneme", "0.3.0", "Lets other clients only read, and stops eviction", answer_import_command<begin_import>, {.find_version = version_of_imports}},
-    {"mneme.import|end", 3, kImporting, 0, 0, 0, "mneme", "0.3.0", "Lets all clients write again", answer_import_command<end_import>, {.find_version = version_of_imports}},
+    {"mneme.import|begin", 3, kImporting, 0, 0, 0, "mneme", "0.3.0", "Lets other clients only read, and stops eviction", answer_import_command<begin_import>},
+    {"mneme.import|end", 3, kImporting, 0, 0, 0, "mneme", "0.3.0", "Lets all clients write again", answer_import_command<end_import>},
     {"mneme.import|join", 3, kImporting, 0, 0, 0, "mneme", "0.3.0", "Lets this connection write during an import", answer_import_command<join_import>},
     {"mneme.import|state", 2, kImporting, 0, 0, 0, "mneme", "0.3.0", "Returns the number of the open import, or 0", answer_import_command<show_open_import>},
   };

@@ -251,7 +251,7 @@ Json shard_json(const shard::Shard& shard) {
 std::string_view password_state(const Server& server) {
   const shard::Map& map = server.local.map.map();
   if (server.local.config.unlock_default) return "unlocked";
-  if (server.local.config.password.empty() || !map.rules().cluster_password) return {};
+  if (server.local.config.password.empty() || !map.cluster()) return {};
   if (!map.settings().has_passwords) return "own";
   return server.clients.access.users.ignores_own_password() ? "ignored" : "";
 }

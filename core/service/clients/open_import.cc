@@ -35,7 +35,7 @@ bool could_meet_held_time(const shard::Map& map, const kv::CommandSpec& spec, kv
 
 uint64_t open_import(const shard::Map& map) {
   const shard::StoredUser* mark = map.users().find(kImportUser);
-  return mark != nullptr && map.rules().imports_exclude_writers ? mark->created : 0;
+  return mark != nullptr ? mark->created : 0;
 }
 
 std::optional<std::string> refusal_for_import(const shard::Map& map, const Client& client, const kv::CommandSpec& spec,

@@ -24,11 +24,10 @@ inline RequestBounds request_bounds(const LocalNode& local) {
   const auto between = [spare](size_t min_value, size_t max_value) {
     return min_value + (max_value - min_value) * spare / (kAmpleBudget - kSmallBudget);
   };
-  const bool has_long_elements = local.map.map().rules().long_elements;
-  const protocol::CommandBounds& largest = has_long_elements ? protocol::kLargestCommand : protocol::kLargestOldCommand;
+  const protocol::CommandBounds& largest = protocol::kLargestCommand;
   const size_t bytes = between(tuning.command_bytes, std::min(tuning.large_command_bytes, largest.bytes));
   return {{between(limits::kMaxCommandArgs, limits::kMaxLargeCommandArgs), bytes,
-           between(limits::kMaxValueBytes, largest.string_bytes), has_long_elements},
+           between(limits::kMaxValueBytes, largest.string_bytes), largest.has_long_elements},
           between(tuning.transaction_commands, tuning.large_transaction_commands),
           bytes + (bytes - tuning.command_bytes) / 2};  // with room for the lengths and heads of the commands
 }

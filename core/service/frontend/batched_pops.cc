@@ -13,7 +13,7 @@ bool BatchedPops::admit(const kv::CommandSpec& spec, kv::Args args) {
   const LocalNode& local = server_.local;
   const shard::Map& map = local.map.map();
   if (client_.commands == must_wait_ || spec.is(kv::kBlockOption)) return false;
-  if (!map.rules().pops_in_batches || local.config.entry_version != 0) return false;
+  if (local.config.entry_version != 0) return false;
   // Tracking, CLIENT NO-ORDER and monitors would see a command twice, or out of order.
   if (client_.tracking != nullptr || client_.gives_up_order || !server_.monitoring.monitors.is_empty()) return false;
 

@@ -152,7 +152,7 @@ ClientRequest& ClientBatch::enlist(ClientRequest& request) {
 }
 
 void ClientBatch::stamp(kv::CommandMeta& meta) const {
-  meta.is_untouching = is_untouching();
+  meta.is_untouching = client_.is_untouching;
   meta.more_databases = static_cast<uint8_t>(server_.local.databases() - limits::kDatabases);
 }
 

@@ -38,9 +38,6 @@ class ClientBatch {
            reply_bytes_ >= tuning.batch_reply_bytes || take_last_ != nullptr;
   }
 
-  // The flag for kv::CommandMeta. It stays false while an older node would not understand it.
-  bool is_untouching() const { return client_.is_untouching && server_.local.map.map().rules().access_of_keys; }
-
   // The first request or answer between these two counts as this command in the statistics.
   void begin_command(const kv::CommandSpec& spec, kv::Args args) {
     command_ = &spec;

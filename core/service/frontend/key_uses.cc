@@ -27,7 +27,7 @@ bool has_found_key(const replica::Request& request) {
 
 KeyUses::KeyUses(Server& server, std::span<replica::Request* const> requests) {
   const shard::Map& map = server.local.map.map();
-  if (std::ranges::none_of(requests, asks_for_use) || !map.rules().access_of_keys) return;
+  if (std::ranges::none_of(requests, asks_for_use)) return;
   requests_ = requests;
   counts_uses_ = map.eviction().counts_uses();
   std::vector<DataCensus::Key> keys;

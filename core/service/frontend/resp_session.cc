@@ -255,7 +255,7 @@ void RespSession::block(const kv::CommandSpec& spec, Args args) {
   ClientRequest request(client_, spec, args);
   request.keep_args();  // reading invalidates `args`
   const replica::ReplyMemory::Share copy = server_.clients.memory.replies.hold(request.encoded_bytes());
-  request.meta.is_untouching = batch_.is_untouching();
+  request.meta.is_untouching = client_.is_untouching;
   if (client_.tracking != nullptr) request.meta.sequence = client_.tracking->writer;
   const auto refusal = [&] {
     if (auto denied = refusal_for_user(server_.clients, client_, spec, request.args())) return denied;

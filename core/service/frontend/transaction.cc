@@ -42,7 +42,6 @@ ClientRequest* Transaction::add(const kv::CommandSpec& spec, Args args) {
   const size_t grown = bytes_ + kv::BatchBuilder::encoded_size(args);
   if (requests_.size() >= bounds.transaction_commands || grown > bounds.transaction_bytes) return nullptr;
   bytes_ = grown;
-  if (!for_all_shards_ && !spec.is(kv::kLocal)) for_all_shards_ = is_for_all_shards(spec);
   ClientRequest& request = requests_.emplace_back(spec, args, kv::CommandMeta{.database = database()});
   request.keep_args();
   if (args.size() > request.words.static_capacity) overhead_bytes_ += args.size_bytes();
@@ -64,7 +63,6 @@ void Transaction::clear() {
   bytes_ = overhead_bytes_ = 0;
   watched_.clear();
   lacks_guard_ = false;
-  for_all_shards_.reset();
 }
 
 // For a command that no transaction may have.
@@ -138,17 +136,6 @@ void Transaction::discard(Args /*args*/) {
   batch_.answer(put_ok);
 }
 
-// Checks a command of a transaction that the state machine executes.
-std::optional<std::string_view> Transaction::refuse_queued(const kv::CommandSpec& spec) const {
-  if (spec.is(kv::kMeta)) return kv::kNotInTransaction;
-  const shard::Map& map = clients_.local.map.map();
-  if (map.rules().lock_escalation || map.data_shards() == 1 || numbering_.has_number()) return std::nullopt;
-  // The first command for a shard decides whether all concern all shards, or none does.
-  if (for_all_shards_.value_or(is_for_all_shards(spec)) == is_for_all_shards(spec)) return std::nullopt;
-  return "ERR Command not allowed inside a transaction: a command about all keys can stand beside WATCH or commands on "
-         "single keys only after all nodes are upgraded";
-}
-
 void Transaction::queue(const kv::CommandSpec& spec, Args args) {
   auto refuse = [&](std::string_view why) {
     abort();
@@ -160,7 +147,7 @@ void Transaction::queue(const kv::CommandSpec& spec, Args args) {
   }
   if (spec.is(kv::kNoMulti)) return refuse_inside(spec.name);
   if (uint8_t flags = 0; const auto refusal = refusal_for_room(clients_, spec, args, &flags)) return refuse(*refusal);
-  if (const auto why = spec.is(kv::kLocal) ? std::nullopt : refuse_queued(spec)) return refuse(*why);
+  if (!spec.is(kv::kLocal) && spec.is(kv::kMeta)) return refuse(kv::kNotInTransaction);
   if (state_ == State::kQueueing) {
     ClientRequest* request = add(spec, args);
     if (request == nullptr) return refuse(transaction_too_large(clients_));
@@ -172,8 +159,8 @@ void Transaction::queue(const kv::CommandSpec& spec, Args args) {
   batch_.answer([](std::string& out) { protocol::put_simple(out, "QUEUED"); });
 }
 
-// Also checks the queued commands again: a shard may have been split since, memory may have run out, or the user may
-// have lost permissions. Gives scripts the current permissions.
+// Also checks the queued commands again: memory may have run out, or the user may have lost permissions.
+// Gives scripts the current permissions.
 std::optional<std::string> Transaction::refuse_exec() {
   if (state_ == State::kAborted) return "EXECABORT Transaction discarded because of previous errors.";
   if (!clients_.local.ready) return std::string(kStarting);
@@ -188,8 +175,6 @@ std::optional<std::string> Transaction::refuse_exec() {
     if (!is_for_shard(request)) continue;
     if (const auto refusal = refusal_for_room(clients_, *request.spec, request.args(), &request.meta.flags))
       return because_of(*refusal);
-    const auto why = refuse_queued(*request.spec);
-    if (why) return because_of(why->substr(why->find(' ') + 1));
   }
   return std::nullopt;
 }

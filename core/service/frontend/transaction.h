@@ -58,7 +58,6 @@ class Transaction {
   // These return the error if the command must be refused.
   std::optional<std::string> add_guards(kv::Args keys);
   std::optional<std::string> add_guards_at_once(kv::Args keys);
-  std::optional<std::string_view> refuse_queued(const kv::CommandSpec& spec) const;
   std::optional<std::string> refuse_exec();
 
   void refuse_inside(std::string_view name);
@@ -76,8 +75,7 @@ class Transaction {
   size_t overhead_bytes_ = 0;                          // The memory of their lists of words, and of `watched_`.
   std::set<std::pair<uint8_t, std::string>> watched_;  // the database and key of each guard
   bool lacks_guard_ = false;                           // a WATCH has failed, so EXEC acts as if its keys had changed
-  std::optional<bool> for_all_shards_;  // Whether the first request that is not local goes to all shards.
-  uint8_t database_ = 0;                // set by MULTI; a queued SELECT changes it
+  uint8_t database_ = 0;                               // set by MULTI; a queued SELECT changes it
 };
 
 }  // namespace mneme::node

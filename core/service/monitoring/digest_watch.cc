@@ -77,7 +77,7 @@ std::string DigestWatch::answer(std::string_view request) {
 bool DigestWatch::may_repair(GroupId group) const {
   const Rules& rules = local_.map.map().rules();
   const shard::Shard* shard = local_.map.map().live_or_staged(group);
-  if (!rules.digest_repair || !rules.is_newest()) return false;
+  if (!rules.is_newest()) return false;
   // The last nodes with the old release see an upgrade only in the pings of the others.
   return shard == nullptr || std::ranges::none_of(shard->configuration(), [&](const shard::Member& member) {
            return local_.peers.liveness.cluster_version_of(member.replica.node) > rules.version;

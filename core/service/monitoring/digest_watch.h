@@ -14,7 +14,7 @@
 //   answer     the answering node u64; then for each mark (core/replica/digest_marks.h) of each replica whose group the
 //              asking node is in: group u64, index u64, digest u64. Suspect replicas are left out: they do not vote, so
 //              a majority with one of them would not keep the group available.
-//   prompt     kRequestTag u8, and nothing else; only with Rules::digest_repair. Its answer is empty.
+//   prompt     kRequestTag u8, and nothing else. Its answer is empty.
 #pragma once
 
 #include <functional>

@@ -272,7 +272,6 @@ Router::Next Router::attempt(Work& work, Way way, Requests wave) {
     case Way::kCommit: return coordinate(work, wave, Need::kLocks);
     case Way::kValidatedRead: return read_and_validate(work, wave);
     case Way::kScatter: return scatter(work, wave);
-    case Way::kWithoutLocks: return do_without_locks(work, wave);
     case Way::kScan: break;
   }
   scan_shards(env_, map_, shards_covered_by(*wave.front()), *wave.front(), work.budget,
@@ -313,12 +312,6 @@ Router::Next Router::attempt_batches(Work& work, Requests wave) {
 Router::Next Router::overcome(Work& work, Requests unit, kv::Refusal obstacle) {
   CHECK(unit.front()->outcome == Outcome::kDone);
   settle_all(unit, Outcome::kNotDone, kLockedKeys);
-  // The cluster version has risen, so the whole command of this part now takes shard locks.
-  if (obstacle.is(kv::Refusal::kNeedsOtherShards) && work.scatters != nullptr) {
-    unit.front()->settle(Outcome::kDone, {});
-    unit.front()->refuse({kv::Refusal::kWrongShard});
-    return Next::kPause;
-  }
   if (obstacle.is(kv::Refusal::kNeedsOtherShards)) return coordinate(work, unit, Need::kComputed);
 
   work.conflicts.note(obstacle);
@@ -487,34 +480,6 @@ void Router::follow_splits(Work& work) {
         work.unfinished.insert(std::ranges::find(work.unfinished, &parts[part]), &parts[added]);
     }
   }
-}
-
-// While a cluster has nodes of the last release: a command that changes all shards, or a transaction of commands about
-// all keys. That has one outcome, but others may come between its commands.
-Router::Next Router::do_without_locks(Work& work, Requests unit) {
-  Request& first = *unit.front();
-  const Instant deadline = work.budget.deadline();
-  if (!(first.meta.flags & kv::kInTransaction)) {
-    // Each shard decides by itself whether a command of a session is a retry, so such a command gets no number.
-    if (!first.meta.session)
-      ordered_.execute(first, deadline);
-    else if (!ordered_.with_all_shards(*first.spec, deadline, [&] { scatter(work, unit); }))
-      first.settle(Outcome::kNotDone, "not all shards have answered");
-    return Next::kPause;
-  }
-  for (bool has_written = false; Request* request : unit) {
-    const uint8_t flags = std::exchange(request->meta.flags, 0);
-    request->settle(Outcome::kPending, {});
-    Work alone{{request}, work.options, work.budget};
-    run(alone);
-    request->meta.flags = flags;
-    if (!is_done(request)) {
-      settle_all(unit, has_written ? Outcome::kUnknown : request->outcome, "not all shards have answered");
-      break;
-    }
-    has_written |= request->spec->is(kv::kWrite);
-  }
-  return Next::kPause;
 }
 
 }  // namespace mneme::node

@@ -30,7 +30,6 @@
 #include "core/service/routing/waves.h"
 #include "core/service/transactions/barrier.h"
 #include "core/service/transactions/coordinator.h"
-#include "core/service/transactions/ordered_commands.h"
 #include "core/transport/dispatcher.h"
 #include "core/transport/forwarding.h"
 #include "core/transport/liveness.h"
@@ -76,7 +75,6 @@ class Router {
   ClusterBarrier make_barrier(Duration duration, bool stops_writes);
   ShardCalls& calls() { return calls_; }
   Coordinator& coordinator() { return coordinator_; }
-  OrderedCommands& ordered_commands() { return ordered_; }
 
   // The shards that a command over shards covers on this node.
   ShardFilter shards_covered_by(const kv::CommandSpec& spec) const;
@@ -114,7 +112,6 @@ class Router {
   void send_round(std::vector<replica::Request*> round, Reads reads, const shard::Map& routed_by,
                   RequestBudget& budget);
   Next scatter(Work& work, Requests wholes);
-  Next do_without_locks(Work& work, Requests unit);
   Batcher::Member::Summary send_joined(Requests requests, Reads reads, Instant deadline);
   // Returns the group of a costly batch (Call::was_costly); 0: none.
   GroupId send(Requests requests, Dispatcher::Place place, Instant deadline);
@@ -130,7 +127,6 @@ class Router {
   SnapshotReads snapshots_;
   ShardCalls calls_;
   Coordinator coordinator_;
-  OrderedCommands ordered_{env_, config_, map_, calls_};
 };
 
 }  // namespace mneme::node

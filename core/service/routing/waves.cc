@@ -48,7 +48,6 @@ Way way_over_shards(const Request& request, const shard::Map& map) {
   const kv::CommandSpec& spec = *request.spec;
   if (!request.covers_all_shards) return Way::kScatter;
   if (map.data_shards() == 1) return Way::kBatches;
-  if (!map.rules().lock_escalation) return spec.is(kv::kOrdered) ? Way::kWithoutLocks : Way::kScatter;
   if (spec.is(kv::kSearches)) return Way::kScatter;
   if (spec.is(kv::kOrdered)) return request.meta.session ? Way::kBatches : Way::kCommit;
   return spec.lists() && !request.meta.has_shard_lock ? Way::kValidatedRead : Way::kScatter;
@@ -135,10 +134,7 @@ Way way_of(Requests unit, const shard::Map& map) {
   const auto needs_shard_locks = [](const Request* one) {
     return kv::needs_shard_locks(*one->spec, is_in_transaction(*one));
   };
-  if (std::ranges::any_of(unit, needs_shard_locks)) {
-    if (map.rules().lock_escalation) return Way::kCommit;
-    return std::ranges::all_of(unit, goes_to_all_shards) ? Way::kWithoutLocks : Way::kBatches;  // the shard refuses it
-  }
+  if (std::ranges::any_of(unit, needs_shard_locks)) return Way::kCommit;
   const auto is_at_home = [&map, home = group_of(first, map)](std::string_view key) {
     return map.owner_of_key(key) == home;
   };

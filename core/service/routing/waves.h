@@ -23,7 +23,6 @@ struct Wave {
     kValidatedRead,  // reads of several shards: read, then check that nothing has changed
     kScatter,        // each shard executes its part by itself (scatter.h)
     kScan,           // one shard after the other (scan.h)
-    kWithoutLocks,   // For units that need shard locks, in a cluster that has none yet (core/store/rules.h).
   };
 
   Way way = Way::kBatches;

@@ -21,14 +21,8 @@ struct Server {
 
   Clients clients{local};
   Notifications notify{local, router, clients.table};
-  CommitResolver resolver{local.env,
-                          local.config,
-                          local.identity,
-                          local.replicas,
-                          router.calls(),
-                          router.coordinator(),
-                          router.ordered_commands(),
-                          local.peers.broadcast};
+  CommitResolver resolver{local.env,      local.config,   local.identity,       local.map,
+                          local.replicas, router.calls(), router.coordinator(), local.peers.broadcast};
   Upkeep upkeep{clients, router, reconciler};
   Monitoring monitoring{local, clients};
 

@@ -171,9 +171,8 @@ bool Coordinator::has_lately_crossed(std::span<Request* const> unit) const {
 
 bool Coordinator::execute(std::span<Request* const> requests, RequestBudget& budget, Need need,
                           const NodeCall& ask_node) {
-  const bool escalates =
-      map_.map().rules().lock_escalation && count_units(requests) == 1 &&
-      (std::ranges::any_of(requests, needs_shard_locks) || count_named_keys(requests) > memory_.max_keys());
+  const bool escalates = count_units(requests) == 1 && (std::ranges::any_of(requests, needs_shard_locks) ||
+                                                        count_named_keys(requests) > memory_.max_keys());
   std::vector<kv::WantedPart> parts = named_parts(requests);
   std::vector<uint64_t> queues = escalates ? std::vector{kQueueOfEscalations} : queues_of(requests, parts);
   if (!escalates && is_wide(parts, map_.map()) && may_share_commit(requests)) queues.push_back(kQueueOfWideUnits);
@@ -384,10 +383,8 @@ Coordinator::Ending Coordinator::make_attempt(Try& one) {
   runnable.cluster_version = map_.map().cluster_version();
   runnable.slot_rules = map_.map().slot_rules();
   runnable.layout = map_.map().layout().number;
-  if (map_.map().rules().lock_escalation) {  // the keys may have changed since the last attempt
-    runnable.answers.clear();
-    one.unit.answer_bytes = 0;
-  }
+  runnable.answers.clear();  // the keys may have changed since the last attempt
+  one.unit.answer_bytes = 0;
   runnable.commands = one.group.commands();
   runnable.is_shared = count_units(one.group.requests()) > 1;
   runnable.budget = storage_.read_budget;
@@ -553,7 +550,8 @@ std::optional<Coordinator::Ending> Coordinator::add_answer(Try& one, kv::Outside
     unit.ask_node(std::vector<std::string_view>(call.words.begin(), call.words.end()), reply);
     unit.answer_bytes += reply.size();
     unit.runnable.answers[std::move(call)] = std::move(reply);
-  } else if (unit.escalates) {
+  } else {
+    CHECK(unit.escalates);  // without shard locks, the run asks for these instead of a listing
     const Instant deadline = env_.clock.now() + longest_listing(unit);
     if (!LockedListings(list_, one.attempt.id(), deadline)
              .answer(std::move(call), unit.runnable.answers, unit.answer_bytes, max_bytes)) {
@@ -561,13 +559,6 @@ std::optional<Coordinator::Ending> Coordinator::add_answer(Try& one, kv::Outside
       return stop(one, Answer::kBroken);
     }
     note_progress(one);
-  } else {
-    // Before cluster version 6. Such a listing waits for all locks, so the transaction ends first.
-    unlock(one.open, 0);
-    const LockedListings listings(list_, std::nullopt, unit.budget.deadline());
-    return listings.answer(std::move(call), unit.runnable.answers, unit.answer_bytes, max_bytes)
-               ? Ending::kRestart
-               : Ending::kRestartLater;
   }
   if (!unit.budget.has_time()) return stop(one, Answer::kBroken);
   return hold(one, 0) ? std::nullopt : std::optional(stop(one, Answer::kTooLong));
@@ -593,7 +584,7 @@ Coordinator::Ending Coordinator::stop(Try& one, Answer why) {
     const Ending ending = refuse(one, {kv::Refusal::kRestoring});
     return ending == Ending::kRefused ? Ending::kSettled : ending;
   }
-  if (why == Answer::kTooLarge && map_.map().rules().lock_escalation) return escalate(one);
+  if (why == Answer::kTooLarge) return escalate(one);
   const bool must_become_large = why == Answer::kTooLong && !one.open->share.is_large();
   if (why >= Answer::kTooLong && !must_become_large) return refuse(one, one.attempt.exceeded());
   const bool gives_way = why == Answer::kGiveWay && !(unit.had_group() && unit.slow_waits >= kSlowWaitsOfGroup);
@@ -634,8 +625,7 @@ Coordinator::Ending Coordinator::commit(Try& one, kv::PrivateResult result, std:
       meta.session ? kv::encode_for_session(result.members.front().replies, rules_of(unit.runnable.cluster_version),
                                             env_.tuning.kept_reply_bytes)
                    : "";
-  const size_t max_bytes =
-      (map_.map().rules().long_elements ? protocol::kLargestCommand : protocol::kLargestOldCommand).bytes;
+  const size_t max_bytes = protocol::kLargestCommand.bytes;
   if (commit_bytes + kept.size() + kRestOfCommitBytes > max_bytes)
     return refuse(one, {kv::Refusal::kOverCommitRecord, max_bytes});
   std::vector<kv::TransactionId> finished;
@@ -647,7 +637,7 @@ Coordinator::Ending Coordinator::commit(Try& one, kv::PrivateResult result, std:
   }
   // Without changes nothing takes effect, and the unit may be repeated after a COMMIT without an answer.
   const bool publishes =
-      map_.map().rules().numbered_messages && (!result.changes.empty() || !result.shard_commands.empty()) &&
+      (!result.changes.empty() || !result.shard_commands.empty()) &&
       std::ranges::any_of(result.members, [](const auto& member) { return !member.effects.messages.empty(); });
   kv::Commit rest{.finished = std::move(finished), .replies = kept, .publishes = publishes};
   rest.shards.commands = std::move(result.shard_commands);

@@ -7,8 +7,8 @@ namespace mneme::node {
 
 bool LockedListings::read(replica::Request& listing) const {
   listing.covers_all_shards = true;
-  listing.meta.has_shard_lock = holder_.has_value();
-  listing.meta.sequence = holder_ ? holder_->number : 0;
+  listing.meta.has_shard_lock = true;
+  listing.meta.sequence = holder_.number;
   list_(listing, deadline_);
   return listing.outcome == replica::Outcome::kDone && !listing.refusal.is(kv::Refusal::kWrongShard);
 }

@@ -3,7 +3,6 @@
 
 #include <functional>
 #include <map>
-#include <optional>
 
 #include "core/kv/transactions/private_run.h"
 #include "core/replica/request.h"
@@ -14,8 +13,8 @@ using Lister = std::function<void(replica::Request& listing, Instant deadline)>;
 
 class LockedListings {
  public:
-  // `list` outlives this object. `holder` is nullopt before cluster version 6, where a listing has no lock.
-  LockedListings(const Lister& list, std::optional<kv::TransactionId> holder, Instant deadline)
+  // `list` outlives this object. `holder` is the transaction that has the shard locks.
+  LockedListings(const Lister& list, const kv::TransactionId& holder, Instant deadline)
       : list_(list), holder_(holder), deadline_(deadline) {}
 
   // Both suspend. They return false if a shard has not answered, or no longer has the lock.
@@ -27,7 +26,7 @@ class LockedListings {
 
  private:
   const Lister& list_;
-  const std::optional<kv::TransactionId> holder_;
+  const kv::TransactionId holder_;
   const Instant deadline_;
 };
 

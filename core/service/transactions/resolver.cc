@@ -67,10 +67,7 @@ Result<void> CommitResolver::run() {
 
 std::string CommitResolver::answer(std::string_view request) const {
   const auto transaction = kv::decode_word<kv::TransactionId>(request.substr(1));
-  if (!transaction) return {};
-  const bool is_command = !transaction->coordinator;  // see finish_command()
-  return std::string(
-      (is_command ? ordered_.is_sending(transaction->number) : coordinator_.is_open(*transaction)) ? kOpen : "");
+  return std::string(transaction && coordinator_.is_open(*transaction) ? kOpen : "");
 }
 
 Duration CommitResolver::timeout(size_t bytes) const {
@@ -119,13 +116,7 @@ void CommitResolver::finish_commit(const Task& task) {
   calls_.send(task.group, forget_request({task.transaction}), deadline());
 }
 
-// The client's node needs a while for a long command, and a second sender would only slow it down.
 void CommitResolver::finish_command(const Task& task) {
-  const std::string request =
-      kRequestTag + kv::encode_word(kv::TransactionId{.primary = task.group, .number = task.command});
-  const bool is_doubted = env_.random.rarely(Site::kSlowCommit, ~task.command);
-  if (!is_doubted && (ordered_.is_sending(task.command) || std::ranges::count(broadcast_.ask(request), kOpen) != 0))
-    return;
   const kv::CommitState* meta = state_of(task.group);
   if (meta == nullptr || !meta->order.pending().contains(task.command)) return;
   const std::shared_ptr<const std::string> command = meta->order.pending().at(task.command);

@@ -6,7 +6,7 @@
 //   a lock            It asks the coordinator. Unless the transaction is open there, it sends RESOLVE to the primary,
 //                     and unlocks the keys unchanged if the primary has no commit record.
 //   a commit record   It sends UNLOCK to the owners of the keys, and then FORGET.
-//   a pending command In the meta group: unless a node still sends it, it does so itself (ordered_commands.h).
+//   a pending command In the meta group, it completes what cluster version 5 has left (ordered_commands.h).
 //
 // The coordinator's answer only protects transactions that take long. Safety does not depend on it.
 #pragma once
@@ -25,15 +25,16 @@ class CommitResolver {
   static constexpr char kRequestTag = 'O';
 
   // All references outlive the CommitResolver.
-  CommitResolver(Env& env, const Config& config, const Identity& identity, const replica::ReplicaTable& replicas,
-                 ShardCalls& calls, Coordinator& coordinator, OrderedCommands& ordered, Broadcast& broadcast)
+  CommitResolver(Env& env, const Config& config, const Identity& identity, const MapCache& map,
+                 const replica::ReplicaTable& replicas, ShardCalls& calls, Coordinator& coordinator,
+                 Broadcast& broadcast)
       : env_(env),
         config_(config),
         identity_(identity),
         replicas_(replicas),
         calls_(calls),
         coordinator_(coordinator),
-        ordered_(ordered),
+        ordered_(env, config, map, calls),
         broadcast_(broadcast) {}
 
   Result<void> run();  // Runs until it is cancelled.
@@ -68,7 +69,7 @@ class CommitResolver {
   const replica::ReplicaTable& replicas_;
   ShardCalls& calls_;
   Coordinator& coordinator_;
-  OrderedCommands& ordered_;
+  OrderedCommands ordered_;
   Broadcast& broadcast_;
   std::set<Task> running_;
   Task first_without_room_;

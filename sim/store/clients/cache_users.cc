@@ -240,7 +240,6 @@ class CacheUsers final : public RunPart {
   // The key belongs to an import, so no policy evicts it.
   Result<void> compare_uses(ClientStep step) const {
     const std::vector<uint32_t> serving = cluster_.serving();
-    if (!map_.rules().access_of_keys) return {};
     if (serving.empty()) return not_yet("the cluster is not at rest");
     Caller reader = TRY(step.connect_to_one_of(serving));
     Caller asker = TRY(step.connect_to_one_of(serving));

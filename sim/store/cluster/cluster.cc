@@ -169,7 +169,6 @@ void KvCluster::boot(uint32_t n) {
   server.config.cluster_version = server.installed_version;
   const bool has_old_entries = options_[KvOption::old_entries] != 0 && server.installed_version < kClusterVersion;
   server.config.entry_version = has_old_entries ? kVersionOfFlatValues : 0;
-  server.config.can_encrypt = rules_of(server.installed_version).encrypted_frames;
   server.asked = false;
   server.loss = {};
   server.disk_errors = machine.disk().errors();

@@ -1,11 +1,13 @@
 // The drill of a data directory that an earlier release has left (tests/golden/data). A node starts on it, and is
-// interrupted again and again while it converts the files and raises its cluster version.
+// interrupted again and again while it converts the files and raises its cluster version. In some seeds the
+// directory is first brought to the last version that no node serves any more.
 //
 //   - The node has all keys of the directory and all acknowledged writes, and no other key.
 //   - `mneme verify` finds no problem after any interruption.
 //   - Without an interruption, the node reaches the newest cluster version.
 #include <fmt/ranges.h>
 
+#include <functional>
 #include <set>
 
 #include "core/node/data_format.h"
@@ -59,9 +61,26 @@ class OldDirectoryDrill {
     machine.tell(fmt::format("begins with a data directory of format {}", format_));
   }
 
+  // A node that agrees only to that version raises the shard map to it, and does not serve.
+  Result<void> stop_at_unserved_version() {
+    node::Config held = config_;
+    held.cluster_version = kLeastPeerClusterVersion - 1;
+    const auto has_version = [&](Env& env) -> Result<void> {
+      Caller caller = TRY(Caller::open(env, machine_.world(), held.listen, 2 * kPatience));
+      return check_version(caller, held.cluster_version);
+    };
+    const Result<void> ended = machine_.run([&](Env& env) { return run_process(env, held, has_version); });
+    TRY(machine_.verdict());
+    if (!ended) return corrupt("on a data directory of format {}: {}", format_, ended.error().message);
+    machine_.crash(machine_.draw_crash());
+    machine_.tell(fmt::format("has stopped at cluster version {}", held.cluster_version));
+    return {};
+  }
+
   // See ToolMachine::run() for `kinds`.
   Result<void> run_round(uint64_t kinds) {
-    const Result<void> ended = machine_.run([this](Env& env) { return run_process(env); }, kinds);
+    const auto client = [this](Env& env) { return use_node(env); };
+    const Result<void> ended = machine_.run([&](Env& env) { return run_process(env, config_, client); }, kinds);
     TRY(machine_.verdict());
     if (!ended && (kinds == 0 || ended.error().code != ErrorCode::kClosed))
       return corrupt("on a data directory of format {}: {}", format_, ended.error().message);
@@ -84,15 +103,16 @@ class OldDirectoryDrill {
     return demand(problems.empty(), "verify of a directory that had format {}: {}", format_, fmt::join(problems, "; "));
   }
 
-  Result<void> run_process(Env& env) {
+  // Runs the node, and repeats `client` while the node refuses it.
+  Result<void> run_process(Env& env, const node::Config& config, const std::function<Result<void>(Env&)>& client) {
     GuardedDisk directory(env, nullptr, kDirectory);
     Env node_env = directory.env(tuning_);
     return fiber::with_scope(env.scheduler, [&](fiber::Scope& scope) -> Result<void> {
-      scope.spawn_daemon("node", [&] { return node::run_node(node_env, config_); });
-      Result<void> result = use_node(env);
+      scope.spawn_daemon("node", [&] { return node::run_node(node_env, config); });
+      Result<void> result = client(env);
       for (Duration pause = 10ms; is_refused(result) && pause < kPatience; pause *= 2) {
         sleep_for(env, pause);
-        result = use_node(env);
+        result = client(env);
       }
       return is_corrupt(result) ? machine_.violation(result.error().message) : result;
     });
@@ -108,9 +128,12 @@ class OldDirectoryDrill {
       TRY(caller.call({"SET", key, value}));
       possible_[key] = {value};
     }
-    if (TRY(caller.call({"INFO", "consensus"})).text.contains(fmt::format("\ncluster_version:{}", kClusterVersion)))
-      return {};
-    return fail(ErrorCode::kUnavailable, "the node does not reach the newest cluster version");
+    return check_version(caller, kClusterVersion);
+  }
+
+  static Result<void> check_version(Caller& caller, uint32_t version) {
+    if (TRY(caller.call({"INFO", "consensus"})).text.contains(fmt::format("\ncluster_version:{}", version))) return {};
+    return fail(ErrorCode::kUnavailable, fmt::format("the node does not reach cluster version {}", version));
   }
 
   Result<void> compare(Caller& caller) {
@@ -146,6 +169,7 @@ class OldDirectoryDrill {
 
 Result<void> drill_old_directory(ToolMachine& machine, uint64_t rounds) {
   OldDirectoryDrill drill(machine);
+  if (machine.draw(0, 3) == 0) TRY(drill.stop_at_unserved_version());
   // The conversion is among the first kinds of call of the first starts.
   for (; rounds > 0; --rounds) TRY(drill.run_round(uint64_t{24} << machine.draw(0, 2)));
   return drill.run_round(0);

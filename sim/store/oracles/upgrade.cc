@@ -1,4 +1,4 @@
-// Judges a rolling upgrade (property "upgrade"): the founders begin as nodes of an earlier release, and the fault
+// Judges a rolling upgrade (property "upgrade"): the founders begin as nodes of the last release, and the fault
 // `upgrades` restarts them with this one.
 //
 //   - The shard map gets a cluster version only when none of its nodes plays a release without that version.
@@ -8,7 +8,6 @@
 
 #include "sim/store/clients/resp_connection.h"
 #include "sim/store/oracles/parts.h"
-#include "sim/store/plan/founders.h"
 
 namespace mneme::sim {
 
@@ -36,16 +35,9 @@ class KvUpgrade final : public RunPart {
   }
 
  private:
-  // A command that changes nothing, and needs the version after that of the founders.
-  Words new_command() const {
-    // No import is open.
-    if (!rules_of_founders(options_).imports_exclude_writers) return {"MNEME.IMPORT", "END", "1"};
-    return {"JSON.GET", "absent document", R"($[?(@.tags[*]!="keep")])"};
-  }
-
-  // Sends new_command() through all nodes in turn.
+  // Sends a command that changes nothing, and needs the new version, through all nodes in turn.
   Result<void> try_new_commands(Env& env) const {
-    const Words command = new_command();
+    const Words command{"JSON.GET", "absent document", R"($[?(@.tags[*]!="keep")])"};
     for (uint32_t nth = 0;; ++nth) {
       sleep_for(env, 100ms);
       const uint32_t n = 1 + nth % nodes_.size();

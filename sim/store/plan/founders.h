@@ -5,7 +5,7 @@
 
 namespace mneme::sim {
 
-static_assert(kLeastPeerClusterVersion + 2 == kClusterVersion, "adjust the range of the option previous_release");
+static_assert(kLeastPeerClusterVersion + 1 == kClusterVersion, "adjust the range of the option previous_release");
 
 inline const Rules& rules_of_founders(const Options& options) {
   if (options[KvOption::old_entries] != 0) return rules_of(kLeastPeerClusterVersion);

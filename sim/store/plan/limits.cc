@@ -1,6 +1,5 @@
 #include "sim/store/plan/limits.h"
 
-#include "sim/store/plan/founders.h"
 #include "sim/store/plan/options.h"
 
 namespace mneme::sim {
@@ -183,8 +182,6 @@ Tuning tuning_of(const Options& options) {
         &Tuning::long_request_bytes, &Tuning::backlog_bytes, &Tuning::kept_reply_bytes, &Tuning::whole_string_bytes,
         &Tuning::read_ahead_bytes})
     tuning.*limit = std::min(tuning.*limit, Tuning().*limit / static_cast<size_t>(options[KvOption::scale]));
-  // Without shard locks, a transaction with more keys is refused.
-  if (!rules_of_founders(options).lock_escalation) tuning.locked_keys = Tuning().locked_keys;
   tuning.script_heap_bytes = 0;  // the least; most simulated nodes have no budget
   tuning.nominal_page_bytes = std::max(2 * tuning.page_bytes, limits::kKiB);
   // A value of thousands of chunks or parts takes long, and shows no more than one of a hundred.

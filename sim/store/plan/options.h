@@ -36,7 +36,7 @@ namespace mneme::sim {
   X(cluster, split_above, "KiB", 16, 8388608, 8388608, 8388608, "size above which a shard is split automatically")     \
   X(cluster, discovery, "", 0, 1, 1, 1, "1: founders have no ids, and find each other as with --founders", kSeldom, 0) \
   X(cluster, racks, "", 0, 9, 1, 2, "racks over which the nodes are spread; 0: they have none", kEven, 0)              \
-  X(cluster, previous_release, "", 0, 2, 1, 1, "the founders begin so many releases back, until an upgrade", kEven, 0) \
+  X(cluster, previous_release, "", 0, 1, 1, 1, "1: the founders run the last release, until an upgrade", kEven, 0)     \
   X(cluster, old_entries, "", 0, 1, 0, 0, "1: the log has entries of cluster version 3, so collections are flat")      \
   X(cluster, scale, "", 1, 256, 1, 1, "divides the limits of a command, transaction or script, and of replies")        \
   X(cluster, workers, "", 0, 1, 0, 1, "1: flushes and merges are jobs on other cores, as with --threads 2")            \

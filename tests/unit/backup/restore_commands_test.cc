@@ -1,4 +1,5 @@
 // Tests how a shard takes the commands of a restore when they are repeated, late or malformed.
+#include "core/backup/restore_target.h"
 #include "core/kv/commands/streams/layout.h"
 #include "core/kv/transactions/messages.h"
 #include "tests/test.h"
@@ -115,4 +116,18 @@ TEST_CASE("a value that commands could not work with is refused") {
     CHECK(restoring(shard, words).starts_with("-ERR"));
   }
   CHECK(shard.run({"EXISTS", "k"}) == integer(0));
+}
+
+TEST_CASE("a restore that cluster version 5 has left open is not continued, because clients may have written") {
+  backup::TargetState target;
+  target.keys = 1;
+  target.last.attempt = 1;
+  target.last.backup = 77;
+  target.last.is_open = true;
+  target.open = {{1, 77}};
+  const Result<void> checked = backup::check_target(target, 77);
+  REQUIRE_FALSE(checked);
+  CHECK(checked.error().message.contains("clients may have written since"));
+  target.last.is_loading = true;
+  CHECK(backup::check_target(target, 77));
 }

@@ -2,6 +2,8 @@
 #include <optional>
 #include <string>
 
+#include "core/kv/transactions/messages.h"
+#include "core/service/server/server.h"
 #include "tests/unit/node/dialogue.h"
 
 using namespace mneme;
@@ -71,15 +73,29 @@ TEST_CASE("a node ends if a peer agrees only to a version that is too old", "[no
   cluster.expects_errors = true;
   cluster.run([&] {
     const auto is_refusal = [](const std::string& error) {
-      return error.contains("node 3 agrees only to cluster version 4");
+      return error.contains("node 3 agrees only to cluster version 5");
     };
     CHECK(cluster.within(30, [&] { return std::ranges::count_if(cluster.errors, is_refusal) >= 2; }));
   });
 }
 
 TEST_CASE("a lost node does not keep an old shard map from being raised", "[node]") {
-  Cluster cluster([](Config& config) { config.cluster_version = kLeastPeerClusterVersion; });
+  // The founders create their directories as an older release did, but different secrets keep them from founding yet.
+  Cluster cluster([](Config& config) {
+    if (!config.id) return;
+    config.cluster_version = kLeastPeerClusterVersion - 1;
+    if (config.id != NodeId(1)) config.secrets = {fmt::format("secret of node {}", config.id.value)};
+  });
   cluster.run([&] {
+    cluster.sleep(1s);
+    for (const uint64_t node : {1, 2, 3}) {
+      stop(cluster, node);
+      cluster.config(node).cluster_version = kClusterVersion;
+      cluster.config(node).secrets = cluster.config(4).secrets;
+    }
+    cluster.in_world([&] {
+      for (const uint64_t node : {1, 2, 3}) cluster.boot(node);
+    });
     while (!shows_version(cluster, 1, 1) || !shows_version(cluster, 2, 1)) cluster.sleep(1ms);
     cluster.sleep(100ms);  // the nodes create their logs, but elect no leader yet
     REQUIRE(shows_version(cluster, 1, 1));
@@ -90,5 +106,27 @@ TEST_CASE("a lost node does not keep an old shard map from being raised", "[node
     cluster.in_world([&] { cluster.boot(2); });
     CHECK(cluster.within(20, [&] { return Talker(cluster, 1).ask("SET k v") == "OK"; }));
     CHECK(shows_version(cluster, 1, kLeastPeerClusterVersion));
+  });
+}
+
+TEST_CASE("a command for all shards that version 5 has left pending is completed", "[node]") {
+  Server* first = nullptr;
+  Cluster cluster;
+  cluster.config(1).server = &first;
+  cluster.run([&] {
+    REQUIRE(cluster.serves());
+    Talker client(cluster, 2);
+    REQUIRE(client.ask("SET a 1; SET b 1; SET c 1; SET d 1") == "OK; OK; OK; OK");
+    const LocalNode& local = first->local;
+    const std::string flush = kv::encode_word(kv::OrderedCommand{local.map.map().cluster().value, 0, {"FLUSHALL"}});
+    const replica::Request numbered =
+        first->router.calls().send(shard::kMetaGroup, replica::Request(std::vector<std::string>{"mneme.order", flush}),
+                                   local.env.clock.now() + 5s);
+    REQUIRE(numbered.text == ":1\r\n");
+    CHECK(cluster.within(20, [&] { return client.ask("EXISTS a b c d") == "0"; }));
+    // A pending command would keep this FLUSHALL from locking the meta group.
+    CHECK(client.ask("SET a 2") == "OK");
+    CHECK(client.ask("FLUSHALL") == "OK");
+    CHECK(client.ask("EXISTS a") == "0");
   });
 }

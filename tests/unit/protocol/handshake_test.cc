@@ -63,8 +63,8 @@ TEST_CASE("two nodes with the same secret learn each other's identity and derive
     const std::string bytes = pair.back.answer(answer);
     CHECK(Handshake::answer_size(bytes.substr(0, kAnswerHeadBytes)).value() == bytes.size());
     CHECK(pair.there.check_answer(bytes).value() == answer);
-    const auto there = pair.there.keys(kMaxPeerVersion);
-    const auto back = pair.back.keys(kMaxPeerVersion);
+    const auto there = pair.there.keys();
+    const auto back = pair.back.keys();
     CHECK(there.connecting == back.connecting);
     CHECK(there.accepting == back.accepting);
     CHECK_FALSE(there.connecting == there.accepting);
@@ -72,16 +72,10 @@ TEST_CASE("two nodes with the same secret learn each other's identity and derive
   }
 }
 
-TEST_CASE("frames are encrypted unless one side speaks only version 5", "[protocol]") {
-  const Greeting old{.max_version = 5};
-  CHECK(common_version(old) == 5);
-  CHECK(common_version(Greeting(), old.max_version) == 5);
+TEST_CASE("nodes talk to release d3d1687, but not to one that cannot encrypt", "[protocol]") {
+  CHECK(common_version({.min_version = 5, .max_version = 6}) == 6);
+  CHECK(common_version({.min_version = 5, .max_version = 5}) == std::nullopt);
   CHECK(common_version(Greeting()) == 6);
-  Pair pair(kSecrets, kSecrets);
-  REQUIRE(pair.back.check_hello(pair.there.hello(some_hello())));
-  CHECK_FALSE(pair.back.keys(5).connecting.encrypts);
-  CHECK(pair.back.keys(6).connecting.encrypts);
-  CHECK(pair.back.keys(6).accepting.encrypts);
 }
 
 TEST_CASE("the handshake fails if a third party lowers the version in either greeting, or in both", "[protocol]") {
@@ -114,7 +108,7 @@ TEST_CASE("while a secret is replaced, nodes with any common secret accept each 
       CHECK(hello.has_value() == common);
       if (!hello) continue;
       CHECK(pair.there.check_answer(pair.back.answer(some_answer())).has_value());
-      CHECK(pair.there.keys(kMaxPeerVersion).connecting == pair.back.keys(kMaxPeerVersion).connecting);
+      CHECK(pair.there.keys().connecting == pair.back.keys().connecting);
     }
 }
 
@@ -210,5 +204,5 @@ TEST_CASE("the encoding of the handshake in version 3 does not change", "[protoc
   CHECK(hex(answer) ==
         "01000200000000000500000000000000030000000000000007000000000000006e6ff7338de33d12a11e9d593955fa23"
         "b6c7ff55094e9b626f027edee1f3470338e0");
-  CHECK(hex(as_text(pair.back.keys(kMaxPeerVersion).connecting.body)) == "b2c0bd0e65b606db2900952732c18110");
+  CHECK(hex(as_text(pair.back.keys().connecting.body)) == "b2c0bd0e65b606db2900952732c18110");
 }

@@ -14,7 +14,6 @@ using namespace std::string_literals;
 namespace {
 
 const FrameKey kKey{{1, 2, 3}, {4, 5, 6}};
-const FrameKey kReadableKey{kKey.header, kKey.body, /*encrypts=*/false};
 const FrameKey kOtherKey{{1, 2, 4}, {4, 5, 7}};
 
 std::string hex(std::string_view bytes) {
@@ -156,15 +155,6 @@ TEST_CASE("equal bodies look different, and frames that are sealed together equa
   CHECK_FALSE(singly.ends_with(singly.substr(kFrameHeaderBytes, body.size())));
 }
 
-TEST_CASE("a readable frame is refused where an encrypted one is due, and the reverse", "[protocol]") {
-  std::string readable, encrypted;
-  PeerFrameWriter(kReadableKey).put(readable, FrameType::kRaft, "raft");
-  PeerFrameWriter(kKey).put(encrypted, FrameType::kRaft, "raft");
-  CHECK(code_of(readable) == ErrorCode::kCorrupt);
-  CHECK(PeerFrameParser(kReadableKey).next(encrypted).progress == Progress::kError);
-  CHECK(PeerFrameParser(kReadableKey).next(readable).body == "raft");
-}
-
 TEST_CASE("the encoding of frames in version 6 does not change", "[protocol]") {
   PeerFrameWriter writer(kKey);
   std::string frames;
@@ -173,16 +163,6 @@ TEST_CASE("the encoding of frames in version 6 does not change", "[protocol]") {
   CHECK(hex(frames) ==
         "00000000080000002408298e9eb8b8703e770191f881603642246eee8f5a8b0e0400000001000000c16e63b04dc3b962"
         "745539b7e96773775005a99bed0651c176d81964");
-}
-
-TEST_CASE("the encoding of frames in versions 3 to 5 does not change", "[protocol]") {
-  PeerFrameWriter writer(kReadableKey);
-  std::string frames;
-  writer.put(frames, FrameType::kPing, "");
-  writer.put(frames, FrameType::kRaft, "raft");
-  CHECK(hex(frames) ==
-        "00000000080000002408298e9eb8b8703e770191f881603642246eee8f5a8b0e0400000001000000c16e63b04dc3b962"
-        "8d30f3c655159daba1073151dc8efa7372616674");
 }
 
 TEST_CASE("detect identifies the protocol by the first byte", "[protocol]") {

@@ -203,15 +203,19 @@ TEST_CASE("one append or entry beyond a bound is found", "[claims]") {
 TEST_CASE("a queue to a peer may exceed its bound by one message, and by pings", "[claims]") {
   using enum protocol::FrameType;
   constexpr size_t kBound = 100;
-  protocol::PeerFrameWriter writer(protocol::FrameKey{.encrypts = false});  // A queue to a peer is not encrypted.
   std::string frames;
-  writer.put(frames, kRaft, std::string(kBound - protocol::kFrameHeaderBytes, '\0'));
-  writer.put(frames, kForwardReply, std::string(500, '\1'));  // the next frame continues it
-  writer.put(frames, kForwardReply, std::string(500, '\0'));
-  writer.put(frames, kPing, "");
+  const auto put = [&](protocol::FrameType type, std::string_view body) {  // A queue to a peer is not sealed.
+    const size_t frame = protocol::PeerFrameWriter::begin(frames);
+    frames += body;
+    protocol::PeerFrameWriter::end(frames, frame, type);
+  };
+  put(kRaft, std::string(kBound - protocol::kFrameHeaderBytes, '\0'));
+  put(kForwardReply, std::string(500, '\1'));  // the next frame continues it
+  put(kForwardReply, std::string(500, '\0'));
+  put(kPing, "");
   CHECK_FALSE(check_peer_queue(frames, kBound));
   CHECK(check_peer_queue(frames, kBound - 1));
-  writer.put(frames, kRaft, "");
+  put(kRaft, "");
   CHECK(check_peer_queue(frames, kBound));
 }
 

@@ -135,7 +135,6 @@ Result<void> follow_until_switch(const Job& job, const Source& source, std::list
 
 Result<void> follow_source(const Job& job, Source& source, const SourceState& state, UserCopier& users,
                            const Tell& tell) {
-  TRY(job.target.require(&Rules::imports_exclude_writers));
   const bool was_open = TRY(job.target.join_open_import());
   std::list<Follower> followers;
   for (const Master& master : state.masters) TRY(followers.emplace_back(job, source, master).open());

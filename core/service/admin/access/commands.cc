@@ -55,27 +55,9 @@ void set_user(Server& server, Client& client, Args args, std::string& out) {
     const acl::User user = TRY(stored_user(users, name).with_rules(args.subspan(3), &commands()));
     return Edits{{user.name, user.text()}};
   };
-  if (!commit(server, client, edit, effect_on_passwords(server.local, name, args.subspan(3)), out)) return;
+  if (!commit(server, client, edit, effect_on_passwords(name, args.subspan(3)), out)) return;
   log_change(server, client, "set", name);
   put_ok(out);
-}
-
-// A node of an older release could not read a user with a newer rule.
-uint32_t version_of_rules(Args args) {
-  uint32_t version = 1;
-  for (const std::string_view word : args.subspan(3)) {
-    for (std::string_view rule : acl::split_rules(word)) {
-      rule.remove_prefix(rule.starts_with('(') ? 1 : 0);
-      const auto has_at = [&](size_t at, std::string_view text) {
-        return at <= rule.size() && equals_ignoring_case(rule.substr(at, text.size()), text);
-      };
-      if (has_at(0, "db=") || has_at(0, "resetdbs")) version = 4;
-      if ((has_at(0, "+") || has_at(0, "-")) &&
-          (has_at(1, "@json") || has_at(1, "json.") || has_at(1, "@search") || has_at(1, "ft.")))
-        return first_version_with(&Rules::documents);
-    }
-  }
-  return version;
 }
 
 void delete_users(Server& server, Client& client, Args args, std::string& out) {
@@ -239,7 +221,7 @@ std::span<const mneme::kv::CommandSpec> mneme::node::acl_commands() {
     {"acl|getuser", 3, kForAdmins, 0, 0, 0, "server", "6.0.0", "Describes a user", get_user},
     {"acl|list", 2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the users with their rules", list_users<true>},
     {"acl|log", -2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the logins and commands that this node has refused", with_one_option<show_denials>, {.secrets_from = 3}},
-    {"acl|setuser", -3, kForAdmins | kv::kVersion3, 0, 0, 0, "server", "6.0.0", "Creates or changes a user on all nodes", set_user, {.find_version = version_of_rules, .secrets_from = 3}},
+    {"acl|setuser", -3, kForAdmins | kv::kVersion3, 0, 0, 0, "server", "6.0.0", "Creates or changes a user on all nodes", set_user, {.secrets_from = 3}},
     {"acl|users", 2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the users' names", list_users<false>},
     {"acl|whoami", 2, kForAll, 0, 0, 0, "server", "6.0.0", "Returns the connection's user", who_am_i},
   };

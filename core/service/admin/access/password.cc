@@ -25,25 +25,18 @@ DefaultEdits with_further_password(const shard::Users& users, const std::string&
 
 }  // namespace
 
-Passwords effect_on_passwords(const LocalNode& local, std::string_view user, kv::Args rules) {
+Passwords effect_on_passwords(std::string_view user, kv::Args rules) {
   const auto drops_passwords = [](std::string_view rule) {
     return equals_ignoring_case(rule, "resetpass") || equals_ignoring_case(rule, "nopass") ||
            equals_ignoring_case(rule, "reset");
   };
-  if (user != acl::kDefaultUser || std::ranges::none_of(rules, drops_passwords)) return Passwords::kKept;
-  // During an upgrade the map refuses kReplaced. That refusal is right only if a node's own password would stay valid.
-  return local.map.map().rules().cluster_password || !local.config.password.empty() ? Passwords::kReplaced
-                                                                                    : Passwords::kKept;
+  const bool replaces = user == acl::kDefaultUser && std::ranges::any_of(rules, drops_passwords);
+  return replaces ? Passwords::kReplaced : Passwords::kKept;
 }
 
 Result<void> replace_password(Clients& clients, Reconciler& reconciler, Client& client, const std::string& password) {
   const LocalNode& local = clients.local;
   if (!local.ready) return fail(ErrorCode::kUnavailable, "the node is starting");
-  // A new cluster gets its version in its first moments.
-  const Instant deadline = local.env.clock.now() + local.config.request_timeout;
-  while (local.map.map().settings().has_passwords && !local.map.map().rules().cluster_password &&
-         local.env.clock.now() < deadline)
-    local.map.wait_for_change(local.map.version(), deadline);
   const auto edit = [&](const shard::Users& users) {
     acl::User user = stored_user(users, acl::kDefaultUser);
     user.credentials.hashes.clear();

@@ -12,7 +12,7 @@
 namespace mneme::node {
 
 // Tells whether ACL SETUSER with these rules replaces the passwords that the nodes have from their own flags.
-[[nodiscard]] Passwords effect_on_passwords(const LocalNode& local, std::string_view user, kv::Args rules);
+[[nodiscard]] Passwords effect_on_passwords(std::string_view user, kv::Args rules);
 
 // CONFIG SET requirepass; an empty password opens the cluster. Fails like change_users(). Suspends.
 Result<void> replace_password(Clients& clients, Reconciler& reconciler, Client& client, const std::string& password);

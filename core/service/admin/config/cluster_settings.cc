@@ -92,7 +92,7 @@ Result<void> raise_databases(Server& server, uint32_t databases) {
 
 void settle_cluster_settings(Server& server) {
   const LocalNode& local = server.local;
-  while (!local.map.map().rules().cluster_settings) local.map.wait_for_change(local.map.version());
+  while (local.map.map().cluster_version() < kLeastPeerClusterVersion) local.map.wait_for_change(local.map.version());
   bool has_told = false;
   for (Duration pause = local.config.heartbeat_interval;;
        pause = std::min(2 * pause, kLongestSettingsPause * local.config.election_timeout)) {

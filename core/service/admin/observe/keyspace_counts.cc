@@ -7,10 +7,6 @@ namespace mneme::node {
 
 Result<KeyspaceCounts> read_keyspace_counts(Server& server, Duration timeout) {
   if (!server.local.ready) return fail(ErrorCode::kUnavailable, "the node is starting");
-  // Nodes of the previous release do not know the command. A cluster with settings has no such node, even in its first
-  // moments.
-  const shard::Map& map = server.local.map.map();
-  if (!map.rules().database_counts && map.settings().revision == 0) return local_keyspace_counts(server);
   replica::Request request({"mneme.databases"});
   server.router.read_until(request, server.local.env.clock.now() + timeout);
   if (!request.succeeded()) return fail(ErrorCode::kUnavailable, "not all shards can count their keys now");

@@ -26,7 +26,7 @@ class Channels {
   Subscriptions subscriptions;
 
  private:
-  struct Numbered;  // the parts for Rules::numbered_messages
+  struct Numbered;  // The parts that number messages, so that a node notices a missing one.
 
   fiber::Scheduler& scheduler_;
   const std::unique_ptr<Numbered> numbered_;

@@ -35,11 +35,6 @@ Notifier::~Notifier() {
 
 // --- What replicas apply
 
-// An entry that only advances log time names no cluster version, but expires keys.
-bool Notifier::takes_events(const Entry& entry) {
-  return entry.is_numbered || (entry.is_empty && local_.map.map().rules().numbered_messages);
-}
-
 // The events of a replayed entry have been sent, or else the next run of this replica shows the gap.
 void Notifier::add_events(const Entry& entry, kv::UnitEvents& events) {
   if (entry.is_replayed) return events.undo(0);
@@ -56,15 +51,14 @@ void Notifier::add_pending_delivery(const Entry& entry, uint32_t position) {
 void Notifier::splits(const Entry& entry) { pending_.hurry(entry.group); }
 
 void Notifier::applied(const Entry& entry) {
-  const bool is_numbered = entry.is_numbered || local_.map.map().rules().numbered_messages;
-  if (filter().is_on() && is_numbered && !entry.is_replayed && entry.group != shard::kMetaGroup)
+  if (filter().is_on() && !entry.is_replayed && entry.group != shard::kMetaGroup)
     pending_.applied(entry.group, entry.index, entry.leads);
   if (pending_.is_urgent() || (next_step_ == kNever && !pending_.is_idle())) has_work_.notify_one();
 }
 
 void Notifier::filter_changed(uint64_t stamp) {
   pending_.set_filter(stamp);
-  if (filter().is_on() && local_.map.map().rules().numbered_messages)
+  if (filter().is_on())
     for (const auto& [group, replica] : local_.replicas.all())
       if (group != shard::kMetaGroup)
         pending_.report(group, replica->machine().applied(), local_.replicas.has_leader_of(group));

@@ -1,5 +1,5 @@
 // Sends the keyspace events (pending_events.h) and the settlements of messages (pending_deliveries.h) of this node's
-// replicas. Before cluster version 6 it only publishes the events of the shards that this node leads (kv::EventQueue).
+// replicas. It also publishes the events of units that have run on this node outside the log (kv::EventQueue).
 #pragma once
 
 #include "core/kv/effects/events.h"
@@ -29,8 +29,7 @@ class Notifier final : private replica::EntryWatcher {
   const kv::EventFilter& filter() const { return events_.filter; }
 
  private:
-  bool takes_events(const Entry& entry) override;  // replica::EntryWatcher
-  void add_events(const Entry& entry, kv::UnitEvents& events) override;
+  void add_events(const Entry& entry, kv::UnitEvents& events) override;  // replica::EntryWatcher
   void add_pending_delivery(const Entry& entry, uint32_t position) override;
   void splits(const Entry& entry) override;
   void applied(const Entry& entry) override;

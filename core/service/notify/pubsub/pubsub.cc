@@ -11,15 +11,9 @@ namespace mneme::node {
 
 namespace {
 
-enum class RequestKind : uint8_t { kPublish, kCount, kList = 5 };
+enum class RequestKind : uint8_t { kCount = 1, kList = 5 };
 
 std::string request_about(RequestKind kind, Topic topic) { return {static_cast<char>(kind), static_cast<char>(topic)}; }
-
-void answer_publish(Subscriptions& subscriptions, Reader& request, Writer<std::string>& answer) {
-  while (!request.at_end())
-    if (const auto published = kv::Publication::decode(request); request.ok())
-      answer.u64(subscriptions.deliver({published.channel, published.message, published.is_sharded}));
-}
 
 void answer_count(const Subscriptions::ByName& subscribers, Reader& request, Writer<std::string>& answer) {
   for (size_t names = 0; names < limits::kMaxCommandArgs && !request.at_end(); ++names) {
@@ -47,12 +41,11 @@ Result<std::string> answer_pubsub(Subscriptions& subscriptions, std::string_view
   const auto malformed = [] { return fail(ErrorCode::kCorrupt, "a question about channels is malformed"); };
   Reader reader(request);
   const auto kind = static_cast<RequestKind>(reader.u8());
-  const auto topic = kind == RequestKind::kPublish ? Topic::kChannel : static_cast<Topic>(reader.u8());
-  if ((kind > RequestKind::kCount && kind != RequestKind::kList) || topic > Topic::kShardChannel) return malformed();
+  const auto topic = static_cast<Topic>(reader.u8());
+  if ((kind != RequestKind::kCount && kind != RequestKind::kList) || topic > Topic::kShardChannel) return malformed();
   std::string answer;
   Writer writer(answer);
   switch (kind) {
-    case RequestKind::kPublish: answer_publish(subscriptions, reader, writer); break;
     case RequestKind::kCount: answer_count(subscriptions.of(topic), reader, writer); break;
     case RequestKind::kList: {
       std::string error;
@@ -73,13 +66,6 @@ std::vector<std::string> PubSub::ask_all(std::string_view request) {
   return answers;
 }
 
-void PubSub::add_up(std::string_view request, std::span<uint64_t> sums) {
-  for (const std::string& answer : ask_all(request)) {
-    Reader reader(answer);
-    for (uint64_t& sum : sums) sum += reader.u64();
-  }
-}
-
 PubSub::Published PubSub::publish(const Outgoing& outgoing) {
   const auto& [messages, receipts, must_be_safe] = outgoing;
   const Instant deadline = local_.env.clock.now() + (must_be_safe ? local_.config.request_timeout : Duration());
@@ -92,10 +78,6 @@ PubSub::Published PubSub::publish(const Outgoing& outgoing) {
     while (end < messages.size() && (end == begin || content.size() < local_.env.tuning.batch_bytes))
       messages[end++]->encode(content);
     const std::span receivers = std::span(published.receivers).subspan(begin, end - begin);
-    if (!local_.map.map().rules().numbered_messages) {
-      add_up(static_cast<char>(RequestKind::kPublish) + content, receivers);
-      continue;
-    }
     if (end == messages.size())
       for (const replica::Receipt& receipt : receipts)
         if (!receipt.is_lost) Inbox::put(receipt, content);
@@ -108,7 +90,10 @@ std::vector<uint64_t> PubSub::count_subscribers(Topic topic, kv::Args names) {
   std::string request = request_about(RequestKind::kCount, topic);
   for (const std::string_view name : names) Writer(request).blob(name);
   std::vector<uint64_t> subscribers(names.size());
-  add_up(request, subscribers);
+  for (const std::string& answer : ask_all(request)) {
+    Reader reader(answer);
+    for (uint64_t& sum : subscribers) sum += reader.u64();
+  }
   return subscribers;
 }
 

@@ -8,7 +8,6 @@
 // A request begins with its kind, a u8. Integers are little-endian; a blob is a u32 length and the bytes.
 //
 //   kind       rest of the request                           answer
-//   0 publish  messages, as kv::Publication encodes them     receivers u64, for each message; before cluster version 6
 //   1 count    topic u8, a blob for each name                subscribers u64, for each name
 //   3 filter   see shared_filter.h
 //   5 list     topic u8, a pattern                           a blob with an error (empty: none), and one for each name
@@ -51,7 +50,6 @@ class PubSub {
 
  private:
   std::vector<std::string> ask_all(std::string_view request);
-  void add_up(std::string_view request, std::span<uint64_t> sums);
 
   const LocalNode& local_;
   Subscriptions& subscriptions_;

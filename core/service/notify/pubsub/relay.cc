@@ -131,9 +131,7 @@ Result<std::string> Relay::answer(std::string_view request) {
 
 // --- Rounds
 
-bool Relay::wants_rounds() const {
-  return subscriptions_.has_listeners() && local_.map.map().rules().numbered_messages;
-}
+bool Relay::wants_rounds() const { return subscriptions_.has_listeners(); }
 
 void Relay::note_change() {
   log_.bounds.bytes = bytes_to_keep(local_);
@@ -149,7 +147,7 @@ uint64_t Relay::want_round() {
 }
 
 void Relay::run() {
-  if (local_.map.map().rules().numbered_messages && local_.peers.directory.is_small_cluster()) want_round();
+  if (local_.peers.directory.is_small_cluster()) want_round();
   for (;;) {
     wait_for_reason();
     ++begun_rounds_;
@@ -300,7 +298,7 @@ void Relay::prepare_subscription() {
   const Instant begun = now();
   const Instant deadline = begun + 2 * local_.config.election_timeout;
   const auto is_prepared = [&] {
-    return subscriptions_.has_listeners() || !local_.map.map().rules().numbered_messages ||
+    return subscriptions_.has_listeners() || !local_.map.map().cluster() ||
            (confirmed_at_ >= begun - round_interval() && !in_doubt_since_);
   };
   while (!is_prepared() && now() < deadline) {

@@ -187,7 +187,7 @@ void Tracker::before_request(Client& client, replica::Request& request) {
   kv::for_each_key(spec, request.args(), [&](std::string_view key) { track(client.id, key); });
   // A session may repeat an old reply, which also cannot list a script's undeclared keys. So it must not be cached.
   if (request.meta.session) return drop_all_of(client.id);
-  if (spec.is(kv::kScript) && map_.map().rules().reported_reads) request.meta.flags |= kv::kReportsReads;
+  if (spec.is(kv::kScript)) request.meta.flags |= kv::kReportsReads;
 }
 
 uint64_t& Tracker::last_change_of(std::string_view key) { return last_changes_[xxh3(key) % last_changes_.size()]; }

@@ -5,8 +5,7 @@
 //   'E' 's' DataVerdict           node u64, crowding u32; for each shard that it leads: group, term, bytes, keys and
 //                                 expiring keys, u64 each
 //   'E' 'u' key hashes, u64 each  for each key: idle ticks u32, count u16
-//   'E' 'i' key hashes, u64 each  node u64; for each key: the same, and the least idle ticks u32 if it has no note.
-//                                 Only with Rules::access_of_keys
+//   'E' 'i' key hashes, u64 each  node u64; for each key: the same, and the least idle ticks u32 if it has no note
 //
 // Followers serve reads, so only all nodes together know when a key was last used. But while writers are about to
 // wait for eviction, a census does not wait for distant nodes, unless it needs the sizes of the shards that they lead.

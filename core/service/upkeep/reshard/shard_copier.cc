@@ -103,8 +103,7 @@ Result<void> ShardCopier::attach(Source& source) {
     kv::GroupState& state = *TRY(state_of(source));
     replica::Replica& replica = *local_.replicas.find(source.group);
     if (!replica.raft().status().leader || state.shard().slots != local_.map.map().shard(source.group)->slots) continue;
-    source.changed =
-        std::make_shared<kv::ChangedKeys>(max_changed_bytes_, local_.map.map().rules().copies_changed_fields);
+    source.changed = std::make_shared<kv::ChangedKeys>(max_changed_bytes_);
     state.table().changed_keys = source.changed;
     source.clock = {local_.env.clock.now(), replica.reads().now_ms(), state.store().wall_minus_log_ms()};
     source.last_ordered = state.store().commits.order.last();

@@ -172,7 +172,7 @@ std::string explain_wrong_reply(const SentCommands& commands, std::string_view t
   }
   std::string steps = needed_limits.empty() ? "" : "  do tune 1" + needed_limits + '\n';
   if (release != types::kCurrent && !replay_in_memory(few, limits, types::kCurrent))
-    steps += "  do start 1 --cluster-version 5 --entry-version 3\n  do await 1 LLEN a -> :0\n";
+    steps += "  do start 1 --cluster-version 6 --entry-version 3\n  do await 1 LLEN a -> :0\n";
   else if (!steps.empty())
     steps += "  do start 1\n  do ready 1\n";
   return std::string(kScriptHeading) + steps + with_short_keys(as_script(few, replay(few)->pattern), tag);

@@ -6,14 +6,11 @@ namespace mneme::sim {
 
 namespace {
 
-constexpr std::string_view kVersionError = "needs cluster version";
-
 // Returns false if a shard has refused the change. Other shards may then have made it.
 Result<bool> is_done_everywhere(Caller& caller, const Words& command) {
   const protocol::Reply reply = TRY(caller.call(command, {.error = ""}));
   if (!is_error(reply)) return true;
-  if (reply.text.contains(kVersionError) || reply.text.starts_with("ERR libraries") ||
-      (command[1] == "DELETE" && reply.text.contains("Library not found")))
+  if (reply.text.starts_with("ERR libraries") || (command[1] == "DELETE" && reply.text.contains("Library not found")))
     return false;
   return corrupt("no fault explains FUNCTION {} -> {}", command[1], reply.text);
 }
@@ -53,8 +50,8 @@ Result<void> FunctionLibrary::check(Caller& caller) {
 
 Result<void> FunctionLibrary::check_dump(Caller& caller) {
   if (last_edition_ == kAbsent) return {};
-  const protocol::Reply dump = TRY(caller.call({"FUNCTION", "DUMP"}, {.error = kVersionError}));
-  if (is_error(dump) || !TRY(is_done_everywhere(caller, {"FUNCTION", "RESTORE", dump.text, "FLUSH"}))) return {};
+  const protocol::Reply dump = TRY(caller.call({"FUNCTION", "DUMP"}));
+  if (!TRY(is_done_everywhere(caller, {"FUNCTION", "RESTORE", dump.text, "FLUSH"}))) return {};
   const int64_t listed = TRY(listed_edition(caller));
   const int64_t called = TRY(called_edition(caller));
   trace_->note(Probe::libraries_audited);
@@ -109,13 +106,11 @@ Result<int64_t> FunctionLibrary::called_edition(Caller& caller) {
     return judged(reply.integer);
   }
   if (reply.text.contains("Function not found")) return judged(kAbsent);
-  if (reply.text.contains(kVersionError)) return kAbsent;
   return corrupt("no fault explains FCALL -> {}", reply.text);
 }
 
 Result<int64_t> FunctionLibrary::listed_edition(Caller& caller) const {
-  if (is_error(TRY(caller.call({"FUNCTION", "LIST", "LIBRARYNAME", name_, "WITHCODE"}, {.error = kVersionError}))))
-    return kAbsent;
+  TRY(caller.call({"FUNCTION", "LIST", "LIBRARYNAME", name_, "WITHCODE"}));
   std::string_view list = caller.last_reply();
   take_until(list, "edition = ");
   return judged(static_cast<int64_t>(leading_number(list)));

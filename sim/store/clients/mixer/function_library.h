@@ -3,8 +3,7 @@
 //
 // One function returns the library's edition. Every shard must have the last acknowledged edition, also after restarts,
 // splits and snapshots, or one whose outcome is unknown: such a change may reach only some shards, and at any later
-// time. Methods with a Caller suspend, and return the errors of caller.h. Before cluster version 4 they demand a
-// refusal.
+// time. Methods with a Caller suspend, and return the errors of caller.h.
 #pragma once
 
 #include "sim/store/clients/workloads/caller.h"

@@ -158,7 +158,6 @@ class KeyCache final : public Witness {
   Result<void> check_race() {
     types::Generator& generator = scene_.generator;
     if (!prefixes_.empty() || generator.server().has_memory_limit || generator.below(2) == 0) return {};
-    if (!TRY(rules_at(reader_)).reported_reads) return {};
     const std::string& key = *read_.insert(generator.tag() + "raced").first;
     read_.insert(generator.tag() + "script");
     Caller other = TRY(scene_.connect());
@@ -402,7 +401,7 @@ Result<void> demand_invalidation_by_name(Env& env, const OpenCaller& connect, Ca
   const std::string key = fmt::format("cached{}", reader.id());  // in any shard
   const Words on = types::Generator("", mode, {}).words_of(TRY(redirect_to(listener)) + "(|OPTIN|BCAST PREFIX cached)");
   if (const protocol::Reply reply = TRY(reader.call(on, {.error = ""})); is_error(reply))
-    return reply.text.contains("needs cluster version") ? Result<void>() : not_yet("{}", reply.text);
+    return not_yet("{}", reply.text);
   if (on.back() == "OPTIN") TRY(reader.call({"CLIENT", "CACHING", "YES"}));
   TRY(reader.call({"GET", key}));
   TRY(writer.call({"SELECT", kUnmodelledDatabase}));

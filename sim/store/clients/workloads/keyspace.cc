@@ -12,7 +12,6 @@
 #include <ranges>
 #include <set>
 
-#include "core/store/rules.h"
 #include "sim/store/clients/workloads/workload.h"
 
 namespace mneme::sim {
@@ -137,13 +136,10 @@ class KeysOfClient {
     return wrong(command[0], fmt::format("is {}, but {} of them exist and {} more may", counted, sure, unsure));
   }
 
-  // Dump tools scan only the databases that INFO lists. Before cluster version 6, a node counts its own replicas.
+  // Dump tools scan only the databases that INFO lists.
   Result<void> count_by_info(const ClientStep& step) {
     constexpr std::string_view kField = "db0:keys=";
-    const std::string info = TRY(ask_next_node(step, {"INFO", "consensus", "keyspace"})).text;
-    std::string_view version = info;
-    take_until(version, "\ncluster_version:");
-    if (!rules_of(static_cast<uint32_t>(leading_number(version))).database_counts) return {};
+    const std::string info = TRY(ask_next_node(step, {"INFO", "keyspace"})).text;
     const size_t at = info.find(kField);
     const uint64_t counted = at == std::string::npos ? 0 : leading_number(info.substr(at + kField.size()));
     if (std::cmp_greater_equal(counted, count_of(Exists::kYes))) return {};

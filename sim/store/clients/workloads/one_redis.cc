@@ -51,7 +51,6 @@ class Race {
   Result<void> run() {
     Caller referee = TRY(step_.connect_anywhere());
     referee.begin(step_.nth);
-    if (!TRY(rules_at(referee)).lock_escalation) return {};
     // A node that has not raised the number itself may not know of it yet.
     TRY(provide_databases(referee));
     std::vector<Caller> racers;

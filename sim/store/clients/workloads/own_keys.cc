@@ -6,7 +6,6 @@
 #include "core/store/probes.h"
 #include "sim/store/clients/mixer/mixer.h"
 #include "sim/store/clients/workloads/workload.h"
-#include "sim/store/plan/founders.h"
 
 namespace mneme::sim {
 
@@ -19,7 +18,7 @@ class OwnKeys final : public Workload {
         may_cross_(may_cross),
         election_timeout_(options[KvOption::election_timeout] * 1ms),
         has_memory_limit_(options[KvOption::memory] != 0),
-        has_documents_(rules_of_founders(options).documents) {}
+        has_documents_(options[KvOption::old_entries] == 0) {}
 
   const char* property() const override {
     return style_ == ClientStyle::kCaches ? "caches" : style_ == ClientStyle::kFunctions ? "functions" : "data types";

@@ -28,7 +28,8 @@ class RecordsOfClient {
 
   Result<void> act(ClientStep& step) {
     Caller caller = TRY(connect(step, step.any_machine()));
-    if (!has_begun_ && !TRY(rules_at(caller)).documents) return {};
+    // Without `may_cross_`, the node writes the entries of an old release until its upgrade.
+    if (!has_begun_ && !may_cross_ && !TRY(rules_at(caller)).is_newest()) return {};
     has_begun_ = true;
     for (uint64_t left = step.draw(size_); left > 0; --left) TRY(change(step, caller));
     if (step.draw(24) == 0 && has_index_) {

@@ -36,15 +36,14 @@ class Subscribers final : public Workload {
     const uint64_t rarity = step.world.fate().between(0, 2, Choice::kClient, xxh3(property())) == 0 ? 16 : 1;
     if (step.draw(rarity) != 0) return {};
     if (step.draw(8) == 0) return publish_in_vain(step, caller, form);
-    const bool is_promised = TRY(has_promise(caller));
     for (uint64_t nth = 0, count = 1 + step.draw(3); nth < count; ++nth) {
       const std::string message = fmt::format("{}.{}", step.name(), nth);
-      const bool crosses = step.draw(4) == 0 && may_cross_ && is_promised;
-      if (has_events() && is_promised && step.draw(3) == 0)
+      const bool crosses = step.draw(4) == 0 && may_cross_;
+      if (has_events() && step.draw(3) == 0)
         TRY(set_key(caller, step.draw(kTags), message));
       else
         TRY(publish(caller, form, crosses ? Way::kAcrossShards : kWays[step.draw(std::size(kWays))], message,
-                    is_promised));
+                    /*is_promised=*/true));
     }
     return {};
   }
@@ -124,12 +123,6 @@ class Subscribers final : public Workload {
   bool is_calm(const ClientStep& step) const {
     return options_ != nullptr && step.world.trace().struck().empty() &&
            step.env.tuning.peer_queue_bytes == kRealTuning.peer_queue_bytes;
-  }
-
-  // Whether the caller's node has the cluster version from which no message may vanish.
-  Result<bool> has_promise(Caller& caller) {
-    if (promised_.contains(caller.id())) return true;
-    return TRY(rules_at(caller)).numbered_messages && promised_.insert(caller.id()).second;
   }
 
   // The last reply must end with the number `subscribers`. A node that is silent for a moment is not counted.
@@ -238,7 +231,6 @@ class Subscribers final : public Workload {
   const bool may_cross_;
   MessageLedger ledger_;
   std::vector<std::string> set_keys_;
-  std::set<uint64_t> promised_;              // connections; see has_promise()
   std::map<uint64_t, std::string> waiting_;  // the subscribers in stay(), and why they are there
   bool is_releasing_ = false;
 };

@@ -75,7 +75,7 @@ class Workload {
 using Workloads = std::map<ClientStyle, std::unique_ptr<Workload>>;
 
 // Each workload is described in its file. `history` must outlive the workload. With `may_cross`, some of its units have
-// keys of several shards. `options` is null if the nodes are real, of any release.
+// keys of several shards. `options` is null if the nodes are real.
 std::unique_ptr<Workload> make_collections(ClientHistory& history);
 std::unique_ptr<Workload> make_work_queue(bool may_cross);
 std::unique_ptr<Workload> make_bank(bool may_cross);

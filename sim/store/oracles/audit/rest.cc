@@ -193,11 +193,7 @@ class KvRest : public ClusterView {
     const size_t streams = world_.network().open_streams(n);
     const size_t peers = map_.nodes().size() - 1;
     // One fiber waits for the cluster version to rise, which a node that was lost before its upgrade prevents.
-    const size_t raising = map_.cluster_version() >= kClusterVersion ? 0 : 1;
-    // An upgraded cluster gets its settings only when all its nodes have answered, and one fiber waits for that.
-    const bool is_settled = map_.rules().cluster_settings && map_.settings().has_passwords &&
-                            map_.settings().appearance != shard::Appearance::kUndecided;
-    const size_t waiting = raising + (is_settled ? 0 : 1);
+    const size_t waiting = map_.cluster_version() >= kClusterVersion ? 0 : 1;
     return first_beyond(
         n, " at rest",
         {{"clients", usage->clients},

@@ -3,7 +3,6 @@
 
 #include "sim/store/model/words.h"
 #include "sim/store/oracles/audit/audit.h"
-#include "sim/store/plan/founders.h"
 
 namespace mneme::sim {
 
@@ -118,7 +117,6 @@ struct ViewAudit : ClusterView {
   // bound. Whether the node answers at all is judged elsewhere.
   Result<void> compare_key_counts(Env& env, uint32_t n) const {
     constexpr std::string_view kField = "db0:keys=";
-    if (!map_.rules().database_counts) return {};
     const auto ask_node = [&](const Words& command) {
       return ask_once(env, nodes_.address(n), duration_of(KvOption::request_timeout), command).value_or("");
     };
@@ -139,11 +137,7 @@ struct ViewAudit : ClusterView {
         map_.nodes(), [](const auto& node) { return node.second.state != shard::NodeState::kRemoved; });
     std::string lines = operator_view(map_, self) + users_view(map_);
     if (std::ssize(cluster_.serving()) == members) lines += replication_view(map_);
-    // A cluster that was founded without settings keeps what it showed, which depends on when its nodes have joined.
-    const bool is_standalone =
-        cluster_.config(n).appear.empty() &&
-        (rules_of_founders(options_).cluster_settings ? options_[KvOption::shards] == 1
-                                                      : map_.settings().appearance == shard::Appearance::kStandalone);
+    const bool is_standalone = cluster_.config(n).appear.empty() && options_[KvOption::shards] == 1;
     auto played = player.play(transcript_of(lines + client_view(map_, self, is_standalone)), n);
     if (!played && player.common_map() != version) played.error().code = ErrorCode::kUnavailable;
     return error_of(played);
