@@ -9,6 +9,7 @@
 #include <fstream>
 #include <set>
 
+#include "core/base/hash.h"
 #include "core/protocol/reply_reader.h"
 #include "tests/fuzz/target.h"
 #include "tests/unit/kv/support.h"
@@ -88,8 +89,12 @@ class TwoReplicas {
     std::erase_if(commands, [](const Words& words) { return spec_of(words) == nullptr; });
     // Nodes learn of a new cluster version at different times, so entries of both versions may alternate.
     resident_.cluster_version = kLeastVersionInBatch;
-    for (const Words& words : commands)
-      resident_.cluster_version = std::max(resident_.cluster_version, needed_version(*spec_of(words), views(words)));
+    for (const Words& words : commands) {
+      // A row does not tell the version of an old option, such as SET IFEQ, so some commands get one that has them all.
+      const bool gets_all_options = xxh3(words.back()) % 4 == 0;
+      resident_.cluster_version = std::max({resident_.cluster_version, needed_version(*spec_of(words), views(words)),
+                                            gets_all_options ? kLeastPeerClusterVersion : 0});
+    }
     evicting_.cluster_version = resident_.cluster_version;  // Its reads use this version.
     Batch batch = resident_.batch();
     if (as_transaction) batch.transaction(commands);

@@ -397,13 +397,13 @@ acl::KeyNeeds needs_of_bitfield(Args args) {
 
 // clang-format off
 constexpr CommandSpec kRows[] = {
-  {"bitcount", -2, kRead | kVersion2, 1, 1, 1, "bitmap", "2.6.0", "Counts the bits that are set", replying<count_bits>, {.find_version = version_4_if<has_only_start>}},
-  {"bitfield", -2, kGrow | kVersion2, 1, 1, 1, "bitmap", "3.2.0", "Reads and changes integers of any width within a value", replying<access_bit_fields>, {.find_needs = needs_of_bitfield}},
-  {"bitfield_ro", -2, kReadFast | kVersion2, 1, 1, 1, "bitmap", "6.0.0", "Reads integers of any width within a value", replying<read_bit_fields>},
-  {"bitop", -4, kGrow | kVersion2, 2, -1, 1, "bitmap", "2.6.0", "Combines values bit by bit, and stores the result", replying<combine_bits>, {.needs = acl::kStoresInFirstKey}},
-  {"bitpos", -3, kRead | kVersion2, 1, 1, 1, "bitmap", "2.8.7", "Finds the first bit that is set, or clear", replying<find_bit>},
-  {"getbit", 3, kReadFast | kVersion2, 1, 1, 1, "bitmap", "2.2.0", "Returns one bit", replying<get_bit>},
-  {"setbit", 4, kGrow | kVersion2, 1, 1, 1, "bitmap", "2.2.0", "Sets or clears one bit", replying<set_bit>, {.is_cheap = true}},
+  {"bitcount", -2, kRead, 1, 1, 1, "bitmap", "2.6.0", "Counts the bits that are set", replying<count_bits>},
+  {"bitfield", -2, kGrow, 1, 1, 1, "bitmap", "3.2.0", "Reads and changes integers of any width within a value", replying<access_bit_fields>, {.find_needs = needs_of_bitfield}},
+  {"bitfield_ro", -2, kReadFast, 1, 1, 1, "bitmap", "6.0.0", "Reads integers of any width within a value", replying<read_bit_fields>},
+  {"bitop", -4, kGrow, 2, -1, 1, "bitmap", "2.6.0", "Combines values bit by bit, and stores the result", replying<combine_bits>, {.needs = acl::kStoresInFirstKey}},
+  {"bitpos", -3, kRead, 1, 1, 1, "bitmap", "2.8.7", "Finds the first bit that is set, or clear", replying<find_bit>},
+  {"getbit", 3, kReadFast, 1, 1, 1, "bitmap", "2.2.0", "Returns one bit", replying<get_bit>},
+  {"setbit", 4, kGrow, 1, 1, 1, "bitmap", "2.2.0", "Sets or clears one bit", replying<set_bit>, {.is_cheap = true}},
 };
 // clang-format on
 

@@ -133,12 +133,6 @@ void random_fields(Args args, Reading& reading, std::string& out, const FieldFor
   too_long(out, bound);
 }
 
-bool scans_only_names(Args args) {
-  for (size_t at = 3; at < args.size(); at += 2)
-    if (equals_ignoring_case(args[at], "novalues") || equals_ignoring_case(args[at], "noscores")) return true;
-  return false;
-}
-
 void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm& form) {
   const std::optional<uint64_t> cursor = parse_cursor(args[2]);
   if (!cursor) return put_error(out, "ERR invalid cursor");

@@ -74,8 +74,6 @@ struct FieldForm {
 
 // COMMAND key [count [OPTION]]. A negative count allows repetitions.
 void random_fields(Args args, Reading& reading, std::string& out, const FieldForm& form);
-// True if the arguments of a scan include NOVALUES or NOSCORES.
-bool scans_only_names(Args args);
 // COMMAND key cursor [MATCH pattern] [COUNT n] [NOVALUES | NOSCORES]. The cursor is a position (collection_view.h), so
 // any replica can continue.
 void scan_fields(Args args, Reading& reading, std::string& out, const FieldForm& form);

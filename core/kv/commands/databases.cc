@@ -65,8 +65,8 @@ acl::Databases databases_of_move(Args args, uint8_t selected) {
 std::span<const CommandSpec> database_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"move", 3, kWriteFast | kVersion2, 1, 1, 1, "generic", "1.0.0", "Moves a key to another database", move_to_database, {.find_databases = databases_of_move, .is_cheap = false}},
-    {"swapdb", 3, kWriteFast | kDangerous | kAllKeys | kOrdered | kVersion2, 0, 0, 0, "server", "4.0.0", "Exchanges two databases", swap_databases, {.gather = Gather::kAllOk, .find_databases = acl::database_at<1, 2>}},
+    {"move", 3, kWriteFast, 1, 1, 1, "generic", "1.0.0", "Moves a key to another database", move_to_database, {.find_databases = databases_of_move, .is_cheap = false}},
+    {"swapdb", 3, kWriteFast | kDangerous | kAllKeys | kOrdered, 0, 0, 0, "server", "4.0.0", "Exchanges two databases", swap_databases, {.gather = Gather::kAllOk, .find_databases = acl::database_at<1, 2>}},
   };
   // clang-format on
   return kRows;

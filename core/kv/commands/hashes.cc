@@ -181,7 +181,7 @@ std::span<const CommandSpec> hash_commands() {
     {"hmget", -3, kReadFast | kReturnsValues, 1, 1, 1, "hash", "2.0.0", "Returns the values of several fields", get_fields},
     {"hmset", -4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets fields", set_fields<false>, {.needs = acl::kOnlyWrites}},
     {"hrandfield", -2, kLists, 1, 1, 1, "hash", "6.2.0", "Returns some fields", random_hash_fields},
-    {"hscan", -3, kLists, 1, 1, 1, "hash", "2.8.0", "Iterates over the fields", scan_hash, {.find_version = version_4_if<scans_only_names>}},
+    {"hscan", -3, kLists, 1, 1, 1, "hash", "2.8.0", "Iterates over the fields", scan_hash},
     {"hset", -4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets fields and counts the new ones", set_fields<true>, {.needs = acl::kOnlyWrites}},
     {"hsetnx", 4, kGrowFast, 1, 1, 1, "hash", "2.0.0", "Sets a field if it does not exist", set_field_if_new, {.needs = acl::kOnlyWrites}},
     {"hstrlen", 3, kReadFast, 1, 1, 1, "hash", "3.2.0", "Returns the length of a field's value", length_of_field, {.needs = acl::kShowsNoValue}},

@@ -128,19 +128,12 @@ acl::Databases databases_of_copy(Args args, uint8_t selected) {
   return needed;
 }
 
-// Version 1 has only database 0.
-uint32_t version_of_copy(Args args) {
-  for (size_t at = 3; at + 1 < args.size(); ++at)
-    if (equals_ignoring_case(args[at], "db") && args[at + 1] != "0") return 2;
-  return 1;
-}
-
 }  // namespace
 
 std::span<const CommandSpec> key_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy, {.needs = acl::kCopiesToSecondKey, .find_databases = databases_of_copy, .find_version = version_of_copy}},
+    {"copy", -3, kGrow | kMayExpire, 1, 2, 1, "generic", "6.2.0", "Copies a value to another key", copy, {.needs = acl::kCopiesToSecondKey, .find_databases = databases_of_copy}},
     {"del", -2, kWrite, 1, -1, 1, "generic", "1.0.0", "Deletes keys", erase_many, {.gather = Gather::kSum, .needs = acl::kOnlyWrites, .is_cheap = true}},
     {"exists", -2, kReadFast | kInspects, 1, -1, 1, "generic", "1.0.0", "Counts how many of the keys exist", count_existing, {.gather = Gather::kSum, .needs = acl::kShowsNoValue}},
     {"expire", -3, kWriteFast | kMayExpire, 1, 1, 1, "generic", "1.0.0", "Sets a time to live in seconds", expire<Unit::kSeconds, false>, {.needs = acl::kOnlyWrites}},

@@ -118,7 +118,7 @@ Result<void> common_subsequence(Args args, Reading& reading, std::string& out) {
 
 // clang-format off
 constexpr CommandSpec kRows[] = {
-  {"lcs", -3, kRead | kVersion2, 1, 2, 1, "string", "7.0.0", "Finds the longest common subsequence of two values", replying<common_subsequence>},
+  {"lcs", -3, kRead, 1, 2, 1, "string", "7.0.0", "Finds the longest common subsequence of two values", replying<common_subsequence>},
 };
 // clang-format on
 

@@ -259,8 +259,8 @@ std::string_view lookup_of_sort(Args args) {
 
 // clang-format off
 constexpr CommandSpec kRows[] = {
-  {"sort", -2, kGrow | kDangerous | kLongReply | kVersion2, 1, 1, 1, "generic", "1.0.0", "Sorts a list, set or sorted set, and returns or stores the result", replying<sort_or_store>, {.find_keys = keys_of_sort, .needs = acl::kCopiesToSecondKey, .find_lookup = lookup_of_sort, .subject = acl::categories({"set", "sortedset", "list"})}},
-  {"sort_ro", -2, kRead | kDangerous | kLongReply | kVersion2, 1, 1, 1, "generic", "7.0.0", "Returns the sorted elements of a list, set or sorted set", replying<sort_and_reply>, {.find_lookup = lookup_of_sort, .subject = acl::categories({"set", "sortedset", "list"})}},
+  {"sort", -2, kGrow | kDangerous | kLongReply, 1, 1, 1, "generic", "1.0.0", "Sorts a list, set or sorted set, and returns or stores the result", replying<sort_or_store>, {.find_keys = keys_of_sort, .needs = acl::kCopiesToSecondKey, .find_lookup = lookup_of_sort, .subject = acl::categories({"set", "sortedset", "list"})}},
+  {"sort_ro", -2, kRead | kDangerous | kLongReply, 1, 1, 1, "generic", "7.0.0", "Returns the sorted elements of a list, set or sorted set", replying<sort_and_reply>, {.find_lookup = lookup_of_sort, .subject = acl::categories({"set", "sortedset", "list"})}},
 };
 // clang-format on
 

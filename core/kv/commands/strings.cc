@@ -389,8 +389,6 @@ void set_range(Args args, Store& store, std::string& out) {
   put_integer(out, static_cast<int64_t>(std::max(size, end)));
 }
 
-bool compares_old_value(Args args) { return has_word(args.subspan(3), "ifeq"); }
-
 acl::KeyNeeds needs_of_set(Args args) {
   return has_word(args.subspan(3), "get") ? acl::kReadsAndWrites : acl::kOnlyWrites;
 }
@@ -420,7 +418,7 @@ std::span<const CommandSpec> string_commands() {
     {"msetex", -4, kGrow | kMayExpire | kNumKeys | kVersion4, 1, 1, 2, "string", "9.1.0", "Sets several values with one time to live", set_many_until, {.needs = acl::kOnlyWrites}},
     {"msetnx", -3, kGrow, 1, -1, 2, "string", "1.0.1", "Sets several values if none of the keys exists", set_many_if_new, {.needs = acl::kOnlyWrites}},
     {"psetex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.6.0", "Sets a value with a time to live in milliseconds", set_for<Unit::kMs>, {.needs = acl::kOnlyWrites, .is_cheap = true}},
-    {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set, {.find_needs = needs_of_set, .find_version = version_4_if<compares_old_value>, .is_cheap = true, .find_idleness = idleness_of_set}},
+    {"set", -3, kGrow | kMayExpire | kOptionReturnsValue, 1, 1, 1, "string", "1.0.0", "Sets a value", set, {.find_needs = needs_of_set, .is_cheap = true, .find_idleness = idleness_of_set}},
     {"setex", 4, kGrow | kMayExpire, 1, 1, 1, "string", "2.0.0", "Sets a value with a time to live in seconds", set_for<Unit::kSeconds>, {.needs = acl::kOnlyWrites, .is_cheap = true}},
     {"setnx", 3, kGrowFast, 1, 1, 1, "string", "1.0.0", "Sets a value if the key does not exist", set_if_new, {.needs = acl::kOnlyWrites, .find_idleness = always<Idleness::kWithFirstKey>}},
     {"setrange", 4, kGrow, 1, 1, 1, "string", "2.2.0", "Overwrites part of a value", set_range, {.needs = acl::kOnlyWrites}},

@@ -68,8 +68,8 @@ std::span<const CommandSpec> watch_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.steady", -3, kRead | kInternal | kVersion4, 2, -1, 1, "mneme", "0.2.0", "Tells whether keys are as they were", is_steady},
-    {"mneme.unchanged", 3, kWriteFast | kInternal | kVersion2, 1, 1, 1, "mneme", "0.2.0", "Aborts its transaction if a watched key has changed", check_token},
-    {"mneme.watch", -2, kReadFast | kInternal | kVersion2, 1, -1, 1, "mneme", "0.2.0", "Returns a token for the state of keys", give_token},
+    {"mneme.unchanged", 3, kWriteFast | kInternal, 1, 1, 1, "mneme", "0.2.0", "Aborts its transaction if a watched key has changed", check_token},
+    {"mneme.watch", -2, kReadFast | kInternal, 1, -1, 1, "mneme", "0.2.0", "Returns a token for the state of keys", give_token},
   };
   // clang-format on
   return kRows;
@@ -78,8 +78,8 @@ std::span<const CommandSpec> watch_commands() {
 std::span<const CommandSpec> unit_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"publish", 3, kWriteFast | kVersion2, 0, 0, 0, "pubsub", "2.0.0", "Sends a message to a channel", publish_at_commit<false>, {.channels = ChannelUse::kPublishes}},
-    {"spublish", 3, kWriteFast | kVersion2, 0, 0, 0, "pubsub", "7.0.0", "Sends a message to a shard channel", publish_at_commit<true>, {.channels = ChannelUse::kPublishesSharded}},
+    {"publish", 3, kWriteFast, 0, 0, 0, "pubsub", "2.0.0", "Sends a message to a channel", publish_at_commit<false>, {.channels = ChannelUse::kPublishes}},
+    {"spublish", 3, kWriteFast, 0, 0, 0, "pubsub", "7.0.0", "Sends a message to a shard channel", publish_at_commit<true>, {.channels = ChannelUse::kPublishesSharded}},
   };
   // clang-format on
   return kRows;

@@ -72,8 +72,12 @@ enum CommandFlag : uint64_t {
   kNumKeys = 1 << 30,             // an argument says how many keys follow it; see CommandSpec::last_key
   kBlocking = uint64_t{1} << 31,  // the node repeats it while its reply is a null (blocking.h)
   kScript = uint64_t{1} << 32,    // may use any key; without keys it goes to the shard with slot 0
-  kVersion2 = uint64_t{1} << 33,  // refused until the cluster has version 2
-  kVersion3 = uint64_t{1} << 34,  // the same for version 3
+
+  // The cluster version that has added the command; see version_of_command(). Scripts in older log entries do not know
+  // the command (old/old_script_host.cc). The commands of versions 1 and 2 have no flag.
+  kVersion3 = uint64_t{1} << 34,
+  kVersion4 = uint64_t{1} << 46,
+  kVersion6 = uint64_t{1} << 47,
 
   kBlockOption = uint64_t{1} << 35,      // with kBlocking: only with BLOCK (commands/streams/read_arguments.h)
   kNamesScript = uint64_t{1} << 36,      // with kScript: its second word is a SHA-1 or a name, not the source
@@ -81,9 +85,7 @@ enum CommandFlag : uint64_t {
   kPops = uint64_t{1} << 38,             // removes the elements that it returns
   kReturnsAnyValue = uint64_t{1} << 39,  // returns values of keys that it does not name, so it needs all keys
 
-  kLongArgument = uint64_t{1} << 45,  // an argument may be as long as a value, although the command has no keys
-  kVersion4 = uint64_t{1} << 46,      // see kVersion2
-  kVersion6 = uint64_t{1} << 47,
+  kLongArgument = uint64_t{1} << 45,   // an argument may be as long as a value, although the command has no keys
   kCallsFunction = uint64_t{1} << 50,  // with kNamesScript: its second word is the name of a function
   kCommitStep = uint64_t{1} << 49,     // no lock stops it; mainly those of transactions/messages.h
   kDrains = uint64_t{1} << 51,         // with kDenyOom: adds little, and workers need it on a full disk
@@ -265,11 +267,6 @@ class CommandTable {
 [[nodiscard]] std::span<const CommandSpec> unit_commands();
 // The commands about sessions, shards and the shard map (machine/group_commands.h).
 [[nodiscard]] std::span<const CommandSpec> group_commands();
-// For CommandTraits::find_version: options from cluster version 4 on.
-template <bool (*has_new_option)(Args)>
-uint32_t version_4_if(Args args) {
-  return has_new_option(args) ? 4 : 1;
-}
 // Commands that consist of sub-commands, some of which the store executes, such as MEMORY.
 [[nodiscard]] std::span<const CommandSpec> container_commands();
 
@@ -277,7 +274,7 @@ uint32_t version_4_if(Args args) {
 [[nodiscard]] uint32_t needed_version(const CommandSpec& spec, Args args);
 // The same without regard to its options.
 [[nodiscard]] inline uint32_t version_of_command(const CommandSpec& spec) {
-  return spec.is(kVersion6) ? 6 : spec.is(kVersion4) ? 4 : spec.is(kVersion3) ? 3 : spec.is(kVersion2) ? 2 : 1;
+  return spec.is(kVersion6) ? 6 : spec.is(kVersion4) ? 4 : spec.is(kVersion3) ? 3 : 2;
 }
 
 // True if the reply has no stored values, so the size of the command bounds it.

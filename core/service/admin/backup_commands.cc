@@ -168,12 +168,12 @@ std::span<const kv::CommandSpec> backup_commands() {
   static constexpr CommandSpec kRows[] = {
     {"mneme.backup", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.2.0", "Commands that `mneme backup` sends"},
     {"mneme.backup|begin", 4, kCopying, 0, 0, 0, "mneme", "0.2.0", "Begins a checkpoint with all acknowledged writes of a shard", answer_backup_command<begin_backup_checkpoint>},
-    {"mneme.backup|done", 3, kCopying | kVersion4, 0, 0, 0, "mneme", "0.2.0", "Notes that a backup is complete", answer_backup_command<note_complete_backup>},
+    {"mneme.backup|done", 3, kCopying, 0, 0, 0, "mneme", "0.2.0", "Notes that a backup is complete", answer_backup_command<note_complete_backup>},
     {"mneme.backup|map", 2, kCopying, 0, 0, 0, "mneme", "0.2.0", "Returns the encoded shard map", answer_backup_command<show_encoded_map>},
-    {"mneme.backup|pause", 3, kCopying | kVersion4, 0, 0, 0, "mneme", "0.2.0", "Stops the writes of all shards for a moment", answer_backup_command<pause_for_backup>},
+    {"mneme.backup|pause", 3, kCopying, 0, 0, 0, "mneme", "0.2.0", "Stops the writes of all shards for a moment", answer_backup_command<pause_for_backup>},
     {"mneme.backup|pin", 4, kCopying, 0, 0, 0, "mneme", "0.2.0", "Keeps the files of a checkpoint, and returns its manifest", answer_backup_command<pin_backup_checkpoint>},
     {"mneme.backup|read", 5, kCopying | kLongReply | kReturnsAnyValue, 0, 0, 0, "mneme", "0.2.0", "Returns a part of a pinned file", answer_backup_command<read_pinned_file>},
-    {"mneme.backup|resume", 2, kCopying | kVersion4, 0, 0, 0, "mneme", "0.2.0", "Ends the pause of writes", answer_backup_command<resume_after_backup>},
+    {"mneme.backup|resume", 2, kCopying, 0, 0, 0, "mneme", "0.2.0", "Ends the pause of writes", answer_backup_command<resume_after_backup>},
   };
   // clang-format on
   return kRows;

@@ -350,14 +350,14 @@ std::span<const kv::CommandSpec> RespSession::commands() {
     {"discard", 1, kAnywhere | kNoScript | kFast | kImmediate, 0, 0, 0, "transactions", "2.0.0", "Drops the queued commands", &RespSession::to_transaction<&Transaction::discard>},
     {"exec", 1, kAnywhere | kNoScript | kImmediate | kUsesShards, 0, 0, 0, "transactions", "1.2.0", "Executes the queued commands", &RespSession::to_transaction<&Transaction::exec>, {.transaction = TransactionEffect::kExecutes}},
     {"multi", 1, kAnywhere | kNoScript | kFast | kImmediate, 0, 0, 0, "transactions", "1.2.0", "Begins to queue commands for EXEC", &RespSession::to_transaction<&Transaction::multi>},
-    {"publish", 3, kAnywhere | kFast | kVersion2, 0, 0, 0, "pubsub", "2.0.0", "Sends a message to a channel's subscribers on all nodes", &RespSession::publish, {.channels = ChannelUse::kPublishes}},
+    {"publish", 3, kAnywhere | kFast, 0, 0, 0, "pubsub", "2.0.0", "Sends a message to a channel's subscribers on all nodes", &RespSession::publish, {.channels = ChannelUse::kPublishes}},
     {"quit", -1, kAnywhere | kNoScript | kFast | kNoAuth | kImmediate | kForSubscribers, 0, 0, 0, "connection", "1.0.0", "Closes the connection", &RespSession::quit},
     {"reset", 1, kAnywhere | kNoScript | kFast | kNoAuth | kImmediate | kForSubscribers, 0, 0, 0, "connection", "6.2.0", "Resets the state of the connection", &RespSession::reset},
     {"session|resume", 3, kAnywhere | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Binds the connection to a session", &RespSession::to_numbering<&SessionNumbering::resume>, {.subject = acl::categories({"connection"})}},
     {"session|seq", -3, kAnywhere | kNoMulti, 0, 0, 0, "mneme", "0.1.0", "Numbers the next command of the session", &RespSession::to_numbering<&SessionNumbering::set_next>, {.subject = acl::categories({"connection"})}},
-    {"spublish", 3, kAnywhere | kFast | kVersion2, 1, 1, 1, "pubsub", "7.0.0", "Sends a message to a shard channel's subscribers on all nodes", &RespSession::publish, {.channels = ChannelUse::kPublishesSharded}},
+    {"spublish", 3, kAnywhere | kFast, 1, 1, 1, "pubsub", "7.0.0", "Sends a message to a shard channel's subscribers on all nodes", &RespSession::publish, {.channels = ChannelUse::kPublishesSharded}},
     {"unwatch", 1, kAnywhere | kNoScript | kFast, 0, 0, 0, "transactions", "2.2.0", "Forgets the watched keys", &RespSession::to_transaction<&Transaction::unwatch>, {.transaction = TransactionEffect::kDropsGuards}},
-    {"watch", -2, kLocal | kNoScript | kFast | kImmediate | kVersion2 | kUsesShards, 1, -1, 1, "transactions", "2.2.0", "Makes the next EXEC fail if one of the keys changes", &RespSession::to_transaction<&Transaction::watch>, {.needs = acl::kShowsNoValue, .transaction = TransactionEffect::kAddsGuards}},
+    {"watch", -2, kLocal | kNoScript | kFast | kImmediate | kUsesShards, 1, -1, 1, "transactions", "2.2.0", "Makes the next EXEC fail if one of the keys changes", &RespSession::to_transaction<&Transaction::watch>, {.needs = acl::kShowsNoValue, .transaction = TransactionEffect::kAddsGuards}},
   };
   // clang-format on
   return kRows;

@@ -79,12 +79,10 @@ TEST_CASE("the traits of every command fit its flags") {
   }
 }
 
-// Nodes of version 1 would skip a new command whose row names no version.
-TEST_CASE("cluster version 1 gets no new commands on data") {
-  const auto is_of_version_1 = [](const CommandSpec& spec) {
-    return !spec.is(kVersion2) && !spec.is(kVersion3) && !spec.is(kVersion4) && !spec.is(kVersion6);
-  };
-  CHECK(std::ranges::count_if(data_commands(), is_of_version_1) == 69);
+// Nodes of the last release would skip a new command whose row names no version.
+TEST_CASE("each new command on data names its cluster version") {
+  const auto names_no_version = [](const CommandSpec& spec) { return version_of_command(spec) == 2; };
+  CHECK(std::ranges::count_if(data_commands(), names_no_version) == 201);
 }
 
 TEST_CASE("internal commands are known to nodes and unknown to clients") {

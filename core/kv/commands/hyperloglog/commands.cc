@@ -86,9 +86,9 @@ Result<void> merge_sketches(Args args, Store& store, std::string& out) {
 
 // clang-format off
 constexpr CommandSpec kRows[] = {
-  {"pfadd", -2, kGrowFast | kVersion2, 1, 1, 1, "hyperloglog", "2.8.9", "Adds elements to a HyperLogLog", replying<add_elements>, {.needs = acl::kOnlyWrites}},
-  {"pfcount", -2, kRead | kVersion2, 1, -1, 1, "hyperloglog", "2.8.9", "Estimates the number of distinct elements in HyperLogLogs", replying<count_elements>},
-  {"pfmerge", -2, kGrow | kVersion2, 1, -1, 1, "hyperloglog", "2.8.9", "Adds HyperLogLogs to another one", replying<merge_sketches>, {.needs = acl::kMergesIntoFirstKey}},
+  {"pfadd", -2, kGrowFast, 1, 1, 1, "hyperloglog", "2.8.9", "Adds elements to a HyperLogLog", replying<add_elements>, {.needs = acl::kOnlyWrites}},
+  {"pfcount", -2, kRead, 1, -1, 1, "hyperloglog", "2.8.9", "Estimates the number of distinct elements in HyperLogLogs", replying<count_elements>},
+  {"pfmerge", -2, kGrow, 1, -1, 1, "hyperloglog", "2.8.9", "Adds HyperLogLogs to another one", replying<merge_sketches>, {.needs = acl::kMergesIntoFirstKey}},
 };
 // clang-format on
 

@@ -134,10 +134,10 @@ std::span<const CommandSpec> restore_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.restore", -2, kLocal | kContainer | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Commands that `mneme restore` sends"},
-    {"mneme.restore|abort", 4, kRestoring | kWrite | kAllKeys | kVersion4, 0, 0, 0, "mneme", "0.3.0", "Ends an attempt to restore a backup that is incomplete", abort_restore_attempt, {.gather = Gather::kAllOk, .find_version = [](Args /*args*/) { return first_version_with(&Rules::restores_load); }}},
+    {"mneme.restore|abort", 4, kRestoring | kWrite | kAllKeys | kVersion4, 0, 0, 0, "mneme", "0.3.0", "Ends an attempt to restore a backup that is incomplete", abort_restore_attempt, {.gather = Gather::kAllOk}},
     {"mneme.restore|begin", 4, kRestoring | kWrite | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Begins an attempt to restore a backup", begin_restore_attempt, {.gather = Gather::kAllOk}},
     {"mneme.restore|end", 3, kRestoring | kWrite | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Ends an attempt to restore a backup", end_restore_attempt, {.gather = Gather::kAllOk}},
-    {"mneme.restore|key", -7, kRestoring | kGrow | kMayExpire | kVersion4, 3, 3, 1, "mneme", "0.2.0", "Brings a key from a backup into a working cluster", restore_single_key, {.find_version = [](Args /*args*/) { return 5U; }}},
+    {"mneme.restore|key", -7, kRestoring | kGrow | kMayExpire | kVersion4, 3, 3, 1, "mneme", "0.2.0", "Brings a key from a backup into a working cluster", restore_single_key},
     {"mneme.restore|put", -7, kRestoring | kGrow | kMayExpire | kDuringRestore, 3, 3, 1, "mneme", "0.2.0", "Sets a string, or fields of a collection, from a backup", put_restored_key},
     {"mneme.restore|state", 2, kRestoring | kAllKeys, 0, 0, 0, "mneme", "0.2.0", "Returns each shard's number of keys and last attempt to restore", show_restore_state, {.gather = Gather::kConcatenated}},
   };

@@ -176,14 +176,14 @@ void run_script(script::Invocation& invocation, script::Traits traits, bool read
 std::span<const CommandSpec> script_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"eval", -3, kRunsScript | kGrow | kVersion2, 2, 2, 1, "scripting", "2.6.0", "Runs a Lua script", eval_source<false>},
-    {"eval_ro", -3, kRunsScript | kVersion2, 2, 2, 1, "scripting", "7.0.0", "Runs a Lua script that only reads", eval_source<true>},
-    {"evalsha", -3, kRunsScript | kGrow | kNamesScript | kVersion2, 2, 2, 1, "scripting", "2.6.0", "Runs a known script", eval_known<false>},
-    {"evalsha_ro", -3, kRunsScript | kNamesScript | kVersion2, 2, 2, 1, "scripting", "7.0.0", "Runs a known script that only reads", eval_known<true>},
-    {"script", -2, kLocal | kContainer | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Commands about scripts"},
-    {"script|exists", -3, kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Tells which scripts EVALSHA would find", has_scripts, {.gather = Gather::kAllHave}},
-    {"script|flush", -2, kWrite | kNoScript | kAllKeys | kOrdered | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Forgets all scripts", flush_scripts, {.gather = Gather::kAllOk}},
-    {"script|load", 3, kGrow | kDrains | kNoScript | kAllKeys | kVersion2, 0, 0, 0, "scripting", "2.6.0", "Makes a script known on all nodes", load_script, {.gather = Gather::kAny}},
+    {"eval", -3, kRunsScript | kGrow, 2, 2, 1, "scripting", "2.6.0", "Runs a Lua script", eval_source<false>},
+    {"eval_ro", -3, kRunsScript, 2, 2, 1, "scripting", "7.0.0", "Runs a Lua script that only reads", eval_source<true>},
+    {"evalsha", -3, kRunsScript | kGrow | kNamesScript, 2, 2, 1, "scripting", "2.6.0", "Runs a known script", eval_known<false>},
+    {"evalsha_ro", -3, kRunsScript | kNamesScript, 2, 2, 1, "scripting", "7.0.0", "Runs a known script that only reads", eval_known<true>},
+    {"script", -2, kLocal | kContainer, 0, 0, 0, "scripting", "2.6.0", "Commands about scripts"},
+    {"script|exists", -3, kNoScript | kAllKeys, 0, 0, 0, "scripting", "2.6.0", "Tells which scripts EVALSHA would find", has_scripts, {.gather = Gather::kAllHave}},
+    {"script|flush", -2, kWrite | kNoScript | kAllKeys | kOrdered, 0, 0, 0, "scripting", "2.6.0", "Forgets all scripts", flush_scripts, {.gather = Gather::kAllOk}},
+    {"script|load", 3, kGrow | kDrains | kNoScript | kAllKeys, 0, 0, 0, "scripting", "2.6.0", "Makes a script known on all nodes", load_script, {.gather = Gather::kAny}},
     {"script|show", 3, kNoScript | kLongReply | kVersion4, 0, 0, 0, "scripting", "8.0.0", "Returns the source of a loaded script", show_script},
   };
   // clang-format on

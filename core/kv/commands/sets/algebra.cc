@@ -275,20 +275,20 @@ std::span<const CommandSpec> set_algebra_commands() {
   constexpr uint64_t kLists = kRead | kLongReply;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"sdiff", -2, kLists | kVersion2, 1, -1, 1, "set", "1.0.0", "Returns the members that only the first set has", get_combination<kSet, kDifference>},
-    {"sdiffstore", -3, kGrow | kVersion2, 1, -1, 1, "set", "1.0.0", "Stores the members that only the first set has", store_combination<kSet, kDifference>, {.needs = acl::kStoresInFirstKey}},
-    {"sinter", -2, kLists | kVersion2, 1, -1, 1, "set", "1.0.0", "Returns the members that all sets have", get_combination<kSet, kIntersection>},
-    {"sintercard", -3, kRead | kNumKeys | kVersion2, 1, 1, 1, "set", "7.0.0", "Counts the members that all sets have", get_combination<kSet, kIntersection, SetResult::kCounted>},
-    {"sinterstore", -3, kGrow | kVersion2, 1, -1, 1, "set", "1.0.0", "Stores the members that all sets have", store_combination<kSet, kIntersection>, {.needs = acl::kStoresInFirstKey}},
-    {"sunion", -2, kLists | kVersion2, 1, -1, 1, "set", "1.0.0", "Returns the members that any set has", get_combination<kSet, kUnion>},
-    {"sunionstore", -3, kGrow | kVersion2, 1, -1, 1, "set", "1.0.0", "Stores the members that any set has", store_combination<kSet, kUnion>, {.needs = acl::kStoresInFirstKey}},
-    {"zdiff", -3, kLists | kNumKeys | kVersion2, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that only the first sorted set has", get_combination<kSortedSet, kDifference>},
-    {"zdiffstore", -4, kGrow | kNumKeys | kVersion2, 1, 2, 1, "sorted-set", "6.2.0", "Stores the members that only the first sorted set has", store_combination<kSortedSet, kDifference>, {.needs = acl::kStoresInFirstKey}},
-    {"zinter", -3, kLists | kNumKeys | kVersion2, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that all sorted sets have", get_combination<kSortedSet, kIntersection>},
-    {"zintercard", -3, kRead | kNumKeys | kVersion2, 1, 1, 1, "sorted-set", "7.0.0", "Counts the members that all sorted sets have", get_combination<kSortedSet, kIntersection, SetResult::kCounted>},
-    {"zinterstore", -4, kGrow | kNumKeys | kVersion2, 1, 2, 1, "sorted-set", "2.0.0", "Stores the members that all sorted sets have", store_combination<kSortedSet, kIntersection>, {.needs = acl::kStoresInFirstKey}},
-    {"zunion", -3, kLists | kNumKeys | kVersion2, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that any sorted set has", get_combination<kSortedSet, kUnion>},
-    {"zunionstore", -4, kGrow | kNumKeys | kVersion2, 1, 2, 1, "sorted-set", "2.0.0", "Stores the members that any sorted set has", store_combination<kSortedSet, kUnion>, {.needs = acl::kStoresInFirstKey}},
+    {"sdiff", -2, kLists, 1, -1, 1, "set", "1.0.0", "Returns the members that only the first set has", get_combination<kSet, kDifference>},
+    {"sdiffstore", -3, kGrow, 1, -1, 1, "set", "1.0.0", "Stores the members that only the first set has", store_combination<kSet, kDifference>, {.needs = acl::kStoresInFirstKey}},
+    {"sinter", -2, kLists, 1, -1, 1, "set", "1.0.0", "Returns the members that all sets have", get_combination<kSet, kIntersection>},
+    {"sintercard", -3, kRead | kNumKeys, 1, 1, 1, "set", "7.0.0", "Counts the members that all sets have", get_combination<kSet, kIntersection, SetResult::kCounted>},
+    {"sinterstore", -3, kGrow, 1, -1, 1, "set", "1.0.0", "Stores the members that all sets have", store_combination<kSet, kIntersection>, {.needs = acl::kStoresInFirstKey}},
+    {"sunion", -2, kLists, 1, -1, 1, "set", "1.0.0", "Returns the members that any set has", get_combination<kSet, kUnion>},
+    {"sunionstore", -3, kGrow, 1, -1, 1, "set", "1.0.0", "Stores the members that any set has", store_combination<kSet, kUnion>, {.needs = acl::kStoresInFirstKey}},
+    {"zdiff", -3, kLists | kNumKeys, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that only the first sorted set has", get_combination<kSortedSet, kDifference>},
+    {"zdiffstore", -4, kGrow | kNumKeys, 1, 2, 1, "sorted-set", "6.2.0", "Stores the members that only the first sorted set has", store_combination<kSortedSet, kDifference>, {.needs = acl::kStoresInFirstKey}},
+    {"zinter", -3, kLists | kNumKeys, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that all sorted sets have", get_combination<kSortedSet, kIntersection>},
+    {"zintercard", -3, kRead | kNumKeys, 1, 1, 1, "sorted-set", "7.0.0", "Counts the members that all sorted sets have", get_combination<kSortedSet, kIntersection, SetResult::kCounted>},
+    {"zinterstore", -4, kGrow | kNumKeys, 1, 2, 1, "sorted-set", "2.0.0", "Stores the members that all sorted sets have", store_combination<kSortedSet, kIntersection>, {.needs = acl::kStoresInFirstKey}},
+    {"zunion", -3, kLists | kNumKeys, 1, 1, 1, "sorted-set", "6.2.0", "Returns the members that any sorted set has", get_combination<kSortedSet, kUnion>},
+    {"zunionstore", -4, kGrow | kNumKeys, 1, 2, 1, "sorted-set", "2.0.0", "Stores the members that any sorted set has", store_combination<kSortedSet, kUnion>, {.needs = acl::kStoresInFirstKey}},
   };
   // clang-format on
   return kRows;

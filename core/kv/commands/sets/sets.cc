@@ -101,16 +101,16 @@ void pop_set_members(Args args, Store& store, std::string& out) {
 std::span<const CommandSpec> set_commands() {
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"sadd", -3, kGrowFast | kVersion2, 1, 1, 1, "set", "1.0.0", "Adds members and counts the new ones", add_set_members, {.needs = acl::kOnlyWrites}},
-    {"scard", 2, kReadFast | kVersion2, 1, 1, 1, "set", "1.0.0", "Counts the members", count_fields<Type::kSet>, {.needs = acl::kShowsNoValue}},
-    {"sismember", 3, kReadFast | kVersion2, 1, 1, 1, "set", "1.0.0", "Tells whether a member exists", has_field<Type::kSet>, {.needs = acl::kShowsNoValue}},
-    {"smembers", 2, kRead | kLongReply | kVersion2, 1, 1, 1, "set", "1.0.0", "Returns all members", get_set_members, {.max_values = all_values}},
-    {"smismember", -3, kReadFast | kVersion2, 1, 1, 1, "set", "6.2.0", "Tells for several members whether they exist", has_set_members},
-    {"smove", 4, kWriteFast | kVersion2, 1, 2, 1, "set", "1.0.0", "Moves a member to another set", move_set_member, {.needs = acl::kMovesToSecondKey}},
-    {"spop", -2, kWriteFast | kLongReply | kPops | kVersion2, 1, 1, 1, "set", "1.0.0", "Removes and returns some members", pop_set_members, {.max_values = values_of_pop}},
-    {"srandmember", -2, kRead | kLongReply | kVersion2, 1, 1, 1, "set", "1.0.0", "Returns some members", random_set_members, {.max_values = values_of_pop}},
-    {"srem", -3, kWriteFast | kVersion2, 1, 1, 1, "set", "1.0.0", "Removes members, and the set with its last member", erase_fields<Type::kSet>, {.needs = acl::kOnlyWrites}},
-    {"sscan", -3, kRead | kLongReply | kVersion2, 1, 1, 1, "set", "2.8.0", "Iterates over the members", scan_set},
+    {"sadd", -3, kGrowFast, 1, 1, 1, "set", "1.0.0", "Adds members and counts the new ones", add_set_members, {.needs = acl::kOnlyWrites}},
+    {"scard", 2, kReadFast, 1, 1, 1, "set", "1.0.0", "Counts the members", count_fields<Type::kSet>, {.needs = acl::kShowsNoValue}},
+    {"sismember", 3, kReadFast, 1, 1, 1, "set", "1.0.0", "Tells whether a member exists", has_field<Type::kSet>, {.needs = acl::kShowsNoValue}},
+    {"smembers", 2, kRead | kLongReply, 1, 1, 1, "set", "1.0.0", "Returns all members", get_set_members, {.max_values = all_values}},
+    {"smismember", -3, kReadFast, 1, 1, 1, "set", "6.2.0", "Tells for several members whether they exist", has_set_members},
+    {"smove", 4, kWriteFast, 1, 2, 1, "set", "1.0.0", "Moves a member to another set", move_set_member, {.needs = acl::kMovesToSecondKey}},
+    {"spop", -2, kWriteFast | kLongReply | kPops, 1, 1, 1, "set", "1.0.0", "Removes and returns some members", pop_set_members, {.max_values = values_of_pop}},
+    {"srandmember", -2, kRead | kLongReply, 1, 1, 1, "set", "1.0.0", "Returns some members", random_set_members, {.max_values = values_of_pop}},
+    {"srem", -3, kWriteFast, 1, 1, 1, "set", "1.0.0", "Removes members, and the set with its last member", erase_fields<Type::kSet>, {.needs = acl::kOnlyWrites}},
+    {"sscan", -3, kRead | kLongReply, 1, 1, 1, "set", "2.8.0", "Iterates over the members", scan_set},
   };
   // clang-format on
   return kRows;

@@ -174,18 +174,18 @@ std::span<const CommandSpec> sorted_range_commands() {
   constexpr uint64_t kLists = kRead | kLongReply;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
-    {"zcount", 4, kReadFast | kVersion2, 1, 1, 1, "sorted-set", "2.0.0", "Counts the members between two scores", count_sorted_range<kScore>},
-    {"zlexcount", 4, kReadFast | kVersion2, 1, 1, 1, "sorted-set", "2.8.9", "Counts the members between two names", count_sorted_range<kName>},
-    {"zrange", -4, kLists | kVersion2, 1, 1, 1, "sorted-set", "1.2.0", "Returns the members between two indexes, scores or names", get_sorted_range<>, {.max_values = values_of_sorted_range<>}},
-    {"zrangebylex", -4, kLists | kVersion2, 1, 1, 1, "sorted-set", "2.8.9", "Returns the members between two names", get_sorted_range<kName, kForward>, {.max_values = values_of_sorted_range<kName>}},
-    {"zrangebyscore", -4, kLists | kVersion2, 1, 1, 1, "sorted-set", "1.0.5", "Returns the members between two scores", get_sorted_range<kScore, kForward>, {.max_values = values_of_sorted_range<kScore>}},
-    {"zrangestore", -5, kGrow | kVersion2, 1, 2, 1, "sorted-set", "6.2.0", "Stores the members between two indexes, scores or names", store_sorted_range, {.needs = acl::kStoresInFirstKey}},
-    {"zremrangebylex", 4, kWrite | kVersion2, 1, 1, 1, "sorted-set", "2.8.9", "Removes the members between two names", erase_sorted_range<kName>, {.needs = acl::kOnlyWrites}},
-    {"zremrangebyrank", 4, kWrite | kVersion2, 1, 1, 1, "sorted-set", "2.0.0", "Removes the members between two indexes", erase_sorted_range<kIndex>, {.needs = acl::kOnlyWrites}},
-    {"zremrangebyscore", 4, kWrite | kVersion2, 1, 1, 1, "sorted-set", "1.2.0", "Removes the members between two scores", erase_sorted_range<kScore>, {.needs = acl::kOnlyWrites}},
-    {"zrevrange", -4, kLists | kVersion2, 1, 1, 1, "sorted-set", "1.2.0", "Returns the members between two indexes, highest first", get_sorted_range<kIndex, kBackward>, {.max_values = values_of_index_range}},
-    {"zrevrangebylex", -4, kLists | kVersion2, 1, 1, 1, "sorted-set", "2.8.9", "Returns the members between two names, highest first", get_sorted_range<kName, kBackward>, {.max_values = values_of_sorted_range<kName>}},
-    {"zrevrangebyscore", -4, kLists | kVersion2, 1, 1, 1, "sorted-set", "2.2.0", "Returns the members between two scores, highest first", get_sorted_range<kScore, kBackward>, {.max_values = values_of_sorted_range<kScore>}},
+    {"zcount", 4, kReadFast, 1, 1, 1, "sorted-set", "2.0.0", "Counts the members between two scores", count_sorted_range<kScore>},
+    {"zlexcount", 4, kReadFast, 1, 1, 1, "sorted-set", "2.8.9", "Counts the members between two names", count_sorted_range<kName>},
+    {"zrange", -4, kLists, 1, 1, 1, "sorted-set", "1.2.0", "Returns the members between two indexes, scores or names", get_sorted_range<>, {.max_values = values_of_sorted_range<>}},
+    {"zrangebylex", -4, kLists, 1, 1, 1, "sorted-set", "2.8.9", "Returns the members between two names", get_sorted_range<kName, kForward>, {.max_values = values_of_sorted_range<kName>}},
+    {"zrangebyscore", -4, kLists, 1, 1, 1, "sorted-set", "1.0.5", "Returns the members between two scores", get_sorted_range<kScore, kForward>, {.max_values = values_of_sorted_range<kScore>}},
+    {"zrangestore", -5, kGrow, 1, 2, 1, "sorted-set", "6.2.0", "Stores the members between two indexes, scores or names", store_sorted_range, {.needs = acl::kStoresInFirstKey}},
+    {"zremrangebylex", 4, kWrite, 1, 1, 1, "sorted-set", "2.8.9", "Removes the members between two names", erase_sorted_range<kName>, {.needs = acl::kOnlyWrites}},
+    {"zremrangebyrank", 4, kWrite, 1, 1, 1, "sorted-set", "2.0.0", "Removes the members between two indexes", erase_sorted_range<kIndex>, {.needs = acl::kOnlyWrites}},
+    {"zremrangebyscore", 4, kWrite, 1, 1, 1, "sorted-set", "1.2.0", "Removes the members between two scores", erase_sorted_range<kScore>, {.needs = acl::kOnlyWrites}},
+    {"zrevrange", -4, kLists, 1, 1, 1, "sorted-set", "1.2.0", "Returns the members between two indexes, highest first", get_sorted_range<kIndex, kBackward>, {.max_values = values_of_index_range}},
+    {"zrevrangebylex", -4, kLists, 1, 1, 1, "sorted-set", "2.8.9", "Returns the members between two names, highest first", get_sorted_range<kName, kBackward>, {.max_values = values_of_sorted_range<kName>}},
+    {"zrevrangebyscore", -4, kLists, 1, 1, 1, "sorted-set", "2.2.0", "Returns the members between two scores, highest first", get_sorted_range<kScore, kBackward>, {.max_values = values_of_sorted_range<kScore>}},
   };
   // clang-format on
   return kRows;

@@ -216,14 +216,14 @@ Result<void> list_entries(Args args, Reading& reading, std::string& out) {
 
 // clang-format off
 constexpr CommandSpec kEntryRows[] = {
-  {"mneme.lastid", 2, kReadFast | kInternal | kVersion2, 1, 1, 1, "mneme", "0.1.0", "Returns the id for which $ stands", replying<get_last_id>},
-  {"xadd", -5, kGrowFast | kVersion2, 1, 1, 1, "stream", "5.0.0", "Appends an entry to a stream", replying<add_entry>, {.needs = acl::kOnlyWrites}},
-  {"xdel", -3, kWriteFast | kVersion2, 1, 1, 1, "stream", "5.0.0", "Deletes entries of a stream", replying<delete_entries>, {.needs = acl::kOnlyWrites}},
-  {"xlen", 2, kReadFast | kVersion2, 1, 1, 1, "stream", "5.0.0", "Counts the entries of a stream", replying<count_entries>, {.needs = acl::kShowsNoValue}},
-  {"xrange", -4, kRead | kLongReply | kVersion2, 1, 1, 1, "stream", "5.0.0", "Returns the entries between two ids", replying<list_entries<Direction::kForward>>, {.max_values = counted_values<SIZE_MAX>}},
-  {"xrevrange", -4, kRead | kLongReply | kVersion2, 1, 1, 1, "stream", "5.0.0", "Returns the entries between two ids, the newest first", replying<list_entries<Direction::kBackward>>, {.max_values = counted_values<SIZE_MAX>}},
-  {"xsetid", -3, kGrowFast | kVersion2, 1, 1, 1, "stream", "5.0.0", "Sets the last id of a stream", replying<set_last_id>, {.needs = acl::kOnlyWrites}},
-  {"xtrim", -4, kWrite | kVersion2, 1, 1, 1, "stream", "5.0.0", "Deletes the oldest entries of a stream", replying<trim_entries>, {.needs = acl::kOnlyWrites}},
+  {"mneme.lastid", 2, kReadFast | kInternal, 1, 1, 1, "mneme", "0.1.0", "Returns the id for which $ stands", replying<get_last_id>},
+  {"xadd", -5, kGrowFast, 1, 1, 1, "stream", "5.0.0", "Appends an entry to a stream", replying<add_entry>, {.needs = acl::kOnlyWrites}},
+  {"xdel", -3, kWriteFast, 1, 1, 1, "stream", "5.0.0", "Deletes entries of a stream", replying<delete_entries>, {.needs = acl::kOnlyWrites}},
+  {"xlen", 2, kReadFast, 1, 1, 1, "stream", "5.0.0", "Counts the entries of a stream", replying<count_entries>, {.needs = acl::kShowsNoValue}},
+  {"xrange", -4, kRead | kLongReply, 1, 1, 1, "stream", "5.0.0", "Returns the entries between two ids", replying<list_entries<Direction::kForward>>, {.max_values = counted_values<SIZE_MAX>}},
+  {"xrevrange", -4, kRead | kLongReply, 1, 1, 1, "stream", "5.0.0", "Returns the entries between two ids, the newest first", replying<list_entries<Direction::kBackward>>, {.max_values = counted_values<SIZE_MAX>}},
+  {"xsetid", -3, kGrowFast, 1, 1, 1, "stream", "5.0.0", "Sets the last id of a stream", replying<set_last_id>, {.needs = acl::kOnlyWrites}},
+  {"xtrim", -4, kWrite, 1, 1, 1, "stream", "5.0.0", "Deletes the oldest entries of a stream", replying<trim_entries>, {.needs = acl::kOnlyWrites}},
 };
 // clang-format on
 

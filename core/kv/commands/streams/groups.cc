@@ -94,13 +94,13 @@ Result<void> delete_consumer(Args args, Store& store, std::string& out) {
 
 // clang-format off
 constexpr CommandSpec kGroupRows[] = {
-  {"xgroup", -2, kLocal | kContainer | kVersion2, 0, 0, 0, "stream", "5.0.0", "Commands that manage consumer groups"},
-  {"xgroup|create", -5, kGrow | kVersion2, 2, 2, 1, "stream", "5.0.0", "Creates a consumer group", replying<create_group>, {.needs = acl::kOnlyWrites}},
-  {"xgroup|createconsumer", 5, kGrow | kVersion2, 2, 2, 1, "stream", "6.2.0", "Adds a consumer to a group", replying<create_consumer>, {.needs = acl::kOnlyWrites}},
-  {"xgroup|delconsumer", 5, kWrite | kVersion2, 2, 2, 1, "stream", "5.0.0", "Removes a consumer with its pending entries", replying<delete_consumer>, {.needs = acl::kOnlyWrites}},
-  {"xgroup|destroy", 4, kWrite | kVersion2, 2, 2, 1, "stream", "5.0.0", "Removes a consumer group", replying<destroy_group>, {.needs = acl::kOnlyWrites}},
-  {"xgroup|help", 2, kAnywhere | kVersion2, 0, 0, 0, "stream", "5.0.0", "Lists the sub-commands", list_subcommands},
-  {"xgroup|setid", -5, kWrite | kVersion2, 2, 2, 1, "stream", "5.0.0", "Sets the id after which a group delivers", replying<set_group_id>, {.needs = acl::kOnlyWrites}},
+  {"xgroup", -2, kLocal | kContainer, 0, 0, 0, "stream", "5.0.0", "Commands that manage consumer groups"},
+  {"xgroup|create", -5, kGrow, 2, 2, 1, "stream", "5.0.0", "Creates a consumer group", replying<create_group>, {.needs = acl::kOnlyWrites}},
+  {"xgroup|createconsumer", 5, kGrow, 2, 2, 1, "stream", "6.2.0", "Adds a consumer to a group", replying<create_consumer>, {.needs = acl::kOnlyWrites}},
+  {"xgroup|delconsumer", 5, kWrite, 2, 2, 1, "stream", "5.0.0", "Removes a consumer with its pending entries", replying<delete_consumer>, {.needs = acl::kOnlyWrites}},
+  {"xgroup|destroy", 4, kWrite, 2, 2, 1, "stream", "5.0.0", "Removes a consumer group", replying<destroy_group>, {.needs = acl::kOnlyWrites}},
+  {"xgroup|help", 2, kAnywhere, 0, 0, 0, "stream", "5.0.0", "Lists the sub-commands", list_subcommands},
+  {"xgroup|setid", -5, kWrite, 2, 2, 1, "stream", "5.0.0", "Sets the id after which a group delivers", replying<set_group_id>, {.needs = acl::kOnlyWrites}},
 };
 // clang-format on
 

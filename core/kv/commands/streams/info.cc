@@ -189,11 +189,11 @@ Result<void> describe_stream(Args args, Reading& reading, std::string& out) {
 
 // clang-format off
 constexpr CommandSpec kInfoRows[] = {
-  {"xinfo", -2, kLocal | kContainer | kVersion2, 0, 0, 0, "stream", "5.0.0", "Commands that describe a stream"},
-  {"xinfo|consumers", 4, kRead | kLongReply | kVersion2, 2, 2, 1, "stream", "5.0.0", "Describes the consumers of a group", replying<describe_consumers>},
-  {"xinfo|groups", 3, kRead | kLongReply | kVersion2, 2, 2, 1, "stream", "5.0.0", "Describes the groups of a stream", replying<describe_groups>},
-  {"xinfo|help", 2, kAnywhere | kVersion2, 0, 0, 0, "stream", "5.0.0", "Lists the sub-commands", list_subcommands},
-  {"xinfo|stream", -3, kRead | kLongReply | kVersion2, 2, 2, 1, "stream", "5.0.0", "Describes a stream", replying<describe_stream>},
+  {"xinfo", -2, kLocal | kContainer, 0, 0, 0, "stream", "5.0.0", "Commands that describe a stream"},
+  {"xinfo|consumers", 4, kRead | kLongReply, 2, 2, 1, "stream", "5.0.0", "Describes the consumers of a group", replying<describe_consumers>},
+  {"xinfo|groups", 3, kRead | kLongReply, 2, 2, 1, "stream", "5.0.0", "Describes the groups of a stream", replying<describe_groups>},
+  {"xinfo|help", 2, kAnywhere, 0, 0, 0, "stream", "5.0.0", "Lists the sub-commands", list_subcommands},
+  {"xinfo|stream", -3, kRead | kLongReply, 2, 2, 1, "stream", "5.0.0", "Describes a stream", replying<describe_stream>},
 };
 // clang-format on
 

@@ -215,13 +215,13 @@ std::span<const mneme::kv::CommandSpec> mneme::node::acl_commands() {
   static constexpr kv::CommandSpec kRows[] = {
     {"acl", -2, kv::kLocal | kv::kContainer, 0, 0, 0, "server", "6.0.0", "Commands about users"},
     {"acl|cat", -2, kForAll, 0, 0, 0, "server", "6.0.0", "Lists the categories, or the commands of one", with_one_option<list_category>, {.secrets_from = 3}},
-    {"acl|deluser", -3, kForAdmins | kv::kVersion3, 0, 0, 0, "server", "6.0.0", "Deletes users on all nodes, and closes their connections", delete_users, {.secrets_from = 3}},
+    {"acl|deluser", -3, kForAdmins, 0, 0, 0, "server", "6.0.0", "Deletes users on all nodes, and closes their connections", delete_users, {.secrets_from = 3}},
     {"acl|dryrun", -4, kForAdmins, 0, 0, 0, "server", "7.0.0", "Tells whether a user may run a command", dry_run, {.secrets_from = 4}},
     {"acl|genpass", -2, kForAll, 0, 0, 0, "server", "6.0.0", "Returns a random password", with_one_option<generate_password>, {.secrets_from = 3}},
     {"acl|getuser", 3, kForAdmins, 0, 0, 0, "server", "6.0.0", "Describes a user", get_user},
     {"acl|list", 2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the users with their rules", list_users<true>},
     {"acl|log", -2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the logins and commands that this node has refused", with_one_option<show_denials>, {.secrets_from = 3}},
-    {"acl|setuser", -3, kForAdmins | kv::kVersion3, 0, 0, 0, "server", "6.0.0", "Creates or changes a user on all nodes", set_user, {.secrets_from = 3}},
+    {"acl|setuser", -3, kForAdmins, 0, 0, 0, "server", "6.0.0", "Creates or changes a user on all nodes", set_user, {.secrets_from = 3}},
     {"acl|users", 2, kForAdmins, 0, 0, 0, "server", "6.0.0", "Lists the users' names", list_users<false>},
     {"acl|whoami", 2, kForAll, 0, 0, 0, "server", "6.0.0", "Returns the connection's user", who_am_i},
   };

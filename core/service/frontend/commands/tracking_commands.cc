@@ -158,7 +158,7 @@ std::span<const mneme::kv::CommandSpec> mneme::node::tracking_commands() {
   static constexpr kv::CommandSpec kRows[] = {
     {"client|caching", 3, kOfConnection | kv::kNoMulti, 0, 0, 0, "connection", "6.0.0", "Says whether the client caches the reply to its next command", client_caching},
     {"client|getredir", 2, kOfConnection, 0, 0, 0, "connection", "6.0.0", "Returns the connection that gets the invalidations", client_getredir},
-    {"client|tracking", -3, kv::kLocal | kv::kNoScript | kv::kNoMulti | kv::kAfterEarlier | kv::kVersion4, 0, 0, 0, "connection", "6.0.0", "Turns messages about changes of cached keys on or off", client_tracking},
+    {"client|tracking", -3, kv::kLocal | kv::kNoScript | kv::kNoMulti | kv::kAfterEarlier, 0, 0, 0, "connection", "6.0.0", "Turns messages about changes of cached keys on or off", client_tracking},
     {"client|trackinginfo", 2, kOfConnection, 0, 0, 0, "connection", "6.2.0", "Describes the connection's tracking", client_trackinginfo},
   };
   // clang-format on
